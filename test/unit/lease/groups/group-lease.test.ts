@@ -1,0 +1,63 @@
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
+import { expect, test } from 'vitest'
+import { ManualClock, type Timer } from '../../../../src/util/clock.js'
+import { Holdfast } from '../../../../src/index.js'
+
+/** Timers come a part of a millisecond too early, as those of Node may. */
+class HastyClock extends ManualClock {
+  override setTimer(callback: () => void, delayMs: number): Timer {
+    return super.setTimer(callback, delayMs > 1 ? delayMs - 0.5 : delayMs)
+  }
+}
+
+test('maxHold of several locks ends their renewal, also by a timer that is early', async () => {
+  const clock = new HastyClock()
+  const holdfast = await Holdfast.connect('memory:', { clock, lockWatchdogTimeout: 1_000 })
+  const lease = await holdfast.multiLock([holdfast.lock('a'), holdfast.lock('b')]).acquire({ maxHold: 100 })
+  const { signal } = lease
+  await clock.advance(99.9)
+  expect(signal.reason).toMatchObject({ reason: 'max-hold' })
+  await clock.advance(1_000)
+  expect(await holdfast.lock('a').isLocked()).toBe(false)
+  expect(await holdfast.lock('b').isLocked()).toBe(false)
+  await lease.release()
+})
+
+test('who listens to grants does not look at the lease: a loss that nobody sees is a warning', async () => {
+  const clock = new ManualClock()
+  const holdfast = await Holdfast.connect('memory:', { clock })
+  const warnings: string[] = []
+  const heard: unknown[] = []
+  const warned = ({ message }: Error) => warnings.push(message)
+  const granted = (event: unknown) => heard.push(event)
+  process.on('warning', warned)
+  subscribe('holdfast:acquire:granted', granted)
+  try {
+    await holdfast.multiLock([holdfast.lock('seats')]).acquire({ leaseTime: 100 })
+    await holdfast.redLock('votes', [holdfast]).acquire({ leaseTime: 100 })
+    await clock.advance(200)
+  } finally {
+    unsubscribe('holdfast:acquire:granted', granted)
+    process.off('warning', warned)
+  }
+  expect(heard).toMatchObject([{ holdCount: 1 }, { holdCount: 1 }])
+  for (const name of ['seats', 'votes'])
+    expect(warnings).toContainEqual(expect.stringContaining(`The lease of '${name}' was lost`))
+})
+
+test('after maxHold nothing inside enters several locks any more', async () => {
+  const clock = new ManualClock()
+  const holdfast = await Holdfast.connect('memory:', { clock })
+  const both = holdfast.multiLock([holdfast.lock('a'), holdfast.lock('b')])
+  let nested: unknown = 'not tried'
+  const work = both
+    .using({ maxHold: 1_000 }, async () => {
+      await clock.advance(2_000)
+      const trying = both.tryAcquire({ waitTime: 500 })
+      await clock.advance(600)
+      nested = await trying
+    })
+    .catch((error: unknown) => error)
+  expect(await work).toMatchObject({ reason: 'max-hold' })
+  expect(nested).toBeNull()
+})

@@ -1,0 +1,72 @@
+import { describe, expect, test } from 'vitest'
+import { ManualClock } from '../../../../src/util/clock.js'
+import { Hold, wallOffset } from '../../../../src/lease/hold/hold.js'
+
+const target = { type: 'read', name: 'catalogue', displayName: 'catalogue' } as const
+
+/** A hold whose server's word is good for 10 s only. */
+function grant(ttlMs: number) {
+  const clock = new ManualClock()
+  const hold = new Hold({
+    target,
+    owner: 'client:1',
+    sentOnce: true,
+    engine: 'memory',
+    clock,
+    drift: 0,
+    trustMs: 10_000,
+    acknowledgement: { sentAtMs: clock.now(), wallOffsetMs: wallOffset(clock), ttlMs },
+    onEnd: () => undefined,
+  })
+  const confirm = (ms: number, sentAtMs = clock.now()) => {
+    hold.acknowledge({ sentAtMs, wallOffsetMs: wallOffset(clock), ttlMs: ms })
+  }
+  return { clock, hold, confirm }
+}
+
+describe('a word of the server that is good for a time only', () => {
+  test('does not matter for shorter leases: nothing has to be asked again', () => {
+    const { hold } = grant(5_000)
+    expect([hold.deadlineMs, hold.renewable]).toEqual([4_998, false])
+  })
+
+  test('cuts the belief in longer ones, which have to be confirmed again and again', () => {
+    const { clock, hold, confirm } = grant(60_000)
+    expect([hold.deadlineMs, hold.renewable]).toEqual([9_998, true])
+    for (let at = 5_000; at < 50_000; at += 5_000) {
+      clock.block(5_000)
+      confirm(hold.ttlToRequest(1))
+      expect(hold.deadlineMs).toBe(at + 9_998)
+    }
+  })
+
+  test('asks for what is left of the lease, and ends with it', () => {
+    const { clock, hold, confirm } = grant(18_000)
+    clock.block(5_000)
+    expect(hold.ttlToRequest(1)).toBe(12_998)
+    confirm(hold.ttlToRequest(1))
+    clock.block(5_000)
+    expect(hold.ttlToRequest(1)).toBe(7_998)
+    confirm(hold.ttlToRequest(1))
+    expect(hold.deadlineMs).toBeGreaterThan(17_900)
+    expect(hold.deadlineMs).toBeLessThanOrEqual(17_998)
+    expect(hold.renewable).toBe(false)
+    clock.block(8_000)
+    expect(hold.held).toBe(false)
+  })
+
+  test('is never moved back by an answer to an older question', () => {
+    const { clock, hold, confirm } = grant(60_000)
+    clock.block(6_000)
+    confirm(50_000)
+    confirm(50_000, 3_000)
+    expect(hold.deadlineMs).toBe(15_998)
+  })
+
+  test('ends the belief when nothing is heard', () => {
+    const { clock, hold } = grant(60_000)
+    clock.block(9_998)
+    expect(hold.held).toBe(false)
+    expect(hold.lossReason).toBe('expired')
+  })
+})

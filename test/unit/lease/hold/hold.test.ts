@@ -1,0 +1,217 @@
+import fc from 'fast-check'
+import { describe, expect, test } from 'vitest'
+import { ManualClock } from '../../../../src/util/clock.js'
+import type { LossReason } from '../../../../src/errors.js'
+import { driftAllowance, Hold, wallOffset, type HoldLease } from '../../../../src/lease/hold/hold.js'
+
+const target = { type: 'lock', name: 'orders', displayName: 'orders' } as const
+
+const grant = (ttlMs = 10_000, clock = new ManualClock()) => {
+  const ended: Hold[] = []
+  const hold = new Hold({
+    target,
+    owner: 'client:1',
+    sentOnce: true,
+    engine: 'memory',
+    clock,
+    drift: 0.01,
+    acknowledgement: { sentAtMs: clock.now(), wallOffsetMs: wallOffset(clock), ttlMs },
+    onEnd: (over) => ended.push(over),
+  })
+  const confirm = (ms: number) => {
+    hold.acknowledge({ sentAtMs: clock.now(), wallOffsetMs: wallOffset(clock), ttlMs: ms })
+  }
+  return { clock, hold, ended, confirm }
+}
+
+const member = (maxHoldAtMs = Infinity): HoldLease & { readonly told: LossReason[] } => {
+  const told: LossReason[] = []
+  return { maxHoldAtMs, watched: false, told, onLost: (reason) => told.push(reason) }
+}
+
+describe('the deadline', () => {
+  test('is before the end of the TTL, counted from before the sending', () => {
+    const clock = new ManualClock()
+    clock.block(1_000)
+    const hold = new Hold({
+      target,
+      owner: 'client:1',
+      sentOnce: true,
+      engine: 'memory',
+      clock,
+      drift: 0.01,
+      acknowledgement: { sentAtMs: 300, wallOffsetMs: wallOffset(clock), ttlMs: 10_000 },
+      onEnd: () => undefined,
+    })
+    expect(hold.deadlineMs).toBe(300 + 10_000 - 102)
+  })
+
+  test('ends the hold by itself when it is looked at', () => {
+    const { clock, hold, ended } = grant()
+    clock.block(9_897)
+    expect([hold.held, hold.remainingMs]).toEqual([true, 1])
+    clock.block(1)
+    expect([hold.held, hold.remainingMs]).toEqual([false, 0])
+    expect(hold).toMatchObject({ state: 'lost', lossReason: 'expired' })
+    expect(ended).toEqual([hold])
+  })
+
+  test('moves on with a confirmation, and never back', () => {
+    const { clock, hold, confirm } = grant()
+    clock.block(5_000)
+    confirm(10_000)
+    expect(hold.deadlineMs).toBe(14_898)
+    confirm(1)
+    expect(hold.deadlineMs).toBe(14_898)
+    expect(hold.held).toBe(true)
+  })
+
+  test('is not brought back by a confirmation that comes past it', () => {
+    const { clock, hold, confirm } = grant(1_000)
+    clock.block(1_000)
+    confirm(10_000)
+    expect(hold).toMatchObject({ state: 'lost', lossReason: 'expired' })
+  })
+
+  test('leaves an allowance that is never more than half of the TTL', () => {
+    fc.assert(
+      fc.property(
+        fc.integer({ min: 1, max: 10 ** 9 }),
+        fc.double({ min: 0, max: 0.5, noNaN: true }),
+        (ttlMs, drift) => {
+          const allowance = driftAllowance(ttlMs, drift)
+          expect(allowance).toBeGreaterThan(0)
+          expect(allowance).toBeLessThanOrEqual(ttlMs / 2)
+        },
+      ),
+    )
+  })
+})
+
+describe('a machine that slept', () => {
+  test('puts the hold in doubt until it is confirmed, and may have slept for all that the clocks differ by', () => {
+    const { clock, hold, confirm } = grant()
+    clock.sleepMachine(102)
+    expect([hold.held, hold.doubtful]).toEqual([true, false])
+    clock.sleepMachine(1)
+    expect([hold.remainingMs, hold.doubtful]).toEqual([9_898 - 103, true])
+    clock.sleepMachine(9_794)
+    expect([hold.held, hold.remainingMs]).toEqual([true, 1])
+    clock.sleepMachine(1)
+    expect([hold.held, hold.remainingMs, hold.state]).toEqual([false, 0, 'held'])
+    confirm(10_000)
+    expect([hold.held, hold.doubtful]).toEqual([true, false])
+  })
+
+  test('makes the deadline from before meaningless: only what the server confirmed counts', () => {
+    const { clock, hold, confirm } = grant(60_000)
+    clock.sleepMachine(30_000)
+    confirm(10_000)
+    expect(hold.held).toBe(true)
+    expect(hold.remainingMs).toBe(10_000 - 102)
+  })
+
+  test('a short confirmation without sleep does not narrow what is allowed for clocks', () => {
+    const { clock, hold, confirm } = grant(60_000)
+    confirm(1)
+    clock.sleepMachine(500)
+    expect([hold.held, hold.doubtful]).toEqual([true, false])
+  })
+
+  test('is also known from elsewhere', () => {
+    const { hold, confirm } = grant()
+    hold.markDoubtful()
+    expect(hold.held).toBe(false)
+    confirm(5_000)
+    expect(hold.held).toBe(true)
+    expect(hold.remainingMs).toBe(5_000 - 52)
+  })
+})
+
+test('asks for a TTL that reaches at least to its own deadline', () => {
+  const { clock, hold } = grant(60_000)
+  expect(hold.ttlToRequest(90_000)).toBe(90_000)
+  expect(hold.ttlToRequest(1)).toBe(60_000 - 602)
+  clock.block(59_398.5)
+  expect(hold.ttlToRequest(0)).toBe(0)
+})
+
+describe('the end', () => {
+  test('by loss is told to every member, once, also to those that leave meanwhile', () => {
+    const { hold, ended } = grant()
+    const [one, two] = [member(), member()]
+    hold.join(one)
+    hold.join(two)
+    hold.lose('stolen')
+    hold.lose('expired')
+    hold.end()
+    expect([one.told, two.told]).toEqual([['stolen'], ['stolen']])
+    expect(hold).toMatchObject({ state: 'lost', lossReason: 'stolen' })
+    expect(ended).toHaveLength(1)
+  })
+
+  test('by release is not a loss any more', () => {
+    const { clock, hold, ended } = grant()
+    const one = member()
+    hold.join(one)
+    hold.end()
+    hold.lose('stolen')
+    clock.block(20_000)
+    expect(hold.held).toBe(false)
+    expect(one.told).toEqual([])
+    expect(hold).toMatchObject({ state: 'ended', lossReason: undefined })
+    expect(ended).toHaveLength(1)
+  })
+})
+
+test('the shortest maxHold of its members counts', () => {
+  const { hold } = grant()
+  const [short, long, none] = [member(50), member(80), member()]
+  for (const one of [none, short, long]) hold.join(one)
+  expect(hold.maxHoldAtMs).toBe(50)
+  expect(hold.remove(short)).toBe(false)
+  expect(hold.maxHoldAtMs).toBe(80)
+  expect(hold.remove(long)).toBe(false)
+  expect(hold.maxHoldAtMs).toBe(Infinity)
+  expect(hold.remove(none)).toBe(true)
+  expect(hold.remove(none)).toBe(true)
+})
+
+describe('commands of one owner', () => {
+  test('go out one after the other, also behind one that fails, and the last one last', async () => {
+    const { hold } = grant()
+    const order: string[] = []
+    const command =
+      (name: string, fails = false) =>
+      async () => {
+        order.push(`${name} out`)
+        await new Promise((resolve) => setImmediate(resolve))
+        order.push(`${name} in`)
+        if (fails) throw new Error(name)
+      }
+    const all = [
+      hold.enqueue(command('a')),
+      hold.enqueue(command('b', true)),
+      hold.enqueue(command('c')),
+      hold.enqueueLast(command('last')),
+    ]
+    const outcomes = await Promise.allSettled(all)
+    expect(outcomes.map(({ status }) => status)).toEqual(['fulfilled', 'rejected', 'fulfilled', 'fulfilled'])
+    expect(order).toEqual(['a', 'b', 'c', 'last'].flatMap((name) => [`${name} out`, `${name} in`]))
+  })
+
+  test('go out at once when nothing is under way', async () => {
+    const { hold } = grant()
+    let sent = 0
+    const send = () => {
+      sent += 1
+      return Promise.resolve()
+    }
+    await hold.enqueue(send)
+    const second = hold.enqueue(send)
+    expect(sent).toBe(2)
+    await second
+    void hold.enqueueLast(send)
+    expect(sent).toBe(3)
+  })
+})

@@ -1,0 +1,77 @@
+/** How a lease tells of its end: by its signal, its errors, and to tools that look for what is left open. */
+import { createHook } from 'node:async_hooks'
+import { afterEach, expect, it } from 'vitest'
+import { Holdfast, ManualClock, type ExclusiveLock } from '../../../../src/index.js'
+import { turns } from '../../../contract/together.js'
+
+const warnings: Error[] = []
+const onWarning = (warning: Error): void => {
+  warnings.push(warning)
+}
+process.on('warning', onWarning)
+afterEach(() => {
+  warnings.length = 0
+})
+
+const locks: readonly (readonly [string, (holdfast: Holdfast) => ExclusiveLock])[] = [
+  ['a lock', (holdfast) => holdfast.lock('x')],
+  ['a multi-lock', (holdfast) => holdfast.multiLock([holdfast.lock('x'), holdfast.lock('y')])],
+  ['a red lock', (holdfast) => holdfast.redLock('x', [holdfast])],
+]
+
+it.each(locks)('%s: its signal may have many listeners', async (_name, make) => {
+  const holdfast = await Holdfast.connect('memory:')
+  await make(holdfast).using(async ({ signal }) => {
+    for (let i = 0; i < 30; i++) signal.addEventListener('abort', () => undefined)
+    await turns()
+  })
+  await holdfast.close()
+  expect(warnings).toEqual([])
+})
+
+it.each(locks)('%s: a lease that runs out names the time that it had', async (_name, make) => {
+  const clock = new ManualClock()
+  const holdfast = await Holdfast.connect('memory:', { clock })
+  const work = make(holdfast).using({ leaseTime: 40 }, () => clock.advance(100))
+  await expect(work).rejects.toThrow(/its time of 40 ms ran out .*times are in milliseconds/)
+  const lease = await make(holdfast).acquire({ leaseTime: 5_000 })
+  const { signal } = lease
+  await clock.advance(6_000)
+  expect(() => {
+    lease.assertHeld()
+  }).toThrow(/its time of 5000 ms ran out before it was released\. Stop its work/)
+  expect(String(signal.reason)).toMatch(/its time of 5000 ms ran out/)
+  await make(holdfast).acquire({ leaseTime: 30 })
+  await clock.advance(100)
+  expect(warnings.map(({ message }) => message)).toContainEqual(
+    expect.stringMatching(
+      /was lost \(expired after its 30 ms\), and its holder never checked.*It was acquired at .*loss-words\.test\.ts:\d+/,
+    ),
+  )
+  await holdfast.close({ drain: 0 })
+})
+
+it('after a proper close nothing of it is left open, as Jest would say', async () => {
+  const open = new Map<number, string>()
+  const hook = createHook({
+    init: (id, type) => {
+      if (type.startsWith('Holdfast')) open.set(id, type)
+    },
+    destroy: (id) => {
+      open.delete(id)
+    },
+  }).enable()
+  const holdfast = await Holdfast.connect('memory:')
+  for (const [, make] of locks) {
+    const lease = await make(holdfast).acquire()
+    expect(lease.signal.aborted).toBe(false)
+    await lease.release()
+    expect(lease.signal.aborted).toBe(false)
+  }
+  expect([...open.values()]).toContain('HoldfastWatchdog')
+  await holdfast.close()
+  await holdfast.close()
+  await turns()
+  hook.disable()
+  expect([...open.values()]).toEqual([])
+})

@@ -1,0 +1,94 @@
+/** What `close()` says of leases that nobody gives back. */
+import { afterEach, expect, it } from 'vitest'
+import { Holdfast, ManualClock } from '../../../../src/index.js'
+
+const warnings: string[] = []
+const onWarning = (warning: Error & { code?: string }): void => {
+  if (warning.code === 'HOLDFAST_LEFT_OPEN') warnings.push(warning.message)
+}
+process.on('warning', onWarning)
+afterEach(() => {
+  warnings.length = 0
+})
+
+it('a lease and permits that are left open are named while closing waits for them', async () => {
+  const clock = new ManualClock()
+  const holdfast = await Holdfast.connect('memory:', { clock })
+  const lease = await holdfast.lock('ledger').acquire()
+  await holdfast.semaphore('seats', { permits: 2 }).acquire()
+  const closing = holdfast.close()
+  await clock.advance(900)
+  expect(warnings).toEqual([])
+  await clock.advance(200)
+  expect(warnings).toEqual([
+    expect.stringMatching(
+      /'ledger' at .*left-open\.test\.ts:\d+.*permits of 'seats' at .*left-open\.test\.ts:\d+:\d+\)?$/,
+    ),
+  ])
+  expect(lease.held).toBe(true)
+  await clock.advance(20_000)
+  await closing
+  expect(warnings).toHaveLength(1)
+})
+
+it('work in a callback is waited for without a word, and so is what is released in time', async () => {
+  const clock = new ManualClock()
+  const holdfast = await Holdfast.connect('memory:', { clock })
+  let end = (): void => undefined
+  const work = holdfast.lock('a').using(() => new Promise<void>((resolve) => (end = resolve)))
+  const lease = await holdfast.lock('b').acquire()
+  const closing = holdfast.close()
+  await lease.release()
+  await clock.advance(3_000)
+  end()
+  await work
+  await clock.advance(10)
+  await closing
+  expect(warnings).toEqual([])
+})
+
+it('a close at any moment on the way to the work is told as one', async () => {
+  const outcomes = new Set<unknown>()
+  for (let moment = 0; moment < 40; moment++) {
+    const holdfast = await Holdfast.connect('memory:', { clock: new ManualClock() })
+    const work = holdfast.lock('a').using(() => 'done')
+    for (let i = 0; i < moment; i++) await null
+    await holdfast.close({ drain: 0 })
+    outcomes.add(await work.catch((error: unknown) => (error as { code: unknown }).code))
+  }
+  // The work may have been under way: then its lease was lost.
+  expect([...outcomes].sort()).toEqual(['HOLDFAST_CLOSED', 'HOLDFAST_LEASE_LOST', 'done'])
+})
+
+it('who changes the options of a call that waits changes nothing', async () => {
+  const clock = new ManualClock()
+  const holdfast = await Holdfast.connect('memory:', { clock })
+  const semaphore = holdfast.permitSemaphore('seats', { permits: 1 })
+  await holdfast.lock('a').acquire()
+  await semaphore.acquire()
+  const options = { waitTime: 50 }
+  const calls = [holdfast.lock('a').acquire(options), semaphore.acquire(options)]
+  options.waitTime = NaN
+  const told = Promise.all(calls.map((call) => call.catch((error: unknown) => String(error))))
+  await clock.advance(200)
+  for (const each of await told) expect(each).toMatch(/^WaitTimeoutError: .* after waiting 50 ms$/)
+})
+
+it.concurrent.for([
+  ['a lease', /'stopped' at .*left-open\.test\.ts/],
+  ['running work', /running work/],
+] as const)('close() on a stopped clock says that it waits for %s', async ([what, named], { expect }) => {
+  const heard: string[] = []
+  const listener = ({ message }: Error) => named.test(message) && heard.push(message)
+  process.on('warning', listener)
+  const holdfast = await Holdfast.connect('memory:', { clock: new ManualClock() })
+  const lease = await holdfast.lock('stopped').acquire()
+  if (what === 'running work') void lease.run(() => new Promise(() => undefined))
+  const closing = holdfast.close()
+  await expect
+    .poll(() => heard, { timeout: 20_000 })
+    .toEqual([expect.stringMatching(/advance the clock.*drain: 0/)])
+  process.off('warning', listener)
+  await holdfast.close({ drain: 0 })
+  await closing
+})

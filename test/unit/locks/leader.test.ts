@@ -1,0 +1,125 @@
+/** Who leads, when terms are lost and servers are away. */
+import { expect, it } from 'vitest'
+import { EngineError } from '../../../src/engine/engine.js'
+import { MemoryEngine } from '../../../src/stores/memory/engine.js'
+import { Runtime } from '../../../src/lease/runtime.js'
+import { LeaderElection } from '../../../src/locks/leader.js'
+import { resolveHoldfastOptions, type HoldfastOptions } from '../../../src/options/options.js'
+import { stage, unavailable, watched } from '../../support/staged-engine.js'
+
+const TARGET = { type: 'leader', name: 'x', displayName: 'x' } as const
+
+function election(options?: HoldfastOptions) {
+  const scene = stage(options)
+  const { clock, store } = scene
+  const operator = new LeaderElection(
+    new Runtime(new MemoryEngine(store), resolveHoldfastOptions({ clock })),
+    TARGET,
+  )
+  const pause = (ms: number): Promise<void> =>
+    new Promise((resolve) => {
+      clock.setTimer(resolve, ms)
+    })
+  return { ...scene, pause, operator, leader: new LeaderElection(scene.runtime, TARGET) }
+}
+
+it.each(['returns', 'throws'])('work that %s before its loss is noticed is begun again', async (how) => {
+  const { clock, pause, operator, leader } = election()
+  let runs = 0
+  const leading = watched(
+    leader.run(async () => {
+      runs += 1
+      await pause(2_000)
+      if (runs === 1 && how === 'throws') throw new Error('refused by the guard')
+      return runs
+    }),
+  )
+  await clock.advance(500)
+  await operator.forceRelease()
+  await clock.advance(20_000)
+  expect(leading).toEqual({ settled: true, value: 2 })
+})
+
+it('the next term is campaigned for while replicas are away', async () => {
+  const { clock, engine, pause, operator, leader } = election()
+  let runs = 0
+  const leading = watched(
+    leader.run(async ({ signal }) => {
+      runs += 1
+      while (runs === 1 && !signal.aborted) await pause(100)
+      return runs
+    }),
+  )
+  await clock.advance(500)
+  engine.direction = async (operation, run) => {
+    const reply = await run()
+    if (!operation.op.endsWith('.acquire') || clock.now() > 60_000) return reply
+    await pause(20)
+    const shortfall = { acks: 0, wanted: 1 }
+    throw new EngineError('0 of 1 confirmed it', { kind: 'unavailable', outcome: 'unknown', shortfall })
+  }
+  await operator.forceRelease()
+  await clock.advance(100_000)
+  expect(leading).toEqual({ settled: true, value: 2 })
+})
+
+it('a server that is away is not asked without a pause', async () => {
+  const { clock, engine, pause, operator, leader } = election()
+  void leader.run({ waitTime: 0 }, async ({ signal }) => {
+    while (!signal.aborted) await pause(100)
+  })
+  await clock.advance(500)
+  let asked = 0
+  engine.direction = ({ op }, run) => {
+    if (!op.endsWith('.acquire')) return run()
+    asked += 1
+    // So that the test ends if there is none.
+    return asked > 1_000 ? run() : unavailable('not-applied')
+  }
+  await operator.forceRelease()
+  await clock.advance(20_000)
+  expect(asked).toBeGreaterThan(2)
+  expect(asked).toBeLessThan(40)
+})
+
+it('a term has no end, whatever maxHold locks have', async () => {
+  const { clock, leader } = election({ maxHold: 60_000 })
+  const term = await leader.campaign()
+  await clock.advance(120_000)
+  expect(term.held).toBe(true)
+})
+
+it('who leaves the changes does not wait for the next one', async () => {
+  const { clock, leader, engine } = election()
+  const changes = leader.observe()
+  await changes.next()
+  const next = watched(changes.next())
+  const left = watched(Promise.resolve(changes.return?.()))
+  await clock.advance(0)
+  expect([next.value, left.value]).toEqual([
+    { done: true, value: undefined },
+    { done: true, value: undefined },
+  ])
+  const before = engine.asked.length
+  await clock.advance(60_000)
+  expect(engine.asked).toHaveLength(before)
+})
+
+it.each(['its signal', 'closing'])('%s ends the pause between two campaigns at once', async (how) => {
+  const { clock, engine, runtime, pause, operator, leader } = election()
+  const ending = new AbortController()
+  const leading = watched(
+    leader.run({ waitTime: 0, signal: ending.signal }, async ({ signal }) => {
+      while (!signal.aborted) await pause(100)
+    }),
+  )
+  await clock.advance(500)
+  engine.direction = ({ op }, run) => (op.endsWith('.acquire') ? unavailable('not-applied') : run())
+  await operator.forceRelease()
+  await clock.advance(20_000)
+  expect(leading.settled).toBe(false)
+  if (how === 'closing') void runtime.close()
+  else ending.abort()
+  await clock.advance(0)
+  expect(leading).toMatchObject({ error: { name: how === 'closing' ? 'ClosedError' : 'AbortError' } })
+})

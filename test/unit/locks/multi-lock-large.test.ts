@@ -1,0 +1,110 @@
+/** Multi-locks with thousands of members: no deep stack, no quadratic work, no flood of commands. */
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { Holdfast, ManualClock, type MultiLock } from '../../../src/index.js'
+import { MemoryEngine } from '../../../src/stores/memory/engine.js'
+import { ConcurrencyLimiter } from '../../../src/lease/groups/concurrency-limiter.js'
+import { HeldLease } from '../../../src/lease/hold/lease.js'
+
+async function open(size: number, kind: 'lock' | 'fencedLock' = 'lock') {
+  const holdfast = await Holdfast.connect('memory:', { clock: new ManualClock() })
+  onTestFinished(() => holdfast.close({ drain: 0 }))
+  const locks = Array.from({ length: size }, (_, i) => holdfast[kind](`lock:${String(i)}`))
+  return { holdfast, locks, multi: holdfast.multiLock(locks) }
+}
+
+test('runs a callback under 5,000 locks, and re-enters any of them without a warning', async () => {
+  const warn = vi.spyOn(process, 'emitWarning')
+  onTestFinished(() => warn.mockRestore())
+  const { holdfast, locks, multi } = await open(5_000)
+  await multi.using(async () => {
+    for (const lock of [locks[0], locks[2_500], locks.at(-1)])
+      expect(await lock?.tryUsing((lease) => lease.holdCount)).toEqual({ acquired: true, value: 2 })
+  })
+  expect(warn).not.toHaveBeenCalled()
+  expect(holdfast.stats().held).toBe(0)
+})
+
+/** Counts how often `work` reads a lock's name or a lease's state. */
+async function readsBy(size: number, work: (multi: MultiLock, holdfast: Holdfast) => Promise<unknown>) {
+  const { holdfast, locks } = await open(size)
+  let reads = 0
+  for (const lock of locks) {
+    const { target } = (lock as unknown as { asMember: { target: { name: string } } }).asMember
+    const { name } = target
+    Object.defineProperty(target, 'name', { get: () => (reads++, name) })
+  }
+  const live = vi.spyOn(HeldLease.prototype, 'live', 'get')
+  try {
+    await work(holdfast.multiLock(locks), holdfast)
+    return reads + live.mock.calls.length
+  } finally {
+    live.mockRestore()
+  }
+}
+
+test.each<[string, Parameters<typeof readsBy>[1]]>([
+  ['taking', (multi) => multi.using(() => undefined)],
+  [
+    're-entering',
+    (multi) =>
+      multi.using(async () => {
+        await multi.using(() => undefined)
+      }),
+  ],
+  ['re-entering by within', async (multi) => multi.acquire({ within: await multi.acquire() })],
+  ['losing', async (multi, holdfast) => multi.acquire().then(() => holdfast.close({ drain: 0 }))],
+])('%s ten times the locks costs ten times the work', async (_title, work) => {
+  expect((await readsBy(400, work)) / (await readsBy(40, work))).toBeLessThan(11)
+})
+
+test('abbreviates its name in error messages, and keeps it whole in the field `lock`', async () => {
+  const { multi } = await open(2_000)
+  const lease = await multi.acquire()
+  await lease.release()
+  const error: unknown = await lease.extend(1_000).catch((reason: unknown) => reason)
+  expect(error).toMatchObject({ lock: multi.name })
+  expect(String(error)).toMatch(/'lock:0 \+ lock:1 \+ .*… \(\d+ characters\)'/)
+  expect(String(error).length).toBeLessThan(1_000)
+})
+
+test('has at most 100 commands in flight for its members', async () => {
+  const { multi } = await open(250, 'fencedLock')
+  let [inFlight, peak] = [0, 0]
+  const execute = Reflect.get<MemoryEngine, 'execute'>(MemoryEngine.prototype, 'execute')
+  const spy = vi.spyOn(MemoryEngine.prototype, 'execute')
+  onTestFinished(() => spy.mockRestore())
+  spy.mockImplementation(function (this: MemoryEngine, operation, delivery) {
+    peak = Math.max(peak, ++inFlight)
+    return execute.call(this, operation, delivery).finally(() => inFlight--)
+  })
+  const lease = await multi.acquire({ leaseTime: 10_000 })
+  await lease.extend(20_000)
+  expect(await multi.remainingTime()).toBe(20_000)
+  expect(await lease.release()).toBe('released')
+  expect(await multi.isLocked()).toBe(false)
+  expect(peak).toBe(100)
+})
+
+test.each([
+  ['rejects', () => Promise.reject(new Error('down'))],
+  ['resolves to a failure', () => Promise.resolve('unknown')],
+])('starts all waiting commands once one %s', async (_title, fail) => {
+  const pacer = new ConcurrencyLimiter()
+  const hang = vi.fn(() => new Promise(() => undefined))
+  const first = pacer.run<string>(fail, 1, (outcome) => outcome === 'unknown')
+  for (let i = 0; i < 300; i++) void pacer.run(hang)
+  expect(hang).toHaveBeenCalledTimes(99)
+  await first.catch(() => undefined)
+  expect(hang).toHaveBeenCalledTimes(300)
+})
+
+test('runs a callback under a red lock of 51 members inside a multi-lock', async () => {
+  const members = await Promise.all(Array.from({ length: 51 }, async () => (await open(1)).holdfast))
+  const { holdfast, multi } = await open(2)
+  const red = holdfast.redLock('red', members)
+  await holdfast.multiLock([multi, red]).using(async (lease) => {
+    await red.using({ waitTime: 0 }, () => undefined)
+    await red.using({ within: lease }, () => undefined)
+  })
+  expect(await red.isLocked()).toBe(false)
+})

@@ -1,0 +1,28 @@
+import fc from 'fast-check'
+import { expect, test } from 'vitest'
+import { formatTableName, resolveDatabase } from '../../../src/options/database-options.js'
+import { Holdfast } from '../../../src/index.js'
+
+test('the option table accepts every name that Holdfast prints', () => {
+  const part = fc.string({ minLength: 1, unit: fc.constantFrom(...'aZ0_-. "`\'?$é'.split('')) })
+  fc.assert(
+    fc.property(fc.record({ schema: part, name: part }, { requiredKeys: ['name'] }), (table) => {
+      expect(resolveDatabase({ table: formatTableName(table) }).table).toEqual(table)
+    }),
+    { seed: 33 },
+  )
+})
+
+test.each(['', 'a.b.c', 'my-app.locks', '"a', '""', '"a"b"', '"a\0"', 'locks\n', '.a'])(
+  'refuses the table %j',
+  (table) => {
+    expect(() => resolveDatabase({ table })).toThrow(/^table must be a name or schema\.name/)
+  },
+)
+
+test('lockTable() is undefined on a store without a table, and rejects after close()', async () => {
+  const holdfast = await Holdfast.connect('memory:')
+  expect(await holdfast.lockTable()).toBeUndefined()
+  await holdfast.close()
+  await expect(holdfast.lockTable()).rejects.toMatchObject({ code: 'HOLDFAST_CLOSED' })
+})

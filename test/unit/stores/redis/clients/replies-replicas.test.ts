@@ -1,0 +1,39 @@
+/** What servers say of their replicas in INFO, as seen on Redis 7.0 and 8.6 and on Valkey 9. */
+import { describe, expect, it } from 'vitest'
+import { parseInfoFields } from '../../../../../src/stores/redis/clients/replies.js'
+import { listedReplicas } from '../../../../../src/engine/replicas.js'
+
+const listed = (...lines: readonly string[]) =>
+  listedReplicas(
+    parseInfoFields(['# Replication', 'role:master', ...lines, 'repl_backlog_size:1048576'].join('\r\n')),
+  )
+
+describe('replicas in INFO', () => {
+  it('are online once they follow', () => {
+    const line = 'ip=10.0.0.2,port=6379,state=online,offset=740,lag=0'
+    expect(listed('connected_slaves:2', `slave0:${line}`, `slave1:${line},type=replica`)).toEqual({
+      online: 2,
+      syncing: [],
+    })
+  })
+
+  it.each(['wait_bgsave', 'send_bulk', 'send_bulk_and_stream', 'bg_transfer'])(
+    'are behind in %s',
+    (state) => {
+      expect(listed('connected_slaves:1', `slave0:ip=a,port=1,state=${state},offset=0,lag=0`)).toEqual({
+        online: 0,
+        syncing: ['a:1'],
+      })
+    },
+  )
+
+  it('are one where Valkey has two lines, and none where only a copy is taken', () => {
+    const twice = [
+      'wait_bgsave,offset=0,lag=0,type=rdb-channel',
+      'bg_transfer,offset=0,lag=0,type=main-channel',
+    ]
+    const lines = twice.map((rest, n) => `slave${String(n)}:ip=a,port=1,state=${rest}`)
+    expect(listed('connected_slaves:2', ...lines).syncing).toEqual(['a:1'])
+    expect(listed('connected_slaves:1')).toEqual({ online: 0, syncing: [] })
+  })
+})

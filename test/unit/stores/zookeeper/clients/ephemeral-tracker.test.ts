@@ -1,0 +1,62 @@
+import { setImmediate as tick } from 'node:timers/promises'
+import { expect, it } from 'vitest'
+import { ZooKeeperError } from '../../../../../src/stores/zookeeper/clients/errors.js'
+import { EphemeralTracker } from '../../../../../src/stores/zookeeper/clients/ephemeral-tracker.js'
+import type { MultiOp } from '../../../../../src/stores/zookeeper/clients/session.js'
+
+const NODE = '/job/lock-0000000007'
+const create = (): MultiOp => ({
+  op: 'create',
+  path: '/job/lock-',
+  data: Buffer.alloc(0),
+  mode: 'ephemeral-sequential',
+})
+const lost = new ZooKeeperError('ConnectionLoss', 'lost', { outcome: 'unknown' })
+
+type Write = readonly [readonly MultiOp[], ZooKeeperError | 'applied' | 'in flight']
+const created: Write = [[create()], 'applied']
+const remove: MultiOp = { op: 'delete', path: NODE }
+
+async function record(own: EphemeralTracker, [steps, outcome]: Write): Promise<void> {
+  const reply = new Promise<{ path: string }[]>((resolve, reject) => {
+    if (outcome === 'applied') resolve([{ path: NODE }])
+    else if (outcome !== 'in flight') reject(outcome)
+  })
+  own.track(steps, reply)
+  await tick()
+}
+
+it.each<[string, readonly Write[], boolean]>([
+  ['was created', [created], false],
+  ['is being created', [[[create()], 'in flight']], false],
+  ['may have been created', [[[create()], lost]], false],
+  ['may have been deleted', [created, [[remove], lost]], false],
+  ['could not be deleted', [created, [[remove], new ZooKeeperError('NoAuth', 'refused')]], false],
+  ['was deleted', [created, [[remove], 'applied']], true],
+  [
+    'another client had deleted',
+    [
+      created,
+      [
+        [
+          { op: 'check', path: '/other' },
+          { op: 'check', path: NODE },
+        ],
+        new ZooKeeperError('NoNode', 'gone', { opIndex: 1 }),
+      ],
+    ],
+    true,
+  ],
+])('judges whether a listed node that %s was restored', async (_case, writes, isRestored) => {
+  const own = new EphemeralTracker()
+  for (const write of writes) await record(own, write)
+  expect(own.audit()([NODE])).toEqual(isRestored ? [NODE] : [])
+})
+
+it('adopts the node of a lost create, and recognises it after its deletion', async () => {
+  const own = new EphemeralTracker()
+  await record(own, [[create()], lost])
+  expect([own.audit()([NODE]), own.audit()([NODE])]).toEqual([[], []])
+  await record(own, [[remove], 'applied'])
+  expect(own.audit()([NODE])).toEqual([NODE])
+})

@@ -1,0 +1,150 @@
+import fc from 'fast-check'
+import { describe, expect, it } from 'vitest'
+import {
+  FrameSplitter,
+  JuteReader,
+  JuteWriter,
+  MAX_FRAME_BYTES,
+} from '../../../../../src/stores/zookeeper/clients/jute.js'
+
+type Value =
+  | { readonly type: 'int'; readonly value: number }
+  | { readonly type: 'long'; readonly value: bigint }
+  | { readonly type: 'bool'; readonly value: boolean }
+  | { readonly type: 'buffer'; readonly value: Buffer }
+  | { readonly type: 'string'; readonly value: string }
+  | { readonly type: 'strings'; readonly value: readonly string[] }
+
+const text = fc.string({ unit: 'binary' }).filter((one) => one.isWellFormed())
+const values: fc.Arbitrary<readonly Value[]> = fc.array(
+  fc.oneof(
+    fc.record({ type: fc.constant('int' as const), value: fc.integer() }),
+    fc.record({
+      type: fc.constant('long' as const),
+      value: fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }),
+    }),
+    fc.record({ type: fc.constant('bool' as const), value: fc.boolean() }),
+    fc.record({
+      type: fc.constant('buffer' as const),
+      value: fc.uint8Array({ maxLength: 600 }).map((bytes) => Buffer.from(bytes)),
+    }),
+    fc.record({ type: fc.constant('string' as const), value: text }),
+    fc.record({ type: fc.constant('strings' as const), value: fc.array(text) }),
+  ),
+)
+
+function write(to: JuteWriter, { type, value }: Value): void {
+  switch (type) {
+    case 'int':
+      to.int(value)
+      return
+    case 'long':
+      to.long(value)
+      return
+    case 'bool':
+      to.bool(value)
+      return
+    case 'buffer':
+      to.buffer(value)
+      return
+    case 'string':
+      to.string(value)
+      return
+    case 'strings':
+      to.strings(value)
+  }
+}
+
+function frameOf(written: readonly Value[]): Buffer {
+  const writer = new JuteWriter()
+  for (const value of written) write(writer, value)
+  return writer.frame()
+}
+
+function readBack(frame: Buffer, written: readonly Value[]): unknown[] {
+  const reader = new JuteReader(frame)
+  return written.map(({ type }) => reader[type]())
+}
+
+/** The same bytes in pieces of these lengths, and the rest. */
+function piecesOf(bytes: Buffer, lengths: readonly number[]): Buffer[] {
+  const pieces: Buffer[] = []
+  let at = 0
+  for (const length of lengths) pieces.push(bytes.subarray(at, (at += length)))
+  return [...pieces, bytes.subarray(at)]
+}
+
+describe('the values of a frame', () => {
+  it('are read as they were written, however the bytes come', () => {
+    fc.assert(
+      fc.property(fc.array(values, { maxLength: 5 }), fc.array(fc.nat(50)), (messages, lengths) => {
+        const splitter = new FrameSplitter()
+        const bytes = Buffer.concat(messages.map(frameOf))
+        const frames = piecesOf(bytes, lengths).flatMap((piece) => splitter.push(piece))
+        expect(frames.map((frame, i) => readBack(frame.bytes, messages[i] ?? []))).toEqual(
+          messages.map((message) => message.map(({ value }) => value)),
+        )
+      }),
+    )
+  })
+
+  it('are refused where the frame is too short for them', () => {
+    fc.assert(
+      fc.property(values, fc.nat(), (written, cut) => {
+        const frame = frameOf(written).subarray(4)
+        fc.pre(frame.length > 0)
+        expect(() => readBack(frame.subarray(0, cut % frame.length), written)).toThrow(/damaged/)
+      }),
+    )
+  })
+
+  it('are a number as long as that is exact', () => {
+    const numbers = [0, 1, -1, 2 ** 32, 2 ** 53 - 1, -(2 ** 53) + 1]
+    const written = numbers.map((value) => ({ type: 'long', value: BigInt(value) }) as const)
+    const reader = new JuteReader(frameOf(written).subarray(4))
+    expect(numbers.map(() => reader.number())).toEqual(numbers)
+  })
+
+  it('do not let a length decide how much memory is taken', () => {
+    const many = new JuteWriter()
+      .int(2 ** 31 - 1)
+      .frame()
+      .subarray(4)
+    expect(() => new JuteReader(many).strings()).toThrow(/damaged/)
+    expect(() => new JuteReader(many).buffer()).toThrow(/damaged/)
+  })
+})
+
+it('keeps only the header of an oversized frame, wherever the chunks end', () => {
+  const text = (value: string): Buffer => frameOf([{ type: 'string', value }])
+  const oversized = new JuteWriter()
+    .int(7)
+    .long(8n)
+    .int(0)
+    .buffer(Buffer.alloc(MAX_FRAME_BYTES, 0xff))
+    .frame()
+  const bytes = Buffer.concat([text('before'), oversized, text('after')])
+  const lengths = fc.array(fc.nat(12), { maxLength: 6 })
+  fc.assert(
+    fc.property(lengths, lengths, (first, last) => {
+      const splitter = new FrameSplitter()
+      const pieces = [...piecesOf(bytes.subarray(0, -30), first), ...piecesOf(bytes.subarray(-30), last)]
+      const frames = pieces.flatMap((piece) => splitter.push(piece))
+      expect(frames.map((frame) => [frame.size, frame.bytes.toString('hex')])).toEqual([
+        [10, text('before').toString('hex', 4)],
+        [oversized.length - 4, oversized.toString('hex', 4, 20)],
+        [9, text('after').toString('hex', 4)],
+      ])
+    }),
+    { numRuns: 40, seed: 35 },
+  )
+})
+
+describe('a stream that is not from ZooKeeper', () => {
+  it.each(['HTTP/1.1 400 Bad Request', '\xff\xff\xff\xff', '-ERR unknown command'])(
+    'is refused: %j',
+    (answer) => {
+      expect(() => new FrameSplitter().push(Buffer.from(answer, 'latin1'))).toThrow(/not from ZooKeeper/)
+    },
+  )
+})

@@ -1,0 +1,68 @@
+import { expect, it } from 'vitest'
+import { ServerList } from '../../../../../src/stores/zookeeper/clients/server-list.js'
+import { resolveNames } from '../../../../support/zookeeper/dns.js'
+
+const [A, B, C] = ['127.0.0.1', '127.0.0.2', '127.0.0.3']
+const listOf = (...hosts: string[]): ServerList =>
+  new ServerList(hosts.map((host) => ({ host, port: 2_181 })))
+
+/** Fails every address until the list backs off, and returns them in order. */
+async function round(list: ServerList): Promise<string[]> {
+  const tried: string[] = []
+  do tried.push(await list.next(50).then(({ ip }) => ip, String))
+  while (list.recordFailure() === 0)
+  return tried
+}
+
+it.each([[[A, B, C]], [['all.test']]])(
+  'tries every address of %j, starting at a random one',
+  async (hosts) => {
+    resolveNames({ 'all.test': [A, B, C, A] })
+    const rounds = await Promise.all(Array.from({ length: 100 }, () => round(listOf(...hosts))))
+    for (const tried of rounds) expect([...tried].sort()).toEqual([A, B, C])
+    expect(new Set(rounds.map(([first]) => first)).size).toBe(3)
+  },
+)
+
+it('resolves a name again in each round, and tries IPv4 first', async () => {
+  const records = { 'all.test': [A] }
+  resolveNames(records)
+  const list = listOf('all.test')
+  expect(await round(list)).toEqual([A])
+  records['all.test'] = ['::1', B]
+  expect(await round(list)).toEqual([B, '::1'])
+  expect(list.size).toBe(2)
+})
+
+it('after a working connection fails, resolves again and tries its address last', async () => {
+  const records = { 'all.test': [A, B] }
+  resolveNames(records)
+  const list = listOf('all.test')
+  const { ip } = await list.next(50)
+  list.recordSuccess()
+  records['all.test'] = [ip, C]
+  list.recordFailure()
+  expect(await round(list)).toEqual([C, ip])
+})
+
+it('moves on when a lookup fails or times out', async () => {
+  resolveNames({ 'slow.test': 'silent' })
+  expect((await round(listOf('slow.test', 'gone.test', A))).sort()).toEqual([
+    A,
+    'Error: getaddrinfo ENOTFOUND gone.test',
+    'Error: the DNS lookup of slow.test timed out after 50 ms',
+  ])
+})
+
+it('backs off after each failed round, longer each time, up to a second', () => {
+  const list = listOf(A, B, C)
+  const pauses = Array.from({ length: 60 }, () => list.recordFailure())
+  expect(pauses.filter((ms) => ms === 0)).toHaveLength(40)
+  const [first = 0, ...more] = pauses.filter((ms) => ms > 0)
+  expect(first).toBeLessThanOrEqual(50)
+  expect(more.at(-1)).toBeGreaterThanOrEqual(500)
+  expect(Math.max(...more)).toBeLessThanOrEqual(1_000)
+  list.recordSuccess()
+  expect([list.recordFailure(), list.recordFailure()]).toEqual([0, 0])
+  expect(list.recordFailure()).toBeLessThanOrEqual(50)
+})
