@@ -1,0 +1,232 @@
+/** `nesting: 'within'`: only `lease.run` and the option `within` enter a lock again. */
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
+import { Holdfast, ManualClock, type ExclusiveLock, type HoldfastOptions } from '../../../../src/index.js'
+import { Door, turns } from '../../../contract/together.js'
+import { watched } from '../../../support/staged-engine.js'
+
+const WITHIN = { nesting: 'within' } as const
+const warnings: { readonly code: string; readonly message: string }[] = []
+const opened: Holdfast[] = []
+let clock = new ManualClock()
+
+beforeEach(() => {
+  clock = new ManualClock()
+  vi.spyOn(process, 'emitWarning').mockImplementation((message: unknown, options: unknown) => {
+    warnings.push({ code: (options as { code: string }).code, message: String(message) })
+  })
+})
+
+afterEach(async () => {
+  vi.restoreAllMocks()
+  warnings.length = 0
+  for (const holdfast of opened.splice(0)) await holdfast.close({ drain: 0 })
+})
+
+async function open(options: HoldfastOptions = WITHIN): Promise<Holdfast> {
+  const holdfast = await Holdfast.connect('memory:', { clock, ...options })
+  opened.push(holdfast)
+  return holdfast
+}
+
+describe('enters again', () => {
+  it('inside of lease.run, and inside of what enters there, at any depth', async () => {
+    const lock = (await open()).lock('x')
+    const counts = await lock.using((lease) =>
+      lease.run(() =>
+        lock.using((second) => lock.using((third) => [second.owner === lease.owner, third.holdCount])),
+      ),
+    )
+    expect(counts).toEqual([true, 3])
+    expect(warnings).toEqual([])
+  })
+
+  it('inside of what was entered in lease.run, when that lease is released before', async () => {
+    const lock = (await open()).lock('x')
+    const lease = await lock.acquire()
+    const [entered, released] = [new Door(), new Door()]
+    const child = lease.run(() =>
+      lock.using(async () => {
+        entered.open()
+        await released.opened
+        return lock.tryUsing(({ holdCount }) => holdCount)
+      }),
+    )
+    await entered.opened
+    await lease.release()
+    released.open()
+    expect(await child).toEqual({ acquired: true, value: 2 })
+  })
+
+  it('a lease that is named, but not what is called under that without a name', async () => {
+    const lock = (await open()).lock('x')
+    await lock.using(async (lease) => {
+      const inner = await lock.tryUsing({ within: lease }, async ({ owner }) => [
+        owner,
+        await lock.tryAcquire(),
+      ])
+      expect(inner).toEqual({ acquired: true, value: [lease.owner, null] })
+    })
+  })
+
+  it('in the callbacks of a watch under the lock', async () => {
+    const holdfast = await open()
+    const lock = holdfast.lock('x')
+    const entered = new Promise((resolve) => {
+      const onChange = (): void => {
+        resolve(lock.tryUsing(({ holdCount }) => holdCount))
+      }
+      const watch = holdfast.watch('y', { under: lock, onChange })
+      void watch.ready.then(() => holdfast.lock('y').acquire())
+    })
+    const call = watched(entered)
+    for (let i = 0; i < 10 && !call.settled; i++) await clock.advance(1_000)
+    expect(call.value).toEqual({ acquired: true, value: 2 })
+  })
+})
+
+describe('keeps out', () => {
+  it('a nested use by mistake: it is told so after a second, once for each place, and goes on waiting', async () => {
+    const lock = (await open()).lock('x')
+    const nest = async (): Promise<unknown> =>
+      lock.using(async () => {
+        const nested = watched(lock.acquire({ waitTime: 5_000 }))
+        await clock.advance(999)
+        const before = warnings.length
+        await clock.advance(2)
+        const after = warnings.length
+        await clock.advance(5_000)
+        expect(nested.error).toMatchObject({ code: 'HOLDFAST_WAIT_TIMEOUT' })
+        return [before, after]
+      })
+    expect(await nest()).toEqual([0, 1])
+    expect(await nest()).toEqual([1, 1])
+    expect(warnings).toMatchObject([{ code: 'HOLDFAST_SELF_WAIT' }])
+    expect(warnings[0]?.message.match(/nesting-within\.test\.[jt]s:\d+:\d+/g)).toHaveLength(2)
+  })
+
+  it('a call that goes on to wait for somebody else without a word', async () => {
+    const lock = (await open()).lock('x')
+    const [firstLeaves, secondLeaves] = [new Door(), new Door()]
+    const calls: ReturnType<typeof watched>[] = []
+    const first = lock.using(async () => {
+      await firstLeaves.opened
+      calls.push(watched(lock.using(() => 0)))
+      await clock.advance(900)
+    })
+    await turns()
+    const second = lock.using(() => secondLeaves.opened)
+    firstLeaves.open()
+    await first
+    await clock.advance(3_000)
+    expect(calls[0]?.settled).toBe(false)
+    secondLeaves.open()
+    await second
+    await clock.advance(1_000)
+    expect(calls[0]?.settled).toBe(true)
+    expect(warnings).toEqual([])
+  })
+
+  it('where a single lock says so, of any kind', async () => {
+    const holdfast = await open({})
+    const locks: Record<string, (options?: { nesting: 'within' }) => ExclusiveLock> = {
+      lock: (options) => holdfast.lock('lock', options),
+      fair: (options) => holdfast.fairLock('fair', options),
+      fenced: (options) => holdfast.fencedLock('fenced', options),
+      spin: (options) => holdfast.spinLock('spin', options),
+      write: (options) => holdfast.readWriteLock('rw', options).write,
+      red: (options) => holdfast.redLock('red', [holdfast], options),
+      multi: (options) => holdfast.multiLock([holdfast.lock('a', options), holdfast.lock('b', options)]),
+    }
+    for (const [kind, make] of Object.entries(locks)) {
+      const nested = async (lock: ExclusiveLock): Promise<boolean> =>
+        lock.using(async () => (await lock.tryUsing(() => 0)).acquired)
+      expect([kind, await nested(make()), await nested(make(WITHIN))]).toEqual([kind, true, false])
+    }
+    expect(warnings).toEqual([])
+  })
+
+  it('or lets in where a single lock says so', async () => {
+    const lock = (await open()).lock('x', { nesting: 'context' })
+    expect(await lock.using(() => lock.tryUsing(({ holdCount }) => holdCount))).toEqual({
+      acquired: true,
+      value: 2,
+    })
+  })
+
+  it('a read from the own write, but not from the own read', async () => {
+    const { read, write } = (await open()).readWriteLock('x')
+    expect(await write.using(async () => await read.tryUsing(() => 0))).toEqual({ acquired: false })
+    expect(await read.using(async () => await read.tryUsing(() => 0))).toEqual({ acquired: true, value: 0 })
+  })
+
+  it('no read inside of a read for the sake of a writer, who waits for both', async () => {
+    const { read, write } = (await open()).readWriteLock('x')
+    await read.using(async () => {
+      const writing = watched(write.using({ waitTime: 2_000 }, () => 0))
+      await clock.advance(100)
+      expect(await read.tryUsing(() => 0)).toEqual({ acquired: true, value: 0 })
+      await clock.advance(2_000)
+      expect(writing.error).toMatchObject({ code: 'HOLDFAST_WAIT_TIMEOUT' })
+    })
+  })
+})
+
+describe('what can never enter', () => {
+  it('is refused if the holder awaits it', async () => {
+    const holdfast = await open()
+    for (const lock of [holdfast.mutex('m'), holdfast.lock('l', { reentrant: false })]) {
+      const held = { code: 'HOLDFAST_SELF_HELD', lock: lock.name }
+      const nested = async (): Promise<unknown> => lock.tryAcquire()
+      await expect(lock.using(async () => await lock.using(() => 0))).rejects.toMatchObject(held)
+      await expect(lock.using(() => Promise.all([nested()]))).rejects.toMatchObject(held)
+      await expect(
+        lock.using(async () => await holdfast.multiLock([lock, holdfast.lock('other')]).tryAcquire()),
+      ).rejects.toMatchObject(held)
+    }
+    const { read, write } = holdfast.readWriteLock('x')
+    await expect(read.using(async () => await write.using(() => 0))).rejects.toMatchObject({
+      code: 'HOLDFAST_UPGRADE',
+    })
+  })
+
+  it('else waits for its turn', async () => {
+    const holdfast = await open()
+    const { read, write } = holdfast.readWriteLock('x')
+    const pairs = [
+      [holdfast.mutex('m'), holdfast.mutex('m')],
+      [read, write],
+    ] as const
+    for (const [outer, inner] of pairs) {
+      const carried: Promise<string>[] = []
+      const order: string[] = []
+      await outer.using(async () => {
+        carried.push(inner.using(() => String(order.push('inner'))))
+        await turns()
+        order.push('outer')
+      })
+      await clock.advance(1_000)
+      await Promise.all(carried)
+      expect(order).toEqual(['outer', 'inner'])
+    }
+  })
+
+  it("is refused at once with nesting: 'context', whoever awaits it", async () => {
+    const lock = (await open({})).mutex('m')
+    const calls: ReturnType<typeof watched>[] = []
+    await lock.using(async () => {
+      calls.push(watched(lock.acquire()))
+      await turns()
+    })
+    expect(calls[0]?.error).toMatchObject({ code: 'HOLDFAST_SELF_HELD' })
+  })
+})
+
+it.each(['with', true, null])('nesting: %j is refused', async (nesting) => {
+  const holdfast = await open()
+  const options = { nesting } as unknown as typeof WITHIN
+  const message = /nesting must be 'context' or 'within', but is/
+  await expect(Holdfast.connect('memory:', options)).rejects.toThrow(message)
+  expect(() => holdfast.lock('x', options)).toThrow(message)
+  expect(() => holdfast.mutex('x', options)).toThrow(message)
+  expect(() => holdfast.redLock('x', [holdfast], options)).toThrow(message)
+})

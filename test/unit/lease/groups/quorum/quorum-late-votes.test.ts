@@ -1,0 +1,168 @@
+/** A lock over three servers, when some of them answer late, or not at all. */
+import { expect, it } from 'vitest'
+import { EngineError, newDelivery } from '../../../../../src/engine/engine.js'
+import { NotHeldError } from '../../../../../src/errors.js'
+import { PlainLeaseLock } from '../../../../../src/locks/single-lock.js'
+import { MultiLockImpl } from '../../../../../src/locks/multi-lock.js'
+import type { RedLockImpl } from '../../../../../src/locks/red-lock.js'
+import { silence, watched, type Direction } from '../../../../support/staged-engine.js'
+import { after, lateGrants, stageQuorum, type StagedQuorum } from '../../../../support/staged-quorum.js'
+
+const APART = { apart: true }
+
+function together(scene: StagedQuorum, red: RedLockImpl): MultiLockImpl {
+  const target = { type: 'lock', name: 'plain', displayName: 'plain' } as const
+  return new MultiLockImpl(scene.runtime, [new PlainLeaseLock(scene.runtime, target, true), red])
+}
+
+it('a vote whose answer comes late counts within a second all the same', async () => {
+  const { clock, engines, red } = stageQuorum(APART)
+  engines[2].direction = lateGrants(clock)
+  const held = await red.acquire()
+  await clock.advance(1_500)
+  engines[2].direction = (_operation, run) => run()
+  // From now on the others alone are no majority.
+  engines[0].direction = silence
+  await clock.advance(60_000)
+  expect(held.held).toBe(true)
+  expect(await held.release()).toBe('released')
+})
+
+it('of an attempt that came to nothing no vote is left that nobody has heard of', async () => {
+  const { clock, engines, red } = stageQuorum(APART)
+  const [first, second, third] = engines
+  await first.execute(
+    { op: 'lock.acquire', name: 'x', owner: 'somebody:1', count: 1, leaseMs: 60_000 },
+    newDelivery(),
+  )
+  await second.execute(
+    { op: 'lock.acquire', name: 'x', owner: 'somebody:1', count: 1, leaseMs: 60_000 },
+    newDelivery(),
+  )
+  third.direction = lateGrants(clock)
+  const trying = watched(red.tryAcquire())
+  await clock.advance(2_000)
+  expect(trying).toEqual({ settled: true, value: null })
+  expect(await third.execute({ op: 'lock.inspect', name: 'x' }, newDelivery())).toEqual({ outcome: 'free' })
+})
+
+it('replicas that are away for a moment are waited for, as with any lock', async () => {
+  const { clock, engines, red } = stageQuorum(APART)
+  const unconfirmed: Direction = async (operation, run) => {
+    const reply = await run()
+    if (operation.op !== 'lock.acquire' || clock.now() > 1_000) return reply
+    await after(clock, 20)
+    throw new EngineError('0 of 1 replicas confirmed it in time', {
+      kind: 'unavailable',
+      outcome: 'unknown',
+      shortfall: { acks: 0, wanted: 1 },
+    })
+  }
+  engines[0].direction = unconfirmed
+  engines[1].direction = unconfirmed
+  const call = watched(red.acquire({ waitTime: 30_000 }))
+  await clock.advance(5_000)
+  expect(call.value).toMatchObject({ held: true })
+})
+
+it('servers that are silent for a moment are waited for, also where it is one of several locks', async () => {
+  const scene = stageQuorum(APART)
+  const { clock, engines, red } = scene
+  for (const engine of [engines[1], engines[2]])
+    engine.direction = (operation, run, delivery) =>
+      clock.now() < 1_000 ? silence(operation, run, delivery) : run()
+  const call = watched(together(scene, red).acquire({ waitTime: 30_000 }))
+  await clock.advance(10_000)
+  expect(call.value).toMatchObject({ held: true })
+})
+
+it('votes that are split until the end of the waiting mean a busy lock, and no server that is away', async () => {
+  const outcomes = new Set<unknown>()
+  for (let waitTime = 120; waitTime <= 400; waitTime += 20) {
+    const { clock, engines, red } = stageQuorum(APART)
+    for (const [i, engine] of [engines[0], engines[1]].entries())
+      await engine.execute(
+        { op: 'lock.acquire', name: 'x', owner: `stranger:${String(i)}`, count: 1, leaseMs: 60_000 },
+        newDelivery(),
+      )
+    for (const engine of engines)
+      engine.direction = async (_operation, run) => {
+        await after(clock, 20)
+        const reply = await run()
+        await after(clock, 20)
+        return reply
+      }
+    const call = watched(red.tryAcquire({ waitTime }))
+    await clock.advance(1_500)
+    outcomes.add(call.settled ? (call.error ?? call.value) : 'pending')
+  }
+  expect([...outcomes]).toEqual([null])
+})
+
+it('a lease that was released cannot be entered', async () => {
+  const { red } = stageQuorum(APART)
+  const lease = await red.acquire()
+  await lease.release()
+  await expect(red.acquire({ within: lease })).rejects.toBeInstanceOf(NotHeldError)
+})
+
+it('a transaction cannot confirm it, however many votes have come', async () => {
+  const { clock, engines, red } = stageQuorum(APART)
+  engines[2].direction = lateGrants(clock)
+  const lease = await red.acquire()
+  await expect(lease.confirm(() => Promise.resolve([]))).rejects.toThrow(/a red lock are on several servers/)
+})
+
+it('closing waits for a vote that may have to be undone', async () => {
+  const { clock, engines, runtimes, red } = stageQuorum(APART)
+  const [, , third] = engines
+  third.direction = (operation, run, delivery) =>
+    operation.op === 'lock.acquire' ? run().then(() => silence(operation, run, delivery)) : run()
+  const lease = await red.acquire({ leaseTime: 3_600_000 })
+  await clock.advance(700)
+  const closing = watched(Promise.all(runtimes.map((runtime) => runtime.close())))
+  await clock.advance(1_000)
+  void lease.release()
+  await clock.advance(20_000)
+  expect(closing.settled).toBe(true)
+  expect(await third.execute({ op: 'lock.inspect', name: 'x' }, newDelivery())).toEqual({ outcome: 'free' })
+})
+
+it('a vote that lacked its replicas once is had a moment later', async () => {
+  const { clock, engines, red } = stageQuorum(APART)
+  const [, , third] = engines
+  let asked = 0
+  third.direction = async (operation, run) => {
+    const reply = await run()
+    if (operation.op !== 'lock.acquire' || ++asked > 1) return reply
+    const shortfall = { acks: 0, wanted: 1 }
+    throw new EngineError('0 of 1 confirmed it', { kind: 'unavailable', outcome: 'unknown', shortfall })
+  }
+  const lease = await red.acquire()
+  await clock.advance(5_000)
+  // From now on the others alone are no majority.
+  engines[0].direction = silence
+  await clock.advance(60_000)
+  expect(lease.held).toBe(true)
+})
+
+it('what the servers refuse to a nested use is told as it is, also while it is being closed', async () => {
+  const { clock, engines, runtimes, red } = stageQuorum(APART)
+  let seen: unknown
+  void red.using(async () => {
+    await after(clock, 200)
+    for (const engine of engines)
+      engine.direction = ({ op }, run) =>
+        op === 'lock.acquire'
+          ? Promise.reject(new EngineError('NOPERM', { kind: 'refused', outcome: 'not-applied' }))
+          : run()
+    seen = await red.acquire({ leaseTime: 60_000 }).catch((error: unknown) => error)
+  })
+  await clock.advance(10)
+  for (const runtime of runtimes) void runtime.close()
+  await clock.advance(1_000)
+  expect(seen).toMatchObject({
+    code: 'HOLDFAST_QUORUM',
+    message: expect.stringContaining('NOPERM') as string,
+  })
+})

@@ -1,0 +1,76 @@
+import { expect, test } from 'vitest'
+import { ManualClock } from '../../../../src/util/clock.js'
+import { Interrupt } from '../../../../src/lease/commands/interrupt.js'
+import { NestedQueue } from '../../../../src/lease/hold/nested-queue.js'
+
+const make = () => {
+  const clock = new ManualClock()
+  const nestedQueue = new NestedQueue(clock, true)
+  const order: string[] = []
+  const enter = (name: string, waitMs = Infinity) => {
+    const interrupt = new Interrupt()
+    const turn = nestedQueue.enter(interrupt, waitMs)
+    void turn.then((outcome) => order.push(`${name} ${outcome}`))
+    return interrupt
+  }
+  return { clock, nestedQueue, order, enter }
+}
+
+test('lets one in at a time, in the order of their coming', async () => {
+  const { clock, nestedQueue, order, enter } = make()
+  expect(nestedQueue.tryEnter()).toBe(true)
+  expect(nestedQueue.tryEnter()).toBe(false)
+  enter('a')
+  enter('b')
+  await clock.advance(1_000)
+  expect(order).toEqual([])
+  nestedQueue.leave()
+  await clock.advance(0)
+  expect(order).toEqual(['a entered'])
+  expect(nestedQueue.tryEnter()).toBe(false)
+  nestedQueue.leave()
+  nestedQueue.leave()
+  await clock.advance(0)
+  expect(order).toEqual(['a entered', 'b entered'])
+  expect(nestedQueue.tryEnter()).toBe(true)
+})
+
+test('those who go do not take a turn with them', async () => {
+  const { clock, nestedQueue, order, enter } = make()
+  enter('inside')
+  enter('late', 50)
+  const gone = enter('gone')
+  enter('next')
+  await clock.advance(60)
+  gone.fire('reason')
+  nestedQueue.leave()
+  await clock.advance(0)
+  expect(order).toEqual(['inside entered', 'late timeout', 'gone interrupted', 'next entered'])
+  expect(clock.pendingTimers).toBe(0)
+})
+
+test('an interrupt that was there before is told at once', async () => {
+  const { clock, nestedQueue } = make()
+  nestedQueue.tryEnter()
+  const interrupt = new Interrupt()
+  interrupt.fire('reason')
+  expect(await nestedQueue.enter(interrupt, 1_000)).toBe('interrupted')
+  expect(clock.pendingTimers).toBe(0)
+})
+
+test('a closed one sends everybody away', async () => {
+  const { clock, nestedQueue, order, enter } = make()
+  nestedQueue.tryEnter()
+  enter('a')
+  enter('b', 1_000)
+  nestedQueue.close()
+  await clock.advance(0)
+  expect(order).toEqual(['a closed', 'b closed'])
+  nestedQueue.leave()
+  enter('c')
+  await clock.advance(0)
+  expect(order.at(-1)).toBe('c closed')
+  expect(nestedQueue.tryEnter()).toBe(false)
+  expect(clock.pendingTimers).toBe(0)
+  expect(new NestedQueue(new ManualClock(), false).tryEnter()).toBe(false)
+})

@@ -1,0 +1,68 @@
+/** Signals of older libraries and environments know no `reason`: what they end rejects with an `AbortError` all the same. */
+import { afterEach, beforeEach, expect, it } from 'vitest'
+import { Holdfast } from '../../../src/index.js'
+import { turns } from '../../contract/together.js'
+
+/** A signal as it was before `reason` came. */
+class OldSignal extends EventTarget {
+  aborted = false
+
+  abort(): void {
+    this.aborted = true
+    this.dispatchEvent(new Event('abort'))
+  }
+}
+
+type Waits = (holdfast: Holdfast, options: { readonly signal: AbortSignal }) => Promise<unknown>
+
+const waits: readonly (readonly [string, Waits])[] = [
+  ['a lock', (holdfast, options) => holdfast.lock('busy').acquire(options)],
+  ['tryAcquire', (holdfast, options) => holdfast.lock('busy').tryAcquire({ ...options, waitTime: 60_000 })],
+  ['a mutex', (holdfast, options) => holdfast.mutex('mutex').using(options, () => 0)],
+  ['a fair lock', (holdfast, options) => holdfast.fairLock('busy').acquire(options)],
+  ['a spin lock', (holdfast, options) => holdfast.spinLock('busy').acquire(options)],
+  ['a reader', (holdfast, options) => holdfast.readWriteLock('rw').read.acquire(options)],
+  ['a writer', (holdfast, options) => holdfast.readWriteLock('rw').write.acquire(options)],
+  [
+    'a multi-lock',
+    (holdfast, options) => holdfast.multiLock([holdfast.lock('busy'), holdfast.lock('b')]).acquire(options),
+  ],
+  ['a red lock', (holdfast, options) => holdfast.redLock('busy', [holdfast]).acquire(options)],
+  ['a permit', (holdfast, options) => holdfast.permitSemaphore('permits').acquire(options)],
+  ['a bare permit', (holdfast, options) => holdfast.semaphore('seats').acquire(options)],
+  ['a latch', (holdfast, options) => holdfast.countDownLatch('latch').wait(options)],
+  ['a watch', (holdfast, options) => holdfast.watch('data', options)[Symbol.asyncIterator]().next()],
+]
+
+let holdfast: Holdfast
+
+beforeEach(async () => {
+  holdfast = await Holdfast.connect('memory:')
+  await holdfast.lock('busy').acquire()
+  await holdfast.mutex('mutex').acquire()
+  await holdfast.readWriteLock('rw').write.acquire()
+  await holdfast.permitSemaphore('permits', { permits: 1 }).acquire()
+  await holdfast.semaphore('seats', { permits: 1 }).acquire()
+  await holdfast.countDownLatch('latch').trySetCount(1)
+})
+
+afterEach(async () => {
+  await holdfast.close({ drain: 0 })
+})
+
+it.each(waits)('%s that is waited for rejects with an AbortError', async (_name, wait) => {
+  const signal = new OldSignal()
+  const waiting = wait(holdfast, { signal: signal as unknown as AbortSignal })
+  const told = expect(waiting).rejects.toMatchObject({ name: 'AbortError' })
+  await turns()
+  signal.abort()
+  await told
+})
+
+it.each(waits)('%s that is asked for with an aborted signal does so, too', async (_name, wait) => {
+  const signal = new OldSignal()
+  signal.abort()
+  await expect(wait(holdfast, { signal: signal as unknown as AbortSignal })).rejects.toMatchObject({
+    name: 'AbortError',
+  })
+})

@@ -1,0 +1,52 @@
+import { describe, expect, it } from 'vitest'
+import {
+  encodeCommand,
+  ReplyError,
+  ReplyReader,
+  type RespReply,
+} from '../../../../../../src/stores/redis/clients/shared/resp.js'
+
+const BYTES = Buffer.from(
+  '+OK\r\n:-7\r\n$6\r\nü\r\n12\r\n$0\r\n\r\n$-1\r\n*-1\r\n*0\r\n*3\r\n:1\r\n*2\r\n+a\r\n$-1\r\n$1\r\nb\r\n-WRONGTYPE no\r\n*1\r\n-ERR inner\r\n',
+)
+const REPLIES: readonly RespReply[] = [
+  ...['OK', -7, 'ü\r\n12', '', null, null, []],
+  ...[[1, ['a', null], 'b'], new ReplyError('WRONGTYPE no'), [new ReplyError('ERR inner')]],
+]
+
+describe('reading replies', () => {
+  it('finds them, however the bytes are cut', () => {
+    expect(new ReplyReader().read(BYTES)).toEqual(REPLIES)
+    for (let size = 1; size < 12; size += 1) {
+      const reader = new ReplyReader()
+      const found: RespReply[] = []
+      for (let at = 0; at < BYTES.length; at += size)
+        found.push(...reader.read(BYTES.subarray(at, at + size)))
+      expect(found, `in pieces of ${String(size)}`).toEqual(REPLIES)
+    }
+  })
+
+  it('gives each as soon as it is complete', () => {
+    const reader = new ReplyReader()
+    expect(reader.read(Buffer.from('*2\r\n:1\r\n'))).toEqual([])
+    expect(reader.read(Buffer.from(':2\r\n+next'))).toEqual([[1, 2]])
+    expect(reader.read(Buffer.from('\r\n'))).toEqual(['next'])
+  })
+
+  it('puts a long text together once, however many chunks it comes in', () => {
+    const reader = new ReplyReader()
+    const text = 'x'.repeat(100_000)
+    const bytes = Buffer.from(`$${String(text.length)}\r\n${text}\r\n:1\r\n`)
+    const found: RespReply[] = []
+    for (let at = 0; at < bytes.length; at += 997) found.push(...reader.read(bytes.subarray(at, at + 997)))
+    expect(found).toEqual([text, 1])
+  })
+
+  it('takes nothing for a reply that is none', () => {
+    expect(() => new ReplyReader().read(Buffer.from('HTTP/1.1 400 Bad Request\r\n'))).toThrow(/HTTP/)
+  })
+})
+
+it('writes a command with the lengths in bytes', () => {
+  expect(encodeCommand(['SET', 'ключ', ''])).toBe('*3\r\n$3\r\nSET\r\n$8\r\nключ\r\n$0\r\n\r\n')
+})

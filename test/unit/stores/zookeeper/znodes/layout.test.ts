@@ -1,0 +1,48 @@
+import fc from 'fast-check'
+import { expect, test } from 'vitest'
+import { fitsInTotal } from '../../../../../src/stores/zookeeper/sequential/permits/permits.js'
+import { isExhausted } from '../../../../../src/engine/model/sequence-queue.js'
+import { parseQueueNode } from '../../../../../src/stores/zookeeper/znodes/layout.js'
+
+const hex = fc.uuid().map((uuid) => uuid.replaceAll('-', ''))
+const prefixes = fc.oneof(
+  fc.uuid().map((uuid) => `_c_${uuid}-lock-`),
+  hex.map((id) => `_c_${id}-lock-`),
+  hex.map((id) => `${id}__lock__`),
+  hex.map((id) => `${id}__rlock__`),
+)
+
+/** As the server's `%010d`. */
+function digits(number: number): string {
+  return number < 0 ? `-${String(-number).padStart(9, '0')}` : String(number).padStart(10, '0')
+}
+
+test('the lock nodes of Curator, go-zookeeper and kazoo are parsed with their number', () => {
+  fc.assert(
+    fc.property(prefixes, fc.integer(), (prefix, number) => {
+      expect(parseQueueNode(`/job/${prefix}${digits(number)}`)).toMatchObject({
+        kind: 'lock',
+        sequence: number,
+      })
+    }),
+  )
+})
+
+test.each(['block-0000000001', '_c_1-latch-0000000001', 'a__lock__', 'a-lock-1', 'leases'])(
+  '%s is not a queue node',
+  (name) => {
+    expect(parseQueueNode(`/job/${name}`)).toBeUndefined()
+  },
+)
+
+test('the last sequence number and the negative ones give no order', () => {
+  expect([0, 2 ** 31 - 2, 2 ** 31 - 1, -(2 ** 31)].map(isExhausted)).toEqual([false, false, true, true])
+})
+
+test('a permit with the last sequence number counts an older one with a negative number', () => {
+  const permit = (number: number) =>
+    ({ id: String(number), kind: 'permit', sequence: number, path: '' }) as const
+  const [older, mine] = [permit(-(2 ** 31)), permit(2 ** 31 - 1)]
+  expect(fitsInTotal([older, mine], [mine], 1)).toBe(false)
+  expect(fitsInTotal([older, mine], [mine], 2)).toBe(true)
+})
