@@ -7,7 +7,7 @@ import * as nodeRedis6 from 'redis'
 import * as nodeRedis5 from 'redis5'
 import { GlideClient, GlideClusterClient, NodeDiscoveryMode } from '../support/glide.js'
 import type { ClientName } from './plan.js'
-import type { Entry, Secrets } from './topologies.js'
+import type { Endpoint, Credentials } from './topologies.js'
 
 /** A client that is connected. */
 export interface OpenClient {
@@ -18,9 +18,9 @@ export interface OpenClient {
 /** Opens clients of one kind. */
 export interface ClientKind {
   readonly name: ClientName
-  open(entry: Entry): Promise<OpenClient>
+  open(endpoint: Endpoint): Promise<OpenClient>
   /** One that its user keeps for messages, where there is such a thing. */
-  openForMessages(entry: Entry): Promise<OpenClient> | undefined
+  openSubscriber(endpoint: Endpoint): Promise<OpenClient> | undefined
 }
 
 const HOST = '127.0.0.1'
@@ -51,25 +51,25 @@ interface Ioredis {
 }
 
 function ioredis(name: ClientName, { Redis, Cluster }: Ioredis): ClientKind {
-  const create = (entry: Entry): Redis6 | Cluster6 => {
-    switch (entry.kind) {
+  const create = (endpoint: Endpoint): Redis6 | Cluster6 => {
+    switch (endpoint.kind) {
       case 'server':
         return new Redis({
           host: HOST,
-          port: entry.port,
+          port: endpoint.port,
           lazyConnect: true,
-          ...ioredisSecrets(entry.secrets),
+          ...ioredisAuthOptions(endpoint.secrets),
         })
       case 'sentinel': {
-        const sentinels = entry.ports.map((port) => ({ host: HOST, port }))
-        return new Redis({ sentinels, name: entry.name, lazyConnect: true })
+        const sentinels = endpoint.ports.map((port) => ({ host: HOST, port }))
+        return new Redis({ sentinels, name: endpoint.name, lazyConnect: true })
       }
       case 'cluster':
-        return new Cluster([{ host: HOST, port: entry.port }], { lazyConnect: true })
+        return new Cluster([{ host: HOST, port: endpoint.port }], { lazyConnect: true })
     }
   }
-  const open = async (entry: Entry): Promise<OpenClient> => {
-    const client = create(entry)
+  const open = async (endpoint: Endpoint): Promise<OpenClient> => {
+    const client = create(endpoint)
     client.on('error', () => undefined)
     await client.connect()
     // It connects to each node of a cluster when there is something to ask it, which takes from somebody's short time to wait.
@@ -80,49 +80,54 @@ function ioredis(name: ClientName, { Redis, Cluster }: Ioredis): ClientKind {
     return { raw: client, destroy }
   }
   // A cluster's messages come on several connections.
-  return { name, open, openForMessages: (entry) => (entry.kind === 'cluster' ? undefined : open(entry)) }
+  return {
+    name,
+    open,
+    openSubscriber: (endpoint) => (endpoint.kind === 'cluster' ? undefined : open(endpoint)),
+  }
 }
 
-function ioredisSecrets(secrets: Secrets | undefined): object {
+function ioredisAuthOptions(secrets: Credentials | undefined): object {
   if (secrets === undefined) return {}
   const { ca, username, password } = secrets
   return { tls: { ca }, username, password }
 }
 
 function nodeRedis(name: ClientName, library: typeof nodeRedis6): ClientKind {
-  const one = (entry: Entry & { kind: 'server' }): Opening =>
-    library.createClient(nodeRedisOptions(entry.port, entry.secrets))
-  const create = (entry: Entry): Opening => {
-    switch (entry.kind) {
+  const createSingle = (endpoint: Endpoint & { kind: 'server' }): NodeRedisClient =>
+    library.createClient(nodeRedisOptions(endpoint.port, endpoint.secrets))
+  const create = (endpoint: Endpoint): NodeRedisClient => {
+    switch (endpoint.kind) {
       case 'server': {
-        if (!name.endsWith('pool')) return one(entry)
-        const options = nodeRedisOptions(entry.port, entry.secrets)
+        if (!name.endsWith('pool')) return createSingle(endpoint)
+        const options = nodeRedisOptions(endpoint.port, endpoint.secrets)
         return library.createClientPool(options)
       }
       case 'sentinel': {
-        const sentinelRootNodes = entry.ports.map((port) => ({ host: HOST, port }))
-        return library.createSentinel({ name: entry.name, sentinelRootNodes })
+        const sentinelRootNodes = endpoint.ports.map((port) => ({ host: HOST, port }))
+        return library.createSentinel({ name: endpoint.name, sentinelRootNodes })
       }
       case 'cluster':
-        return library.createCluster({ rootNodes: [{ socket: { host: HOST, port: entry.port } }] })
+        return library.createCluster({ rootNodes: [{ socket: { host: HOST, port: endpoint.port } }] })
     }
   }
   return {
     name,
-    open: (entry) => connected(create(entry)),
-    openForMessages: (entry) => (entry.kind === 'server' ? connected(one(entry)) : undefined),
+    open: (endpoint) => connected(create(endpoint)),
+    openSubscriber: (endpoint) =>
+      endpoint.kind === 'server' ? connected(createSingle(endpoint)) : undefined,
   }
 }
 
 /** What is used here of any client of the library. */
-interface Opening {
+interface NodeRedisClient {
   readonly isOpen: boolean
   connect(): Promise<unknown>
   destroy(): unknown
   on(event: 'error', listener: () => void): unknown
 }
 
-async function connected(client: Opening): Promise<OpenClient> {
+async function connected(client: NodeRedisClient): Promise<OpenClient> {
   client.on('error', () => undefined)
   await client.connect()
   const destroy = (): void => {
@@ -131,19 +136,19 @@ async function connected(client: Opening): Promise<OpenClient> {
   return { raw: client, destroy }
 }
 
-function nodeRedisOptions(port: number, secrets: Secrets | undefined): nodeRedis6.RedisClientOptions {
+function nodeRedisOptions(port: number, secrets: Credentials | undefined): nodeRedis6.RedisClientOptions {
   if (secrets === undefined) return { socket: { host: HOST, port } }
   const { ca, username, password } = secrets
   return { socket: { host: HOST, port, tls: true, ca }, username, password }
 }
 
 function glide(): ClientKind {
-  const open = async (entry: Entry): Promise<OpenClient> => {
-    if (entry.kind === 'sentinel') throw new Error('valkey-glide knows no Sentinels')
-    const secrets = entry.kind === 'server' ? glideSecrets(entry.secrets) : {}
-    const options = { addresses: [{ host: HOST, port: entry.port }], requestTimeout: 2_000, ...secrets }
+  const open = async (endpoint: Endpoint): Promise<OpenClient> => {
+    if (endpoint.kind === 'sentinel') throw new Error('valkey-glide knows no Sentinels')
+    const secrets = endpoint.kind === 'server' ? glideAuthOptions(endpoint.secrets) : {}
+    const options = { addresses: [{ host: HOST, port: endpoint.port }], requestTimeout: 2_000, ...secrets }
     const client =
-      entry.kind === 'cluster'
+      endpoint.kind === 'cluster'
         ? await GlideClusterClient.createClient(options)
         : await GlideClient.createClient(options)
     const destroy = (): void => {
@@ -151,10 +156,10 @@ function glide(): ClientKind {
     }
     return { raw: client, destroy }
   }
-  return { name: 'valkey-glide 2', open, openForMessages: () => undefined }
+  return { name: 'valkey-glide 2', open, openSubscriber: () => undefined }
 }
 
-function glideSecrets(secrets: Secrets | undefined): object {
+function glideAuthOptions(secrets: Credentials | undefined): object {
   if (secrets === undefined) return {}
   const { ca, username, password } = secrets
   return {

@@ -6,18 +6,18 @@ import { badOptions } from './bad-options.suite.js'
 import { closing } from './closing.suite.js'
 import { leases } from './leases.suite.js'
 import { names } from './names.suite.js'
-import { observing } from './observing.suite.js'
+import { events } from './events.suite.js'
 import { reentry } from './reentry.suite.js'
-import { trouble } from './trouble.suite.js'
+import { outages } from './outages.suite.js'
 import { using } from './using.suite.js'
 import { subscribing, waiting } from './waiting.suite.js'
 import { wrongType } from './wrong-type.suite.js'
-import { BRIEF_MS, forKind, type Stage } from './world.js'
+import { SHORT_LEASE_MS, lockHarness, type Harness } from './harness.js'
 
 /** All that the fenced lock promises: what a lock does, and tokens. */
-export function fencedSuite(stage: Stage): void {
+export function fencedSuite(harness: Harness): void {
   describe('FencedLock', () => {
-    const locks = forKind(stage, 'fenced')
+    const locks = lockHarness(harness, 'fenced')
     acquiring(locks)
     using(locks)
     aborting(locks)
@@ -28,18 +28,18 @@ export function fencedSuite(stage: Stage): void {
     names(locks)
     wrongType(locks)
     badOptions(locks)
-    observing(locks)
-    trouble(locks)
-    reentry(stage, 'fenced')
-    tokens(stage)
-    stage.slowTests()
+    events(locks)
+    outages(locks)
+    reentry(harness, 'fenced')
+    tokens(harness)
+    harness.declareSlowTests()
   })
 }
 
 /** What only the fenced lock does. */
-function tokens(stage: Stage): void {
-  const make = async (name = stage.name()) => {
-    const holdfast = await stage.world.holdfast()
+function tokens(harness: Harness): void {
+  const make = async (name = harness.uniqueName()) => {
+    const holdfast = await harness.env.holdfast()
     return { name, holdfast, lock: holdfast.fencedLock(name) }
   }
 
@@ -55,7 +55,7 @@ function tokens(stage: Stage): void {
         expect(await other.lock.token()).toBe(lease.token)
         await lease.release()
       }
-      expect(ranked(stage, seen)).toEqual([1, 2, 3])
+      expect(ranked(harness, seen)).toEqual([1, 2, 3])
     })
 
     test('comes with every way of acquiring', async () => {
@@ -66,7 +66,7 @@ function tokens(stage: Stage): void {
         await lock.tryUsing((lease) => lease.token),
         await lock.tryAcquire().then(async (lease) => [lease?.token, await lease?.release()]),
       ]
-      expect(ranked(stage, seen)).toEqual([1, 2, { acquired: true, value: 3 }, [4, 'released']])
+      expect(ranked(harness, seen)).toEqual([1, 2, { acquired: true, value: 3 }, [4, 'released']])
     })
 
     test('is not spent on a caller that finds the lock taken', async () => {
@@ -74,38 +74,41 @@ function tokens(stage: Stage): void {
       const lease = await lock.acquire()
       const other = await make(name)
       expect(await other.lock.tryAcquire()).toBeNull()
-      await expect(stage.world.settled(other.lock.acquire({ waitTime: 30 }))).rejects.toThrow()
+      await expect(harness.env.settled(other.lock.acquire({ waitTime: 30 }))).rejects.toThrow()
       expect(await lock.token()).toBe(lease.token)
     })
 
-    stage.slow('the token grows over a release, a forced release, an expiry and a removed key', async () => {
-      const { name, lock } = await make()
-      const ends: ((lease: FencedLease) => Promise<unknown>)[] = [
-        (lease) => lease.release(),
-        () => lock.forceRelease(),
-        () => stage.world.pass(BRIEF_MS + 50),
-        () => stage.world.remove(name),
-      ]
-      let last = 0
-      for (const end of ends) {
-        const lease = await lock.acquire({ leaseTime: BRIEF_MS })
-        if (stage.sessions) expect(lease.token).toBeGreaterThan(last)
-        else expect(lease.token).toBe(last + 1)
-        last = lease.token
-        await end(lease)
-        expect(await lock.token()).toBe(last)
-      }
-    })
+    harness.slow(
+      'the token grows over a release, a forced release, an expiry and a removed key',
+      async () => {
+        const { name, lock } = await make()
+        const ends: ((lease: FencedLease) => Promise<unknown>)[] = [
+          (lease) => lease.release(),
+          () => lock.forceRelease(),
+          () => harness.env.advance(SHORT_LEASE_MS + 50),
+          () => harness.env.remove(name),
+        ]
+        let last = 0
+        for (const end of ends) {
+          const lease = await lock.acquire({ leaseTime: SHORT_LEASE_MS })
+          if (harness.sessions) expect(lease.token).toBeGreaterThan(last)
+          else expect(lease.token).toBe(last + 1)
+          last = lease.token
+          await end(lease)
+          expect(await lock.token()).toBe(last)
+        }
+      },
+    )
 
-    stage.slow('the token is still there when the lease is lost or released', async () => {
+    harness.slow('the token is still there when the lease is lost or released', async () => {
       const { name, lock } = await make()
-      const lost = await lock.acquire({ leaseTime: BRIEF_MS })
+      const lost = await lock.acquire({ leaseTime: SHORT_LEASE_MS })
       lost.signal.addEventListener('abort', () => undefined)
-      await stage.world.pass(BRIEF_MS + 50)
+      await harness.env.advance(SHORT_LEASE_MS + 50)
       expect(lost.held).toBe(false)
       const released = await (await make(name)).lock.acquire()
       await released.release()
-      expect(ranked(stage, [lost.token, released.token])).toEqual([1, 2])
+      expect(ranked(harness, [lost.token, released.token])).toEqual([1, 2])
     })
 
     test('of a nested use is higher, and the leases around it have it from then on', async () => {
@@ -121,7 +124,7 @@ function tokens(stage: Stage): void {
         seen.push(outer.token)
       })
       seen.push(await lock.token())
-      expect(ranked(stage, seen)).toEqual([1, 2, 2, 3, 3, 3, 3])
+      expect(ranked(harness, seen)).toEqual([1, 2, 2, 3, 3, 3, 3])
     })
 
     test('is there where a plain use is around, and a plain use inside changes nothing', async () => {
@@ -140,30 +143,33 @@ function tokens(stage: Stage): void {
         seen.push(outer.token)
       })
       seen.push(await lock.token())
-      expect(ranked(stage, seen)).toEqual([1, 2, 2])
+      expect(ranked(harness, seen)).toEqual([1, 2, 2])
     })
 
-    stage.keyed('can be raised to what a store has seen, when the server has lost its counter', async () => {
-      const { name, lock } = await make()
-      const store = new TokenFloor(name)
-      for (const token of [499, 500]) store.pass(token)
-      const attempt = () => lock.using((lease) => (store.pass(lease.token), lease.token))
-      const error: unknown = await attempt().catch((reason: unknown) => reason)
-      expect(error).toMatchObject({ code: 'HOLDFAST_STALE_TOKEN', floor: 500 })
-      expect(await lock.raiseToken((error as StaleTokenError).floor)).toBe(500)
-      expect(await attempt()).toBe(501)
-      // Where it is higher already, a stale holder changes nothing.
-      expect(await lock.raiseToken(7)).toBe(501)
-      expect(await attempt()).toBe(502)
-    })
+    harness.testWithoutSessions(
+      'can be raised to what a store has seen, when the server has lost its counter',
+      async () => {
+        const { name, lock } = await make()
+        const store = new TokenFloor(name)
+        for (const token of [499, 500]) store.pass(token)
+        const attempt = () => lock.using((lease) => (store.pass(lease.token), lease.token))
+        const error: unknown = await attempt().catch((reason: unknown) => reason)
+        expect(error).toMatchObject({ code: 'HOLDFAST_STALE_TOKEN', floor: 500 })
+        expect(await lock.raiseToken((error as StaleTokenError).floor)).toBe(500)
+        expect(await attempt()).toBe(501)
+        // Where it is higher already, a stale holder changes nothing.
+        expect(await lock.raiseToken(7)).toBe(501)
+        expect(await attempt()).toBe(502)
+      },
+    )
 
     test('cannot be raised to what is no token, or leaves no higher one', async () => {
       const { lock } = await make()
-      const before = await stage.world.operations()
+      const before = await harness.env.operationCount()
       for (const floor of [0, -1, 1.5, Number.MAX_SAFE_INTEGER, 2 ** 53])
         await expect(lock.raiseToken(floor)).rejects.toThrow(RangeError)
       await expect(lock.raiseToken('7' as never)).rejects.toThrow('floor must be a number')
-      expect(await stage.world.operations()).toBe(before)
+      expect(await harness.env.operationCount()).toBe(before)
     })
 
     test('of many callers: no two have the same, and it grows in the order of the grants', async () => {
@@ -173,17 +179,17 @@ function tokens(stage: Stage): void {
       const callers = Array.from({ length: 20 }, (_, i) =>
         (i % 2 === 0 ? lock : other.lock).using((lease) => seen.push(lease.token)),
       )
-      await stage.world.settled(Promise.all(callers))
-      expect(ranked(stage, seen)).toEqual(Array.from({ length: 20 }, (_, i) => i + 1))
+      await harness.env.settled(Promise.all(callers))
+      expect(ranked(harness, seen)).toEqual(Array.from({ length: 20 }, (_, i) => i + 1))
     })
   })
 
   test('shares the lock of the same name with lock() and spinLock()', async () => {
     const { name, lock } = await make()
-    const other = await stage.world.holdfast()
+    const other = await harness.env.holdfast()
     const lease = await lock.acquire()
     expect(await other.lock(name).tryAcquire()).toBeNull()
-    if (!stage.sessions) expect(await other.spinLock(name).tryAcquire()).toBeNull()
+    if (!harness.sessions) expect(await other.spinLock(name).tryAcquire()).toBeNull()
     await lease.release()
     const plain = await other.lock(name).acquire()
     expect(await lock.tryAcquire()).toBeNull()
@@ -197,36 +203,36 @@ function tokens(stage: Stage): void {
     ['a number that is too high to be told', ['SET', '9007199254740993']],
     ['a negative number', ['SET', '-1']],
   ] as const)('%s in the place of the token is WrongTypeError, and stays', async ([, [command, value]]) => {
-    if (stage.world.server === undefined) return
+    if (harness.env.server === undefined) return
     const { name, lock } = await make()
     const key = `redisson_lock_token:{${name}}`
-    await stage.server.command(command, key, value)
-    const before = await stage.server.command('DUMP', key)
+    await harness.server.command(command, key, value)
+    const before = await harness.server.command('DUMP', key)
     const wrong = { code: 'HOLDFAST_WRONG_TYPE', lock: name, key }
     await expect(lock.acquire()).rejects.toMatchObject(wrong)
     await expect(lock.tryAcquire({ waitTime: 1_000 })).rejects.toMatchObject(wrong)
     if (value === '9007199254740991') expect(await lock.token()).toBe(Number.MAX_SAFE_INTEGER)
     else await expect(lock.token()).rejects.toMatchObject(wrong)
-    expect(await stage.world.read(name)).toBeUndefined()
-    expect(await stage.server.command('DUMP', key)).toEqual(before)
+    expect(await harness.env.read(name)).toBeUndefined()
+    expect(await harness.server.command('DUMP', key)).toEqual(before)
   })
 
   test('a token that breaks under a holder fails the nested use, and not the hold', async () => {
-    if (stage.world.server === undefined) return
+    if (harness.env.server === undefined) return
     const { name, lock } = await make()
     await lock.using(async (outer) => {
-      await stage.server.command('SET', `redisson_lock_token:{${name}}`, 'theirs')
+      await harness.server.command('SET', `redisson_lock_token:{${name}}`, 'theirs')
       await expect(lock.acquire()).rejects.toMatchObject({ code: 'HOLDFAST_WRONG_TYPE' })
       expect([outer.held, outer.holdCount]).toEqual([true, 1])
-      await stage.server.command('SET', `redisson_lock_token:{${name}}`, 7)
+      await harness.server.command('SET', `redisson_lock_token:{${name}}`, 7)
       expect(await lock.using((inner) => inner.token)).toBe(8)
     })
   })
 }
 
 /** Where tokens are the store's own numbers, only their order counts: the lowest is 1 then, the next one 2. */
-function ranked<T>(stage: Stage, seen: T): T {
-  if (!stage.sessions) return seen
+function ranked<T>(harness: Harness, seen: T): T {
+  if (!harness.sessions) return seen
   const text = JSON.stringify(seen)
   const order = [...new Set(text.match(/\d+/g))].sort((one, other) => Number(one) - Number(other))
   return JSON.parse(text.replace(/\d+/g, (digits) => String(order.indexOf(digits) + 1))) as T

@@ -1,73 +1,73 @@
 import { describe, expect, test } from 'vitest'
 import type { CountDownLatch, WaitOptions } from '../../src/index.js'
-import { hear, sleeps } from './hear.js'
-import { Watched } from './together.js'
-import type { Stage } from './world.js'
+import { collectEvents, untilAsleep } from './events.js'
+import { TrackedPromise } from './concurrency.js'
+import type { Harness } from './harness.js'
 
 const IDLE = { held: 0, waiting: 0, contests: 0, pending: 0, compensating: 0, queues: 0 }
 
 /** All that the latch promises. */
-export function latchSuite(stage: Stage): void {
+export function latchSuite(harness: Harness): void {
   describe('CountDownLatch', () => {
-    counting(stage)
-    waitingAtLatch(stage)
-    ending(stage)
-    badCounts(stage)
-    otherData(stage)
-    observingLatch(stage)
-    stage.slowTests()
+    counting(harness)
+    waiting(harness)
+    cancellation(harness)
+    badCounts(harness)
+    unrelatedData(harness)
+    events(harness)
+    harness.declareSlowTests()
   })
 }
 
 /** A latch on a Holdfast of its own. */
-async function latchOf(stage: Stage, name: string): Promise<CountDownLatch> {
-  return (await stage.world.holdfast()).countDownLatch(name)
+async function latchOf(harness: Harness, name: string): Promise<CountDownLatch> {
+  return (await harness.env.holdfast()).countDownLatch(name)
 }
 
-function counting(stage: Stage): void {
+function counting(harness: Harness): void {
   test('is set once, counted down, and gone at zero', async () => {
-    const name = stage.name()
-    const [one, other] = [await latchOf(stage, name), await latchOf(stage, name)]
+    const name = harness.uniqueName()
+    const [one, other] = [await latchOf(harness, name), await latchOf(harness, name)]
     expect(one.name).toBe(name)
     expect(await one.trySetCount(2)).toBe(true)
     expect(await other.trySetCount(5)).toBe(false)
-    expect(await stage.world.read(name)).toEqual({ value: '2', ttlMs: -1 })
+    expect(await harness.env.read(name)).toEqual({ value: '2', ttlMs: -1 })
     expect(await other.countDown()).toBe(1)
     expect(await one.getCount()).toBe(1)
     expect(await one.countDown()).toBe(0)
-    expect(await stage.world.read(name)).toBeUndefined()
+    expect(await harness.env.read(name)).toBeUndefined()
     expect(await other.trySetCount(5)).toBe(true)
   })
 
   test('with a ttl it is forgotten: what a run that died has left does not last', async () => {
-    const name = stage.name()
-    const latch = await latchOf(stage, name)
+    const name = harness.uniqueName()
+    const latch = await latchOf(harness, name)
     expect(await latch.trySetCount(5, { ttl: 50_000 })).toBe(true)
     await latch.countDown()
-    const { value, ttlMs } = (await stage.world.read(name)) ?? {}
+    const { value, ttlMs } = (await harness.env.read(name)) ?? {}
     expect(value).toBe('4')
     expect(ttlMs).toSatisfy((ms: number) => ms > 0 && ms <= 50_000)
-    const brief = await latchOf(stage, stage.name())
+    const brief = await latchOf(harness, harness.uniqueName())
     expect(await brief.trySetCount(5, { ttl: 200 })).toBe(true)
     const nextRun = async () => brief.trySetCount(10)
-    await stage.world.until(nextRun, 'the next run sets its own')
+    await harness.env.until(nextRun, 'the next run sets its own')
     expect(await brief.getCount()).toBe(10)
   })
 
   test('an open one stays open', async () => {
-    const name = stage.name()
-    const latch = await latchOf(stage, name)
+    const name = harness.uniqueName()
+    const latch = await latchOf(harness, name)
     expect(await latch.getCount()).toBe(0)
     expect(await latch.countDown()).toBe(0)
-    expect(await stage.world.read(name)).toBeUndefined()
+    expect(await harness.env.read(name)).toBeUndefined()
   })
 
   test('a count of zero is open, and does not keep the next one from being set', async () => {
-    const name = stage.name()
-    const latch = await latchOf(stage, name)
+    const name = harness.uniqueName()
+    const latch = await latchOf(harness, name)
     expect(await latch.trySetCount(0)).toBe(true)
-    expect(await stage.world.read(name)).toBeUndefined()
-    expect(await stage.world.settled(latch.tryWait())).toBe(true)
+    expect(await harness.env.read(name)).toBeUndefined()
+    expect(await harness.env.settled(latch.tryWait())).toBe(true)
     expect(await latch.countDown()).toBe(0)
     expect(await latch.getCount()).toBe(0)
     expect(await latch.trySetCount(2)).toBe(true)
@@ -76,7 +76,7 @@ function counting(stage: Stage): void {
   })
 
   test('is deleted once', async () => {
-    const latch = await latchOf(stage, stage.name())
+    const latch = await latchOf(harness, harness.uniqueName())
     await latch.trySetCount(3)
     expect(await latch.delete()).toBe(true)
     expect(await latch.delete()).toBe(false)
@@ -84,8 +84,8 @@ function counting(stage: Stage): void {
   })
 
   test('many count down at once, each once', async () => {
-    const name = stage.name()
-    const all = await Promise.all([1, 2, 3].map(() => latchOf(stage, name)))
+    const name = harness.uniqueName()
+    const all = await Promise.all([1, 2, 3].map(() => latchOf(harness, name)))
     await all[0]?.trySetCount(30)
     const left = await Promise.all(
       all.flatMap((latch) => Array.from({ length: 10 }, () => latch.countDown())),
@@ -94,99 +94,101 @@ function counting(stage: Stage): void {
   })
 }
 
-function waitingAtLatch(stage: Stage): void {
+function waiting(harness: Harness): void {
   test('a latch that is open, or was never set, lets everybody through at once', async () => {
-    const latch = await latchOf(stage, stage.name())
-    await stage.world.settled(latch.wait())
-    expect(await stage.world.settled(latch.tryWait())).toBe(true)
+    const latch = await latchOf(harness, harness.uniqueName())
+    await harness.env.settled(latch.wait())
+    expect(await harness.env.settled(latch.tryWait())).toBe(true)
   })
 
   test('all waiters of all processes are told', async () => {
-    const name = stage.name()
-    const [one, other] = [await latchOf(stage, name), await latchOf(stage, name)]
+    const name = harness.uniqueName()
+    const [one, other] = [await latchOf(harness, name), await latchOf(harness, name)]
     await one.trySetCount(1)
-    const waits = [one, other].flatMap((latch) => Array.from({ length: 5 }, () => new Watched(latch.wait())))
-    await stage.world.pass(50)
+    const waits = [one, other].flatMap((latch) =>
+      Array.from({ length: 5 }, () => new TrackedPromise(latch.wait())),
+    )
+    await harness.env.advance(50)
     expect(waits.some(({ state }) => state !== 'pending')).toBe(false)
     await one.countDown()
-    await stage.world.settled(Promise.all(waits.map(({ promise }) => promise)))
+    await harness.env.settled(Promise.all(waits.map(({ promise }) => promise)))
   })
 
   test('deleting lets them go', async () => {
-    const name = stage.name()
-    const [one, other] = [await latchOf(stage, name), await latchOf(stage, name)]
+    const name = harness.uniqueName()
+    const [one, other] = [await latchOf(harness, name), await latchOf(harness, name)]
     await one.trySetCount(9)
     const waits = [one.wait(), other.wait(), other.tryWait({ waitTime: 60_000 })]
-    await stage.world.pass(50)
+    await harness.env.advance(50)
     await other.delete()
-    expect(await stage.world.settled(Promise.all(waits))).toEqual([undefined, undefined, true])
+    expect(await harness.env.settled(Promise.all(waits))).toEqual([undefined, undefined, true])
   })
 
-  stage.slow('waitTime ends the waiting for a latch', async () => {
-    const name = stage.name()
-    const latch = await latchOf(stage, name)
+  harness.slow('waitTime ends the waiting for a latch', async () => {
+    const name = harness.uniqueName()
+    const latch = await latchOf(harness, name)
     await latch.trySetCount(2)
-    expect(await stage.world.settled(latch.tryWait())).toBe(false)
-    expect(await stage.world.settled(latch.tryWait({ waitTime: 2_000 }))).toBe(false)
-    const error: unknown = await stage.world.settled(latch.wait({ waitTime: 2_000 })).catch((e: unknown) => e)
+    expect(await harness.env.settled(latch.tryWait())).toBe(false)
+    expect(await harness.env.settled(latch.tryWait({ waitTime: 2_000 }))).toBe(false)
+    const error: unknown = await harness.env.settled(latch.wait({ waitTime: 2_000 })).catch((e: unknown) => e)
     expect(error).toMatchObject({ code: 'HOLDFAST_WAIT_TIMEOUT', lock: name })
     expect(String(error)).toMatch(/2 to go.*2000 ms/)
   })
 
   test('round after round', async () => {
-    const name = stage.name()
-    const [one, other] = [await latchOf(stage, name), await latchOf(stage, name)]
+    const name = harness.uniqueName()
+    const [one, other] = [await latchOf(harness, name), await latchOf(harness, name)]
     for (let round = 0; round < 20; round++) {
       expect(await one.trySetCount(2)).toBe(true)
       const waits = [one.wait(), other.wait()]
       await Promise.all([one.countDown(), other.countDown()])
-      await stage.world.settled(Promise.all(waits))
+      await harness.env.settled(Promise.all(waits))
     }
   })
 
   // A session always hears.
-  if (!stage.sessions)
-    stage.slow('without messages it looks by itself', async () => {
-      const name = stage.name()
-      const deaf = (await stage.world.holdfast({ subscriber: 'off' })).countDownLatch(name)
-      await deaf.trySetCount(1)
-      const wait = new Watched(deaf.wait())
-      await stage.world.pass(800)
+  if (!harness.sessions)
+    harness.slow('without messages it looks by itself', async () => {
+      const name = harness.uniqueName()
+      const polling = (await harness.env.holdfast({ subscriber: 'off' })).countDownLatch(name)
+      await polling.trySetCount(1)
+      const wait = new TrackedPromise(polling.wait())
+      await harness.env.advance(800)
       expect(wait.state).toBe('pending')
-      await (await latchOf(stage, name)).countDown()
-      await stage.world.settled(wait.promise)
+      await (await latchOf(harness, name)).countDown()
+      await harness.env.settled(wait.promise)
     })
 }
 
-function ending(stage: Stage): void {
+function cancellation(harness: Harness): void {
   test('an abort ends the waiting with its reason, before any I/O if it was there before', async () => {
-    const latch = await latchOf(stage, stage.name())
+    const latch = await latchOf(harness, harness.uniqueName())
     await latch.trySetCount(1)
     const controller = new AbortController()
     const reason = new Error('not any more')
     const [first, second] = [
-      new Watched(latch.wait({ signal: controller.signal })),
-      new Watched(latch.wait()),
+      new TrackedPromise(latch.wait({ signal: controller.signal })),
+      new TrackedPromise(latch.wait()),
     ]
-    await stage.world.pass(300)
+    await harness.env.advance(300)
     controller.abort(reason)
     await expect(first.promise).rejects.toBe(reason)
     expect(second.state).toBe('pending')
-    const before = await stage.world.operations()
+    const before = await harness.env.operationCount()
     await expect(latch.wait({ signal: controller.signal })).rejects.toBe(reason)
     await expect(latch.tryWait({ signal: controller.signal })).rejects.toBe(reason)
-    expect(await stage.world.operations()).toBe(before)
+    expect(await harness.env.operationCount()).toBe(before)
     await latch.countDown()
-    await stage.world.settled(second.promise)
+    await harness.env.settled(second.promise)
   })
 
   test('closing ends the waiting', async () => {
-    const holdfast = await stage.world.holdfast()
-    const latch = holdfast.countDownLatch(stage.name())
+    const holdfast = await harness.env.holdfast()
+    const latch = holdfast.countDownLatch(harness.uniqueName())
     await latch.trySetCount(1)
-    const wait = new Watched(latch.wait())
-    await stage.world.pass(30)
-    await stage.world.settled(holdfast.close())
+    const wait = new TrackedPromise(latch.wait())
+    await harness.env.advance(30)
+    await harness.env.settled(holdfast.close())
     await expect(wait.promise).rejects.toMatchObject({ code: 'HOLDFAST_CLOSED' })
     expect(holdfast.stats()).toEqual(IDLE)
     for (const call of [() => latch.wait(), () => latch.countDown(), () => latch.getCount()])
@@ -194,7 +196,7 @@ function ending(stage: Stage): void {
   })
 }
 
-function badCounts(stage: Stage): void {
+function badCounts(harness: Harness): void {
   test.each([
     [-1, RangeError, 'count must be a whole number from 0 to 9007199254740991, but is -1'],
     [0.5, RangeError, 'but is 0.5'],
@@ -203,17 +205,17 @@ function badCounts(stage: Stage): void {
     ['3', TypeError, 'count must be a number, but is the string "3"'],
     [undefined, TypeError, 'count must be a number, but is undefined'],
   ] as const)('a count of %s is refused before any I/O', async (value, kind, message) => {
-    const latch = await latchOf(stage, stage.name())
-    const before = await stage.world.operations()
+    const latch = await latchOf(harness, harness.uniqueName())
+    const before = await harness.env.operationCount()
     const call = latch.trySetCount(value as number)
     await expect(call).rejects.toThrow(message)
     await expect(call).rejects.toBeInstanceOf(kind)
-    expect(await stage.world.operations()).toBe(before)
+    expect(await harness.env.operationCount()).toBe(before)
   })
 
   test('wrong options are refused before any I/O', async () => {
-    const latch = await latchOf(stage, stage.name())
-    const before = await stage.world.operations()
+    const latch = await latchOf(harness, harness.uniqueName())
+    const before = await harness.env.operationCount()
     await expect(latch.wait({ waitTime: NaN })).rejects.toThrow('waitTime must be a number')
     await expect(latch.tryWait({ timeout: 5 } as WaitOptions)).rejects.toThrow(
       `Unknown key 'timeout' in wait options`,
@@ -223,16 +225,16 @@ function badCounts(stage: Stage): void {
       `Unknown key 'TTL' in trySetCount options`,
     )
     await expect(latch.wait({ pollInterval: 0 })).rejects.toThrow('pollInterval must be from 1')
-    expect(await stage.world.operations()).toBe(before)
+    expect(await harness.env.operationCount()).toBe(before)
   })
 }
 
-function otherData(stage: Stage): void {
+function unrelatedData(harness: Harness): void {
   test.each(['list', 'hash'] as const)('a %s under the name is named and left alone', async (type) => {
-    const name = stage.name()
-    const latch = await latchOf(stage, name)
-    await stage.world.storeData(name, type)
-    const before = await stage.world.read(name)
+    const name = harness.uniqueName()
+    const latch = await latchOf(harness, name)
+    await harness.env.writeUnrelatedData(name, type)
+    const before = await harness.env.read(name)
     for (const call of [
       () => latch.trySetCount(1),
       () => latch.countDown(),
@@ -241,33 +243,33 @@ function otherData(stage: Stage): void {
       () => latch.tryWait(),
       () => latch.delete(),
     ])
-      await expect(stage.world.settled<unknown>(call())).rejects.toMatchObject({
+      await expect(harness.env.settled<unknown>(call())).rejects.toMatchObject({
         code: 'HOLDFAST_WRONG_TYPE',
         key: name,
       })
-    expect(await stage.world.read(name)).toEqual(before)
+    expect(await harness.env.read(name)).toEqual(before)
   })
 }
 
-function observingLatch(stage: Stage): void {
-  stage.told('tells what it does', async () => {
-    const name = stage.name()
-    const heard = {
-      start: hear('holdfast:acquire:start', name),
-      wait: hear('holdfast:acquire:wait', name),
-      granted: hear('holdfast:acquire:granted', name),
-      timeout: hear('holdfast:acquire:timeout', name),
-      wakeup: hear('holdfast:wakeup', name),
+function events(harness: Harness): void {
+  harness.testWithMessages('tells what it does', async () => {
+    const name = harness.uniqueName()
+    const collected = {
+      start: collectEvents('holdfast:acquire:start', name),
+      wait: collectEvents('holdfast:acquire:wait', name),
+      granted: collectEvents('holdfast:acquire:granted', name),
+      timeout: collectEvents('holdfast:acquire:timeout', name),
+      wakeup: collectEvents('holdfast:wakeup', name),
     }
-    const [one, other] = [await latchOf(stage, name), await latchOf(stage, name)]
+    const [one, other] = [await latchOf(harness, name), await latchOf(harness, name)]
     await one.trySetCount(1)
     const wait = one.wait()
-    await stage.world.settled(other.tryWait())
-    await sleeps(stage.world, heard.wakeup, () => one.getCount())
+    await harness.env.settled(other.tryWait())
+    await untilAsleep(harness.env, collected.wakeup, () => one.getCount())
     await other.countDown()
-    await stage.world.settled(wait)
-    expect([heard.start.length, heard.granted.length, heard.timeout.length]).toEqual([2, 1, 1])
-    expect(heard.wait.length).toBeGreaterThanOrEqual(1)
-    expect(heard.wakeup.map(({ cause }) => cause)).toContain('message')
+    await harness.env.settled(wait)
+    expect([collected.start.length, collected.granted.length, collected.timeout.length]).toEqual([2, 1, 1])
+    expect(collected.wait.length).toBeGreaterThanOrEqual(1)
+    expect(collected.wakeup.map(({ cause }) => cause)).toContain('message')
   })
 }

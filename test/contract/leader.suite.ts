@@ -1,39 +1,39 @@
 import { once } from 'node:events'
 import { describe, expect, test } from 'vitest'
 import type { CurrentLeader, Holdfast, HoldfastOptions, Term } from '../../src/index.js'
-import { hear } from './hear.js'
-import { Watched } from './together.js'
-import { BRIEF_MS, type Stage } from './world.js'
+import { collectEvents } from './events.js'
+import { TrackedPromise } from './concurrency.js'
+import { SHORT_LEASE_MS, type Harness } from './harness.js'
 
 /** One leader among all who campaign. */
-export function leaderSuite(stage: Stage): void {
+export function leaderSuite(harness: Harness): void {
   describe('Leader', () => {
-    terms(stage)
-    running(stage)
-    observing(stage)
-    stage.slowTests()
+    terms(harness)
+    running(harness)
+    observing(harness)
+    harness.declareSlowTests()
   })
 }
 
-function maker(stage: Stage) {
-  return async (name = stage.name(), options?: HoldfastOptions) => {
-    const holdfast = await stage.world.holdfast(options)
+function leaderFactory(harness: Harness) {
+  return async (name = harness.uniqueName(), options?: HoldfastOptions) => {
+    const holdfast = await harness.env.holdfast(options)
     return { name, holdfast, leader: holdfast.leader(name) }
   }
 }
 
-function terms(stage: Stage): void {
-  const make = maker(stage)
+function terms(harness: Harness): void {
+  const make = leaderFactory(harness)
 
   test('one leads, the other waits until it resigns, and has a higher token', async () => {
     const { name, leader } = await make()
     const other = await make(name)
     const first = await leader.campaign()
-    const second = new Watched(other.leader.campaign())
-    await stage.world.pass(30)
+    const second = new TrackedPromise(other.leader.campaign())
+    await harness.env.advance(30)
     expect([first.held, second.state]).toEqual([true, 'pending'])
     expect(await first.resign()).toBe('released')
-    const next = await stage.world.settled(second.promise)
+    const next = await harness.env.settled(second.promise)
     expect(next.token).toBeGreaterThan(first.token)
     expect([first.held, next.held]).toEqual([false, true])
   })
@@ -65,7 +65,7 @@ function terms(stage: Stage): void {
     const closed = await leader.campaign()
     const closing = holdfast.close()
     await closed.resign()
-    await stage.world.settled(closing)
+    await harness.env.settled(closing)
     expect([resigned.signal.reason, closed.signal.reason]).toMatchObject([
       { code: 'HOLDFAST_NOT_HELD' },
       { code: 'HOLDFAST_CLOSED' },
@@ -76,19 +76,19 @@ function terms(stage: Stage): void {
     const { name, leader } = await make()
     const other = await make(name)
     await leader.campaign()
-    await expect(stage.world.settled(other.leader.campaign({ waitTime: 30 }))).rejects.toMatchObject({
+    await expect(harness.env.settled(other.leader.campaign({ waitTime: 30 }))).rejects.toMatchObject({
       code: 'HOLDFAST_WAIT_TIMEOUT',
     })
     const controller = new AbortController()
-    const waiting = new Watched(other.leader.campaign({ signal: controller.signal }))
-    await stage.world.pass(20)
+    const waiting = new TrackedPromise(other.leader.campaign({ signal: controller.signal }))
+    await harness.env.advance(20)
     controller.abort(new Error('enough'))
     await expect(waiting.promise).rejects.toThrow('enough')
   })
 
   test('refuses what is no option of waiting, before any operation', async () => {
     const { leader } = await make()
-    const before = await stage.world.operations()
+    const before = await harness.env.operationCount()
     for (const bad of [{ leaseTime: 5_000 }, { waitTime: -1 }, { pollInterval: 0 }]) {
       const [option = ''] = Object.keys(bad)
       await expect(leader.campaign(bad)).rejects.toThrow(option)
@@ -97,7 +97,7 @@ function terms(stage: Stage): void {
     await expect(leader.run('work' as never)).rejects.toThrow('The callback must be a function')
     for (const bad of [{ pollInterval: 0 }, { waitTime: 5 }, { signal: 7 }])
       expect(() => leader.observe(bad as object)).toThrow(Object.keys(bad)[0])
-    expect(await stage.world.operations()).toBe(before)
+    expect(await harness.env.operationCount()).toBe(before)
   })
 
   test('is the fenced lock of that name, and lets it in again inside', async () => {
@@ -109,35 +109,35 @@ function terms(stage: Stage): void {
     })
   })
 
-  stage.slow('nobody is told that a candidate waits for long: it is there to wait', async () => {
+  harness.slow('nobody is told that a candidate waits for long: it is there to wait', async () => {
     const { name, leader } = await make()
     const other = await make(name, { longWait: 50 })
-    const told = hear('holdfast:diagnosis', name)
+    const received = collectEvents('holdfast:diagnosis', name)
     await leader.campaign()
     const waits = [
-      other.leader.campaign({ waitTime: BRIEF_MS }),
-      other.holdfast.fencedLock(name).acquire({ waitTime: BRIEF_MS }),
+      other.leader.campaign({ waitTime: SHORT_LEASE_MS }),
+      other.holdfast.fencedLock(name).acquire({ waitTime: SHORT_LEASE_MS }),
     ]
-    await stage.world.settled(Promise.allSettled(waits))
-    expect(told.filter(({ kind }) => kind === 'long-wait')).toHaveLength(1)
+    await harness.env.settled(Promise.allSettled(waits))
+    expect(received.filter(({ kind }) => kind === 'long-wait')).toHaveLength(1)
   })
 
-  stage.slow('a term goes on, whatever the defaults of locks are', async () => {
+  harness.slow('a term goes on, whatever the defaults of locks are', async () => {
     const { name, leader } = await make(undefined, {
-      lockWatchdogTimeout: BRIEF_MS * 2,
-      defaults: { leaseTime: BRIEF_MS, waitTime: 10 },
+      lockWatchdogTimeout: SHORT_LEASE_MS * 2,
+      defaults: { leaseTime: SHORT_LEASE_MS, waitTime: 10 },
     })
     const term = await leader.campaign()
-    await stage.world.pass(BRIEF_MS * 3)
+    await harness.env.advance(SHORT_LEASE_MS * 3)
     expect(term.held).toBe(true)
-    const late = new Watched((await make(name, { defaults: { waitTime: 10 } })).leader.campaign())
-    await stage.world.pass(200)
+    const late = new TrackedPromise((await make(name, { defaults: { waitTime: 10 } })).leader.campaign())
+    await harness.env.advance(200)
     expect(late.state).toBe('pending')
   })
 }
 
-function running(stage: Stage): void {
-  const make = maker(stage)
+function running(harness: Harness): void {
+  const make = leaderFactory(harness)
 
   describe('run', () => {
     test('resigns when the callback has settled, and gives what it gave', async () => {
@@ -169,7 +169,7 @@ function running(stage: Stage): void {
       const standby = await make(name)
       await leader.campaign()
       const run = standby.leader.run(() => 0).catch((error: unknown) => error)
-      await stage.world.settled(standby.holdfast.close())
+      await harness.env.settled(standby.holdfast.close())
       expect(await run).toMatchObject({ code: 'HOLDFAST_CLOSED', lock: name })
       expect(String(await run)).not.toContain('await')
     })
@@ -183,9 +183,9 @@ function running(stage: Stage): void {
         await once(term.signal, 'abort')
         throw new Error('interrupted')
       })
-      await stage.world.until(() => terms.length === 1, 'it leads')
+      await harness.env.until(() => terms.length === 1, 'it leads')
       await holdfast.fencedLock(name).forceRelease()
-      expect(await stage.world.settled(work)).toBe('done')
+      expect(await harness.env.settled(work)).toBe('done')
       const [lost, last] = terms.map(({ token }) => token)
       expect(last).toBeGreaterThan(lost ?? Infinity)
       expect(terms[0]?.signal.reason).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'stolen' })
@@ -199,9 +199,9 @@ function running(stage: Stage): void {
         if (seen.length === 1) await once(signal, 'abort')
         return token
       })
-      await stage.world.until(() => seen.length === 1, 'it leads')
+      await harness.env.until(() => seen.length === 1, 'it leads')
       await holdfast.fencedLock(name).forceRelease()
-      expect(await stage.world.settled(work)).toBe(seen[1])
+      expect(await harness.env.settled(work)).toBe(seen[1])
     })
 
     test('tells its callback at once that the Holdfast closes, and the next one leads as soon as it has ended', async () => {
@@ -213,21 +213,21 @@ function running(stage: Stage): void {
         reasons.push(signal.reason, held)
         return 'in order'
       })
-      await stage.world.until(() => holdfast.stats().held === 1, 'it leads')
+      await harness.env.until(() => holdfast.stats().held === 1, 'it leads')
       const next = other.leader.campaign()
       // Without the signal the drain would have to be over first.
       const closed = holdfast.close({ drain: 1_000_000 })
-      expect(await stage.world.settled(work)).toBe('in order')
-      expect((await stage.world.settled(next)).held).toBe(true)
-      await stage.world.settled(closed)
+      expect(await harness.env.settled(work)).toBe('in order')
+      expect((await harness.env.settled(next)).held).toBe(true)
+      await harness.env.settled(closed)
       expect(reasons).toMatchObject([{ code: 'HOLDFAST_CLOSED' }, true])
       await expect(leader.run(() => 0)).rejects.toMatchObject({ code: 'HOLDFAST_CLOSED' })
     })
   })
 }
 
-function observing(stage: Stage): void {
-  const make = maker(stage)
+function observing(harness: Harness): void {
+  const make = leaderFactory(harness)
 
   test('tells who leads, with the token of the term', async () => {
     const { name, leader } = await make()
@@ -247,25 +247,28 @@ function observing(stage: Stage): void {
     const observer = await make(name)
     const controller = new AbortController()
     const { signal } = controller
-    const told: (CurrentLeader | undefined)[] = []
-    const watching = new Watched(
+    const received: (CurrentLeader | undefined)[] = []
+    const watching = new TrackedPromise(
       (async () => {
-        for await (const now of observer.leader.observe({ signal, pollInterval: 50 })) told.push(now)
+        for await (const now of observer.leader.observe({ signal, pollInterval: 50 })) received.push(now)
       })(),
     )
-    const tells = (token: number | undefined) =>
-      stage.world.until(() => told.length > 0 && told.at(-1)?.token === token, `it tells of ${String(token)}`)
-    await tells(undefined)
+    const untilObserved = (token: number | undefined) =>
+      harness.env.until(
+        () => received.length > 0 && received.at(-1)?.token === token,
+        `it tells of ${String(token)}`,
+      )
+    await untilObserved(undefined)
     for (let terms = 1; terms <= 2; terms += 1) {
       const term = await leader.campaign()
-      await tells(term.token)
-      expect(told.at(-1)?.owner).toBe(term.owner)
+      await untilObserved(term.token)
+      expect(received.at(-1)?.owner).toBe(term.owner)
       await term.resign()
-      await tells(undefined)
+      await untilObserved(undefined)
     }
-    expect(told).toHaveLength(5)
+    expect(received).toHaveLength(5)
     controller.abort(new Error('enough'))
-    await expect(stage.world.settled(watching.promise)).rejects.toThrow('enough')
+    await expect(harness.env.settled(watching.promise)).rejects.toThrow('enough')
     await idle(observer.holdfast)
   })
 
@@ -273,12 +276,12 @@ function observing(stage: Stage): void {
     const { holdfast, leader } = await make()
     const changes = leader.observe()
     expect(await changes.next()).toEqual({ value: undefined, done: false })
-    const next = new Watched(changes.next())
-    await stage.world.settled(holdfast.close())
-    await expect(stage.world.settled(next.promise)).rejects.toMatchObject({ code: 'HOLDFAST_CLOSED' })
+    const next = new TrackedPromise(changes.next())
+    await harness.env.settled(holdfast.close())
+    await expect(harness.env.settled(next.promise)).rejects.toMatchObject({ code: 'HOLDFAST_CLOSED' })
   })
 
   async function idle(holdfast: Holdfast): Promise<void> {
-    await stage.world.until(() => holdfast.stats().queues === 0, 'nothing is left')
+    await harness.env.until(() => holdfast.stats().queues === 0, 'nothing is left')
   }
 }

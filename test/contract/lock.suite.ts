@@ -6,17 +6,17 @@ import { closing, closingNested } from './closing.suite.js'
 import { leases } from './leases.suite.js'
 import { reentry } from './reentry.suite.js'
 import { names } from './names.suite.js'
-import { observing } from './observing.suite.js'
-import { trouble } from './trouble.suite.js'
+import { events } from './events.suite.js'
+import { outages } from './outages.suite.js'
 import { using } from './using.suite.js'
 import { subscribing, waiting } from './waiting.suite.js'
 import { wrongType } from './wrong-type.suite.js'
-import { forKind, type Stage } from './world.js'
+import { lockHarness, type Harness } from './harness.js'
 
 /** All that the re-entrant lock promises. */
-export function lockSuite(stage: Stage): void {
+export function lockSuite(harness: Harness): void {
   describe('Lock', () => {
-    const locks = forKind(stage, 'lock')
+    const locks = lockHarness(harness, 'lock')
     acquiring(locks)
     using(locks)
     aborting(locks)
@@ -27,10 +27,10 @@ export function lockSuite(stage: Stage): void {
     names(locks)
     wrongType(locks)
     badOptions(locks)
-    observing(locks)
-    trouble(locks)
+    events(locks)
+    outages(locks)
     closingNested(locks)
-    reentry(stage)
-    stage.slowTests()
+    reentry(harness)
+    harness.declareSlowTests()
   })
 }

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest'
-import { toldToWait } from './hear.js'
-import { lockOf, type KindStage } from './world.js'
+import { startWaiting } from './events.js'
+import { lockOf, type LockHarness } from './harness.js'
 
-const odd: readonly (readonly [what: string, name: string])[] = [
+const UNUSUAL_NAMES: readonly (readonly [what: string, name: string])[] = [
   ['letters of many scripts', 'замок/鎖/قفل'],
   ['an emoji of several code points', 'lock 👩‍🔧'],
   ['spaces and control characters', ' a\tb\r\nc\0d '],
@@ -22,24 +22,24 @@ const odd: readonly (readonly [what: string, name: string])[] = [
 const BAD_IN_CLUSTERS: ReadonlySet<string> = new Set(['{}orders', 'orders{42', '}orders{'])
 
 /** Names: which are good, which are refused, and what becomes of them in the engine. */
-export function names({ stage, kind, lock }: KindStage): void {
-  describe.for(odd)('a name of %s', ([, name]) => {
+export function names({ harness, kind, newLock }: LockHarness): void {
+  describe.for(UNUSUAL_NAMES)('a name of %s', ([, name]) => {
     test('excludes, wakes and is released like any other', async () => {
-      if (stage.cluster && BAD_IN_CLUSTERS.has(name)) {
-        await expect(lock(name)).rejects.toThrow(/cannot be used in a cluster/)
+      if (harness.cluster && BAD_IN_CLUSTERS.has(name)) {
+        await expect(newLock(name)).rejects.toThrow(/cannot be used in a cluster/)
         return
       }
-      const lease = await (await lock(name)).acquire()
+      const lease = await (await newLock(name)).acquire()
       expect(lease.lock).toBe(name)
-      const other = await lock(name)
+      const other = await newLock(name)
       expect(await other.tryAcquire()).toBeNull()
-      const waiter = await toldToWait(stage.world, name, () => other.acquire())
+      const waiter = await startWaiting(harness.env, name, () => other.acquire())
       expect(waiter.state).toBe('pending')
       expect(await lease.release()).toBe('released')
-      const next = await stage.world.settled(waiter.promise)
+      const next = await harness.env.settled(waiter.promise)
       expect(await other.isHeldBy(next.owner)).toBe(true)
       expect(await next.release()).toBe('released')
-      expect(await stage.world.read(name)).toBeUndefined()
+      expect(await harness.env.read(name)).toBeUndefined()
     })
   })
 
@@ -54,47 +54,47 @@ export function names({ stage, kind, lock }: KindStage): void {
     ['1026 bytes in 342 characters', '鎖'.repeat(342), /but has 1026/],
     ['a lone surrogate', 'a\ud800', /valid Unicode/],
   ])('%s is refused as a name', async ([, name, message]) => {
-    const holdfast = await stage.world.holdfast()
+    const holdfast = await harness.env.holdfast()
     const make = () => lockOf(kind, holdfast, name as string)
     expect(make).toThrow(message)
     expect(make).toThrow(typeof name === 'string' ? RangeError : TypeError)
   })
 
   test('names that look alike are different locks', async () => {
-    const base = stage.name()
-    const holdfast = await stage.world.holdfast()
+    const base = harness.uniqueName()
+    const holdfast = await harness.env.holdfast()
     const alike = [base, `${base} `, `${base}:1`, base.toUpperCase(), `{${base}}`, 'é', 'e\u0301']
     for (const name of alike) expect(await lockOf(kind, holdfast, name).tryAcquire()).not.toBeNull()
   })
 
   test('keyPrefix is put before the mapped name, and the lock keeps the name that was given', async () => {
-    const name = stage.name()
-    const mine = await lock(name, { keyPrefix: 'shop:', nameMapper: (given) => `${given}/mapped` })
+    const name = harness.uniqueName()
+    const mine = await newLock(name, { keyPrefix: 'shop:', nameMapper: (given) => `${given}/mapped` })
     expect(mine.name).toBe(name)
     const lease = await mine.acquire()
     expect(lease.lock).toBe(name)
-    expect(await stage.world.read(`shop:${name}/mapped`)).toBeDefined()
-    expect(await stage.world.read(name)).toBeUndefined()
-    const plain = await lock(`shop:${name}/mapped`)
+    expect(await harness.env.read(`shop:${name}/mapped`)).toBeDefined()
+    expect(await harness.env.read(name)).toBeUndefined()
+    const plain = await newLock(`shop:${name}/mapped`)
     expect(await plain.tryAcquire()).toBeNull()
-    const waiter = await toldToWait(stage.world, plain.name, () => plain.acquire())
+    const waiter = await startWaiting(harness.env, plain.name, () => plain.acquire())
     await lease.release()
-    expect((await stage.world.settled(waiter.promise)).held).toBe(true)
+    expect((await harness.env.settled(waiter.promise)).held).toBe(true)
   })
 
   test('a mapped name must be good too', async () => {
     const maps = [() => '', () => 'x'.repeat(1_025), () => 7 as unknown as string]
     for (const nameMapper of maps)
-      await expect(lock('orders', { nameMapper })).rejects.toThrow(
+      await expect(newLock('orders', { nameMapper })).rejects.toThrow(
         /A lock's name must.* \(returned by nameMapper for 'orders'\)/,
       )
   })
 
   test('a lock object costs nothing until it is used', async () => {
-    const holdfast = await stage.world.holdfast()
-    const before = await stage.world.operations()
-    for (let i = 0; i < 1_000; i++) lockOf(kind, holdfast, stage.name())
-    expect(await stage.world.operations()).toBe(before)
+    const holdfast = await harness.env.holdfast()
+    const before = await harness.env.operationCount()
+    for (let i = 0; i < 1_000; i++) lockOf(kind, holdfast, harness.uniqueName())
+    expect(await harness.env.operationCount()).toBe(before)
     expect(holdfast.stats()).toEqual({
       held: 0,
       waiting: 0,

@@ -1,39 +1,39 @@
 import { describe, expect, test } from 'vitest'
 import type { HoldfastOptions, PermitSemaphore, PermitSemaphoreOptions } from '../../src/index.js'
-import { hear, hearWarnings, sleeps } from './hear.js'
-import { badPermits } from './permits-bad.suite.js'
+import { collectEvents, collectWarnings, untilAsleep } from './events.js'
+import { permitValidation } from './permits-validation.suite.js'
 import { permitLeases } from './permits-leases.suite.js'
-import { Door, Gauge, turns, Watched } from './together.js'
-import { BRIEF_MS, type Stage } from './world.js'
+import { Gate, ConcurrencyGauge, eventLoopTurns, TrackedPromise } from './concurrency.js'
+import { SHORT_LEASE_MS, type Harness } from './harness.js'
 
 /** A semaphore on a Holdfast of its own. */
-export type Semaphores = (
+export type SemaphoreFactory = (
   name: string,
   options?: PermitSemaphoreOptions,
   holdfast?: HoldfastOptions,
 ) => Promise<PermitSemaphore>
 
 /** All that the semaphore with leases promises. */
-export function permitsSuite(stage: Stage): void {
+export function permitsSuite(harness: Harness): void {
   describe('PermitSemaphore', () => {
-    const semaphore: Semaphores = async (name, options, holdfast) =>
-      (await stage.world.holdfast(holdfast)).permitSemaphore(name, options)
-    taking(stage, semaphore)
-    numbers(stage, semaphore)
-    waiting(stage, semaphore)
-    ending(stage, semaphore)
-    using(stage, semaphore)
-    byId(stage, semaphore)
-    permitLeases(stage, semaphore)
-    badPermits(stage, semaphore)
-    stage.slowTests()
+    const semaphore: SemaphoreFactory = async (name, options, holdfast) =>
+      (await harness.env.holdfast(holdfast)).permitSemaphore(name, options)
+    acquiring(harness, semaphore)
+    totals(harness, semaphore)
+    waiting(harness, semaphore)
+    cancellation(harness, semaphore)
+    using(harness, semaphore)
+    byId(harness, semaphore)
+    permitLeases(harness, semaphore)
+    permitValidation(harness, semaphore)
+    harness.declareSlowTests()
   })
 }
 
-function taking(stage: Stage, semaphore: Semaphores): void {
+function acquiring(harness: Harness, semaphore: SemaphoreFactory): void {
   describe('acquire', () => {
     test('gives a lease that says which permits are held', async () => {
-      const name = stage.name()
+      const name = harness.uniqueName()
       const mine = await semaphore(name, { permits: 3 })
       const lease = await mine.acquire(2)
       expect(lease.lock).toBe(name)
@@ -42,7 +42,7 @@ function taking(stage: Stage, semaphore: Semaphores): void {
       expect(new Set(lease.ids).size).toBe(2)
       expect(lease.owner).toBe(`${lease.ids[0]}+1`)
       expect(lease).toMatchObject({ held: true, holdCount: 1 })
-      expect(lease.remaining).toBeGreaterThan(stage.sure(20_000))
+      expect(lease.remaining).toBeGreaterThan(harness.guaranteedMs(20_000))
       expect(lease.remaining).toBeLessThan(30_000)
       expect(lease.signal.aborted).toBe(false)
       expect([await mine.available(), await mine.acquired(), await mine.total()]).toEqual([1, 2, 3])
@@ -52,7 +52,7 @@ function taking(stage: Stage, semaphore: Semaphores): void {
     })
 
     test('gives as many as there are, to whoever asks, and no more', async () => {
-      const name = stage.name()
+      const name = harness.uniqueName()
       const [mine, theirs] = [await semaphore(name, { permits: 3 }), await semaphore(name)]
       const leases = [await mine.acquire(), await theirs.acquire(), await mine.acquire({ waitTime: 0 })]
       expect(await mine.tryAcquire()).toBeNull()
@@ -62,7 +62,7 @@ function taking(stage: Stage, semaphore: Semaphores): void {
     })
 
     test('takes all or none', async () => {
-      const mine = await semaphore(stage.name(), { permits: 3 })
+      const mine = await semaphore(harness.uniqueName(), { permits: 3 })
       await mine.acquire(2)
       expect(await mine.tryAcquire(2)).toBeNull()
       expect(await mine.available()).toBe(1)
@@ -70,24 +70,24 @@ function taking(stage: Stage, semaphore: Semaphores): void {
     })
 
     test('is one command, also where it sets the number', async () => {
-      const mine = await semaphore(stage.name(), { permits: 3 })
-      const before = await stage.world.operations()
+      const mine = await semaphore(harness.uniqueName(), { permits: 3 })
+      const before = await harness.env.operationCount()
       await mine.acquire()
       await mine.acquire(2)
-      expect((await stage.world.operations()) - before).toBe(2)
+      expect((await harness.env.operationCount()) - before).toBe(2)
     })
 
     test('of a semaphore without a number fails at once and leaves nothing behind', async () => {
-      const mine = await semaphore(stage.name())
+      const mine = await semaphore(harness.uniqueName())
       const error = { name: 'NotInitialisedError', code: 'HOLDFAST_NOT_INITIALISED', lock: mine.name }
       await expect(mine.acquire()).rejects.toMatchObject(error)
       await expect(mine.tryAcquire({ waitTime: 60_000 })).rejects.toMatchObject(error)
       await expect(mine.using(() => 1)).rejects.toMatchObject(error)
-      expect(await stage.world.read(mine.name)).toBeUndefined()
+      expect(await harness.env.read(mine.name)).toBeUndefined()
     })
 
     test('inside another takes another permit', async () => {
-      const mine = await semaphore(stage.name(), { permits: 2 })
+      const mine = await semaphore(harness.uniqueName(), { permits: 2 })
       const available = await mine.using(() =>
         mine.using(async (lease) => [lease.holdCount, await mine.available()]),
       )
@@ -95,26 +95,26 @@ function taking(stage: Stage, semaphore: Semaphores): void {
     })
 
     test('never lets more in than there are permits', async () => {
-      const name = stage.name()
+      const name = harness.uniqueName()
       const processes = await Promise.all([1, 2, 3].map(() => semaphore(name, { permits: 2 })))
-      const gauge = new Gauge()
-      await stage.world.settled(
+      const gauge = new ConcurrencyGauge()
+      await harness.env.settled(
         Promise.all(
           processes.flatMap((process) =>
-            Array.from({ length: 6 }, () => process.using(() => gauge.through(() => turns(2)))),
+            Array.from({ length: 6 }, () => process.using(() => gauge.run(() => eventLoopTurns(2)))),
           ),
         ),
       )
       expect(gauge.total).toBe(18)
-      expect(gauge.most).toBeLessThanOrEqual(2)
+      expect(gauge.peak).toBeLessThanOrEqual(2)
       expect(await processes[0]?.available()).toBe(2)
     })
 
     test('tells what happened to those who listen', async () => {
-      const mine = await semaphore(stage.name(), { permits: 1 })
-      const granted = hear('holdfast:acquire:granted', mine.name)
-      const timeout = hear('holdfast:acquire:timeout', mine.name)
-      const release = hear('holdfast:release', mine.name)
+      const mine = await semaphore(harness.uniqueName(), { permits: 1 })
+      const granted = collectEvents('holdfast:acquire:granted', mine.name)
+      const timeout = collectEvents('holdfast:acquire:timeout', mine.name)
+      const release = collectEvents('holdfast:release', mine.name)
       const lease = await mine.acquire()
       await mine.tryAcquire()
       await lease.release()
@@ -125,84 +125,84 @@ function taking(stage: Stage, semaphore: Semaphores): void {
   })
 }
 
-function numbers(stage: Stage, semaphore: Semaphores): void {
+function totals(harness: Harness, semaphore: SemaphoreFactory): void {
   describe('the number of permits', () => {
-    const seen = async (mine: PermitSemaphore) => [await mine.available(), await mine.total()]
+    const counts = async (mine: PermitSemaphore) => [await mine.available(), await mine.total()]
 
     test('is set by whoever comes first', async () => {
-      const name = stage.name()
+      const name = harness.uniqueName()
       const mine = await semaphore(name)
-      expect(await seen(mine)).toEqual([0, 0])
+      expect(await counts(mine)).toEqual([0, 0])
       expect(await mine.trySet(5)).toBe(true)
       expect(await mine.trySet(7)).toBe(false)
-      expect(await seen(mine)).toEqual([5, 5])
+      expect(await counts(mine)).toEqual([5, 5])
       const late = await semaphore(name, { permits: 9 })
       await late.acquire()
-      expect(await seen(late)).toEqual([4, 5])
+      expect(await counts(late)).toEqual([4, 5])
     })
 
     test('that the option gives counts as soon as it is asked for', async () => {
-      expect(await seen(await semaphore(stage.name(), { permits: 4 }))).toEqual([4, 4])
+      expect(await counts(await semaphore(harness.uniqueName(), { permits: 4 }))).toEqual([4, 4])
     })
 
     test('can be changed under permits that are out', async () => {
-      const mine = await semaphore(stage.name(), { permits: 3 })
+      const mine = await semaphore(harness.uniqueName(), { permits: 3 })
       const lease = await mine.acquire(2)
       await mine.set(5)
-      expect(await seen(mine)).toEqual([3, 5])
+      expect(await counts(mine)).toEqual([3, 5])
       await mine.set(1)
-      expect(await seen(mine)).toEqual([-1, 1])
+      expect(await counts(mine)).toEqual([-1, 1])
       await mine.add(2)
-      expect(await seen(mine)).toEqual([1, 3])
+      expect(await counts(mine)).toEqual([1, 3])
       await mine.add(-3)
-      expect(await seen(mine)).toEqual([-2, 0])
+      expect(await counts(mine)).toEqual([-2, 0])
       await lease.release()
-      expect(await seen(mine)).toEqual([0, 0])
+      expect(await counts(mine)).toEqual([0, 0])
       await mine.set(0)
       expect(await mine.tryAcquire()).toBeNull()
     })
 
     test('can be as large as numbers are exact, and no larger with what is out', async () => {
-      const most = Number.MAX_SAFE_INTEGER
-      const mine = await semaphore(stage.name())
-      await mine.trySet(most)
+      const max = Number.MAX_SAFE_INTEGER
+      const mine = await semaphore(harness.uniqueName())
+      await mine.trySet(max)
       const lease = await mine.acquire(2)
-      expect(await seen(mine)).toEqual([most - 2, most])
+      expect(await counts(mine)).toEqual([max - 2, max])
       await expect(mine.add(1)).rejects.toEqual(
-        new RangeError(`permits must not bring semaphore '${mine.name}' beyond ±${most}, but is 1`),
+        new RangeError(`permits must not bring semaphore '${mine.name}' beyond ±${max}, but is 1`),
       )
       await lease.release()
-      await mine.add(-most)
-      await expect(mine.add(-1 - most)).rejects.toThrow(RangeError)
-      await mine.add(-most)
+      await mine.add(-max)
+      await expect(mine.add(-1 - max)).rejects.toThrow(RangeError)
+      await mine.add(-max)
       await expect(mine.add(-1)).rejects.toThrow(RangeError)
-      expect(await seen(mine)).toEqual([-most, -most])
-      await mine.set(most)
-      expect(await seen(mine)).toEqual([most, most])
+      expect(await counts(mine)).toEqual([-max, -max])
+      await mine.set(max)
+      expect(await counts(mine)).toEqual([max, max])
     })
 
     test('bounds what can be asked for, whatever it began with', async () => {
-      const mine = await semaphore(stage.name(), { permits: 3 })
+      const mine = await semaphore(harness.uniqueName(), { permits: 3 })
       const tooMany = {
         name: 'RangeError',
         message: `permits must not be more than semaphore '${mine.name}' has in all (3), but is 4`,
       }
       const calls = [() => mine.acquire(4), () => mine.tryAcquire(4), () => mine.using(4, () => 1)]
       for (const call of calls)
-        await expect(stage.world.settled<unknown>(call())).rejects.toMatchObject(tooMany)
+        await expect(harness.env.settled<unknown>(call())).rejects.toMatchObject(tooMany)
       await mine.set(5)
       expect((await mine.acquire(4)).ids).toHaveLength(4)
       expect(await mine.tryAcquire(4)).toBeNull()
     })
 
     test('that differs from the option is told, once, and so is how to change it', async () => {
-      const name = stage.name()
+      const name = harness.uniqueName()
       await (await (await semaphore(name, { permits: 8 })).acquire()).release()
-      const warnings = hearWarnings(name)
+      const warnings = collectWarnings(name)
       const late = await semaphore(name, { permits: 2 })
       await late.using(() => undefined)
       await late.using(() => undefined)
-      await stage.world.until(() => warnings.length > 0, 'it is told')
+      await harness.env.until(() => warnings.length > 0, 'it is told')
       expect(warnings).toMatchObject([{ code: 'HOLDFAST_PERMITS' }])
       expect(warnings[0]?.message).toContain(
         `'${name}' has 8 permits in all, not the 2 given in the permits option`,
@@ -212,217 +212,217 @@ function numbers(stage: Stage, semaphore: Semaphores): void {
     })
 
     test('refuses more than there are where only the option was raised; but none at all are a pause', async () => {
-      const name = stage.name()
+      const name = harness.uniqueName()
       await (await semaphore(name)).trySet(8)
       const late = await semaphore(name, { permits: 16 })
-      await expect(stage.world.settled(late.acquire(12))).rejects.toMatchObject({
+      await expect(harness.env.settled(late.acquire(12))).rejects.toMatchObject({
         name: 'RangeError',
         message: `permits must not be more than semaphore '${name}' has in all (8), but is 12; the permits option (16) does not change an existing total: call set()`,
       })
       await late.set(0)
-      const waiter = new Watched(late.acquire(12))
-      await stage.world.pass(50)
+      const waiter = new TrackedPromise(late.acquire(12))
+      await harness.env.advance(50)
       expect(waiter.state).toBe('pending')
       await late.set(16)
-      expect((await stage.world.settled(waiter.promise)).ids).toHaveLength(12)
+      expect((await harness.env.settled(waiter.promise)).ids).toHaveLength(12)
     })
 
     test('can be deleted at any time: what is out counts when it begins anew', async () => {
-      const name = stage.name()
+      const name = harness.uniqueName()
       const mine = await semaphore(name, { permits: 3 })
       const lease = await mine.acquire(2)
       expect([await mine.delete(), await mine.delete()]).toEqual([true, false])
-      expect(await stage.world.read(name)).toBeUndefined()
+      expect(await harness.env.read(name)).toBeUndefined()
       expect(await mine.tryAcquire(2)).toBeNull()
-      expect(await seen(mine)).toEqual([1, 3])
+      expect(await counts(mine)).toEqual([1, 3])
       expect(lease.held).toBe(true)
       expect(await lease.release()).toBe('released')
-      expect(await seen(mine)).toEqual([3, 3])
+      expect(await counts(mine)).toEqual([3, 3])
       await mine.delete()
       await expect((await semaphore(name)).acquire()).rejects.toMatchObject({
         code: 'HOLDFAST_NOT_INITIALISED',
       })
-      if (stage.world.server !== undefined)
-        expect(await stage.server.command('EXISTS', `{${name}}:timeout`)).toBe(0)
+      if (harness.env.server !== undefined)
+        expect(await harness.server.command('EXISTS', `{${name}}:timeout`)).toBe(0)
     })
 
     test('lets waiters in when it is raised', async () => {
-      const name = stage.name()
+      const name = harness.uniqueName()
       const [mine, other] = [await semaphore(name, { permits: 1 }), await semaphore(name)]
       await mine.acquire({ leaseTime: 600_000 })
-      const waiters = [1, 2].map(() => new Watched(other.acquire({ pollInterval: 600_000 })))
-      await stage.world.pass(50)
+      const waiters = [1, 2].map(() => new TrackedPromise(other.acquire({ pollInterval: 600_000 })))
+      await harness.env.advance(50)
       await mine.set(2)
-      await stage.world.until(
+      await harness.env.until(
         () => waiters.filter(({ state }) => state === 'fulfilled').length === 1,
         'one of them got a permit',
       )
       await mine.add(1)
-      await stage.world.settled(Promise.all(waiters.map(({ promise }) => promise)))
+      await harness.env.settled(Promise.all(waiters.map(({ promise }) => promise)))
     })
   })
 }
 
-function waiting(stage: Stage, semaphore: Semaphores): void {
+function waiting(harness: Harness, semaphore: SemaphoreFactory): void {
   describe('waiters', () => {
-    stage.told('are woken by a release, long before anything expires', async () => {
-      const name = stage.name()
+    harness.testWithMessages('are woken by a release, long before anything expires', async () => {
+      const name = harness.uniqueName()
       const mine = await semaphore(name, { permits: 1 })
       const first = await mine.acquire({ leaseTime: 600_000 })
-      const wakeups = hear('holdfast:wakeup', name)
+      const wakeups = collectEvents('holdfast:wakeup', name)
       const theirs = await semaphore(name)
-      const second = new Watched(theirs.acquire({ pollInterval: 600_000 }))
-      await sleeps(stage.world, wakeups, () => theirs.tryAcquire())
+      const second = new TrackedPromise(theirs.acquire({ pollInterval: 600_000 }))
+      await untilAsleep(harness.env, wakeups, () => theirs.tryAcquire())
       expect(second.state).toBe('pending')
       await first.release()
-      expect((await stage.world.settled(second.promise)).held).toBe(true)
+      expect((await harness.env.settled(second.promise)).held).toBe(true)
       expect(wakeups.at(-1)).toMatchObject({ cause: 'message' })
     })
 
     test('for several permits are woken by releases of one each', async () => {
-      const name = stage.name()
+      const name = harness.uniqueName()
       const mine = await semaphore(name, { permits: 2 })
       const leases = [await mine.acquire(), await mine.acquire()]
-      const both = new Watched((await semaphore(name)).acquire(2, { pollInterval: 600_000 }))
-      await stage.world.pass(60)
+      const both = new TrackedPromise((await semaphore(name)).acquire(2, { pollInterval: 600_000 }))
+      await harness.env.advance(60)
       for (const lease of leases) await lease.release()
-      expect((await stage.world.settled(both.promise)).ids).toHaveLength(2)
+      expect((await harness.env.settled(both.promise)).ids).toHaveLength(2)
     })
 
     test('of one process are served in the order of their coming', async () => {
-      const name = stage.name()
+      const name = harness.uniqueName()
       const mine = await semaphore(name, { permits: 1 })
       const lease = await mine.acquire()
       const order: number[] = []
       const calls: Promise<unknown>[] = []
       for (const i of [0, 1, 2]) {
         calls.push(mine.using(() => order.push(i)))
-        await stage.world.pass(30)
+        await harness.env.advance(30)
       }
       await lease.release()
-      await stage.world.settled(Promise.all(calls))
+      await harness.env.settled(Promise.all(calls))
       expect(order).toEqual([0, 1, 2])
     })
 
     test('for few go past one for more than there is, whose permits their callers may hold', async () => {
-      const name = stage.name()
+      const name = harness.uniqueName()
       const mine = await semaphore(name, { permits: 3 })
-      const inside = new Door()
+      const inside = new Gate()
       const nested = mine.using(async () => {
         inside.open()
-        await stage.world.pass(60)
+        await harness.env.advance(60)
         return mine.using((lease) => lease.ids.length)
       })
-      await stage.world.settled(inside.opened)
+      await harness.env.settled(inside.opened)
       const large = mine.acquire(3)
-      expect(await stage.world.settled(nested)).toBe(1)
-      expect((await stage.world.settled(large)).ids).toHaveLength(3)
+      expect(await harness.env.settled(nested)).toBe(1)
+      expect((await harness.env.settled(large)).ids).toHaveLength(3)
     })
 
     test('of one process all go on by one message that has room for all', async () => {
-      const name = stage.name()
+      const name = harness.uniqueName()
       const holder = await semaphore(name, { permits: 5 })
       const all = await holder.acquire(5)
       const mine = await semaphore(name)
       const waiters = Array.from({ length: 5 }, () => mine.acquire({ pollInterval: 600_000 }))
-      await stage.world.pass(60)
+      await harness.env.advance(60)
       await all.release()
-      expect(await stage.world.settled(Promise.all(waiters))).toHaveLength(5)
+      expect(await harness.env.settled(Promise.all(waiters))).toHaveLength(5)
     })
 
-    stage.slow('take what has expired, without any message', async () => {
-      const name = stage.name()
+    harness.slow('take what has expired, without any message', async () => {
+      const name = harness.uniqueName()
       const mine = await semaphore(name, { permits: 1 })
-      const lease = await mine.acquire({ leaseTime: BRIEF_MS })
-      const startMs = stage.world.now()
-      const next = await stage.world.settled((await semaphore(name)).acquire({ pollInterval: 600_000 }))
+      const lease = await mine.acquire({ leaseTime: SHORT_LEASE_MS })
+      const startMs = harness.env.now()
+      const next = await harness.env.settled((await semaphore(name)).acquire({ pollInterval: 600_000 }))
       expect(next.held).toBe(true)
       expect(lease.held).toBe(false)
-      const waitedMs = stage.world.now() - startMs
+      const waitedMs = harness.env.now() - startMs
       // Only a clock of our own is exact.
-      if (!stage.realTime) expect(waitedMs).toBeLessThanOrEqual(BRIEF_MS + 20)
+      if (!harness.realTime) expect(waitedMs).toBeLessThanOrEqual(SHORT_LEASE_MS + 20)
     })
 
-    stage.slow('give up when waitTime is over, not before', async () => {
-      const name = stage.name()
+    harness.slow('give up when waitTime is over, not before', async () => {
+      const name = harness.uniqueName()
       const mine = await semaphore(name, { permits: 3 })
       await mine.acquire(2)
-      const startMs = stage.world.now()
-      await expect(stage.world.settled(mine.acquire(2, { waitTime: 2_000 }))).rejects.toMatchObject({
+      const startMs = harness.env.now()
+      await expect(harness.env.settled(mine.acquire(2, { waitTime: 2_000 }))).rejects.toMatchObject({
         name: 'WaitTimeoutError',
         code: 'HOLDFAST_WAIT_TIMEOUT',
         lock: name,
         message: `Semaphore '${name}' still has fewer than 2 permits available after waiting 2000 ms`,
       })
-      expect(stage.world.now() - startMs).toBeGreaterThanOrEqual(1_999)
+      expect(harness.env.now() - startMs).toBeGreaterThanOrEqual(1_999)
       expect(await mine.available()).toBe(1)
     })
 
     test('that leave take nothing along, and let the next one in', async () => {
-      const name = stage.name()
+      const name = harness.uniqueName()
       const mine = await semaphore(name, { permits: 2 })
       const lease = await mine.acquire()
       const controller = new AbortController()
-      const big = new Watched(mine.acquire(2, { signal: controller.signal }))
-      await stage.world.pass(30)
-      const small = new Watched(mine.acquire())
-      await stage.world.pass(30)
+      const big = new TrackedPromise(mine.acquire(2, { signal: controller.signal }))
+      await harness.env.advance(30)
+      const small = new TrackedPromise(mine.acquire())
+      await harness.env.advance(30)
       controller.abort(new Error('enough'))
-      await expect(stage.world.settled(big.promise)).rejects.toThrow('enough')
-      expect((await stage.world.settled(small.promise)).held).toBe(true)
+      await expect(harness.env.settled(big.promise)).rejects.toThrow('enough')
+      expect((await harness.env.settled(small.promise)).held).toBe(true)
       await lease.release()
       expect(await mine.available()).toBe(1)
     })
   })
 }
 
-function ending(stage: Stage, semaphore: Semaphores): void {
+function cancellation(harness: Harness, semaphore: SemaphoreFactory): void {
   describe('the end of a call', () => {
     test('an abort before it costs no command', async () => {
-      const mine = await semaphore(stage.name(), { permits: 1 })
-      const before = await stage.world.operations()
+      const mine = await semaphore(harness.uniqueName(), { permits: 1 })
+      const before = await harness.env.operationCount()
       const signal = AbortSignal.abort(new Error('too late'))
       await expect(mine.acquire({ signal })).rejects.toThrow('too late')
       await expect(mine.tryAcquire(1, { signal })).rejects.toThrow('too late')
-      expect(await stage.world.operations()).toBe(before)
+      expect(await harness.env.operationCount()).toBe(before)
     })
 
     test('closing ends the waiting and refuses what comes later', async () => {
-      const name = stage.name()
+      const name = harness.uniqueName()
       await (await semaphore(name, { permits: 1 })).acquire()
-      const holdfast = await stage.world.holdfast()
+      const holdfast = await harness.env.holdfast()
       const mine = holdfast.permitSemaphore(name)
       const waiter = mine.acquire()
-      await stage.world.pass(30)
+      await harness.env.advance(30)
       const closing = holdfast.close()
       const closed = { code: 'HOLDFAST_CLOSED' }
-      await expect(stage.world.settled(waiter)).rejects.toMatchObject(closed)
-      await stage.world.settled(closing)
+      await expect(harness.env.settled(waiter)).rejects.toMatchObject(closed)
+      await harness.env.settled(closing)
       await expect(mine.acquire()).rejects.toMatchObject(closed)
       await expect(mine.available()).rejects.toMatchObject(closed)
       await expect(mine.trySet(1)).rejects.toMatchObject(closed)
     })
 
     test('closing gives back what is held', async () => {
-      const name = stage.name()
+      const name = harness.uniqueName()
       const other = await semaphore(name, { permits: 3 })
-      const holdfast = await stage.world.holdfast()
+      const holdfast = await harness.env.holdfast()
       const lease = await holdfast.permitSemaphore(name, { permits: 3 }).acquire(2)
       const { signal } = lease
-      await stage.world.settled(holdfast.close({ drain: 0 }))
+      await harness.env.settled(holdfast.close({ drain: 0 }))
       expect(signal.reason).toMatchObject({ reason: 'closed' })
       expect(await other.available()).toBe(3)
     })
 
     test('everything is 0 when idle', async () => {
-      const holdfast = await stage.world.holdfast()
-      const mine = holdfast.permitSemaphore(stage.name(), { permits: 1 })
+      const holdfast = await harness.env.holdfast()
+      const mine = holdfast.permitSemaphore(harness.uniqueName(), { permits: 1 })
       const lease = await mine.acquire()
       const waiter = mine.acquire()
-      await stage.world.pass(30)
+      await harness.env.advance(30)
       expect(holdfast.stats()).toMatchObject({ held: 1, waiting: 1, contests: 1 })
       await lease.release()
-      await (await stage.world.settled(waiter)).release()
+      await (await harness.env.settled(waiter)).release()
       expect(holdfast.stats()).toEqual({
         held: 0,
         waiting: 0,
@@ -435,10 +435,10 @@ function ending(stage: Stage, semaphore: Semaphores): void {
   })
 }
 
-function using(stage: Stage, semaphore: Semaphores): void {
+function using(harness: Harness, semaphore: SemaphoreFactory): void {
   describe('using', () => {
     test('takes any of its forms', async () => {
-      const mine = await semaphore(stage.name(), { permits: 5 })
+      const mine = await semaphore(harness.uniqueName(), { permits: 5 })
       const count = ({ ids }: { readonly ids: readonly string[] }) => ids.length
       expect(await mine.using(count)).toBe(1)
       expect(await mine.using(3, count)).toBe(3)
@@ -452,13 +452,13 @@ function using(stage: Stage, semaphore: Semaphores): void {
     })
 
     test('gives back when the callback throws, whose error wins', async () => {
-      const mine = await semaphore(stage.name(), { permits: 1 })
+      const mine = await semaphore(harness.uniqueName(), { permits: 1 })
       await expect(mine.using(() => Promise.reject(new Error('broken')))).rejects.toThrow('broken')
       expect(await mine.available()).toBe(1)
     })
 
     test('rejects when the permit was lost meanwhile, and hands over what the work gave', async () => {
-      const name = stage.name()
+      const name = harness.uniqueName()
       const [mine, other] = [await semaphore(name, { permits: 1 }), await semaphore(name)]
       const work = mine.using(async ({ ids: [id = ''] }) => {
         await other.release(id)
@@ -468,7 +468,7 @@ function using(stage: Stage, semaphore: Semaphores): void {
     })
 
     test('await using gives back at the end of the block', async () => {
-      const mine = await semaphore(stage.name(), { permits: 1 })
+      const mine = await semaphore(harness.uniqueName(), { permits: 1 })
       {
         await using lease = await mine.acquire()
         expect(lease.held).toBe(true)
@@ -479,10 +479,10 @@ function using(stage: Stage, semaphore: Semaphores): void {
   })
 }
 
-function byId(stage: Stage, semaphore: Semaphores): void {
+function byId(harness: Harness, semaphore: SemaphoreFactory): void {
   describe('permits by their ids', () => {
     test('are given back from elsewhere, once', async () => {
-      const name = stage.name()
+      const name = harness.uniqueName()
       const [mine, other] = [await semaphore(name, { permits: 3 }), await semaphore(name)]
       const { ids } = await mine.acquire(3)
       const [first = '', ...rest] = ids
@@ -498,7 +498,7 @@ function byId(stage: Stage, semaphore: Semaphores): void {
     })
 
     test('all that are out can be given back, and are counted', async () => {
-      const name = stage.name()
+      const name = harness.uniqueName()
       const [mine, other] = [await semaphore(name, { permits: 3 }), await semaphore(name)]
       const { ids } = await mine.acquire(3)
       expect(await other.tryRelease(ids.slice(1))).toBe(2)
@@ -508,7 +508,7 @@ function byId(stage: Stage, semaphore: Semaphores): void {
     })
 
     test('that are unknown change nothing', async () => {
-      const mine = await semaphore(stage.name(), { permits: 3 })
+      const mine = await semaphore(harness.uniqueName(), { permits: 3 })
       await mine.trySet(3)
       const unknown = 'ab'.repeat(16)
       await expect(mine.release(unknown)).rejects.toMatchObject({ code: 'HOLDFAST_NOT_HELD' })
@@ -519,32 +519,32 @@ function byId(stage: Stage, semaphore: Semaphores): void {
     })
 
     test('get another expiry, sooner or later', async () => {
-      const name = stage.name()
+      const name = harness.uniqueName()
       const mine = await semaphore(name, { permits: 1 })
       // Where holds belong to sessions, only the holder's own process can say when.
-      const other = stage.sessions ? mine : await semaphore(name)
+      const other = harness.sessions ? mine : await semaphore(name)
       const { ids } = await mine.acquire({ leaseTime: 60_000 })
       const [id = ''] = ids
       for (const ms of [120_000, 20_000]) {
         expect(await other.updateLeaseTime(id, ms)).toBe(true)
-        const restMs = await other.remainingTime(id)
-        expect(restMs).toBeGreaterThan(ms - 15_000)
-        expect(restMs).toBeLessThanOrEqual(ms + 100)
+        const remainingMs = await other.remainingTime(id)
+        expect(remainingMs).toBeGreaterThan(ms - 15_000)
+        expect(remainingMs).toBeLessThanOrEqual(ms + 100)
       }
     })
 
     test('a release from elsewhere lets a waiter in', async () => {
-      const name = stage.name()
+      const name = harness.uniqueName()
       const [mine, other] = [await semaphore(name, { permits: 1 }), await semaphore(name)]
       const { ids } = await mine.acquire()
-      const door = new Door()
+      const gate = new Gate()
       const waiter = mine.using({ pollInterval: 600_000 }, () => {
-        door.open()
+        gate.open()
       })
-      await stage.world.pass(50)
+      await harness.env.advance(50)
       await other.releaseAll(ids)
-      await stage.world.settled(door.opened)
-      await stage.world.settled(waiter)
+      await harness.env.settled(gate.opened)
+      await harness.env.settled(waiter)
     })
   })
 }

@@ -3,28 +3,28 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { Redis } from 'ioredis'
 import { Holdfast } from '../../src/index.js'
 
-const say = (words: string) => {
-  console.log(words)
+const print = (line: string) => {
+  console.log(line)
 }
 
 async function hold(): Promise<Holdfast> {
   const holdfast = await Holdfast.connect('memory:')
   await holdfast.lock('work').acquire()
-  say('held')
+  print('held')
   return holdfast
 }
 
 async function wait(): Promise<void> {
   const holdfast = await hold()
-  const waitFor = (waitTime: number) => holdfast.lock('work').acquire({ waitTime }).then(nothing, codeOf)
+  const waitFor = (waitTime: number) => holdfast.lock('work').acquire({ waitTime }).then(acquired, codeOf)
   const [code] = await Promise.all([waitFor(400), waitFor(300)])
-  say(code)
+  print(code)
 }
 
 async function close(): Promise<void> {
   const holdfast = await hold()
   await holdfast.close({ drain: 300 })
-  say('closed')
+  print('closed')
 }
 
 async function subscriber(url: string): Promise<void> {
@@ -35,9 +35,9 @@ async function subscriber(url: string): Promise<void> {
   await sleep(100)
   await lease.release()
   await waiter
-  say('waited')
+  print('waited')
   await mine.lock('more work').acquire()
-  say('held')
+  print('held')
   ours.disconnect()
   theirs.disconnect()
 }
@@ -45,9 +45,9 @@ async function subscriber(url: string): Promise<void> {
 async function connect(url: string): Promise<void> {
   const holdfast = await Holdfast.connect(url)
   await holdfast.lock('other work').using(() => sleep(50))
-  say('worked')
+  print('worked')
   await holdfast.close()
-  say('closed')
+  print('closed')
 }
 
 async function leave(url: string): Promise<void> {
@@ -56,7 +56,7 @@ async function leave(url: string): Promise<void> {
   client.disconnect()
 }
 
-function nothing(): string {
+function acquired(): string {
   return 'acquired'
 }
 
@@ -64,7 +64,7 @@ function codeOf(error: unknown): string {
   return String((error as { readonly code?: unknown }).code)
 }
 
-const parts: Record<string, (url: string) => Promise<unknown>> = {
+const scenarios: Record<string, (url: string) => Promise<unknown>> = {
   hold,
   wait,
   close,
@@ -72,5 +72,5 @@ const parts: Record<string, (url: string) => Promise<unknown>> = {
   connect,
   leave,
 }
-const [part = '', url = ''] = process.argv.slice(2)
-await parts[part]?.(url)
+const [scenario = '', url = ''] = process.argv.slice(2)
+await scenarios[scenario]?.(url)

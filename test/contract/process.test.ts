@@ -7,15 +7,17 @@ import { startRedis, type RedisServer } from '../support/server.js'
 
 const program = fileURLToPath(new URL('process.program.ts', import.meta.url))
 
-interface Ended {
+interface ExitResult {
   readonly code: number | null
   readonly output: string
 }
 
 /** Runs a part of the program until it ends by itself. */
-async function run(part: string, url = ''): Promise<Ended> {
+async function run(scenario: string, url = ''): Promise<ExitResult> {
   const flags = ['--import', 'tsx', '--unhandled-rejections=strict', '--no-warnings']
-  const child = spawn(process.execPath, [...flags, program, part, url], { stdio: ['ignore', 'pipe', 'pipe'] })
+  const child = spawn(process.execPath, [...flags, program, scenario, url], {
+    stdio: ['ignore', 'pipe', 'pipe'],
+  })
   let output = ''
   for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => (output += String(chunk)))
   const [code] = (await once(child, 'close')) as [number | null]

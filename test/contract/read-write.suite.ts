@@ -5,20 +5,20 @@ import { badOptions } from './bad-options.suite.js'
 import { closing, closingNested } from './closing.suite.js'
 import { leases } from './leases.suite.js'
 import { names } from './names.suite.js'
-import { observing } from './observing.suite.js'
-import { sides } from './read-write-sides.suite.js'
-import { readersTogether } from './read-write-readers.suite.js'
-import { trouble } from './trouble.suite.js'
+import { events } from './events.suite.js'
+import { readWriteModes } from './read-write-modes.suite.js'
+import { concurrentReaders } from './read-write-readers.suite.js'
+import { outages } from './outages.suite.js'
 import { using } from './using.suite.js'
 import { reentry } from './reentry.suite.js'
 import { subscribing, waiting } from './waiting.suite.js'
 import { wrongType } from './wrong-type.suite.js'
-import { forKind, type Stage } from './world.js'
+import { lockHarness, type Harness } from './harness.js'
 
 /** All that the read/write lock promises. */
-export function readWriteSuite(stage: Stage): void {
+export function readWriteSuite(harness: Harness): void {
   describe('ReadWriteLock.write', () => {
-    const writes = forKind(stage, 'write')
+    const writes = lockHarness(harness, 'write')
     acquiring(writes)
     using(writes)
     aborting(writes)
@@ -29,25 +29,25 @@ export function readWriteSuite(stage: Stage): void {
     names(writes)
     wrongType(writes)
     badOptions(writes)
-    observing(writes)
-    trouble(writes)
+    events(writes)
+    outages(writes)
     closingNested(writes)
-    reentry(stage, 'write')
-    stage.slowTests()
+    reentry(harness, 'write')
+    harness.declareSlowTests()
   })
 
   // The other suites are about one holder at a time.
   describe('ReadWriteLock.read', () => {
-    const reads = forKind(stage, 'read')
+    const reads = lockHarness(harness, 'read')
     badOptions(reads)
-    trouble(reads)
+    outages(reads)
     closingNested(reads)
-    stage.slowTests()
+    harness.declareSlowTests()
   })
 
   describe('ReadWriteLock', () => {
-    readersTogether(stage)
-    sides(stage)
-    stage.slowTests()
+    concurrentReaders(harness)
+    readWriteModes(harness)
+    harness.declareSlowTests()
   })
 }

@@ -2,21 +2,28 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { describe, expect, test } from 'vitest'
 import type { CountingLock, Holdfast, HoldfastOptions, Lease } from '../../src/index.js'
 import type { AnyLease } from '../../src/options/options.js'
-import { hear, hearWarnings } from './hear.js'
-import { allReject, Door, Gauge, turns, Watched } from './together.js'
-import { BRIEF_MS, countingLockOf, STRANGER, takenAs, type CountingKind, type Stage } from './world.js'
+import { collectEvents, collectWarnings } from './events.js'
+import { expectAllToReject, Gate, ConcurrencyGauge, eventLoopTurns, TrackedPromise } from './concurrency.js'
+import {
+  SHORT_LEASE_MS,
+  countingLockOf,
+  OTHER_OWNER,
+  valueWhenStolen,
+  type CountingKind,
+  type Harness,
+} from './harness.js'
 
 /** Re-entry follows the call tree: `using` and `lease.run` open a scope in which the same lock re-enters. */
-export function reentry(stage: Stage, kind: CountingKind = 'lock'): void {
+export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
   const make = async (
     options?: HoldfastOptions,
   ): Promise<{ name: string; holdfast: Holdfast; lock: CountingLock }> => {
-    const name = stage.name()
-    const holdfast = await stage.world.holdfast(options)
+    const name = harness.uniqueName()
+    const holdfast = await harness.env.holdfast(options)
     return { name, holdfast, lock: countingLockOf(kind, holdfast, name) }
   }
   const countOf = async (name: string, owner: string) =>
-    ((await stage.world.read(name))?.value as Record<string, number> | undefined)?.[
+    ((await harness.env.read(name))?.value as Record<string, number> | undefined)?.[
       kind === 'write' ? `${owner}:write` : owner
     ]
 
@@ -33,7 +40,7 @@ export function reentry(stage: Stage, kind: CountingKind = 'lock'): void {
             expect(third.holdCount).toBe(3)
             expect(await lock.holdCount()).toBe(3)
             expect(await lock.holdCount(outer.owner)).toBe(3)
-            expect(await lock.holdCount(STRANGER)).toBe(0)
+            expect(await lock.holdCount(OTHER_OWNER)).toBe(0)
             await expect(lock.holdCount('')).rejects.toThrow(/owner must be a non-empty string/)
           })
           expect(await inner.release()).toBe('still-held')
@@ -41,14 +48,14 @@ export function reentry(stage: Stage, kind: CountingKind = 'lock'): void {
         expect(outer.holdCount).toBe(1)
         expect(await countOf(name, outer.owner)).toBe(1)
       })
-      expect(await stage.world.read(name)).toBeUndefined()
+      expect(await harness.env.read(name)).toBeUndefined()
       expect(await lock.holdCount()).toBe(0)
     })
 
     test('of any lock object of that name, by any method, also after timers and events', async () => {
       const { name, holdfast, lock } = await make()
       await lock.using(async (outer) => {
-        await turns()
+        await eventLoopTurns()
         const another = countingLockOf(kind, holdfast, name)
         const owners = [
           await another.using((lease) => lease.owner),
@@ -68,8 +75,8 @@ export function reentry(stage: Stage, kind: CountingKind = 'lock'): void {
     })
 
     test('is about the mapped name', async () => {
-      const name = stage.name()
-      const holdfast = await stage.world.holdfast({ nameMapper: () => name })
+      const name = harness.uniqueName()
+      const holdfast = await harness.env.holdfast({ nameMapper: () => name })
       await countingLockOf(kind, holdfast, 'one').using(async (outer) => {
         const inner = await countingLockOf(kind, holdfast, 'two').tryAcquire()
         expect(inner).toMatchObject({ owner: outer.owner, lock: 'two', holdCount: 2 })
@@ -79,48 +86,51 @@ export function reentry(stage: Stage, kind: CountingKind = 'lock'): void {
 
     test('does not reach to other names, nor to another Holdfast', async () => {
       const { name, holdfast, lock } = await make()
-      const other = await stage.world.holdfast()
+      const other = await harness.env.holdfast()
       await lock.using(async (outer) => {
         expect(await countingLockOf(kind, other, name).tryAcquire()).toBeNull()
-        const free = await holdfast.lock(stage.name()).acquire()
+        const free = await holdfast.lock(harness.uniqueName()).acquire()
         expect(free.owner).not.toBe(outer.owner)
         expect(free.holdCount).toBe(1)
       })
     })
 
-    stage.slow('nested use does not begin outside of a scope: acquire() is always a new owner', async () => {
-      const { lock } = await make()
-      const lease = await lock.acquire()
-      expect(await lock.tryAcquire()).toBeNull()
-      expect(await stage.world.settled(lock.tryAcquire({ waitTime: 2_000 }))).toBeNull()
-      await lease.release()
-    })
+    harness.slow(
+      'nested use does not begin outside of a scope: acquire() is always a new owner',
+      async () => {
+        const { lock } = await make()
+        const lease = await lock.acquire()
+        expect(await lock.tryAcquire()).toBeNull()
+        expect(await harness.env.settled(lock.tryAcquire({ waitTime: 2_000 }))).toBeNull()
+        await lease.release()
+      },
+    )
 
     test('with a leaseTime of its own makes the hold last at least so long', async () => {
       const { name, lock } = await make()
       await lock.using({ leaseTime: 20_000 }, async (outer) => {
         await lock.using({ leaseTime: 60_000 }, () => 0)
-        expect((await stage.world.read(name))?.ttlMs).toBeGreaterThan(50_000)
-        expect(outer.remaining).toBeGreaterThan(stage.sure(50_000))
+        expect((await harness.env.read(name))?.ttlMs).toBeGreaterThan(50_000)
+        expect(outer.remaining).toBeGreaterThan(harness.guaranteedMs(50_000))
         await lock.using({ leaseTime: 5 }, () => 0)
-        expect((await stage.world.read(name))?.ttlMs).toBeGreaterThan(50_000)
-        expect(outer.remaining).toBeGreaterThan(stage.sure(50_000))
+        expect((await harness.env.read(name))?.ttlMs).toBeGreaterThan(50_000)
+        expect(outer.remaining).toBeGreaterThan(harness.guaranteedMs(50_000))
       })
     })
 
-    stage.slow(
+    harness.slow(
       'nested use without a leaseTime inside a lease with one is renewed for as long as it lasts',
       async () => {
         const { lock } = await make({ lockWatchdogTimeout: 1_500 })
         const outer = await lock.acquire({ leaseTime: 1_400 })
         await outer.run(async () => {
           await lock.using(async (inner) => {
-            await stage.world.pass(1_600)
+            await harness.env.advance(1_600)
             expect(inner.held).toBe(true)
             expect(await lock.isHeldBy(outer.owner)).toBe(true)
           })
         })
-        await stage.world.until(() => !outer.held, 'nobody renews it any more')
+        await harness.env.until(() => !outer.held, 'nobody renews it any more')
         expect(await outer.release()).toBe('expired')
       },
     )
@@ -161,10 +171,10 @@ export function reentry(stage: Stage, kind: CountingKind = 'lock'): void {
       expect(lease.held).toBe(true)
     })
 
-    stage.slow('lease.run cannot be entered when the lease is lost', async () => {
+    harness.slow('lease.run cannot be entered when the lease is lost', async () => {
       const { lock } = await make()
-      const lease = await lock.acquire({ leaseTime: BRIEF_MS })
-      await stage.world.until(() => !lease.held, 'the lease expires')
+      const lease = await lock.acquire({ leaseTime: SHORT_LEASE_MS })
+      await harness.env.until(() => !lease.held, 'the lease expires')
       await expect(lease.run(() => 0)).rejects.toMatchObject({
         code: 'HOLDFAST_LEASE_LOST',
         reason: 'expired',
@@ -175,22 +185,22 @@ export function reentry(stage: Stage, kind: CountingKind = 'lock'): void {
   describe('siblings inside one lease', () => {
     test('take turns, in the order in which they came', async () => {
       const { name, lock } = await make()
-      const gauge = new Gauge()
+      const gauge = new ConcurrencyGauge()
       const order: number[] = []
-      await stage.world.settled(
+      await harness.env.settled(
         lock.using(async (outer) => {
           const sibling = (i: number) =>
             lock.using(() =>
-              gauge.through(async () => {
+              gauge.run(async () => {
                 order.push(i)
-                await turns()
+                await eventLoopTurns()
               }),
             )
           await Promise.all([0, 1, 2, 3, 4, 5].map(sibling))
           expect(await countOf(name, outer.owner)).toBe(1)
         }),
       )
-      expect(gauge).toMatchObject({ most: 1, total: 6 })
+      expect(gauge).toMatchObject({ peak: 1, total: 6 })
       expect(order).toEqual([0, 1, 2, 3, 4, 5])
     })
 
@@ -203,29 +213,29 @@ export function reentry(stage: Stage, kind: CountingKind = 'lock'): void {
           await lock.using((lease) => order.push(`${name} child ${lease.holdCount}`))
           order.push(`${name} out`)
         })
-      await stage.world.settled(lock.using(() => Promise.all([sibling('a'), sibling('b')])))
+      await harness.env.settled(lock.using(() => Promise.all([sibling('a'), sibling('b')])))
       expect(order).toEqual(['a in', 'a child 3', 'a out', 'b in', 'b child 3', 'b out'])
     })
 
     test('get null from tryAcquire, and what waitTime and signal say', async () => {
       const { lock } = await make()
       await lock.using(async () => {
-        const door = new Door()
-        const busy = lock.using(() => door.opened)
-        await turns()
+        const gate = new Gate()
+        const busy = lock.using(() => gate.opened)
+        await eventLoopTurns()
         expect(await lock.tryAcquire()).toBeNull()
         expect(await lock.tryUsing(() => 0)).toEqual({ acquired: false })
-        expect(await stage.world.settled(lock.tryAcquire({ waitTime: 700 }))).toBeNull()
-        await expect(stage.world.settled(lock.acquire({ waitTime: 700 }))).rejects.toMatchObject({
+        expect(await harness.env.settled(lock.tryAcquire({ waitTime: 700 }))).toBeNull()
+        await expect(harness.env.settled(lock.acquire({ waitTime: 700 }))).rejects.toMatchObject({
           code: 'HOLDFAST_WAIT_TIMEOUT',
         })
         const controller = new AbortController()
-        const aborted = new Watched(lock.acquire({ signal: controller.signal }))
+        const aborted = new TrackedPromise(lock.acquire({ signal: controller.signal }))
         const waiting = lock.using(() => 'entered')
-        await turns()
+        await eventLoopTurns()
         controller.abort(new Error('gone'))
         await expect(aborted.promise).rejects.toThrow('gone')
-        door.open()
+        gate.open()
         await busy
         expect(await waiting).toBe('entered')
       })
@@ -242,23 +252,23 @@ export function reentry(stage: Stage, kind: CountingKind = 'lock'): void {
           controller.abort(new Error('gone'))
           const [outcome] = await Promise.allSettled([aborted])
           if (outcome.status === 'fulfilled') await outcome.value.release()
-          const next = await stage.world.settled(lock.acquire({ waitTime: 5_000 }))
+          const next = await harness.env.settled(lock.acquire({ waitTime: 5_000 }))
           expect(next.owner).toBe(outer.owner)
           expect(next.holdCount).toBe(2)
           await next.release()
         })
-        await stage.world.until(async () => (await stage.world.read(name)) === undefined, 'it is free')
+        await harness.env.until(async () => (await harness.env.read(name)) === undefined, 'it is free')
       },
     )
 
-    stage.slow(
+    harness.slow(
       'siblings that wait for themselves without a waitTime are told so after one watchdog time-out',
       async () => {
         const { lock } = await make({ lockWatchdogTimeout: 1_500 })
-        const startMs = stage.world.now()
+        const startMs = harness.env.now()
         await lock.using(async () => {
           const lease = await lock.acquire()
-          await expect(stage.world.settled(lock.acquire())).rejects.toMatchObject({
+          await expect(harness.env.settled(lock.acquire())).rejects.toMatchObject({
             name: 'SelfHeldError',
             code: 'HOLDFAST_SELF_HELD',
           })
@@ -266,7 +276,7 @@ export function reentry(stage: Stage, kind: CountingKind = 'lock'): void {
           await lease.release()
           await lock.using(() => 'and then it re-enters')
         })
-        expect(stage.world.now() - startMs).toBeGreaterThanOrEqual(1_499)
+        expect(harness.env.now() - startMs).toBeGreaterThanOrEqual(1_499)
       },
     )
   })
@@ -274,31 +284,31 @@ export function reentry(stage: Stage, kind: CountingKind = 'lock'): void {
   describe('children that outlive their parent', () => {
     test('keep the lock, and the last one frees it', async () => {
       const { name, lock } = await make()
-      const door = new Door()
+      const gate = new Gate()
       const children: Promise<unknown>[] = []
       const parent = await lock.acquire()
       await parent.run(async () => {
-        children.push(lock.using((lease) => door.opened.then(() => lease.held)))
-        await stage.world.until(() => parent.holdCount === 2, 'the child is inside')
+        children.push(lock.using((lease) => gate.opened.then(() => lease.held)))
+        await harness.env.until(() => parent.holdCount === 2, 'the child is inside')
         expect(await lock.holdCount()).toBe(2)
       })
       expect(await parent.release()).toBe('still-held')
       expect(parent.held).toBe(false)
       expect(await countOf(name, parent.owner)).toBe(1)
-      expect(await countingLockOf(kind, await stage.world.holdfast(), name).tryAcquire()).toBeNull()
-      door.open()
+      expect(await countingLockOf(kind, await harness.env.holdfast(), name).tryAcquire()).toBeNull()
+      gate.open()
       expect(await Promise.all(children)).toEqual([true])
-      expect(await stage.world.read(name)).toBeUndefined()
+      expect(await harness.env.read(name)).toBeUndefined()
     })
 
-    stage.slow(
+    harness.slow(
       'children that outlive their parent keep the watchdog of their own, and of nobody else',
       async () => {
         const { lock } = await make({ lockWatchdogTimeout: 1_500 })
         const parent = await lock.acquire({ leaseTime: 1_400 })
         const child = await lock.acquire({ within: parent })
         await parent.release()
-        await stage.world.pass(1_600)
+        await harness.env.advance(1_600)
         expect(child.held).toBe(true)
         expect(await child.release()).toBe('released')
       },
@@ -306,19 +316,19 @@ export function reentry(stage: Stage, kind: CountingKind = 'lock'): void {
 
     test('and begin after its release compete like anybody else', async () => {
       const { name, lock } = await make()
-      const door = new Door()
+      const gate = new Gate()
       const detached: Promise<Lease>[] = []
       const first = await lock.using((lease) => {
-        detached.push(door.opened.then(() => lock.acquire()))
+        detached.push(gate.opened.then(() => lock.acquire()))
         return lease.owner
       })
-      const stranger = await countingLockOf(kind, await stage.world.holdfast(), name).acquire()
-      door.open()
-      const [late] = detached.map((attempt) => new Watched(attempt))
-      await stage.world.pass(40)
+      const otherLease = await countingLockOf(kind, await harness.env.holdfast(), name).acquire()
+      gate.open()
+      const [late] = detached.map((attempt) => new TrackedPromise(attempt))
+      await harness.env.advance(40)
       expect(late?.state).toBe('pending')
-      await stranger.release()
-      expect((await stage.world.settled(late?.promise ?? Promise.reject(new Error('none')))).owner).not.toBe(
+      await otherLease.release()
+      expect((await harness.env.settled(late?.promise ?? Promise.reject(new Error('none')))).owner).not.toBe(
         first,
       )
     })
@@ -326,21 +336,21 @@ export function reentry(stage: Stage, kind: CountingKind = 'lock'): void {
     test('and wait inside while it is released compete from then on', async () => {
       const { lock } = await make()
       const parent = await lock.acquire()
-      const [door, late] = [new Door(), new Door()]
+      const [gate, late] = [new Gate(), new Gate()]
       const attempts: Promise<unknown>[] = []
       await parent.run(async () => {
-        attempts.push(lock.using(() => door.opened))
-        await stage.world.until(() => parent.holdCount === 2, 'the first is inside')
+        attempts.push(lock.using(() => gate.opened))
+        await harness.env.until(() => parent.holdCount === 2, 'the first is inside')
         attempts.push(lock.using((lease) => lease.owner))
         attempts.push(late.opened.then(() => lock.tryAcquire()))
-        await turns()
+        await eventLoopTurns()
       })
       await parent.release()
       late.open()
-      expect(await stage.world.settled(attempts[2] ?? Promise.reject(new Error('none')))).toBeNull()
-      await stage.world.pass(20)
-      door.open()
-      const [, owner] = await stage.world.settled(Promise.all(attempts))
+      expect(await harness.env.settled(attempts[2] ?? Promise.reject(new Error('none')))).toBeNull()
+      await harness.env.advance(20)
+      gate.open()
+      const [, owner] = await harness.env.settled(Promise.all(attempts))
       expect(owner).toMatch(/:/)
       expect(owner).not.toBe(parent.owner)
     })
@@ -363,42 +373,42 @@ export function reentry(stage: Stage, kind: CountingKind = 'lock'): void {
 
     test('is refused for what is no lease of this lock', async () => {
       const { holdfast, lock } = await make()
-      const lease = await holdfast.lock(stage.name()).acquire()
+      const lease = await holdfast.lock(harness.uniqueName()).acquire()
       await expect(lock.acquire({ within: lease })).rejects.toThrow(TypeError)
       await expect(lock.acquire({ within: {} as AnyLease })).rejects.toThrow(/within must be a lease/)
       await expect(lock.tryAcquire({ within: null as unknown as AnyLease })).rejects.toThrow(
         /within must be a lease/,
       )
       const mine = await lock.acquire()
-      const rigid = holdfast.lock(lock.name, { reentrant: false })
-      await expect(rigid.acquire({ within: mine })).rejects.toThrow(/does not re-enter/)
+      const nonReentrant = holdfast.lock(lock.name, { reentrant: false })
+      await expect(nonReentrant.acquire({ within: mine })).rejects.toThrow(/does not re-enter/)
     })
 
     test('is refused for a lease of another Holdfast', async () => {
       const { name, lock } = await make()
-      const foreign = await countingLockOf(kind, await stage.world.holdfast(), name).acquire()
-      await expect(lock.acquire({ within: foreign, waitTime: 0 })).rejects.toThrow(TypeError)
+      const otherLease = await countingLockOf(kind, await harness.env.holdfast(), name).acquire()
+      await expect(lock.acquire({ within: otherLease, waitTime: 0 })).rejects.toThrow(TypeError)
     })
 
-    stage.slow('within is refused when the lease was released or lost', async () => {
+    harness.slow('within is refused when the lease was released or lost', async () => {
       const { lock } = await make()
       const lease = await lock.acquire()
       await lease.release()
       await expect(lock.acquire({ within: lease })).rejects.toMatchObject({ code: 'HOLDFAST_NOT_HELD' })
-      const short = await lock.acquire({ leaseTime: BRIEF_MS })
-      await stage.world.until(() => !short.held, 'the lease expires')
+      const short = await lock.acquire({ leaseTime: SHORT_LEASE_MS })
+      await harness.env.until(() => !short.held, 'the lease expires')
       await expect(lock.acquire({ within: short })).rejects.toMatchObject({ code: 'HOLDFAST_LEASE_LOST' })
     })
   })
 
   describe('loss inside a scope', () => {
-    stage.keyed('is found by the nested acquire, and told to every lease, once', async () => {
+    harness.testWithoutSessions('is found by the nested acquire, and told to every lease, once', async () => {
       const { name, lock } = await make()
-      const lost = hear('holdfast:lost', name)
+      const lost = collectEvents('holdfast:lost', name)
       const work = lock.using(async (outer) => {
         const inner = await lock.acquire()
         const signals = [outer.signal, inner.signal]
-        await stage.world.take(name, STRANGER, { kind, ttlMs: 60_000 })
+        await harness.env.steal(name, OTHER_OWNER, { kind, ttlMs: 60_000 })
         await expect(lock.acquire({ within: inner })).rejects.toMatchObject({
           code: 'HOLDFAST_LEASE_LOST',
           reason: 'stolen',
@@ -408,15 +418,15 @@ export function reentry(stage: Stage, kind: CountingKind = 'lock'): void {
       })
       await expect(work).rejects.toMatchObject({ reason: 'stolen' })
       expect(lost).toHaveLength(1)
-      expect(await stage.world.read(name)).toMatchObject({ value: takenAs(kind, STRANGER) })
+      expect(await harness.env.read(name)).toMatchObject({ value: valueWhenStolen(kind, OTHER_OWNER) })
     })
 
-    stage.keyed('is found by leaving', async () => {
+    harness.testWithoutSessions('is found by leaving', async () => {
       const { name, lock } = await make()
       const outer = await lock.acquire()
       const { signal } = outer
       const inner = await lock.acquire({ within: outer })
-      await stage.world.remove(name)
+      await harness.env.remove(name)
       expect(await inner.release()).toBe('stolen')
       expect(signal.aborted).toBe(true)
       expect(await outer.release()).toBe('stolen')
@@ -424,58 +434,63 @@ export function reentry(stage: Stage, kind: CountingKind = 'lock'): void {
 
     test('sends siblings that wait for their turn to compete at once', async () => {
       const { name, lock } = await make()
-      const door = new Door()
+      const gate = new Gate()
       const work = lock.using(async (outer) => {
-        const inside = lock.using(() => door.opened)
-        await stage.world.until(() => outer.holdCount === 2, 'the sibling is inside')
+        const inside = lock.using(() => gate.opened)
+        await harness.env.until(() => outer.holdCount === 2, 'the sibling is inside')
         const waiting = lock.acquire()
-        await turns()
-        await stage.world.remove(name)
+        await eventLoopTurns()
+        await harness.env.remove(name)
         await expect(outer.extend(1_000)).rejects.toMatchObject({ reason: 'stolen' })
-        const next = await stage.world.settled(waiting)
+        const next = await harness.env.settled(waiting)
         expect(next.owner).not.toBe(outer.owner)
         await next.release()
-        door.open()
+        gate.open()
         await expect(inside).rejects.toMatchObject({ reason: 'stolen' })
       })
       await expect(work).rejects.toMatchObject({ reason: 'stolen' })
     })
 
-    stage.slow('a loss ends the scope: nested use competes like anybody else', async () => {
+    harness.slow('a loss ends the scope: nested use competes like anybody else', async () => {
       const { name, lock } = await make()
-      const work = lock.using({ leaseTime: BRIEF_MS }, async (outer) => {
-        await stage.world.until(() => outer.signal.aborted, 'the lease expires')
-        const next = await stage.world.settled(lock.acquire())
+      const work = lock.using({ leaseTime: SHORT_LEASE_MS }, async (outer) => {
+        await harness.env.until(() => outer.signal.aborted, 'the lease expires')
+        const next = await harness.env.settled(lock.acquire())
         expect(next.owner).not.toBe(outer.owner)
         expect(await countOf(name, next.owner)).toBe(1)
         await next.release()
       })
-      await expect(stage.world.settled(work)).rejects.toMatchObject({ reason: 'expired' })
+      await expect(harness.env.settled(work)).rejects.toMatchObject({ reason: 'expired' })
     })
   })
 
   describe('a lock that does not re-enter', () => {
     test('throws SelfHeldError inside its own scope', async () => {
       const { name, holdfast } = await make()
-      const rigid = holdfast.lock(name, { reentrant: false })
-      await rigid.using(async () => {
-        await allReject(
-          [rigid.acquire(), rigid.tryAcquire(), rigid.using(() => 0), rigid.tryUsing(() => 0)],
+      const nonReentrant = holdfast.lock(name, { reentrant: false })
+      await nonReentrant.using(async () => {
+        await expectAllToReject(
+          [
+            nonReentrant.acquire(),
+            nonReentrant.tryAcquire(),
+            nonReentrant.using(() => 0),
+            nonReentrant.tryUsing(() => 0),
+          ],
           { code: 'HOLDFAST_SELF_HELD', lock: name },
         )
       })
-      expect(await stage.world.read(name)).toBeUndefined()
+      expect(await harness.env.read(name)).toBeUndefined()
     })
 
     test('also inside the scope of a lock that does', async () => {
       // A read/write lock is another lock, whatever its name.
       if (kind === 'read' || kind === 'write') return
       const { name, holdfast, lock } = await make()
-      const rigid = holdfast.lock(name, { reentrant: false })
+      const nonReentrant = holdfast.lock(name, { reentrant: false })
       await lock.using(async () => {
-        await expect(rigid.acquire()).rejects.toMatchObject({ code: 'HOLDFAST_SELF_HELD' })
+        await expect(nonReentrant.acquire()).rejects.toMatchObject({ code: 'HOLDFAST_SELF_HELD' })
       })
-      await rigid.using(async (outer) => {
+      await nonReentrant.using(async (outer) => {
         await lock.using((inner) => {
           expect(inner.owner).toBe(outer.owner)
         })
@@ -483,36 +498,36 @@ export function reentry(stage: Stage, kind: CountingKind = 'lock'): void {
     })
   })
 
-  stage.slow(
+  harness.slow(
     'waiting for what the process itself took by acquire() is warned of after one watchdog time-out, with both lines',
     async () => {
       const { name, lock } = await make({ lockWatchdogTimeout: 1_500 })
-      const diagnoses = hear('holdfast:diagnosis', name)
-      const warnings = hearWarnings(name)
+      const diagnoses = collectEvents('holdfast:diagnosis', name)
+      const warnings = collectWarnings(name)
       const lease = await lock.acquire()
       const controller = new AbortController()
-      const attempt = new Watched(lock.acquire({ signal: controller.signal }))
-      await stage.world.until(() => warnings.length > 0, 'the warning is emitted')
+      const attempt = new TrackedPromise(lock.acquire({ signal: controller.signal }))
+      await harness.env.until(() => warnings.length > 0, 'the warning is emitted')
       controller.abort()
       await expect(attempt.promise).rejects.toThrow()
-      const told = diagnoses.filter((event) => event.kind === 'self-wait')
-      expect(told).toMatchObject([{ lock: name }])
-      const [{ message } = { message: '' }] = told
-      const places = new Set(message.match(/reentry\.suite\.[jt]s:\d+:\d+/g))
-      expect(places.size).toBe(2)
+      const selfWaits = diagnoses.filter((event) => event.kind === 'self-wait')
+      expect(selfWaits).toMatchObject([{ lock: name }])
+      const [{ message } = { message: '' }] = selfWaits
+      const callSites = new Set(message.match(/reentry\.suite\.[jt]s:\d+:\d+/g))
+      expect(callSites.size).toBe(2)
       expect(warnings).toMatchObject([{ code: 'HOLDFAST_SELF_WAIT', message }])
       await lease.release()
     },
   )
 
-  stage.slow('a wait behind work in a callback, which knows its scope, is no reason to warn', async () => {
+  harness.slow('a wait behind work in a callback, which knows its scope, is no reason to warn', async () => {
     const { name, lock } = await make({ lockWatchdogTimeout: 1_500 })
-    const warnings = hearWarnings(name)
-    const forEver = new Door()
-    const work = lock.using(() => forEver.opened)
-    expect(await stage.world.settled(lock.tryAcquire({ waitTime: 2_200 }))).toBeNull()
+    const warnings = collectWarnings(name)
+    const gate = new Gate()
+    const work = lock.using(() => gate.opened)
+    expect(await harness.env.settled(lock.tryAcquire({ waitTime: 2_200 }))).toBeNull()
     expect(warnings).toEqual([])
-    forEver.open()
-    await stage.world.settled(work)
+    gate.open()
+    await harness.env.settled(work)
   })
 }

@@ -4,14 +4,14 @@
  */
 import { describe } from 'vitest'
 import { RELATED_CLIENTS } from './clients.js'
-import { overKind } from './over-client.js'
-import { redisWorld } from './redis-world.js'
+import { declareContractsFor } from './redis-contracts.js'
+import { redisEnvironment } from './redis-environment.js'
 import { SUITES } from './suites.js'
 import { TOPOLOGIES } from './topologies.js'
-import { Stage } from './world.js'
+import { Harness } from './harness.js'
 
 describe.each(Object.entries(RELATED_CLIENTS))('%s', (_title, client) => {
   if (process.env['HOLDFAST_CLIENTS'] === undefined)
-    SUITES.leader(new Stage(() => redisWorld(client, TOPOLOGIES.single), { realTime: true }))
-  else for (const share of ['sample', 'rest'] as const) overKind(client, share)
+    SUITES.leader(new Harness(() => redisEnvironment(client, TOPOLOGIES.single), { realTime: true }))
+  else for (const share of ['sample', 'rest'] as const) declareContractsFor(client, share)
 })

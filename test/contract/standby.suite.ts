@@ -3,7 +3,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { Holdfast } from '../../src/index.js'
 import { eventually } from '../support/eventually.js'
 import { startProxy } from '../support/proxy.js'
-import { Watched } from './together.js'
+import { TrackedPromise } from './concurrency.js'
 
 interface Server extends AsyncDisposable {
   readonly port: number
@@ -35,7 +35,7 @@ export function standbySuite(start: () => Promise<Server>): void {
     await using direct = await Holdfast.connect(server.url)
     const term = await direct.leader('standby').campaign()
     const [early, late] = await Promise.all([connect(), connect()])
-    const waiting = new Watched(early.holdfast.leader('standby').run(({ token }) => token))
+    const waiting = new TrackedPromise(early.holdfast.leader('standby').run(({ token }) => token))
     await eventually(() => early.holdfast.stats().queues > 0, 'the standby waits')
     for (const { proxy } of [early, late]) proxy.close()
     await term.resign()
@@ -45,8 +45,8 @@ export function standbySuite(start: () => Promise<Server>): void {
     const leader = late.holdfast.leader('standby')
     const limited = leader.run({ waitTime: 200 }, () => 0)
     await expect(limited).rejects.toMatchObject({ code: 'HOLDFAST_UNAVAILABLE' })
-    const started = new Watched(leader.run(({ token }) => token))
-    const aborted = new Watched(leader.run({ signal: stop.signal }, () => 0))
+    const started = new TrackedPromise(leader.run(({ token }) => token))
+    const aborted = new TrackedPromise(leader.run({ signal: stop.signal }, () => 0))
     // Plain calls that begin later give up, which shows that the outage has been long enough.
     for (const { holdfast } of [early, late])
       await expect(holdfast.leader('standby').campaign()).rejects.toMatchObject({

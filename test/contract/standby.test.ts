@@ -4,7 +4,7 @@ import { Holdfast } from '../../src/index.js'
 import { freePort } from '../support/ports.js'
 import { startRedis } from '../support/server.js'
 import { standbySuite } from './standby.suite.js'
-import { Watched } from './together.js'
+import { TrackedPromise } from './concurrency.js'
 
 standbySuite(() => startRedis())
 
@@ -20,7 +20,7 @@ test("with the user's client, a standby outlasts outages only after the store ha
 
   const server = await startRedis({ port })
   await leader.run({ waitTime: 15_000 }, () => 0).finally(() => server.stop())
-  const standby = new Watched(leader.run(() => 0))
+  const standby = new TrackedPromise(leader.run(() => 0))
   await expect(leader.campaign()).rejects.toMatchObject({ code: 'HOLDFAST_UNAVAILABLE' })
   await holdfast.close({ drain: 0 })
   await expect(standby.promise).rejects.toMatchObject({ code: 'HOLDFAST_CLOSED' })

@@ -8,7 +8,7 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { describe, expect, test } from 'vitest'
 import { newDelivery, type Topic } from '../../src/engine/engine.js'
 import type { AcquireWaitEvent, Holdfast, WaitOptions } from '../../src/index.js'
-import { engineOf, type Distant, type Site } from './distance.js'
+import { engineOf, type DistantClient, type LatencyEnvironment } from './latency-environment.js'
 
 const HOLD_MS = 100
 /** The promised second, and an allowance for a busy machine. */
@@ -66,7 +66,7 @@ type RequestName = keyof typeof REQUESTS
 const requestOf = (name: RequestName): Request => REQUESTS[name]
 
 /** A distant waiter beside rivals that acquire in a loop. */
-interface Contest {
+interface ContentionCase {
   readonly waiter: RequestName
   readonly rival: RequestName
   /** How many callers each rival process has. */
@@ -77,7 +77,7 @@ interface Contest {
   readonly holdMs?: number
 }
 
-const CONTESTS: readonly Contest[] = [
+const CONTENTION_CASES: readonly ContentionCase[] = [
   { waiter: 'lock', rival: 'lock', callers: [1] },
   { waiter: 'lock', rival: 'lock', callers: [3], holdMs: 4 },
   { waiter: 'fair lock', rival: 'fair lock', callers: [2] },
@@ -102,8 +102,8 @@ const SHARED = [
 ] as const
 
 /** What differs between the stores. */
-export interface StarvationTerms {
-  readonly open: () => Site
+export interface StarvationOptions {
+  readonly open: () => LatencyEnvironment
   /** Rivals may overtake for as many grants as fit into this time. @defaultValue `OVERTAKEN_MS` */
   readonly overtakenMs?: number
   /** Locks are queues of nodes and have no reservation, as on ZooKeeper. */
@@ -112,76 +112,76 @@ export interface StarvationTerms {
   readonly only?: (waiter: RequestName) => boolean
 }
 
-let names = 0
-const newName = () => `starvation:${(names += 1)}`
+let nameCount = 0
+const newName = () => `starvation:${(nameCount += 1)}`
 
 /** Declares the tests. */
-export function starvationSuite(terms: StarvationTerms): void {
-  const { open, ordered = false, only = () => true } = terms
+export function starvationSuite(options: StarvationOptions): void {
+  const { open, ordered = false, only = () => true } = options
   const applies = (name: RequestName) => only(name) && !(ordered && requestOf(name).unordered === true)
   /** Runs the body on a site of its own. */
-  const scenario = (title: string, body: (site: Site) => Promise<void>): void => {
+  const scenario = (title: string, body: (env: LatencyEnvironment) => Promise<void>): void => {
     test(title, { timeout: 120_000 }, async () => {
-      await using site = open()
-      await site.run(body(site))
+      await using env = open()
+      await env.run(body(env))
     })
   }
   // The slowest tests start first.
   describe.concurrent('no caller starves', () => {
     for (const pair of SHARED.filter(({ large }) => applies(large))) declareShared(scenario, pair, ordered)
-    if (applies('write')) declareBacklog(scenario, terms)
-    for (const contest of CONTESTS.filter(({ waiter }) => applies(waiter)))
-      declareContest(scenario, contest, terms)
+    if (applies('write')) declareBacklog(scenario, options)
+    for (const contention of CONTENTION_CASES.filter(({ waiter }) => applies(waiter)))
+      declareContention(scenario, contention, options)
     for (const name of ['lock', 'fenced lock', 'mutex', 'write', 'one permit', 'one leased permit'] as const)
       if (applies(name) && (!ordered || name === 'one leased permit')) declareSingleAttempt(scenario, name)
     if (!ordered) declareReentry(scenario, applies)
   })
 }
 
-type Scenario = (title: string, body: (site: Site) => Promise<void>) => void
+type Scenario = (title: string, body: (env: LatencyEnvironment) => Promise<void>) => void
 
-function declareContest(
+function declareContention(
   scenario: Scenario,
-  contest: Contest,
-  { overtakenMs = OVERTAKEN_MS }: StarvationTerms,
+  contention: ContentionCase,
+  { overtakenMs = OVERTAKEN_MS }: StarvationOptions,
 ): void {
-  const { waiter, rival, callers, width = 1, holdMs = HOLD_MS } = contest
+  const { waiter, rival, callers, width = 1, holdMs = HOLD_MS } = contention
   const limit = (width * overtakenMs) / holdMs
-  const count = async (site: Site, own: boolean): Promise<number> => {
+  const count = async (env: LatencyEnvironment, own: boolean): Promise<number> => {
     const name = newName()
-    const processes = await Promise.all(callers.map(() => site.near()))
-    const holdfast = (own ? processes[0] : undefined) ?? (await site.distant()).holdfast
+    const processes = await Promise.all(callers.map(() => env.near()))
+    const holdfast = (own ? processes[0] : undefined) ?? (await env.distant()).holdfast
     const rivals = processes.flatMap((process, i) =>
       Array.from({ length: callers[i] ?? 0 }, () => requestOf(rival).make(process, name)),
     )
     const object = requestOf(waiter).make(holdfast, name)
     const warmUp = async () => (await object.acquire()).release()
-    return overtakings(site, { waiter: object, rivals, limit, holdMs, warmUp })
+    return countOvertakingGrants(env, { waiter: object, rivals, limit, holdMs, warmUp })
   }
   const beside = `beside loops of '${rival}' (callers: ${callers.join(' + ')}, ${holdMs} ms each)`
-  scenario(`a distant waiter for '${waiter}' is served ${beside}`, async (site) => {
-    expect(await count(site, false)).toBeLessThan(limit)
+  scenario(`a distant waiter for '${waiter}' is served ${beside}`, async (env) => {
+    expect(await count(env, false)).toBeLessThan(limit)
   })
   if (waiter === rival) return
-  scenario(`a waiter for '${waiter}' in their own process is served ${beside}`, async (site) => {
-    expect(await count(site, true)).toBeLessThan(limit)
+  scenario(`a waiter for '${waiter}' in their own process is served ${beside}`, async (env) => {
+    expect(await count(env, true)).toBeLessThan(limit)
   })
 }
 
 function declareBacklog(
   scenario: Scenario,
-  { ordered = false, overtakenMs = OVERTAKEN_MS }: StarvationTerms,
+  { ordered = false, overtakenMs = OVERTAKEN_MS }: StarvationOptions,
 ): void {
   const backlog = 25
   // In a queue of nodes each process has one node at a time, so processes alternate. The rival is also served
   // while the next node is being created, which the usual allowance covers.
   const limit = (ordered ? backlog : 0) + overtakenMs / HOLD_MS
-  scenario(`all of ${backlog} callers of a distant process are served beside a loop`, async (site) => {
+  scenario(`all of ${backlog} callers of a distant process are served beside a loop`, async (env) => {
     const name = newName()
-    const [near, distant] = await Promise.all([site.near(), site.distant()])
+    const [near, distant] = await Promise.all([env.near(), env.distant()])
     const lock = distant.holdfast.lock(name)
     // Too long for a hand-over within the process.
-    const turn = () => lock.using(() => site.sleep(15))
+    const turn = () => lock.using(() => env.sleep(15))
     const all = {
       acquire: async () => {
         await Promise.all(Array.from({ length: backlog }, turn))
@@ -189,7 +189,7 @@ function declareBacklog(
       },
     }
     const race = { waiter: all, rivals: [near.lock(name)], limit, holdMs: HOLD_MS, warmUp: turn }
-    expect(await overtakings(site, race)).toBeLessThan(limit)
+    expect(await countOvertakingGrants(env, race)).toBeLessThan(limit)
   })
 }
 
@@ -203,21 +203,24 @@ interface Race {
 }
 
 /** Counts the rivals' grants while the waiter waits. The rivals stop at the limit. */
-async function overtakings(site: Site, { waiter, rivals, limit, holdMs, warmUp }: Race): Promise<number> {
+async function countOvertakingGrants(
+  env: LatencyEnvironment,
+  { waiter, rivals, limit, holdMs, warmUp }: Race,
+): Promise<number> {
   await warmUp()
   let [grants, served] = [0, false]
   const loops = rivals.map(async (rival, i) => {
     // Staggered, so that shared holds overlap.
-    await site.sleep((i * holdMs) / rivals.length)
+    await env.sleep((i * holdMs) / rivals.length)
     while (!served && grants < limit) {
       const grant = await rival.acquire()
       grants += 1
-      await site.sleep(holdMs)
+      await env.sleep(holdMs)
       await grant.release()
     }
   })
   const waiting = async (): Promise<number> => {
-    while (grants <= rivals.length) await site.sleep(holdMs / 3)
+    while (grants <= rivals.length) await env.sleep(holdMs / 3)
     grants = 0
     const grant = await waiter.acquire()
     const overtaken = grants
@@ -237,14 +240,17 @@ interface Standoff {
   readonly hold: Grant
   /** A small request in a third process. */
   readonly newcomer: Acquirable
-  readonly distant: Distant
+  readonly distant: DistantClient
   readonly waiting: Promise<Grant | undefined>
   readonly giveUp: () => void
 }
 
-async function standoff(site: Site, { large, small }: (typeof SHARED)[number]): Promise<Standoff> {
+async function standoff(
+  env: LatencyEnvironment,
+  { large, small }: (typeof SHARED)[number],
+): Promise<Standoff> {
   const name = newName()
-  const [holder, other, distant] = await Promise.all([site.near(), site.near(), site.distant()])
+  const [holder, other, distant] = await Promise.all([env.near(), env.near(), env.distant()])
   const hold = await requestOf(small).make(holder, name).acquire()
   const controller = new AbortController()
   let failure: unknown
@@ -261,7 +267,7 @@ async function standoff(site: Site, { large, small }: (typeof SHARED)[number]): 
     expect(overtaken, 'grants that overtook the large request').toBeLessThan(100)
     const grant = await newcomer.tryAcquire()
     if (grant === null) break
-    await site.sleep(HOLD_MS)
+    await env.sleep(HOLD_MS)
     await grant.release()
   }
   return { name, holder, hold, newcomer, distant, waiting, giveUp: () => controller.abort() }
@@ -269,38 +275,35 @@ async function standoff(site: Site, { large, small }: (typeof SHARED)[number]): 
 
 function declareShared(scenario: Scenario, pair: (typeof SHARED)[number], ordered: boolean): void {
   const { large, small } = pair
-  scenario(
-    `a waiter for '${large}' gives way if a holder depends on a held-back '${small}'`,
-    async (site) => {
-      const { hold, newcomer, waiting } = await standoff(site, pair)
-      await (await newcomer.acquire()).release()
-      await hold.release()
-      expect(await waiting).toBeDefined()
-    },
-  )
+  scenario(`a waiter for '${large}' gives way if a holder depends on a held-back '${small}'`, async (env) => {
+    const { hold, newcomer, waiting } = await standoff(env, pair)
+    await (await newcomer.acquire()).release()
+    await hold.release()
+    expect(await waiting).toBeDefined()
+  })
 
-  scenario(`a waiter for '${large}' that gives up holds back nobody`, async (site) => {
-    const { newcomer, waiting, giveUp } = await standoff(site, pair)
+  scenario(`a waiter for '${large}' that gives up holds back nobody`, async (env) => {
+    const { newcomer, waiting, giveUp } = await standoff(env, pair)
     giveUp()
     expect(await waiting).toBeUndefined()
     for (let refusals = 0; (await newcomer.tryAcquire()) === null; refusals++) {
       expect(refusals).toBeLessThan(REFUSALS)
-      await site.sleep(HOLD_MS)
+      await env.sleep(HOLD_MS)
     }
   })
 
   // A dead writer's queue node lasts as long as its session.
   if (!ordered || large !== 'write')
-    scenario(`a dead waiter for '${large}' stops holding back others`, async (site) => {
-      const { newcomer, distant } = await standoff(site, pair)
+    scenario(`a dead waiter for '${large}' stops holding back others`, async (env) => {
+      const { newcomer, distant } = await standoff(env, pair)
       distant.fail()
       // Shorter than a ZooKeeper session, whose end would also remove the reservation.
       expect(await newcomer.tryAcquire({ waitTime: 25_000 })).not.toBeNull()
     })
 
   if (large !== 'write') {
-    scenario(`'${small}' passes a waiter for '${large}' only in the same process`, async (site) => {
-      const { name, hold, newcomer, distant, waiting } = await standoff(site, pair)
+    scenario(`'${small}' passes a waiter for '${large}' only in the same process`, async (env) => {
+      const { name, hold, newcomer, distant, waiting } = await standoff(env, pair)
       const local = requestOf(small).make(distant.holdfast, name)
       // Without rounds, a local grant needs a gap, which also admits the other process.
       for (let [turns, exclusive] = [0, 0]; exclusive < 3; turns++) {
@@ -315,8 +318,8 @@ function declareShared(scenario: Scenario, pair: (typeof SHARED)[number], ordere
     })
     return
   }
-  scenario('a reader re-enters while a writer holds back other readers', async (site) => {
-    const { name, holder, hold, waiting } = await standoff(site, pair)
+  scenario('a reader re-enters while a writer holds back other readers', async (env) => {
+    const { name, holder, hold, waiting } = await standoff(env, pair)
     const nested = await holder.readWriteLock(name).read.tryAcquire({ within: hold as never })
     expect(nested).not.toBeNull()
     await nested?.release()
@@ -326,10 +329,14 @@ function declareShared(scenario: Scenario, pair: (typeof SHARED)[number], ordere
 }
 
 /** Writes the reservation of a waiter that then died. It lasts longer than the test. */
-async function reserveForDeadWaiter(site: Site, { family }: Request, name: string): Promise<void> {
+async function reserveForDeadWaiter(
+  env: LatencyEnvironment,
+  { family }: Request,
+  name: string,
+): Promise<void> {
   const permits = Number.MAX_SAFE_INTEGER
   const terms = { id: crypto.randomUUID(), waitedMs: 600_000, permits, ttlMs: 600_000 }
-  const engine = engineOf(await site.near())
+  const engine = engineOf(await env.near())
   const reply = await engine.execute({ op: 'reservation.set', family, name, ...terms }, newDelivery())
   expect(reply.outcome).toBe('ours')
 }
@@ -347,11 +354,11 @@ async function hasToWait(object: Acquirable, name: string): Promise<boolean> {
 }
 
 function declareSingleAttempt(scenario: Scenario, which: RequestName): void {
-  scenario(`a single attempt for '${which}' ignores a reservation while nothing is held`, async (site) => {
+  scenario(`a single attempt for '${which}' ignores a reservation while nothing is held`, async (env) => {
     const [name, request] = [newName(), requestOf(which)]
-    const object = request.make(await site.near(), name)
+    const object = request.make(await env.near(), name)
     await (await object.acquire()).release()
-    await reserveForDeadWaiter(site, request, name)
+    await reserveForDeadWaiter(env, request, name)
     expect(await hasToWait(object, name)).toBe(true)
     expect(await object.tryAcquire({ waitTime: 0 })).not.toBeNull()
   })
@@ -359,12 +366,12 @@ function declareSingleAttempt(scenario: Scenario, which: RequestName): void {
 
 function declareReentry(scenario: Scenario, applies: (name: RequestName) => boolean): void {
   for (const which of (['lock', 'fenced lock', 'read', 'write'] as const).filter(applies))
-    scenario(`a reservation does not hold back the re-entry of '${which}'`, async (site) => {
+    scenario(`a reservation does not hold back the re-entry of '${which}'`, async (env) => {
       const name = newName()
-      const holdfast = await site.near()
+      const holdfast = await env.near()
       const lock = REQUESTS[which].make(holdfast, name)
       await lock.using(async () => {
-        await reserveForDeadWaiter(site, REQUESTS[which], name)
+        await reserveForDeadWaiter(env, REQUESTS[which], name)
         expect(await lock.using({ waitTime: 0 }, () => 'entered')).toBe('entered')
         if (which !== 'write') return
         const { read } = holdfast.readWriteLock(name)

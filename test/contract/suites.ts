@@ -13,10 +13,10 @@ import { readWriteSuite } from './read-write.suite.js'
 import { semaphoreSuite } from './semaphore.suite.js'
 import { spinSuite } from './spin.suite.js'
 import { watchSuite } from './watch.suite.js'
-import type { Stage } from './world.js'
+import type { Harness } from './harness.js'
 
 /** By the name of the object. */
-export const SUITES: Readonly<Record<ObjectName, (stage: Stage) => void>> = {
+export const SUITES: Readonly<Record<ObjectName, (harness: Harness) => void>> = {
   lock: lockSuite,
   mutex: mutexSuite,
   'read-write': readWriteSuite,

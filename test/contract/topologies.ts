@@ -8,13 +8,13 @@ import { startRedis, type RedisServer } from '../support/server.js'
 import type { TopologyName } from './plan.js'
 
 /** What clients have to know. */
-export type Entry =
-  | { readonly kind: 'server'; readonly port: number; readonly secrets?: Secrets }
+export type Endpoint =
+  | { readonly kind: 'server'; readonly port: number; readonly secrets?: Credentials }
   | { readonly kind: 'sentinel'; readonly ports: readonly number[]; readonly name: string }
   | { readonly kind: 'cluster'; readonly port: number }
 
 /** For a server with TLS that lets only its users in. */
-export interface Secrets {
+export interface Credentials {
   readonly ca: string
   readonly username: string
   readonly password: string
@@ -22,17 +22,17 @@ export interface Secrets {
 
 /** Servers that were started, as contracts look at them. */
 export interface Deployment extends AsyncDisposable {
-  readonly entry: Entry
+  readonly entry: Endpoint
   /** Those that take writes. */
   readonly primaries: readonly RedisServer[]
   /** Those that clients may listen to for messages. */
-  readonly listening: readonly RedisServer[]
+  readonly pubSubNodes: readonly RedisServer[]
   /** Somebody else publishes there too. */
-  readonly chatty: boolean
+  readonly hasSentinelTraffic: boolean
   /** The user may not run INFO, so different names do not share a script. */
   readonly hidesInfo?: boolean | undefined
   /** The place in `primaries` of the one that has a key. */
-  placeOf(key: string): number
+  primaryIndexOf(key: string): number
 }
 
 /** By name. */
@@ -75,21 +75,21 @@ async function sentinel(): Promise<Deployment> {
     await servers.primary(),
     servers,
   )
-  return { ...deployment, chatty: true }
+  return { ...deployment, hasSentinelTraffic: true }
 }
 
-interface Whole {
+interface ServerGroup {
   [Symbol.asyncDispose](): Promise<void>
 }
 
-function onePrimary(entry: Entry, primary: RedisServer, whole: Whole): Deployment {
+function onePrimary(entry: Endpoint, primary: RedisServer, group: ServerGroup): Deployment {
   return {
     entry,
     primaries: [primary],
-    listening: [primary],
-    chatty: false,
-    placeOf: () => 0,
-    [Symbol.asyncDispose]: () => whole[Symbol.asyncDispose](),
+    pubSubNodes: [primary],
+    hasSentinelTraffic: false,
+    primaryIndexOf: () => 0,
+    [Symbol.asyncDispose]: () => group[Symbol.asyncDispose](),
   }
 }
 
@@ -100,9 +100,9 @@ async function cluster(): Promise<Deployment> {
   return {
     entry: { kind: 'cluster', port: servers.port },
     primaries,
-    listening: servers.nodes,
-    chatty: false,
-    placeOf: (key) => {
+    pubSubNodes: servers.nodes,
+    hasSentinelTraffic: false,
+    primaryIndexOf: (key) => {
       const slot = slotOf(key)
       return ranges.findIndex(({ from, to }) => from <= slot && slot <= to)
     },

@@ -1,55 +1,55 @@
 import { describe, expect, test } from 'vitest'
 import type { ExclusiveLock, Lease, WakeupEvent } from '../../src/index.js'
-import { causeBesidesPolls, hear, sleeps } from './hear.js'
-import { turns, Watched } from './together.js'
-import { lockOf, TRAITS, type KindStage } from './world.js'
-import { wakeup } from './event-fields.js'
+import { wakeupCauseIgnoringPolls, collectEvents, untilAsleep } from './events.js'
+import { eventLoopTurns, TrackedPromise } from './concurrency.js'
+import { lockOf, TRAITS, type LockHarness } from './harness.js'
+import { wakeupEvent } from './event-fields.js'
 
 /** A mutex polls beside its messages. After so many looks its pauses are longer than a release takes to be heard of. */
-const LOOKS = 8
+const MUTEX_POLLS = 8
 /** So many looks in the time that a test waits for something: only a `pollInterval` of its own makes them. */
 const POLLS = 4
 
 /** Whether waiters of this kind are told of releases there. */
-function tells({ stage, kind }: KindStage): boolean {
-  return stage.messages && TRAITS[kind].told
+function isWokenByMessage({ harness, kind }: LockHarness): boolean {
+  return harness.messages && TRAITS[kind].wokenByMessage
 }
 
 /** Resolves when a waiter sleeps, so that only the next release wakes it, and by its message where there is one. */
-async function asleep(its: KindStage, wakeups: readonly WakeupEvent[], mine: ExclusiveLock) {
-  const { stage, kind } = its
-  if (kind === 'mutex') await stage.world.until(() => wakeups.length >= LOOKS, 'its pauses are long')
-  if (tells(its)) await sleeps(stage.world, wakeups, () => mine.tryAcquire())
-  else await stage.world.until(() => wakeups.length > 0, 'it waits')
+async function untilWaiterSleeps(locks: LockHarness, wakeups: readonly WakeupEvent[], mine: ExclusiveLock) {
+  const { harness, kind } = locks
+  if (kind === 'mutex') await harness.env.until(() => wakeups.length >= MUTEX_POLLS, 'its pauses are long')
+  if (isWokenByMessage(locks)) await untilAsleep(harness.env, wakeups, () => mine.tryAcquire())
+  else await harness.env.until(() => wakeups.length > 0, 'it waits')
 }
 
 /** The queue of a process, and how waiters learn that the lock may be free. */
-export function waiting(its: KindStage): void {
-  const { stage, kind, lock } = its
+export function waiting(locks: LockHarness): void {
+  const { harness, kind, newLock } = locks
 
   describe('callers of one process wait in line', () => {
     test('and get the lock in the order in which they came', async () => {
-      const name = stage.name()
-      const mine = await lock(name)
+      const name = harness.uniqueName()
+      const mine = await newLock(name)
       const lease = await mine.acquire()
       const order: number[] = []
       const waiters = [0, 1, 2, 3, 4].map((i) =>
         mine.using(async () => {
           order.push(i)
-          await turns()
+          await eventLoopTurns()
         }),
       )
-      await stage.world.pass(20)
+      await harness.env.advance(20)
       await lease.release()
-      await stage.world.settled(Promise.all(waiters))
+      await harness.env.settled(Promise.all(waiters))
       expect(order).toEqual([0, 1, 2, 3, 4])
     })
 
     test('through any of their lock objects', async () => {
-      const name = stage.name()
-      const holdfast = await stage.world.holdfast()
+      const name = harness.uniqueName()
+      const holdfast = await harness.env.holdfast()
       const order: number[] = []
-      await stage.world.settled(
+      await harness.env.settled(
         Promise.all(
           [0, 1, 2, 3].map((i) =>
             lockOf(kind, holdfast, name).using({ waitTime: 20_000 }, () => order.push(i)),
@@ -60,34 +60,34 @@ export function waiting(its: KindStage): void {
     })
 
     test('and a newcomer joins the tail, also in the tick of the release', async () => {
-      const name = stage.name()
-      const mine = await lock(name)
+      const name = harness.uniqueName()
+      const mine = await newLock(name)
       const lease = await mine.acquire()
       const order: string[] = []
       const waiter = mine.using(() => order.push('waiter'))
-      await stage.world.pass(20)
+      await harness.env.advance(20)
       const released = lease.release()
       const newcomer = mine.using({ waitTime: 20_000 }, () => order.push('newcomer'))
-      await stage.world.settled(Promise.all([released, waiter, newcomer]))
+      await harness.env.settled(Promise.all([released, waiter, newcomer]))
       expect(order).toEqual(['waiter', 'newcomer'])
     })
 
-    stage.slow('callers of one process wait each for no longer than its own waitTime', async () => {
-      const name = stage.name()
-      const lease = await (await lock(name)).acquire()
-      const mine = await lock(name)
-      const first = new Watched(mine.acquire())
-      const second = new Watched(mine.acquire({ waitTime: 2_200 }))
-      const third = new Watched(mine.tryAcquire({ waitTime: 2_000 }))
-      const fourth = new Watched(mine.acquire())
-      expect(await stage.world.settled(third.promise)).toBeNull()
-      await expect(stage.world.settled(second.promise)).rejects.toMatchObject({
+    harness.slow('callers of one process wait each for no longer than its own waitTime', async () => {
+      const name = harness.uniqueName()
+      const lease = await (await newLock(name)).acquire()
+      const mine = await newLock(name)
+      const first = new TrackedPromise(mine.acquire())
+      const second = new TrackedPromise(mine.acquire({ waitTime: 2_200 }))
+      const third = new TrackedPromise(mine.tryAcquire({ waitTime: 2_000 }))
+      const fourth = new TrackedPromise(mine.acquire())
+      expect(await harness.env.settled(third.promise)).toBeNull()
+      await expect(harness.env.settled(second.promise)).rejects.toMatchObject({
         code: 'HOLDFAST_WAIT_TIMEOUT',
       })
       expect([first.state, fourth.state]).toEqual(['pending', 'pending'])
       await lease.release()
-      await (await stage.world.settled(first.promise)).release()
-      await stage.world.settled(fourth.promise)
+      await (await harness.env.settled(first.promise)).release()
+      await harness.env.settled(fourth.promise)
     })
 
     test.for([
@@ -95,38 +95,38 @@ export function waiting(its: KindStage): void {
       ['middle', 1, [0, 2]],
       ['tail', 2, [0, 1]],
     ] as const)('and keep their order when the %s goes', async ([, gone, rest]) => {
-      const name = stage.name()
-      const lease = await (await lock(name)).acquire()
-      const mine = await lock(name)
+      const name = harness.uniqueName()
+      const lease = await (await newLock(name)).acquire()
+      const mine = await newLock(name)
       const controllers = [0, 1, 2].map(() => new AbortController())
       const order: number[] = []
       const waiters = controllers.map(({ signal }, i) => mine.using({ signal }, () => order.push(i)))
-      await stage.world.pass(20)
+      await harness.env.advance(20)
       controllers[gone]?.abort(new Error('gone'))
       await expect(waiters[gone]).rejects.toThrow('gone')
       await lease.release()
-      await stage.world.settled(Promise.all(rest.map((i) => waiters[i])))
+      await harness.env.settled(Promise.all(rest.map((i) => waiters[i])))
       expect(order).toEqual(rest)
     })
 
     test('a head that goes in the tick of the release does not take the wake-up with it', async () => {
-      const name = stage.name()
-      const lease = await (await lock(name)).acquire()
-      const mine = await lock(name)
+      const name = harness.uniqueName()
+      const lease = await (await newLock(name)).acquire()
+      const mine = await newLock(name)
       const controller = new AbortController()
-      const head = new Watched(mine.acquire({ signal: controller.signal }))
+      const head = new TrackedPromise(mine.acquire({ signal: controller.signal }))
       const next = mine.acquire()
-      await stage.world.pass(30)
+      await harness.env.advance(30)
       const released = lease.release()
       controller.abort(new Error('gone'))
       await expect(head.promise).rejects.toThrow('gone')
       await released
-      expect((await stage.world.settled(next)).held).toBe(true)
+      expect((await harness.env.settled(next)).held).toBe(true)
     })
 
     test('nothing is left of them afterwards', async () => {
-      const name = stage.name()
-      const holdfast = await stage.world.holdfast()
+      const name = harness.uniqueName()
+      const holdfast = await harness.env.holdfast()
       const mine = lockOf(kind, holdfast, name)
       const lease = await mine.acquire()
       const controller = new AbortController()
@@ -134,19 +134,19 @@ export function waiting(its: KindStage): void {
         mine.acquire({ signal: controller.signal }),
         mine.acquire({ waitTime: 30 }),
         mine.tryAcquire({ waitTime: 40 }),
-      ].map((attempt) => new Watched<Lease | null>(attempt))
+      ].map((attempt) => new TrackedPromise<Lease | null>(attempt))
       // Each waiter of a fair lock has a queue of its own, once it is told to wait.
       expect(holdfast.stats()).toMatchObject({
         held: 1,
         waiting: 3,
         ...(kind === 'fair' ? {} : { contests: 1 }),
       })
-      await stage.world.pass(60)
+      await harness.env.advance(60)
       controller.abort()
-      await stage.world.settled(Promise.allSettled(waiters.map(({ promise }) => promise)))
+      await harness.env.settled(Promise.allSettled(waiters.map(({ promise }) => promise)))
       await lease.release()
       // What those who gave up leave behind may be taken back over other connections.
-      await stage.world.until(() => holdfast.stats().compensating === 0, 'nothing is left to be done')
+      await harness.env.until(() => holdfast.stats().compensating === 0, 'nothing is left to be done')
       expect(holdfast.stats()).toEqual({
         held: 0,
         waiting: 0,
@@ -160,178 +160,182 @@ export function waiting(its: KindStage): void {
 
   describe('a waiter is woken', () => {
     test('by the message of the release', async () => {
-      const name = stage.name()
-      const lease = await (await lock(name)).acquire()
-      const wakeups = hear('holdfast:wakeup', name)
-      const mine = await lock(name)
+      const name = harness.uniqueName()
+      const lease = await (await newLock(name)).acquire()
+      const wakeups = collectEvents('holdfast:wakeup', name)
+      const mine = await newLock(name)
       const waiter = mine.acquire()
-      await asleep(its, wakeups, mine)
+      await untilWaiterSleeps(locks, wakeups, mine)
       await lease.release()
-      await stage.world.settled(waiter)
-      if (tells(its)) expect(wakeups.at(-1)).toEqual(wakeup(name, 'message'))
+      await harness.env.settled(waiter)
+      if (isWokenByMessage(locks)) expect(wakeups.at(-1)).toEqual(wakeupEvent(name, 'message'))
       else expect(['message', 'poll']).toContain(wakeups.at(-1)?.cause)
     })
 
     test('by the message of a forced release', async () => {
-      const name = stage.name()
-      await (await lock(name)).acquire()
-      const wakeups = hear('holdfast:wakeup', name)
-      const mine = await lock(name)
+      const name = harness.uniqueName()
+      await (await newLock(name)).acquire()
+      const wakeups = collectEvents('holdfast:wakeup', name)
+      const mine = await newLock(name)
       const waiter = mine.acquire()
-      await asleep(its, wakeups, mine)
-      await (await lock(name)).forceRelease()
-      await stage.world.settled(waiter)
-      if (tells(its)) expect(wakeups.at(-1)?.cause).toBe('message')
+      await untilWaiterSleeps(locks, wakeups, mine)
+      await (await newLock(name)).forceRelease()
+      await harness.env.settled(waiter)
+      if (isWokenByMessage(locks)) expect(wakeups.at(-1)?.cause).toBe('message')
     })
 
-    stage.slow(
+    harness.slow(
       "a waiter is woken by the end of the holder's TTL, when the holder is gone without a word",
       async () => {
         const outlast = async () => {
-          const name = stage.name()
-          const lease = await (await lock(name)).acquire({ leaseTime: 1_500 })
-          const wakeups = hear('holdfast:wakeup', name)
-          const next = await stage.world.settled((await lock(name)).acquire())
+          const name = harness.uniqueName()
+          const lease = await (await newLock(name)).acquire({ leaseTime: 1_500 })
+          const wakeups = collectEvents('holdfast:wakeup', name)
+          const next = await harness.env.settled((await newLock(name)).acquire())
           expect(lease.held).toBe(false)
           expect(next.held).toBe(true)
           return wakeups.at(-1)?.cause
         }
-        if (tells(its)) expect(await causeBesidesPolls(outlast)).toBe(stage.sessions ? 'message' : 'expiry')
+        if (isWokenByMessage(locks))
+          expect(await wakeupCauseIgnoringPolls(outlast)).toBe(harness.sessions ? 'message' : 'expiry')
         else await outlast()
       },
     )
 
     test('by its own pollInterval, when the key is gone without a message', async () => {
-      const name = stage.name()
-      await (await lock(name)).acquire()
-      const wakeups = hear('holdfast:wakeup', name)
-      const waiter = (await lock(name)).acquire({ pollInterval: 30 })
+      const name = harness.uniqueName()
+      await (await newLock(name)).acquire()
+      const wakeups = collectEvents('holdfast:wakeup', name)
+      const waiter = (await newLock(name)).acquire({ pollInterval: 30 })
       const polls = (): number => wakeups.filter(({ cause }) => cause === 'poll').length
-      await stage.world.until(() => polls() >= POLLS, 'it polls again and again')
-      await stage.world.remove(name)
-      await stage.world.settled(waiter)
+      await harness.env.until(() => polls() >= POLLS, 'it polls again and again')
+      await harness.env.remove(name)
+      await harness.env.settled(waiter)
       // What listening begins with is a look of its own, which comes when the connection is there.
-      if (!stage.sessions) expect(['poll', 'resync']).toContain(wakeups.at(-1)?.cause)
+      if (!harness.sessions) expect(['poll', 'resync']).toContain(wakeups.at(-1)?.cause)
     })
 
     test('by a look within five seconds, when all messages are lost', async () => {
       // Real seconds are not worth it: the clock is the same code everywhere.
-      if (stage.world.server !== undefined) return
-      const name = stage.name()
-      const startMs = stage.world.now()
-      await (await lock(name)).acquire()
-      const waiter = (await lock(name)).acquire()
-      await stage.world.pass(40)
-      await stage.world.remove(name)
-      await stage.world.settled(waiter)
-      expect(stage.world.now() - startMs).toBeLessThanOrEqual(5_100)
+      if (harness.env.server !== undefined) return
+      const name = harness.uniqueName()
+      const startMs = harness.env.now()
+      await (await newLock(name)).acquire()
+      const waiter = (await newLock(name)).acquire()
+      await harness.env.advance(40)
+      await harness.env.remove(name)
+      await harness.env.settled(waiter)
+      expect(harness.env.now() - startMs).toBeLessThanOrEqual(5_100)
     })
   })
 
-  stage.slow('a waiter that has subscribed sleeps; a mutex also polls', async () => {
-    const name = stage.name()
-    const lease = await (await lock(name)).acquire()
-    const wakeups = hear('holdfast:wakeup', name)
-    const waiter = (await lock(name)).acquire()
-    const silence = async () => {
+  harness.slow('a waiter that has subscribed sleeps; a mutex also polls', async () => {
+    const name = harness.uniqueName()
+    const lease = await (await newLock(name)).acquire()
+    const wakeups = collectEvents('holdfast:wakeup', name)
+    const waiter = (await newLock(name)).acquire()
+    const staysAsleep = async () => {
       const before = wakeups.length
-      await stage.world.pass(400)
+      await harness.env.advance(400)
       return wakeups.length === before
     }
-    if (tells(its)) await stage.world.until(silence, 'it sleeps')
-    else await stage.world.until(() => wakeups.filter(({ cause }) => cause === 'poll').length > 5, 'it polls')
+    if (isWokenByMessage(locks)) await harness.env.until(staysAsleep, 'it sleeps')
+    else await harness.env.until(() => wakeups.filter(({ cause }) => cause === 'poll').length > 5, 'it polls')
     await lease.release()
-    await stage.world.settled(waiter)
+    await harness.env.settled(waiter)
   })
 
   test('a release that comes between the attempt and the confirmed subscription is not missed', async () => {
-    const name = stage.name()
-    const [holder, waiter] = [await lock(name), await lock(name)]
+    const name = harness.uniqueName()
+    const [holder, waiter] = [await newLock(name), await newLock(name)]
     for (let i = 0; i < 20; i++) {
       const lease = await holder.acquire()
       const next = waiter.acquire()
-      await turns(i % 5)
+      await eventLoopTurns(i % 5)
       await lease.release()
-      await (await stage.world.settled(next)).release()
+      await (await harness.env.settled(next)).release()
     }
   })
 
-  stage.keyed('a holder without a TTL is diagnosed once, and met when it is gone', async () => {
-    const name = stage.name()
-    await (await lock(name)).acquire()
-    await stage.world.persist(name)
-    const diagnoses = hear('holdfast:diagnosis', name)
-    const attempt = new Watched((await lock(name)).acquire({ pollInterval: 10 }))
-    const told = () => diagnoses.filter((diagnosis) => diagnosis.kind !== 'members')
-    await stage.world.until(() => told().length > 0, 'the diagnosis is made')
-    await stage.world.pass(40)
-    expect(told()).toMatchObject([{ lock: name, kind: 'no-ttl' }])
-    await stage.world.remove(name)
-    await stage.world.settled(attempt.promise)
-  })
+  harness.testWithoutSessions(
+    'a holder without a TTL is diagnosed once, and met when it is gone',
+    async () => {
+      const name = harness.uniqueName()
+      await (await newLock(name)).acquire()
+      await harness.env.persist(name)
+      const diagnoses = collectEvents('holdfast:diagnosis', name)
+      const attempt = new TrackedPromise((await newLock(name)).acquire({ pollInterval: 10 }))
+      const noTtlDiagnoses = () => diagnoses.filter((diagnosis) => diagnosis.kind !== 'members')
+      await harness.env.until(() => noTtlDiagnoses().length > 0, 'the diagnosis is made')
+      await harness.env.advance(40)
+      expect(noTtlDiagnoses()).toMatchObject([{ lock: name, kind: 'no-ttl' }])
+      await harness.env.remove(name)
+      await harness.env.settled(attempt.promise)
+    },
+  )
 }
 
 /** The same on a real server: subscriptions, and life without them. */
-export function subscribing(its: KindStage): void {
-  const { stage, kind, lock } = its
-  const channelOf = (name: string) => `${TRAITS[kind].channel}:{${name}}`
-  const subscribers = (name: string) => stage.server.listeners(channelOf(name))
+export function subscribing(locks: LockHarness): void {
+  const { harness, kind, newLock } = locks
+  const channelOf = (name: string) => `${TRAITS[kind].channelPrefix}:{${name}}`
+  const subscribers = (name: string) => harness.server.subscriberCount(channelOf(name))
 
-  stage.slow('waiters of one process share one subscription, which ends with them', async () => {
-    if (stage.world.server === undefined) return
-    const name = stage.name()
-    const lease = await (await lock(name)).acquire()
-    const mine = await lock(name)
-    const waiters = Array.from({ length: 20 }, () => mine.using(() => turns()))
-    await stage.world.until(async () => (await subscribers(name)) === 1, 'the channel is subscribed')
-    await stage.world.pass(30)
+  harness.slow('waiters of one process share one subscription, which ends with them', async () => {
+    if (harness.env.server === undefined) return
+    const name = harness.uniqueName()
+    const lease = await (await newLock(name)).acquire()
+    const mine = await newLock(name)
+    const waiters = Array.from({ length: 20 }, () => mine.using(() => eventLoopTurns()))
+    await harness.env.until(async () => (await subscribers(name)) === 1, 'the channel is subscribed')
+    await harness.env.advance(30)
     expect(await subscribers(name)).toBe(1)
     await lease.release()
     await Promise.all(waiters)
-    await stage.world.until(async () => (await subscribers(name)) === 0, 'the channel is unsubscribed')
+    await harness.env.until(async () => (await subscribers(name)) === 0, 'the channel is unsubscribed')
   })
 
   test('a lock that is free costs no subscription', async () => {
-    if (stage.world.server === undefined) return
-    const name = stage.name()
-    const mine = await lock(name)
-    const before = await stage.world.operations()
-    for (let i = 0; i < 5; i++) await mine.using(() => turns())
+    if (harness.env.server === undefined) return
+    const name = harness.uniqueName()
+    const mine = await newLock(name)
+    const before = await harness.env.operationCount()
+    for (let i = 0; i < 5; i++) await mine.using(() => eventLoopTurns())
     expect(await subscribers(name)).toBe(0)
-    expect(await stage.world.operations()).toBe(before + 10)
+    expect(await harness.env.operationCount()).toBe(before + 10)
   })
 
   test('messages may come over a client of the user, which stays open', async () => {
-    if (stage.world.server === undefined) return
-    const name = stage.name()
-    const subscriber = await stage.server.forMessages()
+    if (harness.env.server === undefined) return
+    const name = harness.uniqueName()
+    const subscriber = await harness.server.openSubscriber()
     if (subscriber === undefined) return
-    const lease = await (await lock(name)).acquire()
-    const wakeups = hear('holdfast:wakeup', name)
-    const holdfast = await stage.world.holdfast({ subscriber })
+    const lease = await (await newLock(name)).acquire()
+    const wakeups = collectEvents('holdfast:wakeup', name)
+    const holdfast = await harness.env.holdfast({ subscriber })
     const mine = lockOf(kind, holdfast, name)
     const waiter = mine.acquire()
-    await asleep(its, wakeups, mine)
+    await untilWaiterSleeps(locks, wakeups, mine)
     expect(await subscribers(name)).toBe(1)
     await lease.release()
     await (await waiter).release()
-    if (tells(its)) expect(wakeups.at(-1)?.cause).toBe('message')
+    if (isWokenByMessage(locks)) expect(wakeups.at(-1)?.cause).toBe('message')
     await holdfast.close()
-    const again = await lock(name, { subscriber })
+    const again = await newLock(name, { subscriber })
     const held = await again.acquire()
     const next = again.acquire()
-    await stage.world.until(async () => (await subscribers(name)) === 1, 'it is still open')
+    await harness.env.until(async () => (await subscribers(name)) === 1, 'it is still open')
     await held.release()
     await (await next).release()
   })
 
   test("without a subscriber waiters poll: { subscriber: 'off' }", async () => {
-    if (stage.world.server === undefined) return
-    const name = stage.name()
-    const lease = await (await lock(name)).acquire()
-    const wakeups = hear('holdfast:wakeup', name)
-    const waiter = (await lock(name, { subscriber: 'off' })).acquire()
-    await stage.world.until(() => wakeups.length > 0, 'it polls')
+    if (harness.env.server === undefined) return
+    const name = harness.uniqueName()
+    const lease = await (await newLock(name)).acquire()
+    const wakeups = collectEvents('holdfast:wakeup', name)
+    const waiter = (await newLock(name, { subscriber: 'off' })).acquire()
+    await harness.env.until(() => wakeups.length > 0, 'it polls')
     await lease.release()
     expect((await waiter).held).toBe(true)
     expect(await subscribers(name)).toBe(0)

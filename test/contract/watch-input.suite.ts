@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest'
 import type { WatchKeys, WatchOptions } from '../../src/index.js'
-import { hearWarnings } from './hear.js'
-import type { Stage } from './world.js'
+import { collectWarnings } from './events.js'
+import type { Harness } from './harness.js'
 
-type Bad = readonly [value: unknown, error: 'TypeError' | 'RangeError', message: string]
+type InvalidInput = readonly [value: unknown, error: 'TypeError' | 'RangeError', message: string]
 
-const KEYS: readonly Bad[] = [
+const INVALID_KEYS: readonly InvalidInput[] = [
   [[], 'RangeError', 'There must be at least one key to watch'],
   ['', 'RangeError', 'A key must not be empty'],
   [['a', ''], 'RangeError', 'A key must not be empty'],
@@ -23,7 +23,7 @@ const KEYS: readonly Bad[] = [
   [{ pattern: 'a*', keys: ['b'] }, 'TypeError', `Unknown key 'keys' in what is watched`],
 ]
 
-const OPTIONS: readonly Bad[] = [
+const INVALID_OPTIONS: readonly InvalidInput[] = [
   [{ interval: 9 }, 'RangeError', 'interval must be from 10 to 9007199254740991, but is 9'],
   [{ interval: Infinity }, 'RangeError', 'but is Infinity'],
   [{ interval: '1s' }, 'TypeError', 'interval must be a number, but is the string "1s"'],
@@ -40,9 +40,9 @@ const OPTIONS: readonly Bad[] = [
 ]
 
 /** Bad input is refused before anything is sent. */
-export function watchInput(stage: Stage): void {
-  const refused = async (call: () => unknown, error: string, message: string): Promise<void> => {
-    const before = await stage.world.operations()
+export function watchInput(harness: Harness): void {
+  const expectThrows = async (call: () => unknown, error: string, message: string): Promise<void> => {
+    const before = await harness.env.operationCount()
     let thrown: unknown
     try {
       call()
@@ -50,49 +50,49 @@ export function watchInput(stage: Stage): void {
       thrown = caught
     }
     expect(thrown).toMatchObject({ name: error, message: expect.stringContaining(message) as string })
-    expect(await stage.world.operations()).toBe(before)
+    expect(await harness.env.operationCount()).toBe(before)
   }
 
-  test.each(KEYS)('refuses to watch %j: %s, %s', async (keys, error, message) => {
-    const holdfast = await stage.world.holdfast()
-    await refused(() => holdfast.watch(keys as WatchKeys), error, message)
+  test.each(INVALID_KEYS)('refuses to watch %j: %s, %s', async (keys, error, message) => {
+    const holdfast = await harness.env.holdfast()
+    await expectThrows(() => holdfast.watch(keys as WatchKeys), error, message)
   })
 
-  test.each(OPTIONS)('refuses the options %j: %s, %s', async (options, error, message) => {
-    const holdfast = await stage.world.holdfast()
-    await refused(() => holdfast.watch('a', options as WatchOptions), error, message)
+  test.each(INVALID_OPTIONS)('refuses the options %j: %s, %s', async (options, error, message) => {
+    const holdfast = await harness.env.holdfast()
+    await expectThrows(() => holdfast.watch('a', options as WatchOptions), error, message)
   })
 
   test('tells of a name that was most likely meant as a pattern, unless there is such a key', async () => {
-    const name = `${stage.name()}:*`
-    const warnings = hearWarnings(name)
-    const holdfast = await stage.world.holdfast()
+    const name = `${harness.uniqueName()}:*`
+    const warnings = collectWarnings(name)
+    const holdfast = await harness.env.holdfast()
     const watched = async (keys: WatchKeys) => {
       const watch = holdfast.watch(keys, { onChange: () => undefined })
-      await stage.world.settled(watch.ready)
-      await stage.world.settled(watch.close())
+      await harness.env.settled(watch.ready)
+      await harness.env.settled(watch.close())
     }
-    await watched([name, stage.name()])
+    await watched([name, harness.uniqueName()])
     await watched(name)
-    await stage.world.until(() => warnings.length > 0, 'it is told')
+    await harness.env.until(() => warnings.length > 0, 'it is told')
     expect(warnings).toMatchObject([{ code: 'HOLDFAST_WATCH' }])
     expect(warnings[0]?.message).toContain(`watch({ pattern: '${name}' })`)
-    const there = `${stage.name()}:*`
-    await stage.world.storeData(there, 'list')
-    const silent = hearWarnings(there)
-    await watched(there)
+    const existing = `${harness.uniqueName()}:*`
+    await harness.env.writeUnrelatedData(existing, 'list')
+    const silent = collectWarnings(existing)
+    await watched(existing)
     expect(silent).toEqual([])
   })
 
   test('refuses events that there are not, and an iteration under a lock', async () => {
-    const holdfast = await stage.world.holdfast()
-    const watch = holdfast.watch(stage.name())
+    const holdfast = await harness.env.holdfast()
+    const watch = holdfast.watch(harness.uniqueName())
     expect(() => watch.on('changed' as 'change', () => 0)).toThrow('There is no event changed')
     expect(() => watch.on('toString' as 'change', () => 0)).toThrow(TypeError)
     expect(() => watch.off('change', 5 as never)).toThrow('The callback must be a function, but is 5')
-    await stage.world.settled(watch.close())
-    const under = holdfast.watch(stage.name(), { under: holdfast.lock(stage.name()) })
+    await harness.env.settled(watch.close())
+    const under = holdfast.watch(harness.uniqueName(), { under: holdfast.lock(harness.uniqueName()) })
     expect(() => under[Symbol.asyncIterator]()).toThrow('A watch under a lock has callbacks only')
-    await stage.world.settled(under.close())
+    await harness.env.settled(under.close())
   })
 }

@@ -1,13 +1,13 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import type { Change, Holdfast, Watch, WatchKeys, WatchMode, WatchOptions } from '../../src/index.js'
-import { hear } from './hear.js'
-import { Door } from './together.js'
+import { collectEvents } from './events.js'
+import { Gate } from './concurrency.js'
 import { watchInput } from './watch-input.suite.js'
-import { watchUnder } from './watch-under.suite.js'
-import { atEnd, type Stage } from './world.js'
+import { watchUnder } from './watch-under-lock.suite.js'
+import { addCleanup, type Harness } from './harness.js'
 
 /** What a watch told, in words. */
-export class Diary {
+export class ChangeLog {
   readonly lines: string[] = []
   readonly changes: Change[] = []
   readonly errors: unknown[] = []
@@ -18,7 +18,7 @@ export class Diary {
   }
 
   /** The options that fill it. */
-  readonly all: WatchOptions = {
+  readonly callbacks: WatchOptions = {
     onChange: this.onAny,
     onDelete: this.onAny,
     onExpire: this.onAny,
@@ -27,47 +27,47 @@ export class Diary {
 }
 
 /** A watch and what it told. */
-export interface Watched {
+export interface LoggedWatch {
   readonly watch: Watch
-  readonly diary: Diary
+  readonly log: ChangeLog
 }
 
 /** Shorthands for tests of watching in one mode. */
-export class WatchStage {
-  readonly stage: Stage
+export class WatchFixture {
+  readonly harness: Harness
   readonly mode: WatchMode
 
-  constructor(stage: Stage, mode: WatchMode) {
-    this.stage = stage
+  constructor(harness: Harness, mode: WatchMode) {
+    this.harness = harness
     this.mode = mode
   }
 
   /** The options by which a watch gets into the mode, with times that a test can wait for. */
-  get terms(): WatchOptions {
+  get options(): WatchOptions {
     const polls = this.mode === 'polling'
-    return { interval: 50, ...(polls && this.stage.world.server === undefined && { notifications: 'off' }) }
+    return { interval: 50, ...(polls && this.harness.env.server === undefined && { notifications: 'off' }) }
   }
 
   /** A watch that has taken its first look, on a Holdfast of its own. */
-  async watch(keys: WatchKeys, options: WatchOptions = {}, holdfast?: Holdfast): Promise<Watched> {
-    const diary = new Diary()
-    const on = holdfast ?? (await this.stage.world.holdfast())
-    const watch = on.watch(keys, { ...this.terms, ...diary.all, ...options })
-    atEnd(() => this.stage.world.settled(watch.close()))
-    await this.stage.world.settled(watch.ready)
-    return { watch, diary }
+  async watch(keys: WatchKeys, options: WatchOptions = {}, holdfast?: Holdfast): Promise<LoggedWatch> {
+    const log = new ChangeLog()
+    const on = holdfast ?? (await this.harness.env.holdfast())
+    const watch = on.watch(keys, { ...this.options, ...log.callbacks, ...options })
+    addCleanup(() => this.harness.env.settled(watch.close()))
+    await this.harness.env.settled(watch.ready)
+    return { watch, log: log }
   }
 
   /** Another program stores a text. */
   async put(key: string, value: string, ttlMs = 3_600_000): Promise<void> {
-    const { world } = this.stage
-    if (world.server === undefined) await world.take(key, value, { kind: 'mutex', ttlMs })
-    else await world.server.command('SET', key, value, 'PX', ttlMs)
+    const { env } = this.harness
+    if (env.server === undefined) await env.steal(key, value, { kind: 'mutex', ttlMs })
+    else await env.server.command('SET', key, value, 'PX', ttlMs)
   }
 
-  /** Waits until these lines, and no others, stand in the diary. */
-  async told({ lines }: Diary, ...expected: readonly string[]): Promise<void> {
-    await this.stage.world.until(
+  /** Waits until these lines, and no others, stand in the log. */
+  async expectLog({ lines }: ChangeLog, ...expected: readonly string[]): Promise<void> {
+    await this.harness.env.until(
       () => lines.length >= expected.length,
       `${expected.join()}, not ${lines.join()}`,
     )
@@ -75,182 +75,184 @@ export class WatchStage {
   }
 
   /** Resolves when a look at this key, and with it at whatever was done before, was surely taken. */
-  async lookedAt(diary: Diary, watchedKey: string): Promise<void> {
-    const before = diary.lines.length
-    await this.put(watchedKey, `look ${String(this.stage.world.now())}`)
-    await this.stage.world.until(() => diary.lines.length > before, 'a look was taken')
+  async untilSnapshot(log: ChangeLog, watchedKey: string): Promise<void> {
+    const before = log.lines.length
+    await this.put(watchedKey, `look ${String(this.harness.env.now())}`)
+    await this.harness.env.until(() => log.lines.length > before, 'a look was taken')
   }
 }
 
 /** All that watching promises, in both modes. */
-export function watchSuite(stage: Stage): void {
+export function watchSuite(harness: Harness): void {
   // Nodes of a cluster tell of their own keys only.
-  const modes = stage.cluster ? (['polling'] as const) : (['notifications', 'polling'] as const)
+  const modes = harness.cluster ? (['polling'] as const) : (['notifications', 'polling'] as const)
   describe.each(modes)('watch by %s', (mode) => {
-    const its = new WatchStage(stage, mode)
+    const fixture = new WatchFixture(harness, mode)
     const configure = async (flags: string) =>
-      stage.world.server?.everywhere('CONFIG', 'SET', 'notify-keyspace-events', flags)
+      harness.env.server?.onAllPrimaries('CONFIG', 'SET', 'notify-keyspace-events', flags)
     beforeAll(() => configure(mode === 'notifications' ? 'KEA' : ''))
     afterAll(() => configure(''))
-    telling(its)
-    if (stage.cluster) noPatterns(its)
-    else patterns(its)
-    callbacks(its)
-    iterating(its)
-    ending(its)
-    watchUnder(its)
+    reporting(fixture)
+    if (harness.cluster) noPatterns(fixture)
+    else patterns(fixture)
+    callbacks(fixture)
+    iterating(fixture)
+    termination(fixture)
+    watchUnder(fixture)
   })
   describe('watch', () => {
-    watchInput(stage)
+    watchInput(harness)
   })
 }
 
-function telling(its: WatchStage): void {
-  const { stage, mode } = its
+function reporting(fixture: WatchFixture): void {
+  const { harness, mode } = fixture
 
   test('tells of changes, new keys, removals and expiry, and how it learns of them', async () => {
-    const key = stage.name()
-    await its.put(key, 'one')
-    const { watch, diary } = await its.watch(key)
+    const key = harness.uniqueName()
+    await fixture.put(key, 'one')
+    const { watch, log: log } = await fixture.watch(key)
     expect(watch.mode).toBe(mode)
-    await its.put(key, 'two')
-    await its.told(diary, `change ${key}`)
-    await stage.world.remove(key)
-    await its.told(diary, `change ${key}`, `delete ${key}`)
-    await its.put(key, 'three', 1_000)
-    await its.told(diary, `change ${key}`, `delete ${key}`, `create ${key}`)
-    await its.told(diary, `change ${key}`, `delete ${key}`, `create ${key}`, `expire ${key}`)
-    expect(diary.errors).toEqual([])
-    expect(diary.changes).toMatchObject([
+    await fixture.put(key, 'two')
+    await fixture.expectLog(log, `change ${key}`)
+    await harness.env.remove(key)
+    await fixture.expectLog(log, `change ${key}`, `delete ${key}`)
+    await fixture.put(key, 'three', 1_000)
+    await fixture.expectLog(log, `change ${key}`, `delete ${key}`, `create ${key}`)
+    await fixture.expectLog(log, `change ${key}`, `delete ${key}`, `create ${key}`, `expire ${key}`)
+    expect(log.errors).toEqual([])
+    expect(log.changes).toMatchObject([
       { event: 'change', created: false, type: 'string', sampled: false, merged: 0 },
       { event: 'delete', created: false, type: 'string', ttl: 0 },
       { event: 'change', created: true, type: 'string' },
       { event: 'expire', created: false, type: 'string', ttl: 0 },
     ])
-    expect(diary.changes[2]?.ttl).toBeGreaterThan(0)
-    expect(diary.changes[2]?.ttl).toBeLessThanOrEqual(1_000)
+    expect(log.changes[2]?.ttl).toBeGreaterThan(0)
+    expect(log.changes[2]?.ttl).toBeLessThanOrEqual(1_000)
   })
 
   test('tells nothing of the same value once more, of another time to live, and of other keys', async () => {
-    const [key, second, other] = [stage.name(), stage.name(), stage.name()]
-    await its.put(key, 'one')
-    const { diary } = await its.watch([key, second])
-    await stage.world.persist(key)
-    await its.put(key, 'one')
-    await its.put(other, 'x')
-    await its.lookedAt(diary, second)
-    await its.lookedAt(diary, second)
-    expect(diary.lines).toEqual([`create ${second}`, `change ${second}`])
+    const [key, second, other] = [harness.uniqueName(), harness.uniqueName(), harness.uniqueName()]
+    await fixture.put(key, 'one')
+    const { log: log } = await fixture.watch([key, second])
+    await harness.env.persist(key)
+    await fixture.put(key, 'one')
+    await fixture.put(other, 'x')
+    await fixture.untilSnapshot(log, second)
+    await fixture.untilSnapshot(log, second)
+    expect(log.lines).toEqual([`create ${second}`, `change ${second}`])
   })
 
   test('watches values of any type, and a change of type', async () => {
-    const key = stage.name()
-    await stage.world.storeData(key, 'hash')
-    const { diary } = await its.watch([key, key])
-    if (stage.world.server !== undefined) await stage.world.server.command('HSET', key, 'item:42', '4')
-    else await stage.world.storeData(key, 'list')
-    await its.told(diary, `change ${key}`)
+    const key = harness.uniqueName()
+    await harness.env.writeUnrelatedData(key, 'hash')
+    const { log: log } = await fixture.watch([key, key])
+    if (harness.env.server !== undefined) await harness.env.server.command('HSET', key, 'item:42', '4')
+    else await harness.env.writeUnrelatedData(key, 'list')
+    await fixture.expectLog(log, `change ${key}`)
   })
 
   test('does not take the end of a long life for an expiry', async () => {
-    const key = stage.name()
-    await its.put(key, 'one', 60_000)
-    const { diary } = await its.watch(key)
-    await stage.world.remove(key)
-    await its.told(diary, `delete ${key}`)
+    const key = harness.uniqueName()
+    await fixture.put(key, 'one', 60_000)
+    const { log: log } = await fixture.watch(key)
+    await harness.env.remove(key)
+    await fixture.expectLog(log, `delete ${key}`)
   })
 
   test('takes another interval while it runs', async () => {
-    const key = stage.name()
-    const { watch, diary } = await its.watch(key, { interval: 3_600_000 })
+    const key = harness.uniqueName()
+    const { watch, log: log } = await fixture.watch(key, { interval: 3_600_000 })
     expect(watch.interval).toBe(3_600_000)
     if (mode === 'notifications') {
       // A check is due at once.
-      await stage.world.remove(key)
+      await harness.env.remove(key)
     } else {
-      await its.put(key, 'one')
-      await stage.world.pass(100)
-      expect(diary.lines).toEqual([])
+      await fixture.put(key, 'one')
+      await harness.env.advance(100)
+      expect(log.lines).toEqual([])
     }
     watch.interval = 20
     expect(watch.interval).toBe(20)
-    await stage.world.pass(100)
-    await its.put(key, 'two')
-    await stage.world.until(() => diary.lines.length > 0, 'it is told')
+    await harness.env.advance(100)
+    await fixture.put(key, 'two')
+    await harness.env.until(() => log.lines.length > 0, 'it is told')
     expect(() => (watch.interval = 9)).toThrow(RangeError)
     expect(() => (watch.interval = NaN)).toThrow(TypeError)
     expect(watch.interval).toBe(20)
   })
 
   test('watches the keys of locks, and is not disturbed by their renewal', async () => {
-    const name = stage.name()
-    const holdfast = await stage.world.holdfast({ lockWatchdogTimeout: 900 })
-    const { diary } = await its.watch(name, {}, holdfast)
+    const name = harness.uniqueName()
+    const holdfast = await harness.env.holdfast({ lockWatchdogTimeout: 900 })
+    const { log: log } = await fixture.watch(name, {}, holdfast)
     const lease = await holdfast.lock(name).acquire()
-    await its.told(diary, `create ${name}`)
-    await stage.world.pass(700)
-    await stage.world.settled(lease.release())
-    await its.told(diary, `create ${name}`, `delete ${name}`)
+    await fixture.expectLog(log, `create ${name}`)
+    await harness.env.advance(700)
+    await harness.env.settled(lease.release())
+    await fixture.expectLog(log, `create ${name}`, `delete ${name}`)
   })
 
   test('says so when it polls', async () => {
-    const key = stage.name()
-    const diagnoses = hear('holdfast:diagnosis', `'${key}'`)
-    await its.watch(key, mode === 'polling' ? { notifications: 'auto' } : {})
-    const polls = mode === 'polling' && stage.world.server !== undefined
+    const key = harness.uniqueName()
+    const diagnoses = collectEvents('holdfast:diagnosis', `'${key}'`)
+    await fixture.watch(key, mode === 'polling' ? { notifications: 'auto' } : {})
+    const polls = mode === 'polling' && harness.env.server !== undefined
     expect(diagnoses.map(({ kind }) => kind)).toEqual(polls ? ['watch-polling'] : [])
   })
 }
 
-function patterns(its: WatchStage): void {
-  const { stage } = its
+function patterns(fixture: WatchFixture): void {
+  const { harness } = fixture
 
   test('watches all keys that fit a pattern, also those that come later', async () => {
-    const base = stage.name()
-    await its.put(`${base}:a`, 'one')
-    await its.put(`${base}:b1`, 'one')
-    const { diary } = await its.watch({ pattern: `${base}:[ac]*` })
-    await its.put(`${base}:b2`, 'one')
-    await its.put(`${base}:c`, 'one')
-    await its.told(diary, `create ${base}:c`)
-    await its.put(`${base}:a`, 'two')
-    await its.told(diary, `create ${base}:c`, `change ${base}:a`)
-    await stage.world.remove(`${base}:c`)
-    await its.told(diary, `create ${base}:c`, `change ${base}:a`, `delete ${base}:c`)
-    await its.put(`${base}:c`, 'three', 1_000)
-    await stage.world.until(() => diary.lines.at(-1) === `expire ${base}:c`, 'it expires')
-    expect(diary.lines.slice(3)).toEqual([`create ${base}:c`, `expire ${base}:c`])
+    const base = harness.uniqueName()
+    await fixture.put(`${base}:a`, 'one')
+    await fixture.put(`${base}:b1`, 'one')
+    const { log: log } = await fixture.watch({ pattern: `${base}:[ac]*` })
+    await fixture.put(`${base}:b2`, 'one')
+    await fixture.put(`${base}:c`, 'one')
+    await fixture.expectLog(log, `create ${base}:c`)
+    await fixture.put(`${base}:a`, 'two')
+    await fixture.expectLog(log, `create ${base}:c`, `change ${base}:a`)
+    await harness.env.remove(`${base}:c`)
+    await fixture.expectLog(log, `create ${base}:c`, `change ${base}:a`, `delete ${base}:c`)
+    await fixture.put(`${base}:c`, 'three', 1_000)
+    await harness.env.until(() => log.lines.at(-1) === `expire ${base}:c`, 'it expires')
+    expect(log.lines.slice(3)).toEqual([`create ${base}:c`, `expire ${base}:c`])
   })
 
   test('watches hundreds of keys', async () => {
-    const base = stage.name()
+    const base = harness.uniqueName()
     const keys = Array.from({ length: 300 }, (_, i) => `${base}:${String(i)}`)
-    for (const key of keys) await its.put(key, 'one')
-    const byName = await its.watch(keys)
-    const byPattern = await its.watch({ pattern: `${base}:*` })
-    for (const key of keys) await its.put(key, 'two')
-    for (const { diary } of [byName, byPattern]) {
-      await stage.world.until(() => diary.lines.length >= 300, 'all are told')
-      expect(diary.lines.sort()).toEqual(keys.map((key) => `change ${key}`).sort())
+    for (const key of keys) await fixture.put(key, 'one')
+    const byName = await fixture.watch(keys)
+    const byPattern = await fixture.watch({ pattern: `${base}:*` })
+    for (const key of keys) await fixture.put(key, 'two')
+    for (const { log: log } of [byName, byPattern]) {
+      await harness.env.until(() => log.lines.length >= 300, 'all are told')
+      expect(log.lines.sort()).toEqual(keys.map((key) => `change ${key}`).sort())
     }
   })
 }
 
-function noPatterns({ stage }: WatchStage): void {
+function noPatterns({ harness }: WatchFixture): void {
   test('refuses patterns on a cluster', async () => {
-    const holdfast = await stage.world.holdfast()
-    expect(() => holdfast.watch({ pattern: `${stage.name()}:*` })).toThrow(/cannot be watched in a cluster/)
+    const holdfast = await harness.env.holdfast()
+    expect(() => holdfast.watch({ pattern: `${harness.uniqueName()}:*` })).toThrow(
+      /cannot be watched in a cluster/,
+    )
   })
 }
 
-function callbacks(its: WatchStage): void {
-  const { stage } = its
+function callbacks(fixture: WatchFixture): void {
+  const { harness } = fixture
 
   test('calls several callbacks in order, and tells onError what one throws or rejects with', async () => {
-    const key = stage.name()
+    const key = harness.uniqueName()
     const calls: string[] = []
     const failures: unknown[] = []
-    const { watch } = await its.watch(key, {
+    const { watch } = await fixture.watch(key, {
       onChange: [
         () => {
           calls.push('first')
@@ -267,99 +269,99 @@ function callbacks(its: WatchStage): void {
     })
     const fourth = (): void => void calls.push('fourth')
     expect(watch.on('change', fourth)).toBe(watch)
-    await its.put(key, 'one')
-    await stage.world.until(() => calls.length === 4 && failures.length === 2, 'all are called')
+    await fixture.put(key, 'one')
+    await harness.env.until(() => calls.length === 4 && failures.length === 2, 'all are called')
     expect(calls).toEqual(['first', 'second', 'third', 'fourth'])
     expect(failures).toEqual([
       ['first', key],
       ['second', key],
     ])
     expect(watch.off('change', fourth)).toBe(watch)
-    await its.put(key, 'two')
-    await stage.world.until(() => calls.length === 7 && failures.length === 4, 'they are called again')
+    await fixture.put(key, 'two')
+    await harness.env.until(() => calls.length === 7 && failures.length === 4, 'they are called again')
     expect(calls.slice(4)).toEqual(['first', 'second', 'third'])
   })
 
   test('lets a slow callback hold up its own key only, and keeps the order', async () => {
-    const [slow, quick] = [stage.name(), stage.name()]
-    const door = new Door()
+    const [slow, quick] = [harness.uniqueName(), harness.uniqueName()]
+    const gate = new Gate()
     const lines: string[] = []
-    await its.watch([slow, quick], {
+    await fixture.watch([slow, quick], {
       onChange: async ({ key }) => {
         lines.push(`begin ${key}`)
-        if (key === slow) await door.opened
+        if (key === slow) await gate.opened
         lines.push(`end ${key}`)
       },
       onDelete: ({ key }) => lines.push(`delete ${key}`),
     })
-    await its.put(slow, 'one')
-    await stage.world.until(() => lines.length === 1, 'the slow one has begun')
-    await stage.world.remove(slow)
-    await its.put(quick, 'one')
-    await stage.world.until(() => lines.length === 3, 'the quick one is done')
+    await fixture.put(slow, 'one')
+    await harness.env.until(() => lines.length === 1, 'the slow one has begun')
+    await harness.env.remove(slow)
+    await fixture.put(quick, 'one')
+    await harness.env.until(() => lines.length === 3, 'the quick one is done')
     expect(lines).toEqual([`begin ${slow}`, `begin ${quick}`, `end ${quick}`])
-    door.open()
-    await stage.world.until(() => lines.length === 5, 'the slow one is done')
+    gate.open()
+    await harness.env.until(() => lines.length === 5, 'the slow one is done')
     expect(lines.slice(3)).toEqual([`end ${slow}`, `delete ${slow}`])
   })
 
   test('merges the changes of a key when the buffer is full, and drops none of the newest', async () => {
-    const [key, other] = [stage.name(), stage.name()]
-    const door = new Door()
+    const [key, other] = [harness.uniqueName(), harness.uniqueName()]
+    const gate = new Gate()
     const seen: Change[] = []
-    let looks = 0
-    await its.watch([key, other], {
+    let snapshots = 0
+    await fixture.watch([key, other], {
       buffer: 1,
       onChange: async (change) => {
         if (change.key === other) {
-          looks += 1
+          snapshots += 1
           return
         }
         seen.push(change)
-        await door.opened
+        await gate.opened
       },
       onDelete: (change) => seen.push(change),
     })
-    const looked = async (): Promise<void> => {
-      const before = looks
-      await its.put(other, `look ${String(before)}`)
-      await stage.world.until(() => looks > before, 'a look was taken')
+    const untilSnapshot = async (): Promise<void> => {
+      const before = snapshots
+      await fixture.put(other, `look ${String(before)}`)
+      await harness.env.until(() => snapshots > before, 'a look was taken')
     }
-    await its.put(key, 'one')
-    await stage.world.until(() => seen.length === 1, 'it is called')
+    await fixture.put(key, 'one')
+    await harness.env.until(() => seen.length === 1, 'it is called')
     for (const value of ['two', 'three', 'four']) {
-      await its.put(key, value)
-      await looked()
+      await fixture.put(key, value)
+      await untilSnapshot()
     }
-    await stage.world.remove(key)
-    await looked()
-    door.open()
-    await stage.world.until(() => seen.length === 2, 'it is called again')
+    await harness.env.remove(key)
+    await untilSnapshot()
+    gate.open()
+    await harness.env.until(() => seen.length === 2, 'it is called again')
     expect(seen[1]).toMatchObject({ event: 'delete', merged: 3 })
   })
 }
 
-function iterating(its: WatchStage): void {
-  const { stage } = its
+function iterating(fixture: WatchFixture): void {
+  const { harness } = fixture
   const plain = async (key: WatchKeys, options: WatchOptions = {}): Promise<Watch> => {
-    const holdfast = await stage.world.holdfast()
-    const watch = holdfast.watch(key, { ...its.terms, ...options })
-    atEnd(() => stage.world.settled(watch.close()))
-    await stage.world.settled(watch.ready)
+    const holdfast = await harness.env.holdfast()
+    const watch = holdfast.watch(key, { ...fixture.options, ...options })
+    addCleanup(() => harness.env.settled(watch.close()))
+    await harness.env.settled(watch.ready)
     return watch
   }
 
   test('gives changes to for await, from the start of the watch on, until the loop is left', async () => {
-    const key = stage.name()
+    const key = harness.uniqueName()
     const watch = await plain(key)
-    const diary = new Diary()
+    const log = new ChangeLog()
     // They tell when this watch has looked.
-    watch.on('change', diary.onAny).on('delete', diary.onAny)
-    await its.put(key, 'one')
-    await its.told(diary, `create ${key}`)
-    await stage.world.remove(key)
-    await its.told(diary, `create ${key}`, `delete ${key}`)
-    watch.off('change', diary.onAny).off('delete', diary.onAny)
+    watch.on('change', log.onAny).on('delete', log.onAny)
+    await fixture.put(key, 'one')
+    await fixture.expectLog(log, `create ${key}`)
+    await harness.env.remove(key)
+    await fixture.expectLog(log, `create ${key}`, `delete ${key}`)
+    watch.off('change', log.onAny).off('delete', log.onAny)
     const events: string[] = []
     const loop = async (): Promise<void> => {
       for await (const { event } of watch) {
@@ -367,18 +369,18 @@ function iterating(its: WatchStage): void {
         if (events.length === 2) break
       }
     }
-    await stage.world.settled(loop())
+    await harness.env.settled(loop())
     expect(events).toEqual(['change', 'delete'])
     expect(watch.mode).toBe('ended')
   })
 
   test('gives the same changes to several iterations', async () => {
-    const key = stage.name()
+    const key = harness.uniqueName()
     const watch = await plain(key)
     const [one, two] = [watch[Symbol.asyncIterator](), watch[Symbol.asyncIterator]()]
-    const asked = [one.next(), two.next()]
-    await its.put(key, 'one')
-    for (const answer of await stage.world.settled(Promise.all(asked)))
+    const pending = [one.next(), two.next()]
+    await fixture.put(key, 'one')
+    for (const answer of await harness.env.settled(Promise.all(pending)))
       expect(answer).toMatchObject({ done: false, value: { key, created: true } })
     await one.return?.()
     expect(watch.mode).not.toBe('ended')
@@ -387,42 +389,42 @@ function iterating(its: WatchStage): void {
   })
 }
 
-function ending(its: WatchStage): void {
-  const { stage } = its
+function termination(fixture: WatchFixture): void {
+  const { harness } = fixture
 
   test('ends with close: iterations end, nothing is told any more, running callbacks are waited for', async () => {
-    const key = stage.name()
-    const door = new Door()
+    const key = harness.uniqueName()
+    const gate = new Gate()
     const calls: string[] = []
-    const { watch } = await its.watch(key, {
+    const { watch } = await fixture.watch(key, {
       onChange: async ({ signal }) => {
         calls.push('begin')
-        await door.opened
+        await gate.opened
         calls.push(`end, aborted: ${String(signal.aborted)}`)
       },
     })
     const next = watch[Symbol.asyncIterator]()
-    await its.put(key, 'one')
-    await stage.world.until(() => calls.length === 1, 'it is called')
-    await stage.world.settled(next.next())
+    await fixture.put(key, 'one')
+    await harness.env.until(() => calls.length === 1, 'it is called')
+    await harness.env.settled(next.next())
     const waiting = next.next()
     let closed = false
     const closing = watch.close().then(() => (closed = true))
     expect(await waiting).toEqual({ done: true, value: undefined })
-    await its.put(key, 'two')
-    await stage.world.pass(150)
+    await fixture.put(key, 'two')
+    await harness.env.advance(150)
     expect(closed).toBe(false)
-    door.open()
-    await stage.world.settled(closing)
+    gate.open()
+    await harness.env.settled(closing)
     expect(calls).toEqual(['begin', 'end, aborted: true'])
     await watch.close()
     expect(watch.mode).toBe('ended')
   })
 
   test('ends with its signal, whose reason an iteration rejects with', async () => {
-    const key = stage.name()
+    const key = harness.uniqueName()
     const controller = new AbortController()
-    const { watch, diary } = await its.watch(key, { signal: controller.signal })
+    const { watch, log: log } = await fixture.watch(key, { signal: controller.signal })
     const next = watch[Symbol.asyncIterator]()
     const waiting = next.next()
     const reason = new Error('enough')
@@ -430,29 +432,29 @@ function ending(its: WatchStage): void {
     await expect(waiting).rejects.toBe(reason)
     expect(await next.next()).toEqual({ done: true, value: undefined })
     expect(watch.mode).toBe('ended')
-    await its.put(key, 'one')
-    await stage.world.pass(150)
-    expect(diary.lines).toEqual([])
+    await fixture.put(key, 'one')
+    await harness.env.advance(150)
+    expect(log.lines).toEqual([])
   })
 
   test('ends with its Holdfast', async () => {
-    const key = stage.name()
-    const holdfast = await stage.world.holdfast()
-    const { watch } = await its.watch(key, {}, holdfast)
+    const key = harness.uniqueName()
+    const holdfast = await harness.env.holdfast()
+    const { watch } = await fixture.watch(key, {}, holdfast)
     const waiting = watch[Symbol.asyncIterator]().next()
-    const turnedAway = expect(waiting).rejects.toMatchObject({ code: 'HOLDFAST_CLOSED' })
-    await stage.world.settled(holdfast.close())
-    await turnedAway
+    const rejected = expect(waiting).rejects.toMatchObject({ code: 'HOLDFAST_CLOSED' })
+    await harness.env.settled(holdfast.close())
+    await rejected
     expect(() => holdfast.watch(key)).toThrow(expect.objectContaining({ code: 'HOLDFAST_CLOSED' }) as Error)
   })
 
   test('with an aborted signal nothing is sent', async () => {
-    const holdfast = await stage.world.holdfast()
-    const before = await stage.world.operations()
-    const watch = holdfast.watch(stage.name(), { signal: AbortSignal.abort('why not') })
+    const holdfast = await harness.env.holdfast()
+    const before = await harness.env.operationCount()
+    const watch = holdfast.watch(harness.uniqueName(), { signal: AbortSignal.abort('why not') })
     await expect(watch.ready).rejects.toBe('why not')
     await expect(watch[Symbol.asyncIterator]().next()).rejects.toBe('why not')
-    await stage.world.pass(50)
-    expect(await stage.world.operations()).toBe(before)
+    await harness.env.advance(50)
+    expect(await harness.env.operationCount()).toBe(before)
   })
 }

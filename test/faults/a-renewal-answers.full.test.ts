@@ -6,7 +6,7 @@ import type { Proxy } from '../support/proxy.js'
 import { openScene, type Scene } from './scene.js'
 import { about, more, OTHER, ttl } from './support/around.js'
 import { answers, sends, teach } from './support/sent.js'
-import { stolen } from '../contract/event-fields.js'
+import { stolenEvent } from '../contract/event-fields.js'
 
 // The tests of this file run side by side and hear of each other: every one has names of its own.
 const LEASE = 1_800
@@ -169,7 +169,7 @@ test.concurrent.each(INSTEAD)(
     await eventually(() => losses().length > 0, 'the loss is told')
     await periods(3)
     expect(proxy.count(sends('renew', name)) - before).toBeLessThanOrEqual(1)
-    expect(losses()).toEqual([stolen(name, lease.owner)])
+    expect(losses()).toEqual([stolenEvent(name, lease.owner)])
     expect(aborts).toEqual([expect.objectContaining({ code: 'HOLDFAST_LEASE_LOST', reason: 'stolen' })])
     expect(lease.held).toBe(false)
     expect(await lease.release()).toBe('stolen')
@@ -191,7 +191,7 @@ test.concurrent.each(['lock', 'mutex'] as const)(
     await (await other.acquire({ pollInterval: 5 })).release()
 
     await eventually(() => losses().length > 0, 'the gap is told')
-    expect(losses()).toEqual([stolen(name, lease.owner)])
+    expect(losses()).toEqual([stolenEvent(name, lease.owner)])
     expect(await scene.command('EXISTS', name)).toBe(0)
     await periods(2)
     expect(await scene.command('EXISTS', name)).toBe(0)

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest'
 import { Holdfast, ManualClock, UnavailableError, WaitTimeoutError } from '../../src/index.js'
 import { eventually } from '../support/eventually.js'
 import { openScene, watch } from './scene.js'
-import { wakeup } from '../contract/event-fields.js'
+import { wakeupEvent } from '../contract/event-fields.js'
 
 const NAME = 'orders:42'
 /** Commands never time out by themselves: only what the caller asked for can end a call. */
@@ -179,5 +179,5 @@ test('fault 42: by default a waiter outwaits a dead holder', async () => {
   expect(lease.held).toBe(true)
   expect(await scene.command('HKEYS', NAME)).toEqual([lease.owner])
   // At its expiry, not at the next look.
-  expect(woken.at(-1)).toEqual(wakeup(NAME, 'expiry'))
+  expect(woken.at(-1)).toEqual(wakeupEvent(NAME, 'expiry'))
 })

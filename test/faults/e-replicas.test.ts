@@ -1,13 +1,13 @@
 /** Faults of group E where a primary has replicas. */
 import { expect, test } from 'vitest'
-import type { Entry } from '../contract/topologies.js'
+import type { Endpoint } from '../contract/topologies.js'
 import { eventually } from '../support/eventually.js'
 import { startReplicas, type Replicas } from '../support/replicas.js'
 import type { RedisServer } from '../support/server.js'
 import { Crowd, LIBRARIES } from './support/clients.js'
 
 /** Clients reach the server that is the primary now, as they would behind a name that is moved. */
-function entryOf(servers: Replicas): Entry {
+function entryOf(servers: Replicas): Endpoint {
   return { kind: 'server', port: servers.portOf(servers.primary) }
 }
 

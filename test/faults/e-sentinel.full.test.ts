@@ -3,7 +3,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest'
 import { Redis } from 'ioredis'
 import { Redis as Redis5 } from 'ioredis5'
 import { Holdfast, LeaseLostError } from '../../src/index.js'
-import type { Entry } from '../contract/topologies.js'
+import type { Endpoint } from '../contract/topologies.js'
 import { eventually } from '../support/eventually.js'
 import { startProxy } from '../support/proxy.js'
 import { PRIMARY_NAME, startWatched, type Watched } from '../support/sentinel.js'
@@ -18,7 +18,7 @@ beforeAll(async () => {
 }, LONG)
 afterAll(() => servers[Symbol.asyncDispose]())
 
-function entry(): Entry {
+function entry(): Endpoint {
   return { kind: 'sentinel', ports: servers.sentinels.map(({ port }) => port), name: PRIMARY_NAME }
 }
 

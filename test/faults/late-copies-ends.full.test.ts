@@ -5,7 +5,7 @@ import { eventually } from '../support/eventually.js'
 import { Child } from './child.js'
 import { openScene } from './scene.js'
 import { answers, sends, teach } from './support/sent.js'
-import { stolen } from '../contract/event-fields.js'
+import { stolenEvent } from '../contract/event-fields.js'
 
 const NAME = 'orders:42'
 const FAMILIES = ['lock', 'mutex'] as const
@@ -72,7 +72,7 @@ describe.each(FAMILIES)('%s', (family) => {
     // Nobody looks at it: the next tick notices by itself.
     await clock.advance(10_000)
     await eventually(() => signal.aborted, 'the loss is told')
-    expect(lost).toEqual([stolen(NAME, lease.owner)])
+    expect(lost).toEqual([stolenEvent(NAME, lease.owner)])
     expect(lease.held).toBe(false)
     expect(await lease.release()).toBe('stolen')
     expect(await next.release()).toBe('released')

@@ -1,7 +1,7 @@
 /** The same for every object, and for two clients of one library. */
 import { test } from 'vitest'
 import type { Holdfast } from '../../src/index.js'
-import { PATIENT } from '../contract/world.js'
+import { LONG_MEMBER_TIMEOUT } from '../contract/harness.js'
 import { expectShared, pair, turnsOf, type Shared } from './support/in-turn.js'
 
 const OBJECTS: Readonly<Record<string, (holdfast: Holdfast) => Shared>> = {
@@ -10,7 +10,7 @@ const OBJECTS: Readonly<Record<string, (holdfast: Holdfast) => Shared>> = {
   'fenced lock': (holdfast) => holdfast.fencedLock('a fenced lock'),
   'write lock': (holdfast) => holdfast.readWriteLock('a read/write lock').write,
   'multi-lock': (holdfast) => holdfast.multiLock([holdfast.lock('one'), holdfast.lock('another')]),
-  'red lock': (holdfast) => holdfast.redLock('a red lock', [holdfast], PATIENT),
+  'red lock': (holdfast) => holdfast.redLock('a red lock', [holdfast], LONG_MEMBER_TIMEOUT),
   'permit semaphore': (holdfast) => holdfast.permitSemaphore('permits', { permits: 1 }),
   semaphore: (holdfast) => holdfast.semaphore('a semaphore', { permits: 1 }),
 }

@@ -9,7 +9,7 @@ import { newVersion, rowIdOf, escapeName } from '../../src/stores/sql/dialects/n
 import { SqlEngine } from '../../src/stores/sql/engine.js'
 import { Table } from '../../src/stores/sql/table.js'
 import type { Operation } from '../../src/engine/operations.js'
-import type { OpenPool } from '../contract/over-database.js'
+import type { OpenPool } from '../contract/sql-contracts.js'
 import type { DatabaseServer } from '../support/databases/server.js'
 import { writeRow } from '../support/databases/write-row.js'
 import type { Act } from './history.js'

@@ -1,7 +1,7 @@
 /** The engine on a database does what the model says: replies, rows, ends and messages, after every step. */
 import type fc from 'fast-check'
 import { describe } from 'vitest'
-import type { OpenPool } from '../contract/over-database.js'
+import type { OpenPool } from '../contract/sql-contracts.js'
 import type { DatabaseServer } from '../support/databases/server.js'
 import { bothHistories, latchHistories, roundHistories, semaphoreHistories } from './count-history.js'
 import { DatabaseSides } from './database-sides.js'

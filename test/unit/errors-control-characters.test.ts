@@ -11,7 +11,7 @@ import {
   type DiagnosisEvent,
 } from '../../src/index.js'
 import { Callbacks } from '../../src/watch/callbacks.js'
-import { turns } from '../contract/together.js'
+import { eventLoopTurns } from '../contract/concurrency.js'
 
 const NAME = 'a$&\x1b[2J\nb'
 const CLEAN = 'a$&?[2J?b'
@@ -55,7 +55,7 @@ it('in warnings and diagnoses, whose field has the name itself', async () => {
   await clock.advance(2_000)
   expect(await waiting).toBeNull()
   await clock.advance(5_000)
-  await turns()
+  await eventLoopTurns()
   const long = expect.stringContaining(`Waiting for lock '${CLEAN}'`) as string
   expect(events).toContainEqual({ lock: NAME, kind: 'long-wait', message: long })
   expect(texts).toContainEqual(long)
@@ -66,7 +66,7 @@ it('beside what a callback says of its failure, which is left as it is', async (
   const [events, texts] = [diagnoses(), warnings()]
   const change = { key: NAME, event: 'change' } as Parameters<Callbacks['report']>[1]
   new Callbacks("pattern '*'", 1).report(new Error(FOREIGN), change)
-  await turns()
+  await eventLoopTurns()
   const message = `The watch of pattern '*': a callback for '${CLEAN}' failed: ${FOREIGN}`
   expect(events.map((event) => event.message)).toEqual([message])
   expect(texts).toEqual([message])

@@ -7,7 +7,7 @@ import { runInThisContext } from 'node:vm'
 import express, { type Express, type RequestHandler } from 'express'
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest'
 import { Holdfast } from '../../../src/index.js'
-import { Door } from '../../contract/together.js'
+import { Gate } from '../../contract/concurrency.js'
 
 const page = readFileSync(new URL('../../../docs/frameworks.md', import.meta.url), 'utf8')
 const recipe = /## Express[^]*?```ts\n([^]*?)```/.exec(page)?.[1] ?? ''
@@ -21,7 +21,7 @@ let holdfast: Holdfast
 let server: Server
 /** What the handler does, in order. */
 const events: string[] = []
-let door = new Door()
+let door = new Gate()
 
 beforeAll(async () => {
   holdfast = await Holdfast.connect('memory:', { nesting: 'within' })
@@ -43,7 +43,7 @@ beforeAll(async () => {
 })
 beforeEach(() => {
   events.length = 0
-  door = new Door()
+  door = new Gate()
 })
 afterAll(async () => {
   server.close()

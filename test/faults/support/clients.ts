@@ -1,7 +1,7 @@
 /** Clients for faults of deployments: one of each library, on anything that tests start. */
 import { CLIENTS, type OpenClient } from '../../contract/clients.js'
 import type { ClientName } from '../../contract/plan.js'
-import type { Entry } from '../../contract/topologies.js'
+import type { Endpoint } from '../../contract/topologies.js'
 import { Holdfast, type HoldfastOptions } from '../../../src/index.js'
 
 /** The newest of each library that reaches every topology. */
@@ -11,7 +11,7 @@ export const LIBRARIES = ['ioredis 6', 'node-redis 6'] as const satisfies readon
 export class Crowd implements AsyncDisposable {
   readonly #made: { readonly holdfast: Holdfast; readonly client: OpenClient }[] = []
 
-  async join(name: ClientName, entry: Entry, options?: HoldfastOptions): Promise<Holdfast> {
+  async join(name: ClientName, entry: Endpoint, options?: HoldfastOptions): Promise<Holdfast> {
     const client = await CLIENTS[name].open(entry)
     const holdfast = new Holdfast(client.raw, options)
     this.#made.push({ holdfast, client })

@@ -3,8 +3,8 @@ import { Redis as Redis6 } from 'ioredis'
 import { Redis as Redis5 } from 'ioredis5'
 import { describe } from 'vitest'
 import type { Binders } from '../../contract/bindings.js'
-import { sitesOn } from '../../contract/distance.js'
-import { overClient } from '../../contract/over-client.js'
+import { latencyEnvironmentsOn } from '../../contract/latency-environment.js'
+import { declareRedisContracts } from '../../contract/redis-contracts.js'
 import { starvationSuite } from '../../contract/starvation.suite.js'
 import { startRedis } from '../../support/server.js'
 import { describeGlide } from './clients/glide.suite.js'
@@ -28,7 +28,7 @@ const CLIENTS = {
 } as const
 
 export const BINDERS: Binders<'redis'> = {
-  contract: (client, run) => overClient(CLIENTS[client].name, run === 'quick' ? 'sample' : 'rest'),
+  contract: (client, run) => declareRedisContracts(CLIENTS[client].name, run === 'quick' ? 'sample' : 'rest'),
   adapter: (client) => {
     const { name, variants } = CLIENTS[client]
     describeScripts(variants)
@@ -45,7 +45,7 @@ export const BINDERS: Binders<'redis'> = {
   starvation: (_client, run) => {
     describe('on Redis', () => {
       starvationSuite({
-        open: sitesOn(startRedis),
+        open: latencyEnvironmentsOn(startRedis),
         only: (waiter) => (run === 'quick' ? waiter === 'lock' : waiter !== 'lock'),
       })
     })

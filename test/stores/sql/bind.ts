@@ -2,8 +2,8 @@
 import { sharedObjectsSuite } from '../../compat/releases/shared-objects.suite.js'
 import { ServerStore } from '../../compat/releases/stores.js'
 import type { Binders } from '../../contract/bindings.js'
-import { sitesOn } from '../../contract/distance.js'
-import { contractsOverDatabase, POOLS } from '../../contract/over-database.js'
+import { latencyEnvironmentsOn } from '../../contract/latency-environment.js'
+import { declareSqlContracts, POOLS } from '../../contract/sql-contracts.js'
 import { standbySuite } from '../../contract/standby.suite.js'
 import { starvationSuite } from '../../contract/starvation.suite.js'
 import { describeDemo } from '../../e2e/demo/on-database.js'
@@ -35,12 +35,12 @@ function fastServer(db: keyof typeof DATABASES, settings: Record<string, number>
 
 export const BINDERS: Binders<'sql'> = {
   contract: (db) =>
-    contractsOverDatabase(
+    declareSqlContracts(
       `on ${DATABASES[db].name} over ${DRIVERS[db]}`,
       fastServer(db, { max_connections: 400 }),
       { openPool: POOLS[DRIVERS[db]], messages: db === 'postgres' },
     ),
-  starvation: (db) => starvationSuite({ open: sitesOn(fastServer(db)) }),
+  starvation: (db) => starvationSuite({ open: latencyEnvironmentsOn(fastServer(db)) }),
   standby: (db) => standbySuite(fastServer(db)),
   batches: (db) => batchesOn(DATABASES[db]),
   table: (db) => tableSuite(fastServer(db), DRIVERS[db]),

@@ -4,8 +4,8 @@ import type { Pool } from 'mysql2'
 import type pg from 'pg'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { Holdfast, SqlGuard, type HoldfastOptions } from '../../../src/index.js'
-import { POOLS, type OpenPool } from '../../contract/over-database.js'
-import { Watched } from '../../contract/together.js'
+import { POOLS, type OpenPool } from '../../contract/sql-contracts.js'
+import { TrackedPromise } from '../../contract/concurrency.js'
 import { layCable } from '../../support/databases/cable.js'
 import type { DatabaseServer } from '../../support/databases/server.js'
 import { MYSQL_SHAPES, POSTGRES_SHAPES, type ConnectShaped } from './client-shapes.js'
@@ -61,7 +61,7 @@ export function confirmSuite(start: () => Promise<DatabaseServer>, { pool, conne
       const lease = await holdfastOf().lock('a').acquire({ leaseTime: 600 })
       await user.run('BEGIN')
       await lease.confirm(inTransaction)
-      const next = new Watched(holdfastOf().lock('a').acquire())
+      const next = new TrackedPromise(holdfastOf().lock('a').acquire())
       await sleep(1_200)
       expect(lease.held).toBe(false)
       expect(next.state).toBe('pending')
@@ -96,7 +96,7 @@ export function confirmSuite(start: () => Promise<DatabaseServer>, { pool, conne
       for (let tries = 1; tries <= 8; tries++) {
         await user.run('BEGIN')
         const first = lock.acquire()
-        const next = new Watched(lock.acquire())
+        const next = new TrackedPromise(lock.acquire())
         const lease = await first
         await lease.confirm(inTransaction)
         const released = lease.release()

@@ -1,6 +1,6 @@
 /** What tests of the doctor on databases share. */
 import { Holdfast, type DoctorReport, type HoldfastOptions } from '../../../src/index.js'
-import type { OpenPool } from '../../contract/over-database.js'
+import type { OpenPool } from '../../contract/sql-contracts.js'
 
 /** What a pool is opened with, and what the doctor is asked. */
 export interface Consultation extends HoldfastOptions {

@@ -7,7 +7,7 @@ import { StalledReaders } from '../../../src/stores/zookeeper/sequential/stalled
 import type { ReservationSet } from '../../../src/engine/operations.js'
 import { ZnodeSession } from '../../../src/stores/zookeeper/znodes/session.js'
 import { ManualClock, type Holdfast } from '../../../src/index.js'
-import { engineOf } from '../../contract/distance.js'
+import { engineOf } from '../../contract/latency-environment.js'
 import { eventually } from '../../support/eventually.js'
 import { openScene, type Scene } from './faults/scene.js'
 

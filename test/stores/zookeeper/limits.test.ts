@@ -10,7 +10,7 @@ import { ZooKeeperEngine } from '../../../src/stores/zookeeper/engine.js'
 import { parseZooKeeperAddress } from '../../../src/stores/zookeeper/clients/open-session.js'
 import { ZooKeeperStore } from '../../../src/stores/zookeeper/store.js'
 import { Holdfast, UnavailableError } from '../../../src/index.js'
-import { hearWarnings } from '../../contract/hear.js'
+import { collectWarnings } from '../../contract/events.js'
 import { lifetimeTests } from '../../support/lifetime.suite.js'
 import { startSeeded } from '../../support/zookeeper/seeded.js'
 import { ask } from '../../support/zookeeper/server.js'
@@ -206,7 +206,7 @@ describe('a release that the server refuses', () => {
   const REFUSAL = { code: 'HOLDFAST_RELEASE_REFUSED', message: expect.stringContaining('NoAuth') as string }
 
   test('is reported once, and its node is removed with the session; a local waiter then gets the lock', async () => {
-    const warnings = hearWarnings('stuck')
+    const warnings = collectWarnings('stuck')
     const holdfast = await scene.holdfast({ handOff: false })
     const lease = await holdfast.fairLock('stuck').acquire()
     const [before] = await scene.places('stuck')
@@ -219,7 +219,7 @@ describe('a release that the server refuses', () => {
   })
 
   test('does not end the session while another lock is held in it', async () => {
-    const warnings = hearWarnings('stuck-beside')
+    const warnings = collectWarnings('stuck-beside')
     const holdfast = await scene.holdfast()
     const other = await holdfast.lock('beside').acquire()
     expect(await (await holdfast.lock('stuck-beside').acquire()).release()).toBe('unknown')
@@ -238,7 +238,7 @@ describe('minHold', () => {
   ]
 
   test('warns at close() while it is running, and not after it is over', async () => {
-    const [running, over] = [hearWarnings('running'), hearWarnings('over')]
+    const [running, over] = [collectWarnings('running'), collectWarnings('over')]
     const holdfast = await scene.holdfast()
     await holdfast.lock('over').using({ minHold: 200 }, () => undefined)
     await scene.untilPlaces('over', 0)
@@ -250,7 +250,7 @@ describe('minHold', () => {
   })
 
   test('warns when the session expires first', async () => {
-    const warnings = hearWarnings('expired')
+    const warnings = collectWarnings('expired')
     const { holdfast, cable } = await scene.cabled(SHORT)
     await holdfast.lock('expired').using({ minHold: 600_000 }, () => undefined)
     await strand(cable)

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest'
 import type { Subscription } from '../../../src/engine/engine.js'
 import type { Operation } from '../../../src/engine/operations.js'
 import { MultiLockImpl } from '../../../src/locks/multi-lock.js'
-import { hear } from '../../contract/hear.js'
+import { collectEvents } from '../../contract/events.js'
 import { elsewhere, stage, watched, type StagedEngine } from '../../support/staged-engine.js'
 
 describe('an engine that gives less time than it is asked for', () => {
@@ -95,7 +95,7 @@ describe('an engine that has a queue for every lock', () => {
 
   test('takes the place back of a call that gives up, and nobody is told of an unknown outcome', async () => {
     const { clock, engine, lock } = stage()
-    const diagnoses = hear('holdfast:diagnosis', 'x')
+    const diagnoses = collectEvents('holdfast:diagnosis', 'x')
     engine.direction = async (operation, run, delivery) => {
       if (operation.op !== 'lock.acquire') return run()
       delivery.atMostOnce = true
@@ -129,7 +129,7 @@ test('an engine whose session is over ends all holds at once, and before they wo
 test('an engine without messages is asked again and again, and that is no trouble', async () => {
   const scene = stage()
   const { clock, engine, lock } = scene
-  const diagnoses = hear('holdfast:diagnosis', 'x')
+  const diagnoses = collectEvents('holdfast:diagnosis', 'x')
   const deaf = (): Subscription => ({
     live: Promise.resolve(false),
     silent: true,

@@ -1,7 +1,7 @@
 /** Signals of older libraries and environments know no `reason`: what they end rejects with an `AbortError` all the same. */
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { Holdfast } from '../../../src/index.js'
-import { turns } from '../../contract/together.js'
+import { eventLoopTurns } from '../../contract/concurrency.js'
 
 /** A signal as it was before `reason` came. */
 class OldSignal extends EventTarget {
@@ -54,7 +54,7 @@ it.each(waits)('%s that is waited for rejects with an AbortError', async (_name,
   const signal = new OldSignal()
   const waiting = wait(holdfast, { signal: signal as unknown as AbortSignal })
   const told = expect(waiting).rejects.toMatchObject({ name: 'AbortError' })
-  await turns()
+  await eventLoopTurns()
   signal.abort()
   await told
 })

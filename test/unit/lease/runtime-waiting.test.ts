@@ -3,7 +3,7 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { expect, it } from 'vitest'
 import { UnavailableError } from '../../../src/errors.js'
 import { elsewhere, silence, stage, watched, type Stage } from '../../support/staged-engine.js'
-import { ofCall } from '../../contract/event-fields.js'
+import { callFields } from '../../contract/event-fields.js'
 
 it('short waiters that come and go still look at the expiry of a dead holder', async () => {
   const scene = stage()
@@ -76,8 +76,8 @@ it('tells once of each call that it waits', async () => {
   await scene.clock.advance(20_000)
   unsubscribe('holdfast:acquire:wait', hear)
   expect(told).toEqual([
-    { ...ofCall('x'), holder: undefined, holderTtl: undefined },
-    { ...ofCall('x'), holder: lease.owner, holderTtl: 30_000 },
+    { ...callFields('x'), holder: undefined, holderTtl: undefined },
+    { ...callFields('x'), holder: lease.owner, holderTtl: 30_000 },
   ])
   expect(calls.map((call) => call.settled)).toEqual([true, false])
 })

@@ -4,7 +4,7 @@ import { FREE } from '../../../src/engine/model/state.js'
 import type { Change, WatchKeys, WatchOptions } from '../../../src/index.js'
 import { DataWatch } from '../../../src/watch/watch.js'
 import { resolveWatchKeys, resolveWatchOptions } from '../../../src/watch/watch-options.js'
-import { Door } from '../../contract/together.js'
+import { Gate } from '../../contract/concurrency.js'
 import { stage, unavailable, type Stage } from '../../support/staged-engine.js'
 
 /** A watch on a directed engine. */
@@ -37,7 +37,7 @@ describe('an observer', () => {
     const { lines, put, engine, clock } = await scene('a')
     // So that the next look does not keep its distance to the first one.
     await clock.advance(50)
-    const door = new Door()
+    const door = new Gate()
     engine.direction = async (operation, run) => {
       const reply = await run()
       if (isLook(operation)) await door.opened

@@ -1,7 +1,7 @@
 /** Whoever waits hears at once that the program has closed its client: what it waits for cannot come any more. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { Holdfast } from '../../../../src/index.js'
-import { Watched, turns } from '../../../contract/together.js'
+import { TrackedPromise, eventLoopTurns } from '../../../contract/concurrency.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
 import { IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, open, VALKEY_GLIDE_2 } from './variants.js'
 
@@ -47,7 +47,7 @@ describe('closing the client ends all that wait', () => {
 
       const client = await open(variant, server.port)
       const waiter = new Holdfast(client.raw as object)
-      const calls = waits.map(([name, wait]) => ({ name, call: new Watched(wait(waiter)) }))
+      const calls = waits.map(([name, wait]) => ({ name, call: new TrackedPromise(wait(waiter)) }))
       await new Promise((resolve) => setTimeout(resolve, 300))
       expect(calls.map(({ call }) => call.state)).not.toContain('rejected')
       client.destroy()
@@ -56,7 +56,7 @@ describe('closing the client ends all that wait', () => {
           code: 'HOLDFAST_UNAVAILABLE',
           outcome: 'not-applied',
         })
-      await turns()
+      await eventLoopTurns()
       await waiter.close({ drain: 0 })
       await holder.close({ drain: 0 })
       other.destroy()

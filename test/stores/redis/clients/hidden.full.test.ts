@@ -4,10 +4,10 @@ import { createAdapter } from '../../../../src/stores/redis/clients/detect.js'
 import { passThroughRun } from '../../../../src/stores/redis/clients/adapter.js'
 import { Holdfast } from '../../../../src/index.js'
 import { CLIENTS, type ClientKind } from '../../../contract/clients.js'
-import { redisWorld } from '../../../contract/redis-world.js'
+import { redisEnvironment } from '../../../contract/redis-environment.js'
 import { SUITES } from '../../../contract/suites.js'
 import { TOPOLOGIES } from '../../../contract/topologies.js'
-import { Stage } from '../../../contract/world.js'
+import { Harness } from '../../../contract/harness.js'
 import { eventually } from '../../../support/eventually.js'
 import { hiding, PRIVATE } from '../../../support/hidden.js'
 import { PRIMARY_NAME, startWatched, type Watched } from '../../../support/sentinel.js'
@@ -27,8 +27,8 @@ function hidden(name: 'ioredis 6' | 'node-redis 6'): ClientKind {
 
 describe.each(['ioredis 6', 'node-redis 6'] as const)('over %s that hides its private parts', (name) => {
   describe.each(['single', 'cluster'] as const)('%s', (topology) => {
-    const open = () => redisWorld(hidden(name), TOPOLOGIES[topology])
-    SUITES.lock(new Stage(open, { realTime: true, cluster: topology === 'cluster' }))
+    const open = () => redisEnvironment(hidden(name), TOPOLOGIES[topology])
+    SUITES.lock(new Harness(open, { realTime: true, cluster: topology === 'cluster' }))
   })
 })
 

@@ -2,7 +2,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { createAdapter } from '../../../../src/stores/redis/clients/detect.js'
 import { slotOf } from '../../../../src/stores/redis/clients/slot.js'
 import { CLIENTS } from '../../../contract/clients.js'
-import type { Entry } from '../../../contract/topologies.js'
+import type { Endpoint } from '../../../contract/topologies.js'
 import { startCluster, type TestCluster } from '../../../support/cluster.js'
 import { eventually } from '../../../support/eventually.js'
 import type { Proxy } from '../../../support/proxy.js'
@@ -15,7 +15,7 @@ const LIBRARIES = ['ioredis 5', 'ioredis 6', 'node-redis 5', 'node-redis 6', 'va
 const LONG = 60_000
 
 interface Place {
-  readonly entry: Entry
+  readonly entry: Endpoint
   readonly server: RedisServer
   readonly proxy: Proxy
 }

@@ -3,7 +3,7 @@ import { Redis } from 'ioredis'
 import { createClient } from 'redis'
 import { expect, it } from 'vitest'
 import { Holdfast } from '../../../../src/index.js'
-import { Watched } from '../../../contract/together.js'
+import { TrackedPromise } from '../../../contract/concurrency.js'
 import { eventually } from '../../../support/eventually.js'
 import { startRedis } from '../../../support/server.js'
 import { describeUnreachable, IOREDIS } from './unreachable.suite.js'
@@ -42,7 +42,7 @@ it.for(Object.entries(CONNECTING))(
     await setPassword('new')
     await server.send('CLIENT', 'KILL', 'USER', 'app')
     await eventually(() => refusals.length > 0, 'the password is refused')
-    const call = new Watched(holdfast.lock('a').using({ waitTime: 20_000 }, () => 'done'))
+    const call = new TrackedPromise(holdfast.lock('a').using({ waitTime: 20_000 }, () => 'done'))
     const before = refusals.length
     await eventually(() => refusals.length > before, 'the password is refused again')
     expect(call.state).toBe('pending')

@@ -2,10 +2,10 @@
 import { describe, expect, it } from 'vitest'
 import { CLIENTS } from '../../../contract/clients.js'
 import type { ClientName, TopologyName } from '../../../contract/plan.js'
-import { redisWorld } from '../../../contract/redis-world.js'
+import { redisEnvironment } from '../../../contract/redis-environment.js'
 import { SUITES } from '../../../contract/suites.js'
 import { TOPOLOGIES } from '../../../contract/topologies.js'
-import { Stage } from '../../../contract/world.js'
+import { Harness } from '../../../contract/harness.js'
 
 const PAIRS: readonly (readonly [ClientName, TopologyName])[] = [
   ['ioredis 6', 'single'],
@@ -14,14 +14,14 @@ const PAIRS: readonly (readonly [ClientName, TopologyName])[] = [
 ]
 
 describe.each(PAIRS)('over %s on %s', (client, topology) => {
-  const stage = new Stage(() => redisWorld(CLIENTS[client], TOPOLOGIES[topology]), {
+  const harness = new Harness(() => redisEnvironment(CLIENTS[client], TOPOLOGIES[topology]), {
     realTime: true,
     cluster: topology === 'cluster',
   })
-  SUITES.mutex(stage)
+  SUITES.mutex(harness)
 
   it('was done by the commands', async () => {
-    const infos = await stage.server.everywhere('INFO', 'commandstats')
+    const infos = await harness.server.onAllPrimaries('INFO', 'commandstats')
     expect(infos.join('\n')).toMatch(/cmdstat_(?:delifeq|delex):calls=\d{2,}/)
   })
 })

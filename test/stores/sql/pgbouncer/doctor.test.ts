@@ -1,6 +1,6 @@
 import pg from 'pg'
 import { expect, test } from 'vitest'
-import { POOLS } from '../../../contract/over-database.js'
+import { POOLS } from '../../../contract/sql-contracts.js'
 import { consult, found, said, WELL } from '../doctor.js'
 import { startPgbouncer } from '../../../support/databases/pgbouncer.js'
 import { startPostgres } from '../../../support/databases/postgres.js'

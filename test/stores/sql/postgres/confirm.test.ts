@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url'
 import pg from 'pg'
 import { expect, test } from 'vitest'
 import { Holdfast } from '../../../../src/index.js'
-import { Watched } from '../../../contract/together.js'
+import { TrackedPromise } from '../../../contract/concurrency.js'
 import { confirmSuite, type UsersConnection } from '../confirm.suite.js'
 import { startPostgres } from '../../../support/databases/postgres.js'
 
@@ -40,12 +40,12 @@ async function standStill(moment: 'read' | 'confirmed'): Promise<void> {
   const holdfast = await Holdfast.connect(server.url)
   const lock = holdfast.lock('ledger')
   const takeFive = () => lock.using(() => user.run('UPDATE account SET sum = sum - 5'))
-  let other: Watched<unknown> | undefined
+  let other: TrackedPromise<unknown> | undefined
   for (let line = await lines.next(); !line.done; line = await lines.next()) {
     heard.push(line.value)
     if (line.value === moment) {
       child.kill('SIGSTOP')
-      other = new Watched(takeFive())
+      other = new TrackedPromise(takeFive())
       // Before its commit nobody enters, however long that takes.
       if (moment === 'read') await other.promise
       else await new Promise((resolve) => setTimeout(resolve, 1_500))

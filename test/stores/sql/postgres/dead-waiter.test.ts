@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
 import { Holdfast } from '../../../../src/index.js'
-import { toldToWait } from '../../../contract/hear.js'
+import { startWaiting } from '../../../contract/events.js'
 import { startPostgres } from '../../../support/databases/postgres.js'
 import { eventually } from '../../../support/eventually.js'
 
@@ -19,7 +19,7 @@ test('a waiter of a fair lock that was killed does not keep its place for minute
     for await (const { queue } of holdfast.locks()) if (queue.length > 0) return true
     return false
   }, 'it stands in the queue')
-  const next = await toldToWait({ until: eventually }, 'q', () => lock.acquire())
+  const next = await startWaiting({ until: eventually }, 'q', () => lock.acquire())
   waiter.kill('SIGKILL')
   await once(waiter, 'exit')
   await lease.release()

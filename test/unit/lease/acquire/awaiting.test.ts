@@ -3,7 +3,7 @@ import { setFlagsFromString } from 'node:v8'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { isAwaitedByHolder, type AwaitStatus } from '../../../../src/lease/acquire/awaiting.js'
 import { returnFrame, takeFrame } from '../../../../src/lease/hold/holder-frame.js'
-import { turns } from '../../../contract/together.js'
+import { eventLoopTurns } from '../../../contract/concurrency.js'
 
 type Ask = () => Promise<AwaitStatus>
 
@@ -21,7 +21,7 @@ async function held<T>(work: (ask: Ask) => T | PromiseLike<T>, shows = true): Pr
 
 const notAwaited = async (ask: Ask): Promise<AwaitStatus> => {
   const asked: Promise<AwaitStatus>[] = [ask()]
-  await turns()
+  await eventLoopTurns()
   return (await Promise.all(asked))[0] ?? 'unseen'
 }
 

@@ -1,7 +1,7 @@
 /** `nesting: 'within'`: only `lease.run` and the option `within` enter a lock again. */
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { Holdfast, ManualClock, type ExclusiveLock, type HoldfastOptions } from '../../../../src/index.js'
-import { Door, turns } from '../../../contract/together.js'
+import { Gate, eventLoopTurns } from '../../../contract/concurrency.js'
 import { watched } from '../../../support/staged-engine.js'
 
 const WITHIN = { nesting: 'within' } as const
@@ -43,7 +43,7 @@ describe('enters again', () => {
   it('inside of what was entered in lease.run, when that lease is released before', async () => {
     const lock = (await open()).lock('x')
     const lease = await lock.acquire()
-    const [entered, released] = [new Door(), new Door()]
+    const [entered, released] = [new Gate(), new Gate()]
     const child = lease.run(() =>
       lock.using(async () => {
         entered.open()
@@ -106,14 +106,14 @@ describe('keeps out', () => {
 
   it('a call that goes on to wait for somebody else without a word', async () => {
     const lock = (await open()).lock('x')
-    const [firstLeaves, secondLeaves] = [new Door(), new Door()]
+    const [firstLeaves, secondLeaves] = [new Gate(), new Gate()]
     const calls: ReturnType<typeof watched>[] = []
     const first = lock.using(async () => {
       await firstLeaves.opened
       calls.push(watched(lock.using(() => 0)))
       await clock.advance(900)
     })
-    await turns()
+    await eventLoopTurns()
     const second = lock.using(() => secondLeaves.opened)
     firstLeaves.open()
     await first
@@ -201,7 +201,7 @@ describe('what can never enter', () => {
       const order: string[] = []
       await outer.using(async () => {
         carried.push(inner.using(() => String(order.push('inner'))))
-        await turns()
+        await eventLoopTurns()
         order.push('outer')
       })
       await clock.advance(1_000)
@@ -215,7 +215,7 @@ describe('what can never enter', () => {
     const calls: ReturnType<typeof watched>[] = []
     await lock.using(async () => {
       calls.push(watched(lock.acquire()))
-      await turns()
+      await eventLoopTurns()
     })
     expect(calls[0]?.error).toMatchObject({ code: 'HOLDFAST_SELF_HELD' })
   })

@@ -9,7 +9,7 @@ import { pipeline } from 'node:stream/promises'
 import { runInThisContext } from 'node:vm'
 import { afterEach, beforeEach, describe, expect, it, test, vi } from 'vitest'
 import { Holdfast, type ExclusiveLock, type HoldfastOptions, type Lease } from '../../../../src/index.js'
-import { Door } from '../../../contract/together.js'
+import { Gate } from '../../../contract/concurrency.js'
 
 type Using = <T>(lock: ExclusiveLock, callback: (lease: Lease) => T | PromiseLike<T>) => Promise<T>
 type Job = () => Promise<void>
@@ -257,7 +257,7 @@ const carriers: Record<string, () => Carrier> = {
     }),
   'a batch': () => {
     const jobs: Job[] = []
-    const door = new Door()
+    const door = new Gate()
     let batch: Promise<void> | undefined
     const load = (job: Job): Promise<void> => {
       jobs.push(job)
@@ -286,7 +286,7 @@ async function carry(
   using: Using,
   hold: Hold = (_lease, work) => work(),
 ): Promise<void> {
-  const [started, seen] = [new Door(), new Door()]
+  const [started, seen] = [new Gate(), new Gate()]
   void waits(lock).then(() => {
     seen.open()
   })
@@ -358,7 +358,7 @@ describe.each(['a multi-lock', 'a red lock'])(
 
 describe('a job that the holder starts by the way, as whoever ends the one before it in a queue', () => {
   const startedBy = async (lock: ExclusiveLock, using: Using): Promise<void> => {
-    const seen = new Door()
+    const seen = new Gate()
     void waits(lock).then(() => {
       seen.open()
     })
@@ -390,7 +390,7 @@ describe('a job that the holder starts by the way, as whoever ends the one befor
 
 it('takes nobody for the holder whose callback has ended, although the next one waits in the same frame', async () => {
   const holdfast = await open()
-  const [lock, using, door] = [holdfast.lock('x'), usingAt('later'), new Door()]
+  const [lock, using, door] = [holdfast.lock('x'), usingAt('later'), new Gate()]
   const left: Promise<unknown>[] = []
   const lease = await lock.acquire()
   await lease.run(async () => {

@@ -2,7 +2,7 @@
 import { createHook } from 'node:async_hooks'
 import { afterEach, expect, it } from 'vitest'
 import { Holdfast, ManualClock, type ExclusiveLock } from '../../../../src/index.js'
-import { turns } from '../../../contract/together.js'
+import { eventLoopTurns } from '../../../contract/concurrency.js'
 
 const warnings: Error[] = []
 const onWarning = (warning: Error): void => {
@@ -23,7 +23,7 @@ it.each(locks)('%s: its signal may have many listeners', async (_name, make) => 
   const holdfast = await Holdfast.connect('memory:')
   await make(holdfast).using(async ({ signal }) => {
     for (let i = 0; i < 30; i++) signal.addEventListener('abort', () => undefined)
-    await turns()
+    await eventLoopTurns()
   })
   await holdfast.close()
   expect(warnings).toEqual([])
@@ -71,7 +71,7 @@ it('after a proper close nothing of it is left open, as Jest would say', async (
   expect([...open.values()]).toContain('HoldfastWatchdog')
   await holdfast.close()
   await holdfast.close()
-  await turns()
+  await eventLoopTurns()
   hook.disable()
   expect([...open.values()]).toEqual([])
 })

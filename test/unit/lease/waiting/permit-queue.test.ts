@@ -4,7 +4,7 @@ import { MemoryEngine } from '../../../../src/stores/memory/engine.js'
 import { Runtime } from '../../../../src/lease/runtime.js'
 import { resolveHoldfastOptions, type HoldfastOptions } from '../../../../src/options/options.js'
 import { SemaphoreImpl, type SemaphoreOptions } from '../../../../src/synchronizers/semaphore/semaphore.js'
-import { hear } from '../../../contract/hear.js'
+import { collectEvents } from '../../../contract/events.js'
 import {
   noConnection,
   silence,
@@ -178,7 +178,7 @@ describe('large and small requests', () => {
 it('a call that may wait for permits which do not exist is told of, but not while others are at work', async () => {
   const s = scene()
   await elsewhere(s).trySet(8)
-  const diagnoses = hear('holdfast:diagnosis', 'x')
+  const diagnoses = collectEvents('holdfast:diagnosis', 'x')
   const told = () => diagnoses.filter(({ kind }) => kind === 'permits').map(({ message }) => message)
   const all = await elsewhere(s).acquire(8)
   const abort = new AbortController()

@@ -2,7 +2,7 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { Holdfast, ManualClock, type DiagnosisEvent, type HoldfastOptions } from '../../../../src/index.js'
-import { turns } from '../../../contract/together.js'
+import { eventLoopTurns } from '../../../contract/concurrency.js'
 import { watched } from '../../../support/staged-engine.js'
 
 const warnings: { readonly code: string; readonly message: string }[] = []
@@ -120,7 +120,7 @@ describe('a call that has waited for 30 s', () => {
     async (_name, hold, wait, text) => {
       const [holder, waiter] = [await open(), await open()]
       hold(holder).catch(() => undefined)
-      await turns()
+      await eventLoopTurns()
       const waiting = watched(wait(waiter))
       await clock.advance(29_000)
       expect(warnings).toEqual([])
@@ -170,7 +170,7 @@ describe('a call that has waited for 30 s', () => {
       .lock('crowd')
       .using(forEver)
       .catch(() => undefined)
-    await turns()
+    await eventLoopTurns()
     for (let i = 0; i < 50; i++) watched(waiter.lock('crowd').acquire())
     await clock.advance(100_000)
     expect(warnings).toHaveLength(1)
@@ -183,7 +183,7 @@ describe('a call that has waited for 30 s', () => {
       .lock('option')
       .using(forEver)
       .catch(() => undefined)
-    await turns()
+    await eventLoopTurns()
     const [quick, silent] = [await open({ longWait: 500 }), await open({ longWait: 0 })]
     watched(silent.lock('option').acquire())
     await clock.advance(200_000)
@@ -222,13 +222,13 @@ describe('calls that wait for themselves', () => {
     const holdfast = await open()
     const both = (first: string, second: string): Promise<unknown> =>
       holdfast.lock(first).using(async () => {
-        await turns()
+        await eventLoopTurns()
         return holdfast.lock(second).using(() => 0)
       })
     const one = watched(both('order', 'stock'))
     const other = watched(
       holdfast.lock('stock').using(async () => {
-        await turns()
+        await eventLoopTurns()
         await holdfast.lock('order').acquire()
       }),
     )
@@ -250,7 +250,7 @@ describe('calls that wait for themselves', () => {
     const nest = (outer = a, inner = b): unknown =>
       watched(
         (outer ?? holdfast.lock('a')).using(async () => {
-          await turns()
+          await eventLoopTurns()
           await inner?.using(forEver)
         }),
       )

@@ -6,26 +6,26 @@ import type { Engine } from '../../src/engine/engine.js'
 import { Holdfast, ManualClock } from '../../src/index.js'
 import { PlainLeaseLock } from '../../src/locks/single-lock.js'
 import { startProxy } from '../support/proxy.js'
-import { Watched } from './together.js'
+import { TrackedPromise } from './concurrency.js'
 
 /** The latency of a distant client, in each direction. */
 const ONE_WAY_MS = 10
 /** Only limits how long a failing test runs on a manual clock. */
 const GIVE_UP_MS = 120_000
 /** A slow server is no outage in these tests. */
-const PATIENT = { commandTimeout: 20_000, unavailableAfter: 120_000 }
+const LONG_TIMEOUTS = { commandTimeout: 20_000, unavailableAfter: 120_000 }
 
 /** A client that is far from the store. */
-export interface Distant {
+export interface DistantClient {
   readonly holdfast: Holdfast
   /** Drops all its traffic from now on, as if its machine had failed. */
   fail(): void
 }
 
 /** The clients and the time of one test. Each client stands for a process. */
-export interface Site extends AsyncDisposable {
+export interface LatencyEnvironment extends AsyncDisposable {
   near(): Promise<Holdfast>
-  distant(): Promise<Distant>
+  distant(): Promise<DistantClient>
   sleep(ms: number): Promise<void>
   /** Lets time pass until the promise settles. */
   run<T>(promise: Promise<T>): Promise<T>
@@ -48,20 +48,20 @@ interface Server {
  * Sites on one real server. A distant client connects through a delaying proxy. Its address therefore differs,
  * so it gets none of the turns that instances of one process give each other.
  */
-export function sitesOn(start: () => Promise<Server>): () => Site {
+export function latencyEnvironmentsOn(start: () => Promise<Server>): () => LatencyEnvironment {
   let server: Server
   beforeAll(async () => {
     server = await start()
     // On a database, the first call creates the table.
-    await using holdfast = await Holdfast.connect(server.url, PATIENT)
+    await using holdfast = await Holdfast.connect(server.url, LONG_TIMEOUTS)
     await holdfast.lock('first').using(() => undefined)
   })
   afterAll(() => server.stop())
   return () => {
-    const endings: (() => unknown)[] = []
+    const cleanups: (() => unknown)[] = []
     const connect = async (url: string): Promise<Holdfast> => {
-      const holdfast = await Holdfast.connect(url, PATIENT)
-      endings.push(() => holdfast.close({ drain: 0 }))
+      const holdfast = await Holdfast.connect(url, LONG_TIMEOUTS)
+      cleanups.push(() => holdfast.close({ drain: 0 }))
       return holdfast
     }
     return {
@@ -72,9 +72,9 @@ export function sitesOn(start: () => Promise<Server>): () => Site {
         proxy.delayReplies(ONE_WAY_MS)
         const url = new URL(server.url)
         url.port = String(proxy.port)
-        const holdfast = await Holdfast.connect(url.href, PATIENT)
+        const holdfast = await Holdfast.connect(url.href, LONG_TIMEOUTS)
         let failed = false
-        endings.push(async () => {
+        cleanups.push(async () => {
           if (failed) proxy.cutAll()
           await proxy.pass()
           await holdfast.close({ drain: 0 })
@@ -89,14 +89,14 @@ export function sitesOn(start: () => Promise<Server>): () => Site {
       sleep: (ms) => sleep(ms),
       run: (promise) => promise,
       [Symbol.asyncDispose]: async () => {
-        await Promise.all(endings.map((end) => end()))
+        await Promise.all(cleanups.map((end) => end()))
       },
     }
   }
 }
 
 /** A site on the memory engine, with a manual clock. */
-export function memorySite(): Site {
+export function memoryLatencyEnvironment(): LatencyEnvironment {
   const clock = new ManualClock()
   const url = `memory:${crypto.randomUUID()}`
   const all: Holdfast[] = []
@@ -106,8 +106,8 @@ export function memorySite(): Site {
     return holdfast
   }
   const run = async <T>(promise: Promise<T>): Promise<T> => {
-    const watched = new Watched(promise)
-    for (let ms = 0; watched.state === 'pending'; ms += 50) {
+    const tracked = new TrackedPromise(promise)
+    for (let ms = 0; tracked.state === 'pending'; ms += 50) {
       if (ms > GIVE_UP_MS) throw new Error('the promise never settles')
       await clock.advance(50)
     }
@@ -117,7 +117,7 @@ export function memorySite(): Site {
     near,
     distant: async () => {
       const holdfast = await near()
-      return { holdfast, fail: delay(engineOf(holdfast), clock) }
+      return { holdfast, fail: addLatency(engineOf(holdfast), clock) }
     },
     sleep: (ms) => pause(clock, ms, true),
     run,
@@ -128,7 +128,7 @@ export function memorySite(): Site {
 }
 
 /** Delays an engine's requests, replies and messages. Returns a function that drops all later requests. */
-function delay(engine: Engine, clock: ManualClock): () => void {
+function addLatency(engine: Engine, clock: ManualClock): () => void {
   const [execute, subscribe] = [engine.execute.bind(engine), engine.subscribe.bind(engine)]
   const travel = () => pause(clock, ONE_WAY_MS, true)
   let failed = false

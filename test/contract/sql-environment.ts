@@ -15,8 +15,8 @@ import { SqlEngine } from '../../src/stores/sql/engine.js'
 import { Table } from '../../src/stores/sql/table.js'
 import { writeRow } from '../support/databases/write-row.js'
 import { eventually } from '../support/eventually.js'
-import { stored, taken } from './memory-world.js'
-import { atEnd, closeLater, type World } from './world.js'
+import { toStoredEntry, heldValue } from './memory-environment.js'
+import { addCleanup, closeAfterTest, type Environment } from './harness.js'
 
 /** A database, and how users come to it. */
 export interface SqlDeployment extends AsyncDisposable {
@@ -25,57 +25,57 @@ export interface SqlDeployment extends AsyncDisposable {
 }
 
 /** What another program has stored: no text of ours. */
-const THEIRS = { list: '["theirs"]', hash: '"item:42"' }
+const UNRELATED_DATA = { list: '["theirs"]', hash: '"item:42"' }
 
 /** A real database, on which every Holdfast has connections of its own. */
-export async function sqlWorld(
+export async function sqlEnvironment(
   start: () => Promise<SqlDeployment>,
-  usual: HoldfastOptions = {},
-): Promise<World> {
+  defaults: HoldfastOptions = {},
+): Promise<Environment> {
   const deployment = await start()
-  const view = new View(deployment.openPool())
-  const counted = countOperations()
-  const world: World = {
+  const admin = new AdminClient(deployment.openPool())
+  const operationCount = countOperations()
+  const env: Environment = {
     server: undefined,
     prepare: () => Promise.resolve(),
     holdfast: async (options) => {
       const { pool, end } = deployment.openPool()
-      atEnd(async () => {
+      addCleanup(async () => {
         await end()
       })
-      return closeLater(world, new Holdfast(pool, { ...usual, ...options }))
+      return closeAfterTest(env, new Holdfast(pool, { ...defaults, ...options }))
     },
     now: () => performance.now(),
-    pass: async (ms) => {
+    advance: async (ms) => {
       await sleep(ms)
     },
     until: eventually,
     settled: (promise) => promise,
-    operations: () => Promise.resolve(counted()),
+    operationCount: () => Promise.resolve(operationCount()),
     read: async (name) => {
-      const { state, text, nowMs } = await view.read(name)
-      if (text === THEIRS.list) return { value: ['theirs'], ttlMs: -1 }
-      if (text === THEIRS.hash) return { value: { 'item:42': '3' }, ttlMs: -1 }
-      return stored(state, nowMs)
+      const { state, text, nowMs } = await admin.read(name)
+      if (text === UNRELATED_DATA.list) return { value: ['theirs'], ttlMs: -1 }
+      if (text === UNRELATED_DATA.hash) return { value: { 'item:42': '3' }, ttlMs: -1 }
+      return toStoredEntry(state, nowMs)
     },
-    storeData: (name, type) =>
-      view.store(name, () => ({ untilMs: FOREVER_MS, goneMs: FOREVER_MS, doc: THEIRS[type] })),
-    take: (name, owner, { kind, ttlMs }) =>
-      view.change(name, (nowMs) => ({ value: taken(kind, owner), expiresAtMs: nowMs + ttlMs })),
-    remove: (name) => view.change(name, () => ({ value: undefined, expiresAtMs: Infinity })),
-    persist: (name) => view.change(name, () => ({ expiresAtMs: Infinity })),
+    writeUnrelatedData: (name, type) =>
+      admin.store(name, () => ({ untilMs: FOREVER_MS, goneMs: FOREVER_MS, doc: UNRELATED_DATA[type] })),
+    steal: (name, owner, { kind, ttlMs }) =>
+      admin.change(name, (nowMs) => ({ value: heldValue(kind, owner), expiresAtMs: nowMs + ttlMs })),
+    remove: (name) => admin.change(name, () => ({ value: undefined, expiresAtMs: Infinity })),
+    persist: (name) => admin.change(name, () => ({ expiresAtMs: Infinity })),
     end: async () => {
-      await view.close()
+      await admin.close()
       await deployment[Symbol.asyncDispose]()
     },
   }
-  return world
+  return env
 }
 
-type Cells = ReturnType<typeof encode>
+type Columns = ReturnType<typeof encode>
 
 /** Another program, with a connection of its own. */
-class View {
+class AdminClient {
   readonly #connections: Connections
   readonly #dialect: Dialect
   readonly #table: Table
@@ -102,15 +102,15 @@ class View {
     return { state: alive ? state : { ...state, value: undefined }, text: row.doc, nowMs }
   }
 
-  change(name: string, part: (nowMs: number) => Partial<KeyState>): Promise<void> {
-    return this.store(name, (state, nowMs) => encode({ ...state, ...part(nowMs) }))
+  change(name: string, fields: (nowMs: number) => Partial<KeyState>): Promise<void> {
+    return this.store(name, (state, nowMs) => encode({ ...state, ...fields(nowMs) }))
   }
 
-  async store(name: string, cells: (state: KeyState, nowMs: number) => Cells): Promise<void> {
+  async store(name: string, columns: (state: KeyState, nowMs: number) => Columns): Promise<void> {
     for (;;) {
       const { rows, nowMs } = await this.#run(this.#dialect.read([rowIdOf(name)]))
       const before = rows.get(rowIdOf(name))
-      const after = cells(decode(before ?? { untilMs: 0, doc: '' }), nowMs)
+      const after = columns(decode(before ?? { untilMs: 0, doc: '' }), nowMs)
       const row = { id: rowIdOf(name), name: escapeName(name), version: newVersion(), ...after }
       if (await writeRow(this.#table, row, before?.version)) return
     }

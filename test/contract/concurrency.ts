@@ -2,7 +2,7 @@
 import { expect } from 'vitest'
 
 /** A promise to be opened by hand. */
-export class Door {
+export class Gate {
   readonly opened: Promise<void>
   #open: () => void = () => undefined
 
@@ -18,7 +18,7 @@ export class Door {
 }
 
 /** Whether, and how, a promise has settled by now. */
-export class Watched<T> {
+export class TrackedPromise<T> {
   readonly promise: Promise<T>
   state: 'pending' | 'fulfilled' | 'rejected' = 'pending'
 
@@ -32,19 +32,19 @@ export class Watched<T> {
 }
 
 /** Every one of the calls rejects with such an error. All are looked at from the start: none rejects while nobody looks. */
-export async function allReject(calls: readonly Promise<unknown>[], error: object): Promise<void> {
+export async function expectAllToReject(calls: readonly Promise<unknown>[], error: object): Promise<void> {
   await Promise.all(calls.map((call) => expect(call).rejects.toMatchObject(error)))
 }
 
 /** How many were inside at once, at most, and how many came through. */
-export class Gauge {
-  most = 0
+export class ConcurrencyGauge {
+  peak = 0
   total = 0
   #inside = 0
 
-  async through(work: () => Promise<unknown>): Promise<void> {
+  async run(work: () => Promise<unknown>): Promise<void> {
     this.#inside += 1
-    this.most = Math.max(this.most, this.#inside)
+    this.peak = Math.max(this.peak, this.#inside)
     await work()
     this.#inside -= 1
     this.total += 1
@@ -52,6 +52,6 @@ export class Gauge {
 }
 
 /** Some turns of the event loop: promises that need nothing but turns have settled then. */
-export async function turns(count = 3): Promise<void> {
+export async function eventLoopTurns(count = 3): Promise<void> {
   for (let i = 0; i < count; i++) await new Promise((resolve) => setImmediate(resolve))
 }

@@ -3,13 +3,13 @@ import { describe } from 'vitest'
 import { CLIENTS, type ClientKind } from './clients.js'
 import { CLIENT_NAMES, OBJECT_NAMES, PLAN, REACH, RED_SAMPLE, SAMPLE } from './plan.js'
 import type { ClientName, ObjectName, TopologyName } from './plan.js'
-import { redFiveSuite } from './red-five.suite.js'
+import { redLockFiveServersSuite } from './red-lock-five-servers.suite.js'
 import { redLockSuite } from './red-lock.suite.js'
-import { redServers } from './red-world.js'
-import { redisWorld } from './redis-world.js'
+import { redLockRedisEnvironment } from './red-lock-environment.js'
+import { redisEnvironment } from './redis-environment.js'
 import { SUITES } from './suites.js'
 import { TOPOLOGIES } from './topologies.js'
-import { Stage, type World } from './world.js'
+import { Harness, type Environment } from './harness.js'
 
 /** With HOLDFAST_MATRIX=full every object is tried on every topology that the client reaches. */
 const isFull = process.env['HOLDFAST_MATRIX'] === 'full'
@@ -18,27 +18,27 @@ const isFull = process.env['HOLDFAST_MATRIX'] === 'full'
 export type Share = 'sample' | 'rest'
 
 /** Declares the tests. */
-export function overClient(name: ClientName, share: Share): void {
-  overKind(CLIENTS[name], share)
+export function declareRedisContracts(name: ClientName, share: Share): void {
+  declareContractsFor(CLIENTS[name], share)
 }
 
 /** Declares the tests that the plan has for the name of this kind of client. */
-export function overKind(client: ClientKind, share: Share): void {
+export function declareContractsFor(client: ClientKind, share: Share): void {
   const { name } = client
   for (const topology of REACH[name]) {
     const planned = isFull ? OBJECT_NAMES : plannedFor(name, topology)
     const objects = planned.filter((object) => isSampled(object, name, topology) === (share === 'sample'))
     if (objects.length === 0) continue
     describe(`${topology}, over ${name}`, () => {
-      const open = (): Promise<World> => redisWorld(client, TOPOLOGIES[topology])
-      const stage = new Stage(open, { realTime: true, cluster: topology === 'cluster' })
-      for (const object of objects) SUITES[object](stage)
+      const open = (): Promise<Environment> => redisEnvironment(client, TOPOLOGIES[topology])
+      const harness = new Harness(open, { realTime: true, cluster: topology === 'cluster' })
+      for (const object of objects) SUITES[object](harness)
     })
   }
   if ((name === RED_SAMPLE) !== (share === 'sample')) return
   describe(`independent servers, over ${name}`, () => {
-    redLockSuite(() => redServers(client, 3))
-    redFiveSuite(() => redServers(client, 5))
+    redLockSuite(() => redLockRedisEnvironment(client, 3))
+    redLockFiveServersSuite(() => redLockRedisEnvironment(client, 5))
   })
 }
 

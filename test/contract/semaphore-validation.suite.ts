@@ -1,23 +1,23 @@
 import { expect, test } from 'vitest'
 import type { Semaphore, WaitOptions } from '../../src/index.js'
-import type { Stage } from './world.js'
+import type { Harness } from './harness.js'
 
-const MOST = Number.MAX_SAFE_INTEGER
+const MAX_PERMITS = Number.MAX_SAFE_INTEGER
 const work = (): number => 0
 
 /** Numbers, options and arguments of a semaphore that are refused, before anything is sent. */
-export function badPermits(stage: Stage): void {
-  badNumbers(stage)
-  badOrders(stage)
-  tooMany(stage)
+export function semaphoreValidation(harness: Harness): void {
+  badNumbers(harness)
+  badArgumentOrder(harness)
+  tooMany(harness)
 }
 
-function badNumbers(stage: Stage): void {
+function badNumbers(harness: Harness): void {
   const WRONG = [
     [0, RangeError, 'permits must be a whole number from 1 to 9007199254740991, but is 0'],
     [-1, RangeError, 'but is -1'],
     [1.5, RangeError, 'but is 1.5'],
-    [MOST + 1, RangeError, 'but is 9007199254740992'],
+    [MAX_PERMITS + 1, RangeError, 'but is 9007199254740992'],
     [Infinity, RangeError, 'but is Infinity'],
     [NaN, TypeError, 'permits must be a number, but is NaN'],
     ['2', TypeError, 'permits must be a number, but is the string "2"'],
@@ -27,10 +27,10 @@ function badNumbers(stage: Stage): void {
   ] as const
 
   test.each(WRONG)('%s permits are refused before any I/O', async (value, kind, message) => {
-    const holdfast = await stage.world.holdfast()
-    const semaphore = holdfast.semaphore(stage.name(), { permits: 1 })
+    const holdfast = await harness.env.holdfast()
+    const semaphore = holdfast.semaphore(harness.uniqueName(), { permits: 1 })
     const permits = value as number
-    const before = await stage.world.operations()
+    const before = await harness.env.operationCount()
     for (const call of [
       () => semaphore.acquire(permits),
       () => semaphore.tryAcquire(permits),
@@ -41,13 +41,13 @@ function badNumbers(stage: Stage): void {
       await expect(call()).rejects.toBeInstanceOf(kind)
     }
     expect(() => holdfast.semaphore('x', { permits })).toThrow(message)
-    expect(await stage.world.operations()).toBe(before)
+    expect(await harness.env.operationCount()).toBe(before)
   })
 
   test('what may be zero or negative, and what else is wrong', async () => {
-    const holdfast = await stage.world.holdfast()
-    const semaphore = holdfast.semaphore(stage.name())
-    const before = await stage.world.operations()
+    const holdfast = await harness.env.holdfast()
+    const semaphore = holdfast.semaphore(harness.uniqueName())
+    const before = await harness.env.operationCount()
     await expect(semaphore.add(0)).rejects.toThrow('permits must be a whole number other than 0, but is 0')
     await expect(semaphore.add(0.5)).rejects.toThrow('permits must be a whole number from -9007199254740991')
     await expect(semaphore.trySet(-1)).rejects.toThrow('permits must be a whole number from 0 to')
@@ -65,17 +65,21 @@ function badNumbers(stage: Stage): void {
       `Unknown key 'permit' in semaphore options`,
     )
     expect(() => holdfast.semaphore('')).toThrow(RangeError)
-    expect(await stage.world.operations()).toBe(before)
+    expect(await harness.env.operationCount()).toBe(before)
   })
 }
 
 /** A call that the types do not allow. */
-function calling(semaphore: Semaphore, name: keyof Semaphore, given: readonly unknown[]): Promise<unknown> {
+function callUntyped(
+  semaphore: Semaphore,
+  name: keyof Semaphore,
+  given: readonly unknown[],
+): Promise<unknown> {
   const method = Reflect.get(semaphore, name) as (...given: readonly unknown[]) => Promise<unknown>
   return method.apply(semaphore, [...given])
 }
 
-function badOrders(stage: Stage): void {
+function badArgumentOrder(harness: Harness): void {
   const WRONG: readonly (readonly [words: string, given: readonly unknown[]])[] = [
     ['in this order, but here are an object, 3', [{ waitTime: 5 }, 3]],
     ['in this order, but here are an object, an object', [{}, {}]],
@@ -86,42 +90,42 @@ function badOrders(stage: Stage): void {
     ['wait options must be an object, but are null', [3, null]],
   ]
 
-  test.each(WRONG)('arguments in a wrong order are refused before any I/O: %s', async (words, given) => {
-    const semaphore = (await stage.world.holdfast()).semaphore(stage.name(), { permits: 3 })
-    const before = await stage.world.operations()
+  test.each(WRONG)('arguments in a wrong order are refused before any I/O: %s', async (message, given) => {
+    const semaphore = (await harness.env.holdfast()).semaphore(harness.uniqueName(), { permits: 3 })
+    const before = await harness.env.operationCount()
     for (const [name, args] of [
       ['acquire', given],
       ['tryAcquire', given],
       ['using', [...given, work]],
       ['tryUsing', [...given, work]],
     ] as const) {
-      const call = calling(semaphore, name, args)
-      await expect(call, name).rejects.toThrow(words)
+      const call = callUntyped(semaphore, name, args)
+      await expect(call, name).rejects.toThrow(message)
       await expect(call, name).rejects.toBeInstanceOf(TypeError)
     }
-    expect(await stage.world.operations()).toBe(before)
+    expect(await harness.env.operationCount()).toBe(before)
   })
 
   test.each([[[work, 3]], [[work, {}]], [[3, work, {}]], [[]]])(
     'a callback that does not come last is refused before any I/O',
     async (given) => {
-      const semaphore = (await stage.world.holdfast()).semaphore(stage.name(), { permits: 3 })
-      const before = await stage.world.operations()
+      const semaphore = (await harness.env.holdfast()).semaphore(harness.uniqueName(), { permits: 3 })
+      const before = await harness.env.operationCount()
       for (const name of ['using', 'tryUsing'] as const) {
-        const call = calling(semaphore, name, given)
+        const call = callUntyped(semaphore, name, given)
         await expect(call).rejects.toThrow('The callback must be a function and come last, but there is')
       }
-      expect(await stage.world.operations()).toBe(before)
+      expect(await harness.env.operationCount()).toBe(before)
     },
   )
 }
 
-function tooMany(stage: Stage): void {
+function tooMany(harness: Harness): void {
   test('more permits than the object knows of are refused before any I/O, not waited for', async () => {
-    const name = stage.name()
-    const holdfast = await stage.world.holdfast()
+    const name = harness.uniqueName()
+    const holdfast = await harness.env.holdfast()
     const [semaphore, open] = [holdfast.semaphore(name, { permits: 3 }), holdfast.semaphore(name)]
-    const before = await stage.world.operations()
+    const before = await harness.env.operationCount()
     for (const call of [
       () => semaphore.acquire(4),
       () => semaphore.tryAcquire(4),
@@ -131,12 +135,12 @@ function tooMany(stage: Stage): void {
       await expect(call()).rejects.toThrow(`permits must not be more than the semaphore's own (3), but is 4`)
       await expect(call()).rejects.toBeInstanceOf(RangeError)
     }
-    expect(await stage.world.operations()).toBe(before)
+    expect(await harness.env.operationCount()).toBe(before)
     // Without the option nobody knows what the number may come to.
     await (await semaphore.acquire(3)).release()
     expect(await open.tryAcquire(4)).toBeNull()
     const waiter = open.acquire(4)
     await semaphore.add(1)
-    expect(await stage.world.settled(waiter)).toMatchObject({ permits: 4 })
+    expect(await harness.env.settled(waiter)).toMatchObject({ permits: 4 })
   })
 }

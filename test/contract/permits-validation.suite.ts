@@ -1,12 +1,12 @@
 import { inspect } from 'node:util'
 import { describe, expect, test } from 'vitest'
 import type { PermitSemaphore } from '../../src/index.js'
-import type { Semaphores } from './permits.suite.js'
-import type { Stage } from './world.js'
+import type { SemaphoreFactory } from './permits.suite.js'
+import type { Harness } from './harness.js'
 
-type Bad = readonly [value: unknown, error: 'TypeError' | 'RangeError']
+type InvalidValue = readonly [value: unknown, error: 'TypeError' | 'RangeError']
 
-const NO_NUMBERS: readonly Bad[] = [
+const NOT_INTEGERS: readonly InvalidValue[] = [
   [NaN, 'TypeError'],
   ['1', 'TypeError'],
   [null, 'TypeError'],
@@ -15,9 +15,9 @@ const NO_NUMBERS: readonly Bad[] = [
   [2 ** 53, 'RangeError'],
   [Infinity, 'RangeError'],
 ]
-const NOT_POSITIVE: readonly Bad[] = [...NO_NUMBERS, [0, 'RangeError'], [-1, 'RangeError']]
+const NOT_POSITIVE: readonly InvalidValue[] = [...NOT_INTEGERS, [0, 'RangeError'], [-1, 'RangeError']]
 
-const NO_IDS: readonly Bad[] = [
+const INVALID_IDS: readonly InvalidValue[] = [
   [null, 'TypeError'],
   [undefined, 'TypeError'],
   [7, 'TypeError'],
@@ -29,10 +29,10 @@ const NO_IDS: readonly Bad[] = [
 ]
 const ID = 'a'.repeat(32)
 // eslint-disable-next-line no-sparse-arrays
-const HOLES: unknown = [, ,]
-const NO_LISTS: readonly Bad[] = [
+const SPARSE_ARRAY: unknown = [, ,]
+const INVALID_ID_LISTS: readonly InvalidValue[] = [
   [null, 'TypeError'],
-  [HOLES, 'TypeError'],
+  [SPARSE_ARRAY, 'TypeError'],
   [undefined, 'TypeError'],
   [ID, 'TypeError'],
   [[], 'RangeError'],
@@ -42,7 +42,7 @@ const NO_LISTS: readonly Bad[] = [
   [[7], 'TypeError'],
   [Array.from({ length: 1_001 }, (_, i) => i.toString(16).padStart(32, '0')), 'RangeError'],
 ]
-const NO_OPTIONS: readonly Bad[] = [
+const INVALID_OPTIONS: readonly InvalidValue[] = [
   [null, 'TypeError'],
   [{ leaseTime: null }, 'TypeError'],
   [{ signal: null }, 'TypeError'],
@@ -56,12 +56,12 @@ const NO_OPTIONS: readonly Bad[] = [
 
 type Call = (semaphore: PermitSemaphore, value: never) => Promise<unknown>
 
-const CALLS: readonly (readonly [what: string, call: Call, bad: readonly Bad[]])[] = [
-  ['acquire', (s, value) => s.acquire(value), [...NOT_POSITIVE, [1_001, 'RangeError'], ...NO_OPTIONS]],
+const CALLS: readonly (readonly [what: string, call: Call, bad: readonly InvalidValue[]])[] = [
+  ['acquire', (s, value) => s.acquire(value), [...NOT_POSITIVE, [1_001, 'RangeError'], ...INVALID_OPTIONS]],
   ['tryAcquire', (s, value) => s.tryAcquire(value), [...NOT_POSITIVE, [1_001, 'RangeError']]],
-  ['acquire with options', (s, value) => s.acquire(1, value), NO_OPTIONS],
-  ['using', (s, value) => s.using(value, () => 1), [...NOT_POSITIVE, ...NO_OPTIONS]],
-  ['tryUsing', (s, value) => s.tryUsing(1, value, () => 1), NO_OPTIONS],
+  ['acquire with options', (s, value) => s.acquire(1, value), INVALID_OPTIONS],
+  ['using', (s, value) => s.using(value, () => 1), [...NOT_POSITIVE, ...INVALID_OPTIONS]],
+  ['tryUsing', (s, value) => s.tryUsing(1, value, () => 1), INVALID_OPTIONS],
   [
     'using without work',
     (s, value) => s.using(value),
@@ -70,9 +70,9 @@ const CALLS: readonly (readonly [what: string, call: Call, bad: readonly Bad[]])
       [undefined, 'TypeError'],
     ],
   ],
-  ['release', (s, value) => s.release(value), NO_IDS],
-  ['remainingTime', (s, value) => s.remainingTime(value), NO_IDS],
-  ['updateLeaseTime', (s, value) => s.updateLeaseTime(value, 5), NO_IDS],
+  ['release', (s, value) => s.release(value), INVALID_IDS],
+  ['remainingTime', (s, value) => s.remainingTime(value), INVALID_IDS],
+  ['updateLeaseTime', (s, value) => s.updateLeaseTime(value, 5), INVALID_IDS],
   [
     'updateLeaseTime by',
     (s, value) => s.updateLeaseTime(ID, value),
@@ -85,26 +85,26 @@ const CALLS: readonly (readonly [what: string, call: Call, bad: readonly Bad[]])
       [Infinity, 'RangeError'],
     ],
   ],
-  ['releaseAll', (s, value) => s.releaseAll(value), NO_LISTS],
-  ['tryRelease', (s, value) => s.tryRelease(value), NO_LISTS],
-  ['trySet', (s, value) => s.trySet(value), [...NO_NUMBERS, [undefined, 'TypeError'], [-1, 'RangeError']]],
-  ['set', (s, value) => s.set(value), [...NO_NUMBERS, [undefined, 'TypeError'], [-1, 'RangeError']]],
-  ['add', (s, value) => s.add(value), [...NO_NUMBERS, [undefined, 'TypeError'], [0, 'RangeError']]],
+  ['releaseAll', (s, value) => s.releaseAll(value), INVALID_ID_LISTS],
+  ['tryRelease', (s, value) => s.tryRelease(value), INVALID_ID_LISTS],
+  ['trySet', (s, value) => s.trySet(value), [...NOT_INTEGERS, [undefined, 'TypeError'], [-1, 'RangeError']]],
+  ['set', (s, value) => s.set(value), [...NOT_INTEGERS, [undefined, 'TypeError'], [-1, 'RangeError']]],
+  ['add', (s, value) => s.add(value), [...NOT_INTEGERS, [undefined, 'TypeError'], [0, 'RangeError']]],
 ]
 
 /** What is refused before any command, and what is in the way. */
-export function badPermits(stage: Stage, semaphore: Semaphores): void {
+export function permitValidation(harness: Harness, semaphore: SemaphoreFactory): void {
   describe('bad input', () => {
     test.for(CALLS)('%s refuses it before any command', async ([, call, bad]) => {
-      const mine = await semaphore(stage.name(), { permits: 3 })
-      const before = await stage.world.operations()
+      const mine = await semaphore(harness.uniqueName(), { permits: 3 })
+      const before = await harness.env.operationCount()
       for (const [value, name] of bad)
         await expect(call(mine, value as never), inspect(value)).rejects.toMatchObject({ name })
-      expect(await stage.world.operations()).toBe(before)
+      expect(await harness.env.operationCount()).toBe(before)
     })
 
     test('as does the making of one', async () => {
-      const holdfast = await stage.world.holdfast()
+      const holdfast = await harness.env.holdfast()
       for (const [value, name] of NOT_POSITIVE)
         expect(() => holdfast.permitSemaphore('x', { permits: value as never })).toThrow(
           expect.objectContaining({ name }) as Error,
@@ -116,9 +116,9 @@ export function badPermits(stage: Stage, semaphore: Semaphores): void {
   })
 
   test("somebody's data under the name is told and left alone", async () => {
-    const mine = await semaphore(stage.name(), { permits: 3 })
-    await stage.world.storeData(mine.name, 'list')
-    const before = await stage.world.read(mine.name)
+    const mine = await semaphore(harness.uniqueName(), { permits: 3 })
+    await harness.env.writeUnrelatedData(mine.name, 'list')
+    const before = await harness.env.read(mine.name)
     for (const call of [
       () => mine.acquire(),
       () => mine.tryAcquire({ waitTime: 60_000 }),
@@ -132,6 +132,6 @@ export function badPermits(stage: Stage, semaphore: Semaphores): void {
       () => mine.tryRelease([ID]),
     ])
       await expect(call()).rejects.toMatchObject({ code: 'HOLDFAST_WRONG_TYPE', key: mine.name })
-    expect(await stage.world.read(mine.name)).toEqual(before)
+    expect(await harness.env.read(mine.name)).toEqual(before)
   })
 }

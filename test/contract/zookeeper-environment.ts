@@ -14,111 +14,111 @@ import { ZnodeSession } from '../../src/stores/zookeeper/znodes/session.js'
 import type { DatabaseServer } from '../support/databases/server.js'
 import { eventually } from '../support/eventually.js'
 import { openAt } from '../support/zookeeper/session.js'
-import { closeLater, type Kind, type Stored, type World } from './world.js'
+import { closeAfterTest, type LockKind, type StoredEntry, type Environment } from './harness.js'
 
 /** What another program has stored below the name. */
-const THEIRS = { list: 'theirs', hash: 'item:42' }
+const UNRELATED_NODES = { list: 'theirs', hash: 'item:42' }
 const FOREVER_MS = -1
 const KINDS = ['lock', 'read', 'write'] as const
 
 /** A real ensemble, on which every Holdfast has a session of its own. */
-export async function zookeeperWorld(
+export async function zookeeperEnvironment(
   start: () => Promise<DatabaseServer>,
-  usual: HoldfastOptions = {},
-): Promise<World> {
+  defaults: HoldfastOptions = {},
+): Promise<Environment> {
   const server = await start()
-  const view = new View(await openAt(server.url, { timeoutMs: 30_000 }))
-  const engines = new Engines()
-  const world: World = {
+  const admin = new AdminClient(await openAt(server.url, { timeoutMs: 30_000 }))
+  const engines = new EngineSpy()
+  const env: Environment = {
     server: undefined,
     prepare: () => Promise.resolve(),
     holdfast: async (options) =>
-      closeLater(world, await Holdfast.connect(server.url, { ...usual, ...options })),
+      closeAfterTest(env, await Holdfast.connect(server.url, { ...defaults, ...options })),
     now: () => performance.now(),
-    pass: async (ms) => {
+    advance: async (ms) => {
       await sleep(ms)
     },
     until: eventually,
     settled: (promise) => promise,
-    operations: () => Promise.resolve(engines.operations),
-    read: (name) => view.read(name, engines),
-    storeData: (name, type) => view.store(name, type),
-    take: (name, owner, terms) => view.take(name, owner, terms),
-    remove: (name) => view.clear(name),
+    operationCount: () => Promise.resolve(engines.operations),
+    read: (name) => admin.read(name, engines),
+    writeUnrelatedData: (name, type) => admin.store(name, type),
+    steal: (name, owner, options) => admin.take(name, owner, options),
+    remove: (name) => admin.clear(name),
     // A place has no time of its own that could be taken from it.
     persist: () => Promise.resolve(),
     end: async () => {
-      await view.close()
+      await admin.close()
       await server.stop()
     },
   }
-  return world
+  return env
 }
 
 /** Another program, with a session of its own. */
-class View {
+class AdminClient {
   readonly #session: Session
-  readonly #line: SessionAdapter
+  readonly #adapter: SessionAdapter
   /** When others than the Holdfasts of this process end what they hold. */
-  readonly #ends = new Map<string, number>()
+  readonly #expiryByOwner = new Map<string, number>()
 
   constructor(session: Session) {
     this.#session = session
-    this.#line = new ZnodeSession(session, 'elsewhere 1')
+    this.#adapter = new ZnodeSession(session, 'elsewhere 1')
   }
 
-  async read(name: string, engines: Engines): Promise<Stored | undefined> {
-    const line = await this.#line.listQueue(name, true)
-    if (line.hasUnrelatedData) {
+  async read(name: string, engines: EngineSpy): Promise<StoredEntry | undefined> {
+    const queue = await this.#adapter.listQueue(name, true)
+    if (queue.hasUnrelatedData) {
       const { names } = await this.#session.children(`/${encodeName(name)}`)
       const kind = (['latch', 'permits'] as const).find((one) => names.includes(one))
-      if (kind !== undefined) return this.#readNumber(name, kind)
-      if (names.includes(THEIRS.list)) return { value: ['theirs'], ttlMs: FOREVER_MS }
+      if (kind !== undefined) return this.#readCounter(name, kind)
+      if (names.includes(UNRELATED_NODES.list)) return { value: ['theirs'], ttlMs: FOREVER_MS }
       return { value: { 'item:42': '3' }, ttlMs: FOREVER_MS }
     }
-    const { holding } = holdersAndWaiters(line.nodes)
+    const { holding } = holdersAndWaiters(queue.nodes)
     const [first] = holding
     if (first === undefined) return undefined
-    const owners = await Promise.all(holding.map((place) => this.#line.readOwner(place)))
-    const told = await engines.survey(name, owners[0] ?? '')
+    const owners = await Promise.all(holding.map((place) => this.#adapter.readOwner(place)))
+    const holds = await engines.inspectHolds(name, owners[0] ?? '')
     const value: Record<string, unknown> = first.kind === 'lock' ? {} : { mode: first.kind }
     holding.forEach(({ kind }, i) => {
       const owner = owners[i]
-      if (owner !== undefined) value[kind === 'write' ? `${owner}:write` : owner] = told?.counts[kind] ?? 1
+      if (owner !== undefined) value[kind === 'write' ? `${owner}:write` : owner] = holds?.counts[kind] ?? 1
     })
-    const endMs = this.#ends.get(owners[0] ?? '')
-    return { value, ttlMs: told?.ttlMs ?? (endMs === undefined ? FOREVER_MS : endMs - performance.now()) }
+    const endMs = this.#expiryByOwner.get(owners[0] ?? '')
+    return { value, ttlMs: holds?.ttlMs ?? (endMs === undefined ? FOREVER_MS : endMs - performance.now()) }
   }
 
   async store(name: string, type: 'list' | 'hash'): Promise<void> {
     const path = `/${encodeName(name)}`
     await this.#session.create(path, Buffer.alloc(0), 'container').catch(() => undefined)
-    await this.#session.create(`${path}/${THEIRS[type]}`, Buffer.from('3'), 'persistent')
-    await this.#clearPlaces(name)
+    await this.#session.create(`${path}/${UNRELATED_NODES[type]}`, Buffer.from('3'), 'persistent')
+    await this.#clearQueue(name)
   }
 
-  async take(name: string, owner: string, { kind, ttlMs }: { kind: Kind; ttlMs: number }): Promise<void> {
+  async take(name: string, owner: string, { kind, ttlMs }: { kind: LockKind; ttlMs: number }): Promise<void> {
     await this.clear(name)
     const id = crypto.randomUUID()
-    const { node: place } = await this.#line.enqueue({ name, owner, id, kind: placeKindOf(kind) })
-    this.#ends.set(owner, performance.now() + ttlMs)
+    const { node: place } = await this.#adapter.enqueue({ name, owner, id, kind: queueEntryKindOf(kind) })
+    this.#expiryByOwner.set(owner, performance.now() + ttlMs)
     if (ttlMs < 2 ** 31)
-      setTimeout(() => void this.#line.deleteNode(place).catch(() => undefined), ttlMs).unref()
+      setTimeout(() => void this.#adapter.deleteNode(place).catch(() => undefined), ttlMs).unref()
   }
 
   async clear(name: string): Promise<void> {
     const path = `/${encodeName(name)}`
-    await this.#clearPlaces(name)
-    for (const theirs of Object.values(THEIRS))
-      await this.#session.delete(`${path}/${theirs}`).catch(() => undefined)
+    await this.#clearQueue(name)
+    for (const child of Object.values(UNRELATED_NODES))
+      await this.#session.delete(`${path}/${child}`).catch(() => undefined)
   }
 
   close(): Promise<void> {
     return this.#session.close()
   }
 
-  async #readNumber(name: string, kind: CounterKind): Promise<Stored | undefined> {
-    const stored = decodeCounter(await this.#line.counters.read(name, kind))
+  async #readCounter(name: string, kind: CounterKind): Promise<StoredEntry | undefined> {
+    const stored = decodeCounter(await this.#adapter.counters.read(name, kind))
     const { value, expiresAtMs } = withoutExpired(stored, Date.now())
     if (value?.kind !== 'count') return undefined
     return {
@@ -127,23 +127,23 @@ class View {
     }
   }
 
-  async #clearPlaces(name: string): Promise<void> {
-    const { nodes: places } = await this.#line.listQueue(name, true)
-    await Promise.all(places.map((place) => this.#line.deleteNode(place)))
+  async #clearQueue(name: string): Promise<void> {
+    const { nodes: places } = await this.#adapter.listQueue(name, true)
+    await Promise.all(places.map((place) => this.#adapter.deleteNode(place)))
   }
 }
 
-function placeKindOf(kind: Kind): QueueEntryKind {
+function queueEntryKindOf(kind: LockKind): QueueEntryKind {
   // Readers are robbed by a writer.
   return kind === 'read' || kind === 'write' ? 'write' : 'lock'
 }
 
 /** All engines of this process. What they hold ends by their own clock, so only they can say when. */
-class Engines {
+class EngineSpy {
   operations = 0
   /** By what the owners of their locks begin with. */
   readonly #byClient = new Map<string, ZooKeeperEngine>()
-  readonly #asked = new WeakSet<Operation>()
+  readonly #ownOperations = new WeakSet<Operation>()
   /** Whoever had to stand in line takes the place back by a release, which nobody has asked for. */
   readonly #queued = new Set<string>()
 
@@ -155,7 +155,7 @@ class Engines {
     const count = (operation: Operation): void => {
       const undone =
         'owner' in operation && operation.op.endsWith('.release') && this.#queued.has(operation.owner)
-      if (!operation.op.startsWith('presence.') && !this.#asked.has(operation) && !undone)
+      if (!operation.op.startsWith('presence.') && !this.#ownOperations.has(operation) && !undone)
         this.operations += 1
     }
     const [byClient, queued] = [this.#byClient, this.#queued]
@@ -174,7 +174,7 @@ class Engines {
   }
 
   /** What the engine says that has the owner: how long, and how often. */
-  async survey(
+  async inspectHolds(
     name: string,
     owner: string,
   ): Promise<{ ttlMs: number; counts: Partial<Record<QueueEntryKind, number>> } | undefined> {
@@ -183,7 +183,7 @@ class Engines {
     let ttlMs = -1
     for (const kind of engine?.connected === true ? KINDS : []) {
       const operation = { op: `${kind}.inspect`, name } as const
-      this.#asked.add(operation)
+      this.#ownOperations.add(operation)
       // It may be closed by now.
       const seen = await engine?.execute(operation, newDelivery()).catch(() => undefined)
       if (seen?.outcome !== 'held' || !seen.holders.has(owner) || seen.ttlMs < 0) continue

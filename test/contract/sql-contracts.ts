@@ -4,9 +4,9 @@ import pg from 'pg'
 import { describe } from 'vitest'
 import type { DatabaseServer } from '../support/databases/server.js'
 import { OBJECT_NAMES, type ObjectName } from './plan.js'
-import { sqlWorld } from './sql-world.js'
+import { sqlEnvironment } from './sql-environment.js'
 import { SUITES } from './suites.js'
-import { Stage } from './world.js'
+import { Harness } from './harness.js'
 
 /** Makes a pool of a client library; only its settings are used. */
 export type OpenPool = (url: string) => { readonly pool: object; readonly end: () => unknown }
@@ -28,7 +28,7 @@ export const POOLS = {
 } satisfies Record<string, OpenPool>
 
 /** What differs between the databases, and what is tried. */
-export interface Terms {
+export interface SqlContractOptions {
   readonly openPool: OpenPool
   /** Whether it tells waiters of releases. */
   readonly messages: boolean
@@ -39,17 +39,17 @@ export interface Terms {
 const OBJECTS = OBJECT_NAMES.filter((name) => name !== 'watch')
 
 /** Declares the contracts of these objects. Each Holdfast has connections of its own there. */
-export function contractsOverDatabase(
+export function declareSqlContracts(
   title: string,
   start: () => Promise<DatabaseServer>,
-  { openPool, messages, objects = OBJECTS }: Terms,
+  { openPool, messages, objects = OBJECTS }: SqlContractOptions,
 ): void {
   const deploy = async () => {
     const server = await start()
     return { openPool: () => openPool(server.url), [Symbol.asyncDispose]: () => server.stop() }
   }
   describe(title, () => {
-    const stage = new Stage(() => sqlWorld(deploy), { realTime: true, messages })
-    for (const object of objects) SUITES[object](stage)
+    const harness = new Harness(() => sqlEnvironment(deploy), { realTime: true, messages })
+    for (const object of objects) SUITES[object](harness)
   })
 }

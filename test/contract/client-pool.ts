@@ -1,33 +1,33 @@
 /** Clients that are kept for the next test: some libraries take a tenth of a second of work for each. */
 import type { ClientKind, OpenClient } from './clients.js'
-import type { Entry } from './topologies.js'
+import type { Endpoint } from './topologies.js'
 
-const AT_ONCE = 4
+const MAX_PARALLEL_OPENS = 4
 
 /** The clients of one world. */
-export class Stock {
+export class ClientPool {
   readonly #kind: ClientKind
-  readonly #entry: Entry
+  readonly #endpoint: Endpoint
   readonly #all = new Set<OpenClient>()
   readonly #free: OpenClient[] = []
 
-  constructor(kind: ClientKind, entry: Entry) {
+  constructor(kind: ClientKind, endpoint: Endpoint) {
     this.#kind = kind
-    this.#entry = entry
+    this.#endpoint = endpoint
   }
 
   /** One that nobody else uses. */
-  async take(): Promise<OpenClient> {
+  async borrow(): Promise<OpenClient> {
     return this.#free.pop() ?? this.#open()
   }
 
   /** It is free again, unless it was cut. */
-  giveBack(client: OpenClient): void {
+  release(client: OpenClient): void {
     if (this.#all.has(client)) this.#free.push(client)
   }
 
   /** Destroys one, whoever uses it. */
-  cut(client: OpenClient): void {
+  destroy(client: OpenClient): void {
     this.#all.delete(client)
     client.destroy()
   }
@@ -35,17 +35,17 @@ export class Stock {
   /** Opens clients until so many are free. */
   async prepare(count: number): Promise<void> {
     while (this.#free.length < count) {
-      const missing = Math.min(AT_ONCE, count - this.#free.length)
+      const missing = Math.min(MAX_PARALLEL_OPENS, count - this.#free.length)
       this.#free.push(...(await Promise.all(Array.from({ length: missing }, () => this.#open()))))
     }
   }
 
   close(): void {
-    for (const client of this.#all) this.cut(client)
+    for (const client of this.#all) this.destroy(client)
   }
 
   async #open(): Promise<OpenClient> {
-    const client = await this.#kind.open(this.#entry)
+    const client = await this.#kind.open(this.#endpoint)
     this.#all.add(client)
     return client
   }

@@ -6,25 +6,25 @@ import { Holdfast, ManualClock, type HoldfastOptions } from '../../src/index.js'
 import { eventually } from '../support/eventually.js'
 import { startRedis, type RedisServer } from '../support/server.js'
 import type { ClientKind } from './clients.js'
-import { Stock } from './stock.js'
-import { atEnd } from './world.js'
+import { ClientPool } from './client-pool.js'
+import { addCleanup } from './harness.js'
 
 /** What is stored under a name on one server: owner → count. */
-export type Counts = Readonly<Record<string, number>>
+export type HoldCounts = Readonly<Record<string, number>>
 
 /** So many stores, and their time. */
-export interface RedWorld {
+export interface RedLockEnvironment {
   /** A Holdfast on each, as one process has them; closed when the test is finished. */
-  process(options?: HoldfastOptions): Promise<readonly Holdfast[]>
-  pass(ms: number): Promise<void>
+  newProcess(options?: HoldfastOptions): Promise<readonly Holdfast[]>
+  advance(ms: number): Promise<void>
   settled<T>(promise: Promise<T>): Promise<T>
   until(condition: () => boolean | Promise<boolean>, what: string): Promise<void>
   /** What each has under the name. */
-  read(name: string): Promise<readonly (Counts | undefined)[]>
+  read(name: string): Promise<readonly (HoldCounts | undefined)[]>
   /** Another process takes the lock there, whoever has it, and tells nobody. */
-  take(place: number, name: string, owner: string): Promise<void>
+  steal(serverIndex: number, name: string, owner: string): Promise<void>
   /** Removes the key there and tells nobody. */
-  remove(place: number, name: string): Promise<void>
+  remove(serverIndex: number, name: string): Promise<void>
   readonly servers: readonly RedisServer[] | undefined
   end(): Promise<void>
 }
@@ -33,7 +33,7 @@ const STEP_MS = 10
 const GIVE_UP_MS = 300_000
 
 /** Memory engines on one clock that the tests move. */
-export function redMemoryWorld(size: number): Promise<RedWorld> {
+export function redLockMemoryEnvironment(size: number): Promise<RedLockEnvironment> {
   const clock = new ManualClock()
   const ids = Array.from({ length: size }, () => `red:${crypto.randomUUID()}`)
   const stores = ids.map((id) => sharedStore(id, clock))
@@ -55,14 +55,14 @@ export function redMemoryWorld(size: number): Promise<RedWorld> {
     return promise
   }
   return Promise.resolve({
-    process: async (options) => {
+    newProcess: async (options) => {
       const members = await Promise.all(
         ids.map((id) => Holdfast.connect(`memory:${id}`, { clock, ...options })),
       )
-      for (const member of members) atEnd(() => settled(member.close({ drain: 0 })))
+      for (const member of members) addCleanup(() => settled(member.close({ drain: 0 })))
       return members
     },
-    pass: (ms) => clock.advance(ms),
+    advance: (ms) => clock.advance(ms),
     settled,
     until,
     read: (name) =>
@@ -72,13 +72,13 @@ export function redMemoryWorld(size: number): Promise<RedWorld> {
           return value?.kind === 'lock' ? Object.fromEntries(value.counts) : undefined
         }),
       ),
-    take: (place, name, owner) => {
+    steal: (serverIndex, name, owner) => {
       const value = { kind: 'lock', counts: new Map([[owner, 1]]) } as const
-      stores[place]?.write(name, { ...FREE, value, expiresAtMs: clock.now() + 60_000 })
+      stores[serverIndex]?.write(name, { ...FREE, value, expiresAtMs: clock.now() + 60_000 })
       return Promise.resolve()
     },
-    remove: (place, name) => {
-      stores[place]?.write(name, FREE)
+    remove: (serverIndex, name) => {
+      stores[serverIndex]?.write(name, FREE)
       return Promise.resolve()
     },
     servers: undefined,
@@ -87,47 +87,47 @@ export function redMemoryWorld(size: number): Promise<RedWorld> {
 }
 
 /** Real servers, and a client library. */
-export async function redServers(kind: ClientKind, size: number): Promise<RedWorld> {
+export async function redLockRedisEnvironment(kind: ClientKind, size: number): Promise<RedLockEnvironment> {
   const servers = await Promise.all(Array.from({ length: size }, () => startRedis()))
-  const stocks = servers.map(({ port }) => new Stock(kind, { kind: 'server', port }))
+  const pools = servers.map(({ port }) => new ClientPool(kind, { kind: 'server', port }))
   return {
-    process: (options) =>
+    newProcess: (options) =>
       Promise.all(
-        stocks.map(async (stock) => {
-          const client = await stock.take()
+        pools.map(async (pool) => {
+          const client = await pool.borrow()
           const holdfast = new Holdfast(client.raw, options)
-          atEnd(async () => {
+          addCleanup(async () => {
             await holdfast.close({ drain: 0 })
-            stock.giveBack(client)
+            pool.release(client)
           })
           return holdfast
         }),
       ),
-    pass: async (ms) => {
+    advance: async (ms) => {
       await sleep(ms)
     },
     settled: (promise) => promise,
     until: eventually,
     read: (name) => Promise.all(servers.map((server) => countsOn(server, name))),
-    take: async (place, name, owner) => {
-      await servers[place]?.send('DEL', name)
-      await servers[place]?.send('HSET', name, owner, 1)
-      await servers[place]?.send('PEXPIRE', name, 60_000)
+    steal: async (serverIndex, name, owner) => {
+      await servers[serverIndex]?.send('DEL', name)
+      await servers[serverIndex]?.send('HSET', name, owner, 1)
+      await servers[serverIndex]?.send('PEXPIRE', name, 60_000)
     },
-    remove: async (place, name) => {
-      await servers[place]?.send('DEL', name)
+    remove: async (serverIndex, name) => {
+      await servers[serverIndex]?.send('DEL', name)
     },
     servers,
     end: async () => {
-      for (const stock of stocks) stock.close()
+      for (const pool of pools) pool.close()
       await Promise.all(servers.map((server) => server.stop()))
     },
   }
 }
 
-async function countsOn(server: RedisServer, name: string): Promise<Counts | undefined> {
+async function countsOn(server: RedisServer, name: string): Promise<HoldCounts | undefined> {
   const flat = await server.send('HGETALL', name)
-  const words = Array.isArray(flat) ? flat.map(String) : []
-  if (words.length === 0) return undefined
-  return Object.fromEntries(words.flatMap((word, i) => (i % 2 === 0 ? [[word, Number(words[i + 1])]] : [])))
+  const items = Array.isArray(flat) ? flat.map(String) : []
+  if (items.length === 0) return undefined
+  return Object.fromEntries(items.flatMap((item, i) => (i % 2 === 0 ? [[item, Number(items[i + 1])]] : [])))
 }

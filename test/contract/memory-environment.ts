@@ -1,20 +1,20 @@
 import { Holdfast, ManualClock, type HoldfastOptions } from '../../src/index.js'
 import { FREE, type KeyState } from '../../src/engine/model/state.js'
 import { sharedStore, type MemoryStore } from '../../src/stores/memory/store.js'
-import { closeLater, TRAITS, type Kind, type Stored, type World } from './world.js'
+import { closeAfterTest, TRAITS, type LockKind, type StoredEntry, type Environment } from './harness.js'
 
 const STEP_MS = 10
 /** No wait in these tests is longer. */
 const GIVE_UP_MS = 300_000
 
 /** The memory engine on a clock that the tests move. */
-export function memoryWorld(usual: HoldfastOptions = {}): Promise<World> {
+export function memoryEnvironment(defaults: HoldfastOptions = {}): Promise<Environment> {
   const clock = new ManualClock()
   const name = `contract:${crypto.randomUUID()}`
   const store = sharedStore(name, clock)
-  const counted = countOperations(store)
-  const change = (key: string, part: Partial<KeyState>) => {
-    store.write(key, { ...store.read(key), ...part })
+  const operationCount = countOperations(store)
+  const change = (key: string, fields: Partial<KeyState>) => {
+    store.write(key, { ...store.read(key), ...fields })
     return Promise.resolve()
   }
   const until = async (condition: () => boolean | Promise<boolean>, what: string) => {
@@ -24,13 +24,13 @@ export function memoryWorld(usual: HoldfastOptions = {}): Promise<World> {
       await clock.advance(STEP_MS)
     }
   }
-  const world: World = {
+  const env: Environment = {
     server: undefined,
     prepare: () => Promise.resolve(),
     holdfast: async (options) =>
-      closeLater(world, await Holdfast.connect(`memory:${name}`, { clock, ...usual, ...options })),
+      closeAfterTest(env, await Holdfast.connect(`memory:${name}`, { clock, ...defaults, ...options })),
     now: () => clock.now(),
-    pass: (ms) => clock.advance(ms),
+    advance: (ms) => clock.advance(ms),
     until,
     settled: async (promise) => {
       let open = true
@@ -43,26 +43,28 @@ export function memoryWorld(usual: HoldfastOptions = {}): Promise<World> {
       await until(() => !open, 'the promise settles')
       return promise
     },
-    operations: () => Promise.resolve(counted()),
-    read: (key) => Promise.resolve(stored(store.read(key), clock.now())),
-    storeData: (key, type) =>
+    operationCount: () => Promise.resolve(operationCount()),
+    read: (key) => Promise.resolve(toStoredEntry(store.read(key), clock.now())),
+    writeUnrelatedData: (key, type) =>
       change(key, { value: { kind: 'foreign', hash: type === 'hash' }, expiresAtMs: Infinity }),
-    take: (key, owner, { kind, ttlMs }) =>
+    steal: (key, owner, { kind, ttlMs }) =>
       change(key, {
-        value: taken(kind, owner),
+        value: heldValue(kind, owner),
         expiresAtMs: clock.now() + ttlMs,
       }),
     remove: (key) => change(key, FREE),
     persist: (key) => change(key, { expiresAtMs: Infinity }),
     end: () => Promise.resolve(),
   }
-  return Promise.resolve(world)
+  return Promise.resolve(env)
 }
 
-export function taken(kind: Kind, owner: string): KeyState['value'] {
+export function heldValue(kind: LockKind, owner: string): KeyState['value'] {
   if (kind === 'read' || kind === 'write')
     return { kind: 'read-write', mode: 'write', counts: new Map([[`${owner}:write`, 1]]) }
-  return TRAITS[kind].hash ? { kind: 'lock', counts: new Map([[owner, 1]]) } : { kind: 'mutex', owner }
+  return TRAITS[kind].storedAsHash
+    ? { kind: 'lock', counts: new Map([[owner, 1]]) }
+    : { kind: 'mutex', owner }
 }
 
 function countOperations(store: MemoryStore): () => number {
@@ -75,7 +77,7 @@ function countOperations(store: MemoryStore): () => number {
   return () => count
 }
 
-export function stored({ value, expiresAtMs }: KeyState, nowMs: number): Stored | undefined {
+export function toStoredEntry({ value, expiresAtMs }: KeyState, nowMs: number): StoredEntry | undefined {
   if (value === undefined) return undefined
   const ttlMs = expiresAtMs === Infinity ? -1 : expiresAtMs - nowMs
   switch (value.kind) {

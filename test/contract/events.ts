@@ -1,13 +1,13 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import type { HoldfastEvents, WakeupEvent } from '../../src/index.js'
-import { Watched } from './together.js'
-import { atEnd, type World } from './world.js'
+import { TrackedPromise } from './concurrency.js'
+import { addCleanup, type Environment } from './harness.js'
 
 /** Collects the events about one lock until the test is finished. */
-export function hear<N extends keyof HoldfastEvents>(channel: N, lock: string): HoldfastEvents[N][] {
-  const heard: HoldfastEvents[N][] = []
-  onEvent(channel, lock, (event) => heard.push(event))
-  return heard
+export function collectEvents<N extends keyof HoldfastEvents>(channel: N, lock: string): HoldfastEvents[N][] {
+  const collected: HoldfastEvents[N][] = []
+  onEvent(channel, lock, (event) => collected.push(event))
+  return collected
 }
 
 /** Calls back at every event about one lock, in the tick of the event, until the test is finished. */
@@ -21,20 +21,20 @@ export function onEvent<N extends keyof HoldfastEvents>(
     if (event.lock === lock) listener(event)
   }
   subscribe(channel, filter)
-  atEnd(() => {
+  addCleanup(() => {
     unsubscribe(channel, filter)
   })
 }
 
 /** Begins a call that has to wait. Resolves when it was told so. */
-export async function toldToWait<T>(
-  world: Pick<World, 'until'>,
+export async function startWaiting<T>(
+  env: Pick<Environment, 'until'>,
   lock: string,
   call: () => Promise<T>,
-): Promise<Watched<T>> {
-  const heard = hear('holdfast:acquire:wait', lock)
-  const waiter = new Watched(call())
-  await world.until(() => heard.length > 0, 'it is told to wait')
+): Promise<TrackedPromise<T>> {
+  const collected = collectEvents('holdfast:acquire:wait', lock)
+  const waiter = new TrackedPromise(call())
+  await env.until(() => collected.length > 0, 'it is told to wait')
   return waiter
 }
 
@@ -43,33 +43,33 @@ export async function toldToWait<T>(
  * before that is found by the look, whose cause is `resync`. `attempt` is one that the waiter's own Holdfast makes: it
  * is answered after the look.
  */
-export async function sleeps(
-  world: Pick<World, 'until' | 'settled'>,
+export async function untilAsleep(
+  env: Pick<Environment, 'until' | 'settled'>,
   wakeups: readonly WakeupEvent[],
   attempt: () => Promise<unknown>,
 ): Promise<void> {
-  await world.until(() => wakeups.some(({ cause }) => cause === 'resync'), 'it listens')
-  await world.settled(attempt())
+  await env.until(() => wakeups.some(({ cause }) => cause === 'resync'), 'it listens')
+  await env.settled(attempt())
 }
 
 /** Collects process warnings of Holdfast that mention a lock, until the test is finished. */
-export function hearWarnings(lock: string): (Error & { readonly code?: string })[] {
-  const heard: Error[] = []
+export function collectWarnings(lock: string): (Error & { readonly code?: string })[] {
+  const collected: Error[] = []
   const listener = (warning: Error) => {
-    if (warning.name === 'HoldfastWarning' && warning.message.includes(`'${lock}'`)) heard.push(warning)
+    if (warning.name === 'HoldfastWarning' && warning.message.includes(`'${lock}'`)) collected.push(warning)
   }
   process.on('warning', listener)
-  atEnd(() => {
+  addCleanup(() => {
     process.off('warning', listener)
   })
-  return heard
+  return collected
 }
 
 /**
  * Runs a scenario that returns why its waiter last woke. On a store without messages, a poll that is sent just before an
  * expiry may be executed after it and get the lock. That shows nothing, so the scenario runs again, at most twice.
  */
-export async function causeBesidesPolls(
+export async function wakeupCauseIgnoringPolls(
   scenario: () => Promise<string | undefined>,
 ): Promise<string | undefined> {
   let cause = await scenario()

@@ -3,14 +3,14 @@ import { describe } from 'vitest'
 import { startZookeeper } from '../support/zookeeper/server.js'
 import type { ObjectName } from './plan.js'
 import { SUITES } from './suites.js'
-import { Stage } from './world.js'
-import { zookeeperWorld } from './zookeeper-world.js'
+import { Harness } from './harness.js'
+import { zookeeperEnvironment } from './zookeeper-environment.js'
 
 /** Declares the contracts of these objects. Each Holdfast has a session of its own there. */
-export function contractsOverZookeeper(version: string, objects: readonly ObjectName[]): void {
+export function declareZookeeperContracts(version: string, objects: readonly ObjectName[]): void {
   const start = () => startZookeeper({ version, properties: { 'zookeeper.forceSync': 'no' } })
   describe(`ZooKeeper ${version}`, () => {
-    const stage = new Stage(() => zookeeperWorld(start), { realTime: true, sessions: true })
-    for (const object of objects) SUITES[object](stage)
+    const harness = new Harness(() => zookeeperEnvironment(start), { realTime: true, sessions: true })
+    for (const object of objects) SUITES[object](harness)
   })
 }

@@ -1,19 +1,19 @@
 import { describe, expect, test } from 'vitest'
 import type { Holdfast, HoldfastOptions, ReadWriteLock } from '../../src/index.js'
-import { hear } from './hear.js'
-import { allReject, Door, Watched } from './together.js'
-import { STRANGER, type Stage } from './world.js'
+import { collectEvents } from './events.js'
+import { expectAllToReject, Gate, TrackedPromise } from './concurrency.js'
+import { OTHER_OWNER, type Harness } from './harness.js'
 
 /** Reads inside writes, writes inside reads, and what each side says of itself. */
-export function sides(stage: Stage): void {
+export function readWriteModes(harness: Harness): void {
   const make = async (
-    name = stage.name(),
+    name = harness.uniqueName(),
     options?: HoldfastOptions,
   ): Promise<ReadWriteLock & { readonly holdfast: Holdfast }> => {
-    const holdfast = await stage.world.holdfast(options)
+    const holdfast = await harness.env.holdfast(options)
     return { ...holdfast.readWriteLock(name), holdfast }
   }
-  const valueOf = async (name: string) => (await stage.world.read(name))?.value
+  const valueOf = async (name: string) => (await harness.env.read(name))?.value
 
   describe('a read inside a read', () => {
     test('enters once more, and leaves as often', async () => {
@@ -32,15 +32,15 @@ export function sides(stage: Stage): void {
 
     test('may go on beside another inside the same', async () => {
       const { read } = await make()
-      const doors = [new Door(), new Door()]
+      const gates = [new Gate(), new Gate()]
       await read.using(async () => {
-        const [first, second] = doors.map((door, i) =>
+        const [first, second] = gates.map((gate, i) =>
           read.using(async () => {
-            doors[1 - i]?.open()
-            await door.opened
+            gates[1 - i]?.open()
+            await gate.opened
           }),
         )
-        await stage.world.settled(Promise.all([first, second]))
+        await harness.env.settled(Promise.all([first, second]))
       })
     })
 
@@ -56,17 +56,17 @@ export function sides(stage: Stage): void {
   })
 
   describe('a read inside a write (downgrade)', () => {
-    stage.told(
+    harness.testWithMessages(
       'is let in as the same owner, and goes on when the write is released first; other readers are woken',
       async () => {
         const { name, read, write } = await make()
         const other = await make(name)
-        const wakeups = hear('holdfast:wakeup', name)
+        const wakeups = collectEvents('holdfast:wakeup', name)
         await write.using(async (writing) => {
           const waiting = [other.read.acquire(), other.read.acquire()]
-          const writer = new Watched(other.write.acquire())
+          const writer = new TrackedPromise(other.write.acquire())
           const subscribed = () => wakeups.filter(({ cause }) => cause === 'resync').length >= 2
-          await stage.world.until(subscribed, 'both sides listen')
+          await harness.env.until(subscribed, 'both sides listen')
           // Answered after the looks that come with that.
           expect([await other.read.tryAcquire(), await other.write.tryAcquire()]).toEqual([null, null])
           const reading = await read.acquire()
@@ -80,12 +80,12 @@ export function sides(stage: Stage): void {
           wakeups.length = 0
           expect(await writing.release()).toBe('released')
           expect(reading.held).toBe(true)
-          const others = await stage.world.settled(Promise.all(waiting))
+          const others = await harness.env.settled(Promise.all(waiting))
           expect(wakeups[0]?.cause).toBe('message')
           expect(writer.state).toBe('pending')
           expect(await reading.release()).toBe('released')
           for (const lease of others) await lease.release()
-          await (await stage.world.settled(writer.promise)).release()
+          await (await harness.env.settled(writer.promise)).release()
         })
       },
     )
@@ -126,10 +126,10 @@ export function sides(stage: Stage): void {
     test('does not stand in line behind readers and writers of its process', async () => {
       const { read, write } = await make()
       const writing = await write.acquire()
-      const waiting = [new Watched(read.acquire()), new Watched(write.acquire())]
-      await stage.world.pass(80)
+      const waiting = [new TrackedPromise(read.acquire()), new TrackedPromise(write.acquire())]
+      await harness.env.advance(80)
       await writing.run(async () => {
-        const reading = await stage.world.settled(read.acquire())
+        const reading = await harness.env.settled(read.acquire())
         expect(reading.owner).toBe(writing.owner)
         expect(waiting.map(({ state }) => state)).toEqual(['pending', 'pending'])
       })
@@ -148,37 +148,37 @@ export function sides(stage: Stage): void {
 
     test('with a waitTime of its own, and while the Holdfast is draining', async () => {
       const { read, write, holdfast } = await make()
-      const door = new Door()
+      const gate = new Gate()
       const work = write.using(async () => {
-        await door.opened
+        await gate.opened
         return read.using({ waitTime: 1_000 }, () => 'read')
       })
-      await stage.world.until(() => holdfast.stats().held === 1, 'it writes')
+      await harness.env.until(() => holdfast.stats().held === 1, 'it writes')
       const closed = holdfast.close()
-      door.open()
-      expect(await stage.world.settled(work)).toBe('read')
-      await stage.world.settled(closed)
+      gate.open()
+      expect(await harness.env.settled(work)).toBe('read')
+      await harness.env.settled(closed)
     })
 
-    stage.slow('a read inside a write that was lost competes like anyone', async () => {
+    harness.slow('a read inside a write that was lost competes like anyone', async () => {
       const { name, read, write } = await make()
       const lease = await write.acquire()
-      await stage.world.take(name, STRANGER, { kind: 'write', ttlMs: 60_000 })
+      await harness.env.steal(name, OTHER_OWNER, { kind: 'write', ttlMs: 60_000 })
       await lease.run(async () => {
         expect(await read.tryAcquire()).toBeNull()
-        await expect(stage.world.settled(read.acquire({ waitTime: 2_000 }))).rejects.toMatchObject({
+        await expect(harness.env.settled(read.acquire({ waitTime: 2_000 }))).rejects.toMatchObject({
           code: 'HOLDFAST_WAIT_TIMEOUT',
-          holder: STRANGER,
+          holder: OTHER_OWNER,
         })
       })
     })
 
-    stage.slow('a read inside a write is renewed when the write is gone', async () => {
+    harness.slow('a read inside a write is renewed when the write is gone', async () => {
       const { name, read, write } = await make(undefined, { lockWatchdogTimeout: 900 })
       await write.using(async (writing) => {
         const reading = await read.acquire()
         await writing.release()
-        await stage.world.pass(1_500)
+        await harness.env.advance(1_500)
         expect(reading.held).toBe(true)
         expect(await valueOf(name)).toEqual({ mode: 'read', [reading.owner]: 1 })
         await reading.release()
@@ -190,7 +190,7 @@ export function sides(stage: Stage): void {
     test('is refused at once by every method, and nothing is sent', async () => {
       const { name, read, write } = await make()
       await read.using(async (reading) => {
-        const before = await stage.world.operations()
+        const before = await harness.env.operationCount()
         const calls = [
           write.acquire(),
           write.tryAcquire(),
@@ -198,8 +198,8 @@ export function sides(stage: Stage): void {
           write.tryUsing(() => 0),
           write.acquire({ within: reading }),
         ]
-        await allReject(calls, { name: 'UpgradeError', code: 'HOLDFAST_UPGRADE', lock: name })
-        expect(await stage.world.operations()).toBe(before)
+        await expectAllToReject(calls, { name: 'UpgradeError', code: 'HOLDFAST_UPGRADE', lock: name })
+        expect(await harness.env.operationCount()).toBe(before)
         expect(reading.held).toBe(true)
       })
     })
@@ -222,16 +222,16 @@ export function sides(stage: Stage): void {
     test('does not matter for other names, and after the read', async () => {
       const { read, write, holdfast } = await make()
       await read.using(async (reading) => {
-        expect(await holdfast.readWriteLock(stage.name()).write.using(() => 'other')).toBe('other')
+        expect(await holdfast.readWriteLock(harness.uniqueName()).write.using(() => 'other')).toBe('other')
         await reading.release()
         expect(await write.using(() => 'after')).toBe('after')
       })
     })
 
-    stage.slow('a write behind a bare read of the same process waits, and is told who reads', async () => {
+    harness.slow('a write behind a bare read of the same process waits, and is told who reads', async () => {
       const { read, write } = await make()
       const reading = await read.acquire()
-      await expect(stage.world.settled(write.acquire({ waitTime: 2_000 }))).rejects.toMatchObject({
+      await expect(harness.env.settled(write.acquire({ waitTime: 2_000 }))).rejects.toMatchObject({
         code: 'HOLDFAST_WAIT_TIMEOUT',
         holder: reading.owner,
       })
@@ -239,7 +239,7 @@ export function sides(stage: Stage): void {
   })
 
   describe('what each side says', () => {
-    const seen = async ({ read, write }: ReadWriteLock) => [
+    const lockState = async ({ read, write }: ReadWriteLock) => [
       await read.isLocked(),
       await read.holdCount(),
       await write.isLocked(),
@@ -249,33 +249,33 @@ export function sides(stage: Stage): void {
     test('free, read, written, written and read, read again', async () => {
       const lock = await make()
       // Hold counts are known to the holder's process everywhere, and sometimes to no other.
-      const watcher = stage.sessions ? lock : await make(lock.name)
-      expect(await seen(watcher)).toEqual([false, 0, false, 0])
-      expect([await watcher.read.remainingTime(), await watcher.write.remainingTime()]).toEqual([0, 0])
+      const observer = harness.sessions ? lock : await make(lock.name)
+      expect(await lockState(observer)).toEqual([false, 0, false, 0])
+      expect([await observer.read.remainingTime(), await observer.write.remainingTime()]).toEqual([0, 0])
       const reading = await lock.read.acquire()
-      expect(await seen(watcher)).toEqual([true, 1, false, 0])
+      expect(await lockState(observer)).toEqual([true, 1, false, 0])
       expect([
-        await watcher.read.isHeldBy(reading.owner),
-        await watcher.write.isHeldBy(reading.owner),
+        await observer.read.isHeldBy(reading.owner),
+        await observer.write.isHeldBy(reading.owner),
       ]).toEqual([true, false])
-      expect(await watcher.read.remainingTime()).toBeGreaterThan(0)
-      expect(await watcher.write.remainingTime()).toBe(0)
+      expect(await observer.read.remainingTime()).toBeGreaterThan(0)
+      expect(await observer.write.remainingTime()).toBe(0)
       await reading.release()
       await lock.write.using(async (writing) => {
-        expect(await seen(watcher)).toEqual([false, 0, true, 1])
-        expect(await watcher.write.isHeldBy(writing.owner)).toBe(true)
-        expect(await watcher.read.isHeldBy(writing.owner)).toBe(false)
-        expect(await watcher.write.remainingTime()).toBeGreaterThan(0)
+        expect(await lockState(observer)).toEqual([false, 0, true, 1])
+        expect(await observer.write.isHeldBy(writing.owner)).toBe(true)
+        expect(await observer.read.isHeldBy(writing.owner)).toBe(false)
+        expect(await observer.write.remainingTime()).toBeGreaterThan(0)
         await lock.write.using(async () => {
-          expect(await watcher.write.holdCount(writing.owner)).toBe(2)
+          expect(await observer.write.holdCount(writing.owner)).toBe(2)
           await lock.read.using(async () => {
-            expect(await seen(watcher)).toEqual([true, 1, true, 2])
+            expect(await lockState(observer)).toEqual([true, 1, true, 2])
           })
         })
         const inside = await lock.read.acquire()
         await writing.release()
-        expect(await seen(watcher)).toEqual([true, 1, false, 0])
-        expect(await watcher.read.holdCount(STRANGER)).toBe(0)
+        expect(await lockState(observer)).toEqual([true, 1, false, 0])
+        expect(await observer.read.holdCount(OTHER_OWNER)).toBe(0)
         await inside.release()
       })
     })
@@ -284,17 +284,20 @@ export function sides(stage: Stage): void {
   describe('forceRelease', () => {
     test('of each side is only for its own mode', async () => {
       const { name, read, write } = await make()
-      const watcher = await make(name)
-      expect([await watcher.read.forceRelease(), await watcher.write.forceRelease()]).toEqual([false, false])
+      const observer = await make(name)
+      expect([await observer.read.forceRelease(), await observer.write.forceRelease()]).toEqual([
+        false,
+        false,
+      ])
       const reading = await read.acquire()
-      expect(await watcher.write.forceRelease()).toBe(false)
-      expect(await watcher.read.isHeldBy(reading.owner)).toBe(true)
-      expect(await watcher.read.forceRelease()).toBe(true)
+      expect(await observer.write.forceRelease()).toBe(false)
+      expect(await observer.read.isHeldBy(reading.owner)).toBe(true)
+      expect(await observer.read.forceRelease()).toBe(true)
       expect(await reading.release()).toBe('stolen')
       const writing = await write.acquire()
-      expect(await watcher.read.forceRelease()).toBe(false)
-      expect(await watcher.write.isHeldBy(writing.owner)).toBe(true)
-      expect(await watcher.write.forceRelease()).toBe(true)
+      expect(await observer.read.forceRelease()).toBe(false)
+      expect(await observer.write.isHeldBy(writing.owner)).toBe(true)
+      expect(await observer.write.forceRelease()).toBe(true)
       expect(await writing.release()).toBe('stolen')
       expect(await valueOf(name)).toBeUndefined()
     })
@@ -304,24 +307,24 @@ export function sides(stage: Stage): void {
       const other = await make(name)
       const readers = [await read.acquire(), await other.read.acquire()]
       const writer = other.write.acquire()
-      await stage.world.pass(40)
+      await harness.env.advance(40)
       expect(await read.forceRelease()).toBe(true)
-      expect((await stage.world.settled(writer)).held).toBe(true)
+      expect((await harness.env.settled(writer)).held).toBe(true)
       for (const reader of readers) expect(await reader.release()).toBe('stolen')
     })
 
     test('of a write leaves the read inside of it', async () => {
       const { name, read, write } = await make()
-      const watcher = await make(name)
+      const observer = await make(name)
       await write.acquire().then((writing) =>
         writing.run(async () => {
           const reading = await read.acquire()
-          const waiting = watcher.read.acquire()
-          await stage.world.pass(40)
-          expect(await watcher.read.forceRelease()).toBe(false)
-          expect(await watcher.write.forceRelease()).toBe(true)
-          await stage.world.settled(waiting)
-          expect(await watcher.read.isHeldBy(reading.owner)).toBe(true)
+          const waiting = observer.read.acquire()
+          await harness.env.advance(40)
+          expect(await observer.read.forceRelease()).toBe(false)
+          expect(await observer.write.forceRelease()).toBe(true)
+          await harness.env.settled(waiting)
+          expect(await observer.read.isHeldBy(reading.owner)).toBe(true)
           expect(await reading.release()).toBe('released')
         }),
       )
@@ -338,7 +341,7 @@ export function sides(stage: Stage): void {
       const beside = await other.read.acquire()
       await beside.release()
       expect(await other.write.tryAcquire()).toBeNull()
-      expect((await stage.world.read(name))?.ttlMs).toBeGreaterThan(50_000)
+      expect((await harness.env.read(name))?.ttlMs).toBeGreaterThan(50_000)
       expect(await other.read.isLocked()).toBe(true)
       expect(await other.read.forceRelease()).toBe(true)
       expect(await other.write.tryAcquire()).not.toBeNull()
@@ -351,7 +354,7 @@ export function sides(stage: Stage): void {
       expect(await lease.release()).toBe('released')
       expect([await other.read.tryAcquire(), await other.write.tryAcquire()]).toEqual([null, null])
       expect(await other.write.isLocked()).toBe(true)
-      expect((await stage.world.read(name))?.ttlMs).toBeGreaterThan(50_000)
+      expect((await harness.env.read(name))?.ttlMs).toBeGreaterThan(50_000)
       expect(await other.write.forceRelease()).toBe(true)
       expect(await other.read.tryAcquire()).not.toBeNull()
     })
@@ -362,14 +365,14 @@ export function sides(stage: Stage): void {
       await write.using({ minHold: 10_000 }, async (writing) => {
         const reading = await read.acquire({ leaseTime: 25_000 })
         expect(await writing.release()).toBe('released')
-        expect((await stage.world.read(name))?.ttlMs).toBeGreaterThan(20_000)
+        expect((await harness.env.read(name))?.ttlMs).toBeGreaterThan(20_000)
         expect(await other.write.tryAcquire()).toBeNull()
         const beside = await other.read.tryAcquire()
         expect(await beside?.release()).toBe('released')
         expect(await reading.release()).toBe('released')
       })
       expect(await other.write.tryAcquire()).toBeNull()
-      expect((await stage.world.read(name))?.ttlMs).toBeLessThanOrEqual(10_000)
+      expect((await harness.env.read(name))?.ttlMs).toBeLessThanOrEqual(10_000)
       expect(await other.read.forceRelease()).toBe(true)
       expect(await other.write.tryAcquire()).not.toBeNull()
     })
@@ -380,7 +383,7 @@ export function sides(stage: Stage): void {
       const writing = await write.acquire({ minHold: 200 })
       const reading = await writing.run(() => read.acquire({ leaseTime: 60_000 }))
       await writing.release()
-      await stage.world.pass(250)
+      await harness.env.advance(250)
       expect(await other.write.tryAcquire()).toBeNull()
       expect(await reading.release()).toBe('released')
       expect(await other.write.tryAcquire()).not.toBeNull()
@@ -392,8 +395,8 @@ export function sides(stage: Stage): void {
       'a %s is WrongTypeError for reading, and stays as it is',
       async (type) => {
         const { name, read } = await make()
-        await stage.world.storeData(name, type)
-        const before = await stage.world.read(name)
+        await harness.env.writeUnrelatedData(name, type)
+        const before = await harness.env.read(name)
         const calls = [
           () => read.acquire({ waitTime: 1_000 }),
           () => read.tryAcquire(),
@@ -404,11 +407,11 @@ export function sides(stage: Stage): void {
           () => read.forceRelease(),
         ]
         for (const call of calls)
-          await expect(stage.world.settled<unknown>(call())).rejects.toMatchObject({
+          await expect(harness.env.settled<unknown>(call())).rejects.toMatchObject({
             code: 'HOLDFAST_WRONG_TYPE',
             key: name,
           })
-        expect(await stage.world.read(name)).toEqual(before)
+        expect(await harness.env.read(name)).toEqual(before)
       },
     )
 
@@ -426,12 +429,12 @@ export function sides(stage: Stage): void {
     })
   })
 
-  stage.slow('a reader whose key is removed is told at the next renewal', async () => {
+  harness.slow('a reader whose key is removed is told at the next renewal', async () => {
     const { name, read } = await make(undefined, { lockWatchdogTimeout: 900 })
     const lease = await read.acquire()
     const { signal } = lease
-    await stage.world.remove(name)
-    await stage.world.until(() => signal.aborted, 'it is told')
+    await harness.env.remove(name)
+    await harness.env.until(() => signal.aborted, 'it is told')
     expect(signal.reason).toMatchObject({ reason: 'stolen' })
   })
 
@@ -441,6 +444,6 @@ export function sides(stage: Stage): void {
     const call = read.acquire({ signal: controller.signal })
     controller.abort(new Error('gone'))
     await expect(call).rejects.toThrow('gone')
-    await stage.world.until(async () => (await valueOf(name)) === undefined, 'it is free')
+    await harness.env.until(async () => (await valueOf(name)) === undefined, 'it is free')
   })
 }

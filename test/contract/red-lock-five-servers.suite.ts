@@ -1,0 +1,46 @@
+import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import type { RedLockEnvironment } from './red-lock-environment.js'
+import { LONG_MEMBER_TIMEOUT, OTHER_OWNER } from './harness.js'
+
+const MINORITY = [0, 3]
+const THIRD_SERVER = 4
+
+/** Where the majority lies with five servers; all else is the same as with three. */
+export function redLockFiveServersSuite(openEnvironment: () => Promise<RedLockEnvironment>): void {
+  let env: RedLockEnvironment
+  beforeAll(async () => {
+    env = await openEnvironment()
+  })
+  afterAll(() => env.end())
+
+  const newRedLock = async (name: string) => {
+    const members = await env.newProcess({ lockWatchdogTimeout: 900 })
+    const [first] = members
+    if (first === undefined) throw new Error('there is no server')
+    return first.redLock(name, members, LONG_MEMBER_TIMEOUT)
+  }
+
+  describe('RedLock over five', () => {
+    test('is had while somebody else has two of them, and not with three', async () => {
+      const red = await newRedLock('five:busy')
+      for (const serverIndex of MINORITY) await env.steal(serverIndex, 'five:busy', OTHER_OWNER)
+      const lease = await red.acquire({ waitTime: 20_000 })
+      expect(await lease.release()).toBe('released')
+      await env.steal(THIRD_SERVER, 'five:busy', OTHER_OWNER)
+      expect(await red.tryAcquire()).toBeNull()
+    })
+
+    test('outlives the loss of two, and is lost with the third', async () => {
+      const lease = await (await newRedLock('five:lost')).acquire()
+      const isEverywhere = async (): Promise<boolean> =>
+        (await env.read('five:lost')).every((counts) => counts !== undefined)
+      await env.until(isEverywhere, 'all have voted')
+      for (const serverIndex of MINORITY) await env.steal(serverIndex, 'five:lost', OTHER_OWNER)
+      await env.advance(1_100)
+      expect(lease.held).toBe(true)
+      await env.steal(THIRD_SERVER, 'five:lost', OTHER_OWNER)
+      await env.until(() => !lease.held, 'the lease is lost')
+      expect(await lease.release()).toBe('stolen')
+    })
+  })
+}

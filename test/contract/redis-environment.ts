@@ -1,0 +1,215 @@
+import { setTimeout as sleep } from 'node:timers/promises'
+import { Holdfast } from '../../src/index.js'
+import { eventually } from '../support/eventually.js'
+import { Link } from '../support/link.js'
+import type { Value } from '../support/resp.js'
+import type { RedisServer } from '../support/server.js'
+import type { ClientKind, OpenClient } from './clients.js'
+import { ClientPool } from './client-pool.js'
+import type { Deployment } from './topologies.js'
+import {
+  addCleanup,
+  closeAfterTest,
+  valueWhenStolen,
+  type RedisAccess,
+  type StoredEntry,
+  type Environment,
+} from './harness.js'
+
+const QUIET_MS = 10
+
+type Command = readonly (string | number)[]
+
+/** Real servers and a client library. */
+export async function redisEnvironment(
+  kind: ClientKind,
+  start: () => Promise<Deployment>,
+): Promise<Environment> {
+  const deployment = await start()
+  const view = await AdminClient.of(deployment)
+  const stock = new ClientPool(kind, deployment.entry)
+  const clients = new WeakMap<Holdfast, OpenClient>()
+  const env: Environment = {
+    server: redisAccess({ kind, deployment, admin: view, pool: stock, clients }),
+    prepare: (count) => stock.prepare(count),
+    holdfast: async (options) => {
+      const client = await stock.borrow()
+      try {
+        const holdfast = closeAfterTest(env, new Holdfast(client.raw, options), () => {
+          stock.release(client)
+        })
+        clients.set(holdfast, client)
+        return holdfast
+      } catch (error) {
+        // Bad options: nobody has used it.
+        stock.release(client)
+        throw error
+      }
+    },
+    now: () => performance.now(),
+    advance: async (ms) => {
+      await sleep(ms)
+    },
+    until: eventually,
+    settled: (promise) => promise,
+    operationCount: () => view.operationCount(),
+    read: (key) => read(view.connectionFor(key), key),
+    writeUnrelatedData: (key, type) =>
+      view.replace(key, type === 'list' ? ['RPUSH', key, 'theirs'] : ['HSET', key, 'item:42', '3']),
+    steal: (key, owner, { kind: lock, ttlMs }) =>
+      view.replace(key, writeCommand(key, valueWhenStolen(lock, owner)), ['PEXPIRE', key, ttlMs]),
+    remove: async (key) => {
+      await view.connectionFor(key).send('DEL', key)
+    },
+    persist: async (key) => {
+      await view.connectionFor(key).send('PERSIST', key)
+    },
+    end: async () => {
+      stock.close()
+      view.close()
+      await deployment[Symbol.asyncDispose]()
+    },
+  }
+  return env
+}
+
+interface RedisAccessDependencies {
+  readonly kind: ClientKind
+  readonly deployment: Deployment
+  readonly admin: AdminClient
+  readonly pool: ClientPool
+  readonly clients: WeakMap<Holdfast, OpenClient>
+}
+
+function redisAccess({
+  kind,
+  deployment,
+  admin: view,
+  pool: stock,
+  clients,
+}: RedisAccessDependencies): RedisAccess {
+  return {
+    hasSentinelTraffic: deployment.hasSentinelTraffic,
+    hidesInfo: deployment.hidesInfo,
+    command: (name, key, ...rest) => view.connectionFor(key).send(name, key, ...rest),
+    onAllPrimaries: (...args) => view.onAllPrimaries(args),
+    subscriberCount: (channel) => view.subscriberCount(channel),
+    channels: (pattern) => view.channels(pattern),
+    openSubscriber: async () => {
+      const client = await kind.openSubscriber(deployment.entry)
+      if (client === undefined) return undefined
+      addCleanup(() => {
+        client.destroy()
+      })
+      return client.raw
+    },
+    destroyClient: (holdfast) => {
+      const client = clients.get(holdfast)
+      if (client !== undefined) stock.destroy(client)
+    },
+    newHoldfastOnSameClient: (holdfast) => new Holdfast(clients.get(holdfast)?.raw as object),
+  }
+}
+
+/** Connections of our own to every server. */
+class AdminClient {
+  readonly #deployment: Deployment
+  readonly #primaries: readonly Link[]
+  readonly #pubSubNodes: readonly Link[]
+
+  private constructor(deployment: Deployment, primaries: readonly Link[], pubSubNodes: readonly Link[]) {
+    this.#deployment = deployment
+    this.#primaries = primaries
+    this.#pubSubNodes = pubSubNodes
+  }
+
+  static async of(deployment: Deployment): Promise<AdminClient> {
+    const open = (servers: readonly RedisServer[]): Promise<readonly Link[]> =>
+      Promise.all(servers.map(({ port, access }) => Link.open(port, access)))
+    return new AdminClient(deployment, await open(deployment.primaries), await open(deployment.pubSubNodes))
+  }
+
+  connectionFor(key: string): Link {
+    const connection = this.#primaries[this.#deployment.primaryIndexOf(key)]
+    if (connection === undefined) throw new Error(`nobody has ${key}`)
+    return connection
+  }
+
+  /** In one step: nobody finds the key gone in between. */
+  async replace(key: string, ...commands: readonly Command[]): Promise<void> {
+    const connection = this.connectionFor(key)
+    const steps = [['MULTI'], ['DEL', key], ...commands, ['EXEC']]
+    await Promise.all(steps.map((args) => connection.send(...args)))
+  }
+
+  onAllPrimaries(args: Command): Promise<readonly Value[]> {
+    return Promise.all(this.#primaries.map((connection) => connection.send(...args)))
+  }
+
+  /** What was run when all is quiet: a test before may have left something to be done. */
+  async operationCount(): Promise<number> {
+    for (let count = await this.#scriptCount(); ;) {
+      await sleep(QUIET_MS)
+      const again = await this.#scriptCount()
+      if (again === count) return count
+      count = again
+    }
+  }
+
+  /** One that a server had to be given the text of counts once; commands of the server's own that do the same count, too. */
+  async #scriptCount(): Promise<number> {
+    const infos = await this.onAllPrimaries(['INFO', 'commandstats', 'errorstats'])
+    return infos.map((info) => countScriptCalls(String(info))).reduce((sum, count) => sum + count, 0)
+  }
+
+  async subscriberCount(channel: string): Promise<number> {
+    const kinds = ['NUMSUB', 'SHARDNUMSUB']
+    const replies = this.#pubSubNodes.flatMap((connection) =>
+      kinds.map((kind) => connection.send('PUBSUB', kind, channel)),
+    )
+    const counts = (await Promise.all(replies)) as readonly (readonly Value[])[]
+    return counts.reduce((sum, [, count]) => sum + Number(count), 0)
+  }
+
+  async channels(pattern: string): Promise<readonly string[]> {
+    const kinds = ['CHANNELS', 'SHARDCHANNELS']
+    const replies = this.#pubSubNodes.flatMap((connection) =>
+      kinds.map((kind) => connection.send('PUBSUB', kind, pattern)),
+    )
+    return ((await Promise.all(replies)) as readonly string[][]).flat().sort()
+  }
+
+  close(): void {
+    for (const connection of [...this.#primaries, ...this.#pubSubNodes]) connection.close()
+  }
+}
+
+function countScriptCalls(info: string): number {
+  const calls = [...info.matchAll(/^cmdstat_(?:eval(?:sha)?|delifeq|delex):calls=(\d+)/gm)]
+  const all = calls.reduce((sum, [, count]) => sum + Number(count), 0)
+  return all - Number(/^errorstat_NOSCRIPT:count=(\d+)/m.exec(info)?.[1] ?? 0)
+}
+
+function writeCommand(key: string, value: unknown): (string | number)[] {
+  if (typeof value === 'string') return ['SET', key, value]
+  return ['HSET', key, ...Object.entries(value as Record<string, string | number>).flat()]
+}
+
+async function read(connection: Link, key: string): Promise<StoredEntry | undefined> {
+  const type = await connection.send('TYPE', key)
+  const ttlMs = Number(await connection.send('PTTL', key))
+  if (type === 'none' || ttlMs === -2) return undefined
+  if (type === 'string') return { value: await connection.send('GET', key), ttlMs }
+  if (type === 'list') return { value: await connection.send('LRANGE', key, 0, -1), ttlMs }
+  return { value: parseHash(await connection.send('HGETALL', key)), ttlMs }
+}
+
+function parseHash(flat: unknown): Record<string, unknown> {
+  const args = Array.isArray(flat) ? flat.map(String) : []
+  const entries = args.flatMap((field, i) => (i % 2 === 0 ? [[field, parseCount(args[i + 1])] as const] : []))
+  return Object.fromEntries(entries)
+}
+
+function parseCount(value: string | undefined): unknown {
+  return value !== undefined && /^\d+$/.test(value) ? Number(value) : value
+}
