@@ -1,35 +1,35 @@
-/** What grants wait for in shapes with replicas, as the command line says it. */
+/** A deployment is a topology plus, if it has Redis replicas, the `acks` setting that its workers use. */
 import type { Replication } from './messages.js'
 import { REPLICAS, type ShapeName } from './shape.js'
 
-/** `any`: the option is left out, and the library does as it does by default. */
+/** How many replicas must acknowledge a grant. `any` omits the option, so the library's default applies. */
 export type Acks = 'all' | 'any' | number
 
-/** Those that may be asked for. */
+/** The values that `--acks` accepts. */
 export const ACKS = ['all', 'any', REPLICAS] as const
 
-/** One part of a run. `acks` undefined: nobody has replicas there. */
+/** A topology and its `acks` setting. `acks` is undefined for topologies without Redis replicas. */
 export interface Setting {
   readonly shape: ShapeName
   readonly acks?: Acks | undefined
 }
 
-/** The option applies only to the replicas of Redis. */
+/** The `acks` option applies only to Redis replicas. */
 const WITH_ACKS: readonly ShapeName[] = ['replicas', 'sentinel', 'cluster']
 
-/** Each shape with each of these, but for those without replicas. */
+/** Combines each topology with each `acks` value. A topology without Redis replicas appears once. */
 export function settingsOf(shapes: readonly ShapeName[], acks: readonly Acks[]): Setting[] {
   return shapes.flatMap((shape): Setting[] =>
     WITH_ACKS.includes(shape) ? acks.map((one) => ({ shape, acks: one })) : [{ shape, acks: undefined }],
   )
 }
 
-/** The option that the workers' instances get; undefined: none. */
+/** Returns the `replication` option for the workers, or undefined for the library's default. */
 export function replicationOf(acks: Acks | undefined): Replication | undefined {
   return acks === 'any' || acks === undefined ? undefined : { acks }
 }
 
-/** For headings; a shape without replicas has nothing to add to its name. */
+/** Formats a deployment for headings, such as "replicas, by default". */
 export function titleOf({ shape, acks }: Setting, name: string = shape): string {
   return acks === undefined ? name : `${name}, ${toldOf(acks)}`
 }

@@ -1,4 +1,4 @@
-/** What the safety run is asked to do. */
+/** The parsed command line of the safety run. */
 import { parseArgs } from 'node:util'
 import { MUTANTS } from './mutants.js'
 import { ACKS, type Acks } from './acks.js'
@@ -8,25 +8,25 @@ import { KINDS, type Kind } from './things.js'
 
 export interface RunOptions {
   readonly short: boolean
-  /** Where the locks live, one after the other. */
+  /** The topologies to test, in order. */
   readonly shapes: readonly ShapeName[]
-  /** How long faults are made in each shape; undefined in the short form: each fault once. */
+  /** How long faults are injected in each deployment. Undefined with `--short`, which injects each fault once. */
   readonly seconds: number | undefined
   readonly seed: string
-  /** So many shapes are tried side by side. */
+  /** How many deployments or mutants run in parallel. */
   readonly atOnce: number
-  /** Undefined: as many as the shape has by itself. */
+  /** The number of worker processes. Undefined means the topology's default. */
   readonly workers: number | undefined
   readonly objects: readonly Kind[]
-  /** What grants wait for in shapes with replicas, one after the other. */
+  /** The `acks` settings to test on each topology that has Redis replicas. */
   readonly acks: readonly Acks[]
   readonly client: ClientName | undefined
-  /** Only faults whose names have one of these words in them; none: all. */
+  /** Selects the faults whose names contain one of these strings. An empty list selects all faults. */
   readonly faults: readonly string[]
   readonly mutant: string | undefined
-  /** Where to write the page with the results. */
+  /** The file to write the Markdown report to. */
   readonly report: string | undefined
-  /** Where to write the figures of each object. */
+  /** The file to write the per-object figures to. */
   readonly figures: string | undefined
   /** A folder in which to keep the history of each deployment. */
   readonly histories: string | undefined
@@ -40,29 +40,34 @@ const SHORT_SEED = 'holdfast'
 const ALL_CLIENTS = [...CLIENTS, ...SQL_CLIENTS, OWN_CLIENT] as const
 
 export const HELP = `usage: npm run test:safety -- [options]
-  --short              each fault of a single server, and of replicas with the default options, once (but for those
-                       that take long), and a few locks that are broken on purpose: some three minutes and a half;
-                       with --shape postgres, postgres-standby, mariadb or zookeeper that one alone, in a minute or two
-  --shape NAME         only this one of ${SHAPES.join(', ')}; may be given more than once
-  --seconds N          how long faults are made in each shape, with each of --acks (${String(USUAL_SECONDS)})
-  --at-once N          so many of these, or broken locks, side by side, which takes as much less time, and a larger machine (1)
-  --seed S             what chance begins with; the same seed draws the same faults and plans (drawn, and printed)
-  --workers N          worker processes (5, and 3 on databases and ZooKeeper)
-  --object NAME        only this one of ${KINDS.join(', ')}
-  --client NAME        only this one of ${ALL_CLIENTS.join(', ')} (all of a shape's in turn;
-                       valkey-glide not where servers tell clients addresses: sentinel, cluster;
-                       own: that of the library, on zookeeper)
-  --acks ${ACKS.join('|')}     how many replicas a grant needs: all that are connected; as by default, one if there is any;
-                       or so many, connected or not; may be given more than once (all and any, each shape with both)
-  --fault WORDS        only faults with these words in their names; may be given more than once
-  --mutant NAME        only this lock that is broken on purpose, which must be found:
-                       ${MUTANTS.map(({ name }) => name).join(', ')};
-                       none: only the locks as they are
-  --report FILE        writes the results as a page in Markdown
-  --figures FILE       the same with every overlap, and the figures of every object under every fault: some 3,000 lines
-  --histories FOLDER   keeps what every process recorded, in a subfolder for each deployment`
 
-/** Undefined: the help is asked for. @throws TypeError with one line that says what is wrong */
+  --short              inject each fault once on single and on replicas (default acks, slow faults skipped), and run
+                       a few mutants; takes about 3.5 minutes, or 1 to 2 minutes with --shape postgres,
+                       postgres-standby, mariadb or zookeeper
+  --shape NAME         topology to test (repeatable): ${SHAPES.join(', ')}
+  --seconds N          how long to inject faults for each topology and --acks value (default: ${String(USUAL_SECONDS)})
+  --at-once N          run N deployments or mutants in parallel; needs a larger machine (default: 1)
+  --seed S             random seed; the same seed selects the same faults and plans (default: random, printed)
+  --workers N          number of worker processes (default: 5, or 3 on SQL databases and ZooKeeper)
+  --object NAME        test only this kind of lock: ${KINDS.join(', ')}
+  --client NAME        use only this client: ${ALL_CLIENTS.join(', ')}
+                       (default: workers take the topology's clients in rotation; valkey-glide is not used
+                       on sentinel or cluster; own is Holdfast's built-in ZooKeeper client)
+  --acks ${ACKS.join('|')}     replicas that must acknowledge a grant (repeatable): all connected ones, any one if there
+                       is one, or that number whether connected or not (default: both all and any)
+  --fault WORDS        inject only faults whose names contain WORDS (repeatable)
+  --mutant NAME        run only this mutant (a deliberately broken lock), which the checker must detect:
+                       ${MUTANTS.map(({ name }) => name).join(', ')};
+                       none skips the mutants
+  --report FILE        write the report as Markdown; its links assume safety/report.md
+  --figures FILE       write every overlap and the figures for each object and fault (about 3,000 lines)
+  --histories FOLDER   keep the recorded histories, in one subfolder for each deployment`
+
+/**
+ * Parses the command line. Returns undefined for `--help`.
+ *
+ * @throws TypeError if an argument is invalid
+ */
 export function parseArguments(args: readonly string[]): RunOptions | undefined {
   const { values } = parseArgs({
     args: [...args],
@@ -115,7 +120,7 @@ function count(option: string, value: string | undefined, least: number): number
   if (value === undefined) return undefined
   const number = Number(value)
   if (Number.isInteger(number) && number >= least) return number
-  throw new TypeError(`--${option} must be a whole number, at least ${String(least)}, but is '${value}'`)
+  throw new TypeError(`--${option} must be an integer of at least ${String(least)}, got '${value}'`)
 }
 
 function oneOf<T extends string>(
@@ -126,5 +131,5 @@ function oneOf<T extends string>(
   if (value === undefined) return undefined
   const found = allowed.find((name) => name === value)
   if (found !== undefined) return found
-  throw new TypeError(`--${option} must be one of ${allowed.join(', ')}, but is '${value}'`)
+  throw new TypeError(`--${option} must be one of ${allowed.join(', ')}, got '${value}'`)
 }

@@ -1,4 +1,7 @@
-/** Semaphores without owners: each is used by callers of one worker, and has all of its permits in the end. */
+/**
+ * Workload and checker for semaphores without leases. Each semaphore is used by the callers of one worker, and
+ * must have all its permits back at the end.
+ */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Holdfast, Semaphore } from '../src/index.js'
 import { lossesOf } from './data-loss.js'
@@ -9,7 +12,7 @@ import type { Overlap } from './overlaps.js'
 import type { Random } from './random.js'
 import type { Story } from './story.js'
 
-/** With this the name of each of them begins. */
+/** The name prefix of these semaphores. */
 export const BARE = 'bare permits of '
 export const TOTAL = 3
 
@@ -17,12 +20,15 @@ const CALLERS = 4
 const TURNS = 3
 const WAIT_MS = 2_000
 const AGAIN_MS = 50
-/** What got no answer is undone, or done, as soon as there is a link again. */
+/** A command without a reply is completed or compensated after the client reconnects, within this time. */
 const COMPLETE_WITHIN_MS = 20_000
-/** Of a worker that is killed they go by themselves. */
+/** The TTL removes the semaphores of a killed worker. */
 const TTL_MS = 120_000
 
-/** Undefined: nobody knows whether the semaphore was begun, or how many permits it has. */
+/**
+ * Runs one round on a new semaphore. Returns undefined if it could not be initialised or its final count could
+ * not be read.
+ */
 export async function semaphoreRound(
   holdfast: Holdfast,
   name: string,
@@ -54,7 +60,7 @@ export async function semaphoreRound(
     })
   }
   const caller = async (): Promise<void> => {
-    // Whoever gets no answer goes on: what it may have taken comes back without it.
+    // A failed call is ignored: the library returns any permits that the call may have taken.
     for (let turns = 0; turns < TURNS; turns++) await turn().catch(() => undefined)
   }
   await Promise.all(Array.from({ length: CALLERS }, caller))
@@ -64,7 +70,7 @@ export async function semaphoreRound(
     : { is: 'semaphore', semaphore: name, from, most, overAt, overMs, left }
 }
 
-/** All of them, or how many there were when the time was over. */
+/** Waits for all permits to return, and resolves to the available count at that point or at the timeout. */
 async function leftIn(semaphore: Semaphore): Promise<number | undefined> {
   const endAt = now() + COMPLETE_WITHIN_MS
   for (;;) {
@@ -74,27 +80,30 @@ async function leftIn(semaphore: Semaphore): Promise<number | undefined> {
   }
 }
 
-/** The rounds in which too many permits were out. */
+/** Returns the rounds in which too many permits were in use. */
 export function bareExcesses(story: Story): Overlap[] {
   return story.semaphores.flatMap(({ semaphore: key, from, most, overAt = from, overMs }) => {
     if (most <= TOTAL) return []
-    // A round uses its permits without a pause, so all of them may have been out during a loss.
+    // A round uses its permits continuously, so all of them may have been in use during a loss.
     const cause = most <= 2 * TOTAL ? lossesOf(story, key, { from, to: overAt }).at(-1) : undefined
     return [{ key, from: overAt, to: overAt + overMs, calls: [], cause }]
   })
 }
 
-/** The limit holds and all permits come back, whatever happens to the connections, unless their server lost data. */
+/**
+ * Checks that the limit held and that all permits came back. Only data loss on the semaphore's server excuses a
+ * violation.
+ */
 export function checkBarePermits(story: Story): Finding[] {
   const exceeded = bareExcesses(story)
     .filter(({ cause }) => cause === undefined)
-    .map(({ key, from }) => ({ at: from, what: `more than ${String(TOTAL)} ${key} were out at once` }))
+    .map(({ key, from }) => ({ at: from, what: `more than ${String(TOTAL)} ${key} were in use at once` }))
   const miscounted = story.semaphores
     .filter(({ left }) => left !== TOTAL)
     .filter(({ semaphore, from, t }) => lossesOf(story, semaphore, { from, to: t }).length === 0)
     .map(({ semaphore, left, t }) => ({
       at: t,
-      what: `of ${String(TOTAL)} ${semaphore} ${String(left)} came back`,
+      what: `${String(left)} of ${String(TOTAL)} ${semaphore} were available at the end`,
     }))
   return [...exceeded, ...miscounted].map((found) => ({
     ...found,

@@ -1,16 +1,15 @@
 /**
- * What the critical sections did to a shared resource: a canary that each sets and takes out, and a value that each
- * reads and, after a pause, writes.
+ * Checks what critical sections did to the protected resource. Each section sets and removes a canary, and
+ * reads a value that it writes back after a pause.
  *
- * Both have a limit that no lock removes: a holder that is stopped between its last look at the lease and its write
- * writes late. Such writes are counted, and are no fault of the lock as long as beliefs do not overlap; to refuse
- * them is what fencing tokens are for.
+ * No lock can stop a holder that is paused between its last lease check and its write from writing late. Such
+ * writes are counted but are not findings; rejecting them is the job of fencing tokens.
  */
 import { isExcused } from './excuses.js'
 import type { Finding } from './findings.js'
 import { belief, type Hold, type Story } from './story.js'
 
-/** Somebody else sat there for the whole time of a look, and believed in the lock meanwhile. */
+/** Reports holders that found another active holder's canary on entry, or whose own canary was gone on exit. */
 export function checkCanary(story: Story): Finding[] {
   return story.holds.flatMap((hold) => [...intruded(story, hold), ...disturbed(story, hold)])
 }
@@ -18,15 +17,15 @@ export function checkCanary(story: Story): Finding[] {
 function intruded(story: Story, hold: Hold): Finding[] {
   const { entered } = hold
   if (entered?.found == null || entered.found === hold.call) return []
-  // One that was stopped between its grant and its entering comes late, like a late write.
+  // A holder that was paused between its grant and its entry enters late, which is treated like a late write.
   if (belief(hold).to <= entered.to || isExcused(story, hold, entered)) return []
   const other = story.of(hold.lock).find((candidate) => {
     const { from, to } = belief(candidate)
     return candidate.call === entered.found && from < entered.from && to > entered.to
   })
-  // A canary of a holder that was killed, or that lost the lease, may still sit there.
+  // The canary of a holder that was killed or lost its lease may still be set.
   if (other === undefined || isExcused(story, other, entered)) return []
-  const what = `call ${hold.call} entered while ${other.call} was inside and believed in it`
+  const what = `call ${hold.call} entered the critical section while ${other.call} was inside and held the lock`
   return [{ check: 'canary', lock: hold.lock, at: entered.from, what, calls: [hold.call, other.call] }]
 }
 
@@ -35,11 +34,14 @@ function disturbed(story: Story, hold: Hold): Finding[] {
   if (left === undefined || left.intact || belief(hold).to <= left.to) return []
   if (isExcused(story, hold, { from: hold.grantedAt, to: left.to })) return []
   if (story.of(hold.lock).some((other) => other !== hold && isStray(story, other, hold))) return []
-  const what = `call ${hold.call} believed in it to the end, but its canary was gone`
+  const what = `call ${hold.call} held the lock throughout, but its canary was gone`
   return [{ check: 'canary', lock: hold.lock, at: left.from, what, calls: [hold.call] }]
 }
 
-/** Came in while the holder was there, but when its own lease was over, or taken by force and not yet known to be. */
+/**
+ * Whether `other` entered during the holder's section, after its own lease had ended or had been removed by a
+ * fault.
+ */
 function isStray(story: Story, other: Hold, { entered: since, left: until }: Hold): boolean {
   const { entered } = other
   if (entered === undefined || since === undefined || until === undefined) return false
@@ -47,15 +49,15 @@ function isStray(story: Story, other: Hold, { entered: since, left: until }: Hol
   return belief(other).to <= entered.to || isExcused(story, other, entered)
 }
 
-/** Writes, and what became of them. */
+/** Counts of writes to the protected resource, by outcome. */
 export interface Writes {
-  /** Acknowledged while the writer believed in the lock. */
+  /** Writes acknowledged while the writer believed that it held the lock. */
   readonly inTime: number
-  /** Sent in time (`assertHeld` passed), but acknowledged later, or never. */
+  /** Writes sent after `assertHeld` passed, but acknowledged after the lease ended or never. */
   readonly late: number
-  /** Updates that a late write or its like has covered. */
+  /** Updates overwritten by a write that had not read them. */
   readonly coveredByLate: number
-  /** By a fence. */
+  /** Writes rejected by a fence. */
   readonly refused: number
 }
 
@@ -70,7 +72,7 @@ export function writesOf(story: Story, holds: readonly Hold[]): Writes {
   }
 }
 
-/** Those whose updates are lost: the next write was made on top of the same one as theirs. */
+/** Returns the holds whose update was lost, because a later write was based on the same read value. */
 export function lostUpdates(holds: readonly Hold[]): readonly Hold[] {
   const writers = holds.filter(({ writeAt, stale }) => writeAt !== undefined && !stale)
   return byBase(writers).flatMap((group) =>
@@ -78,7 +80,7 @@ export function lostUpdates(holds: readonly Hold[]): readonly Hold[] {
   )
 }
 
-/** Two writes on top of the same one: one of the two updates is lost. */
+/** Reports lost updates: two timely writes that were based on the same read value. */
 export function checkUpdates(story: Story): Finding[] {
   return story.singles.flatMap((lock) => {
     const inTime = story.of(lock).filter((hold) => hold.writeAt !== undefined && isInTime(story, hold))
@@ -89,7 +91,7 @@ export function checkUpdates(story: Story): Finding[] {
         lock,
         calls: group.map(({ call }) => call),
         at: Math.max(...group.map(({ writeAt = 0 }) => writeAt)),
-        what: `calls ${group.map(({ call }) => call).join(' and ')} wrote on top of the same update`,
+        what: `lost update: calls ${group.map(({ call }) => call).join(' and ')} both wrote after reading the same value`,
       }))
   })
 }
@@ -99,7 +101,7 @@ function isInTime(story: Story, hold: Hold): boolean {
   return to !== undefined && to <= belief(hold).to && !isExcused(story, hold, { from, to })
 }
 
-/** By what they were written on top of. */
+/** Groups writers by the lock and the value that they read before writing. */
 export function byBase(writers: readonly Hold[]): readonly (readonly Hold[])[] {
   const groups = new Map<string, Hold[]>()
   for (const hold of writers) {

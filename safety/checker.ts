@@ -1,4 +1,4 @@
-/** Judges a history. Pure: nothing but what the processes wrote down comes in. */
+/** The checker: pure functions from a recorded history to findings. */
 import { checkBarePermits } from './bare-permits.js'
 import { checkCanary, checkUpdates } from './canary.js'
 import { checkConfirmations } from './confirmations.js'
@@ -17,14 +17,14 @@ import type { Story } from './story.js'
 import { boundedOf, seenOf, type Kind } from './things.js'
 import { checkCounts, checkExits, checkGhosts, checkRemains } from './tidiness.js'
 
-/** A run in which hardly anything happened proves nothing. */
+/** The minimum number of operations for each workload. A run with fewer proves nothing. */
 const LEAST_SECTIONS = 20
-/** How much of the history is shown around a finding. */
+/** How much of the history is printed around a finding. */
 const BEFORE_MS = 1_500
 const AFTER_MS = 100
 const SHOWN_MOVES = 40
 
-/** What can be judged while the run is going on. */
+/** The checks that are valid on an incomplete history. */
 const AT_ANY_TIME: Readonly<Partial<Record<Check, (story: Story) => Finding[]>>> = {
   overlap: checkOverlap,
   server: checkServer,
@@ -73,17 +73,17 @@ const AT_THE_END: Readonly<Record<Check, (story: Story) => Finding[]>> = {
   coverage: checkCoverage,
 }
 
-/** Every finding of a history that is not complete yet. */
+/** Returns the findings in a history that is still being recorded. */
 export function judgeSoFar(story: Story): Finding[] {
   return Object.values(AT_ANY_TIME).flatMap((check) => check(story))
 }
 
-/** Every finding of a complete history. */
+/** Returns the findings in a complete history. */
 export function judge(story: Story): Finding[] {
   return Object.values(AT_THE_END).flatMap((check) => check(story))
 }
 
-/** The checks that have nothing to judge in a run with these terms. */
+/** Returns the checks that do not apply to a run with this configuration. */
 export function inapplicable({ locks, acks, bare = true, counts = true }: Terms): Check[] {
   const has = (kind: Kind): boolean => locks.some((lock) => lock.kind === kind)
   const polled = seenOf(locks).length > 0
@@ -101,20 +101,20 @@ export function inapplicable({ locks, acks, bare = true, counts = true }: Terms)
   return (Object.keys(applies) as Check[]).filter((check) => applies[check] === false)
 }
 
-/** Whether there is enough to judge. */
+/** Reports workloads that ran too rarely for the other checks to be meaningful. */
 export function checkCoverage(story: Story): Finding[] {
   const tooFew = (count: number, what: string, lock?: string): Finding[] =>
     count < LEAST_SECTIONS
-      ? [{ check: 'coverage', lock, at: story.end, calls: [], what: `${what} ${String(count)} times only` }]
+      ? [{ check: 'coverage', lock, at: story.end, calls: [], what: `${what} only ${String(count)} times` }]
       : []
   const { bare = true } = story.terms
   return [
-    ...story.terms.locks.flatMap(({ name }) => tooFew(story.of(name).length, 'it was held', name)),
+    ...story.terms.locks.flatMap(({ name }) => tooFew(story.of(name).length, 'the lock was held', name)),
     ...tooFew(story.latches.length, 'a latch was counted down'),
-    ...(bare ? tooFew(story.semaphores.length, 'bare permits were used up to the end') : []),
-    ...tooFew(story.handOvers.length, 'a lock was handed on'),
-    ...(bare ? tooFew(sizeOf(story.uses), 'permits were shared by all workers') : []),
-    ...tooFew(sizeOf(story.counted), 'a latch of all workers was counted down'),
+    ...(bare ? tooFew(story.semaphores.length, 'an unleased semaphore completed a round') : []),
+    ...tooFew(story.handOvers.length, 'a lock was handed over'),
+    ...(bare ? tooFew(sizeOf(story.uses), 'a shared semaphore was used') : []),
+    ...tooFew(sizeOf(story.counted), 'a shared latch was counted down'),
   ]
 }
 
@@ -122,11 +122,11 @@ function sizeOf(lists: ReadonlyMap<string, readonly unknown[]>): number {
   return [...lists.values()].reduce((sum, { length }) => sum + length, 0)
 }
 
-/** What happened to everybody, and to the lock by the hand of others. */
+/** Fault and process events, which every excerpt includes. */
 const EVENTS: ReadonlySet<Entry['is']> = new Set(['fault', 'heal', 'gone', 'forced', 'wiped', 'rolled-back'])
 const MOVES: ReadonlySet<Entry['is']> = new Set(['granted', 'lost', 'release', 'released', 'seen'])
 
-/** All that the calls of a finding did, and what happened meanwhile; what is told again without news is left out. */
+/** Returns the events of a finding's calls and the surrounding events, without repeated snapshots and deadlines. */
 export function excerpt(story: Story, { lock, at, calls }: Finding): Entry[] {
   const news = story.entries.filter(newsFilter())
   const own = news.filter((entry) => 'call' in entry && calls.includes(entry.call))
@@ -139,7 +139,7 @@ export function excerpt(story: Story, { lock, at, calls }: Finding): Entry[] {
   return news.filter((entry) => shown.has(entry))
 }
 
-/** Passes looks with another owner than before, and deadlines that have moved. */
+/** Returns a filter that drops snapshots and deadlines that have not changed since the previous one. */
 function newsFilter(): (entry: Entry) => boolean {
   const shown = new Map<string, string>()
   const deadlines = new Map<string, number>()

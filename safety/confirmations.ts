@@ -1,14 +1,18 @@
-/** How many replicas had a grant when its caller got it, by what the worker was answered on its own links. */
+/**
+ * Determines how many replicas had acknowledged a grant when its caller received it, from the replies on the
+ * worker's connections.
+ */
 import type { Finding } from './findings.js'
 import type { Answer, Count, Hold, Story } from './story.js'
 
 /**
- * A number: so many have confirmed it, and that is what the option asks for. `alone`: nobody was asked, and nobody had
- * to be, since the primary had said that no replica is in step. `short`: it should not have been granted.
+ * The replication status of a grant. A number is how many replicas acknowledged it, when that satisfies `acks`.
+ * `alone` means that no acknowledgement was required, because the primary had reported no replica in sync.
+ * `short` means that too few acknowledged it, so it should not have been granted.
  */
 export type Confirmation = number | 'alone' | 'short'
 
-/** A count is believed for a second after it was heard, and an answer that comes later than three is not heard any more. */
+/** A worker caches a replica count for one second, and the reply that carries the count may take up to three. */
 const BELIEVED_MS = 4_000
 
 export function confirmationOf(story: Story, hold: Hold): Confirmation {
@@ -16,32 +20,35 @@ export function confirmationOf(story: Story, hold: Hold): Confirmation {
   const answer = answerTo(story, hold)
   const least = leastFor(story, hold)
   if (answer === undefined) return least === 0 ? 'alone' : 'short'
-  // Several calls share a WAIT, which asks for as many as the most demanding of them.
+  // Several calls share one WAIT, which requests the highest count that any of them needs.
   const { acks = 0 } = answer
   if (acks >= Math.max(1, least)) return acks
-  // Asked for once more under the same owner, when it had turned out that there was nobody to wait for.
+  // The library retries under the same owner once it learns that there is no replica to wait for.
   return least === 0 && knowsOfNone(story, hold) ? 'alone' : 'short'
 }
 
-/** By the last word of at least one primary. */
+/** Whether the latest reply of at least one primary reported no replica in sync. */
 function knowsOfNone(story: Story, hold: Hold): boolean {
   const last = new Map(countsOf(story, hold).map(({ way, inStep }) => [way, inStep]))
   return [...last.values()].includes(0)
 }
 
-/** The last one to its owner, or to one of its permits, that came before it was told. */
+/** Returns the last WAIT reply for the hold's owner or first permit that arrived before the grant. */
 function answerTo({ answers }: Story, { owner, fields, grantedAt }: Hold): Answer | undefined {
   const all = answers.get(owner) ?? answers.get(fields[0] ?? '')
   return all?.filter(({ at }) => at <= grantedAt).at(-1)
 }
 
-/** Of several counts that the worker may have gone by it is the lowest. */
+/**
+ * Returns the acknowledgements that the grant needed, using the lowest replica count that the worker may have
+ * cached.
+ */
 function leastFor(story: Story, hold: Hold): number {
   const { acks } = story.terms
   if (typeof acks === 'number') return acks
   const told = countsOf(story, hold)
   const recent = told.filter(({ at }) => at >= hold.attempt.invokedAt - BELIEVED_MS)
-  // Where nobody answers, the last word stands.
+  // If the primary has not replied recently, its last count still applies.
   const least = Math.min(...(recent.length > 0 ? recent : told.slice(-1)).map(({ inStep }) => inStep))
   return acks === 'any' ? Math.min(1, least) : least
 }
@@ -50,7 +57,10 @@ function countsOf({ counts }: Story, { process, grantedAt }: Hold): Count[] {
   return (counts.get(process.split('.')[0] ?? '') ?? []).filter(({ at }) => at <= grantedAt)
 }
 
-/** Who enters once more, or is handed a lock by another caller, has what was confirmed before. */
+/**
+ * Reports grants with too few acknowledgements. Re-entries and local hand-overs rely on the owner's first
+ * grant.
+ */
 export function checkConfirmations(story: Story): Finding[] {
   const known = new Set<Hold['tenure']>()
   return story.holds.flatMap((hold) => {
@@ -60,7 +70,7 @@ export function checkConfirmations(story: Story): Finding[] {
     const answer = answerTo(story, hold)
     if (answer === undefined && story.terms.redirects === true) return []
     const { call, lock, grantedAt: at } = hold
-    const what = `call ${call} was granted it, although WAIT ${saidBy(answer)}`
+    const what = `call ${call} was granted the lock although WAIT ${saidBy(answer)}`
     return [{ check: 'confirmed' as const, lock, at, what, calls: [call] }]
   })
 }
@@ -69,6 +79,6 @@ function saidBy(answer: Answer | undefined): string {
   if (answer === undefined) return 'was not sent'
   const { asked, acks } = answer
   return acks === undefined
-    ? 'was broken off'
-    : `found ${String(acks)} replicas and was to find ${String(asked)}`
+    ? 'failed with an error'
+    : `was acknowledged by ${String(acks)} of ${String(asked)} replicas`
 }

@@ -1,4 +1,4 @@
-/** The clients of a worker. All of them reconnect quickly and for ever; the rest is as by default. */
+/** Creates a worker's clients. They reconnect quickly and indefinitely, and otherwise use their defaults. */
 import { Cluster, Redis } from 'ioredis'
 import { createClient, createCluster, createSentinel } from 'redis'
 import { createPool } from 'mysql2'
@@ -13,12 +13,12 @@ export interface Connection {
 
 const HOST = '127.0.0.1'
 
-/** What a client of the user's is for. */
+/** An endpoint that is reached through a user-supplied client. */
 export type ClientEntry = Exclude<Entry, { readonly kind: 'address' }>
 
 type RedisEntry = Exclude<Entry, { readonly kind: 'database' | 'address' }>
 
-/** Resolves when it is connected. Whoever works on a database reaches other servers by ioredis. */
+/** Connects a client. Workers with a SQL client use ioredis for the Redis members of a red lock. */
 export function connect(client: ClientName, entry: ClientEntry): Promise<Connection> {
   if (entry.kind === 'database') return Promise.resolve(poolOf(client, entry.url))
   switch (client) {
@@ -31,7 +31,7 @@ export function connect(client: ClientName, entry: ClientEntry): Promise<Connect
   }
 }
 
-/** Holdfast has connections of its own, with the settings of these. */
+/** Holdfast opens its own connections with the settings of this pool. */
 function poolOf(client: ClientName, url: string): Connection {
   switch (client) {
     case 'pg': {
@@ -52,7 +52,7 @@ function poolOf(client: ClientName, url: string): Connection {
       }
     }
     default:
-      throw new Error(`${client} is not for databases`)
+      throw new Error(`${client} is not a SQL client`)
   }
 }
 
@@ -60,7 +60,7 @@ async function connectIoredis(entry: RedisEntry): Promise<Connection> {
   const client = ioredis(entry)
   let closing = false
   client.on('error', () => undefined)
-  // With its detector of switches it may end by itself.
+  // With `failoverDetector`, ioredis may end the connection for good.
   client.on('end', () => {
     if (!closing) client.connect().catch(() => undefined)
   })
@@ -75,15 +75,15 @@ async function connectIoredis(entry: RedisEntry): Promise<Connection> {
 }
 
 function ioredis(entry: RedisEntry): Redis | Cluster {
-  // By itself it waits for as long as a server that reads its data thinks it will take, which may be many seconds more.
+  // By default ioredis waits for a loading server's own estimate, which can be many seconds too long.
   const loading = { maxLoadingRetryTime: 100 }
   const usual = { retryStrategy: reconnectAfter, lazyConnect: true, ...loading }
   switch (entry.kind) {
     case 'server':
       return new Redis({ port: entry.port, host: HOST, ...usual })
     case 'sentinel':
-      // Without the detector it would stay with a primary that was replaced, and without a strategy of its own that one
-      // hears nothing more when the Sentinels were restarted.
+      // Without `failoverDetector`, ioredis stays on a replaced primary. Without `sentinelReconnectStrategy`,
+      // the detector stops receiving events after the Sentinels restart.
       return new Redis({
         ...{ sentinels: addresses(entry.ports), name: entry.name, natMap: entry.map, ...usual },
         ...{
@@ -129,10 +129,11 @@ function nodeRedis(entry: RedisEntry) {
   }
 }
 
-/** It has no map of addresses, so that in other shapes than those of one address it would pass by the proxies. */
+/** valkey-glide has no address map, so with Sentinels or a cluster it would bypass the proxies. */
 async function connectGlide(entry: RedisEntry): Promise<Connection> {
-  if (entry.kind !== 'server') throw new Error('valkey-glide cannot be led to the proxies')
-  // Loaded here, since its library is large.
+  if (entry.kind !== 'server')
+    throw new Error('valkey-glide cannot be routed through the proxies in this topology')
+  // Imported lazily because its native library is large.
   const { GlideClient } = await import('../test/support/glide.js')
   const client = await GlideClient.createClient({
     addresses: addresses([entry.port]),

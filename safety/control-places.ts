@@ -1,4 +1,4 @@
-/** The coordinator's own way to ZooKeeper: past all proxies, in a session of its own. */
+/** The coordinator's admin client for ZooKeeper. It has its own session and bypasses the proxies. */
 import type { QueueNode } from '../src/stores/zookeeper/sequential/adapter.js'
 import { decodeCounter } from '../src/stores/zookeeper/sequential/counter-data.js'
 import { holdersAndWaiters } from '../src/engine/model/sequence-queue.js'
@@ -15,7 +15,7 @@ import type { Thing } from './things.js'
 
 const insist = insisting(20_000)
 const SESSION_MS = 30_000
-/** A place has no time of its own. */
+/** Queue nodes have no TTL. */
 const FOREVER_MS = -1
 
 interface Server {
@@ -47,13 +47,14 @@ export class PlacesControl implements Overseer {
     })
   }
 
-  /** It opens a session whenever it needs one. */
+  /** Does nothing: a session is opened on demand. */
   revive(): Promise<void> {
     return Promise.resolve()
   }
 
   async look(thing: Thing): Promise<View> {
-    // A leader that was stopped, and goes on, answers reads and `sync` until it hears that there is another. It commits nothing.
+    // A resumed leader answers reads and `sync` until it learns of its successor, but cannot commit this
+    // transaction.
     const { session } = await this.#open()
     await ignoreCodes('NoNode', session.multi([{ op: 'check', path: '/' }]))
     const { holding, waiting } = await this.#find(thing)
@@ -63,7 +64,7 @@ export class PlacesControl implements Overseer {
   }
 
   takeAway(thing: Thing): Promise<readonly string[]> {
-    // What got no answer may have been done: then it was done to these.
+    // An attempt without a reply may have succeeded, so collect the holders of all attempts.
     const fields = new Set<string>()
     return insist(async () => {
       const { holders } = await this.look(thing)
@@ -72,19 +73,19 @@ export class PlacesControl implements Overseer {
       const { holding } = await this.#find(thing)
       for (const place of holding) {
         const [field] = thing.kind === 'permits' ? [place.id] : await this.#fieldsOf([place])
-        // Who came since then is left alone.
+        // Keep the nodes of holders that arrived after the snapshot.
         if (field !== undefined && fields.has(field)) await line.deleteNode(place)
       }
       return [...fields]
     })
   }
 
-  /** Connections are cut by the proxies. */
+  /** Does nothing: on ZooKeeper the proxies cut connections. */
   killLinks(): Promise<void> {
     return Promise.resolve()
   }
 
-  /** Whatever is under a name, by what it would be called on Redis: one rule judges both. */
+  /** Lists the remaining znodes as if they were Redis keys, so that one leftover check serves all stores. */
   async keys(): Promise<RemainingKey[]> {
     return insist(async () => {
       const { line } = await this.#open()
@@ -108,7 +109,7 @@ export class PlacesControl implements Overseer {
     })
   }
 
-  /** What is watched ends with its session. */
+  /** Always empty: watches end with their session. */
   channels(): Promise<readonly string[]> {
     return Promise.resolve([])
   }
@@ -118,7 +119,10 @@ export class PlacesControl implements Overseer {
     await opened?.line.close()
   }
 
-  /** Of permits that were added at once, only the first have them, and the others are taken back. */
+  /**
+   * Splits a lock's nodes into holders and waiters. Concurrent permit requests may exceed the limit briefly;
+   * only the first ones count.
+   */
   async #find({
     kind,
     name,
@@ -132,7 +136,7 @@ export class PlacesControl implements Overseer {
     return holdersAndWaiters((await line.listQueue(name, true)).nodes)
   }
 
-  /** As the checks know them. Those whose places have ended meanwhile are left out. */
+  /** Returns the nodes' owners as holder fields, skipping nodes that have been deleted since they were listed. */
   async #fieldsOf(places: readonly QueueNode[]): Promise<readonly string[]> {
     const { line } = await this.#open()
     const owners = await Promise.all(places.map((place) => line.readOwner(place)))

@@ -1,4 +1,4 @@
-/** The coordinator's own way to a database: past all proxies, with a connection of its own. */
+/** The coordinator's admin client for a SQL database. It has its own connection and bypasses the proxies. */
 import { systemClock } from '../src/util/clock.js'
 import { newDelivery } from '../src/engine/engine.js'
 import { withoutExpired, withoutValue, ttlOf, type KeyState } from '../src/engine/model/state.js'
@@ -27,7 +27,7 @@ const insist = insisting(10_000)
 const LOOK_WITHIN_MS = 1_000
 const ALL_NAMES = 'SELECT name FROM holdfast_locks'
 
-/** Those of one type, but for our own. Who listens has nothing else to do. */
+/** SQL that ends all other connections of one type. Listening connections run nothing but LISTEN and UNLISTEN. */
 const LINKS = {
   postgres: {
     normal: `SELECT pg_terminate_backend(pid) FROM pg_stat_activity
@@ -42,7 +42,7 @@ const LINKS = {
   },
 } as const
 
-/** A row at one moment, with what it says then. */
+/** The decoded state of a lock's row at the database time `nowMs`. */
 interface Found {
   readonly state: KeyState
   readonly reservation: KeyState['reservation']
@@ -65,7 +65,7 @@ export class TableControl implements Overseer {
     })
     this.#dialect =
       driver.dialect === 'postgres' ? postgresDialect('"holdfast_locks"') : mysqlDialect('`holdfast_locks`')
-    // The workers make it.
+    // The workers create the table.
     this.#table = new Table(this.#connections, driver, {
       table: { name: 'holdfast_locks' },
       createTable: false,
@@ -80,7 +80,7 @@ export class TableControl implements Overseer {
     return told.includes('MariaDB') ? `MariaDB ${told.split('-')[0] ?? ''}` : `MySQL ${told}`
   }
 
-  /** It opens a connection whenever it needs one. */
+  /** Does nothing: a connection is opened on demand. */
   revive(): Promise<void> {
     return Promise.resolve()
   }
@@ -90,9 +90,9 @@ export class TableControl implements Overseer {
     return { holders: holdersIn(state, nowMs), queue: state.fair?.owners ?? [] }
   }
 
-  /** The value goes, and what is beside it stays: queues, tokens, tombstones. Permits are given back. */
+  /** Removes the holders from the row and returns permits to the semaphore. Queues, tokens and tombstones stay. */
   takeAway({ name }: Thing): Promise<readonly string[]> {
-    // A write that got no answer may have been done: then it was done to these.
+    // A write without a reply may have succeeded, so collect the holders of all attempts.
     const fields = new Set<string>()
     return insist(async () => {
       for (;;) {
@@ -116,11 +116,14 @@ export class TableControl implements Overseer {
     const { rows } = await insist(() => this.#connections.run({ text, values: [] }))
     if (this.#kind === 'postgres') return
     for (const [kill] of rows)
-      // It may have ended by itself.
+      // The connection may have closed in the meantime.
       await this.#connections.run({ text: String(kill), values: [] }).catch(() => undefined)
   }
 
-  /** The parts of all rows that say something, by the names that they have as keys on Redis: one rule judges both. */
+  /**
+   * Lists the unexpired parts of all rows under their Redis key names, so that one leftover check serves all
+   * stores.
+   */
   async keys(locks: readonly Thing[]): Promise<RemainingKey[]> {
     const kinds = new Map(locks.map(({ name, kind }) => [name, kind]))
     // The library's own listing leaves out rows that nobody holds, and those can have leftovers too.
@@ -134,7 +137,7 @@ export class TableControl implements Overseer {
     return found
   }
 
-  /** Nobody listens without a connection, and those ended with their processes. */
+  /** Always empty: subscriptions end with the workers' connections. */
   channels(): Promise<readonly string[]> {
     return Promise.resolve([])
   }
@@ -158,7 +161,7 @@ export class TableControl implements Overseer {
   }
 }
 
-/** A reader without its first hold counts as nobody. */
+/** Returns the holders in a row. A reader whose first hold has expired gets the count 0. */
 function holdersIn({ value, permits, holds }: KeyState, nowMs: number): Holder[] {
   const out = [...(permits ?? [])].filter(([, endMs]) => endMs > nowMs)
   if (out.length > 0) return out.map(([field]) => ({ field, count: 1 }))

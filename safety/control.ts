@@ -1,4 +1,4 @@
-/** The coordinator's own way to a server: past all proxies, and established anew after a restart. */
+/** The coordinator's admin client for a Redis server. It bypasses the proxies and reconnects after a restart. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Link } from '../test/support/link.js'
 import type { Value } from '../test/support/resp.js'
@@ -7,7 +7,7 @@ import { now } from './journal.js'
 import type { LinkType, Overseer } from './shape.js'
 import type { Thing } from './things.js'
 
-/** Ids as users see them. */
+/** A Lua function that returns the unexpired permit IDs, both hex-encoded and raw. */
 const IDS = `
 local function ids()
   local time = redis.call('time')
@@ -20,7 +20,7 @@ local function ids()
   return hex, found
 end`
 
-/** Removes a lock's key whatever it is, and tells whose it was; permits are given back. */
+/** A script that removes a lock of any kind, or returns a semaphore's permits, and replies with the holders. */
 const TAKE_AWAY = `${IDS}
 local kind = redis.call('type', KEYS[1]).ok
 local fields = {}
@@ -36,7 +36,10 @@ elseif kind == 'string' then fields = {redis.call('get', KEYS[1])} end
 redis.call('del', KEYS[1])
 return fields`
 
-/** A script. Fields and counts in turn, and the queue behind the empty text. A reader without its first hold counts as nobody. */
+/**
+ * A script that replies with field and count pairs, then for a fair lock an empty string and the queue. A
+ * reader whose first hold has expired gets the count 0.
+ */
 export const LOOK = `${IDS}
 local kind = redis.call('type', KEYS[1]).ok
 local told = {}
@@ -71,7 +74,7 @@ const AGAIN_MS = 50
 
 type Command = readonly (string | number)[]
 
-/** What a look has shown. */
+/** The holders and queued waiters of a lock, as stored on the server. */
 export interface View {
   readonly holders: readonly Holder[]
   readonly queue: readonly string[]
@@ -82,13 +85,13 @@ export class Control implements Overseer {
   readonly #limitMs: number | undefined
   #link: Promise<Link> | undefined
 
-  /** `limitMs`: how long an answer is waited for; undefined: as long as it takes. */
+  /** `timeoutMs` limits the wait for each reply. Undefined means no limit. */
   constructor(port: number, limitMs?: number) {
     this.port = port
     this.#limitMs = limitMs
   }
 
-  /** Rejects when the server is down, or silent; the next command tries again. */
+  /** Sends a command. Rejects if the server is down or times out; the next command reconnects. */
   send(...command: Command): Promise<Value> {
     return this.#ask(command, this.#limitMs)
   }
@@ -96,7 +99,7 @@ export class Control implements Overseer {
   async #ask(command: Command, limit: number | undefined): Promise<Value> {
     const opening = (this.#link ??= Link.open(this.port))
     let late: NodeJS.Immediate | undefined
-    // An answer that came while this process was busy is there, and has only to be read first.
+    // A reply may have arrived while this process was busy, so let pending I/O run before timing out.
     const judge = (): void => {
       late = setImmediate(() => {
         this.#drop(opening)
@@ -114,7 +117,10 @@ export class Control implements Overseer {
     }
   }
 
-  /** Sends what may be done twice until it is answered: Sentinels end the links of one that they demote, ours too. */
+  /**
+   * Retries an idempotent command until it gets a reply. Sentinels close all connections of a server that they
+   * demote.
+   */
   insist(...command: Command): Promise<Value> {
     return this.#persist(command, this.#limitMs)
   }
@@ -126,7 +132,7 @@ export class Control implements Overseer {
         return await this.#ask(command, limit)
       } catch (error) {
         if (now() >= endAt) {
-          const what = `${String(this.port)} gave no answer to ${String(command[0])} (${String(error)})`
+          const what = `${String(this.port)} did not reply to ${String(command[0])} (${String(error)})`
           throw new Error(`the server on port ${what}`, { cause: error })
         }
         await sleep(AGAIN_MS)
@@ -162,7 +168,7 @@ export class Control implements Overseer {
     try {
       return texts(await this.send(...words))
     } catch {
-      // It may have been done: then it was done to those who were there before.
+      // The script may have run, so also report the holders that were seen before it.
       return [...holders.map(({ field }) => field), ...texts(await this.insist(...words))]
     }
   }
@@ -178,7 +184,7 @@ export class Control implements Overseer {
     }
   }
 
-  /** There may be tens of thousands, which takes its time. */
+  /** Lists all keys. There can be tens of thousands, so this uses a longer timeout. */
   async keys(locks: readonly Thing[]): Promise<RemainingKey[]> {
     const semaphores = locks.filter(({ kind }) => kind === 'permits').map(({ name }) => name)
     const words = texts(await this.#persist(['EVAL', LIST, 0, ...semaphores], INSIST_MS))
@@ -187,7 +193,7 @@ export class Control implements Overseer {
     )
   }
 
-  /** But for the Sentinels' own. */
+  /** Lists the subscribed channels, except those of the Sentinels. */
   async channels(): Promise<readonly string[]> {
     const plain = texts(await this.insist('PUBSUB', 'CHANNELS'))
     const sharded = texts(await this.insist('PUBSUB', 'SHARDCHANNELS'))
@@ -209,12 +215,12 @@ export class Control implements Overseer {
   }
 }
 
-/** Those that are servers of Redis. */
+/** Returns the admin clients that are connected to Redis servers. */
 export function controlsIn(overseers: readonly Overseer[]): readonly Control[] {
   return overseers.filter((overseer) => overseer instanceof Control)
 }
 
-/** What a look answers. */
+/** Parses the reply of `SNAPSHOT_SCRIPT`. */
 export function viewOf(reply: Value): View {
   const words = texts(reply)
   const end = words.indexOf('')
@@ -225,12 +231,12 @@ export function viewOf(reply: Value): View {
   }
 }
 
-/** Keys and arguments of a look. */
+/** Returns the key count, keys and arguments for `SNAPSHOT_SCRIPT`. */
 export function wordsOf({ name, kind }: Thing): (string | number)[] {
   return [3, name, `{${name}}:timeout`, `redisson_lock_queue:{${name}}`, kind, `{${name}}`]
 }
 
-/** A list of words. */
+/** Converts an array reply to strings. Any other reply gives an empty list. */
 export function texts(value: Value): string[] {
   return Array.isArray(value) ? value.map(String) : []
 }

@@ -1,33 +1,33 @@
-/** Replicas that take a whole new copy of their primary's data, slowly, as where there is much of it. */
+/** Forces slow full resynchronisations of Redis replicas, as with a large data set. */
 import { eventually } from '../test/support/eventually.js'
 import type { RedisServer } from '../test/support/server.js'
 
-/** Longer than any lease may keep a lock closed: whoever waits for such replicas is seen to. */
+/** Longer than any lease, so a grant that wrongly waits for a syncing replica fails the `regrant` check. */
 const COPY_MS = 8_000
 const COPIED_WITHIN_MS = 90_000
 
-/** Resolves when none of its replicas is in step any more. They get their copies together. */
+/** Forces all replicas into one full sync. Resolves when none of them is online. */
 export async function copyAnew(primary: RedisServer): Promise<void> {
   await slowCopies(primary)
-  // What they know of the past is of no use to them then.
+  // A new replication ID rules out a partial sync.
   await primary.send('DEBUG', 'CHANGE-REPL-ID')
   await primary.send('CLIENT', 'KILL', 'TYPE', 'replica')
   const begun = async (): Promise<boolean> => {
     const info = String(await primary.send('INFO', 'replication'))
     return /state=(?!online)/.test(info) && !info.includes('state=online')
   }
-  await eventually(begun, 'replicas that take a copy')
+  await eventually(begun, 'the replicas to start a full sync')
 }
 
-/** Resolves when so many replicas are in step again. */
+/** Waits until `replicas` replicas are online again, then restores the normal sync speed. */
 export async function copied(primary: RedisServer, replicas: number): Promise<void> {
   const inStep = async (): Promise<boolean> =>
     String(await primary.send('INFO', 'replication')).split('state=online').length > replicas
-  await eventually(inStep, 'replicas with a whole copy', COPIED_WITHIN_MS)
+  await eventually(inStep, 'the replicas to finish their full sync', COPIED_WITHIN_MS)
   await quickCopies(primary)
 }
 
-/** Whoever asks a primary for a copy from now on has it after some seconds. */
+/** Configures a primary so that each later full sync takes about `FULL_SYNC_MS`. */
 export async function slowCopies(primary: RedisServer): Promise<void> {
   const keys = Math.max(1, Number(await primary.send('DBSIZE')))
   await primary.send('CONFIG', 'SET', 'repl-diskless-sync-delay', 1)
@@ -47,5 +47,5 @@ async function caughtUp(primary: RedisServer): Promise<void> {
   const written = Number(/^master_repl_offset:(\d+)/m.exec(await info())?.[1])
   const confirmed = async (): Promise<boolean> =>
     [...(await info()).matchAll(/,offset=(\d+)/g)].every(([, offset]) => Number(offset) >= written)
-  await eventually(confirmed, 'replicas that have caught up', COPIED_WITHIN_MS)
+  await eventually(confirmed, 'the replicas to catch up', COPIED_WITHIN_MS)
 }

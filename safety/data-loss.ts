@@ -10,8 +10,8 @@ export interface DataLoss extends Span {
 }
 
 /**
- * The losses that can have hit `key`, earliest first. `span` runs from the first use of the key to the violation.
- * Force is never among them: it removes one named lock.
+ * Returns the losses that can have hit `key`, earliest first. `span` runs from the first use of the key to the
+ * violation. A forced release is never among them, because it removes only one named lock.
  */
 export function lossesOf(story: Story, key: string, span: Span): DataLoss[] {
   const wipes = story

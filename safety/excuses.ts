@@ -1,7 +1,7 @@
 /**
- * When an injected fault explains that a holder believes in a lock which the server no longer has for it. An excuse
- * needs a loss that hit the holder's key, starts when the key can first be missing, and ends when the holder must
- * have noticed. `docs/guarantees.md` states the same limits for users.
+ * Decides when an injected fault explains why a holder believes that it has a lock which the server no longer
+ * records. Such an excuse needs a loss that hit the holder's key. It starts when the key can first be missing,
+ * and ends when the holder must have noticed. `docs/guarantees.md` states the same limits for users.
  */
 import { confirmationOf } from './confirmations.js'
 import { afterRunning, meets, type Span } from './intervals.js'
@@ -24,7 +24,7 @@ const RECONNECT_MS = 1_000
 
 const cache = new WeakMap<Hold, readonly Excuse[]>()
 
-/** Every excuse of a hold. */
+/** Returns all spans in which an injected fault excuses this hold. */
 export function excusesOf(story: Story, hold: Hold): readonly Excuse[] {
   const excuses = cache.get(hold) ?? [
     ...theftsOf(story, hold).flatMap((theft) => afterTheft(story, hold, theft)),
@@ -80,7 +80,10 @@ function noticedBy(story: Story, hold: Hold, theft: Span): number {
   return obstructed ? deadline : Math.min(noticed, deadline)
 }
 
-/** The holder is disconnected by a failover, so only its deadline limits these excuses. */
+/**
+ * Returns the excuses that a failover gives. The failover disconnects the holder, so only its deadline limits
+ * them.
+ */
 function afterRollback(story: Story, hold: Hold, rollback: Rollback): Excuse[] {
   const rest = { to: rollback.to + longestTtlOf(hold), lostAt: rollback.to, permits: hold.fields.length }
   const why = whyGrantLost(story, hold.tenure.grants[0], rollback)
@@ -90,8 +93,8 @@ function afterRollback(story: Story, hold: Hold, rollback: Rollback): Excuse[] {
 }
 
 /**
- * A lost renewal or nested entry only sets the key back to the last deadline before it. `Infinity`: the rollback
- * contains none.
+ * Returns when the key expires if the rollback lost a renewal or nested entry: at the last deadline confirmed
+ * before the rollback. Returns `Infinity` if the rollback contains neither.
  */
 function expiryWithoutRenewals(story: Story, hold: Hold, rollback: Rollback): number {
   const { renewals, grants } = hold.tenure
@@ -112,7 +115,7 @@ function isRenewedAfter(story: Story, hold: Hold, rollback: Rollback): boolean {
   })
 }
 
-/** When a process has recorded every reply that was sent until the end of the rollback. */
+/** Returns the time by which the holder has recorded every reply that was sent before the rollback ended. */
 function recordingTime(story: Story, { process }: Hold, { to }: Rollback): number {
   const stall = story
     .stalls(process)
@@ -122,8 +125,9 @@ function recordingTime(story: Story, { process }: Hold, { to }: Rollback): numbe
 }
 
 /**
- * From when a new primary may repeat a token that the hold's owner got until `at`, because it lacks that grant;
- * `Infinity`: never. Nothing else can repeat a token: the run restores counters that it removes.
+ * Returns the time from which a new primary may repeat a token that this owner received up to `at`, because the
+ * failover lost that grant, or `Infinity`. Nothing else can repeat a token: the run restores the counters that
+ * it removes.
  */
 export function tokenLostAt(story: Story, hold: Hold, at: number = Infinity): number {
   const [first, ...nested] = hold.tenure.grants
@@ -136,7 +140,7 @@ export function tokenLostAt(story: Story, hold: Hold, at: number = Infinity): nu
   return Math.min(...losses.map(({ takeoverAt }) => takeoverAt))
 }
 
-/** Undefined: the new primary has the grant, or should have it. */
+/** Returns why the rollback may have lost this grant, or undefined if the new primary must have it. */
 function whyGrantLost(story: Story, grant: Grant, rollback: Rollback): Cause | undefined {
   const { hold } = grant.attempt
   if (hold === undefined || !meets(grant, { from: rollback.from - LAG_MS, to: rollback.to })) return undefined
@@ -145,7 +149,7 @@ function whyGrantLost(story: Story, grant: Grant, rollback: Rollback): Cause | u
   if (confirmation === 'short') return undefined
   const mayBeMissing = confirmation === 'alone' || confirmation < (story.terms.replicas ?? 0)
   if (mayBeMissing && EXPECTED[rollback.why].ofGrants && grant.to >= rollback.from) return rollback.why
-  // It waited for no replica although there may have been some again, so it is no safer than a renewal.
+  // The grant waited for no replica although some may have reconnected, so it is no safer than a renewal.
   return confirmation === 'alone' && story.terms.acks !== undefined ? 'uncounted' : undefined
 }
 

@@ -1,13 +1,13 @@
-/** Which of the expected violations a run has shown. */
+/** Summarises the explained overlaps of a run by cause. */
 import { overlapsOf, totalMs } from './overlaps.js'
 import type { Cause } from './reasons.js'
 import type { Story } from './story.js'
 
-/** What was seen of one cause. */
+/** The overlaps that one cause explains. */
 export interface Expectation {
   readonly why: Cause
   readonly overlaps: number
-  /** Of the overlaps. */
+  /** Their total duration. */
   readonly ms: number
 }
 

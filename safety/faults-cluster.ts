@@ -1,4 +1,4 @@
-/** What is done to the nodes of a cluster, and to its slots. */
+/** Faults for Redis Cluster nodes and slots. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { slotOf } from '../src/stores/redis/clients/slot.js'
 import type { Migration } from '../test/support/migration.js'
@@ -8,9 +8,9 @@ import { pauseClients } from './pause.js'
 import { restartWithData } from './restarts.js'
 import { inShape, lastMoment, settling, standAlone, type Scene } from './scene.js'
 
-/** So many locks are on their way at once. */
+/** How many locks have their slots migrated at once. */
 const TORN = 4
-/** A primary that took over no longer ago must not die: its replica may not be elected then. */
+/** How long to wait after a failover before killing the new primary. Its replica may not be electable sooner. */
 const ELECTION_MS = 6_000
 
 const killPrimary = inShape('cluster', 'primary killed, restarted later', async (shape, scene) => {
@@ -42,7 +42,7 @@ const cutReplica = inShape(
   },
 )
 
-/** What clients have sent to the old primary it answers when it goes on, before it hears of the other one. */
+/** When it resumes, the old primary executes buffered commands before it learns of the failover. */
 const stopPrimary = inShape(
   'cluster',
   'primary stopped until its replica has taken over',
@@ -67,26 +67,26 @@ const stopPrimary = inShape(
   },
 )
 
-const handOver = inShape('cluster', 'planned switch (CLUSTER FAILOVER)', async (shape, scene) => {
+const handOver = inShape('cluster', 'planned failover (CLUSTER FAILOVER)', async (shape, scene) => {
   shape.tookOverAt.set(await shape.servers.failover(someSlot(scene)), now())
 })
 
-/** Its lock is held, and waited for, in every stage. */
-const moveSlot = inShape('cluster', 'slot moved to another primary', async ({ servers }, scene) => {
+/** Pauses between the stages of the migration, so that the lock is used during each stage. */
+const moveSlot = inShape('cluster', 'slot migrated to another primary', async ({ servers }, scene) => {
   const slot = someSlot(scene)
   const migration = await servers.migrate(slot)
   await sleep(scene.random.between(0, 500))
   await migration.moveKeys()
   await sleep(scene.random.between(0, 500))
   await migration.end()
-  // A replica that has not heard of it yet, and takes over then, would leave the slot to nobody.
+  // If a replica that has not learned of the migration took over, no node would own the slot.
   await servers.replaced(slot, migration.from)
 })
 
-/** Of a lock on its way its own key is at one server, and what belongs to it at the other: both together are nowhere. */
+/** Moves only each lock's main key, so that no node has all keys of the lock until the migration ends. */
 const tearSlots = inShape(
   'cluster',
-  'slots on the move, their keys on both sides',
+  'slots half migrated, keys on both nodes',
   async ({ servers }, scene) => {
     const { random, things, watchdogMs } = scene
     const names = random.shuffled(things.map(({ name }) => name)).slice(0, TORN)
@@ -105,10 +105,10 @@ const tearSlots = inShape(
   },
 )
 
-/** As for a new version: of each primary the replica first, and the primary when that one has taken over. */
+/** A rolling restart: for each shard, restart the replica, fail over to it, then restart the old primary. */
 const restartAll = inShape(
   'cluster',
-  'all servers restarted one after the other, with their data',
+  'rolling restart of all servers, with their data',
   async ({ servers, tookOverAt }) => {
     const slots = new Map((await servers.ranges()).map(({ primary, from }) => [primary, from]))
     for (const [primary, slot] of slots) {
@@ -120,8 +120,8 @@ const restartAll = inShape(
   },
 )
 
-/** The only replica of a primary: until it has its copy nobody can confirm, and nobody is asked to. */
-const emptyReplica = settling('cluster', 'replica restarted without its data, which takes a new copy', {
+/** Each primary has one replica, so grants need no acknowledgement until its full sync has finished. */
+const emptyReplica = settling('cluster', 'replica restarted without its data, then a full sync', {
   make: async ({ servers }, scene) => {
     const slot = someSlot(scene)
     const [replica] = await servers.replicasOf(slot)
@@ -141,7 +141,7 @@ function someSlot({ random, things }: Scene): number {
   return slotOf(random.pick(things).name)
 }
 
-/** All of them. */
+/** The faults that are specific to Redis Cluster. */
 export const CLUSTER_FAULTS = {
   killPrimary,
   cutReplica,

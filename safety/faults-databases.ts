@@ -1,4 +1,4 @@
-/** What is done to a database, and to its answers. */
+/** Faults for SQL servers and their replies. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { DatabaseServer } from '../test/support/databases/server.js'
 import type { Reply } from '../test/support/proxy.js'
@@ -7,7 +7,10 @@ import { now } from './journal.js'
 import { longSpan, span, type Fault, type Scene } from './scene.js'
 import type { LinkType } from './shape.js'
 
-/** So old may a release of PostgreSQL be that has not reached the disk: three rounds of `wal_writer_delay`. */
+/**
+ * The maximum age of an asynchronous PostgreSQL commit that has not reached the disk: three `wal_writer_delay`
+ * periods.
+ */
 const UNWRITTEN_MS = 600
 
 const stopServer = onServer('server stopped (STOP, CONT)', async (server, scene) => {
@@ -27,7 +30,7 @@ const killServer = onServer(
   },
 )
 
-const restartServer = onServer('server restarted in good order', (server) => server.restart())
+const restartServer = onServer('server restarted cleanly', (server) => server.restart())
 
 function onServer(name: string, make: (server: DatabaseServer, scene: Scene) => Promise<void>): Fault {
   return {
@@ -36,14 +39,17 @@ function onServer(name: string, make: (server: DatabaseServer, scene: Scene) => 
     make: (scene) => {
       if ('server' in scene.shape && scene.shape.server instanceof DatabaseServer)
         return make(scene.shape.server, scene)
-      throw new Error(`'${name}' is for databases only`)
+      throw new Error(`fault '${name}' requires a SQL topology`)
     },
   }
 }
 
-/** As a firewall or a balancer does it: the server frees what hangs on the link, and the worker hears nothing. */
+/**
+ * Simulates a firewall or load balancer: the server sees the connection close, and the worker sees only
+ * silence.
+ */
 const cutServerSide: Fault = {
-  name: "links of a worker cut on the server's side only",
+  name: 'connections of a worker cut on the server side only',
   on: 'worker',
   make: async (scene, { links }) => {
     links.cutServers()
@@ -52,15 +58,18 @@ const cutServerSide: Fault = {
   },
 }
 
-/** What begins or ends a hold, or a part of one. */
-const lostAnswers = loseAnswers('written, but the link cut before the answer', /INSERT INTO|UPDATE/)
+/** Drops the replies to statements that acquire, renew or release. */
+const lostAnswers = loseAnswers('write applied, connection cut before the reply', /INSERT INTO|UPDATE/)
 
-/** Of several rows. */
-const lostCommits = loseAnswers('committed, but the link cut before the answer', /COMMIT/)
+/** Drops the replies to commits, which multi-row operations use. */
+const lostCommits = loseAnswers('commit applied, connection cut before the reply', /COMMIT/)
 
-/** By the number in the text of their rows, which MySQL is given in hexadecimal digits. */
+/**
+ * Drops the replies to counter updates. The pattern matches the row's `{"c":` prefix, which is sent to MySQL in
+ * hex.
+ */
 const lostCounts = loseAnswers(
-  'permits or a latch counted, but the link cut before the answer',
+  'permit or latch count applied, connection cut before the reply',
   /(UPDATE|INSERT)[^]*(\{"c":|7b2263223a)/i,
 )
 
@@ -76,7 +85,7 @@ function loseAnswers(name: string, what: RegExp): Fault {
   }
 }
 
-/** The connections stay, and nobody is told that something is missing. */
+/** Drops PostgreSQL notifications silently, leaving the connections open. */
 const lostMessages: Fault = {
   name: MESSAGES_LOST,
   on: 'all',
@@ -87,16 +96,16 @@ const lostMessages: Fault = {
   },
 }
 
-/** Whether a piece has nothing but notifications in it: a letter, the length of the rest, the rest. */
+/** Whether a chunk holds only PostgreSQL NotificationResponse messages: the byte `A`, a length and a payload. */
 function isMessage({ bytes }: Reply): boolean {
   let at = 0
   while (at + 5 <= bytes.length && bytes[at] === 'A'.charCodeAt(0)) at += 1 + bytes.readInt32BE(at + 1)
   return at > 0 && at === bytes.length
 }
 
-/** As by an idle limit, or by whoever runs the server. */
-const endedLinks = endLinks('connections ended by the server', 'normal')
-const endedListeners = endLinks('connections of listeners ended by the server', 'pubsub')
+/** Simulates an idle timeout or an administrator who ends sessions. */
+const endedLinks = endLinks('connections closed by the server', 'normal')
+const endedListeners = endLinks('listening connections closed by the server', 'pubsub')
 
 function endLinks(name: string, type: LinkType): Fault {
   return {
@@ -108,7 +117,7 @@ function endLinks(name: string, type: LinkType): Fault {
   }
 }
 
-/** All of them. */
+/** The faults for all SQL databases. */
 export const DATABASE_FAULTS = {
   stopServer,
   killServer,
@@ -120,5 +129,5 @@ export const DATABASE_FAULTS = {
   endedLinks,
 } as const
 
-/** Of the one that has messages. */
+/** The faults for PostgreSQL's LISTEN and NOTIFY. */
 export const MESSAGE_FAULTS = { lostMessages, endedListeners } as const

@@ -1,4 +1,4 @@
-/** Data that servers lose while they go on. */
+/** Faults that remove data from running Redis servers. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { controlsIn } from './control.js'
 import { evictSome, flushAll, memberOf, type Losing } from './losses.js'
@@ -29,7 +29,10 @@ interface Home {
   readonly losing: Losing
 }
 
-/** The servers that lose something, with what lives there. Of the members of red locks it is one. */
+/**
+ * Returns the servers that lose data, each with the locks stored on it. On `masters`, one random server is
+ * chosen.
+ */
 async function homes(scene: Scene): Promise<readonly Home[]> {
   const { shape, things, random } = scene
   const primaries = controlsIn(await shape.primaries())
@@ -47,5 +50,5 @@ async function homes(scene: Scene): Promise<readonly Home[]> {
   return found
 }
 
-/** All of them. */
+/** The data-loss faults for all Redis topologies. */
 export const LOSS_FAULTS = { flush, evict } as const satisfies Readonly<Record<string, Fault>>

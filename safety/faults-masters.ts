@@ -1,4 +1,4 @@
-/** What is done to the members of red locks. */
+/** Faults for the independent servers of a red lock. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { RedisServer } from '../test/support/server.js'
 import { endEmpty, memberOf } from './losses.js'
@@ -7,7 +7,10 @@ import type { Links } from './links.js'
 import { restartWithData } from './restarts.js'
 import { inShape, longSpan, span, type Fault, type Scene } from './scene.js'
 
-/** With two away a majority is left; with three nobody is granted, and who holds is told by its deadline. */
+/**
+ * With two servers stopped a majority remains. With three, no grant is possible and holders lose their leases
+ * at the deadline.
+ */
 const stopTwo = stopSome(2, 'two of five servers stopped (STOP, CONT)')
 const stopThree = stopSome(3, 'three of five servers stopped (STOP, CONT)')
 
@@ -22,10 +25,10 @@ const restartTwo = inShape(
   },
 )
 
-/** As for a new version: a majority is always there. */
+/** A rolling restart, during which a majority is always available. */
 const restartAll = inShape(
   'masters',
-  'all servers restarted one after the other, with their data',
+  'rolling restart of all servers, with their data',
   async ({ servers }, { random }) => {
     for (const server of servers) {
       await restartWithData(server)
@@ -34,7 +37,10 @@ const restartAll = inShape(
   },
 )
 
-/** Whoever had a bare majority with it shares the lock from now on: closed by a restart later than any lease. */
+/**
+ * A holder whose minimal majority included this server is no longer exclusive. The remedy is to delay the
+ * restart past the longest lease.
+ */
 const restartEmpty = inShape(
   'masters',
   'one of five servers restarted without its data',
@@ -59,15 +65,19 @@ function someOf(servers: readonly RedisServer[], count: number, { random }: Scen
   return random.shuffled(servers).slice(0, count)
 }
 
-/** A majority is left, and has to do without them. */
-const muteTwo = halfDeaf(2, 'links of a worker to two of five servers go nowhere', async (links, scene) => {
-  links.blackHole()
-  await sleep(longSpan(scene))
-  links.cutAll()
-})
+/** The worker must acquire with the remaining three servers. */
+const muteTwo = halfDeaf(
+  2,
+  'connections of a worker to two of five servers black-holed',
+  async (links, scene) => {
+    links.blackHole()
+    await sleep(longSpan(scene))
+    links.cutAll()
+  },
+)
 
-/** They have voted, and the votes arrive when they may be worth nothing any more. */
-const lateThree = halfDeaf(3, 'votes of three of five servers late', async (links, scene) => {
+/** The servers vote, but their replies may arrive after the votes have expired. */
+const lateThree = halfDeaf(3, 'votes of three of five servers delayed', async (links, scene) => {
   links.holdReplies()
   await sleep(span(scene))
 })
@@ -85,7 +95,7 @@ function halfDeaf(count: number, name: string, make: (links: Links, scene: Scene
   }
 }
 
-/** All of them. */
+/** The faults that are specific to the `masters` topology. */
 export const MASTERS_FAULTS = {
   muteTwo,
   lateThree,

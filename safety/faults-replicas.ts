@@ -1,4 +1,4 @@
-/** What is done to a primary and its replicas. */
+/** Faults for a Redis primary with replicas and no Sentinels. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { eventually } from '../test/support/eventually.js'
 import { startProxy } from '../test/support/proxy.js'
@@ -51,10 +51,10 @@ const cutReplicas = inShape(
   },
 )
 
-/** The one that confirms is not the one that takes over. */
+/** Promotes a replica that was cut off while the other replica acknowledged the grants. */
 const promoteDeaf = inShape(
   'replicas',
-  'primary killed, the replica promoted that had heard less',
+  'primary killed, the lagging replica promoted',
   async (shape, scene) => {
     const { servers } = shape
     const { random, tell } = scene
@@ -69,7 +69,7 @@ const promoteDeaf = inShape(
   },
 )
 
-/** Whoever waits for replicas then is told by an error, and has no lock. */
+/** A pending WAIT fails with an error at the demotion, so its caller must not get the lock. */
 const demotePrimary = inShape(
   'replicas',
   'primary demoted while grants wait for replicas',
@@ -82,26 +82,32 @@ const demotePrimary = inShape(
     const chosen = (await furthest(servers.replicas)) ?? old
     const takeoverAt = now()
     const leave = async (): Promise<void> => {
-      await eventually(async () => (await infoOf(old)).includes('role:slave'), 'a primary that is demoted')
+      await eventually(
+        async () => (await infoOf(old)).includes('role:slave'),
+        'the old primary to be demoted',
+      )
       tell({ is: 'rolled-back', from: deaf.from, why: 'renewals', takeoverAt })
       await sleep(random.between(0, 200))
       leadWorkers(seats, chosen)
     }
-    // To be followed by all takes longer than leases last.
+    // Redirect the workers without waiting for `promote`, which takes longer than a lease.
     await Promise.all([servers.promote(chosen), leave()])
   },
 )
 
-/** No replica is in step meanwhile, and locks are granted all the same; none takes over before it is. */
-const copyData = settling('replicas', 'all replicas take a new copy of the data', {
+/**
+ * No replica is in sync during this fault, and locks must still be granted. The next fault waits for the sync
+ * to end.
+ */
+const copyData = settling('replicas', 'all replicas forced into a full sync', {
   make: ({ servers }) => copyAnew(servers.primary),
   settle: ({ servers }) => copied(servers.primary, servers.replicas.length),
 })
 
-/** As for a new version: the replicas first, and the primary when one of them has taken over. */
+/** A rolling restart: restart the replicas, fail over to one of them, then restart the old primary. */
 const restartAll = inShape(
   'replicas',
-  'all servers restarted one after the other, with their data',
+  'rolling restart of all servers, with their data',
   async ({ servers }, { random, seats, tell }) => {
     for (const replica of servers.replicas) {
       await restartWithData(replica)
@@ -118,7 +124,7 @@ const restartAll = inShape(
   },
 )
 
-/** The primary takes no writes until the other one has all of them, so that nothing is forgotten. */
+/** Fails over without data loss: the primary pauses writes until the chosen replica has caught up. */
 async function switchTo(servers: Replicas, chosen: RedisServer): Promise<RedisServer> {
   const old = servers.primary
   await old.send('CLIENT', 'PAUSE', PAUSE_MS, 'WRITE')
@@ -130,9 +136,9 @@ async function switchTo(servers: Replicas, chosen: RedisServer): Promise<RedisSe
 
 const PAUSE_MS = 60_000
 
-/** Replicas that hear nothing, although their links to the primary stay open. */
+/** A partition in which replicas receive nothing, although their connections to the primary stay open. */
 interface Deafness extends Disposable {
-  /** They have all that was written before. */
+  /** The replicas have every write made before this time. */
   readonly from: number
 }
 
@@ -151,14 +157,14 @@ async function deafen(servers: Replicas, replicas: readonly RedisServer[]): Prom
 }
 
 async function reaches(replica: RedisServer, offset: number): Promise<void> {
-  await eventually(async () => (await offsetOf(replica)) >= offset, 'a replica that has everything')
+  await eventually(async () => (await offsetOf(replica)) >= offset, 'the replica to catch up')
 }
 
-/** Resolves when a replica has what the primary at this port writes, and the primary knows. */
+/** Points a replica at `port`, and resolves when both the replica and the primary report the connection. */
 async function follow(servers: Replicas, replica: RedisServer, port: number): Promise<void> {
   await replica.send('REPLICAOF', '127.0.0.1', port)
   const follows = async (): Promise<boolean> => (await infoOf(replica)).includes('master_link_status:up')
-  await eventually(follows, 'a replica that follows')
+  await eventually(follows, 'the replica to connect to its primary')
   await followedBy(servers.primary, servers.replicas.length)
 }
 
@@ -169,7 +175,7 @@ function leadWorkers(seats: Scene['seats'], { port }: RedisServer): void {
   }
 }
 
-/** The workers are led to the new primary, and the old one comes back, empty, as a replica. */
+/** Redirects the workers to the new primary, and restarts the old primary as an empty replica. */
 async function leadTo({ servers }: ReplicasShape, { seats }: Scene, dead: RedisServer): Promise<void> {
   const { primary } = servers
   leadWorkers(seats, primary)
@@ -184,7 +190,7 @@ async function furthest(replicas: readonly RedisServer[]): Promise<RedisServer |
   return offsets.sort((a, b) => b.offset - a.offset)[0]?.replica
 }
 
-/** Up to where a server has what its primary, or it itself, wrote. */
+/** Returns the replication offset of a replica or primary. */
 async function offsetOf(server: RedisServer): Promise<number> {
   const info = await infoOf(server)
   const [, offset] = /^slave_repl_offset:(\d+)/m.exec(info) ?? /^master_repl_offset:(\d+)/m.exec(info) ?? []
@@ -195,7 +201,7 @@ async function infoOf(server: RedisServer): Promise<string> {
   return String(await server.send('INFO', 'replication'))
 }
 
-/** All of them. */
+/** The faults that are specific to the `replicas` topology. */
 export const REPLICAS_FAULTS = {
   stopPrimary,
   stopReplica,

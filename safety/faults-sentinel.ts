@@ -1,4 +1,4 @@
-/** What is done to a primary that Sentinels watch over. */
+/** Faults for a Redis primary and replicas that Sentinels monitor. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { eventually } from '../test/support/eventually.js'
 import { PRIMARY_NAME } from '../test/support/sentinel.js'
@@ -12,7 +12,7 @@ import type { SentinelShape } from './shape-sentinel.js'
 
 const SETTLED_WITHIN_MS = 60_000
 
-const switchOver = inShape('sentinel', 'planned switch (SENTINEL FAILOVER)', async (shape) => {
+const switchOver = inShape('sentinel', 'planned failover (SENTINEL FAILOVER)', async (shape) => {
   await shape.servers.failover()
   await settled(shape)
 })
@@ -32,7 +32,10 @@ async function comeBack(shape: SentinelShape, dead: RedisServer): Promise<void> 
   await settled(shape)
 }
 
-/** As its configuration would say, had a server a file that Sentinels can rewrite. */
+/**
+ * Makes a server a replica of the current primary. In production, the config file that Sentinels rewrite would
+ * do this.
+ */
 async function follow({ servers }: SentinelShape, server: RedisServer): Promise<void> {
   const port = servers.portOf(await servers.primary())
   const told = (): Promise<boolean> =>
@@ -40,12 +43,12 @@ async function follow({ servers }: SentinelShape, server: RedisServer): Promise<
       () => true,
       () => false,
     )
-  // The Sentinels may be telling it the same, and each of them ends its connections with that.
-  await eventually(told, 'a server being told to follow')
+  // Retry, because the Sentinels may be reconfiguring the same server, which closes its connections.
+  await eventually(told, 'the server to accept REPLICAOF')
 }
 
-/** One replica is left that confirms; the other one is not waited for until it has its copy. */
-const emptyReplica = settling('sentinel', 'replica restarted without its data, which takes a new copy', {
+/** The other replica keeps acknowledging grants. The restarted one must not be waited for until it has synced. */
+const emptyReplica = settling('sentinel', 'replica restarted without its data, then a full sync', {
   make: async (shape, scene) => {
     const { servers } = shape
     const primary = await servers.primary()
@@ -63,10 +66,10 @@ const emptyReplica = settling('sentinel', 'replica restarted without its data, w
   },
 })
 
-/** As for a new version: the Sentinels, the replicas, and the primary when another one has taken over. */
+/** A rolling restart: the Sentinels, the replicas, then the old primary after a failover. */
 const restartAll = inShape(
   'sentinel',
-  'all servers restarted one after the other, with their data',
+  'rolling restart of all servers, with their data',
   async (shape, scene) => {
     const { servers } = shape
     const before = await servers.primary()
@@ -90,7 +93,10 @@ async function renew(shape: SentinelShape, scene: Scene, replica: RedisServer): 
   await settled(shape)
 }
 
-/** With such a file it would not take itself for a primary until it is told, and nobody may hear that from it. */
+/**
+ * Hides a server from the workers during `work`. Without a config file it restarts as a primary, which it would
+ * not do in production.
+ */
 async function unreached(
   { shape, seats }: Scene,
   server: RedisServer,
@@ -117,7 +123,7 @@ const cutReplicas = inShape(
   },
 )
 
-/** The old primary says that it is one for seconds after it goes on. */
+/** After it resumes, the old primary claims to be the primary for several seconds. */
 const stopPrimary = inShape('sentinel', 'primary stopped until another is elected', async (shape, scene) => {
   const silent = await shape.servers.primary()
   silent.pause()
@@ -139,19 +145,19 @@ const stopReplica = inShape('sentinel', 'replica stopped (STOP, CONT)', async ({
 })
 
 /**
- * Resolves when the Sentinels agree and all others follow the primary itself. Whoever answers nobody for a second is
- * replaced: then that has to be over before the fault is.
+ * Resolves when the Sentinels agree and all replicas follow the primary directly. A primary that is
+ * unresponsive for a second is replaced, and that failover must finish before the fault counts as healed.
  */
 async function settled({ servers }: SentinelShape): Promise<void> {
   const calm = async (): Promise<boolean> =>
     (await Promise.all(servers.sentinels.map(flagsAt))).every((flags) => flags === 'master')
-  await eventually(calm, 'Sentinels that agree', SETTLED_WITHIN_MS)
+  await eventually(calm, 'the Sentinels to agree on the primary', SETTLED_WITHIN_MS)
   const followed = async (): Promise<boolean> => {
-    // The Sentinels end the connections of one that they demote, ours too.
+    // The Sentinels close all connections of a server that they demote, including this one.
     const info = String(await (await servers.primary()).send('INFO', 'replication').catch(() => ''))
     return info.split('state=online').length === servers.data.length
   }
-  await eventually(followed, 'a primary that all others follow', SETTLED_WITHIN_MS)
+  await eventually(followed, 'all replicas to follow the primary', SETTLED_WITHIN_MS)
 }
 
 async function flagsAt(sentinel: RedisServer): Promise<string | undefined> {
@@ -159,7 +165,7 @@ async function flagsAt(sentinel: RedisServer): Promise<string | undefined> {
   return words[words.indexOf('flags') + 1]
 }
 
-/** All of them. */
+/** The faults that are specific to the `sentinel` topology. */
 export const SENTINEL_FAULTS = {
   switchOver,
   killPrimary,

@@ -1,4 +1,4 @@
-/** What is done to the one server. */
+/** Faults for a single Redis server. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { endEmpty } from './losses.js'
 import { pauseClients } from './pause.js'
@@ -26,7 +26,7 @@ const restartEmpty = inShape('single', 'server restarted without its data', asyn
   await server.start()
 })
 
-/** All of them. */
+/** The faults that are specific to the `single` topology. */
 export const SINGLE_FAULTS = {
   stopServer,
   restartServer,

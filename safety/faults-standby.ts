@@ -35,7 +35,10 @@ const failover = onStandby('primary killed, standby promoted', (shape, scene) =>
   replacePrimary(shape, scene, now()),
 )
 
-/** The primary shows commits that the standby never gets. */
+/**
+ * Returns a fault that interrupts waiting commits before a failover, so the primary exposes commits that the
+ * standby never gets.
+ */
 function failoverAfter(how: Interruption, name: string): Fault {
   return onStandby(name, async (shape, scene) => {
     const cutAt = now()
@@ -53,7 +56,7 @@ async function replacePrimary(shape: StandbyShape, { seats, tell }: Scene, cutAt
 }
 
 /** One worker moves to the new primary at once. The others stay with the old one, which goes on committing locally. */
-const splitBrain = onStandby('standby promoted beside a running primary', async (shape, scene) => {
+const splitBrain = onStandby('standby promoted while the primary still runs', async (shape, scene) => {
   const { database, server: old } = shape
   const { seats, random, tell } = scene
   const cutAt = now()

@@ -1,4 +1,4 @@
-/** What is done to the servers of an ensemble, and to their answers. */
+/** Faults for the servers of a ZooKeeper ensemble and their replies. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { DatabaseServer } from '../test/support/databases/server.js'
 import type { Ensemble } from '../test/support/zookeeper/ensemble.js'
@@ -31,7 +31,7 @@ const killAll = inShape(
   },
 )
 
-/** The others elect another one, and it finds out when it goes on. */
+/** The followers elect a new leader, and the old leader finds out when it resumes. */
 const stopLeader = inShape('zookeeper', 'leader stopped (STOP, CONT)', async ({ ensemble }, scene) => {
   const leader = await ensemble.leader()
   leader.pause()
@@ -39,7 +39,7 @@ const stopLeader = inShape('zookeeper', 'leader stopped (STOP, CONT)', async ({ 
   leader.resume()
 })
 
-/** It goes on to answer pings and reads for a while. */
+/** The isolated follower keeps answering pings and reads for a while. */
 const cutOffFollower = inShape(
   'zookeeper',
   'follower cut off from the leader',
@@ -56,9 +56,12 @@ async function followerOf(ensemble: Ensemble, { random }: Scene): Promise<Databa
   return random.pick(ensemble.servers.filter((server) => server !== leader))
 }
 
-/** All that begins a place has its id in it, and all that ends or confirms one. */
+/**
+ * Drops the replies to requests that create, delete or confirm a queue node. All of them contain the node's
+ * `_c_` prefix.
+ */
 const lostAnswers: Fault = {
-  name: 'places taken or left, but the link cut before the answer',
+  name: 'queue node created or deleted, connection cut before the reply',
   on: 'all',
   make: async (scene) => {
     for (const { links } of scene.seats) links.dropReply(/\/_c_/, scene.random.between(1, 3))
@@ -67,7 +70,7 @@ const lostAnswers: Fault = {
   },
 }
 
-/** All of them. */
+/** The faults that are specific to ZooKeeper. */
 export const ZOOKEEPER_FAULTS = {
   killLeader,
   killFollower,

@@ -1,4 +1,7 @@
-/** What is done to the workers and their links, in every shape. */
+/**
+ * Faults that apply to several topologies: on worker processes, on their connections, and through admin
+ * commands.
+ */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Request } from '../test/support/proxy.js'
 import { BARE } from './bare-permits.js'
@@ -39,7 +42,7 @@ const blockWorker: Fault = {
 }
 
 const cutLinks: Fault = {
-  name: 'links cut',
+  name: 'connections cut',
   on: 'all',
   make: async ({ seats }) => {
     for (const { links } of seats) links.cutAll()
@@ -47,7 +50,7 @@ const cutLinks: Fault = {
 }
 
 const refuseLinks: Fault = {
-  name: 'links of a worker cut and refused',
+  name: 'connections of a worker cut and refused',
   on: 'worker',
   make: async (scene, { links }) => {
     links.refuse()
@@ -58,7 +61,7 @@ const refuseLinks: Fault = {
 }
 
 const blackHole: Fault = {
-  name: 'links of a worker go nowhere, bytes lost',
+  name: 'connections of a worker black-holed, data lost',
   on: 'worker',
   make: async (scene, { links }) => {
     links.blackHole()
@@ -69,7 +72,7 @@ const blackHole: Fault = {
 }
 
 const partition: Fault = {
-  name: 'links of a worker go nowhere, bytes late',
+  name: 'connections of a worker partitioned, data delayed',
   on: 'worker',
   make: async (scene, { links }) => {
     links.holdRequests()
@@ -79,10 +82,13 @@ const partition: Fault = {
   },
 }
 
-/** What was sent over links in their last milliseconds arrives after what was sent over their successors. */
+/**
+ * Returns a fault that delivers the last requests of closed connections after the requests of their
+ * replacements.
+ */
 export function lateBytes(leastMs: number, mostMs: number): Fault {
   return {
-    name: 'links cut, their last bytes late',
+    name: 'connections cut, their last requests delivered late',
     on: 'all',
     make: async (scene) => {
       for (const { links } of scene.seats) links.holdRequestsOfNow()
@@ -95,7 +101,7 @@ export function lateBytes(leastMs: number, mostMs: number): Fault {
 }
 
 const heldReplies: Fault = {
-  name: 'requests of a worker arrive, replies late',
+  name: 'replies to a worker withheld',
   on: 'worker',
   make: async (scene, { links }) => {
     links.holdReplies()
@@ -105,7 +111,7 @@ const heldReplies: Fault = {
 }
 
 const heldRepliesToAll: Fault = {
-  name: 'requests of all workers arrive, replies late',
+  name: 'replies to all workers withheld',
   on: 'all',
   make: async (scene) => {
     for (const { links } of scene.seats) links.holdReplies()
@@ -150,7 +156,7 @@ const distantWorker: Fault = {
 }
 
 const lostReplies: Fault = {
-  name: 'applied, but the link cut before the reply',
+  name: 'script applied, connection cut before the reply',
   on: 'all',
   make: async (scene) => {
     for (const { links } of scene.seats) links.dropReply(/^EVAL/, scene.random.between(1, 3))
@@ -160,7 +166,7 @@ const lostReplies: Fault = {
 }
 
 const lostAcquireReplies: Fault = {
-  name: 'acquire applied, but the link cut before the reply',
+  name: 'acquire applied, connection cut before the reply',
   on: 'all',
   make: async (scene) => {
     for (const { links } of scene.seats)
@@ -171,7 +177,7 @@ const lostAcquireReplies: Fault = {
 }
 
 const lostLatchReplies: Fault = {
-  name: 'latch counted down, but the link cut before the reply',
+  name: 'latch count-down applied, connection cut before the reply',
   on: 'all',
   make: async (scene) => {
     await loseReplies(scene, LATCH)
@@ -179,14 +185,14 @@ const lostLatchReplies: Fault = {
 }
 
 const lostPermitReplies: Fault = {
-  name: 'bare permits taken or given back, but the link cut before the reply',
+  name: 'unleased permit change applied, connection cut before the reply',
   on: 'all',
   make: async (scene) => {
     await loseReplies(scene, BARE)
   },
 }
 
-/** To scripts whose first key begins like this. */
+/** Drops the replies to scripts whose first key starts with `prefix`. */
 async function loseReplies({ seats, watchdogMs }: Scene, begin: string): Promise<void> {
   const isAbout = ({ words }: Request): boolean =>
     /^EVAL/i.test(words[0] ?? '') && words[3]?.startsWith(begin) === true
@@ -196,7 +202,10 @@ async function loseReplies({ seats, watchdogMs }: Scene, begin: string): Promise
   await Promise.all(seats.map(({ links }) => links.pass()))
 }
 
-/** By its shape: script, text, three keys, and no more than owner, count, lease time and time waited. */
+/**
+ * Recognises an acquire script by its arguments: three keys, then at most owner, count, lease time and time
+ * waited.
+ */
 function isAcquire({ words }: Request): boolean {
   return /^EVAL/i.test(words[0] ?? '') && words[2] === '3' && words.length <= 10
 }
@@ -236,14 +245,14 @@ const force: Fault = {
   },
 }
 
-/** On the workers themselves. */
+/** Faults on the worker processes. */
 export const WORKER_FAULTS = {
   stopWorker,
   killWorker,
   blockWorker,
 } as const satisfies Readonly<Record<string, Fault>>
 
-/** On the workers' own ways to the servers, whatever is said there. */
+/** Network faults between the workers and the servers that work with any protocol. */
 export const BYTE_FAULTS = {
   cutLinks,
   refuseLinks,
@@ -257,7 +266,7 @@ export const BYTE_FAULTS = {
   distantWorker,
 } as const satisfies Readonly<Record<string, Fault>>
 
-/** The same, and what looks into the commands of Redis. */
+/** `NETWORK_FAULTS` plus the faults that match Redis commands. */
 export const LINK_FAULTS = {
   ...BYTE_FAULTS,
   lostReplies,
@@ -266,7 +275,7 @@ export const LINK_FAULTS = {
   lostPermitReplies,
 } as const satisfies Readonly<Record<string, Fault>>
 
-/** By commands to the servers, whatever the shape. */
+/** Faults that the coordinator injects with admin commands. */
 export const COMMAND_FAULTS = {
   killCommandLinks,
   killSubscriberLinks,

@@ -1,4 +1,4 @@
-/** Tokens of fenced locks, and the store that refuses those who come too late. */
+/** Checks the tokens of fenced locks, and the guarded resource that rejects stale tokens. */
 import { byBase } from './canary.js'
 import { excusesOf, tokenLostAt } from './excuses.js'
 import type { Finding } from './findings.js'
@@ -23,8 +23,9 @@ export function checkTokens(story: Story): Finding[] {
 }
 
 /**
- * An earlier hold that this one's token contradicts. The reply to a grant that was already removed may arrive after
- * its successor's, so such a token need only be unique and above all from before the removal.
+ * Returns an earlier hold whose token conflicts with this hold's token. The reply to a grant that was already
+ * removed may arrive after its successor's, so such a token need only be unique and above all tokens from
+ * before the removal.
  */
 function rivalOf(story: Story, hold: Hold, holds: readonly Hold[]): Hold | undefined {
   const isKept = (one: Hold): boolean => tokenLostAt(story, one, one.grantedAt) > hold.grantedAt
@@ -54,13 +55,13 @@ function lower(before: Hold, after: Hold): Finding {
     lock: after.lock,
     at: after.grantedAt,
     calls: [before.call, after.call],
-    what: `call ${after.call} has token ${String(tokenOf(after))} after ${before.call} with ${String(tokenOf(before))}`,
+    what: `call ${after.call} got token ${String(tokenOf(after))} after call ${before.call} got token ${String(tokenOf(before))}`,
   }
 }
 
 /**
- * Whoever held the lock when: of the acknowledged writes no two are on top of the same one. A fence cannot tell apart
- * two whom servers that lose data have given the same token.
+ * Checks that no two writes accepted by the fence were based on the same read value, whoever held the lock.
+ * Holders that got the same token because of data loss are exempt, since a fence cannot distinguish them.
  */
 export function checkFence(story: Story): Finding[] {
   return locksOf(story).flatMap((lock) => {
@@ -76,7 +77,7 @@ export function checkFence(story: Story): Finding[] {
         lock,
         at: Math.max(...group.map(({ wroteAt = 0 }) => wroteAt)),
         calls: group.map(({ call }) => call),
-        what: `the fence let calls ${group.map(({ call }) => call).join(' and ')} write on top of the same update`,
+        what: `the fence accepted writes from calls ${group.map(({ call }) => call).join(' and ')}, which had read the same value`,
       }))
   })
 }

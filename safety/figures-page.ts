@@ -1,23 +1,25 @@
-/** The figures of a run object by object, as a file for whoever looks into one of them: too many for the docs. */
+/** Renders the detailed per-object figures that `--figures` writes. */
 import { titleOf } from './acks.js'
 import { handOverTimes } from './hand-overs.js'
 import { crossed, faultOf, signals, totals, type Measures } from './measures.js'
 import { overlapsOf } from './overlaps.js'
 import { figure, ms, table, type Ran } from './report-page.js'
 
-const COLUMNS = `- **sections**: how often it was held, beginning in the time from this fault to the next.
-- **overlap**: for how long two holders believed in it together (for permits: in more than there are) that nothing in the next two columns explains.
-- **by force**: the same after the key was removed under the holder, \`FLUSHALL\` and eviction included: it finds out at its next renewal or its deadline.
-- **expected**: the same for one of the reasons that the safety report lists.
-- **late writes**: sent while the lease was held, answered later.
-- **lost updates**: written by one holder and covered by another that had not seen them.
-- **signal**: the latest loss signal, before (−) or after (+) the earliest moment at which somebody else could be granted. Above 0 only where the process could not run, but for up to 8 ms: a shorter standstill is not seen.
-- **idle**: the longest time in which nobody had it after the fault was over (the time to the next grant).
-- **left-overs**: holds, and places in queues, that stayed on the server too long after their calls had ended.
+const COLUMNS = `- **sections**: critical sections that began between this fault and the next.
+- **overlap**: unexplained time with two holders, or with too many permits in use.
+- **by force**: overlap after the holder's key was removed, including by \`FLUSHALL\` and eviction. The holder finds out at its next renewal or its deadline.
+- **expected**: overlap with another of the causes that the safety report lists.
+- **late writes**: writes sent while the lease was held, and acknowledged after it ended.
+- **lost updates**: updates overwritten by a holder that had not read them.
+- **signal**: the latest loss signal, before (−) or after (+) the earliest time at which another caller could be granted the lock. It is positive only if the process stalled, or by up to 8 ms, because shorter stalls are not detected.
+- **idle**: the longest time for which the lock was unheld between the end of the fault and the next grant.
+- **left-overs**: holds and queue entries that stayed on the server too long after their calls had ended.
 
-An explained overlap counts under the fault that caused it. The last five rows of a table have no lease that could be lost or written under, and all workers share the objects of the last two: **sections** are rounds there, **overlap** is the time for which a latch was open too early or too many permits were out, **idle** the longest time from the last count-down or the release until the one who waited went on (with what was broken meanwhile), and **left-overs** are latches that did not open and permits that did not come back.`
+An explained overlap counts under the fault that caused it.
 
-/** The page, in Markdown. */
+The last five rows of each table have no loss signals or writes, and all workers share the objects of the last two. In these rows, **sections** counts rounds, and **overlap** is the time for which a latch was open early or too many permits were in use. **idle** is the longest time from the last count-down or the release until the waiter continued, including time under faults. **left-overs** counts latches that did not open and permits that did not come back.`
+
+/** Returns the figures page as Markdown. */
 export function figuresOf(ran: readonly Ran[]): string {
   const sections = ran.flatMap((one) => [
     `## ${titleOf(one)}`,
@@ -28,11 +30,11 @@ export function figuresOf(ran: readonly Ran[]): string {
   return `${['# Figures of a safety run', '', amounts(ran), '', COLUMNS, '', ...sections].join('\n').trimEnd()}\n`
 }
 
-/** What was done where, a line a deployment. */
+/** Returns the table of totals, with one row for each deployment. */
 function amounts(ran: readonly Ran[]): string {
   const heads = [
     ...['deployment', 'sections', 'nested', 'faults', 'not granted', 'writes', 'late', 'refused by a fence'],
-    ...['from a release to who waited, ms: p50, p99, most', 'loss signals, ms: p50, p99, most'],
+    ...['hand-over time, ms: p50, p99, max', 'loss signals, ms: p50, p99, max'],
   ]
   return table(heads, ran.map(amountOf))
 }

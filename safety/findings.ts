@@ -1,42 +1,42 @@
-/** What a check found. */
+/** A violation that a check found in a history. */
 export interface Finding {
   readonly check: Check
   readonly lock: string | undefined
-  /** Where in the history to look. */
+  /** The time of the violation. */
   readonly at: number
   readonly what: string
-  /** The calls that it is about. */
+  /** The IDs of the calls involved. */
   readonly calls: readonly string[]
-  /** How long the forbidden state lasted, where that has a meaning. */
+  /** How long the violation lasted, if it has a duration. */
   readonly ms?: number | undefined
 }
 
-/** The checks, each with the promise that it is about. */
+/** The name of each check and the property that it verifies. */
 export const CHECKS = {
-  overlap: 'no two owners believe in one lock at the same time, nor in more permits than there are',
-  server: 'who believes in a lock has it on the server',
-  confirmed: 'nobody has a lock before as many replicas have it as the option asks for',
-  theft: 'no lease is reported as stolen unless a fault has removed it',
-  revival: 'a lease that was lost stays lost',
-  canary: 'nobody is inside when a holder enters or leaves',
-  update: 'no update of a holder is lost',
-  token: 'tokens of a fenced lock grow in the order of grants',
-  fence: 'a store behind a fence loses no update, whoever writes',
-  order: 'a fair lock serves in the order of its queue',
+  overlap: 'no two owners hold a lock at once, and no semaphore exceeds its permits',
+  server: 'every holder is recorded on the server',
+  confirmed: 'no lock is granted before the required replicas have acknowledged it',
+  theft: 'no lease is reported as stolen unless a fault removed it',
+  revival: 'a lost lease stays lost',
+  canary: 'no other holder is in the critical section when a holder enters or leaves',
+  update: 'no update by a holder is lost',
+  token: 'the tokens of a fenced lock increase in grant order',
+  fence: 'a fenced resource loses no update, even to stale writers',
+  order: 'a fair lock is granted in queue order',
   starvation: 'the longest waiter is served before later callers once it has been overtaken for a second',
-  latch: 'a latch opens when all have counted down, and not before',
-  bare: 'permits without owners are all there in the end, and never more of them are out',
-  wakeup: 'who waits is told of the release',
-  lateness: 'the loss is told before anybody else can be granted',
-  kept: 'what the watchdog keeps alive is not lost while nothing is broken',
-  regrant: 'after each fault somebody is granted again',
-  waiting: 'every call is answered in time',
-  final: 'at the end every worker gets every lock once more',
-  ghost: 'a call that gave up leaves no lock and no place in a queue behind',
-  count: 'hold counts are not above what the holder knows of',
-  exit: 'workers end by themselves and leave nothing pending',
-  remains: 'nothing is left but tombstones with a TTL, counters, and all permits',
-  coverage: 'the run has done what it is for',
+  latch: 'a latch opens after the last count-down, and not before',
+  bare: 'a semaphore without leases never exceeds its permits, and gets all of them back',
+  wakeup: 'waiters are notified of a release',
+  lateness: 'a holder is notified of its loss before another caller can be granted the lock',
+  kept: 'a lease that the watchdog renews does not expire without a fault',
+  regrant: 'every lock is granted again after each fault',
+  waiting: 'every call settles in time',
+  final: 'every worker can acquire every lock at the end',
+  ghost: 'a call that gave up leaves no lock or queue entry behind',
+  count: "the server's hold counts do not exceed the holder's",
+  exit: 'workers exit by themselves with nothing pending',
+  remains: 'only expiring tombstones, token counters and full semaphores remain',
+  coverage: 'every workload ran often enough to be checked',
 } as const
 
 export type Check = keyof typeof CHECKS

@@ -1,4 +1,4 @@
-/** Temporary folders that do not outlive the run, however it ends. */
+/** A temporary folder that is removed on disposal or when the process exits. */
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -14,7 +14,7 @@ export class Folder implements Disposable {
     process.on('exit', this.#remove)
   }
 
-  /** It stays, to be looked at. */
+  /** Prevents removal at exit, so that the folder can be inspected. */
   keep(): void {
     process.off('exit', this.#remove)
   }

@@ -1,6 +1,6 @@
 /**
- * Semaphores without owners and latches that callers of all workers use together. Nobody can give back what a killed
- * worker had of them, so there are new ones every few seconds.
+ * Workloads and checkers for unleased semaphores and latches that all workers share. A killed worker's permits
+ * cannot be recovered, so the workers move to new objects every few seconds.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { CountDownLatch, Holdfast } from '../src/index.js'
@@ -15,11 +15,11 @@ import type { Overlap } from './overlaps.js'
 import type { Random } from './random.js'
 import type { Story } from './story.js'
 
-/** So often a latch is counted down before it opens, by whomever. */
+/** The number of count-downs, from any workers, that opens a shared latch. */
 export const STEPS = 12
 
 const LASTS_MS = 4_000
-/** Who comes later than this does not begin one any more: others may have finished it. */
+/** A latch is initialised only this early in its epoch. Later, other workers may already have opened it. */
 const BEGUN_WITHIN_MS = 300
 const WAIT_MS = 1_500
 const TTL_MS = 60_000
@@ -33,13 +33,13 @@ export interface Gathering {
   readonly isOver: () => boolean
 }
 
-/** The same for all processes, since they have one clock. */
+/** Returns the current epoch, which is the same in all processes because they share a clock. */
 function currentEra(): { readonly name: string; readonly ageMs: number } {
   const era = Math.floor(now() / LASTS_MS)
   return { name: `all#${String(era)}`, ageMs: now() - era * LASTS_MS }
 }
 
-/** Takes and gives back permits that callers of other workers want, too. */
+/** Acquires and releases permits of the shared semaphore until the run ends. */
 export async function sharePermits(gathering: Gathering): Promise<void> {
   const { random, restMs, tell, isOver } = gathering
   while (!isOver()) {
@@ -53,7 +53,7 @@ export async function sharePermits(gathering: Gathering): Promise<void> {
 interface Request {
   readonly semaphore: string
   readonly permits: number
-  /** Before the first command. */
+  /** The time just before the first command was sent. */
   readonly invokedAt: number
 }
 
@@ -63,7 +63,8 @@ async function usePermits({ holdfast, random, tell }: Gathering, request: Reques
   await semaphore.trySet(TOTAL, { ttl: TTL_MS })
   const grant = await semaphore.tryAcquire(request.permits, { waitTime: WAIT_MS })
   if (grant === null) return true
-  // From the reply to the acquire until just before the release: no longer than the server counts them.
+  // The recorded span runs from the grant to just before the release, so the server counts the permits
+  // throughout.
   const from = now()
   await sleep(random.between(0, 15))
   const to = now()
@@ -72,7 +73,10 @@ async function usePermits({ holdfast, random, tell }: Gathering, request: Reques
   return outcome !== 'unknown'
 }
 
-/** Counts down latches that open when enough workers have done so, and waits there. `first`: begins them. */
+/**
+ * Counts down and waits on each epoch's shared latch until the run ends. The worker with `first` set
+ * initialises the latches.
+ */
 export async function countTogether(gathering: Gathering, first: boolean): Promise<void> {
   const { holdfast, random, isOver } = gathering
   let before = ''
@@ -81,7 +85,7 @@ export async function countTogether(gathering: Gathering, first: boolean): Promi
     if (name !== before && (!first || ageMs < BEGUN_WITHIN_MS)) {
       before = name
       const gate = holdfast.countDownLatch(LATCH + name)
-      // Whoever gets no answer stays away until the next one.
+      // After an error, this worker skips the latch until the next epoch.
       await (first ? gate.trySetCount(STEPS) : sleep(2 * BEGUN_WITHIN_MS))
         .then(() => countDown(gathering, gate, LATCH + name))
         .catch(() => undefined)
@@ -90,7 +94,7 @@ export async function countTogether(gathering: Gathering, first: boolean): Promi
   }
 }
 
-/** Again and again, so that it opens also without those who are killed. */
+/** Counts down repeatedly, so that the latch opens even if other workers are killed. */
 async function countDown({ random, tell }: Gathering, gate: CountDownLatch, latch: string): Promise<void> {
   const from = now()
   const step = (): Promise<number> => {
@@ -109,7 +113,7 @@ async function countDown({ random, tell }: Gathering, gate: CountDownLatch, latc
   if (openedAt !== undefined) tell({ is: 'opened', latch, from, at: openedAt })
 }
 
-/** The spans in which more permits of a shared semaphore were out than it has. */
+/** Returns the spans in which a shared semaphore had more permits in use than its limit. */
 export function sharedExcesses(story: Story): (Overlap & { readonly out: number })[] {
   return [...story.uses].flatMap(([key, uses]) => {
     const firstUse = Math.min(...uses.map(({ invokedAt }) => invokedAt))
@@ -131,7 +135,10 @@ export function sharedExcesses(story: Story): (Overlap & { readonly out: number 
   })
 }
 
-/** Permits in use during a loss return to a number that does not count them as taken, and so raise the limit. */
+/**
+ * Returns the permits in use during a loss. They are released into a counter that never subtracted them, which
+ * raises the limit.
+ */
 function permitsInUse(story: Story, semaphore: string, loss: Span): number {
   const inUse = [
     ...(story.uses.get(semaphore) ?? []).filter(({ invokedAt, t }) =>
@@ -139,19 +146,19 @@ function permitsInUse(story: Story, semaphore: string, loss: Span): number {
     ),
     ...story.unsettled.filter((use) => use.semaphore === semaphore && use.invokedAt <= loss.to),
   ]
-  // Callers that were only waiting are among these.
+  // `inUse` includes callers that were only waiting, so cap the sum.
   return Math.min(
     TOTAL,
     inUse.reduce((sum, { permits }) => sum + permits, 0),
   )
 }
 
-/** Never more permits are out than there are, whoever has them. */
+/** Reports unexplained spans in which a shared semaphore exceeded its limit. */
 export function checkShared(story: Story): Finding[] {
   return sharedExcesses(story)
     .filter(({ cause }) => cause === undefined)
     .map(({ key, from: at, out }) => {
-      const what = `of ${String(TOTAL)} ${key} ${String(out)} were out at once`
+      const what = `${String(out)} of ${String(TOTAL)} ${key} were in use at once`
       return { check: 'bare', lock: undefined, at, what, calls: [] }
     })
 }
@@ -170,7 +177,7 @@ export function earlySharedLatches(story: Story): (Overlap & { readonly counted:
   })
 }
 
-/** No waiter passes a shared latch early. */
+/** Reports waiters that passed a shared latch early without an explaining fault. */
 export function checkGates(story: Story): Finding[] {
   return earlySharedLatches(story)
     .filter(({ cause }) => cause === undefined)

@@ -1,6 +1,7 @@
 /**
- * Hand-overs: a lock that only two callers know of, on instances of their own, so that nothing but the message of a
- * release tells the one that waits. Among the other locks a lost message hides: somebody else comes by and takes it.
+ * Workload and checker for wake-up notifications. Two callers on separate instances share a private lock, so
+ * only the release notification can wake the waiter. On a contended lock, other callers would hide a lost
+ * notification.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Holdfast } from '../src/index.js'
@@ -14,38 +15,41 @@ import type { Story } from './story.js'
 import type { Kind } from './things.js'
 import { waysOf, type Way } from './ways.js'
 
-/** With this the name of each of their locks begins. */
+/** The name prefix of the hand-over locks. */
 export const HANDED = 'handed on by '
 
-/** Those whose waiters sleep until they are told. */
+/** The kinds of lock whose waiters sleep until they are notified. */
 const KINDS: readonly Kind[] = ['lock', 'fair', 'fenced', 'read-write', 'permits']
 const LASTING: ReadonlySet<Kind> = new Set(['fenced', 'permits'])
 const LEASE_MS = 10_000
 const WAIT_MS = 5_000
-/** Nobody looks by itself within the time that is waited. */
+/** Longer than the wait, so that polling cannot hide a lost notification. */
 const LOOK_MS = 20_000
-/** The waiter may have tried, subscribed or gone to sleep when the release comes. */
+/**
+ * A random hold of up to this long makes the release race with the waiter's first attempt, subscription and
+ * sleep.
+ */
 const HOLD_MS = 8
 const BOUND_MS = 2_000
-/** The fault in which releases are told and nobody hears of it, also not later: who waits finds out by the next look. */
-export const MESSAGES_LOST = 'messages lost'
-/** A subscription is there again some time after a fault. */
+/** The name of the fault that drops release notifications for good, so that waiters find out only by polling. */
+export const MESSAGES_LOST = 'notifications lost'
+/** Subscriptions are restored within this time after a fault. */
 const AFTERMATH_MS = 2_000
 
-/** `giver` and `taker`: of one process, which know nothing of each other. `place`: where they meet. */
+/** Two independent instances in one process. `workerName` makes their lock names unique. */
 export interface Pair {
   readonly giver: Holdfast
   readonly taker: Holdfast
   readonly place: string
   readonly round: number
-  /** Where no message can come, who waits looks by itself. */
+  /** The store has no notifications, so the waiter polls at its default interval. */
   readonly silent: boolean
 }
 
-/** Undefined: a call failed, or the lease was over before its release. */
+/** Runs one hand-over. Returns undefined if a call failed or the lease ended before its release. */
 export async function handOverRound(pair: Pair, random: Random): Promise<HandOverEvent | undefined> {
   const kind = random.pick(KINDS)
-  // A name that was used a moment ago is still subscribed; but some leave a counter behind for ever.
+  // A reused name may still be subscribed, so use a new one, except for kinds that leave a permanent counter.
   const round = LASTING.has(kind) ? '' : `#${String(pair.round)}`
   const lock = `${HANDED}${pair.place}${round}: ${kind}`
   const first = excluding(waysOf(pair.giver, { kind, name: lock }, []))
@@ -55,7 +59,7 @@ export async function handOverRound(pair: Pair, random: Random): Promise<HandOve
   try {
     const lease = await first.taking.acquire({ waitTime: LEASE_MS, leaseTime: LEASE_MS })
     const taken = takenAt(second, pair.silent ? undefined : LOOK_MS, ended.signal)
-    // It may fail while the release is still waited for, and nobody would have heard of it then.
+    // Avoid an unhandled rejection if the waiter fails while the release is still pending.
     taken.catch(() => undefined)
     await sleep(random.between(0, HOLD_MS))
     const releasedAt = now()
@@ -68,14 +72,14 @@ export async function handOverRound(pair: Pair, random: Random): Promise<HandOve
   }
 }
 
-/** Whoever has it keeps out everybody else. */
+/** Returns the first access mode that excludes all other callers. */
 function excluding(ways: readonly Way[]): Way {
   const way = ways.find(({ alone }) => alone)
-  if (way === undefined) throw new Error('nobody is alone there')
+  if (way === undefined) throw new Error('the lock has no exclusive access mode')
   return way
 }
 
-/** Null: it was not granted in time. */
+/** Waits for the lock and releases it. Returns the time of the grant, or null on timeout. */
 async function takenAt(
   { taking }: Way,
   pollInterval: number | undefined,
@@ -88,7 +92,7 @@ async function takenAt(
   return lease === null ? null : at
 }
 
-/** How long a waiter was not let in although nothing was broken. */
+/** Returns how long the waiter waited after the release, excluding faults and the recovery from them. */
 function unexplainedMs(story: Story, { process, releasedAt, grantedAt, t }: Handed): number {
   const isLost = story
     .faultsOn(process)
@@ -101,7 +105,7 @@ function unexplainedMs(story: Story, { process, releasedAt, grantedAt, t }: Hand
 
 type Handed = Story['handOvers'][number]
 
-/** Whoever waits is told of the release. */
+/** Reports waiters that were not woken promptly by a release. */
 export function checkHandOvers(story: Story): Finding[] {
   return story.handOvers.flatMap((handed) => {
     const ms = unexplainedMs(story, handed)
@@ -112,12 +116,12 @@ export function checkHandOvers(story: Story): Finding[] {
     // A loss explains nothing if the waiter was overdue before it.
     if (losses.some((loss) => unexplainedMs(story, { ...handed, grantedAt: loss.from }) <= BOUND_MS))
       return []
-    const what = `'${lock}' was released, and who waited for it was not let in for ${ms.toFixed(0)} ms`
+    const what = `'${lock}' was released, but its waiter was not granted the lock for ${ms.toFixed(0)} ms`
     return [{ check: 'wakeup', lock: undefined, at, what, calls: [], ms }]
   })
 }
 
-/** From a release to the next holder, while nothing was broken. */
+/** Percentiles of the time in ms from a release to the waiter's grant, outside faults. */
 export interface HandOverTimes {
   readonly count: number
   readonly p50: number

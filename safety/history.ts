@@ -1,18 +1,20 @@
 /**
- * What the processes of a safety run write down, and nothing else: the checker sees only this.
+ * The events that the processes of a safety run record. They are the checker's only input, and `--histories`
+ * saves them in this format.
  *
- * All times are milliseconds of the machine's monotonic clock, which is the same in every process.
+ * All times are milliseconds on the machine's monotonic clock, which every process shares.
  */
 
 import type { Acks } from './acks.js'
 import type { Why } from './reasons.js'
 import type { Thing } from './things.js'
 
-/** What a worker tells about one call of `acquire`, `tryAcquire` or `using`, and the lease that came of it. */
+/** An event that a worker records about one `acquire`, `tryAcquire` or `using` call and its lease. */
 export type CallEvent =
   /**
-   * The call is about to be made. `waitMs` null: without end. `parent`: it is made inside that call's lease.
-   * `whole`: it is no call of its own, but what that call of a multi-lock does with one member.
+   * The call is about to start. `waitMs` is null for an unlimited wait. `parent` is the call whose lease
+   * encloses this call. `whole` marks the record of one member of a multi-lock, and names the multi-lock's
+   * call.
    */
   | {
       readonly is: 'invoke'
@@ -21,93 +23,93 @@ export type CallEvent =
       readonly abortMs?: number | undefined
       readonly parent?: string | undefined
       readonly whole?: string | undefined
-      /** Of a read/write lock. */
+      /** The requested side of a read/write lock. */
       readonly side?: 'read' | 'write' | undefined
-      /** Of a semaphore; undefined: 1. */
+      /** The number of permits requested from a semaphore; 1 if undefined. */
       readonly permits?: number | undefined
-      /** With a lease time of its own, and so without a watchdog. */
+      /** The call has a fixed lease time, so the watchdog does not renew it. */
       readonly leased?: true | undefined
-      /** A release may leave the lock closed for some time. */
+      /** The call has a minimum hold, so the lock may stay taken after the release. */
       readonly keeps?: true | undefined
-      /** The last round, when every worker gets every lock once more. */
+      /** The call belongs to the final round, in which every worker acquires every lock. */
       readonly final?: true | undefined
     }
-  /** It has a lease. `until`: the local deadline; `ttlMs`: what the server was asked for. */
+  /** The call got a lease. `until` is the local deadline, and `ttlMs` is the TTL requested from the server. */
   | {
       readonly is: 'granted'
       readonly owner: string
       readonly until: number
       readonly ttlMs: number
-      /** Of a fenced lock. */
+      /** The fencing token, for a fenced lock. */
       readonly token?: number | undefined
-      /** Of permits. */
+      /** The permit IDs, for a semaphore. */
       readonly ids?: readonly string[] | undefined
     }
-  /** It has none: busy at the end, aborted, or the code of an error. */
+  /** The call got no lease. `why` is `busy`, or the code or name of the error. */
   | { readonly is: 'refused'; readonly why: string }
-  /** The lease is still held; its local deadline is this now. */
+  /** The lease is still held, and `until` is its current local deadline. */
   | { readonly is: 'until'; readonly until: number }
   /** `extend` is about to be called. */
   | { readonly is: 'extend'; readonly ttlMs: number }
   /** A renewal failed, or got no reply in time. */
   | { readonly is: 'renewal-failed' }
-  /** The loss signal. */
+  /** The lease's abort signal fired. */
   | { readonly is: 'lost'; readonly reason: string }
-  /** The release is about to be made: from here on the worker does not believe in the lease. */
+  /** The release is about to be sent. From here on the worker does not rely on the lease. */
   | { readonly is: 'release' }
   | { readonly is: 'released'; readonly outcome: string }
-  /** The canary was set, between `from` and the time of the event; `found`: the call whose canary sat there. */
+  /** The canary was set between `from` and the time of the event. `found` is the call whose canary it replaced. */
   | { readonly is: 'entered'; readonly from: number; readonly found: string | null }
-  /** The canary was taken out; `intact`: it still was this call's. */
+  /** The call tried to remove its canary. `intact` says whether the canary was still its own. */
   | { readonly is: 'left'; readonly from: number; readonly intact: boolean }
-  /** The shared value was read: the call whose write it is. */
+  /** The protected value was read. `saw` is the call that wrote it. */
   | { readonly is: 'read'; readonly saw: string }
-  /** The write is about to be sent; `assertHeld` has passed, unless it is one that a fence looks at. */
+  /** The write is about to be sent. Unless it goes through a fence, `assertHeld` has passed. */
   | { readonly is: 'write'; readonly fenced?: true | undefined }
-  /** The fence has refused the write, or the read before. */
+  /** The fence rejected the write or the preceding read. */
   | { readonly is: 'stale' }
   /** The write was acknowledged. */
   | { readonly is: 'wrote' }
 
-/** A latch that was counted down to the end. `lastAt`: when the last count-down was about to be sent. */
+/** A completed latch round. `lastAt` is the time just before the last count-down was sent. */
 export interface LatchEvent {
   readonly is: 'latch'
   readonly latch: string
   readonly from: number
   readonly lastAt: number
-  /** When its waiter was let go; null: never. */
+  /** When the waiter resumed, or null if it never did. */
   readonly openedAt: number | null
 }
 
-/** A semaphore without owners whose callers are all through. */
+/** A completed round on a semaphore without leases. */
 export interface SemaphoreEvent {
   readonly is: 'semaphore'
   readonly semaphore: string
   readonly from: number
-  /** How many permits were out at once. */
+  /** The highest number of permits in use at once. */
   readonly most: number
-  /** When there were first too many of them; undefined: never. */
+  /** When the limit was first exceeded, or undefined if it never was. */
   readonly overAt?: number | undefined
-  /** For how long there were too many of them. */
+  /** How long the limit was exceeded in total. */
   readonly overMs: number
-  /** How many were there at the end. */
+  /** The permits available at the end of the round. */
   readonly left: number
 }
 
-/** A lock was released while somebody waited for it. */
+/** A lock was released while another caller waited for it. */
 export interface HandOverEvent {
   readonly is: 'handed'
   readonly lock: string
   readonly from: number
   /** When the release was about to be sent. */
   readonly releasedAt: number
-  /** When the one who waited had it; null: not in time. */
+  /** When the waiter got the lock, or null if it timed out. */
   readonly grantedAt: number | null
 }
 
-/** What a worker does to what all of them use together. */
+/** An event on a semaphore or latch that all workers share. */
 export type GatheringEvent =
-  /** Permits were out from the answer to the acquire until right before the release. `invokedAt`: first command. */
+  /** Permits were held from `from` to `to`. `invokedAt` is the time of the first command. */
   | {
       readonly is: 'used'
       readonly semaphore: string
@@ -125,28 +127,34 @@ export type GatheringEvent =
     }
   /** A latch is about to be counted down. */
   | { readonly is: 'counted'; readonly latch: string }
-  /** A waiter was let through. `from`: when it asked whether the latch is there. */
+  /** A waiter passed the latch at `at`. `from` is when it first read the latch. */
   | { readonly is: 'opened'; readonly latch: string; readonly from: number; readonly at: number }
 
-/** What a worker tells about itself. */
+/** A worker event that does not belong to a call. */
 export type ProcessEvent =
   | GatheringEvent
   | LatchEvent
   | SemaphoreEvent
   | HandOverEvent
   | { readonly is: 'began'; readonly client: string }
-  /** The event loop stood still since `from`: the process was blocked, stopped, or got no processor. */
+  /** The event loop stalled from `from` until the event: the process was blocked, stopped or starved of CPU. */
   | { readonly is: 'stall'; readonly from: number }
-  /** It has closed everything and has nothing left to do; `left` counts what should be nothing. */
+  /**
+   * The worker has shut down. `left` counts its remaining holds, waiters, queues and pending commands, and
+   * should be 0.
+   */
   | { readonly is: 'ended'; readonly left: number }
 
-/** What the coordinator tells. */
+/** An event that the coordinator records. */
 export type WorldEvent =
-  /** A fault begins; `on`: the process that it is for, null: everybody. */
+  /** A fault begins. `on` is the affected process, or null for all processes. */
   | { readonly is: 'fault'; readonly id: number; readonly fault: string; readonly on: string | null }
-  /** It is over. */
+  /** The fault with this ID has ended. */
   | { readonly is: 'heal'; readonly id: number }
-  /** A look at the server, between `from` and the time of the event. `queue`: who waits, of a fair lock. */
+  /**
+   * A snapshot of a lock on the server, taken between `from` and the time of the event. `queue` lists a fair
+   * lock's waiters.
+   */
   | {
       readonly is: 'seen'
       readonly from: number
@@ -160,24 +168,30 @@ export type WorldEvent =
       readonly from: number
       readonly lock: string
       readonly fields: readonly string[]
-      /** Of a red lock, which has lost the key on one member only. */
+      /** Set for a red lock, which lost its key on only one member. */
       readonly votes?: Votes | undefined
     }
   /** A server lost all keys, or a random part of them, between `from` and the time of the event. */
   | { readonly is: 'wiped'; readonly from: number; readonly slots?: Slots | undefined }
   /**
-   * What a server took between `from` and the time of the event is lost with it, or thrown away by those who go on;
-   * `why`: one of the expected violations.
+   * The writes that a server accepted between `from` and the time of the event may have been lost, for the
+   * reason `why`.
    */
   | {
       readonly is: 'rolled-back'
       readonly from: number
       readonly why: Why
-      /** From when another primary can exist. Undefined: from `from` for a split, otherwise from the event on. */
+      /**
+       * The earliest time at which another primary can exist. Defaults to `from` for a split, otherwise to the
+       * time of the event.
+       */
       readonly takeoverAt?: number | undefined
       readonly slots?: Slots | undefined
     }
-  /** WAIT was answered behind scripts with these owners, or ids of permits. `acks` null: with an error. */
+  /**
+   * A reply to WAIT that followed grants to these owners or permit IDs. `acks` is null for an error. `seat` is
+   * the worker's number, and `way` is the index of its proxy.
+   */
   | {
       readonly is: 'waited'
       readonly seat: number
@@ -186,18 +200,18 @@ export type WorldEvent =
       readonly asked: number
       readonly acks: number | null
     }
-  /** A primary told a worker how many replicas are in step with it. */
+  /** A primary reported to a worker that `inStep` replicas are in sync. */
   | { readonly is: 'replicas'; readonly seat: number; readonly way: number; readonly inStep: number }
-  /** A process is gone; `killed`: by us. */
+  /** A worker process exited. `killed` says whether the coordinator killed it. */
   | {
       readonly is: 'gone'
       readonly who: string
       readonly killed: boolean
       readonly how: string
     }
-  /** No more faults; every worker finishes, gets every lock once more, and ends. */
+  /** Fault injection has ended. The listed workers finish their calls, run the final round and exit. */
   | { readonly is: 'drain'; readonly who: readonly string[] }
-  /** What was left on the server at the end. */
+  /** The keys and subscriptions that remained on the servers at the end. */
   | { readonly is: 'remains'; readonly keys: readonly RemainingKey[]; readonly channels: readonly string[] }
 
 /** The hash slots of the server that a loss hit. Where an event has none, the server has every key. */
@@ -205,54 +219,57 @@ export type Slots = readonly { readonly from: number; readonly to: number }[]
 
 /** The votes that a red lock's other members had just before one member lost its key. */
 export interface Votes {
-  /** How many members the lock has in all. */
+  /** The total number of members. */
   readonly members: number
   /** `until`: when the vote expires unless it is renewed. */
   readonly others: readonly { readonly field: string; readonly until: number }[]
 }
 
-/** Who has a lock, as the server sees it. */
+/** A holder of a lock, as recorded on the server. */
 export interface Holder {
-  /** The owner; `<owner>:write` for a writer, one of its ids for an owner of permits. */
+  /** The owner ID, `<owner>:write` for a writer, or a permit ID for a semaphore. */
   readonly field: string
-  /** How often it has entered. */
+  /** The re-entry count. */
   readonly count: number
 }
 
-/** A key at the end. */
+/** A key that remained at the end of the run. */
 export interface RemainingKey {
   readonly key: string
-  /** Of a semaphore's number only. */
+  /** The available permits, if the key is a semaphore's counter. */
   readonly value?: string | undefined
-  /** -1: none. */
+  /** The remaining TTL, or -1 if the key has none. */
   readonly ttlMs: number
 }
 
-/** Who and when. `process` is `world` for the coordinator, else `<place>.<life>`. */
+/**
+ * The time and source of an event. `process` is `world` for the coordinator, and
+ * `<worker number>.<incarnation>` for a worker.
+ */
 interface Stamp {
   readonly t: number
   readonly process: string
 }
 
-/** One line of a history. */
+/** One event of a history, with its time and source. */
 export type Entry = Stamp & ((CallEvent & { readonly call: string }) | ProcessEvent | WorldEvent)
 
-/** A line as it is written: the file says which process it is of. */
+/** An event as stored in a journal, where the file name identifies the process. */
 export type Line = Entry extends infer E ? (E extends Entry ? Omit<E, 'process'> : never) : never
 
-/** What the run was made with, as far as the checks need it. */
+/** The parameters of a run that the checks need. */
 export interface Terms {
-  /** What grants wait for; undefined: there are no replicas. */
+  /** How many replicas must acknowledge a grant. Undefined if the topology has no Redis replicas. */
   readonly acks?: Acks | undefined
-  /** How many replicas each primary has when nothing is broken. */
+  /** How many replicas each healthy primary has. */
   readonly replicas?: number | undefined
-  /** Servers send workers on to each other by addresses that lead past the proxies: not every WAIT is seen. */
+  /** Servers redirect workers to addresses that bypass the proxies, so some WAIT replies are not recorded. */
   readonly redirects?: boolean | undefined
-  /** Whether there are semaphores without owners. @defaultValue true */
+  /** Whether the store supports semaphores without leases. @defaultValue true */
   readonly bare?: boolean | undefined
   /** Whether the server counts nested holds. @defaultValue true */
   readonly counts?: boolean | undefined
-  /** Everything that can be held, the members of multi-locks included. */
+  /** All locks of the run, including the members of multi-locks. */
   readonly locks: readonly Thing[]
   /** The longest TTL that any lease may have. */
   readonly longestTtlMs: number

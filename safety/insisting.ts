@@ -3,7 +3,7 @@ import { now } from './journal.js'
 
 const AGAIN_MS = 50
 
-/** Does what may be done twice until it is answered, for so long: the servers may be away for a while. */
+/** Returns a function that retries idempotent work for up to `timeoutMs`, to outlast a server outage. */
 export function insisting(limitMs: number): <T>(work: () => Promise<T>) => Promise<T> {
   return async (work) => {
     const endAt = now() + limitMs

@@ -1,4 +1,4 @@
-/** The instances of a worker, and what they connect by. */
+/** A worker's Holdfast instances. */
 import type * as Library from '../src/index.js'
 import type { Holdfast, HoldfastOptions } from '../src/index.js'
 import { connect, type ClientEntry } from './connect.js'
@@ -6,17 +6,17 @@ import type { Task } from './messages.js'
 
 export interface Instances {
   readonly holdfast: Holdfast
-  /** On the same servers, and knows nothing of the first one. */
+  /** An independent instance on the same servers, for the hand-over workload. */
   readonly second: Holdfast
-  /** On the further servers of red locks. */
+  /** Instances on the other member servers of red locks. */
   readonly others: readonly Holdfast[]
-  /** Ends what the instances do not close by themselves. */
+  /** Closes the clients, which the instances do not own. */
   readonly close: () => void
 }
 
 const UNAVAILABLE_MS = 4_000
 
-/** Resolves when they are connected. */
+/** Creates a worker's instances, and resolves when they are connected. */
 export async function openInstances(library: typeof Library, task: Task): Promise<Instances> {
   const { entry, otherPorts } = task
   const options = {
@@ -36,7 +36,8 @@ export async function openInstances(library: typeof Library, task: Task): Promis
     new library.Holdfast(client, { ...options, replication })
   return {
     holdfast: on(own, task.replication),
-    // It asks for no replicas: what servers say of them on these links is said to the first one, which is judged by it.
+    // This instance waits for no replicas, so the checker can attribute all replica counts on these connections
+    // to the first.
     second: on(own, entry.kind === 'database' ? undefined : { acks: 0 }),
     others: rest.map((connection) => on(connection, task.replication)),
     close: () => {

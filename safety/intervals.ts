@@ -1,21 +1,21 @@
-/** Arithmetic on spans of time. */
+/** Arithmetic on time spans. */
 export interface Span {
   readonly from: number
   readonly to: number
 }
 
-/** What two spans have in common; empty (`to` ≤ `from`) when nothing. */
+/** Returns the intersection of two spans. It is empty (`to` ≤ `from`) if they do not overlap. */
 export function common(a: Span, b: Span): Span {
   return { from: Math.max(a.from, b.from), to: Math.min(a.to, b.to) }
 }
 
-/** Whether they have at least a moment in common. */
+/** Whether two spans overlap or touch. */
 export function meets(a: Span, b: Span): boolean {
   const { from, to } = common(a, b)
   return to >= from
 }
 
-/** How much of a span is in none of the others. */
+/** Returns the length of the part of `span` that none of `others` covers. */
 export function lengthOutside(span: Span, others: readonly Span[]): number {
   let length = 0
   let at = span.from
@@ -27,12 +27,12 @@ export function lengthOutside(span: Span, others: readonly Span[]): number {
   return length + Math.max(0, span.to - at)
 }
 
-/** How much of a span is in at least one of the others. */
+/** Returns the length of the part of `span` that at least one of `others` covers. */
 export function lengthInside(span: Span, others: readonly Span[]): number {
   return Math.max(0, span.to - span.from) - lengthOutside(span, others)
 }
 
-/** The spans by their beginning, those that touch each other as one. */
+/** Sorts spans by their start, and merges those that overlap or touch. */
 export function joined(spans: readonly Span[]): Span[] {
   const found: Span[] = []
   for (const span of [...spans].sort((a, b) => a.from - b.from)) {
@@ -53,7 +53,7 @@ export function afterRunning(start: number, ms: number, pauses: readonly Span[])
   return end
 }
 
-/** A process that did not run for so long may have missed replies, as in a fault. */
+/** A stall of at least this length can delay replies as a fault does. */
 const LONG_STALL_MS = 100
 
 export function isLong({ from, to }: Span): boolean {
@@ -62,12 +62,12 @@ export function isLong({ from, to }: Span): boolean {
 
 const DAY_MS = 1_000
 
-/** Finds what was going on at some time without looking at all the rest: histories are long, and questions many. */
+/** Indexes items in one-second buckets, so that range queries do not scan the whole history. */
 export class Calendar<T> {
   readonly #days = new Map<number, T[]>()
   readonly #spanOf: (item: T) => Span
 
-  /** `end`: what goes on for ever is in no day after that. */
+  /** Items without an end are indexed only up to `end`. */
   constructor(items: Iterable<T>, spanOf: (item: T) => Span, end: number) {
     this.#spanOf = spanOf
     for (const item of items) {
@@ -80,7 +80,7 @@ export class Calendar<T> {
     }
   }
 
-  /** What has at least a moment in common with a span. */
+  /** Returns the items that overlap or touch `span`. */
   during(span: Span): T[] {
     const found = new Set<T>()
     for (let day = dayOf(span.from); day <= dayOf(span.to); day++)
@@ -93,7 +93,7 @@ function dayOf(ms: number): number {
   return Math.floor(ms / DAY_MS)
 }
 
-/** The value below which the part `share` of the values lies. */
+/** Returns the value below which the fraction `share` of the values lies. */
 export function percentile(values: readonly number[], share: number): number {
   const sorted = [...values].sort((a, b) => a - b)
   return sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))] ?? NaN

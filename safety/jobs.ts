@@ -14,10 +14,10 @@ export type Job = { readonly options: RunOptions } & (
   { readonly setting: Setting } | { readonly mutant: string }
 )
 
-/** What a job's process sends back. A story arrives without its methods. */
+/** The reply of a job's child process. Serialisation strips the methods of its `History`. */
 export type JobReply = { readonly outcome: Outcome | undefined } | { readonly error: unknown }
 
-/** Undefined: there was nothing to run. */
+/** Runs a job, in a child process if jobs run in parallel. Resolves to undefined if there was nothing to run. */
 export function runJob(job: Job): Promise<Outcome | undefined> {
   return job.options.atOnce === 1 ? runHere(job) : runInChild(job)
 }
@@ -35,7 +35,8 @@ async function runInChild(job: Job): Promise<Outcome | undefined> {
   child.send(job)
   const [code, signal] = (await once(child, 'close')) as [number | null, string | null]
   const [reply] = replies
-  if (reply === undefined) throw new Error(`its coordinator ended with ${String(signal ?? code)}`)
+  if (reply === undefined)
+    throw new Error(`the job's process exited without a result (${String(signal ?? code)})`)
   if ('error' in reply) throw reply.error
   const { outcome } = reply
   if (outcome?.ran === undefined) return outcome

@@ -1,4 +1,4 @@
-/** Histories on disk: a file per process, a line per event. */
+/** Stores histories on disk, with one file per process and one JSON line per event. */
 import { openSync, readdirSync, readFileSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Entry, Line } from './history.js'
@@ -10,7 +10,7 @@ export function now(): number {
   return Number(process.hrtime.bigint() / 1_000n) / 1_000
 }
 
-/** Writes without a buffer of its own, so that `kill -9` loses nothing. */
+/** Appends a process's events to its file without buffering, so that `kill -9` loses nothing. */
 export class Journal {
   readonly #file: number
 
@@ -23,7 +23,7 @@ export class Journal {
   }
 }
 
-/** All that was written so far, in order of time. */
+/** Reads the events that all processes have recorded so far, sorted by time. */
 export function readJournals(folder: string): Entry[] {
   const files = readdirSync(folder).filter((file) => file.endsWith(ENDING))
   return files.flatMap((file) => readJournal(folder, file)).sort((a, b) => a.t - b.t)
@@ -32,6 +32,6 @@ export function readJournals(folder: string): Entry[] {
 function readJournal(folder: string, file: string): Entry[] {
   const process = file.slice(0, -ENDING.length)
   const lines = readFileSync(join(folder, file), 'utf8').split('\n')
-  // The last one is empty, or the torn line of a process that was killed while writing.
+  // The last line is empty, or incomplete because its process was killed while writing.
   return lines.slice(0, -1).map((line) => ({ ...(JSON.parse(line) as Line), process }))
 }

@@ -1,4 +1,4 @@
-/** Latches: each is counted down by one worker, one step after the other, while somebody waits there. */
+/** Workload and checker for latches that one worker counts down sequentially while it also waits on them. */
 import type { CountDownLatch, Holdfast } from '../src/index.js'
 import { lossesOf } from './data-loss.js'
 import type { Finding } from './findings.js'
@@ -7,13 +7,16 @@ import { now } from './journal.js'
 import type { Overlap } from './overlaps.js'
 import type { Story } from './story.js'
 
-/** With this every latch's name begins. */
+/** The name prefix of all latches. */
 export const LATCH = 'latch of '
 
 const STEPS = 4
 const OPEN_WITHIN_MS = 20_000
 
-/** Undefined: a command failed, and the latch had not opened before its last count-down. */
+/**
+ * Runs one round on a new latch. Returns undefined if a command failed, unless the latch had already opened
+ * early.
+ */
 export async function latchRound(holdfast: Holdfast, latch: string): Promise<LatchEvent | undefined> {
   const from = now()
   const gate = holdfast.countDownLatch(latch)
@@ -31,13 +34,13 @@ export async function latchRound(holdfast: Holdfast, latch: string): Promise<Lat
     ended.abort()
     lastAt ??= now()
     const at = await opened
-    // Nobody else would ever open it.
+    // Delete the latch, because no other caller would count it down.
     await gate.delete().catch(() => false)
     return at === undefined || at >= lastAt ? undefined : { is: 'latch', latch, from, lastAt, openedAt: at }
   }
 }
 
-/** Undefined: it did not open in time. */
+/** Waits on the latch. Returns when it opened, or undefined on a timeout or error. */
 async function openedAt(gate: CountDownLatch, signal: AbortSignal): Promise<number | undefined> {
   const isOpen = await gate.tryWait({ waitTime: OPEN_WITHIN_MS, signal }).catch(() => false)
   return isOpen ? now() : undefined
@@ -51,17 +54,17 @@ export function earlyLatches(story: Story): Overlap[] {
   })
 }
 
-/** It opens when all have counted down, and not before, unless its server had lost data by then. */
+/** Reports latches that opened early or never, unless their server had lost data by then. */
 export function checkLatches(story: Story): Finding[] {
   const early = earlyLatches(story)
     .filter(({ cause }) => cause === undefined)
     .map(({ key, from, to }) => ({
       at: from,
-      what: `${key} opened ${(to - from).toFixed(3)} ms before the last one counted down`,
+      what: `${key} opened ${(to - from).toFixed(3)} ms before its last count-down`,
     }))
   const stuck = story.latches
     .filter(({ openedAt: at }) => at === null)
     .filter(({ latch, from, t }) => lossesOf(story, latch, { from, to: t }).length === 0)
-    .map(({ latch, t }) => ({ at: t, what: `${latch} did not open although all had counted down` }))
+    .map(({ latch, t }) => ({ at: t, what: `${latch} did not open after its last count-down` }))
   return [...early, ...stuck].map((found) => ({ ...found, check: 'latch', lock: undefined, calls: [] }))
 }

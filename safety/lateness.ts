@@ -1,20 +1,29 @@
-/** Losses by time: whether they had to be, and how long before, or after, somebody else could be granted the lock a holder was told of its loss. */
+/**
+ * Checks expired leases: whether a fault explains the expiry, and whether the holder was notified before
+ * another caller could be granted the lock.
+ */
 import { theftsOf } from './excuses.js'
 import type { Finding } from './findings.js'
 import { isLong, lengthInside } from './intervals.js'
 import type { Hold, Story } from './story.js'
 
-/** One loss by time. Negative is good. */
+/**
+ * The timing of one expiry signal, relative to the earliest possible grant to another caller. Negative values
+ * are in time.
+ */
 export interface Lateness {
   readonly hold: Hold
   readonly at: number
-  /** As it was. */
+  /** The measured delay. */
   readonly ms: number
-  /** Without the time in which the process could not run. */
+  /** The delay excluding stalls of the holder's process. */
   readonly runningMs: number
 }
 
-/** What the holder takes off a TTL for drift: the server cannot free the lock earlier than so much after the deadline. */
+/**
+ * Returns the drift allowance that a holder subtracts from a TTL. The server frees the lock at least this long
+ * after the local deadline.
+ */
 function allowance(ttlMs: number): number {
   return Math.min(ttlMs * 0.01 + 2, ttlMs / 2)
 }
@@ -30,7 +39,7 @@ export function latenesses(story: Story): Lateness[] {
   })
 }
 
-/** A process may stand still for so long without its beat telling. */
+/** The longest stall that a worker's stall detector can miss. */
 const UNSEEN_MS = 8
 
 export function checkLateness(story: Story): Finding[] {
@@ -42,14 +51,14 @@ export function checkLateness(story: Story): Finding[] {
       at,
       ms: runningMs,
       calls: [hold.call],
-      what: `call ${hold.call} was told of its loss ${runningMs.toFixed(3)} ms too late, and its process was not blocked`,
+      what: `call ${hold.call} was notified of its loss ${runningMs.toFixed(3)} ms too late, not counting stalls`,
     }))
 }
 
-/** Links are there again, and renewals through, so long after a fault is over. */
+/** Connections and renewals recover within this time after a fault. */
 const AFTERMATH_MS = 1_000
 
-/** A lease that the watchdog alone keeps alive ends by time only if renewals could not get through. */
+/** Reports leases that expired under the watchdog although nothing kept their renewals from the server. */
 export function checkKept(story: Story): Finding[] {
   return story.holds.flatMap((hold) => {
     const { lost, tenure, process, lock, call } = hold
@@ -58,7 +67,7 @@ export function checkKept(story: Story): Finding[] {
     const stalls = [...story.stalls(process), ...story.stalls('world')].filter(isLong)
     const troubles = [...story.outages(process), ...stalls, ...theftsOf(story, hold)]
     if (troubles.some((span) => span.to >= from && span.from <= lost.at)) return []
-    const what = `call ${call} lost its lease by time although nothing was broken`
+    const what = `the lease of call ${call} expired although no fault was active`
     return [{ check: 'kept' as const, lock, at: lost.at, what, calls: [call] }]
   })
 }

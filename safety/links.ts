@@ -1,4 +1,4 @@
-/** A worker's own ways to the servers: a proxy before each of them, and faults on all of them at once. */
+/** A worker's network: one proxy for each server. Each method injects its fault on all of the proxies. */
 import { startProxy, type Proxy, type Reply, type ReplyMatch } from '../test/support/proxy.js'
 
 export class Links implements Disposable {
@@ -8,7 +8,10 @@ export class Links implements Disposable {
     this.#proxies = proxies
   }
 
-  /** To the servers at these ports. `listen`: to what each of them says, if anybody wants to. `foreign`: not to Redis. */
+  /**
+   * Starts a proxy for each port in `targets`. `listen` creates a reply observer for each proxy. Set `foreign`
+   * if the servers do not speak the Redis protocol.
+   */
   static async open(
     targets: readonly number[],
     { listen, foreign }: { listen?: (way: number) => (reply: Reply) => void; foreign?: boolean } = {},
@@ -17,17 +20,17 @@ export class Links implements Disposable {
     return new Links(await Promise.all(proxies))
   }
 
-  /** The ways to some of the servers only. */
+  /** Returns a view of the proxies at these indexes. */
   part(places: readonly number[]): Links {
     return new Links(places.flatMap((place) => this.#proxies[place] ?? []))
   }
 
-  /** What the worker connects to, in the order of the servers. */
+  /** The proxy ports that the worker connects to, in server order. */
   get ports(): readonly number[] {
     return this.#proxies.map(({ port }) => port)
   }
 
-  /** Ends every fault; links that have lost bytes stay mute until they are cut. */
+  /** Ends all faults. Connections that have lost data stay silent until they are cut. */
   async pass(): Promise<void> {
     await Promise.all(this.#proxies.map((proxy) => proxy.pass()))
   }
@@ -36,17 +39,20 @@ export class Links implements Disposable {
     for (const proxy of this.#proxies) proxy.cutAll()
   }
 
-  /** The worker's sides only: what is held of its requests still arrives when it is let go. */
+  /**
+   * Closes only the worker's side of each connection. Withheld requests still reach the server when they are
+   * released.
+   */
   cutClients(): void {
     for (const proxy of this.#proxies) proxy.cutClients()
   }
 
-  /** No new links until `pass`; those that are open stay. */
+  /** Refuses new connections until `pass` is called. Open connections stay. */
   refuse(): void {
     for (const proxy of this.#proxies) proxy.refuse()
   }
 
-  /** Swallows everything, and nobody is told. */
+  /** Silently discards all traffic. */
   blackHole(): void {
     for (const proxy of this.#proxies) proxy.blackHole()
   }
@@ -55,7 +61,7 @@ export class Links implements Disposable {
     for (const proxy of this.#proxies) proxy.holdRequests()
   }
 
-  /** Only on links that are open now. */
+  /** Withholds requests on the connections that are open now, but not on later ones. */
   holdRequestsOfNow(): void {
     for (const proxy of this.#proxies) {
       const newest = proxy.accepted
@@ -75,27 +81,27 @@ export class Links implements Disposable {
     for (const proxy of this.#proxies) proxy.delayReplies(ms)
   }
 
-  /** Each server executes the next `times` requests that match; instead of the reply the link is cut. */
+  /** Lets each server execute the next `times` matching requests, then cuts the connection instead of replying. */
   dropReply(match: ReplyMatch, times: number): void {
     for (const proxy of this.#proxies) proxy.dropReply(match, times)
   }
 
-  /** The servers' sides only: the worker's stay open, and mute. */
+  /** Closes only the server's side of each connection. The worker's side stays open and silent. */
   cutServers(): void {
     for (const proxy of this.#proxies) proxy.cutServers()
   }
 
-  /** Swallows the replies that match, until `pass`. */
+  /** Discards matching replies until `pass` is called. */
   loseReplies(match: ReplyMatch): void {
     for (const proxy of this.#proxies) proxy.loseReplies(match)
   }
 
-  /** New links go to another server from now on. For shapes that show their workers one server. */
+  /** Sends new connections to another server. For topologies in which workers know only one address. */
   retarget(port: number): void {
     for (const proxy of this.#proxies) proxy.retarget(port)
   }
 
-  /** Forgets what was sent so far. */
+  /** Clears the proxies' request logs to free memory. */
   forget(): void {
     for (const proxy of this.#proxies) proxy.requests.length = 0
   }

@@ -1,32 +1,38 @@
-/** Whether things go on. */
+/** Liveness checks: locks are granted again after faults, and calls settle in time. */
 import type { Finding } from './findings.js'
 import { common, lengthInside, lengthOutside, meets, type Span } from './intervals.js'
 import { heldUp } from './places.js'
 import { belief, type Attempt, type FaultSpan, type Hold, type Story } from './story.js'
 
-/** After a fault a lock is granted again within the longest TTL that anybody may have left behind, and so much. */
+/** After a fault, a lock must be granted again within the longest TTL plus this slack. */
 const REGRANT_SLACK_MS = 1_000
 /**
- * A call may be answered so much after its own time. It is generous, to find what hangs and not what is slow: busy
- * processes, their proxies and up to seven servers share the machine.
+ * How long after its own timeout a call may settle. The slack is generous because the check looks for hangs,
+ * not slowness: the workers, their proxies and up to seven servers share one machine.
  */
 const ANSWER_SLACK_MS = 5_000
-/** A wait without end must be over after so much time in which nothing was broken. */
+/** An unlimited wait must end within this much fault-free time. */
 const PATIENCE_MS = 40_000
-/** The same for read/write locks, in time in which nobody held them. `starvation.ts` bounds the rest of the wait. */
+/**
+ * The limit for an unlimited wait on a read/write lock, counting only time in which the lock was free.
+ * `starvation.ts` bounds the rest.
+ */
 const FREE_MS = 10_000
 /** A multi-lock may keep a member for so long while it waits for the next, so a shorter wait for it proves nothing. */
 const STEP_MS = 2_000
 
-/** How long nobody had a lock after a fault was over. */
+/** How long a lock stayed unheld after a fault ended. */
 export interface Regrant {
   readonly fault: FaultSpan
   readonly lock: string
-  /** When it was granted next; undefined: never. */
+  /** The time of the next grant, or undefined if there was none. */
   readonly at: number | undefined
-  /** Until then, without the time in which somebody believed in it, or in a part of it. */
+  /** The time until that grant, excluding time in which the lock or one of its members was held. */
   readonly idleMs: number
-  /** The same without the time in which something else was broken, or we could not look. */
+  /**
+   * `idleMs` excluding other faults, coordinator stalls, restored queue entries and waits for other multi-lock
+   * members.
+   */
   readonly unexplainedMs: number
 }
 
@@ -39,7 +45,10 @@ export function regrants(story: Story): Regrant[] {
   })
 }
 
-/** Those who want a whole multi-lock may wait for another member, and nobody waits for this one by itself meanwhile. */
+/**
+ * Returns the spans in which a multi-lock member may be idle, because another member was held and no caller
+ * waited for this one alone.
+ */
 function waitedElsewhere(story: Story, lock: string, since: Span): Span[] {
   const wholes = story.terms.locks.filter(({ members = [] }) => members.some(({ name }) => name === lock))
   if (wholes.length === 0) return []
@@ -84,11 +93,14 @@ export function checkRegrant(story: Story): Finding[] {
       at,
       ms,
       calls: [],
-      what: `nobody had it for ${ms.toFixed(0)} ms after '${fault.fault}' was over`,
+      what: `the lock stayed unheld for ${ms.toFixed(0)} ms after the fault '${fault.fault}' ended`,
     }))
 }
 
-/** Every call comes to an end: in its own time, however broken the link is, and one without a limit when things work. */
+/**
+ * Checks that every call settles: by its timeout even under faults, or within a fault-free limit if it has no
+ * timeout.
+ */
 export function checkWaiting(story: Story): Finding[] {
   return [...story.attempts.values()].flatMap((attempt) => {
     const ending = story.endings.get(attempt.process)
@@ -97,13 +109,13 @@ export function checkWaiting(story: Story): Finding[] {
     const span = { from: attempt.invokedAt, to: attempt.endedAt ?? ending?.at ?? story.end }
     const bound = boundOf(story, attempt)
     const neverAnswered = unanswered && ending !== undefined
-    // Most are: what is to be taken off need not be known.
+    // Most calls are in time, which avoids computing the excluded spans.
     if (span.to - span.from <= bound && !neverAnswered) return []
     const waited = runningTime(story, attempt, span)
     if (waited <= bound && !neverAnswered) return []
     const what = unanswered
-      ? `call ${attempt.call} has no answer after ${waited.toFixed(0)} ms`
-      : `call ${attempt.call} was answered after ${waited.toFixed(0)} ms, and ${bound.toFixed(0)} ms were allowed`
+      ? `call ${attempt.call} has not settled after ${waited.toFixed(0)} ms`
+      : `call ${attempt.call} settled after ${waited.toFixed(0)} ms; the limit is ${bound.toFixed(0)} ms`
     return [{ check: 'waiting', lock: attempt.lock, at: span.to, what, calls: [attempt.call] }]
   })
 }
@@ -140,6 +152,6 @@ export function checkFinal(story: Story): Finding[] {
     lock,
     at: story.end,
     calls: call === undefined ? [] : [call],
-    what: `worker ${process} did not get it once more`,
+    what: `worker ${process} did not acquire the lock in the final round`,
   }))
 }

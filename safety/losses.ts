@@ -1,9 +1,9 @@
 /**
- * Data that a server loses, noted as force: who had what is asked in the same breath, so that nobody else is
- * excused by it.
+ * Removes keys from a Redis server and records them as forced releases. The holders are read in the same
+ * pipeline as the removal, so that no other holder is excused.
  *
- * The counter of a fenced lock and the number of a semaphore are no locks but data behind them, and nobody can bring
- * them back but who runs the server: so the run does, at once.
+ * Fencing counters and semaphore counters can only be restored by an operator, so the run restores them
+ * immediately.
  */
 import { Link } from '../test/support/link.js'
 import { encode, type Value } from '../test/support/resp.js'
@@ -14,13 +14,16 @@ import { now } from './journal.js'
 import type { Scene } from './scene.js'
 import type { Thing } from './things.js'
 
-/** What is needed of a scene. `things`: those that have keys on the server. */
+/** The part of a `FaultContext` that a removal needs. `specs` lists the locks that have keys on the server. */
 export interface Losing extends Pick<Scene, 'things' | 'members' | 'tell'> {
-  /** Those of the server; undefined: all. */
+  /** The server's hash slots. Undefined means all slots. */
   readonly slots?: Slots | undefined
 }
 
-/** For one of several independent servers. Only the first has objects besides red locks. */
+/**
+ * Returns the context for one of several independent servers. Only the first server stores objects other than
+ * red locks.
+ */
 export function memberOf(scene: Scene, port: number): Losing {
   return { ...scene, slots: port === scene.members[0] ? undefined : [] }
 }
@@ -30,25 +33,28 @@ type Command = readonly (string | number)[]
 const PAUSE_MS = 60_000
 const FILLERS = 300
 const FILLER_BYTES = 10_000
-/** So far ahead is a counter put that is gone. */
+/** An evicted fencing counter is restored this far above its last known value. */
 const SKIPPED_TOKENS = 1_000
 
-/** KEYS: counters, which are kept. */
+/** Flushes all keys except KEYS, the fencing counters. */
 const FLUSH = `
 local kept = {}
 for i, key in ipairs(KEYS) do kept[i] = redis.call('get', key) end
 redis.call('flushall')
 for i, key in ipairs(KEYS) do if kept[i] then redis.call('set', key, kept[i]) end end`
 
-/** KEYS: how their names begin. ARGV: number of keys, bytes each. */
+/** Creates filler keys. KEYS: their name prefix. ARGV: the number of keys, and the bytes in each. */
 const FILL = `for i = 1, ARGV[1] do redis.call('set', KEYS[1] .. i, string.rep('x', ARGV[2])) end`
 
 const CLEAR = `for i = 1, ARGV[1] do redis.call('del', KEYS[1] .. i) end`
 
-/** KEYS: a counter. ARGV: what it is to be if it is gone. */
+/** Restores a fencing counter if it is missing. KEYS: the counter. ARGV: its new value. */
 const REPAIR_COUNTER = `redis.call('set', KEYS[1], ARGV[1], 'NX')`
 
-/** KEYS: number and ids of a semaphore, of which one may be gone. ARGV: how many permits there are in all. */
+/**
+ * Repairs a semaphore that lost one of its two keys. KEYS: its counter and its permit IDs. ARGV: its total
+ * permits.
+ */
 const REPAIR_PERMITS = `
 if redis.call('exists', KEYS[1]) == 0 then redis.call('del', KEYS[2])
 elseif redis.call('exists', KEYS[2]) == 0 then redis.call('set', KEYS[1], ARGV[1]) end`
@@ -56,7 +62,7 @@ elseif redis.call('exists', KEYS[2]) == 0 then redis.call('set', KEYS[1], ARGV[1
 /** KEYS: a lock. Returns its remaining TTL, then its owners. */
 const VOTES = `return {redis.call('pttl', KEYS[1]), unpack(redis.call('hkeys', KEYS[1]))}`
 
-/** Everything is gone. `then`: what the server is told in the same breath. */
+/** Flushes the server, except for fencing counters. The commands in `then` are sent in the same pipeline. */
 export async function flushAll(port: number, losing: Losing, then: readonly Command[] = []): Promise<void> {
   const { things, tell, slots } = losing
   await using link = await Link.open(port)
@@ -74,14 +80,14 @@ export async function flushAll(port: number, losing: Losing, then: readonly Comm
     tell({ is: 'forced', from, lock, fields: fieldsIn(looks[i] ?? null), votes: votes.get(lock) })
 }
 
-/** It ends, and will come back without its data. */
+/** Flushes and kills a server, so that it restarts without its data. */
 export async function endEmpty(server: RedisServer, losing: Losing): Promise<void> {
-  // Whoever comes after that is not served any more.
+  // The pause keeps clients from writing between the flush and the kill.
   await flushAll(server.port, losing, [['CLIENT', 'PAUSE', PAUSE_MS, 'ALL']])
   await server.kill()
 }
 
-/** About half of all keys are gone, whichever. */
+/** Makes the server evict about half of its keys at random. */
 export async function evictSome(port: number, losing: Losing): Promise<void> {
   const { things, tell, slots } = losing
   await using link = await Link.open(port)
@@ -92,14 +98,15 @@ export async function evictSome(port: number, losing: Losing): Promise<void> {
   ]
   const repairs = await repairsOf(link, things)
   await link.send('CONFIG', 'SET', 'maxmemory-policy', 'allkeys-random', 'maxmemory-eviction-tenacity', 100)
-  // In a cluster they must belong to this server, as those of the things do.
+  // The hash tag puts the filler keys on this server in a cluster.
   const fillers = `{${things[0]?.name ?? ''}} filler `
   await link.send('EVAL', FILL, 1, fillers, FILLERS, FILLER_BYTES)
   const used = /^used_memory:(\d+)/m.exec(String(await link.send('INFO', 'memory')))?.[1]
   const limit = Number(used) - (FILLERS * FILLER_BYTES) / 2
   const votes = await votesBeside(port, losing)
   const from = now()
-  // What comes in one piece is executed in one go; keys are evicted before a command, not inside of one.
+  // Redis executes commands from one write without interleaving others, and evicts before a command, never
+  // during one.
   const replies = await sendAll(link, [
     ...looks,
     ['CONFIG', 'SET', 'maxmemory', limit],
@@ -136,11 +143,11 @@ async function votesAt(port: number, lock: string): Promise<Votes['others']> {
   return fields.map((field) => ({ field, until: sentAt + Number(ttlMs) }))
 }
 
-/** All at once, in one piece, so that nobody else comes in between. */
+/** Sends the commands in one write, so that no other client's command runs between them. */
 function sendAll(link: Link, commands: readonly Command[]): Promise<readonly Value[]> {
   const [first, ...others] = commands.map((command) => encode(command.map(String)))
   if (first === undefined) return Promise.resolve([])
-  // The further ones have been sent with the first one, and only wait for their answers.
+  // The first call sends all commands. The empty writes only wait for the remaining replies.
   return Promise.all([
     link.sendBytes(Buffer.concat([first, ...others])),
     ...others.map(() => link.sendBytes(Buffer.alloc(0))),
@@ -165,7 +172,7 @@ function countersOf(things: readonly Thing[]): string[] {
   return things.filter(({ kind }) => kind === 'fenced').map(({ name }) => `redisson_lock_token:{${name}}`)
 }
 
-/** Who holds something; a reader without its first hold does not. */
+/** Returns the holder fields in a snapshot reply, without readers whose first hold has expired. */
 function fieldsIn(reply: Value): string[] {
   return viewOf(reply)
     .holders.filter(({ count }) => count > 0)
@@ -176,7 +183,7 @@ function missing(before: readonly string[], after: readonly string[]): string[] 
   return before.filter((word) => !after.includes(word))
 }
 
-/** The readers of whom a hold is gone, be it only one of several. */
+/** Returns the readers that lost at least one hold key, given the removed `keys`. */
 function readersOf({ name, kind }: Thing, keys: readonly string[]): string[] {
   if (kind !== 'read-write') return []
   const start = `{${name}}:`

@@ -1,4 +1,4 @@
-/** How workers behave when they try a mutant. */
+/** Workload profiles that expose particular mutants. */
 import type { Manners } from './messages.js'
 
 export const USUAL: Manners = { greed: 0.15, haste: 0.2, leased: 0.4, restMs: 60 }

@@ -1,4 +1,7 @@
-/** Figures of a run, fault by fault: the time from a fault's beginning to that of the next one belongs to it. */
+/**
+ * Computes a run's figures for each fault. A fault's period lasts from its start to the start of the next
+ * fault.
+ */
 import { cached } from './cached.js'
 import { lostUpdates, writesOf } from './canary.js'
 import type { Finding } from './findings.js'
@@ -10,27 +13,27 @@ import { roundsOf, type Round } from './rounds.js'
 import type { Hold, Story } from './story.js'
 import { checkGhosts } from './tidiness.js'
 
-/** One line of the table. */
+/** One row of the figures table. */
 export interface Measures {
   readonly fault: string
-  /** A name, or `all`. */
+  /** The name of a lock, or `all`. */
   readonly lock: string
   readonly times: number
   readonly sections: number
   readonly overlapMs: number
-  /** Overlap that force explains. */
+  /** Overlap time that a removed key explains. */
   readonly forcedMs: number
-  /** Overlap that the shape cannot prevent. */
+  /** Overlap time that a failover explains. */
   readonly expectedMs: number
   readonly lateWrites: number
-  /** Covered by a write that had not seen them. */
+  /** Updates overwritten by a write that had not read them. */
   readonly lostUpdates: number
   readonly losses: number
   /** The latest loss signal, before (negative) or after the earliest possible grant to another. */
   readonly latestSignalMs: number | undefined
-  /** The longest time that nobody had the lock after the fault was over. */
+  /** The longest time for which the lock was unheld after the fault ended. */
   readonly idleMs: number | undefined
-  /** Holds, and places in queues, that stayed on the server too long after their calls had ended. */
+  /** Holds and queue entries that stayed on the server too long after their calls had ended. */
   readonly leftOvers: number
 }
 
@@ -38,7 +41,7 @@ interface Period extends Span {
   readonly fault: string
 }
 
-/** Fault by fault for all locks, and lock by lock for all faults. */
+/** Returns one row for each fault over all locks, then one row for each lock over all faults. */
 export function measures(story: Story): Measures[] {
   const periods = periodsOf(story)
   const gathered = gather(story)
@@ -55,7 +58,7 @@ export function measures(story: Story): Measures[] {
   ]
 }
 
-/** Fault by fault, each for every lock by itself. */
+/** Returns one row for each combination of fault and lock. */
 export const crossed = cached((story): readonly Measures[] => {
   const periods = periodsOf(story)
   const gathered = gather(story)
@@ -101,7 +104,7 @@ function isInside(periods: readonly Period[], at: number): boolean {
   return periods.some(({ from, to }) => from <= at && at < to)
 }
 
-/** Of what has no lease there is no signal, and no write. */
+/** Returns the row of a round-based workload, which has no loss signals or writes. */
 function rowOf(gathered: Gathered, { fault, lock, periods }: Omit<Cell, 'locks'>): Measures {
   const own = (gathered.rounds.get(lock) ?? []).filter(({ from }) => isInside(periods, from))
   return {
@@ -158,13 +161,13 @@ function periodsOf({ faults, end }: Story): Period[] {
   return faults.map(({ fault, from }, i) => ({ fault, from, to: faults[i + 1]?.from ?? end }))
 }
 
-/** The lateness of all losses by time. */
+/** Percentiles of the timing of expiry signals, in ms after the earliest possible grant to another caller. */
 export interface Signals {
   readonly count: number
   readonly p50: number
   readonly p99: number
   readonly max: number
-  /** The same without the time in which the process could not run. */
+  /** The maximum excluding stalls of the holder's process. */
   readonly runningMax: number
 }
 
@@ -181,7 +184,7 @@ export function signals(story: Story): Signals | undefined {
   }
 }
 
-/** What the whole run amounts to. */
+/** The totals of a whole run. */
 export interface Totals {
   readonly sections: number
   readonly nested: number

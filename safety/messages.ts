@@ -1,26 +1,23 @@
-/** What the coordinator tells a worker at its start, and what the two say to each other later. */
+/** The configuration that the coordinator passes to a worker, and the IPC messages between them. */
 import type { Thing } from './things.js'
 
 export const CLIENTS = ['ioredis', 'node-redis', 'valkey-glide'] as const
 
-/** Of databases. */
+/** The client libraries for SQL databases. */
 export const SQL_CLIENTS = ['pg', 'postgres.js', 'mysql2'] as const
 
-/** Where the library brings its own. */
+/** Stands for Holdfast's built-in ZooKeeper client. */
 export const OWN_CLIENT = 'own'
 
 export type ClientName = (typeof CLIENTS)[number] | (typeof SQL_CLIENTS)[number] | typeof OWN_CLIENT
 
-/**
- * How long valkey-glide waits for an answer before it gives up by itself: its default. The other clients leave that to
- * Holdfast's `commandTimeout`.
- */
+/** The default request timeout of valkey-glide. The other clients rely on Holdfast's `commandTimeout`. */
 export const GLIDE_TIMEOUT_MS = 250
 
-/** Where to connect to instead, by `host:port`. */
+/** Maps a server's `host:port` to the address of its proxy. */
 export type AddressMap = Readonly<Record<string, { readonly host: string; readonly port: number }>>
 
-/** What a client has to know to begin with. */
+/** The addresses that a client needs for its first connection. */
 export type Entry =
   | { readonly kind: 'server'; readonly port: number }
   | {
@@ -31,61 +28,61 @@ export type Entry =
     }
   | { readonly kind: 'cluster'; readonly ports: readonly number[]; readonly map: AddressMap }
   | { readonly kind: 'database'; readonly url: string }
-  /** For `Holdfast.connect`. */
+  /** A URL for `Holdfast.connect`. */
   | { readonly kind: 'address'; readonly url: string }
 
-/** The option of the same name. */
+/** Holdfast's `replication` option. */
 export interface Replication {
   readonly acks: number | 'any' | 'majority' | 'all'
   readonly timeout?: number | undefined
 }
 
-/** How the workers behave, on the whole. */
+/** The mix of operations that workers generate. */
 export interface Manners {
-  /** The part of the sections that hold on until the lease is lost, or for more than two renewals. */
+  /** The fraction of critical sections that last until the lease is lost, or for more than two renewals. */
   readonly greed: number
-  /** The part of the attempts that are made once, with a long lease time. */
+  /** The fraction of calls that make a single attempt with a long lease time. */
   readonly haste: number
-  /** The part of the other attempts that are made with a lease time, so without a watchdog. */
+  /** The fraction of the remaining calls that use a fixed lease time instead of the watchdog. */
   readonly leased: number
   /** The longest pause between two attempts. */
   readonly restMs: number
 }
 
-/** Everything that a worker needs to know. */
+/** The configuration of one worker process. */
 export interface Task {
   readonly process: string
   /** The file to load Holdfast from. */
   readonly source: string
   readonly folder: string
-  /** The way to the servers that faults are made on. */
+  /** The proxied endpoint of the servers under test. */
   readonly entry: Entry
-  /** Undefined: the default. */
+  /** Undefined means the library's default. */
   readonly replication?: Replication | undefined
-  /** The server of the resource behind the locks, which bears no faults. */
+  /** The port of the server that stores the protected resource. No fault affects it. */
   readonly storePort: number
-  /** Of the further members of red locks. */
+  /** The ports of the other member servers of red locks. */
   readonly otherPorts: readonly number[]
   readonly client: ClientName
   readonly seed: string
   readonly things: readonly Thing[]
-  /** Whether there are semaphores without owners. */
+  /** Whether the store supports semaphores without leases. */
   readonly bare: boolean
-  /** How many callers want each thing. */
+  /** The number of concurrent callers for each lock. */
   readonly lanes: number
   readonly watchdogMs: number
   readonly commandTimeoutMs: number
-  /** How long a fair lock keeps the place of a waiter that does not say how long it waits. */
+  /** How long a fair lock keeps the queue entry of a waiter that has no wait time (`fairLockWaitTimeout`). */
   readonly placeMs: number
   readonly manners: Manners
 }
 
-/** To a worker. */
+/** A command from the coordinator to a worker. */
 export type Order =
   | { readonly do: 'block'; readonly ms: number }
-  /** Takes turns without a pause for `ms`. `large`: as a writer, and with the most permits. */
+  /** Acquires repeatedly without pausing for `ms`. With `large`, requests the write lock or the most permits. */
   | { readonly do: 'compete'; readonly ms: number; readonly large: boolean }
   | { readonly do: 'finish' }
 
-/** From a worker. */
+/** A message from a worker to the coordinator. */
 export type Report = { readonly report: 'ready' } | { readonly report: 'client'; readonly id: string }

@@ -1,4 +1,4 @@
-/** Locks on databases that are broken on purpose. */
+/** Mutants of the SQL store. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { DATABASE_FAULTS } from './faults-databases.js'
 import { STANDBY_FAULTS } from './faults-standby.js'
@@ -22,7 +22,7 @@ const slowGrants: Fault = {
 export const DATABASE_MUTANTS: readonly Mutant[] = [
   {
     name: 'row-overwritten',
-    what: 'a row is written although somebody else has written it since it was read',
+    what: 'a row is written although another client changed it after it was read',
     kind: 'read-write',
     shape: 'postgres',
     edits: [
@@ -38,7 +38,7 @@ export const DATABASE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'rows-unlogged',
-    what: 'the table is one that PostgreSQL empties after a crash',
+    what: 'the lock table is unlogged, so PostgreSQL empties it after a crash',
     kind: 'fenced',
     shape: 'postgres',
     edits: [{ file: 'stores/sql/dialects/postgres.ts', from: `CREATE TABLE`, to: `CREATE UNLOGGED TABLE` }],
@@ -65,7 +65,7 @@ export const DATABASE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'look-forgotten',
-    what: 'the local deadline counts from the write, and the end in the row from the look before it',
+    what: "the local deadline counts from the write, while the row's expiry counts from the earlier read",
     kind: 'fair',
     shape: 'mariadb',
     edits: [

@@ -47,7 +47,7 @@ export const DEPLOYMENT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'wait-for-one',
-    what: 'grants wait for one replica, whatever they are to wait for',
+    what: 'grants wait for one replica, whatever `acks` requires',
     kind: 'lock',
     shape: 'sentinel',
     acks: REPLICAS,
@@ -64,7 +64,7 @@ export const DEPLOYMENT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'demotion-confirms',
-    what: 'a WAIT that the demotion of the primary breaks off counts as if nobody had to be waited for',
+    what: 'a WAIT that fails because the primary was demoted is treated as if there were no replicas',
     kind: 'lock',
     shape: 'replicas',
     acks: 'any',
@@ -81,7 +81,7 @@ export const DEPLOYMENT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'copies-counted',
-    what: 'grants wait for replicas that still take their copy of the data, and cannot confirm',
+    what: 'grants wait for replicas that are in a full sync and cannot acknowledge',
     kind: 'lock',
     shape: 'replicas',
     edits: [
@@ -97,7 +97,7 @@ export const DEPLOYMENT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'slots-mixed',
-    what: 'renewals of several slots go out in one script',
+    what: 'renewals for several hash slots are sent in one script',
     kind: 'multi',
     shape: 'cluster',
     edits: [
@@ -106,7 +106,7 @@ export const DEPLOYMENT_MUTANTS: readonly Mutant[] = [
         from: `this.#commands.engine.batchKey(name)`,
         to: `''`,
       },
-      // So that it does not depend on when each of them was taken.
+      // Renew all holds together, whenever each of them was acquired.
       { file: 'lease/hold/watchdog.ts', from: `const AHEAD = 0.1`, to: `const AHEAD = 1` },
     ],
     faults: [],

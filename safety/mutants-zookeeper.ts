@@ -1,4 +1,4 @@
-/** Locks on ZooKeeper that are broken on purpose. */
+/** Mutants of the ZooKeeper store. */
 import { BYTE_FAULTS } from './faults.js'
 import { ZOOKEEPER_FAULTS } from './faults-zookeeper.js'
 import type { Mutant } from './mutants.js'
@@ -6,7 +6,7 @@ import type { Mutant } from './mutants.js'
 export const ZOOKEEPER_MUTANTS: readonly Mutant[] = [
   {
     name: 'gap-entered',
-    what: 'who stands behind a place that has ended takes itself for the first',
+    what: "a waiter whose predecessor's node was deleted assumes that it is first in the queue",
     kind: 'lock',
     shape: 'zookeeper',
     edits: [
@@ -22,7 +22,7 @@ export const ZOOKEEPER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'proof-forgotten',
-    what: 'a holder believes in its lease until it hears that the session is over, whatever was proven',
+    what: 'a holder keeps its lease until the session is reported as expired, even without acknowledged renewals',
     kind: 'lock',
     shape: 'zookeeper',
     edits: [
@@ -38,7 +38,7 @@ export const ZOOKEEPER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'ghost-forgotten',
-    what: 'a place whose answer was lost counts as never taken',
+    what: 'a create request whose reply was lost is assumed to have failed',
     kind: 'lock',
     shape: 'zookeeper',
     edits: [

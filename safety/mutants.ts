@@ -1,4 +1,7 @@
-/** Locks that are broken on purpose: a safety run that does not find them is worth nothing. */
+/**
+ * Mutants are deliberately broken copies of the library. The checker must detect each one, which shows that it
+ * can find real bugs.
+ */
 import { spawnSync } from 'node:child_process'
 import { cpSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -20,21 +23,24 @@ export interface Mutant {
   readonly name: string
   readonly what: string
   readonly kind: Kind
-  /** Where it is tried; undefined: on a single server. */
+  /** The topology to run the mutant on. Defaults to `single`. */
   readonly shape?: ShapeName | undefined
-  /** What grants wait for where there are replicas; undefined: all that are connected. */
+  /** The `acks` setting on topologies with replicas. Defaults to `all`. */
   readonly acks?: Acks | undefined
-  /** The watchdog's TTL; undefined: that of the shape. */
+  /** The watchdog's TTL. Defaults to that of the topology. */
   readonly watchdogMs?: number | undefined
   readonly edits: readonly Edit[]
-  /** Those that bring it out; none: it comes out while nothing is broken. */
+  /**
+   * The faults that expose the mutant, injected in rotation. An undefined item or an empty list means a pause
+   * without faults.
+   */
   readonly faults: readonly (Fault | undefined)[]
   readonly manners: Manners
-  /** The checks of which one must find it. */
+  /** At least one of these checks must report a finding. */
   readonly caughtBy: readonly Check[]
 }
 
-/** A change of one file of `src`; the words must be there exactly once. */
+/** A text replacement in one file under `src`. `from` must occur exactly once. */
 interface Edit {
   readonly file: string
   readonly from: string
@@ -46,16 +52,18 @@ const FAULTS = { ...WORKER_FAULTS, ...LINK_FAULTS, ...COMMAND_FAULTS }
 const LUA = 'stores/redis/lua'
 
 /**
- * Among them are the classic ones: a release that does not look whose lock it is (`release-blind`), nor a renewal
- * (`renew-blind`); a wake-up taken for a grant (`message-is-grant`); a message before the release (`message-first`); a
- * deadline that counts from the reply (`reply-deadline`); permits of the dead that stay out (`permits-of-the-dead`); a fence
- * inside the key that expires (`token-mortal`), or raised by writes only (`fence-unsealed`). A quorum whose member
- * restarts empty is no bug of a lock, and made to happen in `shown/`.
+ * All mutants. They include the classic locking bugs: no owner check on release (`release-blind`) or renewal
+ * (`renew-blind`), a wake-up treated as a grant (`message-is-grant`), a notification before the release
+ * (`message-first`), a deadline counted from the reply (`reply-deadline`), permits that never expire
+ * (`permits-of-the-dead`), an expiring token counter (`token-mortal`), and a fence that reads do not raise
+ * (`fence-unsealed`).
+ *
+ * A quorum member that restarts empty is not a bug in the lock; `test/faults/limits` demonstrates that case.
  */
 export const MUTANTS: readonly Mutant[] = [
   {
     name: 'release-blind',
-    what: 'the release does not look whose lock it is',
+    what: 'a release does not check the owner',
     kind: 'lock',
     edits: [
       {
@@ -70,7 +78,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'release-mute',
-    what: 'a release tells nobody',
+    what: 'a release notifies no waiter',
     kind: 'lock',
     edits: [{ file: `${LUA}/lock/release.lua`, from: `if released == 1 then`, to: `if released == 2 then` }],
     faults: [],
@@ -79,7 +87,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'message-first',
-    what: 'a release tells the waiters before it gives the lock up, in a command of its own',
+    what: 'a release notifies the waiters in a separate command before it frees the lock',
     kind: 'lock',
     edits: [
       {
@@ -102,7 +110,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'message-is-grant',
-    what: 'who is woken takes the lock for granted',
+    what: 'a woken waiter assumes that it has the lock',
     kind: 'lock',
     edits: [
       {
@@ -124,7 +132,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'no-second-look',
-    what: 'who has just subscribed does not look again, and misses what happened in between',
+    what: 'a waiter does not retry after subscribing, and misses a release in between',
     kind: 'lock',
     edits: [
       {
@@ -132,7 +140,7 @@ export const MUTANTS: readonly Mutant[] = [
         from: `if (live) this.#hear('resync')`,
         to: `if (live) this.#live = true`,
       },
-      // Until the subscription is confirmed it polls, which would find the lock free, too.
+      // Also disable polling before the subscription is confirmed, which would find the free lock.
       {
         file: 'lease/waiting/lock-queue.ts',
         from: `() => this.#listening.live && !typeOf`,
@@ -145,7 +153,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'mutex-release-blind',
-    what: 'the release of a mutex does not look whose it is',
+    what: 'the release of a mutex does not check the owner',
     kind: 'mutex',
     edits: [
       {
@@ -160,7 +168,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'renew-blind',
-    what: 'the renewal does not look whose lock it is',
+    what: 'a renewal does not check the owner',
     kind: 'lock',
     edits: [{ file: `${LUA}/lock/renew.lua`, from: `if held == 1 then`, to: `if held then` }],
     faults: [FAULTS.force],
@@ -186,7 +194,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'acquire-blind',
-    what: 'the acquire of a busy lock does not look whose it is',
+    what: 'acquiring a held lock does not check the owner',
     kind: 'lock',
     edits: [
       {
@@ -201,7 +209,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'handed-on-early',
-    what: 'the next caller of the process has the lock when a nested lease ends, and not the last one',
+    what: 'the lock is handed to the next local caller when a nested lease ends, instead of the last one',
     kind: 'lock',
     edits: [
       {
@@ -217,7 +225,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'nested-unsent',
-    what: 'the end of a nested lease is not sent to the server',
+    what: 'the release of a nested lease is not sent to the server',
     kind: 'lock',
     edits: [
       {
@@ -247,7 +255,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'no-compensation',
-    what: 'a call that gives up without an answer undoes nothing',
+    what: 'a call that gives up without a reply sends no compensating release',
     kind: 'lock',
     edits: [
       {
@@ -262,7 +270,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'tombstone-blind',
-    what: 'an acquire that comes after the end of its owner takes the lock',
+    what: "an acquire that arrives after its owner's release ignores the tombstone",
     kind: 'lock',
     edits: [
       {
@@ -271,15 +279,15 @@ export const MUTANTS: readonly Mutant[] = [
         to: `redis.call('exists', lock, KEYS[3])`,
       },
     ],
-    // What is left is judged by its time, which begins anew with each fault.
+    // Each fault restarts the time that a leftover is allowed to stay, so pause between faults.
     faults: [lateBytes(500, 700), undefined],
-    // The late acquire has to find the lock free, so nobody waits for it or holds it long.
+    // The late acquire must find the lock free, so callers neither wait for it nor hold it long.
     manners: { ...HASTY, haste: 1, restMs: 800 },
     caughtBy: ['ghost'],
   },
   {
     name: 'deadline-unseen',
-    what: 'the holder does not give up at its deadline',
+    what: 'a holder keeps its lease after the deadline',
     kind: 'lock',
     edits: [
       {
@@ -304,7 +312,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'spin-release-blind',
-    what: 'the release of a spin lock does not look whose lock it is',
+    what: 'the release of a spin lock does not check the owner',
     kind: 'spin',
     edits: [
       {
@@ -319,7 +327,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'queue-turned',
-    what: 'who comes to a fair lock stands in front of the others',
+    what: 'a new waiter on a fair lock joins the front of the queue',
     kind: 'fair',
     edits: [
       {
@@ -334,7 +342,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'token-still',
-    what: 'the token of a fenced lock does not grow',
+    what: 'the token of a fenced lock does not increase',
     kind: 'fenced',
     edits: [
       {
@@ -349,7 +357,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'token-mortal',
-    what: 'the counter of tokens ends with the time of a lease, and begins anew',
+    what: 'the token counter expires with the lease and restarts',
     kind: 'fenced',
     edits: [
       {
@@ -364,7 +372,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'fence-down',
-    what: 'the fence lets everybody pass',
+    what: 'the fence accepts stale tokens',
     kind: 'fenced',
     edits: [
       { file: `${LUA}/guard/access.lua`, from: `if tonumber(ARGV[1]) < floor then`, to: `if false then` },
@@ -390,7 +398,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'reader-unasked',
-    what: 'a reader is let in beside a writer',
+    what: 'a reader is admitted while a writer holds the lock',
     kind: 'read-write',
     edits: [
       {
@@ -405,7 +413,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'writer-unasked',
-    what: 'a writer is let in beside readers',
+    what: 'a writer is admitted while readers hold the lock',
     kind: 'read-write',
     edits: [
       {
@@ -420,7 +428,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'reader-unrenewed',
-    what: 'the renewal of a reader leaves its hold to expire',
+    what: "a reader's renewal does not extend its hold key",
     kind: 'read-write',
     edits: [
       {
@@ -435,7 +443,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'permit-short',
-    what: 'who wants two permits is content if there is one',
+    what: 'a request for two permits is granted when only one is available',
     kind: 'permits',
     edits: [
       {
@@ -450,7 +458,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'permits-of-the-dead',
-    what: 'permits of holders that died are never there again',
+    what: 'the permits of dead holders never expire',
     kind: 'permits',
     edits: [
       {
@@ -465,7 +473,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'multi-part',
-    what: 'of several locks only the first must be free',
+    what: 'a multi-lock checks only that its first member is free',
     kind: 'multi',
     edits: [
       {
@@ -480,7 +488,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'latch-twice',
-    what: 'a count-down that is sent again counts once more',
+    what: 'a resent count-down is applied twice',
     kind: 'mutex',
     edits: [{ file: `${LUA}/latch/count-down.lua`, from: `\nif record then`, to: `\nif false then` }],
     faults: [FAULTS.lostLatchReplies],
@@ -489,7 +497,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'semaphore-twice',
-    what: 'bare permits are taken once more when the request is sent again',
+    what: 'a resent request for unleased permits is applied twice',
     kind: 'mutex',
     edits: [{ file: `${LUA}/semaphore/acquire.lua`, from: `\nif record then`, to: `\nif false then` }],
     faults: [FAULTS.lostPermitReplies],
@@ -538,7 +546,8 @@ export class BrokenCopy implements Disposable {
   #apply({ file, from, to }: Edit): void {
     const path = join(this.#folder.path, 'src', file)
     const text = readFileSync(path, 'utf8')
-    if (text.split(from).length !== 2) throw new Error(`src/${file} has not once: ${from}`)
+    if (text.split(from).length !== 2)
+      throw new Error(`cannot apply the mutant: src/${file} must contain this text exactly once: ${from}`)
     writeFileSync(
       path,
       text.replace(from, () => to),
@@ -550,6 +559,6 @@ export class BrokenCopy implements Disposable {
     const { status, stderr } = spawnSync(process.execPath, [tool, '--root', this.#folder.path], {
       encoding: 'utf8',
     })
-    if (status !== 0) throw new Error(`the scripts of a mutant cannot be generated:\n${stderr}`)
+    if (status !== 0) throw new Error(`generating the mutant's Lua scripts failed:\n${stderr}`)
   }
 }

@@ -20,18 +20,18 @@ export interface Overlap extends Span {
 /** The rows of the tables for objects whose names change from round to round. */
 export const ROWS = {
   latches: 'count-down latches',
-  semaphores: 'permits without owners',
-  handOvers: 'locks handed on',
+  semaphores: 'unleased permits',
+  handOvers: 'hand-over locks',
   sharedLatches: 'shared latches',
   sharedSemaphores: 'shared permits',
 } as const
 
-/** An overlap with its row in the tables. */
+/** An overlap and the name of its row in the report tables. */
 export interface Listed extends Overlap {
   readonly row: string
 }
 
-/** In order of time. Overlaps of one key that touch each other and have the same cause count as one. */
+/** Returns all overlaps in time order. Adjacent overlaps with the same key and cause are merged. */
 export const overlapsOf = cached((story): readonly Listed[] => {
   const inRow = (row: string, found: readonly Overlap[]): Listed[] => found.map((one) => ({ ...one, row }))
   return merged([
@@ -48,7 +48,7 @@ export function listedAt({ cause, from }: Overlap): number {
   return cause?.lostAt ?? from
 }
 
-/** The sum of their lengths. */
+/** Returns the total length of the spans. */
 export function totalMs(overlaps: readonly Span[]): number {
   return overlaps.reduce((sum, { from, to }) => sum + to - from, 0)
 }

@@ -1,4 +1,7 @@
-/** Who believed in what, against the others and against the server. */
+/**
+ * Mutual exclusion checks: compares the spans in which workers believed that they held a lock with each other
+ * and with the server.
+ */
 import { excusesOf, isExcused, theftsOf, type Excuse } from './excuses.js'
 import type { Finding } from './findings.js'
 import { common, type Span } from './intervals.js'
@@ -6,7 +9,7 @@ import type { Overlap } from './overlaps.js'
 import { belief, type Attempt, type Hold, type Look, type Story } from './story.js'
 import { isShared } from './things.js'
 
-/** Beliefs of different owners in one lock that have time in common, or in more permits than there are. */
+/** Returns the spans in which two callers held one lock, or more permits were held than exist. */
 export function leaseOverlaps(story: Story): Overlap[] {
   return story.singles.flatMap((lock) => {
     const permits = story.thing(lock)?.permits
@@ -23,7 +26,10 @@ export function leaseOverlaps(story: Story): Overlap[] {
   })
 }
 
-/** Readers do not, and neither does what one caller does inside of one lease. Callers who hand on a lock share its owner, and do. */
+/**
+ * Whether two holds must exclude each other. Readers and nested calls do not. Callers in a local hand-over do,
+ * although they share an owner.
+ */
 function compete(story: Story, first: Hold, second: Hold): boolean {
   if (first.attempt.side === 'read' && second.attempt.side === 'read') return false
   return story.root(first.attempt) !== story.root(second.attempt)
@@ -35,7 +41,10 @@ interface Rivals {
   readonly permits: number
 }
 
-/** The parts of the span in which the holds exceed the permits. It is split wherever a belief or an excuse changes. */
+/**
+ * Returns the parts of the span in which the holds exceed the permits, split wherever a hold or an excuse
+ * starts or ends.
+ */
 function excess(story: Story, { holds, permits }: Rivals, span: Span): Overlap[] {
   if (permitsOf(holds) <= permits) return []
   const edges = holds
@@ -83,11 +92,11 @@ export function checkOverlap(story: Story): Finding[] {
       at: from,
       ms: to - from,
       calls,
-      what: `calls ${calls.join(' and ')} believe in it together for ${(to - from).toFixed(3)} ms`,
+      what: `calls ${calls.join(' and ')} held the lock together for ${(to - from).toFixed(3)} ms`,
     }))
 }
 
-/** A look that lies wholly in a belief must show its owner. */
+/** Checks that every server snapshot taken entirely within a hold shows that hold's owner. */
 export function checkServer(story: Story): Finding[] {
   return story.singles.flatMap((lock) => {
     const looks = story.looks.filter((look) => look.lock === lock)
@@ -102,7 +111,7 @@ function contradiction(story: Story, hold: Hold, looks: readonly Look[]): Findin
     if (look === undefined || look.to >= to) break
     if (isShown(story, hold, look) || isExcused(story, hold, look)) continue
     const shown = look.holders.map(({ field }) => field).join(' and ')
-    const what = `call ${hold.call} believes in it, but the server has ${shown === '' ? 'nobody' : shown}`
+    const what = `call ${hold.call} believes that it holds the lock, but the server shows ${shown === '' ? 'no holder' : shown}`
     return [{ check: 'server', lock: hold.lock, at: look.from, what, calls: [hold.call] }]
   }
   return []
@@ -110,11 +119,14 @@ function contradiction(story: Story, hold: Hold, looks: readonly Look[]): Findin
 
 function isShown(story: Story, { lock, fields }: Hold, { holders }: Look): boolean {
   const there = fields.every((field) => holders.some((holder) => holder.field === field && holder.count > 0))
-  // More than one is a state that no operation of a lock for one leaves behind.
+  // No operation on an exclusive lock may leave a second holder on the server.
   return there && (holders.length === fields.length || isShared(story.thing(lock)))
 }
 
-/** The place of the first look that began later. Looks are made one after the other. */
+/**
+ * Returns the index of the first snapshot that began after `at`. Snapshots are sequential, so a binary search
+ * works.
+ */
 function firstAfter(looks: readonly Look[], at: number): number {
   let low = 0
   let high = looks.length
@@ -126,7 +138,7 @@ function firstAfter(looks: readonly Look[], at: number): number {
   return low
 }
 
-/** "Stolen" is reported only after a loss that hit the hold. */
+/** Checks that a lease is reported as stolen only after a loss that hit it. */
 export function checkTheft(story: Story): Finding[] {
   const stolen = story.holds.filter((hold) => stolenAt(hold) !== undefined)
   const explained = stolen.filter((hold) =>
@@ -140,7 +152,7 @@ export function checkTheft(story: Story): Finding[] {
       lock,
       at: lost?.at ?? released?.at ?? grantedAt,
       calls: [call],
-      what: `call ${call} was told that its lease is stolen, but no fault had removed it`,
+      what: `the lease of call ${call} was reported as stolen, but no fault had removed it`,
     }))
 }
 
@@ -149,12 +161,15 @@ function stolenAt({ lost, released }: Hold): number | undefined {
   return released?.outcome === 'stolen' ? released.at : undefined
 }
 
-/** A multi-lock is stolen with any of its members. */
+/** Returns the multi-lock's call for a member, because a multi-lock is stolen when any member is. */
 function wholeOf({ whole, call }: Attempt): string {
   return whole ?? call
 }
 
-/** A part of several locks may be renewed once more when they are lost: what must not come back is the whole. */
+/**
+ * Reports leases that were held again after their loss. Members of a lost multi-lock are exempt, since one more
+ * renewal may reach them.
+ */
 export function checkRevival(story: Story): Finding[] {
   return story.revived
     .filter(({ hold }) => hold.attempt.whole === undefined)
@@ -163,6 +178,6 @@ export function checkRevival(story: Story): Finding[] {
       lock: hold.lock,
       at,
       calls: [hold.call],
-      what: `call ${hold.call} is held again after its loss was told`,
+      what: `call ${hold.call} held its lease again after the loss was signalled`,
     }))
 }

@@ -1,11 +1,11 @@
-/** Servers that let their clients wait. */
+/** The `CLIENT PAUSE` fault for Redis topologies. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { controlsIn } from './control.js'
 import { inShape, span, type Fault, type Scene } from './scene.js'
 import type { ShapeName } from './shape.js'
 import type { AnyShape } from './shapes.js'
 
-/** `WRITE`: those that write or publish only. `after`: what has to happen until the fault is over. */
+/** Returns a fault that pauses all clients, or only writes. The fault is not healed until `after` has resolved. */
 export function pauseClients<N extends ShapeName>(
   shape: N,
   whom: 'ALL' | 'WRITE',

@@ -1,6 +1,6 @@
 /**
- * Places in the queues of fair locks that a rollback brings back. Nobody stands there any more, and on the servers'
- * wire each is kept until its time is over: they hold up those behind them, one after the other.
+ * Finds fair-lock queue entries that a rollback restored. Their waiters are gone, but each entry stays until it
+ * times out, and delays the waiters behind it.
  */
 import type { Span } from './intervals.js'
 import { LAG_MS } from './reasons.js'
@@ -8,25 +8,25 @@ import type { Look, Rollback, Story } from './story.js'
 
 interface Queue {
   readonly rollback: Rollback
-  /** Who stood there in the first look after the rollback. */
+  /** The queued owners in the first snapshot after the rollback. */
   readonly owners: readonly string[]
   readonly looks: readonly Look[]
 }
 
-/** A place, and the time in which its owner was done with it, as far as that is known. */
+/** A queue entry, and the span in which its owner left the queue, as far as the history shows. */
 interface Place extends Span {
   readonly lock: string
   readonly owner: string
 }
 
-/** Whether a place was there when the servers went on, and its leaving may be among what they had lost. */
+/** Whether the entry was in the queue after a rollback that may have lost its removal. */
 export function cameBack(story: Story, { lock, owner, from, to }: Place): boolean {
   return queuesAfter(story, lock).some(
     ({ rollback, owners }) => owners.includes(owner) && to >= rollback.from - LAG_MS && from <= rollback.to,
   )
 }
 
-/** While one of those who stood there when the servers went on stands in front. */
+/** Returns the spans in which an entry from before a rollback was at the head of the queue. */
 export function heldUp(story: Story, lock: string): Span[] {
   return queuesAfter(story, lock).flatMap(({ rollback, owners, looks }) => {
     const inFront = looks.filter(({ queue: [head] }) => head !== undefined && owners.includes(head))
@@ -36,7 +36,7 @@ export function heldUp(story: Story, lock: string): Span[] {
 
 const known = new WeakMap<Story, Map<string, readonly Queue[]>>()
 
-/** Asked for each owner that was seen, and the same for all of them. */
+/** Returns the queue after each rollback. The result is cached, because it is requested for every owner. */
 function queuesAfter(story: Story, lock: string): readonly Queue[] {
   const queues = known.get(story) ?? new Map<string, readonly Queue[]>()
   known.set(story, queues)

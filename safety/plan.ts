@@ -1,22 +1,22 @@
-/** What a caller is going to do, drawn by chance. */
+/** The randomly drawn parameters of one call and its critical section. */
 import type { Manners } from './messages.js'
 import type { Random } from './random.js'
 import type { Way } from './ways.js'
 
 export interface Plan {
   readonly how: 'acquire' | 'try' | 'using'
-  /** Undefined: without end. */
+  /** Undefined means an unlimited wait, or a single attempt for `try`. */
   readonly waitMs: number | undefined
   readonly abortMs: number | undefined
-  /** Undefined: kept alive by the watchdog. */
+  /** Undefined means that the watchdog renews the lease. */
   readonly leaseMs: number | undefined
   readonly minHoldMs: number | undefined
   readonly holdMs: number
-  /** Asks for more time in the middle of the section. */
+  /** If set, the holder calls `extend` with this time halfway through the section. */
   readonly extendMs: number | undefined
-  /** How many times something is taken inside. */
+  /** The number of nested acquisitions in the section. */
   readonly nested: number
-  /** The last round, when every worker gets every lock once more. */
+  /** Marks the final round, in which every worker acquires every lock. */
   readonly final?: true | undefined
 }
 
@@ -43,7 +43,10 @@ export function drawPlan(random: Random, way: Way, manners: Manners, watchdogMs:
   }
 }
 
-/** One attempt, which shows when an unknown outcome is not undone. */
+/**
+ * Returns a plan for a single attempt with a long lease, which exposes an unknown outcome that is not
+ * compensated.
+ */
 function hasty(random: Random): Plan {
   return {
     how: 'try',
@@ -57,7 +60,7 @@ function hasty(random: Random): Plan {
   }
 }
 
-/** A short stay, inside of another lease or at the end. */
+/** Returns a plan for a short hold with default options, as used by nested calls and the final round. */
 export function briefPlan(how: Plan['how'], waitMs: number | undefined, holdMs: number): Plan {
   return {
     ...{ how, waitMs, holdMs, nested: 0 },

@@ -1,17 +1,17 @@
-/** The order of service of fair locks, against the queue as the server showed it. */
+/** Checks the grant order of fair locks against the queues in the server snapshots. */
 import type { Finding } from './findings.js'
 import { MESSAGES_LOST } from './hand-overs.js'
 import { joined, meets } from './intervals.js'
 import type { Hold, Look, Story } from './story.js'
 
-/** Until clients have found the servers again after a change of them, and a place has run out meanwhile. */
+/** The time after a failover in which clients reconnect and their queue entries may expire. */
 const AFTERMATH_MS = 3_000
-/** Whoever is not heard of for so long may lose its place. */
+/** A waiter that cannot reach the server for this long may lose its queue entry. */
 const SILENT_MS = 1_000
-/** Until whoever comes next has sent it to the end. */
+/** The time after such a silence in which another caller may still remove the expired entry. */
 const SOON_MS = 1_000
 
-/** The last look that showed one waiter before another. */
+/** The last snapshot that showed `first` ahead of `second` in the queue. */
 interface Place {
   readonly first: string
   readonly second: string
@@ -19,8 +19,8 @@ interface Place {
 }
 
 /**
- * Who was seen in front is granted first, if nothing was in its way: whoever does not answer for longer than its place
- * is kept stands in the queue again, at the end.
+ * Checks that a waiter ahead in the queue is granted first. A waiter that a fault kept silent is exempt,
+ * because its entry may have expired and it then rejoins at the end.
  */
 export function checkOrder(story: Story): Finding[] {
   return story.terms.locks
@@ -36,7 +36,7 @@ export function checkOrder(story: Story): Finding[] {
     })
 }
 
-/** The first lease of each owner. */
+/** Returns the holds that are not nested in another. */
 function outermost(holds: readonly Hold[]): Hold[] {
   return holds.filter(({ attempt }) => attempt.parent === undefined)
 }
@@ -54,7 +54,7 @@ function placesOf(looks: readonly Look[]): Place[] {
   return [...places.values()]
 }
 
-/** Who came when somebody stood there already, whatever the queue showed later. */
+/** Reports calls that began after a waiter was seen in the queue, but were granted before it. */
 function newcomers(story: Story, holds: readonly Hold[], looks: readonly Look[]): Finding[] {
   const firstSeen = new Map<string, Look>()
   for (const look of looks)
@@ -80,17 +80,17 @@ function overtaking(story: Story, { first, second, look }: Pair): Finding[] {
   const rollbacks = story.rollbacksOf(first.lock)
   const moves = story.faults.filter((fault) => rollbacks.some((rollback) => meets(fault, rollback)))
   const aftermaths = moves.map(({ to }) => ({ from: to, to: to + AFTERMATH_MS }))
-  // Lost messages are no excuse, because a waiter polls often enough to keep its place.
+  // Lost notifications are not an excuse, because a waiter polls often enough to keep its entry.
   const silences = story
     .troubles(first.process)
     .filter((span) => !('fault' in span && span.fault === MESSAGES_LOST))
-  // A busy machine stalls again and again: only the whole tells how long somebody was silent.
+  // A busy machine stalls repeatedly, so merge the spans to get the real length of each silence.
   const own = joined(silences).map(({ from, to }) => ({
     from,
     to: to - from < SILENT_MS ? to : to + SOON_MS,
   }))
   const troubles = [...own, ...aftermaths]
   if (troubles.some(({ from, to }) => from <= first.grantedAt && to >= look.from)) return []
-  const what = `call ${second.call} was granted before ${first.call}, which was in front of it in the queue`
+  const what = `call ${second.call} was granted before ${first.call}, which was ahead of it in the queue`
   return [{ check: 'order', lock: first.lock, at: second.grantedAt, what, calls: [first.call, second.call] }]
 }

@@ -1,18 +1,18 @@
-/** A loss that no lock can prevent, and the setting that closes it. `excuses.ts` has the exact conditions. */
+/** A loss that no lock can prevent, and the setting that avoids it. `excuses.ts` has the exact conditions. */
 interface Reason {
   readonly what: string
   readonly why: string
   readonly closedBy: string
-  /** It may take a grant; if not, only the confirmation of what was granted before. */
+  /** Whether the loss can include grants. Otherwise it includes only renewals and releases. */
   readonly ofGrants: boolean
-  /** It takes nothing from anybody, and only brings back what was released a moment before. */
+  /** Whether the loss only undoes recent releases, and so never takes a lock from its holder. */
   readonly ofReleases?: boolean
 }
 
-/** What waits for no replica may be missing on one that takes over so much later. */
+/** The replication lag allowed for: an unacknowledged write from this long before a failover may be lost. */
 export const LAG_MS = 100
 
-/** By the word that stands in the history. */
+/** The known causes of data loss, keyed by the name that histories and reports use. */
 export const EXPECTED = {
   removed: {
     what: 'keys removed by force, `FLUSHALL`, eviction or a restart without data',
@@ -27,8 +27,8 @@ export const EXPECTED = {
     ofGrants: true,
   },
   split: {
-    what: 'writes to an old primary that still runs after a switch, planned or not',
-    why: 'it accepts writes until it learns of the switch',
+    what: 'writes to an old primary that still runs after a failover, planned or not',
+    why: 'it accepts writes until it learns of the failover',
     closedBy:
       '`acks` as a number for grants, and `min-replicas-to-write` as the number of replicas for renewals',
     ofGrants: true,
@@ -48,19 +48,20 @@ export const EXPECTED = {
   renewals: {
     what: 'renewals and releases that the new primary missed',
     why: 'they wait for no replica',
-    closedBy: '`min-replicas-to-write` as the number of replicas, except for the very last',
+    closedBy:
+      '`min-replicas-to-write` as the number of replicas, except for the last writes before the failover',
     ofGrants: false,
   },
   releases: {
     what: 'releases that had not reached the disk or the standby when PostgreSQL failed',
     why: 'the lock stays taken until it expires',
-    closedBy: 'nothing: it costs time, and never gives a lock twice',
+    closedBy: 'no setting; this delays the next grant, but never causes two holders',
     ofGrants: false,
     ofReleases: true,
   },
 } as const satisfies Readonly<Record<string, Reason>>
 
-/** What can explain an overlap. */
+/** A cause of data loss that can explain an overlap. */
 export type Cause = keyof typeof EXPECTED
 
 /** Why a server's last writes were rolled back. */
@@ -68,7 +69,7 @@ export type Why = Exclude<Cause, 'removed'>
 
 /** The faults that only remove keys. They delay no renewal. */
 export const REMOVALS = {
-  force: 'locks taken away by force',
+  force: 'locks released by force',
   flush: 'FLUSHALL',
   evict: 'keys evicted (allkeys-random)',
 } as const

@@ -1,4 +1,4 @@
-/** The result of a full run as a page for users. */
+/** Renders the Markdown report of a run, which is kept in `safety/report.md`. */
 import { titleOf, type Setting } from './acks.js'
 import { inapplicable } from './checker.js'
 import { expectations } from './expected.js'
@@ -10,12 +10,12 @@ import { LONGEST_TTL_MS } from './plan.js'
 import type { ShapeName } from './shape.js'
 import type { Story } from './story.js'
 
-/** What the page says about the whole run. */
+/** The inputs of the report other than the deployments' results. */
 export interface Facts {
   readonly command: string
-  /** The day, as `2026-01-31`. */
+  /** The date of the run, such as `2026-01-31`. */
   readonly date: string
-  /** The list of what cannot be promised. */
+  /** The rendered results of the known-limit demonstrations. */
   readonly shown: string
   readonly mutants: readonly {
     readonly name: string
@@ -25,17 +25,17 @@ export interface Facts {
   }[]
   /** The deployments that crashed, were cut short or had not finished when the page was written. */
   readonly unfinished?: readonly Unfinished[] | undefined
-  /** The page as it was. */
+  /** The previous contents of the report file. */
   readonly before?: string | undefined
 }
 
 /** A deployment without a complete run. */
 export interface Unfinished extends Setting {
-  /** What happened, in a few words. */
+  /** A short description of why it did not finish. */
   readonly reason: string
 }
 
-/** What came of one shape with one setting. */
+/** The history and findings of one deployment. */
 export interface Ran extends Setting {
   readonly what: string
   readonly server: string
@@ -43,8 +43,8 @@ export interface Ran extends Setting {
   readonly findings: readonly Finding[]
 }
 
-const INTRODUCTION = `Worker processes take turns on every object while faults are injected.
-[The safety run](../safety/README.md) explains the method and how to get detailed figures.`
+const INTRODUCTION = `Worker processes compete for every kind of lock while faults are injected.
+[The README](README.md) explains the method and how to get detailed figures.`
 
 const MATRIX = `Each cell shows the longest time, in milliseconds, that an object stayed unheld after the fault ended, including
 time under later faults. No TTL in the run exceeds ${String(LONGEST_TTL_MS / 1_000)} s. An empty cell means that the fault was not injected there.
@@ -55,9 +55,10 @@ A column combines all \`acks\` settings, or all databases.`
 
 const OVERLAP = `An overlap is a span with two holders, too many permits or a
 latch that opened early. It is explained if an injected fault had removed that key or lost a write to it, within
-[the documented limits](guarantees.md#what-happens-when-something-goes-wrong).`
+[the documented limits](../docs/guarantees.md#what-happens-when-something-goes-wrong). Explained overlaps fail no
+check, so the table can have two-holder cells (marked "two") even if every check passes.`
 
-/** The page, in Markdown. */
+/** Returns the report as Markdown. */
 export function pageOf(ran: readonly Ran[], facts: Facts): string {
   const servers = [...new Set(ran.map(({ server }) => server))]
   const blocks = [
@@ -67,7 +68,7 @@ export function pageOf(ran: readonly Ran[], facts: Facts): string {
     `**Overlaps: ${overlapCounts(ran.flatMap(({ story }) => overlapsOf(story)))}.** ${OVERLAP}`,
     unfinished(facts),
     checks(ran, facts),
-    '## Fault by fault',
+    '## Results by fault',
     deployments(ran),
     MATRIX,
     matrix(ran),
@@ -80,27 +81,30 @@ export function pageOf(ran: readonly Ran[], facts: Facts): string {
   return `${blocks.filter((block) => block !== '').join('\n\n')}\n`
 }
 
-const MUTANTS = '## Locks that are broken on purpose'
-const AFTER_MUTANTS = '## What cannot be promised'
+const MUTANTS = '## Mutants'
+const AFTER_MUTANTS = '## Known limits'
 
-/** A run that tries none leaves what the page says of the last one that did. */
+/** Renders the mutant results. A run without mutants keeps this section from the previous report. */
 function mutantsSection({ mutants, command, date, before = '' }: Facts): string {
   const [, kept = ''] = before.split(`${MUTANTS}\n`)
   const [old = ''] = kept.split(AFTER_MUTANTS)
   if (mutants.length === 0 && old !== '') return `${MUTANTS}\n${old.trimEnd()}`
-  if (mutants.length === 0) return `${MUTANTS}\n\nNone were tried.`
+  if (mutants.length === 0) return `${MUTANTS}\n\nNo mutants were run.`
   const missed = mutants.filter(({ caught }) => !caught)
   const found = `${String(mutants.length - missed.length)} of ${String(mutants.length)}`
   return [
     MUTANTS,
-    `\`${command}\` found ${found} [deliberately broken locks](../safety/mutants.ts) on ${date}.`,
-    ...missed.map(({ name, what, shape = 'single' }) => `**Not found** on ${shape}: ${name} (${what}).`),
+    `\`${command}\` detected ${found} [deliberately broken locks](mutants/mutants.ts) on ${date}.`,
+    ...missed.map(({ name, what, shape = 'single' }) => `**Not detected** on ${shape}: ${name} (${what}).`),
   ].join('\n\n')
 }
 
 const DATABASES: readonly ShapeName[] = ['postgres', 'mariadb', 'mysql']
 
-/** The runs of each deployment. The databases share an engine and their faults, so they share a column. */
+/**
+ * Groups the results by table column. The SQL databases share an engine and their faults, so they share a
+ * column.
+ */
 function byDeployment(ran: readonly Ran[]): ReadonlyMap<string, readonly Ran[]> {
   const nameOf = ({ shape }: Ran): string => (DATABASES.includes(shape) ? 'databases' : shape)
   return new Map(ran.map(nameOf).map((name) => [name, ran.filter((one) => nameOf(one) === name)]))
@@ -122,7 +126,7 @@ function notChecked([first]: readonly Ran[]): string {
     : `. Checks that do not apply: ${empty.map((name) => `\`${name}\``).join(', ')}`
 }
 
-/** What became of the objects after each fault, a column a deployment: the worst of its settings. */
+/** Renders the table of faults by topology. Each cell shows the worst idle time among the column's deployments. */
 function matrix(ran: readonly Ran[]): string {
   if (ran.length === 0) return ''
   const shapes = byDeployment(ran)
@@ -154,7 +158,7 @@ function byCause(overlaps: readonly Overlap[]): string[] {
   })
 }
 
-/** Cause by cause, with the overlaps that it explains in each setting. */
+/** Lists each cause that occurred, with the overlaps that it explains in each deployment. */
 function expected(ran: readonly Ran[]): string {
   const met = ran.flatMap((one) =>
     expectations(one.story).map((expectation) => ({ title: titleOf(one), ...expectation })),
@@ -166,7 +170,7 @@ function expected(ran: readonly Ran[]): string {
       const where = met
         .filter((one) => one.why === why && one.overlaps > 0)
         .map(({ title, overlaps, ms: length }) => `${title}: ${counted(overlaps, 'overlap')}, ${ms(length)}`)
-      return `- **${why}**: ${what}; ${reason}. Closed by ${closedBy}. (${where.join('; ') || 'No overlap'})`
+      return `- **${why}**: ${what}; ${reason}. Remedy: ${closedBy}. (${where.join('; ') || 'No overlap'})`
     })
     .join('\n')
 }
@@ -186,7 +190,7 @@ function unfinished({ unfinished: settings = [] }: Facts): string {
   return `**These deployments did not finish:**\n\n${lines.join('\n')}`
 }
 
-/** Names only the checks that failed. */
+/** Summarises the checks, naming only those that failed. */
 function checks(ran: readonly Ran[], { unfinished: others = [] }: Facts): string {
   if (ran.length === 0) return ''
   const all = Object.keys(CHECKS) as Check[]
@@ -197,7 +201,7 @@ function checks(ran: readonly Ran[], { unfinished: others = [] }: Facts): string
     })
     return where.length === 0 ? [] : `- ${CHECKS[check]} (${where.join('; ')})`
   })
-  const link = `[${String(all.length)} checks](../safety/findings.ts)`
+  const link = `[${String(all.length)} checks](checks/findings.ts)`
   const where = others.length === 0 ? 'on every deployment' : 'as far as the run got'
   if (failed.length === 0) return `Of ${link}, all that apply passed ${where}.`
   return `**Of ${link}, these failed:**\n\n${failed.join('\n')}`
@@ -207,13 +211,13 @@ function counted(count: number, noun: string): string {
   return `${String(count)} ${noun}${count === 1 ? '' : 's'}`
 }
 
-/** The first column is words, the others figures. */
+/** Renders a Markdown table whose first column is left-aligned and whose other columns are right-aligned. */
 export function table(heads: readonly string[], rows: readonly (readonly string[])[]): string {
   const rule = heads.map((_, column) => (column === 0 ? '---' : '--:'))
   return [heads, rule, ...rows].map((cells) => `| ${cells.join(' | ')} |`).join('\n')
 }
 
-/** A time as it is shown: the longer, the rounder. */
+/** Formats milliseconds with the unit, using one decimal below 100 ms. */
 export function ms(value: number): string {
   return `${figure(value)} ms`
 }

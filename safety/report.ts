@@ -1,4 +1,4 @@
-/** What the safety run prints. */
+/** Prints a run's results to the console. */
 import { excerpt, inapplicable } from './checker.js'
 import { expectations } from './expected.js'
 import { EXPECTED } from './reasons.js'
@@ -13,7 +13,10 @@ import type { Story } from './story.js'
 
 const SHOWN_FINDINGS = 3
 
-/** A line a check, and what there is to see where one failed. Gives how many passed and failed. */
+/**
+ * Prints one line for each check, with history excerpts for failures. Returns the numbers of passed and failed
+ * checks.
+ */
 export function printChecks(story: Story, findings: readonly Finding[]): { passed: number; failed: number } {
   const counts = { passed: 0, failed: 0 }
   const empty = inapplicable(story.terms)
@@ -27,12 +30,12 @@ export function printChecks(story: Story, findings: readonly Finding[]): { passe
     console.log(`${found.length === 0 ? '  ok  ' : 'FAILED'}  ${CHECKS[check]}`)
     for (const finding of found.slice(0, SHOWN_FINDINGS)) printFinding(story, finding)
     if (found.length > SHOWN_FINDINGS)
-      console.log(`        and ${String(found.length - SHOWN_FINDINGS)} more of this kind`)
+      console.log(`        and ${String(found.length - SHOWN_FINDINGS)} more findings of this check`)
   }
   return counts
 }
 
-/** The finding and the history around it. Times are milliseconds from the finding on. */
+/** Prints a finding and the surrounding events, with times in ms relative to the finding. */
 function printFinding(story: Story, finding: Finding): void {
   console.log(`        ${finding.lock === undefined ? '' : `lock '${finding.lock}': `}${finding.what}`)
   for (const entry of excerpt(story, finding)) console.log(`        ${lineOf(entry, finding.at)}`)
@@ -44,56 +47,56 @@ function lineOf({ t, process, ...rest }: Entry, zero: number): string {
   return `${(t - zero).toFixed(3).padStart(10)}  ${process.padEnd(6)} ${rest.is} ${words.join(' ')}`
 }
 
-/** Points in time are told like the time of the line. */
+/** Formats an event field. Timestamps are shown relative to `zero`. */
 function valueOf(name: string, value: unknown, zero: number): string {
   if ((name === 'until' || name === 'from') && typeof value === 'number') return (value - zero).toFixed(3)
   return typeof value === 'string' ? value : JSON.stringify(value)
 }
 
-/** The sums and the signals of a run. */
+/** Prints the totals and timing percentiles of a run. */
 export function printTotals(story: Story): void {
   const { sections, nested, faults, processes, refusals, losses, writes } = totals(story)
   console.log(
-    `${String(sections)} sections (and ${String(nested)} nested ones) by ${String(processes)} processes under ${String(faults)} faults`,
+    `${String(sections)} critical sections (and ${String(nested)} nested ones) by ${String(processes)} processes under ${String(faults)} faults`,
   )
   console.log(`  not granted: ${listed(refusals)}; lost: ${listed(losses)}`)
   console.log(
-    `  writes to the resources: ${String(writes.inTime)} in time, ${String(writes.late)} late or unanswered` +
-      ` (${String(writes.coveredByLate)} updates covered by such: what fencing tokens are for),` +
+    `  writes to the resources: ${String(writes.inTime)} in time, ${String(writes.late)} late or unacknowledged` +
+      ` (${String(writes.coveredByLate)} updates overwritten, which fencing tokens prevent),` +
       ` ${String(writes.refused)} refused by a fence`,
   )
   const handed = handOverTimes(story)
   if (handed !== undefined)
     console.log(
-      `  from a release to the one who waited, ${String(handed.count)} times while nothing was broken:` +
+      `  hand-over time from release to grant, ${String(handed.count)} samples outside faults:` +
         ` p50 ${ms(handed.p50)}, p99 ${ms(handed.p99)}, max ${ms(handed.max)}`,
     )
   const gaps = regrants(story).map(({ unexplainedMs }) => unexplainedMs)
   if (gaps.length > 0)
     console.log(
-      `  from the end of a fault until a lock was granted again, without the time in which somebody had it: max` +
+      '  time that a lock stayed unheld after a fault ended: max' +
         ` ${ms(Math.max(...gaps))}; the longest TTL is ${ms(story.terms.longestTtlMs)}`,
     )
   const signal = signals(story)
   if (signal === undefined) return
   const { count, p50, p99, max, runningMax } = signal
   console.log(
-    `  loss signal against the earliest possible grant to another, ${String(count)} losses:` +
-      ` p50 ${ms(p50)}, p99 ${ms(p99)}, max ${ms(max)}; max while the process could run ${ms(runningMax)}`,
+    `  loss signal relative to the earliest possible grant to another caller, ${String(count)} losses:` +
+      ` p50 ${ms(p50)}, p99 ${ms(p99)}, max ${ms(max)}; max excluding stalls ${ms(runningMax)}`,
   )
 }
 
-/** What the shape cannot keep, as far as it was seen. */
+/** Prints the overlap counts, and each cause of data loss that occurred with its remedy. */
 export function printExpected(story: Story): void {
   console.log(`overlaps: ${overlapCounts(overlapsOf(story))}`)
   for (const { why, overlaps, ms: length } of expectations(story)) {
     const { what, closedBy } = EXPECTED[why]
     console.log(`expected  ${what}: ${String(overlaps)} overlaps, ${ms(length)} in all`)
-    console.log(`          closed by ${closedBy}`)
+    console.log(`          remedy: ${closedBy}`)
   }
 }
 
-/** Fault by fault. */
+/** Prints the table of figures for each fault and each lock. */
 export function printTable(story: Story): void {
   const heads = [
     'fault',

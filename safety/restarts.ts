@@ -1,11 +1,11 @@
-/** Servers that are ended in good order and started again, as for a new version. */
+/** Clean restarts of Redis servers, as in an upgrade. */
 import { eventually } from '../test/support/eventually.js'
 import type { RedisServer } from '../test/support/server.js'
 
-/** It comes back with all that it had. */
+/** Shuts a server down cleanly and starts it again with all its data. */
 export async function restartWithData(server: RedisServer): Promise<void> {
-  // It ends instead of answering, and waits for its replicas before.
+  // SHUTDOWN waits for the replicas, then exits without replying.
   await server.send('SHUTDOWN', 'SAVE').catch(() => undefined)
-  await eventually(() => !server.running, 'a server that ends')
+  await eventually(() => !server.running, 'the server to exit')
   await server.start()
 }

@@ -1,20 +1,20 @@
-/** The rounds on latches, bare semaphores and hand-over locks, in the figures that locks have too. */
+/** Converts the rounds of the latch, unleased-permit and hand-over workloads into the figures that locks have. */
 import { TOTAL } from './bare-permits.js'
 import { lossesOf } from './data-loss.js'
 import type { Span } from './intervals.js'
 import { ROWS } from './overlaps.js'
 import type { Story } from './story.js'
 
-/** One round. */
+/** The figures of one round of a workload. */
 export interface Round {
   readonly from: number
-  /** From the last count-down, or the release, until the waiter went on. */
+  /** The time from the last count-down or the release until the waiter continued. */
   readonly idleMs?: number | undefined
   /** Permits that did not come back, and latches that did not open, although their server had lost no data. */
   readonly leftOvers?: number | undefined
 }
 
-/** By their row in the tables. */
+/** Returns all rounds, keyed by their row in the report tables. */
 export function roundsOf(story: Story): ReadonlyMap<string, readonly Round[]> {
   const unexplained = (count: number, key: string, span: Span): number =>
     count > 0 && lossesOf(story, key, span).length === 0 ? count : 0

@@ -1,6 +1,6 @@
 /**
- * The safety run: worker processes take turns on locks while faults are made, and what they wrote down is judged.
- * See `--help`. The last line counts the checks.
+ * Entry point of the safety run: workers compete for locks while faults are injected, and the checker then
+ * analyses the recorded history. See `--help`. The last line of output counts the passed and failed checks.
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { settingsOf, type Setting } from './acks.js'
@@ -15,7 +15,10 @@ import { SHOWN } from '../test/faults/limits/shown.js'
 import type { Verdict } from '../test/faults/limits/stage.js'
 import { clientsOf, crashed, type Counts, type Outcome } from './trials.js'
 
-/** Those of the short form: a lock, readers and writers, permits, messages, starvation, replicas, each database. */
+/**
+ * The mutants that `--short` runs: one each for locks, read/write locks, permits, notifications, starvation,
+ * replicas and the other stores.
+ */
 const SHORT_MUTANTS: readonly string[] = [
   'release-blind',
   'writer-unasked',
@@ -29,9 +32,9 @@ const SHORT_MUTANTS: readonly string[] = [
   'gap-entered',
 ]
 
-/** What cannot be promised, made to happen on purpose. */
+/** Reproduces each known limit and tries its remedies. */
 async function demonstrate(): Promise<Counts & { readonly results: readonly Result[] }> {
-  console.log('\nwhat cannot be promised')
+  console.log('\nknown limits')
   const counts = { passed: 0, failed: 0 }
   const results: Result[] = []
   const judged = (expected: Verdict, seen: Verdict, what: string): void => {
@@ -70,7 +73,10 @@ function writeReport(
   writeFileSync(report, pageOf(ran, { command, date, mutants, shown: shownPage(shown), unfinished, before }))
 }
 
-/** One by its name, wherever it is tried; else those of the shapes. */
+/**
+ * Returns the mutant that `--mutant` names, whatever its topology, or else the mutants of the selected
+ * topologies.
+ */
 function chosenMutants(options: RunOptions): readonly Mutant[] {
   const { short, mutant, shapes } = options
   const possible = MUTANTS.filter(({ shape = 'single' }) => clientsOf(shape, options).length > 0)
@@ -107,7 +113,7 @@ async function main(args: readonly string[]): Promise<number> {
     counts.failed += failed
   }
   const mutants = chosenMutants(options)
-  if (mutants.length > 0) console.log(`locks that are broken on purpose: seed ${options.seed}`)
+  if (mutants.length > 0) console.log(`mutants: seed ${options.seed}`)
   const tried: Tried[] = []
   await sideBySide(options.atOnce, mutants, async (mutant) => {
     const result = await runJob({ mutant: mutant.name, options })
@@ -129,7 +135,7 @@ async function main(args: readonly string[]): Promise<number> {
         add(outcome)
         outcomes.set(setting, outcome)
       }
-      // Rewritten after each deployment, so that a run that is stopped leaves what it has and names the rest.
+      // Rewrite the report after each deployment, so that an interrupted run still leaves its results.
       writeReport(options, outcomes, { mutants: tried, shown: demonstrated.results })
     })
   }
@@ -137,7 +143,7 @@ async function main(args: readonly string[]): Promise<number> {
   return counts.failed === 0 ? 0 : 1
 }
 
-// So that what runs at the exit runs then too.
+// Exit explicitly, so that the exit handlers also run after a signal.
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(130))
 
 try {

@@ -1,4 +1,4 @@
-/** What faults are made on, and what they look like. Each fault is healed when its promise resolves. */
+/** The `Fault` interface, the context that faults act on, and helpers for defining faults. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { RedisServer } from '../test/support/server.js'
 import type { Slots } from './history.js'
@@ -12,38 +12,41 @@ import type { Thing } from './things.js'
 
 export interface Scene {
   readonly shape: AnyShape
-  /** Those that have keys on the servers. */
+  /** The locks that have keys on the servers. */
   readonly things: readonly Thing[]
   /** The ports of a red lock's servers, where the run has red locks. */
   readonly members: readonly number[]
   readonly seats: readonly Seat[]
   readonly random: Random
   readonly watchdogMs: number
-  /** Removes the key of each lock, and notes whose it was. */
+  /** Force-releases every lock that can be polled, and records the holders that it removed. */
   rob(): Promise<void>
   readonly tell: Tell
 }
 
 export interface Fault {
   readonly name: string
-  /** Whom it touches: one worker (the holder, mostly), or everybody. */
+  /** Whether the fault affects one worker (usually a current holder) or all workers. */
   readonly on: 'worker' | 'all'
   make(scene: Scene, victim: Seat): Promise<void>
-  /** What goes on when the fault is over and locks are granted again, and has to end before the next one. */
+  /**
+   * Waits for background recovery that continues after the fault has healed, and that must end before the next
+   * fault.
+   */
   settle?(scene: Scene): Promise<void>
 }
 
-/** Anything from a blink to more than two leases. */
+/** Returns a random fault duration, from a fifth of a lease to more than two leases. */
 export function span({ random, watchdogMs }: Scene): number {
   return watchdogMs * random.pick([0.2, 0.8, 1.3, 1.8, 2.3])
 }
 
-/** Long enough for a lease to end. */
+/** Returns a random fault duration that is long enough for a lease to expire. */
 export function longSpan({ random, watchdogMs }: Scene): number {
   return watchdogMs * random.pick([1.2, 1.5, 2])
 }
 
-/** A primary has gone: what it said a moment ago without waiting for a replica may be gone with it. */
+/** Records that a primary has just failed, and that its last unacknowledged writes may be lost. */
 export function lastMoment({ tell }: Scene, slots?: Slots): void {
   const at = now()
   tell({ is: 'rolled-back', from: at, why: 'renewals', slots }, at)
@@ -53,11 +56,11 @@ interface Isolation {
   /** When the replicas were cut off. */
   readonly from: number
   readonly replication: Replication | undefined
-  /** Those of the primary, in a cluster. */
+  /** The primary's hash slots, in a cluster. */
   readonly slots?: Slots
 }
 
-/** A primary that has lost its replicas goes on for a moment and dies: what it said meanwhile is gone. */
+/** Lets a primary without replicas run briefly, kills it, and records its writes since the isolation as lost. */
 export async function standAlone(
   { random, tell }: Scene,
   primary: RedisServer,
@@ -73,12 +76,12 @@ type InShape<N extends ShapeName> = (
   scene: Scene,
 ) => Promise<void>
 
-/** A fault that is made on servers of one shape. */
+/** Defines a fault on the servers of one topology. The fault is healed when `inject` resolves. */
 export function inShape<N extends ShapeName>(shape: N, name: string, make: InShape<N>): Fault {
   return { name, on: 'all', make: onlyIn(shape, name, make) }
 }
 
-/** The same with something that goes on when it is over, see {@link Fault.settle}. */
+/** Like `topologyFault`, with a recovery phase; see {@link Fault.settle}. */
 export function settling<N extends ShapeName>(
   shape: N,
   name: string,
@@ -94,7 +97,7 @@ function onlyIn<N extends ShapeName>(
 ): (scene: Scene) => Promise<void> {
   return (scene) => {
     const own = scene.shape
-    if (own.name !== shape) throw new Error(`'${name}' is for ${shape} only`)
+    if (own.name !== shape) throw new Error(`fault '${name}' requires the ${shape} topology`)
     return make(own as Extract<AnyShape, { readonly name: N }>, scene)
   }
 }

@@ -1,4 +1,4 @@
-/** A place for a worker process, with links of its own to the servers; who is killed is replaced. */
+/** Manages one worker process and its proxies. A killed process is replaced by a new one in the same slot. */
 import { spawn, type ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync } from 'node:fs'
@@ -13,14 +13,14 @@ const WORKER = fileURLToPath(new URL('worker.ts', import.meta.url))
 const ROOT = fileURLToPath(new URL('..', import.meta.url))
 const KEPT_ERRORS = 2_000
 const READY_WITHIN_MS = 120_000
-// A worker dies with the coordinator, also when that one is killed, and also when it is stopped.
+// `setpriv` makes the kernel kill a worker when the coordinator dies, even if the worker is stopped.
 const SETPRIV = ['/usr/bin/setpriv', '/bin/setpriv'].find((path) => existsSync(path))
 
-/** What the seat needs to know about the world. */
+/** What a worker slot needs from the coordinator. */
 export interface Surroundings {
-  /** The task of the next process, all but its name. */
+  /** The configuration that all processes of this slot share. */
   readonly task: Omit<Task, 'process' | 'entry' | 'otherPorts' | 'client'>
-  /** What the worker connects to, by its own proxies. */
+  /** Returns the endpoint for a worker whose proxies have these ports. */
   entry(ports: readonly number[]): Entry
   others(ports: readonly number[]): readonly number[]
   onGone(process: string, ending: Ending): void
@@ -29,7 +29,7 @@ export interface Surroundings {
 export class Seat {
   readonly place: number
   readonly links: Links
-  /** The id that begins the owners of the present process; undefined before its first lease. */
+  /** The prefix of the current process's owner IDs. Undefined until its first lease. */
   clientId: string | undefined
   readonly #client: Task['client']
   readonly #surroundings: Surroundings
@@ -45,7 +45,7 @@ export class Seat {
     this.#surroundings = parts
   }
 
-  /** The name of the present process. */
+  /** The name of the current process: `<worker number>.<incarnation>`. */
   get process(): string {
     return `${this.place}.${this.#life}`
   }
@@ -64,7 +64,7 @@ export class Seat {
     this.#child = child
     await new Promise<void>((resolve, reject) => {
       const timer = setTimeout(() => {
-        reject(new Error(`worker ${this.process} does not connect:\n${this.#errors}`))
+        reject(new Error(`worker ${this.process} did not connect in time:\n${this.#errors}`))
       }, READY_WITHIN_MS)
       child.on('message', (message) => {
         const report = message as Report
@@ -74,12 +74,12 @@ export class Seat {
           resolve()
         }
       })
-      // 'close', not 'exit': then all that it printed is here.
+      // Unlike 'exit', 'close' fires only after all of the child's output has been read.
       child.once('close', (code, signal) => {
         clearTimeout(timer)
         if (child.pid !== undefined) removeGlideSocket(child.pid)
         this.#gone(child, code === null ? `signal ${String(signal)}` : `exit ${String(code)}`)
-        reject(new Error(`worker ended before it was connected:\n${this.#errors}`))
+        reject(new Error(`the worker exited before it connected:\n${this.#errors}`))
       })
     })
   }
@@ -88,17 +88,17 @@ export class Seat {
     if (this.#child?.connected === true) this.#child.send(order, () => undefined)
   }
 
-  /** SIGSTOP: it knows nothing of it. */
+  /** Suspends the process with SIGSTOP. */
   stop(): void {
     this.#child?.kill('SIGSTOP')
   }
 
-  /** SIGCONT. */
+  /** Resumes the process with SIGCONT. */
   resume(): void {
     this.#child?.kill('SIGCONT')
   }
 
-  /** `kill -9`. Resolves when it is gone. */
+  /** Kills the process with SIGKILL, and resolves when it has exited. */
   async kill(): Promise<void> {
     const child = this.#child
     if (child === undefined) return
@@ -108,7 +108,7 @@ export class Seat {
     await gone
   }
 
-  /** Kills it without waiting; for the end of the process. */
+  /** Kills the process without waiting, for use in an exit handler. */
   reap(): void {
     this.#child?.kill('SIGKILL')
   }

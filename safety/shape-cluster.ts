@@ -1,4 +1,7 @@
-/** Three primaries, each with a replica; every node knows by itself whether it has a slot, and refuses if not. */
+/**
+ * A Redis Cluster of three primaries with one replica each. A node rejects slots that it does not own, so
+ * snapshots need no routing check.
+ */
 import { slotOf } from '../src/stores/redis/clients/slot.js'
 import { startCluster, type SlotRange, type TestCluster } from '../test/support/cluster.js'
 import type { RedisServer } from '../test/support/server.js'
@@ -13,7 +16,7 @@ export class ClusterShape implements Shape {
   readonly name = 'cluster'
   readonly replication: Replication | undefined
   readonly servers: TestCluster
-  /** When those took over that were asked to. */
+  /** When each node last took over in a planned failover. */
   readonly tookOverAt = new Map<RedisServer, number>()
   readonly #controls: ReadonlyMap<RedisServer, Control>
 
@@ -31,7 +34,7 @@ export class ClusterShape implements Shape {
     return this.servers.nodes.map(({ port }) => port)
   }
 
-  /** Some may be down when a worker begins. */
+  /** Lists all nodes, because some may be down when a worker starts. */
   entry(ports: readonly number[]): Entry {
     return { kind: 'cluster', ports, map: mapped(this.targets, ports) }
   }

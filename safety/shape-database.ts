@@ -1,4 +1,4 @@
-/** One database with the settings that it has by default, and two Redis servers for red locks, which bear no faults. */
+/** One SQL server with default settings, and two fault-free Redis servers as the other members of red locks. */
 import { createPool } from 'mysql2'
 import pg from 'pg'
 import { ensureDatabase } from '../tools/servers/databases.mjs'
@@ -68,11 +68,11 @@ export class DatabaseShape implements Shape {
   }
 }
 
-/** The coordinator's own connection to a server. */
+/** Creates the coordinator's admin client for a SQL server. */
 export function controlOf(name: DatabaseName, { url }: DatabaseServer): TableControl {
   // Only the pool's settings are read.
   const driver = sqlDriverOf(name === 'postgres' ? new pg.Pool({ connectionString: url }) : createPool(url))
-  if (driver === undefined) throw new Error(`no pool for ${name}`)
+  if (driver === undefined) throw new Error(`Holdfast does not recognise the ${name} connection pool`)
   return new TableControl(driver)
 }
 

@@ -1,4 +1,4 @@
-/** Five servers that know nothing of each other, for red locks. Each worker reaches them by proxies of its own. */
+/** Five independent Redis servers for red locks. Each worker reaches them through its own proxies. */
 import { startRedis, type RedisServer } from '../test/support/server.js'
 import { Control } from './control.js'
 import type { Entry } from './messages.js'
@@ -18,7 +18,7 @@ export class MastersShape implements Shape {
   }
 
   static async open(): Promise<MastersShape> {
-    // Without fsync, but written before any reply: whatever was answered survives kill -9.
+    // The AOF is written before each reply, so acknowledged writes survive kill -9 even without fsync.
     const args = ['--appendonly', 'yes', '--appendfsync', 'no']
     return new MastersShape(await Promise.all(Array.from({ length: COUNT }, () => startRedis({ args }))))
   }
@@ -35,7 +35,7 @@ export class MastersShape implements Shape {
     return { kind: 'server', port }
   }
 
-  /** A majority is not to be seen on any of them. */
+  /** Always undefined: no single server shows who has a majority. */
   sight(): Promise<Sight | undefined> {
     return Promise.resolve(undefined)
   }

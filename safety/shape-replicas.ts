@@ -1,4 +1,7 @@
-/** A primary with two replicas that nobody watches over: the run itself promotes one, and leads the workers there. */
+/**
+ * A Redis primary and two replicas without Sentinels. The run promotes replicas and redirects the workers
+ * itself.
+ */
 import { startReplicas, type Replicas } from '../test/support/replicas.js'
 import type { RedisServer } from '../test/support/server.js'
 import { Control } from './control.js'

@@ -1,4 +1,4 @@
-/** Three Sentinels, a primary and two replicas. It watches by itself who says that it is the primary. */
+/** Three Sentinels, a primary and two replicas. The topology polls the servers' roles to detect failovers. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { PRIMARY_NAME, startWatched, type Watched } from '../test/support/sentinel.js'
 import type { RedisServer } from '../test/support/server.js'
@@ -10,11 +10,11 @@ import { placeIn, Streams, type Place } from './streams.js'
 import { Succession, type Answer } from './succession.js'
 
 const ASK_EVERY_MS = 20
-/** Whoever does not answer for so long says nothing. */
+/** A server that does not reply within this time has an unknown role. */
 const SILENT_AFTER_MS = 150
 const LOOK_WITHIN_MS = 500
 const LEAST_REPLICAS = 1
-/** A primary that has lost its replicas refuses to write, after two seconds of silence at the latest. */
+/** Makes a primary reject writes at most two seconds after it loses its replicas. */
 const GUARDED = ['--min-replicas-to-write', String(LEAST_REPLICAS), '--min-replicas-max-lag', '2']
 
 export class SentinelShape implements Shape {
@@ -44,7 +44,7 @@ export class SentinelShape implements Shape {
     return new SentinelShape(await startWatched({ args: GUARDED }), replication, tell)
   }
 
-  /** The Sentinels first. */
+  /** The ports of the Sentinels, followed by those of the data servers. */
   get targets(): readonly number[] {
     const { sentinels, data } = this.servers
     return [...sentinels, ...data].map(({ port }) => port)
@@ -83,7 +83,7 @@ export class SentinelShape implements Shape {
     await this.servers[Symbol.asyncDispose]()
   }
 
-  /** After one more question to all. */
+  /** Polls all servers again, and returns the primary if it is the only one that accepts writes. */
   async #agreed(): Promise<RedisServer | undefined> {
     await this.#ask()
     return this.#succession.agreed
@@ -109,7 +109,10 @@ export class SentinelShape implements Shape {
     if (from !== undefined) this.#tell({ is: 'rolled-back', from, why, takeoverAt: from })
   }
 
-  /** Sentinels choose the replica that is furthest, by what they heard of them last. */
+  /**
+   * Records a rollback if a new primary lacks writes. Sentinels choose a replica by offsets that may be out of
+   * date.
+   */
   #follow({ server, place }: Told, askedAt: number): void {
     const from = this.#streams.hear(place, askedAt)
     if (from === undefined) return

@@ -1,4 +1,4 @@
-/** One server, and two more for red locks, which bear no faults, so that a majority is always there. */
+/** One Redis server, and two fault-free servers that give red locks a permanent majority. */
 import { startRedis, type RedisServer } from '../test/support/server.js'
 import { Control } from './control.js'
 import type { Entry } from './messages.js'
@@ -20,7 +20,7 @@ export class SingleShape implements Shape {
   }
 
   static async open(): Promise<SingleShape> {
-    // Without fsync, but written before any reply: whatever was answered survives kill -9.
+    // The AOF is written before each reply, so acknowledged writes survive kill -9 even without fsync.
     const server = await startRedis({ args: ['--appendonly', 'yes', '--appendfsync', 'no'] })
     return new SingleShape(server, await Promise.all(Array.from({ length: FURTHER }, () => startRedis())))
   }

@@ -1,11 +1,14 @@
-/** An ensemble of three servers, each of which may fail at a time. */
+/** A ZooKeeper ensemble of three servers, which tolerates the failure of any one. */
 import { ensureZookeeper } from '../tools/servers/zookeeper.mjs'
 import { startEnsemble, type Ensemble } from '../test/support/zookeeper/ensemble.js'
 import { PlacesControl } from './control-places.js'
 import type { Entry } from './messages.js'
 import type { Shape, Sight } from './shape.js'
 
-/** A killed process loses nothing that it has written, so nobody waits for the disk. Empty parents are removed soon. */
+/**
+ * Disables fsync, since a killed process loses nothing that it has written, and removes empty container znodes
+ * quickly.
+ */
 const PROPERTIES = { 'zookeeper.forceSync': 'no', 'znode.container.checkIntervalMs': 500 }
 
 export class ZookeeperShape implements Shape {

@@ -1,4 +1,7 @@
-/** Where the things of one run live: the servers, what workers connect to, and where looks go. */
+/**
+ * The interfaces of a topology: its servers, the endpoints that workers use, and the coordinator's admin
+ * clients.
+ */
 import type { View } from './control.js'
 import type { RemainingKey, WorldEvent } from './history.js'
 import type { AddressMap, Entry, Replication } from './messages.js'
@@ -17,77 +20,80 @@ export const SHAPES = [
   'zookeeper',
 ] as const
 
-/** Of each primary of shapes that have one. */
+/** The number of replicas in the `replicas` and `sentinel` topologies. */
 export const REPLICAS = 2
 
 export type ShapeName = (typeof SHAPES)[number]
 
 export type DatabaseName = (typeof DATABASES)[number]
 
-/** Whether its servers understand the commands of Redis. */
+/** Whether the topology's servers speak the Redis protocol. */
 export function speaksRedis(name: ShapeName): boolean {
   return ![...DATABASES, 'postgres-standby', 'zookeeper'].includes(name)
 }
 
-/** Of commands, or of those who wait for messages. */
+/** The type of a client connection: for commands or for notifications. */
 export type LinkType = 'normal' | 'pubsub'
 
-/** The coordinator's own way to a server, past all proxies. */
+/** The coordinator's direct connection to a server, which bypasses the proxies. */
 export interface Overseer {
   /** The server's name and version. */
   version(): Promise<string>
-  /** Sees to it that the link is not one to the server before its last restart. */
+  /** Discards a connection that predates the server's last restart. */
   revive(): Promise<void>
-  /** Rejects when the server is down. */
+  /** Reads a lock's holders and queue. Rejects if the server is down. */
   look(thing: Thing): Promise<View>
-  /** Ends what is held, and tells whose it was. The waiters of a fair lock stay in its queue. */
+  /** Removes a lock's holders and returns their fields. The waiters of a fair lock stay queued. */
   takeAway(thing: Thing): Promise<readonly string[]>
-  /** Ends the links of one type, but for our own. */
+  /** Closes all other client connections of this type. */
   killLinks(type: LinkType): Promise<void>
-  /** All that is there, with the numbers of those of the locks that are semaphores. */
+  /** Lists all keys, with the counter values of the semaphores in `locks`. */
   keys(locks: readonly Thing[]): Promise<RemainingKey[]>
-  /** Those that somebody listens to. */
+  /** Lists the channels that have subscribers. */
   channels(): Promise<readonly string[]>
 }
 
-/** What one look in turn at all things went by. */
+/** Maps locks to servers for one round of snapshots. */
 export interface Sight {
-  /** The server that has a thing's keys; undefined: nobody knows. */
+  /** Returns the admin client of the server that has the lock's keys, or undefined if that is unknown. */
   controlOf(thing: string): Overseer | undefined
-  /** Asked after the looks: whether they went to the right servers all the time. */
+  /** Called after the snapshots: whether this mapping was correct throughout. */
   stands(): Promise<boolean>
 }
 
-/** What all shapes have in common; each has more for the faults that are made on it. */
+/** The members that all topologies share. Each implementation also exposes its servers to its own faults. */
 export interface Shape extends AsyncDisposable {
   readonly name: ShapeName
-  /** The servers that each worker reaches by proxies of its own. */
+  /** The ports of the servers that each worker reaches through its own proxies. */
   readonly targets: readonly number[]
-  /** The further members of red locks. `ports`: of a worker's proxies, in the order of the targets. */
+  /**
+   * Returns the ports of the other members of red locks, given a worker's proxy ports in the order of
+   * `targets`.
+   */
   others(ports: readonly number[]): readonly number[]
-  /** What the workers' instances wait for; undefined: the default. */
+  /** The workers' `replication` option. Undefined means the library's default. */
   readonly replication: Replication | undefined
-  /** `ports`: of a worker's proxies, in the order of the targets. */
+  /** Returns a worker's endpoint, given its proxy ports in the order of `targets`. */
   entry(ports: readonly number[]): Entry
-  /** Undefined: there is nothing to be seen now. */
+  /** Returns the current mapping of locks to servers, or undefined if no valid snapshot is possible now. */
   sight(): Promise<Sight | undefined>
-  /** Those that have keys. */
+  /** Returns the admin clients of the current primaries. */
   primaries(): Promise<readonly Overseer[]>
-  /** Every server that clients may listen to. */
+  /** Returns the admin clients of all servers that clients may subscribe to. */
   everybody(): readonly Overseer[]
 }
 
-/** By which proxies those are reached that clients hear of from the servers. */
+/** Maps the addresses that servers advertise to a worker's proxies. */
 export function mapped(targets: readonly number[], ports: readonly number[]): AddressMap {
   const at = (port: number | undefined) => ({ host: '127.0.0.1', port: port ?? 0 })
   return Object.fromEntries(targets.map((target, i) => [`127.0.0.1:${String(target)}`, at(ports[i])]))
 }
 
-/** A grant needs as many replicas as there are in all, connected or not. */
+/** Whether a grant needs an acknowledgement from every replica, connected or not. */
 export function isCounted(replication: Replication | undefined): boolean {
   const acks = replication?.acks
   return typeof acks === 'number' && acks >= REPLICAS
 }
 
-/** Notes what a shape finds out by itself. `t` undefined: now. */
+/** Records a coordinator event in the history at time `t`, which defaults to now. */
 export type Tell = (event: WorldEvent, t?: number) => void

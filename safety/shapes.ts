@@ -1,4 +1,4 @@
-/** The shapes by name: how each is opened, which faults are made on it, and what takes turns there. */
+/** The test plan for each topology: how to start it, and which faults, clients and locks to use. */
 import { BYTE_FAULTS, COMMAND_FAULTS, LINK_FAULTS, WORKER_FAULTS } from './faults.js'
 import { CLUSTER_FAULTS } from './faults-cluster.js'
 import { DATABASE_FAULTS, MESSAGE_FAULTS } from './faults-databases.js'
@@ -32,17 +32,17 @@ export type AnyShape =
   | StandbyShape
   | ZookeeperShape
 
-/** How much is asked of the servers. */
+/** The load and timeouts for a topology. */
 export interface Pace {
   readonly workers: number
   /** The longest pause between two attempts of a caller. */
   readonly restMs: number
-  /** How long the coordinator waits before it looks at all locks again. */
+  /** The coordinator's pause between rounds of snapshots. */
   readonly lookEveryMs: number
   readonly commandTimeoutMs: number
-  /** See `Terms.renewalReplyMs`. */
+  /** See `RunConfig.renewalReplyMs`. */
   readonly renewalReplyMs: number
-  /** The lease of a holder that has asked for none. */
+  /** The TTL of leases that the watchdog renews. */
   readonly watchdogMs: number
 }
 
@@ -54,7 +54,7 @@ const QUICK: Pace = {
   renewalReplyMs: 150,
   watchdogMs: 1_000,
 }
-/** Each turn waits for the disk several times. */
+/** A lighter load for SQL databases, where each critical section waits for the disk several times. */
 const SLOW: Pace = {
   ...QUICK,
   workers: 3,
@@ -63,49 +63,52 @@ const SLOW: Pace = {
   commandTimeoutMs: 2_000,
   renewalReplyMs: 300,
 }
-/** A server that is silent for a sixth of that is left, and the machine is busy. */
+/**
+ * ZooKeeper needs a longer TTL on a busy machine, because the client abandons a server that is silent for a
+ * sixth of it.
+ */
 const MAJORITY: Pace = { ...SLOW, restMs: 500, watchdogMs: 3_000 }
 
-/** By commands, but for those that would meet the servers' own links. */
+/** The admin-command faults without `CLIENT KILL normal`, which would also close the Sentinels' connections. */
 const BROAD_FAULTS = {
   killSubscriberLinks: COMMAND_FAULTS.killSubscriberLinks,
   flushScripts: COMMAND_FAULTS.flushScripts,
   force: COMMAND_FAULTS.force,
 }
 
-/** By commands, but for force, which is made on what can be seen on one server. */
+/** The admin-command faults without the forced release, which needs locks that live on one server. */
 const LINKS_AND_SCRIPTS = {
   killCommandLinks: COMMAND_FAULTS.killCommandLinks,
   killSubscriberLinks: COMMAND_FAULTS.killSubscriberLinks,
   flushScripts: COMMAND_FAULTS.flushScripts,
 }
 
-/** The others would pass by the workers' proxies where servers tell them addresses. */
+/** The clients that can map advertised addresses to the proxies. Other clients would bypass them. */
 const WITH_ADDRESS_MAP: readonly ClientName[] = ['ioredis', 'node-redis']
 
 export interface ShapePlan {
-  /** In a few words, for the report. */
+  /** A short description for the report. */
   readonly what: string
-  /** `replication` undefined: as by default. */
+  /** Starts the servers. An undefined `replication` means the library's default. */
   open(replication: Replication | undefined, tell: Tell): Promise<AnyShape>
-  /** How many replicas of Redis each primary has. */
+  /** The number of Redis replicas of each primary. */
   readonly replicas: number
-  /** Made nowhere else. */
+  /** The faults that are specific to this topology. */
   readonly own: Readonly<Record<string, Fault>>
-  /** Made in other shapes, too. */
+  /** The faults that other topologies also use. */
   readonly shared: Readonly<Record<string, Fault>>
-  /** Those of the short form, where they are chosen one by one. */
+  /** The faults for `--short`, if the default selection does not fit. */
   readonly short?: readonly Fault[]
-  /** The workers have them in turn. */
+  /** The clients, which are assigned to workers in rotation. */
   readonly clients: readonly ClientName[]
   readonly pace: Pace
-  /** Kinds that have no sense there. */
+  /** The kinds of lock that are not run on this topology. */
   readonly without: readonly Kind[]
-  /** Whether there are semaphores without owners. @defaultValue true */
+  /** Whether the store supports semaphores without leases. @defaultValue true */
   readonly bare?: boolean
 }
 
-/** Of workers, links, the server and its answers. */
+/** The faults that `--short` injects on SQL databases. */
 const SHORT_ON_DATABASES: readonly Fault[] = [
   ...[WORKER_FAULTS.killWorker, WORKER_FAULTS.stopWorker],
   ...[BYTE_FAULTS.cutLinks, BYTE_FAULTS.slowReplies, DATABASE_FAULTS.cutServerSide],
@@ -130,7 +133,7 @@ function databasePlan(name: DatabaseName, own: ShapePlan['own'], clients: readon
   }
 }
 
-/** Of workers, links and servers. */
+/** The faults that `--short` injects on ZooKeeper. */
 const SHORT_ON_ZOOKEEPER: readonly Fault[] = [
   ...[WORKER_FAULTS.killWorker, BYTE_FAULTS.cutLinks],
   ...[ZOOKEEPER_FAULTS.killLeader, ZOOKEEPER_FAULTS.cutOffFollower, ZOOKEEPER_FAULTS.lostAnswers],
@@ -202,7 +205,7 @@ export const SHAPE_PLANS: Readonly<Record<ShapeName, ShapePlan>> = {
     without: ['red'],
   },
   zookeeper: {
-    what: 'three servers of ZooKeeper',
+    what: 'a ZooKeeper ensemble of three servers',
     open: () => ZookeeperShape.open(),
     replicas: 0,
     own: ZOOKEEPER_FAULTS,

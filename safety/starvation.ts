@@ -10,7 +10,7 @@ import { boundedOf } from './things.js'
 /** The fault that makes one worker distant while the others compete. The bound holds during it. */
 export const DISTANT_WORKER = 'one worker distant, the others busy'
 
-/** The library's threshold of a second, and as much again for a poll and the reservation's round trip. */
+/** The library's one-second threshold, plus a second for a poll and the reservation's round trip. */
 const GRACE_MS = 2_000
 /** Calls that began within this time of each other have no order: waits are compared by durations, which lag. */
 const TIE_MS = 1_000

@@ -1,10 +1,13 @@
-/** The resource behind the locks: on a server of its own, which no fault touches. */
+/** The resource that the locks protect. It lives on a separate Redis server that no fault affects. */
 import { Link } from '../test/support/link.js'
 import type { Value } from '../test/support/resp.js'
 
 const TAKE_OUT = `if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) end return 0`
 
-/** A canary and a value per lock. Connects anew when the link is gone; what was under way then rejects. */
+/**
+ * Stores a canary and a value for each lock. After a connection failure, pending commands reject and the next
+ * one reconnects.
+ */
 export class Store {
   readonly #port: number
   #link: Promise<Link> | undefined
@@ -13,17 +16,17 @@ export class Store {
     this.#port = port
   }
 
-  /** Sets the canary, and tells who sat there. */
+  /** Sets the canary, and returns the call whose canary it replaced, if any. */
   async enter(lock: string, call: string): Promise<string | null> {
     return text(await this.#send('SET', `canary:${lock}`, call, 'GET'))
   }
 
-  /** Takes the canary out, if it still is the call's. */
+  /** Removes the canary if it still belongs to this call, and returns whether it did. */
   async leave(lock: string, call: string): Promise<boolean> {
     return (await this.#send('EVAL', TAKE_OUT, 1, `canary:${lock}`, call)) === 1
   }
 
-  /** The call that wrote last. */
+  /** Returns the ID of the call that wrote last. */
   async read(lock: string): Promise<string> {
     return text(await this.#send('GET', `last:${lock}`)) ?? ''
   }

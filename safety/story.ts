@@ -1,4 +1,4 @@
-/** A history put in order: calls with what came of them, faults, and looks at the server. */
+/** Indexes the events of a run into calls, holds, faults and server snapshots for the checks. */
 import { slotOf } from '../src/stores/redis/clients/slot.js'
 import { EXPECTED, REMOVALS, type Why } from './reasons.js'
 import type {
@@ -15,23 +15,23 @@ import type {
 import { isLong, type Span } from './intervals.js'
 import type { Thing } from './things.js'
 
-/** One call of acquire. */
+/** One acquire call and its outcome. */
 export interface Attempt {
   readonly call: string
   readonly process: string
   readonly lock: string
   readonly parent: string | undefined
-  /** The call of the multi-lock that this is a part of. */
+  /** The multi-lock call that this member record belongs to. */
   readonly whole: string | undefined
   readonly side: 'read' | 'write' | undefined
   readonly permits: number
   readonly invokedAt: number
-  /** How long it may take: until the wait is over or it is aborted. */
+  /** The longest that the call may wait, until its timeout or abort. */
   readonly waitMs: number
   readonly final: boolean
-  /** With a lease time of its own, and so without a watchdog. */
+  /** The call has a fixed lease time, so the watchdog does not renew it. */
   readonly leased: boolean
-  /** A release may leave the lock closed for some time. */
+  /** The call has a minimum hold, so the lock may stay taken after the release. */
   readonly keeps: boolean
   /** When it was granted or refused. */
   endedAt: number | undefined
@@ -46,11 +46,11 @@ export interface Grant extends Span {
   readonly until: number
 }
 
-/** What the leases of one owner have in common: nested ones, and those that callers of a process hand on. */
+/** The state shared by all leases of one owner, including nested leases and local hand-overs. */
 export interface Tenure {
-  /** The TTLs that the server was asked for. */
+  /** The TTLs requested from the server. */
   readonly ttls: number[]
-  /** The latest local deadline that the worker told. */
+  /** The latest local deadline that the worker recorded. */
   until: number
   /** The grant that created the owner on the server, then those of nested calls. */
   readonly grants: [Grant, ...Grant[]]
@@ -58,17 +58,17 @@ export interface Tenure {
   readonly renewals: { readonly at: number; readonly until: number }[]
   /** When renewals failed. */
   readonly failedRenewals: number[]
-  /** Only the watchdog decides how long it lasts. */
+  /** Whether only the watchdog sets the TTL, with no fixed lease time and no `extend` call. */
   watched: boolean
 }
 
-/** One lease. */
+/** One lease and what its holder did during it. */
 export interface Hold {
   readonly call: string
   readonly process: string
   readonly lock: string
   readonly owner: string
-  /** How the server shows it: one field of a hash, or a few permits. */
+  /** The holder fields that represent the lease on the server: one owner field, or its permit IDs. */
   readonly fields: readonly string[]
   readonly attempt: Attempt
   readonly grantedAt: number
@@ -82,9 +82,9 @@ export interface Hold {
   saw: string | undefined
   writeAt: number | undefined
   wroteAt: number | undefined
-  /** The write was one that a fence looked at. */
+  /** The write went through a fence. */
   fenced: boolean
-  /** The fence has refused it. */
+  /** The fence rejected the holder's token. */
   stale: boolean
 }
 
@@ -95,14 +95,14 @@ export interface FaultSpan extends Span {
   readonly healed: boolean
 }
 
-/** A look at the server. */
+/** The holders and queue of a lock, read from the server at some time in the span. */
 export interface Look extends Span {
   readonly lock: string
   readonly holders: readonly Holder[]
   readonly queue: readonly string[]
 }
 
-/** A theft: until `to` the key with these fields was removed. */
+/** A fault removed these holder fields at some time in the span. */
 export interface Theft extends Span {
   readonly lock: string
   readonly fields: readonly string[]
@@ -114,29 +114,29 @@ export interface ServerLoss extends Span {
   readonly slots: Slots | undefined
 }
 
-/** What a server took in this span is lost. */
+/** The writes that a server accepted in this span may be lost. */
 export interface Rollback extends ServerLoss {
   /** Before this time the old primary is the only one, and still has everything. */
   readonly takeoverAt: number
   readonly why: Why
 }
 
-/** The end of a process. */
+/** The exit of a worker process. */
 export interface Ending {
   readonly at: number
   readonly killed: boolean
   readonly how: string
 }
 
-/** An answer to WAIT. */
+/** A reply to WAIT. */
 export interface Answer {
   readonly at: number
   readonly asked: number
-  /** Undefined: it was an error. */
+  /** The number of acknowledgements, or undefined if WAIT failed. */
   readonly acks: number | undefined
 }
 
-/** How many replicas a primary said to have. */
+/** The number of replicas in sync that a primary reported through the proxy with index `way`. */
 export interface Count {
   readonly at: number
   readonly way: number
@@ -150,7 +150,7 @@ type Remains = Extract<Entry, { readonly is: 'remains' }>
 /** A poll that takes longer shows that the server, or the coordinator, was not running. */
 const SLOW_LOOK_MS = 20
 
-/** See the file's head. */
+/** The events of a run, indexed for the checks. */
 export class Story {
   readonly terms: Terms
   readonly entries: readonly Entry[]
@@ -158,34 +158,34 @@ export class Story {
   readonly holds: Hold[] = []
   readonly faults: FaultSpan[] = []
   readonly looks: Look[] = []
-  /** The time that polls took beyond the usual. */
+  /** The parts of polls that exceeded `SLOW_POLL_MS`. */
   readonly slowLooks: Span[] = []
   readonly thefts: Theft[] = []
   readonly #wipes: ServerLoss[] = []
   readonly rollbacks: Rollback[] = []
-  /** What was released in these spans may be held again: nobody else loses anything. */
+  /** Rollbacks that can only undo releases, and so excuse no second holder. */
   readonly returns: Rollback[] = []
-  /** By the owner, or id of a permit, whose grant it was about. */
+  /** The replies to WAIT, keyed by the owner or permit ID of the grant. */
   readonly answers = new Map<string, Answer[]>()
-  /** By the worker that was told, whichever of its processes it was. */
+  /** The reported replica counts, keyed by worker number. */
   readonly counts = new Map<string, Count[]>()
   readonly latches: (LatchEvent & { readonly t: number })[] = []
   readonly semaphores: (SemaphoreEvent & { readonly t: number })[] = []
   readonly handOvers: (HandOverEvent & { readonly t: number; readonly process: string })[] = []
-  /** Of each semaphore that all workers use. */
+  /** The uses of each shared semaphore. */
   readonly uses = new Map<string, (Told<'used'> & { readonly t: number })[]>()
   readonly unsettled: Told<'unsettled'>[] = []
-  /** When each latch of all workers was counted down. */
+  /** The count-down times of each shared latch. */
   readonly counted = new Map<string, number[]>()
   readonly opened: Told<'opened'>[] = []
   readonly endings = new Map<string, Ending>()
-  /** What counted as left over by the workers that ended by themselves. */
+  /** The number of items still pending in each worker that shut down normally. */
   readonly ended = new Map<string, number>()
-  /** The client that each process has begun with. */
+  /** The client library that each process used. */
   readonly beginnings = new Map<string, string>()
   drain: { readonly at: number; readonly who: readonly string[] } | undefined
   remains: Remains | undefined
-  /** A lease of which the worker told that it is held after it had told that it is lost. */
+  /** The leases that a worker recorded as held after it had recorded their loss. */
   readonly revived: { readonly hold: Hold; readonly at: number }[] = []
   readonly #tenures = new Map<string, Tenure>()
   readonly #stalls = new Map<string, Span[]>()
@@ -201,12 +201,15 @@ export class Story {
     this.faults.sort((a, b) => a.from - b.from)
   }
 
-  /** When the process could not run. */
+  /** Returns the spans in which the process could not run. */
   stalls(process: string): readonly Span[] {
     return this.#stalls.get(process) ?? []
   }
 
-  /** When replies may not have reached a process: faults, and the time in which it, or we, could not run. */
+  /**
+   * Returns the spans in which replies may not have reached a process: faults, and long stalls of it or the
+   * coordinator.
+   */
   troubles(process: string): readonly Span[] {
     const known = this.#troubles.get(process)
     if (known !== undefined) return known
@@ -216,7 +219,7 @@ export class Story {
     return found
   }
 
-  /** The faults that may touch a process, as spans. */
+  /** Returns the faults that may affect a process. */
   faultsOn(process: string): readonly FaultSpan[] {
     return this.faults.filter(({ on }) => on === null || on === process)
   }
@@ -237,28 +240,28 @@ export class Story {
     return this.#wipes.filter((wipe) => hits(wipe, key))
   }
 
-  /** The outermost call that a call is made in. */
+  /** Returns the outermost call that encloses `attempt`. */
   root(attempt: Attempt): Attempt {
     const around = attempt.parent === undefined ? undefined : this.attempts.get(attempt.parent)
     return around === undefined ? attempt : this.root(around)
   }
 
-  /** The holds of a lock. */
+  /** Returns the holds of a lock in grant order. */
   of(lock: string): readonly Hold[] {
     return this.#holdsOf.get(lock) ?? []
   }
 
-  /** What the lock of this name is. */
+  /** Returns the specification of the lock with this name. */
   thing(lock: string): Thing | undefined {
     return this.terms.locks.find(({ name }) => name === lock)
   }
 
-  /** The names of the locks that have keys of their own: of a multi-lock its members are judged. */
+  /** The names of all locks except multi-locks, which are checked through their members. */
   get singles(): readonly string[] {
     return this.terms.locks.filter(({ members }) => members === undefined).map(({ name }) => name)
   }
 
-  /** The end of the history. */
+  /** The time of the last event. */
   get end(): number {
     return this.entries.at(-1)?.t ?? 0
   }
@@ -313,7 +316,7 @@ export class Story {
     return tenure
   }
 
-  /** Whether a call is made inside of a lease of this owner. */
+  /** Whether a call is nested in a lease of this owner. */
   #isInside({ parent = '' }: Attempt, lock: string, owner: string): boolean {
     const around = this.attempts.get(parent)
     if (around === undefined) return false
@@ -325,7 +328,7 @@ export class Story {
     switch (entry.is) {
       case 'until':
         if (hold.lost !== undefined) this.revived.push({ hold, at: t })
-        // The same deadline is told again and again, not to the microsecond.
+        // Workers record the same deadline repeatedly with sub-millisecond jitter, which is not a renewal.
         if (entry.until > hold.tenure.until + 1) hold.tenure.renewals.push({ at: t, until: entry.until })
         hold.tenure.until = Math.max(hold.tenure.until, entry.until)
         break
@@ -365,7 +368,7 @@ export class Story {
         hold.wroteAt = t
         break
       default:
-      // The call itself was read before.
+      // `#readCall` handles the remaining call events.
     }
   }
 
@@ -522,7 +525,10 @@ function holdOf(attempt: Attempt, entry: Extract<Entry, { readonly is: 'granted'
   }
 }
 
-/** From the grant to the first of: release invoked, loss told, local deadline. */
+/**
+ * Returns the span in which the worker believed that it held the lock: from the grant to the release call, loss
+ * signal or local deadline, whichever came first.
+ */
 export function belief(hold: Hold): Span {
   const { grantedAt, tenure, lost, releaseAt } = hold
   return { from: grantedAt, to: Math.min(tenure.until, lost?.at ?? Infinity, releaseAt ?? Infinity) }

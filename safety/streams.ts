@@ -1,17 +1,17 @@
 /**
- * How far each primary had written when: whoever takes over says up to where it has what the one before wrote, and so
- * it is known from when on something may be missing there.
+ * Tracks each primary's replication offset over time. A promoted replica reports the offset at which it took
+ * over, which shows from what time on it may lack writes.
  */
 
-/** What a server says of its stream in INFO. */
+/** A server's replication position, from `INFO replication`. */
 export interface Place {
-  /** Names the stream that it writes. */
+  /** The replication ID (`master_replid`). */
   readonly stream: string
-  /** Up to where it has written. */
+  /** The current offset (`master_repl_offset`). */
   readonly offset: number
-  /** The stream that it followed before it took over. */
+  /** The replication ID that the server followed before its promotion (`master_replid2`). */
   readonly before: string
-  /** It has that one up to here. */
+  /** The offset at which it stopped following that ID (`second_repl_offset`). */
   readonly until: number
 }
 
@@ -24,8 +24,8 @@ export class Streams {
   readonly #marks = new Map<string, Mark[]>()
 
   /**
-   * Hears what a primary answered to a question that was asked at this time. If it has just taken over, this gives the
-   * last moment until when everything is known to have reached it.
+   * Records a primary's position from a poll sent at `at`. If the primary is new, returns the last time up to
+   * which it is known to have all writes.
    */
   hear({ stream, offset, before, until }: Place, at: number): number | undefined {
     const marks = this.#marks.get(stream)
@@ -37,7 +37,7 @@ export class Streams {
   }
 }
 
-/** Reads it in the text of INFO. */
+/** Parses the replication position from the output of INFO. */
 export function placeIn(info: string): Place {
   const field = (name: string): string => new RegExp(`^${name}:(\\S+)`, 'm').exec(info)?.[1] ?? ''
   return {

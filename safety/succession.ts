@@ -1,9 +1,9 @@
 /**
- * Which of several servers goes on as the primary, by what they say of themselves, and from when on another one took
- * what is thrown away.
+ * Tracks the current primary from the roles that the servers report, and finds the periods in which an old
+ * primary accepted writes that are discarded.
  */
 
-/** What a server that runs said of itself. `writes`: enough replicas follow it, so that it takes writes. */
+/** The role that a running server reported. `writes` says whether it has enough replicas to accept writes. */
 export interface Answer<S> {
   readonly server: S
   readonly says: 'nothing' | 'replica' | 'primary'
@@ -11,13 +11,13 @@ export interface Answer<S> {
 }
 
 export class Succession<S extends { readonly running: boolean }> {
-  /** The one that goes on. */
+  /** The primary whose writes survive. */
   #current: S | undefined
-  /** Those that were the primary and do not know yet that they are not. */
+  /** Former primaries that have not been demoted yet. */
   readonly #deposed = new Set<S>()
-  /** Those that were silent when another one took over, and have said nothing since. */
+  /** Former primaries that were unresponsive at the failover and have not replied since. */
   readonly #silent = new Set<S>()
-  /** When the last question was asked to which all others said that they take no writes. */
+  /** The time of the last poll in which no other server could have accepted writes. */
   #agreedAt: number
   #splitFrom: number | undefined
 
@@ -25,14 +25,14 @@ export class Succession<S extends { readonly running: boolean }> {
     this.#agreedAt = at
   }
 
-  /** The only one that takes writes; undefined: there may be two. */
+  /** The only server that accepts writes, or undefined if there may be two. */
   get agreed(): S | undefined {
     return this.#splitFrom === undefined ? this.#current : undefined
   }
 
   /**
-   * From when another one begins until the old one refuses to write (or is away), what the old one takes is thrown
-   * away, whoever of its replicas has confirmed it. Gives the beginning of that time when it is over.
+   * Processes one poll. Between a promotion and the moment when the old primary rejects writes or dies, its
+   * writes are discarded even if replicas acknowledged them. When such a period ends, returns its start time.
    */
   hear(answers: readonly Answer<S>[], askedAt: number): number | undefined {
     this.#forget(answers)
@@ -41,7 +41,7 @@ export class Succession<S extends { readonly running: boolean }> {
     const next = claims
       .filter(({ server }) => server !== this.#current && !this.#deposed.has(server))
       .find(({ writes }) => writes || known === undefined)
-    // Demoted between two questions, it may have taken something while the new one was there already.
+    // A primary demoted between two polls may have accepted writes after its successor was promoted.
     const unseen = answers.some(({ server, says }) => server === this.#current && says === 'replica')
     const switched = known?.writes !== true && next !== undefined
     if (switched) this.#follow(next.server, answers)
@@ -56,12 +56,18 @@ export class Succession<S extends { readonly running: boolean }> {
     return from
   }
 
-  /** One that was stopped may have taken something before it noticed that its replicas are gone. */
+  /**
+   * Whether a stopped primary has resumed. It may have accepted writes before noticing that its replicas were
+   * gone.
+   */
   #isBack(answers: readonly Answer<S>[]): boolean {
     return answers.filter(({ server, says }) => says !== 'nothing' && this.#silent.delete(server)).length > 0
   }
 
-  /** Sentinels end the links of one that they promote, ours too: who says nothing may be the next primary already. */
+  /**
+   * Whether an unresponsive replica may already be the next primary. Sentinels close all connections of a
+   * server that they promote.
+   */
   #mayBePromoted(answers: readonly Answer<S>[]): boolean {
     return answers.some(
       ({ server, says }) => says === 'nothing' && server !== this.#current && !this.#deposed.has(server),

@@ -1,4 +1,4 @@
-/** What the workers take turns on. */
+/** The kinds of lock that workers compete for, and the specific locks of a run. */
 
 export const KINDS = [
   'lock',
@@ -14,25 +14,25 @@ export const KINDS = [
 
 export type Kind = (typeof KINDS)[number]
 
-/** An object by its kind and name. */
+/** The kind, name and parameters of one lock or semaphore. */
 export interface Thing {
   readonly kind: Kind
   readonly name: string
-  /** How many permits there are in all. */
+  /** The total permits of a semaphore. */
   readonly permits?: number
-  /** The locks of a multi-lock, in the order in which they may be taken one inside the other. */
+  /** The members of a multi-lock, in the order in which they can be nested without deadlock. */
   readonly members?: readonly Thing[]
 }
 
-/** Further names, so that every primary of a cluster has some. */
+/** Extra lock names, chosen so that every primary of a cluster has some. */
 const SPREAD: Readonly<Partial<Record<Kind, readonly string[]>>> = {
   lock: ['turns on a second lock', 'turns on a third lock'],
   mutex: ['turns on a second mutex'],
 }
 
 /**
- * One thing of each kind; a semaphore with one permit, which is a mutex, and one with several. `spread`: some more of
- * what is cheap. `mutexes`: whether there are any.
+ * Returns one lock of each kind, and semaphores with one and three permits. `spread` adds extra locks for a
+ * cluster. `mutexes` says whether the store supports mutexes.
  */
 export function thingsOf(
   kinds: readonly Kind[],
@@ -59,22 +59,25 @@ function membersOf(kinds: readonly Kind[]): Thing[] {
   return kinds.map((kind, i) => ({ kind, name: `member ${String(i + 1)}` }))
 }
 
-/** The things themselves and those that they are made of. */
+/** Returns the locks together with the members of multi-locks. */
 export function judgedOf(things: readonly Thing[]): Thing[] {
   return things.flatMap((thing) => [thing, ...(thing.members ?? [])])
 }
 
-/** What can be seen on the one server. A majority of several is not to be seen on one of them. */
+/** Returns the locks whose holders one server can show, which excludes multi-locks and red locks. */
 export function seenOf(things: readonly Thing[]): Thing[] {
   return judgedOf(things).filter(({ kind, members }) => members === undefined && kind !== 'red')
 }
 
-/** What has keys on the one server: red locks, too, although one server alone does not decide about them. */
+/** Returns the locks that have their own keys on a server, which includes red locks. */
 export function keptOf(things: readonly Thing[]): Thing[] {
   return judgedOf(things).filter(({ members }) => members === undefined)
 }
 
-/** What the starvation bound is judged on. Fair locks have a stricter check; multi-locks and red locks are outside it. */
+/**
+ * Returns the locks that the starvation check covers. Fair locks have a stricter check; multi-locks and red
+ * locks have no bound.
+ */
 export function boundedOf(things: readonly Thing[]): Thing[] {
   const members = things.flatMap((thing) => thing.members ?? []).map(({ name }) => name)
   return things.filter(
@@ -82,7 +85,7 @@ export function boundedOf(things: readonly Thing[]): Thing[] {
   )
 }
 
-/** Several may hold it at once. */
+/** Whether several callers may hold the lock at once. */
 export function isShared(thing: Thing | undefined): boolean {
   return thing?.kind === 'read-write' || (thing?.permits ?? 1) > 1
 }

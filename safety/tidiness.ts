@@ -1,4 +1,4 @@
-/** What should not be there: owners without a lease, holds too many, leftovers. */
+/** Checks for leftovers: owners without a lease, excess hold counts, unclean worker exits and remaining keys. */
 import type { Finding } from './findings.js'
 import type { RemainingKey } from './history.js'
 import { BARE } from './bare-permits.js'
@@ -11,16 +11,16 @@ import { LAG_MS } from './reasons.js'
 import type { Attempt, Hold, Look, Story } from './story.js'
 import type { Thing } from './things.js'
 
-/** So long after the call has given up, and after the last trouble, the owner must be gone from the server. */
+/** An owner must be gone from the server this long after its call gave up and the last fault ended. */
 const GIVE_BACK_MS = 2_500
-/** Commands may fail for so long after a fault is over, until the link is there again. */
+/** Commands may fail for this long after a fault, until the client has reconnected. */
 const AFTERMATH_MS = 1_000
-/** A timer may fire so much before its time. */
+/** A timer may fire this much early. */
 const EARLY_MS = 1
-/** Whatever took a permit for nobody was called no earlier than this. */
+/** An orphaned permit is attributed to the calls that were running at most this long before it was first seen. */
 const LATE_MS = 6_000
 
-/** An owner, or one permit, that the server showed in a lock or in its queue. */
+/** The span in which snapshots showed an owner or permit in a lock or its queue. */
 interface Sighting extends Span {
   readonly field: string
   readonly lock: string
@@ -31,16 +31,16 @@ function placeOf({ lock, field: owner }: Sighting, { from, to }: Span) {
   return { lock, owner, from, to }
 }
 
-/** What is known about it. */
+/** The process and calls that a sighting is attributed to. */
 interface Suspect {
   readonly process: string
-  /** Until when it may be there. */
+  /** The latest time at which the server may still show the owner. */
   readonly limit: number
   readonly state: string
   readonly calls: readonly Attempt[]
 }
 
-/** Owners that the server has although none of their calls has a lease, or has one any more. */
+/** Reports owners that stayed on the server too long although none of their calls held a lease. */
 export function checkGhosts(story: Story): Finding[] {
   const suspectOf = suspects(story)
   return sightings(story.looks).flatMap((sighting) => {
@@ -66,8 +66,8 @@ export function checkGhosts(story: Story): Finding[] {
 }
 
 /**
- * From the first to the last look that showed it. What is left of a minimum hold is nobody's, and a reader whose time
- * has run out keeps nobody out: its field, with the count 0, goes with the last reader.
+ * Returns the span from the first to the last snapshot that showed each owner. It ignores the placeholder of a
+ * minimum hold, and expired readers, whose field has the count 0 and is removed with the last reader.
  */
 function sightings(looks: readonly Look[]): Sighting[] {
   const found = new Map<string, Sighting>()
@@ -105,9 +105,14 @@ function suspects(story: Story): (sighting: Sighting) => Suspect | undefined {
             state: 'was granted',
             limit: givenBack(story, sighting, { process, endedAt: granted }),
           }
-        : { process, calls, state: 'has released it', limit: afterRelease(story, own, { sighting, tenure }) }
+        : {
+            process,
+            calls,
+            state: 'had released the lock',
+            limit: afterRelease(story, own, { sighting, tenure }),
+          }
     }
-    // A permit does not tell whose it is.
+    // A permit ID does not identify its owner.
     const isPermit = !sighting.field.includes(':')
     const process = isPermit ? undefined : processes.get(clientOf(sighting.field))
     const state = 'never had a lease'
@@ -128,7 +133,7 @@ function ofAnybody(story: Story, attempts: Calendar<Attempt>, sighting: Sighting
   return { process: 'unknown', calls: [], state: 'never had a lease', limit: Math.max(...limits) }
 }
 
-/** By the locks that they are about: those of a multi-lock are about all its members. */
+/** Indexes the calls by lock. A multi-lock's call is also listed under each member. */
 function attemptsOf(story: Story): Map<string, Calendar<Attempt>> {
   const found = new Map<string, Attempt[]>()
   for (const attempt of story.attempts.values()) {
@@ -146,7 +151,7 @@ function spanOf({ invokedAt, endedAt = Infinity }: Attempt): Span {
   return { from: invokedAt, to: endedAt }
 }
 
-/** Until when a call without a lease may have an owner on the server. */
+/** Returns the latest time at which a call that got no lease may still have an owner on the server. */
 function afterCall(
   story: Story,
   attempts: Calendar<Attempt>,
@@ -159,7 +164,7 @@ function afterCall(
   return givenBack(story, sighting, { process, endedAt: Math.max(sighting.from, ...ends) })
 }
 
-/** Until when an owner may be on the server after its last release. */
+/** Returns the latest time at which an owner may still be on the server after its last release. */
 function afterRelease(
   story: Story,
   attempts: Calendar<Attempt>,
@@ -178,7 +183,10 @@ function afterRelease(
   return givenBack(story, sighting, { process, endedAt })
 }
 
-/** Another caller of the process waited, and gave up when it was about to have the lock: then that one gives it back. */
+/**
+ * Whether the lock may have been handed to a local waiter that gave up at that moment, and so releases it
+ * later.
+ */
 function mayBeHandedOn(attempts: Calendar<Attempt>, { process, lock, releaseAt, released }: Hold): boolean {
   if (releaseAt === undefined || released === undefined) return false
   return attempts
@@ -192,13 +200,14 @@ function givenBack(
   { process, endedAt }: { readonly process: string; readonly endedAt: number },
 ): number {
   const ending = story.endings.get(process)
-  // Nobody can give back for the dead: the server does when the TTL is over.
+  // A dead process cannot release, so its owner stays until the TTL expires.
   if (ending !== undefined && ending.at <= sighting.to) return Infinity
   const troubles = story
     .troubles(process)
     .filter(({ from }) => from <= sighting.to)
     .map(({ to }) => to + AFTERMATH_MS)
-  // What gave it back was rolled back, and so the TTL decides. Nobody may have looked until long after that.
+  // If the release was rolled back, the owner stays until the TTL expires. The next snapshot may come long
+  // after the rollback.
   const sinceMs = Math.min(sighting.from, endedAt)
   const rollbacks = [...story.rollbacksOf(sighting.lock), ...story.returns]
     .filter(({ from, to }) => from <= sighting.to && to >= sinceMs)
@@ -206,19 +215,19 @@ function givenBack(
   return Math.max(Math.max(endedAt, ...troubles) + GIVE_BACK_MS, ...rollbacks)
 }
 
-/** The client's id, which all owners of one process have in common. */
+/** Returns the client ID, the prefix that all owners of one process share. */
 function clientOf(owner: string): string {
   return owner.slice(0, Math.max(0, owner.indexOf(':')))
 }
 
-/** Counts on the server against the nested calls that the worker knows of. */
+/** Checks the server's re-entry counts against the nested calls that the worker recorded. */
 export function checkCounts(story: Story): Finding[] {
   const tenures = tenuresOf(story)
   return story.looks.flatMap((look) =>
     look.holders.flatMap(({ field, count }) => {
       const tenure = count <= 1 ? undefined : tenures.get(`${look.lock} ${field}`)
       if (tenure === undefined || count <= knownHolds(story, tenure, look)) return []
-      const what = `the server counts ${String(count)} holds of ${field}, and its worker knows of fewer`
+      const what = `the server counts ${String(count)} holds of ${field}, more than its worker recorded`
       const calls = tenure.calls.map(({ call }) => call)
       return [{ check: 'count' as const, lock: look.lock, at: look.from, what, calls }]
     }),
@@ -245,7 +254,10 @@ function tenuresOf(story: Story): Map<string, Tenure> {
   return new Map(entries as [string, Tenure][])
 }
 
-/** A call inside of another's lease may enter that one's owner once more. */
+/**
+ * Returns the holder fields that a call may have written. A failed nested call may have re-entered its parent's
+ * owner.
+ */
 function fieldsOf(story: Story, { hold, parent, lock, side }: Attempt): readonly string[] {
   if (hold !== undefined) return hold.fields
   const around = parent === undefined ? undefined : story.attempts.get(parent)
@@ -253,8 +265,8 @@ function fieldsOf(story: Story, { hold, parent, lock, side }: Attempt): readonly
 }
 
 /**
- * After a nested command of unknown outcome the count on the server stays as it is, and the last release removes the
- * owner whatever its count: so after trouble, or a command without an answer, the most that ever was counts.
+ * Returns the highest count that the server may show. A nested command with an unknown outcome leaves the count
+ * as it is until the last release, so after a fault or a timeout the limit is the deepest nesting so far.
  */
 function knownHolds(story: Story, tenure: Tenure, look: Look): number {
   const { process, calls } = tenure
@@ -269,8 +281,8 @@ function knownHolds(story: Story, tenure: Tenure, look: Look): number {
 }
 
 /**
- * Nested commands that took as long as their client waits for an answer: on a busy machine the answer may come too late
- * although nothing is broken. The call that took the lock is left out, since most of its time is waiting for others.
+ * Returns the nested commands that reached their client's timeout, which can happen on a busy machine without a
+ * fault. The outermost call is excluded, since it mostly waits for other holders.
  */
 function unanswered(story: Story, { process, calls }: Tenure): Span[] {
   const isGlide = story.beginnings.get(process) === 'valkey-glide'
@@ -284,7 +296,7 @@ function unanswered(story: Story, { process, calls }: Tenure): Span[] {
     .filter(({ from, to }) => to - from >= patienceMs - EARLY_MS)
 }
 
-/** From the call until the worker knows that its hold is over. */
+/** Returns the span from the call until it failed or its release completed. */
 function lifeOf({ invokedAt, endedAt, hold }: Attempt): Span {
   return { from: invokedAt, to: (hold === undefined ? endedAt : overAt(hold)) ?? Infinity }
 }
@@ -301,8 +313,8 @@ export function checkExits(story: Story): Finding[] {
       if (how === 'exit 0' && left === 0) return []
       const what =
         left === undefined || left === 0
-          ? `worker ${process} ended with ${how}`
-          : `worker ${process} ended with ${String(left)} things pending`
+          ? `worker ${process} terminated with ${how}`
+          : `worker ${process} exited with ${String(left)} holds, waiters or commands pending`
       return [{ check: 'exit' as const, lock: undefined, at, what, calls: [] }]
     })
   const stayed = (story.drain?.who ?? []).filter((process) => story.endings.get(process)?.killed !== false)
@@ -313,7 +325,7 @@ export function checkExits(story: Story): Finding[] {
       lock: undefined,
       at: story.end,
       calls: [],
-      what: `worker ${process} did not end by itself`,
+      what: `worker ${process} did not exit by itself`,
     })),
   ]
 }
@@ -330,26 +342,30 @@ export function checkRemains(story: Story): Finding[] {
   })
   return [
     ...remains.keys.filter((left) => !mayRemain(terms.locks, left)).map((left) => finding(toldOf(left))),
-    ...remains.channels.map((channel) => finding(`a subscription of ${channel}`)),
+    ...remains.channels.map((channel) => finding(`a subscription to ${channel}`)),
   ]
 }
 
 function toldOf({ key, ttlMs, value }: RemainingKey): string {
-  const details = [ttlMs < 0 ? 'without a TTL' : '', value === undefined ? '' : `that is ${value}`]
+  const details = [ttlMs < 0 ? 'without a TTL' : '', value === undefined ? '' : `with the value ${value}`]
   return ['key', key, ...details.filter((detail) => detail !== '')].join(' ')
 }
 
-/** Marks of ended owners for a time; the last token and the number of permits, all of them given back, for ever. */
+/**
+ * Whether a key may remain after the run: an expiring tombstone, a token counter, or a semaphore with all its
+ * permits.
+ */
 export function mayRemain(locks: readonly Thing[], { key, ttlMs, value }: RemainingKey): boolean {
-  // It is named like a tombstone or an idempotency record, but must end within seconds of its waiter.
+  // A reservation is named like a tombstone or an idempotency record, but must expire within seconds of its
+  // waiter.
   if (key.endsWith(':reservation')) return false
-  // Of a worker that was killed; the notes of requests go by themselves, and so do bare permits.
+  // A killed worker can leave a latch behind. Idempotency records and unleased semaphores must have a TTL.
   if (key.startsWith(LATCH)) return true
   if ([LATCH, BARE].some((begin) => key.startsWith(begin) || key.includes(`{${begin}`)) && ttlMs >= 0)
     return true
-  // What a worker told of itself that was killed.
+  // A killed worker's presence record must have a TTL.
   if (key.startsWith('holdfast_process:')) return ttlMs >= 0
-  // Counters and permits among them stay for ever.
+  // Hand-over locks include token and permit counters, which never expire.
   if (key.startsWith(HANDED) || key.includes(`{${HANDED}`)) return true
   return locks.some(({ name, kind, permits }) => {
     if (kind === 'permits' && key === name) return ttlMs < 0 && value === String(permits)

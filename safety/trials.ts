@@ -1,4 +1,7 @@
-/** The parts of a safety run that start workers: one deployment under its faults, or one mutant until it is found. */
+/**
+ * The parts of a safety run that start workers: one deployment under its faults, or one mutant until it is
+ * detected.
+ */
 import { cpSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { settingsOf, titleOf, type Setting } from './acks.js'
@@ -27,15 +30,18 @@ export interface Counts {
   failed: number
 }
 
-/** What came of one deployment. */
+/** The check counts and results of one deployment. */
 export interface Outcome extends Counts {
-  /** Undefined: there is no history to judge. */
+  /** Undefined if the deployment produced no history. */
   readonly ran?: Ran | undefined
-  /** Why it did not finish. */
+  /** Why the deployment did not finish. */
   readonly failure?: string | undefined
 }
 
-/** The library as it is, under all faults of a shape. Undefined: none of the objects has a sense there. */
+/**
+ * Tests the unmodified library under a topology's faults. Returns undefined if none of the selected locks or
+ * clients applies there.
+ */
 export async function honest(setting: Setting, options: RunOptions): Promise<Outcome | undefined> {
   const { shape, acks } = setting
   const { seed } = options
@@ -92,7 +98,10 @@ export function clientsOf(shape: ShapeName, { client }: RunOptions): readonly Cl
   return SHAPE_PLANS[shape].clients.filter((name) => client === undefined || name === client)
 }
 
-/** Servers that do not come back from a fault end a shape, not the run. */
+/**
+ * Returns an error handler that fails one deployment, for example if its servers do not recover, and lets the
+ * run continue.
+ */
 export function crashed(setting: Setting): (error: unknown) => Outcome {
   return (error) => {
     if (error instanceof TypeError) throw error
@@ -101,7 +110,10 @@ export function crashed(setting: Setting): (error: unknown) => Outcome {
   }
 }
 
-/** In the short form other shapes than the first show only what is their own, unless they say which. */
+/**
+ * Returns the faults to inject. With `--short`, topologies other than `single` use their `short` list, or else
+ * only their own faults.
+ */
 function faultsOf(shape: ShapeName, { short, faults: words }: RunOptions): Fault[] {
   const {
     own,
@@ -111,10 +123,10 @@ function faultsOf(shape: ShapeName, { short, faults: words }: RunOptions): Fault
   const all = (short ? few : undefined) ?? Object.values({ ...own, ...shared })
   const chosen = all.filter(({ name }) => words.length === 0 || words.some((word) => name.includes(word)))
   if (chosen.length > 0) return chosen
-  throw new TypeError(`--fault must be in the name of a fault of ${shape}: ${all.map(nameOf).join('; ')}`)
+  throw new TypeError(`--fault matches no fault of ${shape}; choose from: ${all.map(nameOf).join('; ')}`)
 }
 
-/** What has to settle takes as long as several others. */
+/** Drops the faults that have a recovery phase, which take several times as long as the others. */
 function brief(faults: readonly Fault[]): Fault[] {
   return faults.filter((fault) => fault.settle === undefined)
 }
@@ -123,7 +135,10 @@ function nameOf({ name }: Fault): string {
   return name
 }
 
-/** Every fault once, however long that takes, and then over again in another order until the time is over. */
+/**
+ * Injects every fault once, however long that takes, then repeats them in new random orders until the time is
+ * up.
+ */
 async function makeFaults(world: World, shape: ShapeName, options: RunOptions): Promise<void> {
   const { seed, seconds } = options
   const random = new Random(`faults ${seed}`)
@@ -138,7 +153,10 @@ async function makeFaults(world: World, shape: ShapeName, options: RunOptions): 
     }
 }
 
-/** A few faults, each made once, may be over before every lock was held often enough. */
+/**
+ * Keeps the workers running until the coverage check passes, since a few faults may end before every lock was
+ * held often enough.
+ */
 async function workOn(world: World): Promise<void> {
   const endAt = now() + ENOUGH_WITHIN_MS
   while (world.crash === undefined && now() < endAt) {
@@ -159,11 +177,11 @@ function progress(shape: ShapeName): () => void {
     const ms = now() - startedAt
     if (ms < next) return
     next += PROGRESS_EVERY_MS
-    console.log(`  ${shape}, ${(ms / 1_000).toFixed(0)} s: ${String(faults)} faults made and healed`)
+    console.log(`  ${shape}, ${(ms / 1_000).toFixed(0)} s: ${String(faults)} faults injected and healed`)
   }
 }
 
-/** A broken lock, until a check finds it. */
+/** Runs a mutant until a check detects it or the time is up. */
 export async function broken(mutant: Mutant, options: RunOptions): Promise<Counts> {
   using copy = new BrokenCopy(mutant)
   const { source } = copy
@@ -191,12 +209,13 @@ export async function broken(mutant: Mutant, options: RunOptions): Promise<Count
   const startedAt = now()
   for (let turn = 0; world.crash === undefined && now() - startedAt < CAUGHT_WITHIN_MS; turn++) {
     const fault = mutant.faults[turn % mutant.faults.length]
-    // Judging takes longer each time, and what is lost while we stand still is no finding.
+    // Checking takes longer as the history grows, and losses during a coordinator stall are excused, so
+    // lengthen the pauses.
     if (fault === undefined) await world.rest(900 * Math.min(turn + 1, 6), 1_100 * Math.min(turn + 1, 6))
     else await world.make(fault)
     if (found(world, mutant, startedAt)) return { passed: 1, failed: 0 }
   }
-  console.log(`FAILED  not found: ${mutant.name} (${mutant.what})`)
+  console.log(`FAILED  not detected: ${mutant.name} (${mutant.what})`)
   if (world.crash !== undefined) console.log(`        ${world.crash}`)
   return { passed: 0, failed: 1 }
 }
@@ -209,7 +228,7 @@ function found(world: World, { name, what, caughtBy }: Mutant, startedAt: number
     .find(({ check }) => caughtBy.includes(check))
   if (finding === undefined) return false
   const seconds = ((now() - startedAt) / 1_000).toFixed(1)
-  console.log(`  ok    found after ${seconds} s: ${name} (${what})`)
+  console.log(`  ok    detected after ${seconds} s: ${name} (${what})`)
   console.log(`        ${finding.what}`)
   return true
 }

@@ -1,4 +1,4 @@
-/** One turn of a caller: acquire, work on the resource, release; and everything told as it happens. */
+/** Runs and records one operation of a caller: acquire, use the protected resource, release. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { AcquireOptions, GuardedValue, Lease } from '../src/index.js'
 import type { CallEvent } from './history.js'
@@ -9,11 +9,11 @@ import type { Store } from './store.js'
 import { codeOf, tokenOf, Visit } from './visit.js'
 import { idsOf, membersIn, type Way } from './ways.js'
 
-/** What a worker's callers have in common. */
+/** The dependencies that all callers of a worker share. */
 export interface Kit {
   readonly random: Random
   readonly store: Store
-  /** The value of a fenced lock, behind its fence. */
+  /** Returns the fence-protected value of a fenced lock. */
   guarded(name: string): GuardedValue
   readonly watchdogMs: number
   readonly leases: Leases
@@ -21,18 +21,18 @@ export interface Kit {
   tell(call: string, event: CallEvent, t?: number): void
 }
 
-/** The lease that a nested turn is made in. */
+/** The lease that encloses a nested operation. */
 interface Around {
   readonly call: string
   readonly lease: Lease
   readonly way: Way
-  /** The code runs in the scope of the lease. */
+  /** Whether the nested code runs inside the lease's `using` callback. */
   readonly scoped: boolean
 }
 
 const STEP_MS = 15
 
-/** The leases that are held, for events that name an owner only. */
+/** The currently held leases by owner, for diagnostics events that name only an owner. */
 export class Leases {
   readonly #held = new Map<string, Map<string, Lease>>()
 
@@ -52,21 +52,21 @@ export class Leases {
   }
 }
 
-/** The local deadline, if the lease is held. The clock is read first, so that the deadline is never told too late. */
+/** Returns the local deadline if the lease is held. The clock is read first, so the result is never too late. */
 function deadlineOf(lease: Lease): number | undefined {
   const at = now()
   const { remaining } = lease
   return remaining > 0 ? at + remaining : undefined
 }
 
-/** Tells that the lease is still held, and until when. */
+/** Records the lease's current deadline if it is still held, and returns whether it is. */
 export function tellUntil(kit: Kit, call: string, lease: Lease): boolean {
   const until = deadlineOf(lease)
   if (until !== undefined) kit.tell(call, { is: 'until', until })
   return until !== undefined
 }
 
-/** Never rejects. */
+/** Runs one operation according to `plan`. Errors are recorded, so the promise never rejects. */
 export async function takeTurn(kit: Kit, way: Way, plan: Plan, around?: Around): Promise<void> {
   const call = kit.newCall()
   const turn = new Turn(kit, { call, way, plan, around })
@@ -113,10 +113,10 @@ function optionsOf(
   }
 }
 
-/** A lease as the checker knows it: a multi-lock's has one for each of its members besides. */
+/** A lease as the history records it. A multi-lock has one for itself and one for each member. */
 interface Part {
   readonly call: string
-  /** The lock that is judged. */
+  /** The name of the lock in the history. */
   readonly name: string
   readonly lease: Lease
 }
@@ -131,7 +131,7 @@ interface TurnParts {
 class Turn {
   readonly #kit: Kit
   readonly #parts: TurnParts
-  /** The lease itself first, once it is granted. */
+  /** The granted lease, followed by those of its members. Empty before the grant. */
   #granted: readonly Part[] = []
 
   constructor(kit: Kit, parts: TurnParts) {
@@ -172,7 +172,10 @@ class Turn {
     this.#tellAll({ is: 'released', outcome })
   }
 
-  /** The last thing that is told in here is the release, since the caller makes it at once. */
+  /**
+   * Runs the critical section. It records the `release` event last, because the caller releases right after it
+   * returns.
+   */
   async #section(lease: Lease, scoped: boolean): Promise<void> {
     const { around, plan } = this.#parts
     this.#begin(lease)
@@ -201,7 +204,7 @@ class Turn {
       })
     for (const part of this.#granted) this.#tellGranted(part)
     const told = (): void => {
-      // The members of a multi-lock may be held for some time yet, but nobody believes in them any more.
+      // The members of a lost multi-lock may stay held for a while, but the caller no longer relies on them.
       for (const part of this.#granted) this.#kit.leases.remove(part.call, part.lease)
       this.#tellAll({ is: 'lost', reason: reasonOf(lease.signal) })
     }
@@ -220,7 +223,7 @@ class Turn {
     )
   }
 
-  /** What the lock protects: of a multi-lock, what each of its members does. */
+  /** Runs `work` while using the lock's protected resource, or those of all members of a multi-lock. */
   async #onResources(lease: Lease, work: () => Promise<void>): Promise<void> {
     const visits = this.#parts.way.alone ? this.#visits(lease) : []
     for (const visit of visits) await visit.enter()
@@ -255,7 +258,7 @@ class Turn {
     await this.#hold(lease, plan.holdMs / 2)
   }
 
-  /** Works on as long as the lease is held, and tells so again and again. */
+  /** Holds the lease for `ms` or until it is lost, recording its deadline periodically. */
   async #hold(lease: Lease, ms: number): Promise<void> {
     const endAt = now() + ms
     while (now() < endAt) {
@@ -269,7 +272,7 @@ class Turn {
     try {
       await lease.extend(ttlMs)
     } catch {
-      // The lease tells itself whether it is held.
+      // The lease's own state shows whether it is still held.
     }
     this.#tellUntil()
   }
@@ -278,7 +281,7 @@ class Turn {
     const [whole, ...members] = this.#granted
     if (whole === undefined || !tellUntil(this.#kit, whole.call, whole.lease)) return false
     for (const { call, lease } of members) {
-      // The end of one member is that of the whole, though others may last a moment longer.
+      // Losing one member ends the whole multi-lock, although other members may last a moment longer.
       if (whole.lease.signal.aborted) return false
       tellUntil(this.#kit, call, lease)
     }

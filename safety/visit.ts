@@ -1,22 +1,25 @@
-/** What one section does to the resource behind one lock: sets a canary, reads; writes, and takes the canary out. */
+/**
+ * The accesses of one critical section to the protected resource: set the canary and read, then write and
+ * remove the canary.
+ */
 import type { GuardedValue, Lease } from '../src/index.js'
 import type { CallEvent } from './history.js'
 import { now } from './journal.js'
 import type { Store } from './store.js'
 
-/** What a visit needs. */
+/** The dependencies of a `ResourceAccess`. */
 export interface VisitParts {
   readonly call: string
   readonly name: string
-  /** The one that decides whether to write. */
+  /** The lease that is checked before an unfenced write. */
   readonly lease: Lease
   readonly store: Store
-  /** The value behind a fence, which is written whether the lease is held or not. */
+  /** The fence-protected value, which is written whether or not the lease is still held. */
   readonly guarded: GuardedValue | undefined
   readonly tell: (event: CallEvent) => void
 }
 
-/** The resource may be out of reach; then the section goes on without it. */
+/** Accesses the protected resource. If the resource is unreachable, the critical section continues without it. */
 export class Visit {
   readonly #parts: VisitParts
   #entered = false
@@ -47,7 +50,7 @@ export class Visit {
       const intact = await store.leave(name, call)
       tell({ is: 'left', from, intact })
     } catch (error) {
-      // The write is told as one without an answer.
+      // A failed write has no `wrote` event, so the checker treats it as unacknowledged.
       this.#failed(error)
     }
   }
@@ -75,7 +78,7 @@ export class Visit {
   }
 }
 
-/** Of a fenced lock. */
+/** Returns the fencing token, or undefined if the lease has none. */
 export function tokenOf(lease: Lease): number | undefined {
   return 'token' in lease && typeof lease.token === 'number' ? lease.token : undefined
 }
@@ -89,7 +92,7 @@ function isHeld(lease: Lease): boolean {
   }
 }
 
-/** Told apart by code, not by class: the library may be another copy. */
+/** Returns an error's code. `instanceof` would not work, because a mutant is a separate copy of the library. */
 export function codeOf(error: unknown): string | undefined {
   if (typeof error !== 'object' || error === null || !('code' in error)) return undefined
   return typeof error.code === 'string' ? error.code : undefined

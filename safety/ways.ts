@@ -1,37 +1,37 @@
-/** The ways in which a caller can take a thing. */
+/** The ways to acquire each kind of lock, such as for reading, for writing or with two permits. */
 import type { AcquireOptions, Holdfast, Lease, MultiLease, PermitLease, PermitOptions } from '../src/index.js'
 import type { Kind, Thing } from './things.js'
 
-/** Of all kinds of locks and of permits. */
+/** The acquire methods that all locks and semaphores share. */
 export interface Taking {
   acquire(options: AcquireOptions): Promise<Lease>
   tryAcquire(options: AcquireOptions): Promise<Lease | null>
   using(options: AcquireOptions, callback: (lease: Lease) => Promise<void>): Promise<unknown>
 }
 
-/** One of them. */
+/** One way to acquire a lock. */
 export interface Way {
-  /** The name by which it is judged. */
+  /** The name of the lock in the history. */
   readonly name: string
   readonly kind: Kind
   readonly taking: Taking
   readonly side?: 'read' | 'write'
   readonly permits?: number
-  /** Nobody else is inside, so that it can work on the resource. */
+  /** Whether this mode excludes all other callers, so that the holder may use the protected resource. */
   readonly alone: boolean
-  /** What can be taken inside. */
+  /** The acquisitions that may be nested inside this one. */
   readonly inner: readonly Inner[]
 }
 
 export interface Inner {
   readonly way: Way
-  /** Undefined: without end, as nobody who has it can be waiting for us. */
+  /** Undefined means an unlimited wait, which is used only where the lock order rules out a deadlock. */
   readonly waitMs: number | undefined
 }
 
 const PATIENCE_MS = 1_000
 
-/** `others`: on the further servers of a red lock. */
+/** Returns the access modes of a lock. `others` are the instances on the other servers of a red lock. */
 export function waysOf(holdfast: Holdfast, thing: Thing, others: readonly Holdfast[]): readonly Way[] {
   const { kind, name, permits = 1, members = [] } = thing
   switch (kind) {
@@ -52,7 +52,7 @@ export function waysOf(holdfast: Holdfast, thing: Thing, others: readonly Holdfa
   }
 }
 
-/** Enters itself once more. */
+/** Adds re-entry of the same lock as the nested acquisition. */
 function again(way: Omit<Way, 'inner'>): Way {
   return { ...way, inner: [{ way: { ...way, inner: [] }, waitMs: PATIENCE_MS }] }
 }
@@ -72,7 +72,10 @@ function singleOf(holdfast: Holdfast, { kind, name }: Thing) {
   }
 }
 
-/** Twice as many readers as writers. A writer may read inside, too. */
+/**
+ * Returns the modes of a read/write lock, with reading twice as likely as writing. A writer may also nest a
+ * read.
+ */
 function sidesOf(holdfast: Holdfast, name: string): readonly Way[] {
   const { read, write } = holdfast.readWriteLock(name)
   const kind = 'read-write'
@@ -82,7 +85,7 @@ function sidesOf(holdfast: Holdfast, name: string): readonly Way[] {
   return [reading, reading, { ...writing, inner: [...writing.inner, inside] }]
 }
 
-/** Permits know of no minimum hold, and of nothing around them. */
+/** Returns a mode that takes `permits` permits. Semaphores support neither a minimum hold nor re-entry. */
 function permitsWay(holdfast: Holdfast, { name, permits: total = 1 }: Thing, permits: number): Way {
   const semaphore = holdfast.permitSemaphore(name, { permits: total })
   const only = ({ waitTime, leaseTime, signal }: AcquireOptions): PermitOptions => ({
@@ -96,7 +99,7 @@ function permitsWay(holdfast: Holdfast, { name, permits: total = 1 }: Thing, per
   return { kind: 'permits', name, taking, permits, alone: total === 1, inner: [] }
 }
 
-/** Sets that have members in common, given in any order. */
+/** Returns multi-locks over overlapping sets of members, listed in different orders. */
 function multiWays(holdfast: Holdfast, thing: Thing): readonly Way[] {
   const sets = [
     [0, 1, 2],
@@ -115,7 +118,10 @@ function multiWay(holdfast: Holdfast, { kind, name, members = [] }: Thing, place
   return { kind, name, taking: holdfast.multiLock(locks), alone: true, inner: [] }
 }
 
-/** A member alone; with those behind it inside, taken in order, or one before it, for which it does not wait for ever. */
+/**
+ * Returns a mode that takes one member alone. It may nest later members with an unlimited wait, and earlier
+ * ones with a timeout.
+ */
 function memberWays(holdfast: Holdfast, thing: Thing, place: number): readonly Way[] {
   const { members = [] } = thing
   const inner = members.flatMap((other, i): Inner[] => {
@@ -142,7 +148,7 @@ function isMulti(lease: Lease): lease is MultiLease {
   return 'leases' in lease
 }
 
-/** Of a lease of permits. */
+/** Returns the permit IDs, or undefined if the lease is not from a semaphore. */
 export function idsOf(lease: Lease): readonly string[] | undefined {
   return isOfPermits(lease) ? lease.ids : undefined
 }

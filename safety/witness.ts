@@ -1,25 +1,25 @@
 /**
- * What servers say to a worker of their replicas, as it stands on the worker's links: what WAIT was answered, whose
- * grants that was about, and how many replicas are in step.
+ * Observes the Redis replies on a worker's connections, and records WAIT results, the grants that they cover,
+ * and replica counts.
  */
 import type { Reply } from '../test/support/proxy.js'
 import type { WorldEvent } from './history.js'
 
-/** Which worker, and on which of its ways to the servers. */
+/** Identifies a proxy by the worker's number (`seat`) and the proxy's index (`way`). */
 export interface Way {
   readonly seat: number
   readonly way: number
 }
 
-/** An owner, or an id of a permit, among the arguments of a script. */
+/** Matches an owner or permit ID among the arguments of a script. */
 const OWNER = /^(?:[0-9a-f-]{36}:\d+|[0-9a-f]{32})$/
-/** A link on which no WAIT ever comes must not gather owners for ever. */
+/** Limits the owners remembered for a connection that never sends WAIT. */
 const KEPT = 256
 
 export class Witness {
   readonly #way: Way
   readonly #tell: (event: WorldEvent) => void
-  /** By link: the owners that scripts have granted something to, and that no WAIT has followed yet. */
+  /** For each connection, the granted owners that no WAIT has covered yet. */
   readonly #owners = new Map<number, readonly string[]>()
 
   constructor(way: Way, tell: (event: WorldEvent) => void) {
@@ -48,7 +48,10 @@ export class Witness {
     this.#tell({ is: 'waited', ...this.#way, owners, asked, acks })
   }
 
-  /** Who still takes a copy of the data is none of them, and who follows another server has none that confirm. */
+  /**
+   * Records a primary's replica count. Replicas in a full sync do not count, and replies from non-primaries are
+   * ignored.
+   */
   #counted(info: string): void {
     if (!info.includes('role:master')) return
     const inStep = info.match(/^slave\d+:.*\bstate=online\b/gm)?.length ?? 0
@@ -56,7 +59,7 @@ export class Witness {
   }
 }
 
-/** Who has to wait for others is not waited for, and may come back later under the same name. */
+/** Whether a script granted the lock. A busy reply is not followed by WAIT, and its owner may be granted later. */
 function isGrant(value: Reply['value']): boolean {
   return value === 1 || (Array.isArray(value) && value[0] === 1)
 }

@@ -1,4 +1,4 @@
-/** A worker process of the safety run: a few callers that take turns, until the coordinator says that it is enough. */
+/** A worker process: it runs the workloads and records their events until the coordinator tells it to finish. */
 import type * as Library from '../src/index.js'
 import { subscribe } from 'node:diagnostics_channel'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -20,7 +20,7 @@ import { Leases, takeTurn, tellUntil, type Kit } from './turn.js'
 import { waysOf, type Way } from './ways.js'
 
 const BEAT_MS = 5
-/** A beat that is later than this is told as a stall. */
+/** A timer tick that is later than this is recorded as a stall. */
 const TOLERATED_MS = 3
 const FINAL_WAIT_MS = 15_000
 const END_WITHIN_MS = 2_000
@@ -31,7 +31,7 @@ const library = (await import(task.source)) as typeof Library
 const journal = new Journal(task.folder, task.process)
 const random = new Random(`${task.seed} ${task.process}`)
 const leases = new Leases()
-/** By the name of the thing. */
+/** The running `compete` loops, keyed by lock name. */
 const competitors = new Map<string, Promise<void>>()
 let calls = 0
 let finishing = false
@@ -53,7 +53,7 @@ function report(message: Report): void {
   process.send?.(message)
 }
 
-/** Notes when the event loop stands still, for whatever reason. */
+/** Starts recording event-loop stalls, and returns a function that stops it. */
 function startBeat(): () => void {
   let last = now()
   const timer = setInterval(() => {
@@ -66,25 +66,25 @@ function startBeat(): () => void {
   }
 }
 
-/** One caller that wants one thing again and again, in one way or another. */
+/** Runs one caller, which acquires one lock repeatedly in random access modes. */
 async function lane(kit: Kit, ways: readonly Way[]): Promise<void> {
   while (!finishing) {
     await sleep(random.between(0, task.manners.restMs))
     const way = random.pick(ways)
-    // Its long holds would leave a competition few grants to judge.
+    // Pause during a competition, where this caller's long holds would leave too few grants to check.
     await competitors.get(way.name)
     await takeTurn(kit, way, drawPlan(random, way, task.manners, task.watchdogMs))
   }
 }
 
-/** A caller that asks again right after each release and so overtakes slower processes. */
+/** Runs a caller that acquires again right after each release, and so overtakes slower processes. */
 async function compete(thing: Thing, { ms, large }: Extract<Order, { do: 'compete' }>): Promise<void> {
   const way = waysOf(holdfast, thing, others).at(large ? -1 : 0)
   for (const endAt = now() + ms; way !== undefined && now() < endAt;)
     await takeTurn(kit, way, briefPlan('acquire', Math.ceil(endAt - now()), COMPETING_HOLD_MS))
 }
 
-/** Without end, as long as there are faults. */
+/** Runs latch rounds until the worker is told to finish. */
 async function latches(holdfast: Holdfast): Promise<void> {
   for (let round = 1; !finishing; round++) {
     const event = await latchRound(holdfast, `${LATCH}${task.process}#${String(round)}`)
@@ -93,7 +93,7 @@ async function latches(holdfast: Holdfast): Promise<void> {
   }
 }
 
-/** Without end, as long as there are faults. */
+/** Runs unleased-permit rounds until the worker is told to finish. */
 async function semaphores(holdfast: Holdfast): Promise<void> {
   for (let round = 1; !finishing; round++) {
     const event = await semaphoreRound(holdfast, `${BARE}${task.process}#${String(round)}`, random)
@@ -102,7 +102,7 @@ async function semaphores(holdfast: Holdfast): Promise<void> {
   }
 }
 
-/** Without end, as long as there are faults. */
+/** Runs hand-over rounds until the worker is told to finish. */
 async function handOvers(giver: Holdfast, taker: Holdfast): Promise<void> {
   for (let round = 1; !finishing; round++) {
     const event = await handOverRound({ giver, taker, place: task.process, round, silent }, random)
@@ -111,7 +111,7 @@ async function handOvers(giver: Holdfast, taker: Holdfast): Promise<void> {
   }
 }
 
-/** Everything once more, now that nothing is broken. */
+/** Acquires every lock once more after all faults have healed. */
 async function lastRound(kit: Kit, holdfast: Holdfast, others: readonly Holdfast[]): Promise<void> {
   for (const thing of judgedOf(task.things)) {
     const ways = waysOf(holdfast, thing, others)
@@ -134,9 +134,9 @@ function listen(): void {
     else if (order.do === 'block') block(order.ms)
     else for (const thing of boundedOf(task.things)) competitors.set(thing.name, compete(thing, order))
   })
-  // Whoever is left alone would go on for ever.
+  // Without the coordinator, nothing would ever stop this worker.
   process.on('disconnect', () => process.exit(1))
-  // The coordinator's line must not be what keeps this process alive.
+  // The IPC channel must not keep this process alive.
   process.channel?.unref()
 }
 
@@ -158,7 +158,7 @@ const kit: Kit = {
   tell: tellCall,
 }
 
-/** MySQL and MariaDB have no messages. */
+/** MySQL and MariaDB have no notifications. */
 const silent = task.client === 'mysql2'
 const { holdfast, second, others, close } = await openInstances(library, task)
 const stopBeat = startBeat()
@@ -189,7 +189,7 @@ const leftOver = (): number =>
     const { held, waiting, contests, pending } = one.stats()
     return sum + held + waiting + contests + pending
   }, 0)
-// A red lock's release ends with the answer of a majority; the others answer a little later.
+// A red lock's release resolves once a majority has replied, so allow time for the remaining replies.
 for (const endAt = now() + END_WITHIN_MS; leftOver() > 0 && now() < endAt;) await sleep(10)
 const left = leftOver()
 await Promise.all(all.map((one) => one.close()))

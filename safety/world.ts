@@ -1,4 +1,7 @@
-/** Servers in one shape, workers that take turns on locks there, and faults; the coordinator of one run. */
+/**
+ * The coordinator of one deployment: it starts the servers and workers, injects faults, polls the servers and
+ * collects the history.
+ */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Reply } from '../test/support/proxy.js'
 import { startRedis, type RedisServer } from '../test/support/server.js'
@@ -23,13 +26,13 @@ export interface WorldOptions {
   readonly shape: ShapeName
   readonly seed: string
   readonly workers: number
-  /** What grants wait for, in shapes with replicas. */
+  /** How many replicas must acknowledge a grant, on topologies with Redis replicas. */
   readonly acks: Acks | undefined
   readonly things: readonly Thing[]
-  /** The workers have them in turn. */
+  /** The clients, which are assigned to workers in rotation. */
   readonly clients: readonly ClientName[]
   readonly manners: Manners
-  /** The watchdog's TTL; undefined: that of the shape. */
+  /** The watchdog's TTL. Defaults to that of the topology. */
   readonly watchdogMs?: number | undefined
   /** The file to load Holdfast from. */
   readonly source: string
@@ -41,12 +44,12 @@ interface Parts {
   readonly store: RedisServer
 }
 
-/** So that a dead waiter holds up nobody for long. */
+/** A short lifetime for fair-lock queue entries, so that a dead waiter does not block the queue for long. */
 const PLACE_MS = 2_000
 const LANES = 2
 const BEAT_MS = 10
 const TOLERATED_MS = 10
-/** Whoever is seen for so long is in a long section. */
+/** A holder that has been seen for this long is probably in a long critical section. */
 const SETTLED_MS = 60
 const HOLDER_WITHIN_MS = 1_500
 const GRANT_WITHIN_MS = LONGEST_TTL_MS + 7_000
@@ -54,19 +57,19 @@ const END_WITHIN_MS = 45_000
 const TIDY_WITHIN_MS = LONGEST_TTL_MS + 3_000
 
 export class World implements AsyncDisposable {
-  /** Where the histories are. */
+  /** The folder that contains the journals. */
   readonly folder: Folder
   readonly #options: WorldOptions
   readonly #random: Random
   readonly #journal: Journal
   readonly #shape: AnyShape
-  /** Of the resource behind the locks: no fault touches it. */
+  /** The server of the protected resource, which no fault affects. */
   readonly #store: RedisServer
   readonly #seats: Seat[] = []
-  /** Who was seen last in each lock, and since when. */
+  /** For each lock, the holders in its last snapshot and when each was first seen. */
   readonly #holders = new Map<string, ReadonlyMap<string, number>>()
   readonly #beat: NodeJS.Timeout
-  /** How a worker ended that nobody had killed or asked to end. */
+  /** Describes the first worker that exited without being killed or told to finish. */
   crash: string | undefined
   #kept = false
   readonly #reap = (): void => {
@@ -88,7 +91,7 @@ export class World implements AsyncDisposable {
     process.on('exit', this.#reap)
   }
 
-  /** Resolves when all workers are at work. */
+  /** Starts the servers and workers, and resolves when all workers have connected. */
   static async open(options: WorldOptions): Promise<World> {
     const folder = new Folder('holdfast-safety-')
     const journal = new Journal(folder.path, 'world')
@@ -132,12 +135,15 @@ export class World implements AsyncDisposable {
     return (await control?.version()) ?? ''
   }
 
-  /** What was written down so far. */
+  /** Reads the history that has been recorded so far. */
   story(): Story {
     return new Story(readJournals(this.folder.path), this.terms)
   }
 
-  /** Makes a fault, heals it, and waits until every lock was granted again, and what it left is over. */
+  /**
+   * Injects and heals a fault, then waits until every lock has been granted again and the servers have
+   * recovered.
+   */
   async make(fault: Fault): Promise<void> {
     const victim = await this.#victim()
     const id = (this.#faults += 1)
@@ -149,12 +155,12 @@ export class World implements AsyncDisposable {
     await fault.settle?.(this.#scene())
   }
 
-  /** Works without faults for a while. */
+  /** Lets the workers run without faults for a random time from `low` to `high` ms. */
   async rest(low: number, high: number): Promise<void> {
     await sleep(this.#random.between(low, high))
   }
 
-  /** No more faults: the workers finish and end by themselves. Gives the whole history. */
+  /** Tells the workers to finish, records what remains on the servers, and returns the complete history. */
   async finish(): Promise<Story> {
     this.#draining = true
     this.#tell({ is: 'drain', who: this.#seats.map(({ process }) => process) })
@@ -165,20 +171,20 @@ export class World implements AsyncDisposable {
     return this.story()
   }
 
-  /** Ends everything at once, and removes the histories unless they are to be kept. */
+  /** Stops all workers and servers, and removes the journals unless `keep` was called. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#open = false
     clearInterval(this.#beat)
     process.off('exit', this.#reap)
     await Promise.all(this.#seats.map((seat) => seat.kill()))
     for (const { links } of this.#seats) links[Symbol.dispose]()
-    // Looks that are under way end with the servers.
+    // Stopping the servers also ends any pending snapshot.
     await Promise.all([this.#shape[Symbol.asyncDispose](), this.#store.stop()])
     await this.#looking
     if (!this.#kept) this.folder[Symbol.dispose]()
   }
 
-  /** The histories stay, to be looked at. */
+  /** Keeps the journals for inspection, and returns their folder. */
   keep(): string {
     this.#kept = true
     this.folder.keep()
@@ -215,7 +221,7 @@ export class World implements AsyncDisposable {
     this.#seats.push(seat)
   }
 
-  /** Where there are replicas, what is said of them is part of the history. */
+  /** Starts a worker's proxies. With Redis replicas, they also record WAIT replies and replica counts. */
   #linksOf(seat: number): Promise<Links> {
     const { targets, name } = this.#shape
     if (this.#options.acks === undefined) return Links.open(targets, { foreign: !speaksRedis(name) })
@@ -230,17 +236,17 @@ export class World implements AsyncDisposable {
     return Links.open(targets, { listen })
   }
 
-  /** One look after the other, at all locks in turn. */
+  /** Takes snapshots of all locks repeatedly until the coordinator is disposed. */
   async #look(): Promise<void> {
     const { lookEveryMs } = this.#plan.pace
     while (this.#open) {
-      // What cannot be asked has nothing to show.
+      // An unreachable server simply yields no snapshot.
       await this.#lookAtAll().catch(() => undefined)
       await sleep(lookEveryMs)
     }
   }
 
-  /** What was seen counts if it was seen on the right servers. */
+  /** Takes one snapshot of each lock, and records them only if the routing stayed valid. */
   async #lookAtAll(): Promise<void> {
     const sight = await this.#shape.sight()
     if (sight === undefined) return
@@ -268,7 +274,7 @@ export class World implements AsyncDisposable {
     }, BEAT_MS)
   }
 
-  /** Mostly somebody who has been in a section for a while, and is likely to be there still. */
+  /** Picks the worker for a fault, preferring one that has held a lock for a while and probably still does. */
   async #victim(): Promise<Seat> {
     if (this.#random.chance(0.2)) return this.#random.pick(this.#seats)
     let holder: Seat | undefined
@@ -303,7 +309,7 @@ export class World implements AsyncDisposable {
   }
 
   async #rob(): Promise<void> {
-    // Each of them, so that each of them is seen to bear it.
+    // Release every lock, so that each kind is tested under this fault.
     const sight = await this.#shape.sight()
     for (const thing of seenOf(this.#options.things)) {
       const from = now()
@@ -312,11 +318,14 @@ export class World implements AsyncDisposable {
     }
   }
 
-  /** Resolves when each lock was seen with another owner than now. That it takes too long is for the checker to say. */
+  /**
+   * Waits until each lock has been seen with a new holder. On timeout it resolves anyway, and the checker
+   * reports the delay.
+   */
   async #granted(): Promise<void> {
     const before = new Map(this.#holders)
     const missing = new Set(seenOf(this.#options.things).map(({ name }) => name))
-    // What cannot be seen is given time instead.
+    // If no lock can be polled, wait a fixed time instead.
     const { watchdogMs } = this.#plan.pace
     if (missing.size === 0) await this.rest(watchdogMs, 2 * watchdogMs)
     await until(() => {
@@ -351,13 +360,13 @@ export class World implements AsyncDisposable {
 
 type SeenEvent = Extract<WorldEvent, { readonly is: 'seen' }>
 
-/** What a look has shown, and when it was over. */
+/** A snapshot event and the time at which its reply arrived. */
 interface Seen {
   readonly event: SeenEvent
   readonly to: number
 }
 
-/** Undefined: the server is down, or does not have the keys. */
+/** Takes a snapshot of one lock. Returns undefined if the server is down or does not own the keys. */
 async function lookAt(sight: Sight, thing: Thing): Promise<Seen | undefined> {
   const { name: lock, kind } = thing
   const from = now()
@@ -371,7 +380,7 @@ async function lookAt(sight: Sight, thing: Thing): Promise<Seen | undefined> {
   }
 }
 
-/** Polls until the condition holds, or the time is over. */
+/** Polls until the condition holds or `ms` have passed. */
 async function until(condition: () => boolean | Promise<boolean>, ms: number): Promise<void> {
   const endAt = now() + ms
   while (!(await condition()) && now() < endAt) await sleep(20)

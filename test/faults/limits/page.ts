@@ -1,19 +1,19 @@
-/** The results of the demonstrations, for the report. */
+/** Renders the results of the known-limit demonstrations for the safety report. */
 import type { Shown } from './shown.js'
 import type { Verdict } from './stage.js'
 
-/** What was seen of one. */
+/** The observed verdicts for one known limit. */
 export interface Result {
   readonly shown: Shown
   readonly without: Verdict
-  /** In the order of its remedies. */
+  /** The verdict with each remedy, in order. */
   readonly with: readonly Verdict[]
 }
 
 const INTRODUCTION =
-  'Each case was [staged](../test/faults/limits/shown.ts) to produce two holders, then repeated with a remedy, whose result follows.'
+  'Each [known limit](../docs/known-limits.md) was reproduced with two holders, then repeated with a remedy, whose result follows.'
 
-/** A list in Markdown: each hole, and what was seen with each remedy. Empty if none was demonstrated. */
+/** Returns a Markdown list of the limits and the result of each remedy, or an empty string if none was run. */
 export function shownPage(results: readonly Result[]): string {
   if (results.length === 0) return ''
   const lines = results.map(({ shown, without, with: seen }) => {

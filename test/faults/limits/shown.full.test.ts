@@ -1,21 +1,21 @@
-/** What cannot be promised is seen, and gone with what closes it. */
+/** Reproduces each known limit, and checks that its remedies prevent two holders. */
 import { describe, expect, it } from 'vitest'
 import { shownPage } from './page.js'
 import { SHOWN } from './shown.js'
 
 describe.each(SHOWN)('$title', ({ without, remedies }) => {
-  it('gives two holders', async () => {
+  it('produces two holders without a remedy', async () => {
     expect(await without()).toBe('two holders')
   })
 
-  it.each(remedies)('and does not with $what', async ({ trial, then }) => {
+  it.each(remedies)('does not produce two holders with $what', async ({ trial, then }) => {
     expect(await trial()).toBe(then)
   })
 })
 
-it('is told in a list, which marks a hole that was not reproduced', () => {
+it('the report lists each known limit, and marks one that was not reproduced', () => {
   const [shown] = SHOWN
-  if (shown === undefined) throw new Error('nothing is shown')
+  if (shown === undefined) throw new Error('KNOWN_LIMITS is empty')
   const page = shownPage([
     { shown, without: 'two holders', with: ['refused'] },
     { shown, without: 'one holder', with: ['refused'] },

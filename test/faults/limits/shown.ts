@@ -1,4 +1,7 @@
-/** What locks on Redis cannot promise, made to happen on purpose, and what closes each hole. */
+/**
+ * Demonstrations of the failures that no lock on Redis can survive, and of the remedy for each.
+ * `docs/known-limits.md` lists them for users.
+ */
 import type { Lease, ReplicationOptions } from '../../../src/index.js'
 import { eventually } from '../../support/eventually.js'
 import { startMasters } from '../../support/masters.js'
@@ -6,19 +9,19 @@ import { startReplicas, writeThrough, type Replicas } from '../../support/replic
 import { startRedis, type RedisServer } from '../../support/server.js'
 import { granted, LEASE_MS, NAME, PATIENCE_MS, Programs, verdictOf, type Verdict } from './stage.js'
 
-/** One hole. */
+/** A failure that produces two holders, and its remedies. */
 export interface Shown {
   readonly title: string
-  /** How it is made. */
+  /** The steps that reproduce the failure. */
   readonly made: string
   readonly without: Trial
   readonly remedies: readonly Remedy[]
 }
 
-/** Tries it once, on servers of its own. */
+/** Runs a demonstration once, on its own servers. */
 export type Trial = () => Promise<Verdict>
 
-/** What closes the hole, and what is seen then. */
+/** A setting or procedure that prevents the failure, and the verdict expected with it. */
 export interface Remedy {
   readonly what: string
   readonly then: Verdict
@@ -28,26 +31,26 @@ export interface Remedy {
 const AOF = ['--appendonly', 'yes', '--appendfsync', 'always']
 const LEASE = { leaseTime: LEASE_MS }
 const PATIENT = { ...LEASE, waitTime: PATIENCE_MS }
-/** Longer than any lease here. */
+/** The size of a clock jump, which is longer than any lease in this file. */
 const STEP_MS = 120_000
-/** ARGV: how far the clock jumps. What has no TTL does not mind. */
+/** Simulates a forward clock jump by shortening every TTL. ARGV: the jump in ms. */
 const STEP = `
 for _, key in ipairs(redis.call('keys', '*')) do
   local ttl = redis.call('pttl', key)
   if ttl >= 0 then redis.call('pexpire', key, ttl - ARGV[1]) end
 end`
-/** A lease that ends within a demonstration. */
+/** A lease time that expires during a demonstration. */
 const SHORT_LEASE_MS = 5_000
-/** A grant waits so long for replicas that are stopped. */
+/** The replication timeout when the replicas are stopped and cannot acknowledge. */
 const PROMPT_MS = 1_000
-/** And so long for one that is at work. */
+/** The replication timeout when a running replica is expected to acknowledge. */
 const ANSWERED_MS = PATIENCE_MS / 2
 
-/** All of them. */
+/** All known limits, in the order of the report. */
 export const SHOWN: readonly Shown[] = [
   {
     title: 'A primary dies before its replica has the grant',
-    made: 'The replica is stopped and its link cut; the lock is granted; the primary is killed, and the replica promoted',
+    made: 'The replica is stopped and disconnected; the lock is granted; the primary is killed, and the replica promoted',
     without: () => failover({ acks: 0 }),
     remedies: [
       {
@@ -59,13 +62,13 @@ export const SHOWN: readonly Shown[] = [
   },
   {
     title: 'Of two replicas, the one that lacks the grant takes over',
-    made: 'One replica is stopped and its link cut; the lock is granted; the primary is killed, and that replica promoted',
+    made: 'One replica is stopped and disconnected; the lock is granted; the primary is killed, and that replica promoted',
     without: () => wrongReplica({ acks: 'any', timeout: ANSWERED_MS }),
     remedies: [{ what: "`acks: 'all'`", then: 'refused', trial: () => wrongReplica({ acks: 'all' }) }],
   },
   {
     title: 'An isolated primary keeps granting',
-    made: 'The replica is promoted while the old primary lives; one program stays with the old one',
+    made: 'The replica is promoted while the old primary still runs; one client stays on the old primary',
     without: () => split({ acks: 0 }),
     remedies: [
       { what: '`replication` with a number (`acks: 1`)', then: 'refused', trial: () => split({ acks: 1 }) },
@@ -83,16 +86,16 @@ export const SHOWN: readonly Shown[] = [
     remedies: [{ what: '`appendonly yes`', then: 'one holder', trial: () => restart(AOF) }],
   },
   {
-    title: 'A primary restarts without its data before anybody takes over',
-    made: 'The lock is granted, and both replicas have it; the primary is killed and started again at once, and empties them',
+    title: 'A primary restarts without its data before a failover',
+    made: 'The lock is granted and replicated; the primary is killed and restarts at once; its full sync empties both replicas',
     without: () => primaryRestart([]),
     remedies: [
-      { what: '`appendonly yes` on each of them', then: 'one holder', trial: () => primaryRestart(AOF) },
+      { what: '`appendonly yes` on every server', then: 'one holder', trial: () => primaryRestart(AOF) },
     ],
   },
   {
-    title: 'A server removes keys when its memory is full',
-    made: 'The lock is granted; others write until `maxmemory` is reached',
+    title: 'A server evicts keys when its memory is full',
+    made: 'The lock is granted; other clients write until `maxmemory` is reached',
     without: () => eviction('allkeys-random'),
     remedies: [
       { what: '`maxmemory-policy noeviction`', then: 'one holder', trial: () => eviction('noeviction') },
@@ -100,7 +103,7 @@ export const SHOWN: readonly Shown[] = [
   },
   {
     title: "A server's clock jumps ahead",
-    made: 'The lock is granted; every TTL on the server becomes two minutes shorter at once, which is what a step of its clock does',
+    made: 'The lock is granted; every TTL on the server is shortened by two minutes, as a clock jump would do',
     without: () => clockStep(1),
     remedies: [
       {
@@ -112,7 +115,7 @@ export const SHOWN: readonly Shown[] = [
   },
   {
     title: 'The clock jumps ahead on a server whose vote a red lock needs',
-    made: 'Two of three servers vote, as the third is down; one of the two jumps by two minutes; the third comes back and votes for somebody else',
+    made: 'Two of three servers vote while the third is down; one of the two jumps by two minutes; the third returns and votes for another client',
     without: () => member(jump),
     remedies: [
       {
@@ -124,7 +127,7 @@ export const SHOWN: readonly Shown[] = [
   },
   {
     title: 'A member of a red lock restarts without its data',
-    made: 'Of three servers two give their vote; one of them is killed and started again; the third one votes for somebody else',
+    made: 'Two of three servers vote; one of them is killed and restarted; the third votes for another client',
     without: () => member(restarted),
     remedies: [
       {
@@ -161,14 +164,14 @@ async function wrongReplica(replication: ReplicationOptions): Promise<Verdict> {
   return verdictOf(first, await other.lock(NAME).tryAcquire(LEASE))
 }
 
-/** The primary dies, and the replica takes over that heard nothing of what was written. */
+/** Runs `write` while one replica is cut off, then kills the primary and promotes that replica. */
 async function behindTheBackOf<T>(servers: Replicas, write: () => Promise<T>): Promise<T> {
   const [unaware, aware] = servers.replicas
   if (unaware === undefined || aware === undefined) throw new Error('two replicas are needed')
   const { primary } = servers
   unaware.pause()
-  // What is in its socket is lost only with the link. The primary does not tell reliably which link is whose, and so
-  // both are cut: the other replica, which is awake, comes back.
+  // A stopped replica would still read its socket buffer later, so its connection must be closed. The primary
+  // does not identify the connections reliably, so close both; the running replica reconnects.
   await primary.send('CLIENT', 'KILL', 'TYPE', 'replica')
   await writeThrough(primary, 1, 'SET', 'follows', 'again')
   const result = await write()
@@ -183,20 +186,23 @@ async function split(replication: ReplicationOptions, args: readonly string[] = 
   await using servers = await startReplicas({ replicas: 1, args })
   await using programs = new Programs()
   const [replica] = servers.replicas
-  if (replica === undefined) throw new Error('no replica')
+  if (replica === undefined) throw new Error('the deployment has no replica')
   const { primary } = servers
   const one = programs.join(primary.port, { replication: { timeout: PROMPT_MS, ...replication } })
   await one.lock('before').using(() => undefined)
   await replica.send('REPLICAOF', 'NO', 'ONE')
   await replica.send('CONFIG', 'SET', 'min-replicas-to-write', '0')
-  await eventually(() => isAlone(primary), 'a primary that has noticed that nobody follows')
+  await eventually(() => isAlone(primary), 'the old primary to notice that it has no replicas')
   const other = programs.join(replica.port)
   const second = await other.lock(NAME).tryAcquire(LEASE)
   const first = await granted(one.lock(NAME).tryAcquire(LEASE))
   return verdictOf(first, second)
 }
 
-/** What it counts for `min-replicas-to-write` is brought up to date only once a second. */
+/**
+ * Whether a primary knows that it has no replicas. Redis updates the count for `min-replicas-to-write` only
+ * once a second.
+ */
 async function isAlone(primary: RedisServer): Promise<boolean> {
   const info = String(await primary.send('INFO', 'replication'))
   return info.includes('connected_slaves:0') && !/min_slaves_good_slaves:[1-9]/.test(info)
@@ -216,13 +222,13 @@ async function primaryRestart(args: readonly string[]): Promise<Verdict> {
   await using programs = new Programs()
   const { primary, replicas } = servers
   const one = programs.join(primary.port, { replication: { acks: 'all' } })
-  // Servers that have just begun may need a moment for each other.
+  // Newly started replicas may need a moment before they acknowledge.
   const first = await granted(one.lock(NAME).tryAcquire(PATIENT))
   await primary.kill()
   await primary.start()
   const follows = async (replica: RedisServer): Promise<boolean> =>
     String(await replica.send('INFO', 'replication')).includes('master_link_status:up')
-  for (const replica of replicas) await eventually(() => follows(replica), 'a replica that follows again')
+  for (const replica of replicas) await eventually(() => follows(replica), 'the replica to reconnect')
   const other = programs.join(primary.port, { replication: { acks: 0 } })
   return verdictOf(first, await other.lock(NAME).tryAcquire(LEASE))
 }
@@ -236,13 +242,13 @@ async function eviction(policy: string): Promise<Verdict> {
   return verdictOf(first, await programs.join(server.port).lock(NAME).tryAcquire(LEASE))
 }
 
-/** The first of so many servers jumps. */
+/** Acquires a red lock over `count` servers, then makes the first server's clock jump. */
 async function clockStep(count: number): Promise<Verdict> {
   await using masters = await startMasters({ count })
   await using programs = new Programs()
   const ports = masters.servers.map(({ port }) => port)
   const first = await granted(programs.red(ports).tryAcquire(LEASE))
-  // A majority is enough for the grant, and the vote of the last one may still be on its way.
+  // A majority is enough for the grant, so the last vote may still be in flight.
   for (const server of masters.servers)
     await eventually(async () => (await server.send('EXISTS', NAME)) === 1, 'the vote of each server')
   await masters.servers[0]?.send('EVAL', STEP, 0, STEP_MS)
@@ -256,7 +262,7 @@ async function isFull(server: RedisServer, count: number): Promise<boolean> {
   )
 }
 
-/** What happens to a server that has voted for a lease. */
+/** A failure of a server that has voted for a lease. */
 type Mishap = (server: RedisServer, lease: Lease | undefined) => Promise<unknown>
 
 function jump(server: RedisServer): Promise<unknown> {
@@ -268,14 +274,17 @@ async function restarted(server: RedisServer): Promise<void> {
   await server.start()
 }
 
-/** It comes back when the lease is over. */
+/** Kills a server, and restarts it only after the lease has ended. */
 async function restartedAfterwards(server: RedisServer, lease: Lease | undefined): Promise<void> {
   await server.kill()
   await eventually(() => lease?.held !== true, 'the end of the lease')
   await server.start()
 }
 
-/** Of three members the last one is down when the first program asks, and the first one when the second does. */
+/**
+ * Two clients request a red lock over three servers. The third server is down for the first client, the second
+ * server then suffers `failure`, and the first server is stopped for the second client.
+ */
 async function member(
   mishap: Mishap,
   {
@@ -285,17 +294,18 @@ async function member(
 ): Promise<Verdict> {
   const servers = await Promise.all([1, 2, 3].map(() => startRedis({ args })))
   const [a, b, c] = servers
-  if (a === undefined || b === undefined || c === undefined) throw new Error('no servers')
+  if (a === undefined || b === undefined || c === undefined) throw new Error('three servers are needed')
   try {
     await using programs = new Programs()
     const all = servers.map(({ port }) => port)
-    // Away when the votes are given.
+    // The third server misses the first client's request.
     await c.kill()
     const first = await granted(programs.red(all).tryAcquire({ leaseTime }))
     await c.start()
     await mishap(b, first)
     a.pause()
-    // Who can have it has it, however busy the machine is; who cannot need not be waited for so long.
+    // Wait long enough for a possible grant on a busy machine, but only briefly where persistence should
+    // prevent it.
     const waitTime = args.length === 0 ? PATIENCE_MS : 2_000
     const second = await granted(programs.red(all).tryAcquire({ leaseTime: LEASE_MS, waitTime }))
     a.resume()

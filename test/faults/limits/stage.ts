@@ -1,41 +1,42 @@
-/** Two programs that want one lock, each with a client of its own, while a demonstration makes trouble. */
+/** The fixture for the known-limit demonstrations: independent clients that compete for one lock. */
 import { Redis } from 'ioredis'
 import { Holdfast, type HoldfastOptions, type Lease } from '../../../src/index.js'
 
-/** What came of it. */
+/** The outcome of a demonstration. `refused` means that the first client was not granted the lock. */
 export type Verdict = 'two holders' | 'one holder' | 'refused'
 
-/** The lock that all want. */
+/** The name of the lock that the clients compete for. */
 export const NAME = 'orders'
-/** Nobody's lease ends within a demonstration by itself. */
+/** Long enough that no lease expires during a demonstration. */
 export const LEASE_MS = 60_000
-/** Who can have the lock has it within this time, however busy the machine is. */
+/** A free lock is granted within this time, even on a busy machine. */
 export const PATIENCE_MS = 20_000
-/** Who has lost a link does not get it back within a demonstration: it would be told of its loss, or give a vote late. */
+/** Clients must not reconnect during a demonstration, or they would detect their loss or deliver a late vote. */
 const RETURN_MS = LEASE_MS
 
-/** Everything that is opened through it is closed with it. */
+/** Creates independent Holdfast instances, and closes all of them on disposal. */
 export class Programs implements AsyncDisposable {
   readonly #endings: (() => Promise<void>)[] = []
 
-  /** One more program, at the server behind a port. */
+  /** Creates an instance with its own connection to the server at `port`. */
   join(port: number, options: HoldfastOptions = {}): Holdfast {
     const client = new Redis({ port, host: '127.0.0.1', retryStrategy: () => RETURN_MS })
     client.on('error', () => undefined)
     const patience = { commandTimeout: PATIENCE_MS, unavailableAfter: PATIENCE_MS }
     const holdfast = new Holdfast(client, { ...patience, ...options })
     this.#endings.push(async () => {
-      // First, since a lease whose link is lost would wait for it until the command's time is over.
+      // Disconnect first, or the release of a lease would wait for its lost connection until the command
+      // timeout.
       client.disconnect()
       await holdfast.close({ drain: 0 })
     })
     return holdfast
   }
 
-  /** One more program with a red lock over several servers. */
+  /** Creates a red lock over these servers, with new instances. */
   red(ports: readonly number[]): ReturnType<Holdfast['redLock']> {
     const [first, ...others] = ports.map((port) => this.join(port))
-    if (first === undefined) throw new Error('no server')
+    if (first === undefined) throw new Error('a red lock needs at least one server')
     return first.redLock(NAME, [first, ...others], { memberTimeout: PATIENCE_MS })
   }
 
@@ -44,7 +45,7 @@ export class Programs implements AsyncDisposable {
   }
 }
 
-/** A grant, or nothing if the servers refuse it. */
+/** Resolves to the lease, or to undefined if the attempt is refused or fails. */
 export async function granted(attempt: Promise<Lease | null>): Promise<Lease | undefined> {
   try {
     return (await attempt) ?? undefined
@@ -53,7 +54,7 @@ export async function granted(attempt: Promise<Lease | null>): Promise<Lease | u
   }
 }
 
-/** Judges two attempts, the second made after the first and after the trouble. */
+/** Returns the verdict for two attempts, one before the failure and one after it. */
 export function verdictOf(first: Lease | undefined, second: Lease | null | undefined): Verdict {
   if (first === undefined) return 'refused'
   return first.held && second?.held === true ? 'two holders' : 'one holder'

@@ -1,11 +1,11 @@
-/** The checks of the safety run on locks that go from one caller of a process to the next, with the owner they have. */
+/** Tests the checker on local hand-overs, in which callers of one process pass on a lock under the same owner. */
 import { describe, expect, test } from 'vitest'
 import { A, Chronicle, LOCK } from './chronicle.js'
 
 const chronicle = (): Chronicle => new Chronicle()
 
-describe('a lock that is handed on in a process', () => {
-  test('is one caller’s after the other', () => {
+describe('checking a lock that is handed over within a process', () => {
+  test('accepts consecutive holds under one owner', () => {
     const history = chronicle()
       .grant(10, '1.1#1', A)
       .release(20, '1.1#1')
@@ -15,7 +15,7 @@ describe('a lock that is handed on in a process', () => {
     expect(history.foundAtEnd).toEqual([])
   })
 
-  test('is nobody’s while the one before believes in it, though the server knows but one owner', () => {
+  test('reports overlapping holds although they share one owner', () => {
     const history = chronicle()
       .grant(10, '1.1#1', A)
       .call(12, '1.1#1', { is: 'entered', from: 11, found: null })
@@ -26,7 +26,7 @@ describe('a lock that is handed on in a process', () => {
     expect(history.found).toEqual(['overlap', 'canary'])
   })
 
-  test('is as old as its grant: servers that were replaced since had it', () => {
+  test('does not treat a hand-over during a rollback as a lost grant', () => {
     const history = chronicle()
       .grant(10, '1.1#1', A)
       .release(159, '1.1#1')
@@ -37,7 +37,7 @@ describe('a lock that is handed on in a process', () => {
     expect(history.found).toEqual(['theft'])
   })
 
-  test('may stay a moment longer when the next one gave up just then', () => {
+  test('lets the owner stay briefly if the next caller gave up during the release', () => {
     const history = (endedAt: number): Chronicle =>
       chronicle()
         .grant(10, '1.1#1', A)

@@ -1,4 +1,4 @@
-/** The checks of the safety run that are about one kind of object, on histories that are good and bad on purpose. */
+/** Tests the checks that are specific to one kind of lock, on synthetic histories. */
 import { describe, expect, test } from 'vitest'
 import type { Thing } from '../../../safety/things.js'
 import { A, B, Chronicle, LOCK } from './chronicle.js'
@@ -6,12 +6,12 @@ import { A, B, Chronicle, LOCK } from './chronicle.js'
 const C = 'client-c:1'
 const about = (thing: Omit<Thing, 'name'>): Chronicle => new Chronicle([{ name: LOCK, ...thing }])
 
-describe('readers and writers', () => {
+describe('checking a read/write lock', () => {
   const locks = (): Chronicle => about({ kind: 'read-write' })
   const reads = { side: 'read' } as const
   const writes = { side: 'write' } as const
 
-  test('readers may be inside together', () => {
+  test('accepts concurrent readers', () => {
     const history = locks()
       .take(10, '1.1#1', { owner: A, ...reads })
       .take(20, '2.1#1', { owner: B, ...reads })
@@ -25,10 +25,10 @@ describe('readers and writers', () => {
   })
 
   test.each([
-    ['a writer beside a reader', reads, writes],
-    ['a reader beside a writer', writes, reads],
+    ['a writer admitted during a read', reads, writes],
+    ['a reader admitted during a write', writes, reads],
     ['two writers', writes, writes],
-  ])('%s is found', (_what, first, second) => {
+  ])('reports %s', (_what, first, second) => {
     const history = locks()
       .take(10, '1.1#1', { owner: A, ...first })
       .take(40, '2.1#1', { owner: B, ...second })
@@ -38,7 +38,7 @@ describe('readers and writers', () => {
     expect(history.overlaps).toEqual([{ from: 40, to: 50 }])
   })
 
-  test('a read inside the own write is none', () => {
+  test("accepts a read nested in the same caller's write", () => {
     const history = locks()
       .take(10, '1.1#1', { owner: A, ...writes })
       .take(20, '1.1#2', { owner: A, ...reads, parent: '1.1#1' })
@@ -51,7 +51,7 @@ describe('readers and writers', () => {
     expect(history.found).toEqual([])
   })
 
-  test('a writer whom the server shows as a reader only is found', () => {
+  test('reports a writer that the server shows only as a reader', () => {
     const history = locks()
       .take(10, '1.1#1', { owner: A, ...writes })
       .seen(20, A)
@@ -59,7 +59,7 @@ describe('readers and writers', () => {
     expect(history.found).toContain('server')
   })
 
-  test('a reader without its hold on the server is found', () => {
+  test('reports a reader whose hold is missing on the server', () => {
     const history = locks()
       .take(10, '1.1#1', { owner: A, ...reads })
       .seen(20, A, 0)
@@ -68,7 +68,7 @@ describe('readers and writers', () => {
   })
 })
 
-describe('permits', () => {
+describe('checking a semaphore with leases', () => {
   const three = (): Chronicle => about({ kind: 'permits', permits: 3 })
   const taking = (id: string, permits = 1) => ({
     owner: id,
@@ -76,7 +76,7 @@ describe('permits', () => {
     ids: Array.from({ length: permits }, (_, i) => `${id}${String(i)}`),
   })
 
-  test('as many as there are may be out', () => {
+  test('accepts all permits being in use at once', () => {
     const history = three()
       .take(10, '1.1#1', taking('a'))
       .take(20, '2.1#1', taking('b', 2))
@@ -87,7 +87,7 @@ describe('permits', () => {
     expect(history.found).toEqual([])
   })
 
-  test('one too many is found, from the last grant until one is back', () => {
+  test('reports an excess permit, from its grant until the next release', () => {
     const history = three()
       .take(10, '1.1#1', taking('a'))
       .take(20, '2.1#1', taking('b', 2))
@@ -99,7 +99,7 @@ describe('permits', () => {
     expect(history.overlaps).toEqual([{ from: 40, to: 55 }])
   })
 
-  test('of a call without a lease may be whoever’s was calling, the dead included', () => {
+  test('reports an orphaned permit unless a killed worker may have taken it', () => {
     const left = () =>
       three()
         .take(10, '1.1#1', taking('a'))
@@ -112,7 +112,7 @@ describe('permits', () => {
     expect(left().world(70, killed).found).toEqual([])
   })
 
-  test('all of a lease must be on the server', () => {
+  test('reports a lease if one of its permits is missing on the server', () => {
     const taken = (): Chronicle => three().take(10, '1.1#1', taking('b', 2))
     const shown = (fields: readonly string[]) => fields.map((field) => ({ field, count: 1 }))
     expect(
@@ -127,7 +127,7 @@ describe('permits', () => {
     ).toContain('server')
   })
 
-  test('that are missing at the end are found', () => {
+  test('reports a wrong permit count at the end of the run', () => {
     const left = (value: string) =>
       three().world(10, { is: 'remains', keys: [{ key: LOCK, ttlMs: -1, value }], channels: [] }).foundAtEnd
     expect(left('3')).toEqual([])
@@ -136,7 +136,7 @@ describe('permits', () => {
   })
 })
 
-describe('several locks as one', () => {
+describe('checking a multi-lock', () => {
   const members = [
     { kind: 'lock', name: LOCK },
     { kind: 'mutex', name: 'second' },
@@ -150,7 +150,7 @@ describe('several locks as one', () => {
   const released = (history: Chronicle, t: number, call: string): Chronicle =>
     ['', '/1', '/2'].reduce((told, part) => told.release(t, call + part), history)
 
-  test('are judged member by member', () => {
+  test('reports an overlap on one member', () => {
     const history = both(together(), 10, '1.1#1', A)
     released(history, 40, '1.1#1')
     history.take(30, '2.1#1', { owner: B, lock: 'second' }).release(50, '2.1#1')
@@ -158,14 +158,14 @@ describe('several locks as one', () => {
     expect(history.story.of('both')).toHaveLength(1)
   })
 
-  test('may be held beside a lock that is no member', () => {
+  test("accepts another caller taking a member after the multi-lock's release", () => {
     const history = both(together(), 10, '1.1#1', A)
     released(history, 20, '1.1#1')
     history.take(30, '2.1#1', { owner: B, lock: 'second' }).release(50, '2.1#1')
     expect(history.found).toEqual([])
   })
 
-  test('are stolen with one of them', () => {
+  test('accepts `stolen` on all members after one member was removed', () => {
     const history = both(together(), 10, '1.1#1', A)
     for (const part of ['', '/1', '/2']) history.call(50, `1.1#1${part}`, { is: 'lost', reason: 'stolen' })
     expect(history.found).toEqual(['theft'])
@@ -174,10 +174,10 @@ describe('several locks as one', () => {
   })
 })
 
-describe('fencing', () => {
+describe('checking a fenced lock', () => {
   const fenced = (): Chronicle => about({ kind: 'fenced' })
 
-  test('tokens grow from holder to holder, and may stay within one', () => {
+  test('accepts tokens that increase between holders and repeat on re-entry', () => {
     const history = fenced()
       .take(10, '1.1#1', { owner: A, token: 7 })
       .take(20, '1.1#2', { owner: A, token: 7, parent: '1.1#1' })
@@ -190,9 +190,9 @@ describe('fencing', () => {
 
   test.each([
     ['lower', 6],
-    ['the same', 7],
+    ['repeated', 7],
     ['missing', undefined],
-  ])('a token that is %s is found', (_what, token) => {
+  ])('reports a token that is %s', (_what, token) => {
     const history = fenced()
       .take(10, '1.1#1', { owner: A, token: 7 })
       .release(30, '1.1#1')
@@ -201,7 +201,7 @@ describe('fencing', () => {
     expect(history.found).toEqual(['token'])
   })
 
-  test('a late write that the fence refuses is as it should be, one that it lets through is found', () => {
+  test('accepts a late write that the fence rejects, and reports one that it lets through', () => {
     const late = (): Chronicle =>
       fenced()
         .take(10, '1.1#1', { owner: A, token: 7 })
@@ -216,7 +216,7 @@ describe('fencing', () => {
     expect(late().call(1_201, '1.1#1', { is: 'wrote' }).found).toEqual(['fence'])
   })
 
-  test('the last token stays on the server, without a TTL', () => {
+  test("allows only the lock's own token counter to remain, and only without a TTL", () => {
     const left = (key: string, ttlMs: number) =>
       fenced().world(10, { is: 'remains', keys: [{ key, ttlMs }], channels: [] }).foundAtEnd
     expect(left(`redisson_lock_token:{${LOCK}}`, -1)).toEqual([])
@@ -225,7 +225,7 @@ describe('fencing', () => {
   })
 })
 
-describe('a fair lock', () => {
+describe('checking a fair lock', () => {
   const fair = (): Chronicle => about({ kind: 'fair' })
   const held = [{ field: A, count: 1 }]
   const granted = (owner: string) => ({ is: 'granted', owner, until: 900, ttlMs: 1_000 }) as const
@@ -236,7 +236,7 @@ describe('a fair lock', () => {
       .call(16, '3.1#1', { is: 'invoke', lock: LOCK, waitMs: null })
       .shows(20, held, [B, C])
 
-  /** The last in the queue is served first. */
+  /** Grants the lock to the last waiter in the queue first. */
   const overtaken = (history: Chronicle): Chronicle =>
     history
       .release(30, '1.1#1')
@@ -245,7 +245,7 @@ describe('a fair lock', () => {
       .call(60, '2.1#1', granted(B))
       .release(70, '2.1#1')
 
-  test('serves its queue', () => {
+  test('accepts grants in queue order', () => {
     const history = waiting()
       .release(30, '1.1#1')
       .call(40, '2.1#1', granted(B))
@@ -255,12 +255,12 @@ describe('a fair lock', () => {
     expect(history.found).toEqual([])
   })
 
-  test('that lets somebody overtake is found', () => {
+  test('reports a waiter that overtakes another', () => {
     const history = overtaken(waiting())
     expect(history.found).toEqual(['order'])
   })
 
-  test('that passes over a waiter which lost its message is found', () => {
+  test('reports an overtaken waiter even if its notification was lost', () => {
     const late = (t: number, fault: string) =>
       waiting()
         .fault(25, 35, null, fault)
@@ -270,14 +270,14 @@ describe('a fair lock', () => {
         .release(t + 20, '3.1#2')
         .call(t + 30, '2.1#1', { ...granted(B), until: t + 900 })
         .release(t + 40, '2.1#1').found
-    expect(late(2_000, 'links cut')).toContain('order')
-    expect(late(2_000, 'messages lost')).toContain('order')
-    // While the fault lasts, cut links explain the overtaking, and lost messages do not.
-    expect(late(32, 'links cut')).not.toContain('order')
-    expect(late(32, 'messages lost')).toContain('order')
+    expect(late(2_000, 'connections cut')).toContain('order')
+    expect(late(2_000, 'notifications lost')).toContain('order')
+    // While the fault lasts, cut connections explain the overtaking, and lost notifications do not.
+    expect(late(32, 'connections cut')).not.toContain('order')
+    expect(late(32, 'notifications lost')).toContain('order')
   })
 
-  test('that lets a newcomer in past the queue is found', () => {
+  test('reports a new caller that bypasses the queue', () => {
     const history = fair()
       .grant(10, '1.1#1', A)
       .call(15, '2.1#1', { is: 'invoke', lock: LOCK, waitMs: null })
@@ -290,39 +290,39 @@ describe('a fair lock', () => {
     expect(history.found).toEqual(['order'])
   })
 
-  test('may let others pass who lost their place while they were cut off', () => {
+  test('excuses overtaking a waiter that was disconnected at the time', () => {
     const history = overtaken(waiting().fault(25, 45, '2.1'))
     expect(history.found).not.toContain('order')
   })
 
   test.each([
-    ['so long that its place had run out', -1_300, []],
-    ['for a moment only', -1_100, ['order']],
-  ])('may let others pass who had been cut off %s', (_what, cutAt, found) => {
+    ['is excused if the outage outlasted its queue entry', -1_300, []],
+    ['is reported if the outage was shorter', -1_100, ['order']],
+  ])('overtaking a recently disconnected waiter %s', (_what, cutAt, found) => {
     const history = overtaken(waiting().fault(cutAt, -200, '2.1'))
     expect(history.found).toEqual(found)
   })
 
   test.each([
-    ['without a pause', -700, []],
-    ['with pauses', -600, ['order']],
-  ])('may let others pass who had been cut off again and again %s', (_what, againAt, found) => {
+    ['is excused if the outages are contiguous', -700, []],
+    ['is reported if there is a gap between them', -600, ['order']],
+  ])('overtaking a waiter after two short outages %s', (_what, againAt, found) => {
     const history = overtaken(waiting().fault(-1_300, -700, '2.1').fault(againAt, -200, '2.1'))
     expect(history.found).toEqual(found)
   })
 
   test.each([
-    ['a little while after the servers were replaced', -2_900, -4_000, []],
-    ['long after it', -3_100, -4_000, ['order']],
-    ['a little while after anything else', -2_900, -9_000, ['order']],
-  ])('may let others pass %s', (_what, healedAt, lostAt, found) => {
+    ['is excused shortly after a failover', -2_900, -4_000, []],
+    ['is reported long after a failover', -3_100, -4_000, ['order']],
+    ['is reported shortly after any other fault', -2_900, -9_000, ['order']],
+  ])('overtaking %s', (_what, healedAt, lostAt, found) => {
     const history = overtaken(
       waiting().fault(-5_000, healedAt).world(lostAt, { is: 'rolled-back', from: lostAt, why: 'renewals' }),
     )
     expect(history.found).toEqual(found)
   })
 
-  test('shows nobody in its queue who has given up', () => {
+  test('reports a queue entry that stays after its waiter gave up', () => {
     const history = waiting()
       .call(5, '2.1#1', { is: 'invoke', lock: LOCK, waitMs: 100 })
       .call(105, '2.1#1', { is: 'refused', why: 'HOLDFAST_WAIT_TIMEOUT' })

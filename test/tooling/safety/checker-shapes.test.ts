@@ -1,4 +1,4 @@
-/** The checks of the safety run that are about servers which are replaced, on histories that are good and bad on purpose. */
+/** Tests how the checker treats failovers and expiry, on synthetic histories. */
 import { describe, expect, test } from 'vitest'
 import { parseArguments } from '../../../safety/arguments.js'
 import { expectations } from '../../../safety/expected.js'
@@ -10,25 +10,28 @@ import { A, B, Chronicle, LOCK, TTL } from './chronicle.js'
 
 const chronicle = (): Chronicle => new Chronicle()
 
-/** A is granted at 10 and believes until 998, or as long as is told; B is granted at 300. */
+/**
+ * A is granted at 10 with the deadline 998, the writes from `from` to `to` are rolled back, and B is granted at
+ * 300.
+ */
 const met = (from: number, to: number, why: Why): Chronicle =>
   chronicle().grant(10, '1.1#1', A).world(to, { is: 'rolled-back', from, why }).grant(300, '2.1#1', B)
 
-describe('what servers have lost', () => {
-  test('explains an overlap with a grant that was among it, and says why', () => {
+describe('a rollback in the history', () => {
+  test('explains an overlap with a grant that it lost, and names the cause', () => {
     const history = met(5, 200, 'alone').release(400, '1.1#1', 'stolen').release(500, '2.1#1')
     expect(history.found).toEqual([])
     expect(history.overlaps).toEqual([{ from: 300, to: 400, why: 'alone' }])
     expect(expectations(history.story)).toEqual([{ why: 'alone', overlaps: 1, ms: 100 }])
   })
 
-  test('explains none with a grant from before, be it a moment, which replicas had', () => {
+  test('does not explain an overlap with a grant made shortly before it', () => {
     const history = met(60, 200, 'alone').release(400, '1.1#1').release(500, '2.1#1')
     expect(history.found).toEqual(['overlap'])
     expect(expectations(history.story)).toEqual([{ why: 'alone', overlaps: 0, ms: 0 }])
   })
 
-  test('explains grants only where they do not wait for all replicas, connected or not', () => {
+  test('does not explain a lost grant if it can only have lost renewals', () => {
     const history = met(5, 200, 'renewals').release(400, '1.1#1').release(500, '2.1#1')
     expect(history.found).toEqual(['overlap'])
   })
@@ -44,7 +47,7 @@ describe('what servers have lost', () => {
     expect(history.overlaps).toEqual([{ from: 1_020, to: 1_148, why: 'renewals' }])
   })
 
-  test('explains nothing if the lease is renewed afterwards', () => {
+  test('explains no overlap if the lease was renewed afterwards', () => {
     const history = met(5, 200, 'alone')
       .call(250, '1.1#1', { is: 'until', until: 2_000 })
       .call(1_190, '2.1#1', { is: 'until', until: 2_100 })
@@ -53,7 +56,7 @@ describe('what servers have lost', () => {
     expect(history.overlaps).toEqual([{ from: 300, to: 1_900 }])
   })
 
-  test('is told to its holders as stolen, and to nobody else', () => {
+  test('explains `stolen` only for a holder whose grant it lost', () => {
     const told = (from: number): Chronicle =>
       chronicle()
         .grant(10, '1.1#1', A)
@@ -65,10 +68,10 @@ describe('what servers have lost', () => {
   })
 
   test.each([
-    ['a token that is given once more', 'alone', 5, []],
-    ['a token from before', 'alone', 60, ['fence']],
-    ['a token that replicas had', 'renewals', 5, ['fence']],
-  ] as const)('does not explain what a fence lets pass, but for %s', (_what, why, from, found) => {
+    ['is excused if the grant was lost and its token repeated', 'alone', 5, []],
+    ['is reported if the grant preceded the rollback', 'alone', 60, ['fence']],
+    ['is reported if the replicas had the grant', 'renewals', 5, ['fence']],
+  ] as const)('a stale write that passes the fence %s', (_what, why, from, found) => {
     const wrote = (history: Chronicle, t: number, call: string): Chronicle =>
       history
         .call(t - 1, call, { is: 'read', saw: '9.1#9' })
@@ -84,7 +87,7 @@ describe('what servers have lost', () => {
     expect(history.found.filter((check) => check !== 'update')).toEqual(found)
   })
 
-  test('may be a release: then the TTL ends it', () => {
+  test('lets an owner whose release it lost stay until the TTL expires', () => {
     const released = (from: number): Chronicle =>
       chronicle()
         .grant(10, '1.1#1', A)
@@ -98,16 +101,16 @@ describe('what servers have lost', () => {
   })
 })
 
-test('what had not reached the disk brings a release back, and explains no second holder', () => {
+test('an unflushed PostgreSQL release excuses a leftover owner, but not a second holder', () => {
   const released = chronicle().grant(10, '1.1#1', A).release(100, '1.1#1')
   const forgotten = released.world(210, { is: 'rolled-back', from: 50, why: 'releases' })
   expect(forgotten.seen(300, A).found).toEqual([])
   expect(met(5, 200, 'releases').found).toContain('overlap')
 })
 
-describe('places in a queue that come back', () => {
+describe('fair-lock queue entries that appear after a rollback', () => {
   const [C, D] = ['client-c:1', 'client-d:1']
-  /** A is granted at 100, and stands in the queue again at 300. */
+  /** A is granted at 100, and appears in the queue again at 300. */
   const queue = (from: number): Chronicle =>
     new Chronicle([{ kind: 'fair', name: LOCK }])
       .take(100, '1.1#1', { owner: A })
@@ -121,7 +124,7 @@ describe('places in a queue that come back', () => {
       .shows(300, [], [A])
       .shows(20_000, [], [A])
 
-  test('are nobody’s fault if their leaving was lost', () => {
+  test('are excused if the rollback lost their removal', () => {
     expect(queue(90).found).toEqual([])
     expect(queue(199).found).toEqual([])
     expect(queue(205).found).toEqual(['ghost'])
@@ -132,12 +135,12 @@ describe('places in a queue that come back', () => {
     expect(history.found).toEqual([])
   })
 
-  test('are a fault if they were not there when the servers went on', () => {
+  test('are reported if they were not in the first snapshot after the rollback', () => {
     const late = queue(90).shows(400, [], [A, D]).shows(20_100, [], [A, D])
     expect(late.found).toEqual(['ghost'])
   })
 
-  test('are what others wait for', () => {
+  test('excuse the idle time of the lock while they block the queue', () => {
     const [again] = regrants(queue(90).take(20_200, '2.1#1', { owner: B }).story)
     expect(again).toMatchObject({ at: 20_200 })
     expect(again?.unexplainedMs).toBeLessThan(300)
@@ -147,24 +150,24 @@ describe('places in a queue that come back', () => {
   })
 })
 
-describe('what the watchdog keeps alive', () => {
+describe('the check for expired watchdog leases', () => {
   const lost = (t = 5_000): Chronicle =>
     chronicle()
       .grant(t - 2_000, '1.1#1', A)
       .call(t, '1.1#1', { is: 'lost', reason: 'expired' })
 
-  test('is not lost by time while nothing is broken', () => {
+  test('reports an expiry without a fault', () => {
     expect(lost().found).toEqual(['kept'])
   })
 
-  test('may be lost when something was broken a TTL before', () => {
+  test('excuses an expiry after a recent fault or stall of the holder', () => {
     expect(lost().fault(3_000, 3_100).found).toEqual([])
     expect(lost().fault(2_000, 2_100).found).toEqual(['kept'])
     expect(lost().fault(4_000, 4_100, '2.1').found).toEqual(['kept'])
     expect(lost().process(4_500, '1.1', { is: 'stall', from: 4_300 }).found).toEqual([])
   })
 
-  test('is not what was asked for a time', () => {
+  test('ignores leases with a fixed lease time or an `extend` call', () => {
     const leased = chronicle()
       .take(3_000, '1.1#1', { owner: A, leased: true })
       .call(5_000, '1.1#1', { is: 'lost', reason: 'expired' })
@@ -173,7 +176,7 @@ describe('what the watchdog keeps alive', () => {
   })
 })
 
-test('a release that a failover forgot leaves its lock until the TTL ends, also if nobody looked for long', () => {
+test('a release lost in a failover excuses its owner until the TTL ends, even if the next snapshot comes late', () => {
   const story = (lookedAt: number): string[] =>
     chronicle()
       .grant(10, '1.1#1', A)
@@ -186,7 +189,7 @@ test('a release that a failover forgot leaves its lock until the TTL ends, also 
   expect(story(6_500)).toContain('ghost')
 })
 
-test('the command line chooses shapes', () => {
+test('`parseArguments` selects topologies, `acks` values and faults, and rejects unknown topologies and `acks` values', () => {
   expect(parseArguments([])).toMatchObject({ shapes: SHAPES, acks: ['all', 'any'] })
   const others = ['postgres', 'mariadb', 'mysql', 'postgres-standby', 'zookeeper']
   expect(SHAPES).toEqual(['single', 'replicas', 'sentinel', 'cluster', 'masters', ...others])
@@ -204,7 +207,7 @@ test('the command line chooses shapes', () => {
     expect(() => parseArguments(wrong)).toThrow(TypeError)
 })
 
-test('the page has a column for each shape, and says what was expected there and what closes it', () => {
+test('the report has a column for each topology, and lists each cause of overlaps with its remedy', () => {
   const story = met(5, 200, 'alone').fault(4, 250).release(400, '1.1#1', 'stolen').story
   const parts = { server: 'Redis 7', findings: [], story }
   const page = pageOf(

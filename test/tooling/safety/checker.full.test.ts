@@ -16,8 +16,8 @@ import { A, B, Chronicle, LOCK, TTL } from './chronicle.js'
 
 const chronicle = (): Chronicle => new Chronicle()
 
-describe('beliefs', () => {
-  test('one after the other are as they should be', () => {
+describe('checking mutual exclusion', () => {
+  test('accepts consecutive holds', () => {
     const history = chronicle()
       .grant(10, '1.1#1', A)
       .seen(20, A)
@@ -29,7 +29,7 @@ describe('beliefs', () => {
     expect(history.foundAtEnd).toEqual([])
   })
 
-  test('of two owners that meet are found, with the time that they have in common', () => {
+  test('reports overlapping holds of two owners, with the span of the overlap', () => {
     const history = chronicle()
       .grant(10, '1.1#1', A)
       .grant(40, '2.1#1', B)
@@ -39,7 +39,7 @@ describe('beliefs', () => {
     expect(history.overlaps).toEqual([{ from: 40, to: 52.5 }])
   })
 
-  test('end at the local deadline, even if the stopped holder hears of it much later', () => {
+  test('ends a hold at its local deadline, even if a stopped holder gets the loss signal much later', () => {
     const history = chronicle()
       .grant(10, '1.1#1', A)
       .grant(1_010, '2.1#1', B)
@@ -50,7 +50,7 @@ describe('beliefs', () => {
     expect(history.foundAtEnd).toEqual([])
   })
 
-  test('go on with each renewal that was told', () => {
+  test('extends a hold with each recorded renewal', () => {
     const history = chronicle()
       .grant(10, '1.1#1', A)
       .call(400, '1.1#1', { is: 'until', until: 1_388 })
@@ -59,7 +59,7 @@ describe('beliefs', () => {
     expect(history.found).toEqual(['overlap'])
   })
 
-  test('end with the loss signal', () => {
+  test('ends a hold at its loss signal', () => {
     const history = chronicle()
       .grant(10, '1.1#1', A)
       .call(30, '1.1#1', { is: 'lost', reason: 'max-hold' })
@@ -69,7 +69,7 @@ describe('beliefs', () => {
     expect(history.found).toEqual([])
   })
 
-  test('do not need a release: a holder that was killed believes until its deadline', () => {
+  test('counts a killed holder as holding until its deadline', () => {
     const history = chronicle()
       .grant(10, '1.1#1', A)
       .world(20, { is: 'gone', who: '1.1', killed: true, how: 'signal SIGKILL' })
@@ -78,7 +78,7 @@ describe('beliefs', () => {
     expect(history.found).toEqual(['overlap'])
   })
 
-  test('of one owner have one deadline', () => {
+  test('gives all holds of one owner the same deadline', () => {
     const history = chronicle()
       .take(10, '1.1#1', { owner: A, leased: true })
       .call(500, '1.1#2', { is: 'invoke', lock: LOCK, waitMs: null, parent: '1.1#1' })
@@ -89,7 +89,7 @@ describe('beliefs', () => {
     expect(history.grant(1_100, '2.1#1', B).release(1_110, '2.1#1').found).toEqual(['overlap'])
   })
 
-  test('of one owner, nested, do not compete', () => {
+  test('accepts nested holds of one owner', () => {
     const history = chronicle()
       .grant(10, '1.1#1', A)
       .call(20, '1.1#2', { is: 'invoke', lock: LOCK, waitMs: null, parent: '1.1#1' })
@@ -99,7 +99,7 @@ describe('beliefs', () => {
     expect(history.found).toEqual([])
   })
 
-  test('after theft may meet until the next renewal, and no longer', () => {
+  test('excuses an overlap after a forced release only until the next renewal', () => {
     const robbed = chronicle()
       .grant(10, '1.1#1', A)
       .world(100, { is: 'forced', from: 99, lock: LOCK, fields: [A] })
@@ -120,13 +120,13 @@ describe('beliefs', () => {
     ])
   })
 
-  test('without the server are found, though nobody else was granted', () => {
+  test('reports a holder that the server does not show, even without a second grant', () => {
     const holder = () => chronicle().grant(10, '1.1#1', A)
     expect(holder().seen(500, null).release(600, '1.1#1').found).toEqual(['server'])
     expect(holder().seen(500, 'client-c:7').release(600, '1.1#1').found).toEqual(['server'])
   })
 
-  test('are not judged by looks that may have been before or after', () => {
+  test('ignores snapshots that do not lie entirely within a hold', () => {
     const history = chronicle()
       .seen(9.8, null)
       .grant(10, '1.1#1', A)
@@ -136,15 +136,15 @@ describe('beliefs', () => {
   })
 })
 
-describe('losses', () => {
-  test('by theft need a thief', () => {
+describe('checking lost leases', () => {
+  test('reports `stolen` unless a fault removed the key', () => {
     const lost = () => chronicle().grant(10, '1.1#1', A).call(50, '1.1#1', { is: 'lost', reason: 'stolen' })
     expect(lost().release(60, '1.1#1', 'stolen').found).toEqual(['theft'])
     const robbed = lost().world(40, { is: 'forced', from: 39, lock: LOCK, fields: [A] })
     expect(robbed.release(60, '1.1#1', 'stolen').found).toEqual([])
   })
 
-  test('are final', () => {
+  test('reports a lease that is held again after its loss', () => {
     const history = chronicle()
       .grant(10, '1.1#1', A)
       .call(50, '1.1#1', { is: 'lost', reason: 'max-hold' })
@@ -153,7 +153,7 @@ describe('losses', () => {
     expect(history.found).toEqual(['revival'])
   })
 
-  test('a part of several locks may be renewed once more behind their loss, but not the whole', () => {
+  test('allows a renewal after the loss for a multi-lock member, but not for a whole lease', () => {
     const renewed = (call: string) =>
       chronicle()
         .take(10, '1.1#1/1', { owner: A, whole: '1.1#1' })
@@ -165,7 +165,7 @@ describe('losses', () => {
     expect(renewed('1.1#2').found).toContain('revival')
   })
 
-  test('are told before the server can free the lock, unless the process could not run', () => {
+  test('reports a loss signal that comes after the server can free the lock, unless the process stalled', () => {
     const lost = (at: number) =>
       chronicle()
         .take(10, '1.1#1', { owner: A, until: 1_000, leased: true })
@@ -180,7 +180,7 @@ describe('losses', () => {
   })
 })
 
-describe('the resource', () => {
+describe('checking the protected resource', () => {
   const inside = (found: string | null) =>
     chronicle()
       .grant(10, '1.1#1', A)
@@ -189,23 +189,23 @@ describe('the resource', () => {
       .call(950, '2.1#1', { is: 'granted', owner: B, until: 1_900, ttlMs: TTL })
       .call(953, '2.1#1', { is: 'entered', from: 951, found })
 
-  test('must not be entered while a believer is inside', () => {
+  test('reports an entry while another holder is inside', () => {
     expect(inside('1.1#1').found).toEqual(['overlap', 'canary'])
   })
 
-  test('may be entered when a dead or lost holder has left its canary', () => {
+  test('accepts finding the canary of a holder whose lease has expired', () => {
     const history = inside('1.1#1')
     const late = new Chronicle()
     late.entries.push(...history.entries.map((entry) => ({ ...entry, t: shifted(entry) })))
     expect(late.found).toEqual([])
   })
 
-  /** The second caller comes after the first one's deadline. */
+  /** Delays the second caller until after the first caller's deadline. */
   function shifted({ t, process }: Entry): number {
     return process === '2.1' ? t + 200 : t
   }
 
-  test('must still show the holder when it leaves', () => {
+  test('reports a missing canary on exit only if the lease was still held', () => {
     const leaving = (until: number) =>
       chronicle()
         .grant(10, '1.1#1', A, until)
@@ -215,7 +215,7 @@ describe('the resource', () => {
     expect(leaving(50).found).toEqual([])
   })
 
-  test('may be entered late by somebody who was stopped since the grant', () => {
+  test('accepts a late entry by a holder that was stopped after its grant', () => {
     const history = chronicle()
       .grant(10, '2.1#1', B)
       .grant(1_010, '1.1#1', A)
@@ -227,7 +227,7 @@ describe('the resource', () => {
     expect(history.found).toEqual([])
   })
 
-  test('may be entered by somebody from whom the lock was taken by force, and who does not know it yet', () => {
+  test('accepts an entry by a holder that has not yet noticed a forced release', () => {
     const history = chronicle()
       .grant(10, '2.1#1', B)
       .world(20, { is: 'forced', from: 19, lock: LOCK, fields: [B] })
@@ -240,7 +240,7 @@ describe('the resource', () => {
     expect(history.found).toEqual([])
   })
 
-  test('must not lose an update of somebody who wrote in time', () => {
+  test('reports a lost update between two timely writes', () => {
     const history = chronicle()
       .grant(10, '1.1#1', A)
       .wrote(20, '1.1#1', 'first')
@@ -251,7 +251,7 @@ describe('the resource', () => {
     expect(history.found).toEqual(['update'])
   })
 
-  test('may lose one to a late write, which is counted', () => {
+  test('counts an update lost to a late write without reporting it', () => {
     const history = chronicle()
       .grant(10, '1.1#1', A)
       .wrote(20, '1.1#1', 'first', 1_500)
@@ -268,7 +268,7 @@ describe('the resource', () => {
     })
   })
 
-  test('takes a write without an answer for a late one', () => {
+  test('treats an unacknowledged write as late', () => {
     const history = chronicle()
       .grant(10, '1.1#1', A)
       .call(20, '1.1#1', { is: 'read', saw: 'first' })
@@ -280,8 +280,8 @@ describe('the resource', () => {
   })
 })
 
-describe('liveness', () => {
-  test('wants a grant after each fault, within the longest TTL and a second', () => {
+describe('checking liveness', () => {
+  test('requires a grant within the longest TTL plus a second after each fault', () => {
     const again = (t: number) =>
       chronicle()
         .fault(0, 100)
@@ -291,7 +291,7 @@ describe('liveness', () => {
     expect(again(6_150).foundAtEnd).toEqual(['regrant'])
   })
 
-  test('does not count what is held, and what is broken by something else', () => {
+  test('does not count time in which the lock is held or another fault is active', () => {
     const held = chronicle()
       .grant(10, '1.1#1', A, 9_000)
       .fault(20, 100)
@@ -313,7 +313,7 @@ describe('liveness', () => {
     expect(waiting(49_000).foundAtEnd).toEqual(['waiting'])
   })
 
-  test('does not count what somebody holds of a multi-lock', () => {
+  test('does not count a multi-lock as idle while one of its members is held', () => {
     const [part, whole] = ['left', LOCK]
     const history = (until: number) =>
       new Chronicle([{ kind: 'multi', name: whole, members: [{ kind: 'lock', name: part }] }])
@@ -327,7 +327,7 @@ describe('liveness', () => {
     expect(late(2_000)).toHaveLength(1)
   })
 
-  test('does not miss grants of a member that nobody waits for while another one is held', () => {
+  test('excuses an idle multi-lock member that has no waiter while another member is held', () => {
     const history = (waitMs?: number) => {
       const members = ['left', 'right'].map((name) => ({ kind: 'lock', name }) as const)
       const begun = new Chronicle([{ kind: 'multi', name: LOCK, members }])
@@ -350,7 +350,7 @@ describe('liveness', () => {
     chronicle().call(0, '1.1#1', { is: 'invoke', lock: LOCK, waitMs, abortMs })
   const refused = { is: 'refused', why: 'busy' } as const
 
-  test('wants every call answered in its own time', () => {
+  test('reports a call that settles long after its timeout, its abort or the limit for unlimited waits', () => {
     expect(asked(100).call(5_500, '1.1#1', refused).foundAtEnd).toEqual([])
     expect(asked(100).call(6_000, '1.1#1', refused).foundAtEnd).toEqual(['waiting'])
     expect(asked(null, 100).call(6_000, '1.1#1', refused).foundAtEnd).toEqual(['waiting'])
@@ -363,14 +363,14 @@ describe('liveness', () => {
     expect(stalled.call(6_000, '1.1#1', refused).foundAtEnd).toEqual([])
   })
 
-  test('counts faults for waits without end only', () => {
+  test('subtracts fault time only from unlimited waits', () => {
     const unlimited = asked(null).fault(1_000, 9_000).grant(44_000, '2.1#1', B).release(44_010, '2.1#1')
     expect(unlimited.call(45_000, '1.1#1', refused).foundAtEnd).not.toContain('waiting')
     const limited = asked(100).fault(0, 9_000).call(8_000, '1.1#1', refused)
     expect(limited.foundAtEnd).toContain('waiting')
   })
 
-  test('finds a call that has no answer when its process has ended by itself, not when it was killed', () => {
+  test('reports an unsettled call if its process exited normally, but not if it was killed', () => {
     const gone = (killed: boolean) =>
       asked(null)
         .process(10, '1.1', { is: 'ended', left: 0 })
@@ -379,7 +379,7 @@ describe('liveness', () => {
     expect(gone(true).foundAtEnd).toEqual([])
   })
 
-  test('wants every lock once more at the end', () => {
+  test('requires every worker to acquire every lock in the final round', () => {
     const end = () =>
       chronicle()
         .world(0, { is: 'drain', who: ['1.1'] })
@@ -395,10 +395,10 @@ describe('liveness', () => {
   })
 })
 
-describe('what is left behind', () => {
+describe('checking for leftovers', () => {
   const GHOST = 'client-a:9'
 
-  /** A call of A's process that gave up at 100, and whose owner the server still shows. */
+  /** A call of A's process gives up at 100, and the server shows its owner until `shownUntil`. */
   const gaveUp = (shownUntil: number) =>
     chronicle()
       .grant(10, '1.1#1', A)
@@ -408,19 +408,19 @@ describe('what is left behind', () => {
       .call(100, '1.1#2', { is: 'refused', why: 'HOLDFAST_UNAVAILABLE' })
       .seen(shownUntil, GHOST)
 
-  test('by a call that gave up must be gone soon', () => {
+  test('reports an owner that stays more than 2.5 s after its call gave up', () => {
     expect(gaveUp(2_500).found).toEqual([])
     expect(gaveUp(2_700).found).toEqual(['ghost'])
   })
 
-  test('may stay while the link is broken, or nobody is there any more', () => {
+  test('excuses an owner whose worker was disconnected or killed', () => {
     expect(gaveUp(2_700).fault(90, 500, '1.1').found).toEqual([])
     expect(gaveUp(2_700).fault(90, 500, '2.1').found).toEqual(['ghost'])
     const killed = { is: 'gone', who: '1.1', killed: true, how: 'signal SIGKILL' } as const
     expect(gaveUp(2_700).world(110, killed).found).toEqual([])
   })
 
-  test('by a release is nothing at all, unless it may keep the lock', () => {
+  test('reports an owner that stays after its release, unless it had a minimum hold', () => {
     const back = (keeps?: true) =>
       chronicle()
         .call(9, '1.1#1', { is: 'invoke', lock: LOCK, waitMs: 0, keeps })
@@ -431,21 +431,21 @@ describe('what is left behind', () => {
     expect(back(true).found).toEqual([])
   })
 
-  test('by a release of unknown outcome must be gone soon', () => {
+  test('reports an owner that stays too long after a release with an unknown outcome', () => {
     const history = (shownUntil: number) =>
       chronicle().grant(10, '1.1#1', A).release(20, '1.1#1', 'unknown').seen(shownUntil, A)
     expect(history(2_000).found).toEqual([])
     expect(history(3_000).found).toEqual(['ghost'])
   })
 
-  test('may be the trace of a reader whose time has run out', () => {
+  test('ignores the field of an expired reader', () => {
     const history = (count: number) =>
       chronicle().grant(10, '1.1#1', A).release(20, '1.1#1', 'unknown').seen(3_000, A, count)
     expect(history(1).found).toEqual(['ghost'])
     expect(history(0).found).toEqual([])
   })
 
-  test('counts no more than the holder knows of', () => {
+  test("reports a hold count above the worker's nesting depth, except after a fault", () => {
     const nested = () =>
       chronicle()
         .grant(10, '1.1#1', A)
@@ -459,8 +459,8 @@ describe('what is left behind', () => {
     expect(nested().fault(38, 45).seen(50, A, 2).found).toEqual([])
   })
 
-  describe('of a count by a nested command that got no answer', () => {
-    /** How long the nested hold took to be entered and to be left; its owner keeps the lock until 2,000. */
+  describe('a hold count left by a nested command that timed out', () => {
+    /** A nested hold takes `enterMs` to acquire and `leaveMs` to release. Its owner keeps the lock until 2,000. */
     const nested = (client: string, { enterMs = 5, leaveMs = 1 }) =>
       chronicle()
         .process(0, '1.1', { is: 'began', client })
@@ -471,20 +471,20 @@ describe('what is left behind', () => {
         .call(1_900, '1.1#2', { is: 'released', outcome: 'still-held' })
         .release(2_000, '1.1#1')
 
-    test('stays on the server until the last release', () => {
+    test('may stay on the server until the last release', () => {
       for (const slow of [{ enterMs: 252 }, { leaveMs: 252 }]) {
         expect(nested('valkey-glide', slow).seen(1_950, A, 2).found).toEqual([])
-        // The other clients have no time-out of their own, so that they have heard the answer.
+        // The other clients have no timeout of their own, so they received the reply.
         expect(nested('ioredis', slow).seen(1_950, A, 2).found).toEqual(['count'])
       }
       expect(nested('ioredis', { enterMs: 801 }).seen(1_950, A, 2).found).toEqual([])
     })
 
-    test('is no more than there ever were at once', () => {
+    test('is reported if it exceeds the deepest nesting', () => {
       expect(nested('valkey-glide', { enterMs: 252 }).seen(1_950, A, 3).found).toEqual(['count'])
     })
 
-    test('is not excused by an answer in time, by the waiting for the lock, nor by what comes later', () => {
+    test('is not excused by a timely reply, by the wait for the lock, or by a later timeout', () => {
       expect(nested('valkey-glide', { enterMs: 240 }).seen(1_950, A, 2).found).toEqual(['count'])
       const waited = chronicle()
         .process(0, '1.1', { is: 'began', client: 'valkey-glide' })
@@ -500,7 +500,7 @@ describe('what is left behind', () => {
     })
   })
 
-  test('by a worker is nothing, and it ends by itself', () => {
+  test('reports a worker that exits with pending work, crashes or has to be killed', () => {
     const ends = (left: number, how = 'exit 0', killed = false) =>
       chronicle().process(10, '1.1', { is: 'ended', left }).world(20, { is: 'gone', who: '1.1', killed, how })
     expect(ends(0).foundAtEnd).toEqual([])
@@ -512,7 +512,7 @@ describe('what is left behind', () => {
     expect(stays.foundAtEnd).toContain('exit')
   })
 
-  test('on the server is nothing but tombstones that go away', () => {
+  test('allows expiring tombstones to remain, but not lock keys or subscriptions', () => {
     const tombstone = `redisson_unlock_latch:{${LOCK}}:${A}`
     const remains = (key: string, ttlMs: number, channels: string[] = []) =>
       chronicle().world(10, { is: 'remains', keys: [{ key, ttlMs }], channels }).foundAtEnd
@@ -527,18 +527,18 @@ describe('what is left behind', () => {
   })
 })
 
-test('a run in which nothing happens is none', () => {
+test('the coverage check reports every workload of an empty history', () => {
   expect(judge(chronicle().story).map(({ what }) => what)).toEqual([
-    'it was held 0 times only',
-    'a latch was counted down 0 times only',
-    'bare permits were used up to the end 0 times only',
-    'a lock was handed on 0 times only',
-    'permits were shared by all workers 0 times only',
-    'a latch of all workers was counted down 0 times only',
+    'the lock was held only 0 times',
+    'a latch was counted down only 0 times',
+    'an unleased semaphore completed a round only 0 times',
+    'a lock was handed over only 0 times',
+    'a shared semaphore was used only 0 times',
+    'a shared latch was counted down only 0 times',
   ])
 })
 
-test('the excerpt shows what the calls of the finding did and what moved the lock, but nothing twice', () => {
+test("`excerpt` shows the finding's calls and the changes to the lock, without repeated events", () => {
   const history = chronicle()
     .call(5, '2.1#1', { is: 'invoke', lock: LOCK, waitMs: 0 })
     .grant(10, '1.1#1', A)
@@ -549,7 +549,7 @@ test('the excerpt shows what the calls of the finding did and what moved the loc
     .seen(40, null)
     .release(900, '1.1#1')
   const [finding] = judgeSoFar(history.story)
-  if (finding === undefined) throw new Error('nothing was found')
+  if (finding === undefined) throw new Error('the history has no finding')
   const shown = excerpt(history.story, finding).map(({ is, t }) => `${is} ${String(t)}`)
   expect(shown).toEqual([
     ...['invoke 9', 'granted 10', 'until 16', 'seen 20.5'],
@@ -557,7 +557,7 @@ test('the excerpt shows what the calls of the finding did and what moved the loc
   ])
 })
 
-test('the table sorts what happened by fault', () => {
+test('`measures` groups sections, overlaps and idle time by fault', () => {
   const history = chronicle()
     .fault(0, 10)
     .grant(40, '1.1#1', A)
@@ -566,7 +566,7 @@ test('the table sorts what happened by fault', () => {
     .release(70, '2.1#1')
   const [row] = measures(history.story)
   expect(row).toMatchObject({
-    fault: 'links cut',
+    fault: 'connections cut',
     lock: 'all',
     times: 1,
     sections: 2,
@@ -575,7 +575,7 @@ test('the table sorts what happened by fault', () => {
   })
 })
 
-test('a history on disk is complete but for the line that a killed process was writing', () => {
+test('`readJournals` merges all files and skips the incomplete last line of a killed process', () => {
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-journal-'))
   try {
     new Journal(folder, '2.1').write({ t: 2, is: 'began', client: 'ioredis' })
@@ -590,7 +590,7 @@ test('a history on disk is complete but for the line that a killed process was w
   }
 })
 
-test('spans of time', () => {
+test('`lengthOutside`, `lengthInside` and `percentile` handle unsorted and overlapping input', () => {
   const span = { from: 0, to: 100 }
   const others = [
     { from: 50, to: 70 },
@@ -604,7 +604,7 @@ test('spans of time', () => {
   expect(percentile([3, 1, 2], 0.5)).toBe(2)
 })
 
-test('the same seed gives the same chance', () => {
+test('`Random` gives the same sequence for the same seed', () => {
   const draw = (seed: string) => {
     const random = new Random(seed)
     return Array.from({ length: 200 }, () => random.between(1, 6))
@@ -614,7 +614,7 @@ test('the same seed gives the same chance', () => {
   expect(new Set(draw('a'))).toEqual(new Set([1, 2, 3, 4, 5, 6]))
 })
 
-test('arguments are checked', () => {
+test('`parseArguments` accepts valid options and throws a TypeError for invalid ones', () => {
   expect(parseArguments(['--help'])).toBeUndefined()
   expect(parseArguments(['--short'])).toMatchObject({ short: true, seconds: undefined, workers: undefined })
   expect(parseArguments(['--object', 'mutex', '--workers', '3'])).toMatchObject({
@@ -631,7 +631,7 @@ test('arguments are checked', () => {
     expect(() => parseArguments(wrong)).toThrow(TypeError)
 })
 
-test.for(MUTANTS.map(({ name }) => name))('the mutant %s can still be made', (name) => {
+test.for(MUTANTS.map(({ name }) => name))('the mutant %s applies to the current source', (name) => {
   const mutant = MUTANTS.find((candidate) => candidate.name === name)
   if (mutant === undefined) throw new Error(`there is no mutant ${name}`)
   using copy = new BrokenCopy(mutant)

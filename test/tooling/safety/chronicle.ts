@@ -1,4 +1,4 @@
-/** Histories of the safety run written by hand, and what its checks say of them. */
+/** A builder for synthetic histories, which runs the safety checks on them. */
 import { judge, judgeSoFar } from '../../../safety/checker.js'
 import type { Check } from '../../../safety/findings.js'
 import type { CallEvent, Entry, Holder, ProcessEvent, Terms, WorldEvent } from '../../../safety/history.js'
@@ -14,7 +14,7 @@ export const B = 'client-b:1'
 type Granted = Extract<CallEvent, { readonly is: 'granted' }>
 type Invoked = Extract<CallEvent, { readonly is: 'invoke' }>
 
-/** Times are milliseconds from its beginning. */
+/** Builds a history event by event. Times are milliseconds from its start. */
 export class Chronicle {
   readonly entries: Entry[] = []
   readonly #things: readonly Thing[]
@@ -43,12 +43,12 @@ export class Chronicle {
     return this
   }
 
-  /** A call that is granted: `until` is the local deadline. */
+  /** Adds a call that is granted at `t`, with the local deadline `until`. */
   grant(t: number, call: string, owner: string, until: number = t + TTL - 12): this {
     return this.take(t, call, { owner, until })
   }
 
-  /** The same with more details. */
+  /** Like `grant`, with any fields of the `invoke` and `granted` events. */
   take(
     t: number,
     call: string,
@@ -66,22 +66,22 @@ export class Chronicle {
     return this.shows(t, owner === null ? [] : [{ field: owner, count }])
   }
 
-  /** A primary tells the first worker how many replicas are in step. */
+  /** Adds a primary's report to the first worker of how many replicas are in sync. */
   counts(t: number, inStep: number): this {
     return this.world(t, { is: 'replicas', seat: 1, way: 0, inStep })
   }
 
-  /** WAIT is answered behind the grant of an owner; null: with an error. */
+  /** Adds the WAIT reply that follows an owner's grant. `acks` is null for an error. */
   waited(t: number, owner: string, [acks, asked]: readonly [number | null, number]): this {
     return this.world(t, { is: 'waited', seat: 1, way: 0, owners: [owner], asked, acks })
   }
 
-  /** A look at the server. */
+  /** Adds a server snapshot with these holders and this queue. */
   shows(t: number, holders: readonly Holder[], queue?: readonly string[]): this {
     return this.world(t + 0.5, { is: 'seen', from: t, lock: LOCK, holders, queue })
   }
 
-  fault(from: number, to: number, on: string | null = null, fault = 'links cut'): this {
+  fault(from: number, to: number, on: string | null = null, fault = 'connections cut'): this {
     const id = this.entries.length
     return this.world(from, { is: 'fault', id, fault, on }).world(to, { is: 'heal', id })
   }
@@ -107,17 +107,17 @@ export class Chronicle {
     )
   }
 
-  /** `why` undefined: unexplained. */
+  /** The overlaps in the history. `why` is undefined for an unexplained overlap. */
   get overlaps(): { from: number; to: number; why: string | undefined }[] {
     return overlapsOf(this.story).map(({ from, to, cause }) => ({ from, to, why: cause?.why }))
   }
 
-  /** The checks that found something, each once. */
+  /** The names of the checks that fail if the history is treated as incomplete. */
   get found(): Check[] {
     return [...new Set(judgeSoFar(this.story).map(({ check }) => check))]
   }
 
-  /** The same of a complete history. */
+  /** The names of the checks that fail if the history is treated as complete, except `coverage`. */
   get foundAtEnd(): Check[] {
     const checks = judge(this.story).map(({ check }) => check)
     return [...new Set(checks)].filter((check) => check !== 'coverage')

@@ -1,4 +1,4 @@
-/** What the safety run takes for a confirmed grant, and which overlaps a change of the primary explains. */
+/** Tests which grants the checker treats as acknowledged, and which overlaps a failover explains. */
 import { describe, expect, test } from 'vitest'
 import { settingsOf, titleOf, type Acks } from '../../../safety/acks.js'
 import type { Reply } from '../../support/proxy.js'
@@ -6,11 +6,11 @@ import type { WorldEvent } from '../../../safety/history.js'
 import { Witness } from '../../../safety/witness.js'
 import { A, B, Chronicle } from './chronicle.js'
 
-/** Two replicas, of which the first worker hears at the beginning. */
+/** A history with two replicas, in which the first worker learns the replica count at the start. */
 const replicated = (acks: Acks, inStep = 2): Chronicle =>
   new Chronicle(undefined, { acks, replicas: 2 }).counts(1, inStep)
 
-describe('a grant', () => {
+describe('the replica acknowledgement check', () => {
   test.each([
     ['any', [1, 1], []],
     ['any', [0, 1], ['confirmed']],
@@ -20,12 +20,15 @@ describe('a grant', () => {
     ['all', [1, 1], ['confirmed']],
     [2, [2, 2], []],
     [2, [1, 1], ['confirmed']],
-  ] as const)('that waits for %s replicas, with %j of those asked for', (acks, answer, found) => {
-    const history = replicated(acks).waited(9, A, answer).grant(10, '1.1#1', A).release(20, '1.1#1')
-    expect(history.found).toEqual(found)
-  })
+  ] as const)(
+    'with `acks` %s and a WAIT reply of %j (acknowledged, requested) reports %j',
+    (acks, answer, found) => {
+      const history = replicated(acks).waited(9, A, answer).grant(10, '1.1#1', A).release(20, '1.1#1')
+      expect(history.found).toEqual(found)
+    },
+  )
 
-  test('waits for nobody only where the worker had heard that no replica is in step', () => {
+  test('accepts a grant without WAIT only if no replica was in sync and `acks` is not a number', () => {
     const alone = (acks: Acks, inStep: number): Chronicle =>
       replicated(acks, inStep).grant(10, '1.1#1', A).release(20, '1.1#1')
     expect(alone('any', 0).found).toEqual([])
@@ -34,20 +37,20 @@ describe('a grant', () => {
     expect(alone(2, 0).found).toEqual(['confirmed'])
   })
 
-  test('may be asked for again when it has turned out that there is nobody to wait for', () => {
+  test('accepts an unacknowledged grant if the worker has since learned that there are no replicas', () => {
     const again = (inStep: number): Chronicle =>
       replicated('any').counts(5, inStep).waited(9, A, [0, 1]).grant(10, '1.1#1', A).release(20, '1.1#1')
     expect(again(0).found).toEqual([])
     expect(again(2).found).toEqual(['confirmed'])
   })
 
-  test('may have been confirmed unseen where servers redirect', () => {
+  test('accepts a grant without a recorded WAIT if servers redirect clients', () => {
     const terms = { acks: 'any', replicas: 1, redirects: true } as const
     const history = new Chronicle(undefined, terms).counts(1, 1).grant(10, '1.1#1', A).release(20, '1.1#1')
     expect(history.found).toEqual([])
   })
 
-  test('goes by the last count, or by one of those that came meanwhile', () => {
+  test('uses the lowest replica count that the worker may still have cached', () => {
     const after = (first: number): Chronicle =>
       replicated('all', 1)
         .counts(first, 1)
@@ -59,8 +62,8 @@ describe('a grant', () => {
   })
 })
 
-describe('two holders after a change of the primary', () => {
-  /** A is granted at 10, which is lost for this reason, and B at 300. */
+describe('two holders after a failover', () => {
+  /** A is granted at 10, a replica that lacks this grant takes over at 200, and B is granted at 300. */
   const met = (history: Chronicle): Chronicle =>
     history
       .grant(10, '1.1#1', A)
@@ -80,7 +83,7 @@ describe('two holders after a change of the primary', () => {
     expect(met(replicated('any', 0)).found).toEqual([])
   })
 
-  test('are explained if the worker still went by a count of none, as a renewal would be', () => {
+  test('are explained if the worker still had a cached replica count of zero', () => {
     const history = replicated('any', 0)
       .grant(110, '1.1#1', A)
       .world(200, { is: 'rolled-back', from: 200, why: 'renewals' })
@@ -91,16 +94,16 @@ describe('two holders after a change of the primary', () => {
     expect(history.overlaps).toEqual([{ from: 300, to: 400, why: 'uncounted' }])
   })
 
-  test('are not if all replicas had confirmed it: then so had the one that took over', () => {
+  test('are reported if all replicas had acknowledged the first grant', () => {
     expect(met(replicated('any').waited(9, A, [2, 1])).found).toEqual(['overlap', 'theft'])
   })
 
-  test('are not if the demotion broke off what the first grant waited for', () => {
+  test("are reported if the demotion made the first grant's WAIT fail", () => {
     const history = met(replicated('any').waited(9, A, [null, 1]))
     expect(history.found).toEqual(['overlap', 'confirmed', 'theft'])
   })
 
-  test('are not if the first grant was sent when the old primary had gone', () => {
+  test('are reported if the first grant was sent after the old primary had gone', () => {
     const history = replicated('any')
       .world(5, { is: 'rolled-back', from: 2, why: 'other' })
       .waited(9, A, [1, 1])
@@ -113,7 +116,7 @@ describe('two holders after a change of the primary', () => {
   })
 })
 
-test('what stands on a link is told: owners of scripts that were executed, the answer to WAIT, replicas in step', () => {
+test('`ReplicationObserver` records the granted owners, WAIT replies and replica counts of each connection', () => {
   const told: WorldEvent[] = []
   const witness = new Witness({ seat: 1, way: 0 }, (event) => told.push(event))
   const [first, second] = [1, 2].map((n) => `78b6ac03-0048-4fce-8428-bd40e0fef08f:${String(n)}`)
@@ -139,7 +142,7 @@ test('what stands on a link is told: owners of scripts that were executed, the a
   ])
 })
 
-test('each shape that has replicas runs with every setting, and is named after it', () => {
+test('`deploymentsOf` combines only topologies that have replicas with each `acks` value', () => {
   const titles = settingsOf(['single', 'replicas'], ['all', 'any']).map((setting) => titleOf(setting))
   expect(titles).toEqual(['single', "replicas, `acks: 'all'`", 'replicas, by default'])
 })

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { Control } from '../../../safety/control.js'
 import { startRedis } from '../../support/server.js'
 
-test('a server that is silent for a while ends no safety run', async () => {
+test('`RedisAdmin` retries until a paused server resumes', async () => {
   await using server = await startRedis()
   const control = new Control(server.port, 100)
   server.pause()
@@ -17,7 +17,7 @@ test('a server that is silent for a while ends no safety run', async () => {
   control.close()
 })
 
-test('a list of all keys may take longer than a look', async () => {
+test('`RedisAdmin.keys` may take longer than the command timeout without reconnecting', async () => {
   await using server = await startRedis()
   const control = new Control(server.port, 100)
   await control.send('SET', 'stock', 1)
@@ -28,7 +28,7 @@ test('a list of all keys may take longer than a look', async () => {
     server.resume()
   }, 400)
   expect(await listed).toEqual([{ key: 'stock', ttlMs: -1, value: undefined }])
-  // Over the link that was there: the only new one asks for the number of links.
+  // The existing connection was reused: the only new one is that of this INFO command.
   expect(linksIn(await server.send('INFO', 'stats'))).toBe(linksIn(before) + 1)
   control.close()
 })
@@ -37,12 +37,12 @@ function linksIn(stats: unknown): number {
   return Number(/^total_connections_received:(\d+)/m.exec(String(stats))?.[1])
 }
 
-test('an answer that came while the run itself was busy is not late', async () => {
+test('`RedisAdmin` does not time out a reply that arrived while the event loop was blocked', async () => {
   await using server = await startRedis()
   const control = new Control(server.port, 50)
   await control.send('PING')
   const answers = [control.send('PING'), control.send('PING')]
-  // Sent, but not read yet.
+  // Let the commands be sent, but block before their replies are read.
   await new Promise((resolve) => {
     process.nextTick(resolve)
   })

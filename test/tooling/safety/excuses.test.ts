@@ -7,7 +7,7 @@ import { A, B, Chronicle, LOCK } from './chronicle.js'
 
 const C = 'client-c:1'
 
-describe('a lost renewal', () => {
+describe('a renewal lost in a failover', () => {
   /** Both replicas confirm A's grant until 5100. A renews at 600, and the primary is replaced at 650. */
   const renewed = (why: Why = 'renewals', acks = 2): Chronicle =>
     new Chronicle(undefined, { acks: acks === 2 ? 'all' : 'any', replicas: 2 })
@@ -66,7 +66,7 @@ describe('a lost renewal', () => {
   })
 })
 
-describe('a lost grant', () => {
+describe('a grant lost in a failover', () => {
   /** The primary has no replicas from 5 on and is killed at 900. */
   const isolated = (kind: 'lock' | 'fenced' = 'lock'): Chronicle =>
     new Chronicle([{ kind, name: LOCK }])
@@ -96,7 +96,7 @@ describe('a lost grant', () => {
     expect(repeated(950).found).toEqual([])
   })
 
-  test('was not lost if the new primary renewed it', () => {
+  test('is no excuse if the new primary renewed the lease', () => {
     const history = new Chronicle([{ kind: 'fenced', name: LOCK }])
       .take(10, '1.1#1', { owner: A, token: 7 })
       .world(200, { is: 'rolled-back', from: 5, why: 'other' })
@@ -116,12 +116,12 @@ test('a failover in a cluster excuses only keys in the slots of that primary', (
   expect(failover(slotOf(LOCK) + 1).found).toEqual(['overlap'])
 })
 
-describe('force', () => {
+describe('a forced release', () => {
   /** A's key is removed at 100 and B enters. A believes in the lock until `noticedAt`. */
   const robbed = (noticedAt: number, leased?: true): Chronicle =>
     new Chronicle()
       .take(10, '1.1#1', { owner: A, leased })
-      .fault(90, 400, null, 'locks taken away by force')
+      .fault(90, 400, null, 'locks released by force')
       .world(100, { is: 'forced', from: 99, lock: LOCK, fields: [A] })
       .grant(110, '2.1#1', B)
       .release(noticedAt, '1.1#1', 'stolen')
@@ -168,16 +168,16 @@ describe('force', () => {
     expect(history.found).toEqual(['overlap', 'theft', 'canary', 'update'])
   })
 
-  test('does not explain that the watchdog lost another lease by time', () => {
+  test('does not explain the expiry of a lease that it did not remove', () => {
     const history = new Chronicle()
       .grant(10, '1.1#1', A)
-      .fault(90, 400, null, 'locks taken away by force')
+      .fault(90, 400, null, 'locks released by force')
       .call(998, '1.1#1', { is: 'lost', reason: 'expired' })
     expect(history.found).toEqual(['kept'])
   })
 })
 
-describe('tokens', () => {
+describe('fencing tokens', () => {
   const fenced = (): Chronicle =>
     new Chronicle([{ kind: 'fenced', name: LOCK }])
       .take(5, '3.1#1', { owner: C, token: 5 })
@@ -217,7 +217,7 @@ describe('tokens', () => {
   })
 })
 
-describe('permits', () => {
+describe('excuses for leased permits', () => {
   /** All three permits are out, one is removed at 100, and then `more` further ones are granted. */
   const granted = (more: number): Chronicle => {
     const history = new Chronicle([{ kind: 'permits', name: LOCK, permits: 3 }])
@@ -233,7 +233,7 @@ describe('permits', () => {
     [1, []],
     [2, ['overlap']],
     [4, ['overlap']],
-  ])('one removed permit explains one too many: %i more', (more, found) => {
+  ])('one removed permit excuses only one excess permit (%i extra grants)', (more, found) => {
     expect(granted(more).found).toEqual(found)
   })
 })
@@ -262,7 +262,7 @@ describe('a red lock over five servers that loses one vote', () => {
   })
 })
 
-describe('objects without leases', () => {
+describe('excuses for latches, unleased permits and wake-ups', () => {
   const semaphore = 'bare permits of all#1'
   const latch = 'latch of 1.1#1'
   const unrelatedForce = (from: number) => ({ is: 'forced', from, lock: LOCK, fields: [] }) as const

@@ -1,26 +1,26 @@
-/** What the safety run says of latches, on histories that are good and bad on purpose. */
+/** Tests the latch check on synthetic histories. */
 import { expect, test } from 'vitest'
 import { mayRemain } from '../../../safety/tidiness.js'
 import { Chronicle } from './chronicle.js'
 
 const latch = 'latch of 1.1#1'
 
-/** Counted down from 10 on; the last time at 50. */
+/** A latch is counted down from 10 on, for the last time at 50. */
 const opened = (openedAt: number | null): Chronicle =>
   new Chronicle().process(80, '1.1', { is: 'latch', latch, from: 10, lastAt: 50, openedAt })
 
-test('a latch that opens with the last count-down is good', () => {
+test('the latch check accepts a latch that opens after its last count-down', () => {
   expect(opened(51).found).toEqual([])
 })
 
 test.each([
-  ['before the last count-down', 49],
-  ['never', null],
-])('one that opens %s is found', (_when, at) => {
+  ['opens before its last count-down', 49],
+  ['never opens', null],
+])('the latch check reports a latch that %s', (_when, at) => {
   expect(opened(at).found).toEqual(['latch'])
 })
 
-test('unless a server has lost data meanwhile, and not before or after', () => {
+test('data loss excuses a latch only if it happens during the round', () => {
   const lost = (from: number, to: number): Chronicle => opened(49).world(to, { is: 'wiped', from })
   expect(lost(20, 30).found).toEqual([])
   expect(lost(1, 9).found).toEqual(['latch'])
@@ -28,7 +28,7 @@ test('unless a server has lost data meanwhile, and not before or after', () => {
   expect(opened(null).world(30, { is: 'rolled-back', from: 20, why: 'renewals' }).found).toEqual([])
 })
 
-test('of a latch its number may be left, and notes that end by themselves', () => {
+test("a latch's counter may remain after the run, but its idempotency records need a TTL", () => {
   expect(mayRemain([], { key: latch, ttlMs: -1 })).toBe(true)
   expect(mayRemain([], { key: `holdfast_request:{${latch}}:x`, ttlMs: 50_000 })).toBe(true)
   expect(mayRemain([], { key: `holdfast_request:{${latch}}:x`, ttlMs: -1 })).toBe(false)

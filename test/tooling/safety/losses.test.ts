@@ -1,4 +1,4 @@
-/** The faults of the safety run that take data away must tell whose it was, and of nobody else. */
+/** Tests that the data-loss faults record exactly the holders that they removed. */
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest'
 import type { WorldEvent } from '../../../safety/history.js'
 import { now } from '../../../safety/journal.js'
@@ -42,7 +42,7 @@ async function held(): Promise<readonly string[]> {
   return found.filter(([, exists]) => exists === 1).map(([name]) => String(name))
 }
 
-test('a flush takes everything but counters', async () => {
+test('`flushAll` removes everything except fencing counters, and records the holders', async () => {
   await flushAll(server.port, scene)
   expect(await server.send('KEYS', '*')).toEqual([COUNTER])
   expect(await server.send('GET', COUNTER)).toBe('7')
@@ -73,7 +73,7 @@ test('a flush of one member of a red lock records the votes on the others', asyn
   }
 })
 
-test('an eviction takes some, and tells of those', async () => {
+test('`evictSome` records exactly the locks that were evicted', async () => {
   await evictSome(server.port, scene)
   const left = await held()
   const robbed = LOCKS.filter(({ name }) => (told.get(name) ?? []).length > 0).map(({ name }) => name)
@@ -83,13 +83,13 @@ test('an eviction takes some, and tells of those', async () => {
   expect(await server.send('CONFIG', 'GET', 'maxmemory')).toEqual(['maxmemory', '0'])
 })
 
-test('an eviction leaves counters ahead, and semaphores that add up', async () => {
+test('`evictSome` never lowers a fencing counter, and keeps semaphores consistent', async () => {
   for (let times = 0; times < 5; times++) {
     await evictSome(server.port, scene)
     expect(Number(await server.send('GET', COUNTER)) % 1_000).toBe(7)
     const number = await server.send('GET', 'permits')
     const out = Number(await server.send('ZCARD', '{permits}:timeout'))
-    // Gone as a whole: whoever comes next begins with all.
+    // If the whole semaphore was evicted, the next caller initialises it with all permits.
     expect(number === null ? 3 - out : Number(number) + out).toBe(3)
   }
 })

@@ -1,4 +1,4 @@
-/** The table of the safety run, from histories made by hand. */
+/** Tests the figures and the report of the safety run on synthetic histories. */
 import { expect, test } from 'vitest'
 import { figuresOf } from '../../../safety/figures-page.js'
 import { crossed } from '../../../safety/measures.js'
@@ -9,7 +9,7 @@ import { A, B, Chronicle, LOCK } from './chronicle.js'
 
 const GHOST = 'client-a:7'
 
-/** A writes late over what B has written; before that a call of A's process gave up, and its owner stayed for too long. */
+/** A call of A's process gives up and its owner stays too long. Then A's late write overwrites B's update. */
 const troubled = new Chronicle()
   .fault(1, 5)
   .call(6, '1.1#1', { is: 'invoke', lock: LOCK, waitMs: 0 })
@@ -24,13 +24,13 @@ const troubled = new Chronicle()
   .release(4_060, '2.1#1')
   .fault(5_000, 5_010).story
 
-test('what was lost and what was left over stands with the fault before it', () => {
+test('late writes, lost updates and leftovers count under the preceding fault', () => {
   expect(crossed(troubled)[0]).toMatchObject({
-    ...{ fault: 'links cut', lock: LOCK, times: 2, lateWrites: 1, lostUpdates: 1, leftOvers: 1 },
+    ...{ fault: 'connections cut', lock: LOCK, times: 2, lateWrites: 1, lostUpdates: 1, leftOvers: 1 },
   })
 })
 
-test('what has no lease stands there, too', () => {
+test('the figures have rows for latches, unleased permits and hand-overs', () => {
   const rounds = new Chronicle()
     .fault(1, 5)
     .process(40, '1.1', { is: 'latch', latch: 'a latch', from: 10, lastAt: 30, openedAt: 27 })
@@ -47,8 +47,8 @@ test('what has no lease stands there, too', () => {
     .process(70, '1.1', { is: 'handed', lock: 'l', from: 20, releasedAt: 30, grantedAt: 70 }).story
   expect(crossed(rounds).slice(1)).toMatchObject([
     { lock: 'count-down latches', sections: 2, overlapMs: 3, leftOvers: 1 },
-    { lock: 'permits without owners', sections: 1, overlapMs: 6, leftOvers: 2 },
-    { lock: 'locks handed on', sections: 1, idleMs: 40, leftOvers: 0 },
+    { lock: 'unleased permits', sections: 1, overlapMs: 6, leftOvers: 2 },
+    { lock: 'hand-over locks', sections: 1, idleMs: 40, leftOvers: 0 },
     { lock: 'shared latches', sections: 0 },
     { lock: 'shared permits', sections: 0 },
   ])
@@ -78,7 +78,7 @@ const ran: Ran = {
 }
 const facts = { command: 'npm run test:safety', date: '2026-01-31', mutants: [], shown: '' }
 
-/** The cells of the lines that look like a table's. */
+/** Returns the cells of all Markdown table rows on a page. */
 function cellsOf(page: string): string[][] {
   return page
     .split('\n')
@@ -86,7 +86,7 @@ function cellsOf(page: string): string[][] {
     .map((line) => line.split('|').map((cell) => cell.trim()))
 }
 
-test('the figures have a column for each, and as many cells as columns', () => {
+test('the figures page has a row for each deployment, and its object tables have a cell for each column', () => {
   const [totals = '', objects = ''] = figuresOf([ran]).split('\n## ')
   expect(cellsOf(totals).map(([, first]) => first)).toEqual(['deployment', '---', 'single'])
   const rows = cellsOf(objects)
@@ -96,7 +96,7 @@ test('the figures have a column for each, and as many cells as columns', () => {
   expect([cellOf('object'), cellOf('lost updates'), cellOf('left-overs')]).toEqual([LOCK, '1', '1'])
 })
 
-test('the page has one table: a line for each fault, with what became of two holders in each deployment', () => {
+test('the report has one table, with a row for each fault and the overlaps of each topology', () => {
   const both = new Chronicle()
     .fault(1, 5)
     .grant(10, '1.1#1', A)
@@ -117,13 +117,13 @@ test('the page has one table: a line for each fault, with what became of two hol
   expect(cellsOf(page)).toEqual([
     ['', 'fault', 'single', 'replicas', 'databases', ''],
     ['', '---', '--:', '--:', '--:', ''],
-    ['', 'links cut', '3005', '3005; **two 30.0 (unexplained)**', '3005', ''],
+    ['', 'connections cut', '3005', '3005; **two 30.0 (unexplained)**', '3005', ''],
   ])
 })
 
 test('the headline counts overlaps, and each is listed with its cause under the fault that caused it', () => {
   const story = sharedOverlaps()
-    .fault(100, 120, null, 'locks taken away by force')
+    .fault(100, 120, null, 'locks released by force')
     .grant(105, '1.1#1', A)
     .world(110, { is: 'forced', from: 109, lock: LOCK, fields: [A] })
     .fault(130, 140, null, 'SCRIPT FLUSH')
@@ -131,16 +131,16 @@ test('the headline counts overlaps, and each is listed with its cause under the 
     .release(250, '1.1#1', 'stolen').story
   const page = pageOf([{ ...ran, story }], facts)
   expect(page).toContain('**Overlaps: 2 unexplained (20.0 ms in all), 1 explained (100 ms in all).**')
-  expect(page).toMatch(/^\| links cut \| .*\*\*two 20.0 \(unexplained\)\*\* \|$/m)
-  expect(page).toMatch(/^\| locks taken away by force \| .*two 100 \(removed\) \|$/m)
+  expect(page).toMatch(/^\| connections cut \| .*\*\*two 20.0 \(unexplained\)\*\* \|$/m)
+  expect(page).toMatch(/^\| locks released by force \| .*two 100 \(removed\) \|$/m)
   expect(page).toMatch(/^\| SCRIPT FLUSH \| [\d.]+ \|$/m)
   expect(page).toMatch(/^- \*\*removed\*\*: .*\(single: 1 overlap, 100 ms\)$/m)
   expect(figuresOf([{ ...ran, story }])).toContain(
-    '- At 150, 100 ms on stock (1.1#1, 2.1#1): removed at 109; locks taken away by force',
+    '- At 150, 100 ms on stock (1.1#1, 2.1#1): removed at 109; locks released by force',
   )
 })
 
-test('the page names the deployments that did not finish', () => {
+test('the report names the deployments that did not finish', () => {
   const unfinished = [{ shape: 'sentinel', acks: 'any', reason: 'crashed (no primary)' }] as const
   const page = pageOf([ran], { ...facts, unfinished })
   expect(page).toContain('- sentinel, by default: crashed (no primary)')
@@ -148,33 +148,33 @@ test('the page names the deployments that did not finish', () => {
   expect(pageOf([], { ...facts, unfinished })).not.toContain('passed')
 })
 
-test('the page names the checks that do not apply to a deployment', () => {
+test('the report names the checks that do not apply to a deployment', () => {
   const story = new Chronicle([{ kind: 'red', name: LOCK }]).story
   expect(pageOf([{ ...ran, shape: 'masters', story }], facts)).toContain(
     'Checks that do not apply: `server`, `confirmed`, `token`, `fence`, `order`, `starvation`, `ghost`, `count`',
   )
 })
 
-test('a run that tries no broken locks leaves on the page what the last one found', () => {
-  const mutant = { name: 'release-mute', what: 'a release tells nobody', caught: true }
+test('a run without mutants keeps the mutant results of the previous report', () => {
+  const mutant = { name: 'release-mute', what: 'a release notifies no waiter', caught: true }
   const before = pageOf([ran], { ...facts, command: 'the full run', mutants: [mutant] })
   const after = pageOf([ran], { ...facts, command: 'a shorter one', before })
-  expect(after).toContain('`the full run` found 1 of 1 ')
-  expect(pageOf([ran], facts)).toContain('None were tried.')
+  expect(after).toContain('`the full run` detected 1 of 1 ')
+  expect(pageOf([ran], facts)).toContain('No mutants were run.')
   expect(after.match(/^## /gm)).toEqual(before.match(/^## /gm))
 })
 
-test('a broken lock that was not found stands out', () => {
+test('the report highlights a mutant that was not detected', () => {
   const mutants = [
-    { name: 'release-mute', what: 'a release tells nobody', caught: true },
+    { name: 'release-mute', what: 'a release notifies no waiter', caught: true },
     { name: 'no-wait', what: 'grants wait for no replica', shape: 'replicas', caught: false },
   ] as const
   const page = pageOf([ran], { ...facts, mutants })
-  expect(page).toContain('found 1 of 2 ')
-  expect(page).toContain('**Not found** on replicas: no-wait (grants wait for no replica).')
+  expect(page).toContain('detected 1 of 2 ')
+  expect(page).toContain('**Not detected** on replicas: no-wait (grants wait for no replica).')
 })
 
-test('checks that were broken say where', () => {
+test('the report names each failed check and its deployment', () => {
   const findings = [{ check: 'overlap', at: 1, lock: LOCK, calls: [], what: 'two holders' }] as const
   expect(pageOf([ran], facts)).toContain('passed on every deployment')
   const page = pageOf([{ ...ran, findings }], facts)
@@ -182,7 +182,7 @@ test('checks that were broken say where', () => {
   expect(page).not.toContain('passed on every deployment')
 })
 
-test('a hole is listed with what each remedy did, and says so if it was not reproduced', () => {
+test('the report lists a known limit with the result of each remedy, and marks one that was not reproduced', () => {
   const pageWith = (without: Result['without']): string =>
     shownPage(SHOWN.slice(0, 1).map((shown) => ({ shown, without, with: ['refused'] })))
   expect(pageWith('two holders')).toMatch(

@@ -1,13 +1,16 @@
-/** When the safety run says that a primary took what is thrown away, by answers that are given by hand. */
+/** Tests how `PrimaryTracker` detects discarded writes, using synthetic role reports. */
 import { expect, test } from 'vitest'
 import { Succession, type Answer } from '../../../safety/succession.js'
 
-/** `refuses`: it says that it is the primary, and has no replicas to write to. */
+/** `refuses` stands for a primary that rejects writes because it has no replicas. */
 type Says = Answer<object>['says'] | 'refuses'
 
 const SERVERS = [{ running: true }, { running: true }, { running: true }]
 
-/** What three servers said to questions that were sent at 10, 20, and so on; gives what was rolled back, from when. */
+/**
+ * Feeds the tracker the roles of three servers, polled at 10, 20 and so on. Returns the rollback start reported
+ * by each poll.
+ */
 function heard(...rounds: readonly (readonly Says[])[]): readonly (number | undefined)[] {
   const succession = new Succession<{ readonly running: boolean }>(0)
   return rounds.map((said, i) => {
@@ -23,19 +26,19 @@ const BEFORE: readonly Says[] = ['primary', 'replica', 'replica']
 const BOTH: readonly Says[] = ['primary', 'primary', 'replica']
 const AFTER: readonly Says[] = ['replica', 'primary', 'replica']
 
-test('what the old primary takes is thrown away from when the new one was last seen to follow it', () => {
+test('a rollback starts when the new primary was last seen as a replica', () => {
   expect(heard(BEFORE, BEFORE, BOTH, BOTH, AFTER, AFTER)).toEqual([
     ...[undefined, undefined, undefined, undefined],
     ...[20, undefined],
   ])
 })
 
-test('a link that ends with the promotion does not show that the new one still follows', () => {
+test('a replica that stops replying is treated as possibly promoted', () => {
   const cut: readonly Says[] = ['primary', 'nothing', 'replica']
   expect(heard(BEFORE, cut, cut, BOTH, AFTER).at(-1)).toBe(10)
 })
 
-test('an old primary that refuses to write loses nothing more when it is told to follow', () => {
+test('a rollback ends when the old primary rejects writes, and its later demotion adds none', () => {
   const refuses: readonly Says[] = ['refuses', 'primary', 'replica']
   const cut: readonly Says[] = ['nothing', 'primary', 'replica']
   expect(heard(BEFORE, BOTH, refuses, refuses, cut, AFTER)).toEqual([
@@ -44,16 +47,16 @@ test('an old primary that refuses to write loses nothing more when it is told to
   ])
 })
 
-test('a switch between two questions is seen, too', () => {
+test('a failover that completes between two polls is reported as a rollback', () => {
   expect(heard(BEFORE, BEFORE, AFTER, AFTER)).toEqual([undefined, undefined, 20, undefined])
 })
 
-test('a primary that is away while nobody takes its place has lost nothing', () => {
+test('an unresponsive primary that is not replaced causes no rollback', () => {
   const away: readonly Says[] = ['nothing', 'replica', 'replica']
   expect(heard(BEFORE, away, away, BEFORE, BEFORE).every((from) => from === undefined)).toBe(true)
 })
 
-test('a primary that was stopped is judged from its return on, and not from when it fell silent', () => {
+test('the rollback of a stopped primary starts when it resumes, not when it was stopped', () => {
   const away: readonly Says[] = ['nothing', 'replica', 'replica']
   const replaced: readonly Says[] = ['nothing', 'primary', 'replica']
   expect(heard(BEFORE, away, replaced, replaced, BOTH, AFTER).at(-1)).toBe(40)
