@@ -1,6 +1,6 @@
 /** A deployment is a topology plus, if it has Redis replicas, the `acks` setting that its workers use. */
 import type { Replication } from './messages.js'
-import { REPLICAS, type ShapeName } from './shape.js'
+import { REPLICAS, type TopologyName } from './shape.js'
 
 /** How many replicas must acknowledge a grant. `any` omits the option, so the library's default applies. */
 export type Acks = 'all' | 'any' | number
@@ -9,18 +9,20 @@ export type Acks = 'all' | 'any' | number
 export const ACKS = ['all', 'any', REPLICAS] as const
 
 /** A topology and its `acks` setting. `acks` is undefined for topologies without Redis replicas. */
-export interface Setting {
-  readonly shape: ShapeName
+export interface Deployment {
+  readonly topology: TopologyName
   readonly acks?: Acks | undefined
 }
 
 /** The `acks` option applies only to Redis replicas. */
-const WITH_ACKS: readonly ShapeName[] = ['replicas', 'sentinel', 'cluster']
+const TOPOLOGIES_WITH_ACKS: readonly TopologyName[] = ['replicas', 'sentinel', 'cluster']
 
 /** Combines each topology with each `acks` value. A topology without Redis replicas appears once. */
-export function settingsOf(shapes: readonly ShapeName[], acks: readonly Acks[]): Setting[] {
-  return shapes.flatMap((shape): Setting[] =>
-    WITH_ACKS.includes(shape) ? acks.map((one) => ({ shape, acks: one })) : [{ shape, acks: undefined }],
+export function deploymentsOf(topologies: readonly TopologyName[], acks: readonly Acks[]): Deployment[] {
+  return topologies.flatMap((topology): Deployment[] =>
+    TOPOLOGIES_WITH_ACKS.includes(topology)
+      ? acks.map((one) => ({ topology, acks: one }))
+      : [{ topology, acks: undefined }],
   )
 }
 
@@ -30,11 +32,11 @@ export function replicationOf(acks: Acks | undefined): Replication | undefined {
 }
 
 /** Formats a deployment for headings, such as "replicas, by default". */
-export function titleOf({ shape, acks }: Setting, name: string = shape): string {
-  return acks === undefined ? name : `${name}, ${toldOf(acks)}`
+export function titleOf({ topology, acks }: Deployment, name: string = topology): string {
+  return acks === undefined ? name : `${name}, ${describeAcks(acks)}`
 }
 
-function toldOf(acks: Acks): string {
+function describeAcks(acks: Acks): string {
   if (acks === 'any') return 'by default'
   return acks === 'all' ? "`acks: 'all'`" : `\`acks: ${String(acks)}\``
 }

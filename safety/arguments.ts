@@ -3,21 +3,21 @@ import { parseArgs } from 'node:util'
 import { MUTANTS } from './mutants.js'
 import { ACKS, type Acks } from './acks.js'
 import { CLIENTS, OWN_CLIENT, SQL_CLIENTS, type ClientName } from './messages.js'
-import { SHAPES, type ShapeName } from './shape.js'
-import { KINDS, type Kind } from './things.js'
+import { TOPOLOGIES, type TopologyName } from './shape.js'
+import { LOCK_KINDS, type LockKind } from './things.js'
 
 export interface RunOptions {
   readonly short: boolean
   /** The topologies to test, in order. */
-  readonly shapes: readonly ShapeName[]
+  readonly topologies: readonly TopologyName[]
   /** How long faults are injected in each deployment. Undefined with `--short`, which injects each fault once. */
   readonly seconds: number | undefined
   readonly seed: string
   /** How many deployments or mutants run in parallel. */
-  readonly atOnce: number
+  readonly concurrency: number
   /** The number of worker processes. Undefined means the topology's default. */
-  readonly workers: number | undefined
-  readonly objects: readonly Kind[]
+  readonly workerCount: number | undefined
+  readonly objects: readonly LockKind[]
   /** The `acks` settings to test on each topology that has Redis replicas. */
   readonly acks: readonly Acks[]
   readonly client: ClientName | undefined
@@ -32,9 +32,9 @@ export interface RunOptions {
   readonly histories: string | undefined
 }
 
-const USUAL_SECONDS = 300
-const SHORT_SHAPES: readonly ShapeName[] = ['single', 'replicas']
-const USUAL_ACKS: readonly Acks[] = ['all', 'any']
+const DEFAULT_SECONDS = 300
+const SHORT_TOPOLOGIES: readonly TopologyName[] = ['single', 'replicas']
+const DEFAULT_ACKS: readonly Acks[] = ['all', 'any']
 const SHORT_ACKS: readonly Acks[] = ['any']
 const SHORT_SEED = 'holdfast'
 const ALL_CLIENTS = [...CLIENTS, ...SQL_CLIENTS, OWN_CLIENT] as const
@@ -44,12 +44,12 @@ export const HELP = `usage: npm run test:safety -- [options]
   --short              inject each fault once on single and on replicas (default acks, slow faults skipped), and run
                        a few mutants; takes about 3.5 minutes, or 1 to 2 minutes with --shape postgres,
                        postgres-standby, mariadb or zookeeper
-  --shape NAME         topology to test (repeatable): ${SHAPES.join(', ')}
-  --seconds N          how long to inject faults for each topology and --acks value (default: ${String(USUAL_SECONDS)})
+  --shape NAME         topology to test (repeatable): ${TOPOLOGIES.join(', ')}
+  --seconds N          how long to inject faults for each topology and --acks value (default: ${String(DEFAULT_SECONDS)})
   --at-once N          run N deployments or mutants in parallel; needs a larger machine (default: 1)
   --seed S             random seed; the same seed selects the same faults and plans (default: random, printed)
   --workers N          number of worker processes (default: 5, or 3 on SQL databases and ZooKeeper)
-  --object NAME        test only this kind of lock: ${KINDS.join(', ')}
+  --object NAME        test only this kind of lock: ${LOCK_KINDS.join(', ')}
   --client NAME        use only this client: ${ALL_CLIENTS.join(', ')}
                        (default: workers take the topology's clients in rotation; valkey-glide is not used
                        on sentinel or cluster; own is Holdfast's built-in ZooKeeper client)
@@ -91,18 +91,18 @@ export function parseArguments(args: readonly string[]): RunOptions | undefined 
   })
   if (values.help === true) return undefined
   const short = values.short === true
-  const object = oneOf('object', values.object, KINDS)
-  const shapes = values.shape?.flatMap((shape) => oneOf('shape', shape, SHAPES) ?? [])
+  const object = oneOf('object', values.object, LOCK_KINDS)
+  const topologies = values.shape?.flatMap((topology) => oneOf('shape', topology, TOPOLOGIES) ?? [])
   return {
     short,
-    shapes: shapes ?? (short ? SHORT_SHAPES : SHAPES),
-    seconds: count('seconds', values.seconds, 1) ?? (short ? undefined : USUAL_SECONDS),
-    atOnce: count('at-once', values['at-once'], 1) ?? 1,
+    topologies: topologies ?? (short ? SHORT_TOPOLOGIES : TOPOLOGIES),
+    seconds: parseCount('seconds', values.seconds, 1) ?? (short ? undefined : DEFAULT_SECONDS),
+    concurrency: parseCount('at-once', values['at-once'], 1) ?? 1,
     seed: values.seed ?? (short ? SHORT_SEED : String(Math.floor(Math.random() * 2 ** 32))),
-    workers: count('workers', values.workers, 2),
-    objects: object === undefined ? KINDS : [object],
+    workerCount: parseCount('workers', values.workers, 2),
+    objects: object === undefined ? LOCK_KINDS : [object],
     client: oneOf('client', values.client, ALL_CLIENTS),
-    acks: values.acks?.flatMap(acksIn) ?? (short ? SHORT_ACKS : USUAL_ACKS),
+    acks: values.acks?.flatMap(parseAcks) ?? (short ? SHORT_ACKS : DEFAULT_ACKS),
     faults: values.fault ?? [],
     report: values.report,
     figures: values.figures,
@@ -111,16 +111,16 @@ export function parseArguments(args: readonly string[]): RunOptions | undefined 
   }
 }
 
-function acksIn(word: string): readonly Acks[] {
+function parseAcks(word: string): readonly Acks[] {
   const name = oneOf('acks', word, ACKS.map(String))
   return ACKS.filter((one) => String(one) === name)
 }
 
-function count(option: string, value: string | undefined, least: number): number | undefined {
+function parseCount(option: string, value: string | undefined, min: number): number | undefined {
   if (value === undefined) return undefined
   const number = Number(value)
-  if (Number.isInteger(number) && number >= least) return number
-  throw new TypeError(`--${option} must be an integer of at least ${String(least)}, got '${value}'`)
+  if (Number.isInteger(number) && number >= min) return number
+  throw new TypeError(`--${option} must be an integer of at least ${String(min)}, got '${value}'`)
 }
 
 function oneOf<T extends string>(

@@ -1,11 +1,11 @@
-import type { Story } from './story.js'
+import type { History } from './story.js'
 
 /** Computes a figure once for each history. The report is rewritten after every deployment, with all earlier ones. */
-export function cached<T>(compute: (story: Story) => T): (story: Story) => T {
-  const results = new WeakMap<Story, T>()
-  return (story) => {
-    const result = results.get(story) ?? compute(story)
-    results.set(story, result)
+export function cached<T>(compute: (history: History) => T): (history: History) => T {
+  const results = new WeakMap<History, T>()
+  return (history) => {
+    const result = results.get(history) ?? compute(history)
+    results.set(history, result)
     return result
   }
 }

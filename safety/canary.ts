@@ -7,46 +7,47 @@
  */
 import { isExcused } from './excuses.js'
 import type { Finding } from './findings.js'
-import { belief, type Hold, type Story } from './story.js'
+import { believedSpan, type Hold, type History } from './story.js'
 
 /** Reports holders that found another active holder's canary on entry, or whose own canary was gone on exit. */
-export function checkCanary(story: Story): Finding[] {
-  return story.holds.flatMap((hold) => [...intruded(story, hold), ...disturbed(story, hold)])
+export function checkCanary(history: History): Finding[] {
+  return history.holds.flatMap((hold) => [...checkEntry(history, hold), ...checkExit(history, hold)])
 }
 
-function intruded(story: Story, hold: Hold): Finding[] {
+function checkEntry(history: History, hold: Hold): Finding[] {
   const { entered } = hold
   if (entered?.found == null || entered.found === hold.call) return []
   // A holder that was paused between its grant and its entry enters late, which is treated like a late write.
-  if (belief(hold).to <= entered.to || isExcused(story, hold, entered)) return []
-  const other = story.of(hold.lock).find((candidate) => {
-    const { from, to } = belief(candidate)
+  if (believedSpan(hold).to <= entered.to || isExcused(history, hold, entered)) return []
+  const other = history.holdsOf(hold.lock).find((candidate) => {
+    const { from, to } = believedSpan(candidate)
     return candidate.call === entered.found && from < entered.from && to > entered.to
   })
   // The canary of a holder that was killed or lost its lease may still be set.
-  if (other === undefined || isExcused(story, other, entered)) return []
-  const what = `call ${hold.call} entered the critical section while ${other.call} was inside and held the lock`
-  return [{ check: 'canary', lock: hold.lock, at: entered.from, what, calls: [hold.call, other.call] }]
+  if (other === undefined || isExcused(history, other, entered)) return []
+  const message = `call ${hold.call} entered the critical section while ${other.call} was inside and held the lock`
+  return [{ check: 'canary', lock: hold.lock, at: entered.from, message, calls: [hold.call, other.call] }]
 }
 
-function disturbed(story: Story, hold: Hold): Finding[] {
+function checkExit(history: History, hold: Hold): Finding[] {
   const { left } = hold
-  if (left === undefined || left.intact || belief(hold).to <= left.to) return []
-  if (isExcused(story, hold, { from: hold.grantedAt, to: left.to })) return []
-  if (story.of(hold.lock).some((other) => other !== hold && isStray(story, other, hold))) return []
-  const what = `call ${hold.call} held the lock throughout, but its canary was gone`
-  return [{ check: 'canary', lock: hold.lock, at: left.from, what, calls: [hold.call] }]
+  if (left === undefined || left.intact || believedSpan(hold).to <= left.to) return []
+  if (isExcused(history, hold, { from: hold.grantedAt, to: left.to })) return []
+  if (history.holdsOf(hold.lock).some((other) => other !== hold && isLateIntruder(history, other, hold)))
+    return []
+  const message = `call ${hold.call} held the lock throughout, but its canary was gone`
+  return [{ check: 'canary', lock: hold.lock, at: left.from, message, calls: [hold.call] }]
 }
 
 /**
  * Whether `other` entered during the holder's section, after its own lease had ended or had been removed by a
  * fault.
  */
-function isStray(story: Story, other: Hold, { entered: since, left: until }: Hold): boolean {
+function isLateIntruder(history: History, other: Hold, { entered: since, left: until }: Hold): boolean {
   const { entered } = other
   if (entered === undefined || since === undefined || until === undefined) return false
   if (entered.from >= until.to || entered.to <= since.from) return false
-  return belief(other).to <= entered.to || isExcused(story, other, entered)
+  return believedSpan(other).to <= entered.to || isExcused(history, other, entered)
 }
 
 /** Counts of writes to the protected resource, by outcome. */
@@ -56,18 +57,18 @@ export interface Writes {
   /** Writes sent after `assertHeld` passed, but acknowledged after the lease ended or never. */
   readonly late: number
   /** Updates overwritten by a write that had not read them. */
-  readonly coveredByLate: number
+  readonly overwritten: number
   /** Writes rejected by a fence. */
   readonly refused: number
 }
 
-export function writesOf(story: Story, holds: readonly Hold[]): Writes {
+export function writesOf(history: History, holds: readonly Hold[]): Writes {
   const writers = holds.filter(({ writeAt, stale }) => writeAt !== undefined && !stale)
-  const late = writers.filter((hold) => !isInTime(story, hold)).length
+  const late = writers.filter((hold) => !isInTime(history, hold)).length
   return {
     inTime: writers.length - late,
     late,
-    coveredByLate: lostUpdates(holds).length,
+    overwritten: lostUpdates(holds).length,
     refused: holds.filter(({ stale }) => stale).length,
   }
 }
@@ -75,34 +76,36 @@ export function writesOf(story: Story, holds: readonly Hold[]): Writes {
 /** Returns the holds whose update was lost, because a later write was based on the same read value. */
 export function lostUpdates(holds: readonly Hold[]): readonly Hold[] {
   const writers = holds.filter(({ writeAt, stale }) => writeAt !== undefined && !stale)
-  return byBase(writers).flatMap((group) =>
+  return groupByReadValue(writers).flatMap((group) =>
     [...group].sort((one, other) => (one.writeAt ?? 0) - (other.writeAt ?? 0)).slice(0, -1),
   )
 }
 
 /** Reports lost updates: two timely writes that were based on the same read value. */
-export function checkUpdates(story: Story): Finding[] {
-  return story.singles.flatMap((lock) => {
-    const inTime = story.of(lock).filter((hold) => hold.writeAt !== undefined && isInTime(story, hold))
-    return byBase(inTime)
+export function checkUpdates(history: History): Finding[] {
+  return history.simpleLockNames.flatMap((lock) => {
+    const inTime = history
+      .holdsOf(lock)
+      .filter((hold) => hold.writeAt !== undefined && isInTime(history, hold))
+    return groupByReadValue(inTime)
       .filter((group) => group.length > 1)
       .map((group) => ({
         check: 'update',
         lock,
         calls: group.map(({ call }) => call),
         at: Math.max(...group.map(({ writeAt = 0 }) => writeAt)),
-        what: `lost update: calls ${group.map(({ call }) => call).join(' and ')} both wrote after reading the same value`,
+        message: `lost update: calls ${group.map(({ call }) => call).join(' and ')} both wrote after reading the same value`,
       }))
   })
 }
 
-function isInTime(story: Story, hold: Hold): boolean {
+function isInTime(history: History, hold: Hold): boolean {
   const { grantedAt: from, wroteAt: to } = hold
-  return to !== undefined && to <= belief(hold).to && !isExcused(story, hold, { from, to })
+  return to !== undefined && to <= believedSpan(hold).to && !isExcused(history, hold, { from, to })
 }
 
 /** Groups writers by the lock and the value that they read before writing. */
-export function byBase(writers: readonly Hold[]): readonly (readonly Hold[])[] {
+export function groupByReadValue(writers: readonly Hold[]): readonly (readonly Hold[])[] {
   const groups = new Map<string, Hold[]>()
   for (const hold of writers) {
     const base = `${hold.lock} ${hold.saw ?? ''}`

@@ -1,99 +1,99 @@
 /** The checker: pure functions from a recorded history to findings. */
-import { checkBarePermits } from './bare-permits.js'
+import { checkUnleasedPermits } from './bare-permits.js'
 import { checkCanary, checkUpdates } from './canary.js'
 import { checkConfirmations } from './confirmations.js'
 import type { Check, Finding } from './findings.js'
 import { checkFence, checkTokens } from './fencing.js'
-import { checkGates, checkShared } from './gatherings.js'
+import { checkSharedLatches, checkSharedSemaphores } from './gatherings.js'
 import { checkHandOvers } from './hand-overs.js'
-import type { Entry, Holder, Terms } from './history.js'
+import type { Entry, Holder, RunConfig } from './history.js'
 import { checkLatches } from './latches.js'
-import { checkKept, checkLateness } from './lateness.js'
-import { checkFinal, checkRegrant, checkWaiting } from './liveness.js'
-import { checkOverlap, checkRevival, checkServer, checkTheft } from './ownership.js'
-import { checkOrder } from './queue.js'
+import { checkWatchdogExpiry, checkLossSignalTiming } from './lateness.js'
+import { checkFinalRound, checkRegrant, checkWaiting } from './liveness.js'
+import { checkOverlap, checkRevival, checkServerState, checkStolenLeases } from './ownership.js'
+import { checkFairOrder } from './queue.js'
 import { checkStarvation } from './starvation.js'
-import type { Story } from './story.js'
-import { boundedOf, seenOf, type Kind } from './things.js'
-import { checkCounts, checkExits, checkGhosts, checkRemains } from './tidiness.js'
+import type { History } from './story.js'
+import { starvationBoundedLocks, pollableLocks, type LockKind } from './things.js'
+import { checkHoldCounts, checkExits, checkOrphanedOwners, checkRemainingKeys } from './tidiness.js'
 
 /** The minimum number of operations for each workload. A run with fewer proves nothing. */
-const LEAST_SECTIONS = 20
+const MIN_SECTIONS = 20
 /** How much of the history is printed around a finding. */
 const BEFORE_MS = 1_500
 const AFTER_MS = 100
-const SHOWN_MOVES = 40
+const MAX_EXCERPT_LOCK_EVENTS = 40
 
 /** The checks that are valid on an incomplete history. */
-const AT_ANY_TIME: Readonly<Partial<Record<Check, (story: Story) => Finding[]>>> = {
+const PARTIAL_HISTORY_CHECKS: Readonly<Partial<Record<Check, (history: History) => Finding[]>>> = {
   overlap: checkOverlap,
-  server: checkServer,
+  server: checkServerState,
   confirmed: checkConfirmations,
-  theft: checkTheft,
+  theft: checkStolenLeases,
   revival: checkRevival,
   canary: checkCanary,
   update: checkUpdates,
   token: checkTokens,
   fence: checkFence,
-  order: checkOrder,
+  order: checkFairOrder,
   starvation: checkStarvation,
-  latch: (story) => [...checkLatches(story), ...checkGates(story)],
-  bare: (story) => [...checkBarePermits(story), ...checkShared(story)],
+  latch: (history) => [...checkLatches(history), ...checkSharedLatches(history)],
+  bare: (history) => [...checkUnleasedPermits(history), ...checkSharedSemaphores(history)],
   wakeup: checkHandOvers,
-  kept: checkKept,
+  kept: checkWatchdogExpiry,
   regrant: checkRegrant,
-  ghost: checkGhosts,
-  count: checkCounts,
+  ghost: checkOrphanedOwners,
+  count: checkHoldCounts,
 }
 
-const AT_THE_END: Readonly<Record<Check, (story: Story) => Finding[]>> = {
+const ALL_CHECKS: Readonly<Record<Check, (history: History) => Finding[]>> = {
   overlap: checkOverlap,
-  server: checkServer,
+  server: checkServerState,
   confirmed: checkConfirmations,
-  theft: checkTheft,
+  theft: checkStolenLeases,
   revival: checkRevival,
   canary: checkCanary,
   update: checkUpdates,
   token: checkTokens,
   fence: checkFence,
-  order: checkOrder,
+  order: checkFairOrder,
   starvation: checkStarvation,
-  latch: (story) => [...checkLatches(story), ...checkGates(story)],
-  bare: (story) => [...checkBarePermits(story), ...checkShared(story)],
+  latch: (history) => [...checkLatches(history), ...checkSharedLatches(history)],
+  bare: (history) => [...checkUnleasedPermits(history), ...checkSharedSemaphores(history)],
   wakeup: checkHandOvers,
-  lateness: checkLateness,
-  kept: checkKept,
+  lateness: checkLossSignalTiming,
+  kept: checkWatchdogExpiry,
   regrant: checkRegrant,
   waiting: checkWaiting,
-  final: checkFinal,
-  ghost: checkGhosts,
-  count: checkCounts,
+  final: checkFinalRound,
+  ghost: checkOrphanedOwners,
+  count: checkHoldCounts,
   exit: checkExits,
-  remains: checkRemains,
+  remains: checkRemainingKeys,
   coverage: checkCoverage,
 }
 
 /** Returns the findings in a history that is still being recorded. */
-export function judgeSoFar(story: Story): Finding[] {
-  return Object.values(AT_ANY_TIME).flatMap((check) => check(story))
+export function checkPartialHistory(history: History): Finding[] {
+  return Object.values(PARTIAL_HISTORY_CHECKS).flatMap((check) => check(history))
 }
 
 /** Returns the findings in a complete history. */
-export function judge(story: Story): Finding[] {
-  return Object.values(AT_THE_END).flatMap((check) => check(story))
+export function checkHistory(history: History): Finding[] {
+  return Object.values(ALL_CHECKS).flatMap((check) => check(history))
 }
 
 /** Returns the checks that do not apply to a run with this configuration. */
-export function inapplicable({ locks, acks, bare = true, counts = true }: Terms): Check[] {
-  const has = (kind: Kind): boolean => locks.some((lock) => lock.kind === kind)
-  const polled = seenOf(locks).length > 0
+export function inapplicableChecks({ locks, acks, bare = true, counts = true }: RunConfig): Check[] {
+  const has = (kind: LockKind): boolean => locks.some((lock) => lock.kind === kind)
+  const polled = pollableLocks(locks).length > 0
   const applies: Partial<Record<Check, boolean>> = {
     server: polled,
     confirmed: acks !== undefined,
     token: has('fenced'),
     fence: has('fenced'),
     order: has('fair'),
-    starvation: boundedOf(locks).length > 0,
+    starvation: starvationBoundedLocks(locks).length > 0,
     bare,
     ghost: polled,
     count: polled && counts,
@@ -102,19 +102,29 @@ export function inapplicable({ locks, acks, bare = true, counts = true }: Terms)
 }
 
 /** Reports workloads that ran too rarely for the other checks to be meaningful. */
-export function checkCoverage(story: Story): Finding[] {
+export function checkCoverage(history: History): Finding[] {
   const tooFew = (count: number, what: string, lock?: string): Finding[] =>
-    count < LEAST_SECTIONS
-      ? [{ check: 'coverage', lock, at: story.end, calls: [], what: `${what} only ${String(count)} times` }]
+    count < MIN_SECTIONS
+      ? [
+          {
+            check: 'coverage',
+            lock,
+            at: history.end,
+            calls: [],
+            message: `${what} only ${String(count)} times`,
+          },
+        ]
       : []
-  const { bare = true } = story.terms
+  const { bare = true } = history.config
   return [
-    ...story.terms.locks.flatMap(({ name }) => tooFew(story.of(name).length, 'the lock was held', name)),
-    ...tooFew(story.latches.length, 'a latch was counted down'),
-    ...(bare ? tooFew(story.semaphores.length, 'an unleased semaphore completed a round') : []),
-    ...tooFew(story.handOvers.length, 'a lock was handed over'),
-    ...(bare ? tooFew(sizeOf(story.uses), 'a shared semaphore was used') : []),
-    ...tooFew(sizeOf(story.counted), 'a shared latch was counted down'),
+    ...history.config.locks.flatMap(({ name }) =>
+      tooFew(history.holdsOf(name).length, 'the lock was held', name),
+    ),
+    ...tooFew(history.latches.length, 'a latch was counted down'),
+    ...(bare ? tooFew(history.semaphores.length, 'an unleased semaphore completed a round') : []),
+    ...tooFew(history.handOvers.length, 'a lock was handed over'),
+    ...(bare ? tooFew(sizeOf(history.uses), 'a shared semaphore was used') : []),
+    ...tooFew(sizeOf(history.counted), 'a shared latch was counted down'),
   ]
 }
 
@@ -123,24 +133,35 @@ function sizeOf(lists: ReadonlyMap<string, readonly unknown[]>): number {
 }
 
 /** Fault and process events, which every excerpt includes. */
-const EVENTS: ReadonlySet<Entry['is']> = new Set(['fault', 'heal', 'gone', 'forced', 'wiped', 'rolled-back'])
-const MOVES: ReadonlySet<Entry['is']> = new Set(['granted', 'lost', 'release', 'released', 'seen'])
+const FAULT_EVENTS: ReadonlySet<Entry['is']> = new Set([
+  'fault',
+  'heal',
+  'gone',
+  'forced',
+  'wiped',
+  'rolled-back',
+])
+const LOCK_EVENTS: ReadonlySet<Entry['is']> = new Set(['granted', 'lost', 'release', 'released', 'seen'])
 
 /** Returns the events of a finding's calls and the surrounding events, without repeated snapshots and deadlines. */
-export function excerpt(story: Story, { lock, at, calls }: Finding): Entry[] {
-  const news = story.entries.filter(newsFilter())
-  const own = news.filter((entry) => 'call' in entry && calls.includes(entry.call))
+export function excerpt(history: History, { lock, at, calls }: Finding): Entry[] {
+  const changes = history.entries.filter(changesOnlyFilter())
+  const own = changes.filter((entry) => 'call' in entry && calls.includes(entry.call))
   const from = Math.min(own[0]?.t ?? at, at - BEFORE_MS)
-  const around = news.filter(({ t }) => t >= from && t <= at + AFTER_MS)
-  const moves = around.filter(
-    (entry) => MOVES.has(entry.is) && [lock, undefined].includes(lockOf(story, entry)),
+  const enclosing = changes.filter(({ t }) => t >= from && t <= at + AFTER_MS)
+  const moves = enclosing.filter(
+    (entry) => LOCK_EVENTS.has(entry.is) && [lock, undefined].includes(lockOf(history, entry)),
   )
-  const shown = new Set([...own, ...around.filter(({ is }) => EVENTS.has(is)), ...moves.slice(-SHOWN_MOVES)])
-  return news.filter((entry) => shown.has(entry))
+  const shown = new Set([
+    ...own,
+    ...enclosing.filter(({ is }) => FAULT_EVENTS.has(is)),
+    ...moves.slice(-MAX_EXCERPT_LOCK_EVENTS),
+  ])
+  return changes.filter((entry) => shown.has(entry))
 }
 
 /** Returns a filter that drops snapshots and deadlines that have not changed since the previous one. */
-function newsFilter(): (entry: Entry) => boolean {
+function changesOnlyFilter(): (entry: Entry) => boolean {
   const shown = new Map<string, string>()
   const deadlines = new Map<string, number>()
   return (entry) => {
@@ -167,7 +188,7 @@ function fieldsOf({
   return [...holders.map(({ field }) => field), ...queue].join(' ')
 }
 
-function lockOf(story: Story, entry: Entry): string | undefined {
+function lockOf(history: History, entry: Entry): string | undefined {
   if ('lock' in entry) return entry.lock
-  return 'call' in entry ? story.attempts.get(entry.call)?.lock : undefined
+  return 'call' in entry ? history.attempts.get(entry.call)?.lock : undefined
 }

@@ -3,7 +3,7 @@
  * worker's connections.
  */
 import type { Finding } from './findings.js'
-import type { Answer, Count, Hold, Story } from './story.js'
+import type { WaitReply, ReplicaCount, Hold, History } from './story.js'
 
 /**
  * The replication status of a grant. A number is how many replicas acknowledged it, when that satisfies `acks`.
@@ -13,29 +13,29 @@ import type { Answer, Count, Hold, Story } from './story.js'
 export type Confirmation = number | 'alone' | 'short'
 
 /** A worker caches a replica count for one second, and the reply that carries the count may take up to three. */
-const BELIEVED_MS = 4_000
+const REPLICA_COUNT_VALID_MS = 4_000
 
-export function confirmationOf(story: Story, hold: Hold): Confirmation {
-  if (story.terms.acks === undefined) return 'alone'
-  const answer = answerTo(story, hold)
-  const least = leastFor(story, hold)
-  if (answer === undefined) return least === 0 ? 'alone' : 'short'
+export function confirmationOf(history: History, hold: Hold): Confirmation {
+  if (history.config.acks === undefined) return 'alone'
+  const reply = waitReplyFor(history, hold)
+  const required = requiredAcks(history, hold)
+  if (reply === undefined) return required === 0 ? 'alone' : 'short'
   // Several calls share one WAIT, which requests the highest count that any of them needs.
-  const { acks = 0 } = answer
-  if (acks >= Math.max(1, least)) return acks
+  const { acks = 0 } = reply
+  if (acks >= Math.max(1, required)) return acks
   // The library retries under the same owner once it learns that there is no replica to wait for.
-  return least === 0 && knowsOfNone(story, hold) ? 'alone' : 'short'
+  return required === 0 && sawNoReplicas(history, hold) ? 'alone' : 'short'
 }
 
 /** Whether the latest reply of at least one primary reported no replica in sync. */
-function knowsOfNone(story: Story, hold: Hold): boolean {
-  const last = new Map(countsOf(story, hold).map(({ way, inStep }) => [way, inStep]))
+function sawNoReplicas(history: History, hold: Hold): boolean {
+  const last = new Map(countsOf(history, hold).map(({ way, inStep }) => [way, inStep]))
   return [...last.values()].includes(0)
 }
 
 /** Returns the last WAIT reply for the hold's owner or first permit that arrived before the grant. */
-function answerTo({ answers }: Story, { owner, fields, grantedAt }: Hold): Answer | undefined {
-  const all = answers.get(owner) ?? answers.get(fields[0] ?? '')
+function waitReplyFor({ waitReplies }: History, { owner, fields, grantedAt }: Hold): WaitReply | undefined {
+  const all = waitReplies.get(owner) ?? waitReplies.get(fields[0] ?? '')
   return all?.filter(({ at }) => at <= grantedAt).at(-1)
 }
 
@@ -43,41 +43,41 @@ function answerTo({ answers }: Story, { owner, fields, grantedAt }: Hold): Answe
  * Returns the acknowledgements that the grant needed, using the lowest replica count that the worker may have
  * cached.
  */
-function leastFor(story: Story, hold: Hold): number {
-  const { acks } = story.terms
+function requiredAcks(history: History, hold: Hold): number {
+  const { acks } = history.config
   if (typeof acks === 'number') return acks
-  const told = countsOf(story, hold)
-  const recent = told.filter(({ at }) => at >= hold.attempt.invokedAt - BELIEVED_MS)
+  const counts = countsOf(history, hold)
+  const recent = counts.filter(({ at }) => at >= hold.attempt.invokedAt - REPLICA_COUNT_VALID_MS)
   // If the primary has not replied recently, its last count still applies.
-  const least = Math.min(...(recent.length > 0 ? recent : told.slice(-1)).map(({ inStep }) => inStep))
-  return acks === 'any' ? Math.min(1, least) : least
+  const required = Math.min(...(recent.length > 0 ? recent : counts.slice(-1)).map(({ inStep }) => inStep))
+  return acks === 'any' ? Math.min(1, required) : required
 }
 
-function countsOf({ counts }: Story, { process, grantedAt }: Hold): Count[] {
-  return (counts.get(process.split('.')[0] ?? '') ?? []).filter(({ at }) => at <= grantedAt)
+function countsOf({ replicaCounts }: History, { process, grantedAt }: Hold): ReplicaCount[] {
+  return (replicaCounts.get(process.split('.')[0] ?? '') ?? []).filter(({ at }) => at <= grantedAt)
 }
 
 /**
  * Reports grants with too few acknowledgements. Re-entries and local hand-overs rely on the owner's first
  * grant.
  */
-export function checkConfirmations(story: Story): Finding[] {
-  const known = new Set<Hold['tenure']>()
-  return story.holds.flatMap((hold) => {
-    const isFirst = !known.has(hold.tenure) && hold.attempt.parent === undefined
-    known.add(hold.tenure)
-    if (!isFirst || confirmationOf(story, hold) !== 'short') return []
-    const answer = answerTo(story, hold)
-    if (answer === undefined && story.terms.redirects === true) return []
+export function checkConfirmations(history: History): Finding[] {
+  const known = new Set<Hold['ownership']>()
+  return history.holds.flatMap((hold) => {
+    const isFirst = !known.has(hold.ownership) && hold.attempt.parent === undefined
+    known.add(hold.ownership)
+    if (!isFirst || confirmationOf(history, hold) !== 'short') return []
+    const reply = waitReplyFor(history, hold)
+    if (reply === undefined && history.config.redirects === true) return []
     const { call, lock, grantedAt: at } = hold
-    const what = `call ${call} was granted the lock although WAIT ${saidBy(answer)}`
-    return [{ check: 'confirmed' as const, lock, at, what, calls: [call] }]
+    const message = `call ${call} was granted the lock although WAIT ${describeWait(reply)}`
+    return [{ check: 'confirmed' as const, lock, at, message, calls: [call] }]
   })
 }
 
-function saidBy(answer: Answer | undefined): string {
-  if (answer === undefined) return 'was not sent'
-  const { asked, acks } = answer
+function describeWait(reply: WaitReply | undefined): string {
+  if (reply === undefined) return 'was not sent'
+  const { asked, acks } = reply
   return acks === undefined
     ? 'failed with an error'
     : `was acknowledged by ${String(acks)} of ${String(asked)} replicas`

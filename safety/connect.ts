@@ -4,7 +4,7 @@ import { createClient, createCluster, createSentinel } from 'redis'
 import { createPool } from 'mysql2'
 import pg from 'pg'
 import postgres from 'postgres'
-import { GLIDE_TIMEOUT_MS, type ClientName, type Entry } from './messages.js'
+import { GLIDE_TIMEOUT_MS, type ClientName, type Endpoint } from './messages.js'
 
 export interface Connection {
   readonly client: object
@@ -14,20 +14,20 @@ export interface Connection {
 const HOST = '127.0.0.1'
 
 /** An endpoint that is reached through a user-supplied client. */
-export type ClientEntry = Exclude<Entry, { readonly kind: 'address' }>
+export type ClientEndpoint = Exclude<Endpoint, { readonly kind: 'address' }>
 
-type RedisEntry = Exclude<Entry, { readonly kind: 'database' | 'address' }>
+type RedisEndpoint = Exclude<Endpoint, { readonly kind: 'database' | 'address' }>
 
 /** Connects a client. Workers with a SQL client use ioredis for the Redis members of a red lock. */
-export function connect(client: ClientName, entry: ClientEntry): Promise<Connection> {
-  if (entry.kind === 'database') return Promise.resolve(poolOf(client, entry.url))
+export function connect(client: ClientName, endpoint: ClientEndpoint): Promise<Connection> {
+  if (endpoint.kind === 'database') return Promise.resolve(poolOf(client, endpoint.url))
   switch (client) {
     case 'node-redis':
-      return connectNodeRedis(entry)
+      return connectNodeRedis(endpoint)
     case 'valkey-glide':
-      return connectGlide(entry)
+      return connectGlide(endpoint)
     default:
-      return connectIoredis(entry)
+      return connectIoredis(endpoint)
   }
 }
 
@@ -56,8 +56,8 @@ function poolOf(client: ClientName, url: string): Connection {
   }
 }
 
-async function connectIoredis(entry: RedisEntry): Promise<Connection> {
-  const client = ioredis(entry)
+async function connectIoredis(endpoint: RedisEndpoint): Promise<Connection> {
+  const client = ioredis(endpoint)
   let closing = false
   client.on('error', () => undefined)
   // With `failoverDetector`, ioredis may end the connection for good.
@@ -74,18 +74,18 @@ async function connectIoredis(entry: RedisEntry): Promise<Connection> {
   }
 }
 
-function ioredis(entry: RedisEntry): Redis | Cluster {
+function ioredis(endpoint: RedisEndpoint): Redis | Cluster {
   // By default ioredis waits for a loading server's own estimate, which can be many seconds too long.
   const loading = { maxLoadingRetryTime: 100 }
   const usual = { retryStrategy: reconnectAfter, lazyConnect: true, ...loading }
-  switch (entry.kind) {
+  switch (endpoint.kind) {
     case 'server':
-      return new Redis({ port: entry.port, host: HOST, ...usual })
+      return new Redis({ port: endpoint.port, host: HOST, ...usual })
     case 'sentinel':
       // Without `failoverDetector`, ioredis stays on a replaced primary. Without `sentinelReconnectStrategy`,
       // the detector stops receiving events after the Sentinels restart.
       return new Redis({
-        ...{ sentinels: addresses(entry.ports), name: entry.name, natMap: entry.map, ...usual },
+        ...{ sentinels: addresses(endpoint.ports), name: endpoint.name, natMap: endpoint.map, ...usual },
         ...{
           failoverDetector: true,
           sentinelRetryStrategy: reconnectAfter,
@@ -93,15 +93,15 @@ function ioredis(entry: RedisEntry): Redis | Cluster {
         },
       })
     case 'cluster':
-      return new Cluster(addresses(entry.ports), {
-        ...{ lazyConnect: true, clusterRetryStrategy: reconnectAfter, natMap: entry.map },
+      return new Cluster(addresses(endpoint.ports), {
+        ...{ lazyConnect: true, clusterRetryStrategy: reconnectAfter, natMap: endpoint.map },
         redisOptions: loading,
       })
   }
 }
 
-async function connectNodeRedis(entry: RedisEntry): Promise<Connection> {
-  const client = nodeRedis(entry)
+async function connectNodeRedis(endpoint: RedisEndpoint): Promise<Connection> {
+  const client = nodeRedis(endpoint)
   client.on('error', () => undefined)
   await client.connect()
   return {
@@ -112,31 +112,31 @@ async function connectNodeRedis(entry: RedisEntry): Promise<Connection> {
   }
 }
 
-function nodeRedis(entry: RedisEntry) {
+function nodeRedis(endpoint: RedisEndpoint) {
   const socket = { reconnectStrategy: reconnectAfter }
-  switch (entry.kind) {
+  switch (endpoint.kind) {
     case 'server':
-      return createClient({ socket: { host: HOST, port: entry.port, ...socket } })
+      return createClient({ socket: { host: HOST, port: endpoint.port, ...socket } })
     case 'sentinel':
       return createSentinel({
-        ...{ name: entry.name, sentinelRootNodes: addresses(entry.ports) },
-        ...{ nodeClientOptions: { socket }, nodeAddressMap: entry.map },
+        ...{ name: endpoint.name, sentinelRootNodes: addresses(endpoint.ports) },
+        ...{ nodeClientOptions: { socket }, nodeAddressMap: endpoint.map },
       })
     case 'cluster': {
-      const rootNodes = addresses(entry.ports).map((address) => ({ socket: address }))
-      return createCluster({ rootNodes, defaults: { socket }, nodeAddressMap: entry.map })
+      const rootNodes = addresses(endpoint.ports).map((address) => ({ socket: address }))
+      return createCluster({ rootNodes, defaults: { socket }, nodeAddressMap: endpoint.map })
     }
   }
 }
 
 /** valkey-glide has no address map, so with Sentinels or a cluster it would bypass the proxies. */
-async function connectGlide(entry: RedisEntry): Promise<Connection> {
-  if (entry.kind !== 'server')
+async function connectGlide(endpoint: RedisEndpoint): Promise<Connection> {
+  if (endpoint.kind !== 'server')
     throw new Error('valkey-glide cannot be routed through the proxies in this topology')
   // Imported lazily because its native library is large.
   const { GlideClient } = await import('../test/support/glide.js')
   const client = await GlideClient.createClient({
-    addresses: addresses([entry.port]),
+    addresses: addresses([endpoint.port]),
     requestTimeout: GLIDE_TIMEOUT_MS,
   })
   return {

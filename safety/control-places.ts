@@ -7,16 +7,16 @@ import { ignoreCodes } from '../src/stores/zookeeper/znodes/errors.js'
 import { ZnodeSession } from '../src/stores/zookeeper/znodes/session.js'
 import { ask } from '../test/support/zookeeper/server.js'
 import { openAt } from '../test/support/zookeeper/session.js'
-import type { View } from './control.js'
+import type { LockState } from './control.js'
 import type { Holder, RemainingKey } from './history.js'
-import { insisting } from './insisting.js'
-import type { Overseer } from './shape.js'
-import type { Thing } from './things.js'
+import { retryFor } from './insisting.js'
+import type { AdminClient } from './shape.js'
+import type { LockSpec } from './things.js'
 
-const insist = insisting(20_000)
+const retry = retryFor(20_000)
 const SESSION_MS = 30_000
 /** Queue nodes have no TTL. */
-const FOREVER_MS = -1
+const NO_TTL = -1
 
 interface Server {
   readonly port: number
@@ -24,10 +24,10 @@ interface Server {
 
 interface Opened {
   readonly session: Session
-  readonly line: ZnodeSession
+  readonly znodes: ZnodeSession
 }
 
-export class PlacesControl implements Overseer {
+export class ZookeeperAdmin implements AdminClient {
   readonly #url: string
   readonly #servers: readonly Server[]
   #opened: Promise<Opened> | undefined
@@ -39,7 +39,7 @@ export class PlacesControl implements Overseer {
 
   async version(): Promise<string> {
     const [server] = this.#servers
-    return insist(async () => {
+    return retry(async () => {
       const reply = await ask(server?.port ?? 0, 'envi')
       const version = /^zookeeper\.version=([\d.]+)/m.exec(reply)?.[1]
       if (version === undefined) throw new Error(`ZooKeeper reports no version: ${reply}`)
@@ -48,61 +48,60 @@ export class PlacesControl implements Overseer {
   }
 
   /** Does nothing: a session is opened on demand. */
-  revive(): Promise<void> {
+  dropStaleConnection(): Promise<void> {
     return Promise.resolve()
   }
 
-  async look(thing: Thing): Promise<View> {
+  async snapshot(spec: LockSpec): Promise<LockState> {
     // A resumed leader answers reads and `sync` until it learns of its successor, but cannot commit this
     // transaction.
     const { session } = await this.#open()
     await ignoreCodes('NoNode', session.multi([{ op: 'check', path: '/' }]))
-    const { holding, waiting } = await this.#find(thing)
-    const queue = thing.kind === 'fair' ? await this.#fieldsOf(waiting) : []
-    const fields = thing.kind === 'permits' ? holding.map(({ id }) => id) : await this.#fieldsOf(holding)
+    const { holding, waiting } = await this.#find(spec)
+    const queue = spec.kind === 'fair' ? await this.#fieldsOf(waiting) : []
+    const fields = spec.kind === 'permits' ? holding.map(({ id }) => id) : await this.#fieldsOf(holding)
     return { holders: fields.map((field): Holder => ({ field, count: 1 })), queue }
   }
 
-  takeAway(thing: Thing): Promise<readonly string[]> {
+  forceRelease(spec: LockSpec): Promise<readonly string[]> {
     // An attempt without a reply may have succeeded, so collect the holders of all attempts.
     const fields = new Set<string>()
-    return insist(async () => {
-      const { holders } = await this.look(thing)
+    return retry(async () => {
+      const { holders } = await this.snapshot(spec)
       for (const { field } of holders) fields.add(field)
-      const { line } = await this.#open()
-      const { holding } = await this.#find(thing)
-      for (const place of holding) {
-        const [field] = thing.kind === 'permits' ? [place.id] : await this.#fieldsOf([place])
+      const { znodes } = await this.#open()
+      const { holding } = await this.#find(spec)
+      for (const node of holding) {
+        const [field] = spec.kind === 'permits' ? [node.id] : await this.#fieldsOf([node])
         // Keep the nodes of holders that arrived after the snapshot.
-        if (field !== undefined && fields.has(field)) await line.deleteNode(place)
+        if (field !== undefined && fields.has(field)) await znodes.deleteNode(node)
       }
       return [...fields]
     })
   }
 
   /** Does nothing: on ZooKeeper the proxies cut connections. */
-  killLinks(): Promise<void> {
+  killConnections(): Promise<void> {
     return Promise.resolve()
   }
 
   /** Lists the remaining znodes as if they were Redis keys, so that one leftover check serves all stores. */
   async keys(): Promise<RemainingKey[]> {
-    return insist(async () => {
-      const { line } = await this.#open()
-      const names = (await line.listNames()).filter((name) => !name.startsWith('~'))
+    return retry(async () => {
+      const { znodes } = await this.#open()
+      const names = (await znodes.listNames()).filter((name) => !name.startsWith('~'))
       const found: RemainingKey[] = []
       for (const name of names) {
-        const { nodes: places } = await line.listQueue(name, true)
-        for (const { path } of places) found.push({ key: path.slice(1), ttlMs: FOREVER_MS })
-        for (const { id } of await line.permits.list(name))
-          found.push({ key: `permit ${id} of ${name}`, ttlMs: FOREVER_MS })
+        const { nodes } = await znodes.listQueue(name, true)
+        for (const { path } of nodes) found.push({ key: path.slice(1), ttlMs: NO_TTL })
+        for (const { id } of await znodes.permits.list(name))
+          found.push({ key: `permit ${id} of ${name}`, ttlMs: NO_TTL })
         for (const kind of ['latch', 'permits'] as const) {
           const { value } = decodeCounter({
-            ...(await line.counters.read(name, kind)),
+            ...(await znodes.counters.read(name, kind)),
             hasUnrelatedData: false,
           })
-          if (value?.kind === 'count')
-            found.push({ key: name, ttlMs: FOREVER_MS, value: String(value.count) })
+          if (value?.kind === 'count') found.push({ key: name, ttlMs: NO_TTL, value: String(value.count) })
         }
       }
       return found
@@ -116,7 +115,7 @@ export class PlacesControl implements Overseer {
 
   async close(): Promise<void> {
     const opened = await this.#opened?.catch(() => undefined)
-    await opened?.line.close()
+    await opened?.znodes.close()
   }
 
   /**
@@ -127,22 +126,22 @@ export class PlacesControl implements Overseer {
     kind,
     name,
     permits,
-  }: Thing): Promise<{ readonly holding: readonly QueueNode[]; readonly waiting: readonly QueueNode[] }> {
-    const { line } = await this.#open()
+  }: LockSpec): Promise<{ readonly holding: readonly QueueNode[]; readonly waiting: readonly QueueNode[] }> {
+    const { znodes } = await this.#open()
     if (kind === 'permits') {
-      const all = [...(await line.permits.list(name))].sort((a, b) => (a.sequence - b.sequence) | 0)
+      const all = [...(await znodes.permits.list(name))].sort((a, b) => (a.sequence - b.sequence) | 0)
       return { holding: all.slice(0, permits), waiting: all.slice(permits) }
     }
-    return holdersAndWaiters((await line.listQueue(name, true)).nodes)
+    return holdersAndWaiters((await znodes.listQueue(name, true)).nodes)
   }
 
   /** Returns the nodes' owners as holder fields, skipping nodes that have been deleted since they were listed. */
-  async #fieldsOf(places: readonly QueueNode[]): Promise<readonly string[]> {
-    const { line } = await this.#open()
-    const owners = await Promise.all(places.map((place) => line.readOwner(place)))
+  async #fieldsOf(nodes: readonly QueueNode[]): Promise<readonly string[]> {
+    const { znodes } = await this.#open()
+    const owners = await Promise.all(nodes.map((node) => znodes.readOwner(node)))
     return owners.flatMap((owner, i) => {
       if (owner === undefined) return []
-      return places[i]?.kind === 'write' ? `${owner}:write` : owner
+      return nodes[i]?.kind === 'write' ? `${owner}:write` : owner
     })
   }
 
@@ -151,7 +150,7 @@ export class PlacesControl implements Overseer {
     if (opened !== undefined && opened.session.state !== 'ended') return opened
     this.#opened = openAt(this.#url, { timeoutMs: SESSION_MS }).then((session) => ({
       session,
-      line: new ZnodeSession(session, ''),
+      znodes: new ZnodeSession(session, ''),
     }))
     return this.#opened
   }

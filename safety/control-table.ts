@@ -17,18 +17,18 @@ import {
 import { postgresDialect } from '../src/stores/sql/dialects/postgres.js'
 import { Table } from '../src/stores/sql/table.js'
 import { writeRow } from '../test/support/databases/write-row.js'
-import type { View } from './control.js'
+import type { LockState } from './control.js'
 import type { Holder, RemainingKey } from './history.js'
-import { insisting } from './insisting.js'
-import type { LinkType, Overseer } from './shape.js'
-import type { Thing } from './things.js'
+import { retryFor } from './insisting.js'
+import type { ConnectionType, AdminClient } from './shape.js'
+import type { LockSpec } from './things.js'
 
-const insist = insisting(10_000)
-const LOOK_WITHIN_MS = 1_000
+const retry = retryFor(10_000)
+const SNAPSHOT_TIMEOUT_MS = 1_000
 const ALL_NAMES = 'SELECT name FROM holdfast_locks'
 
 /** SQL that ends all other connections of one type. Listening connections run nothing but LISTEN and UNLISTEN. */
-const LINKS = {
+const KILL_CONNECTIONS_SQL = {
   postgres: {
     normal: `SELECT pg_terminate_backend(pid) FROM pg_stat_activity
       WHERE backend_type = 'client backend' AND pid <> pg_backend_pid() AND query !~ 'LISTEN'`,
@@ -43,14 +43,14 @@ const LINKS = {
 } as const
 
 /** The decoded state of a lock's row at the database time `nowMs`. */
-interface Found {
+interface LockRow {
   readonly state: KeyState
   readonly reservation: KeyState['reservation']
   readonly version: number | undefined
   readonly nowMs: number
 }
 
-export class TableControl implements Overseer {
+export class SqlAdmin implements AdminClient {
   readonly #connections: Connections
   readonly #dialect: Dialect
   readonly #kind: SqlDriver['dialect']
@@ -60,7 +60,7 @@ export class TableControl implements Overseer {
     this.#kind = driver.dialect
     this.#connections = new Connections(driver, {
       maxConnections: 1,
-      timeoutMs: LOOK_WITHIN_MS,
+      timeoutMs: SNAPSHOT_TIMEOUT_MS,
       clock: systemClock,
     })
     this.#dialect =
@@ -74,27 +74,27 @@ export class TableControl implements Overseer {
 
   async version(): Promise<string> {
     const text = this.#kind === 'postgres' ? `SELECT split_part(version(), ' (', 1)` : 'SELECT VERSION()'
-    const { rows } = await insist(() => this.#connections.run({ text, values: [] }))
-    const told = String(rows[0]?.[0])
-    if (this.#kind === 'postgres') return told
-    return told.includes('MariaDB') ? `MariaDB ${told.split('-')[0] ?? ''}` : `MySQL ${told}`
+    const { rows } = await retry(() => this.#connections.run({ text, values: [] }))
+    const version = String(rows[0]?.[0])
+    if (this.#kind === 'postgres') return version
+    return version.includes('MariaDB') ? `MariaDB ${version.split('-')[0] ?? ''}` : `MySQL ${version}`
   }
 
   /** Does nothing: a connection is opened on demand. */
-  revive(): Promise<void> {
+  dropStaleConnection(): Promise<void> {
     return Promise.resolve()
   }
 
-  async look(thing: Thing): Promise<View> {
-    const { state, nowMs } = await this.#find(thing.name)
+  async snapshot(spec: LockSpec): Promise<LockState> {
+    const { state, nowMs } = await this.#find(spec.name)
     return { holders: holdersIn(state, nowMs), queue: state.fair?.owners ?? [] }
   }
 
   /** Removes the holders from the row and returns permits to the semaphore. Queues, tokens and tombstones stay. */
-  takeAway({ name }: Thing): Promise<readonly string[]> {
+  forceRelease({ name }: LockSpec): Promise<readonly string[]> {
     // A write without a reply may have succeeded, so collect the holders of all attempts.
     const fields = new Set<string>()
-    return insist(async () => {
+    return retry(async () => {
       for (;;) {
         const { state, version, nowMs } = await this.#find(name)
         for (const { field } of holdersIn(state, nowMs)) fields.add(field)
@@ -103,17 +103,17 @@ export class TableControl implements Overseer {
           id: rowIdOf(name),
           name: escapeName(name),
           version: newVersion(),
-          ...encode(robbed(state)),
+          ...encode(withoutHolders(state)),
         }
         if (await writeRow(this.#table, row, version)) return [...fields]
       }
     })
   }
 
-  async killLinks(type: LinkType): Promise<void> {
-    const text = LINKS[this.#kind][type]
+  async killConnections(type: ConnectionType): Promise<void> {
+    const text = KILL_CONNECTIONS_SQL[this.#kind][type]
     if (text === undefined) return
-    const { rows } = await insist(() => this.#connections.run({ text, values: [] }))
+    const { rows } = await retry(() => this.#connections.run({ text, values: [] }))
     if (this.#kind === 'postgres') return
     for (const [kill] of rows)
       // The connection may have closed in the meantime.
@@ -124,14 +124,14 @@ export class TableControl implements Overseer {
    * Lists the unexpired parts of all rows under their Redis key names, so that one leftover check serves all
    * stores.
    */
-  async keys(locks: readonly Thing[]): Promise<RemainingKey[]> {
+  async keys(locks: readonly LockSpec[]): Promise<RemainingKey[]> {
     const kinds = new Map(locks.map(({ name, kind }) => [name, kind]))
     // The library's own listing leaves out rows that nobody holds, and those can have leftovers too.
-    const { rows } = await insist(() => this.#connections.run({ text: ALL_NAMES, values: [] }))
+    const { rows } = await retry(() => this.#connections.run({ text: ALL_NAMES, values: [] }))
     const found: RemainingKey[] = []
     for (const shown of new Set(rows.map(([name]) => String(name)))) {
       const name = unescapeName(shown) ?? shown
-      const row = await insist(() => this.#find(name))
+      const row = await retry(() => this.#find(name))
       found.push(...keysOf(name, { ...row, isMutex: kinds.get(name) === 'mutex' }))
     }
     return found
@@ -147,7 +147,7 @@ export class TableControl implements Overseer {
     this.#connections.reopen()
   }
 
-  async #find(name: string): Promise<Found> {
+  async #find(name: string): Promise<LockRow> {
     const id = rowIdOf(name)
     const { nowMs, rows } = await this.#run(this.#dialect.read([id, reservationIdOf(id)]))
     const stateOf = (row: RowId): KeyState =>
@@ -180,7 +180,7 @@ function holdersIn({ value, permits, holds }: KeyState, nowMs: number): Holder[]
   }
 }
 
-function robbed(state: KeyState): KeyState {
+function withoutHolders(state: KeyState): KeyState {
   const { value, permits } = state
   if (value?.kind !== 'count') return withoutValue(state)
   return { ...state, value: { ...value, count: value.count + (permits?.size ?? 0) }, permits: new Map() }
@@ -188,7 +188,7 @@ function robbed(state: KeyState): KeyState {
 
 function keysOf(
   name: string,
-  { state, reservation, nowMs, isMutex }: Found & { readonly isMutex: boolean },
+  { state, reservation, nowMs, isMutex }: LockRow & { readonly isMutex: boolean },
 ): RemainingKey[] {
   const { value, tombstones, token, holds, fair, round, permits } = state
   const ttlUntil = (endMs: number): number => Math.ceil(endMs - nowMs)

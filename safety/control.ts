@@ -4,11 +4,11 @@ import { Link } from '../test/support/link.js'
 import type { Value } from '../test/support/resp.js'
 import type { Holder, RemainingKey } from './history.js'
 import { now } from './journal.js'
-import type { LinkType, Overseer } from './shape.js'
-import type { Thing } from './things.js'
+import type { ConnectionType, AdminClient } from './shape.js'
+import type { LockSpec } from './things.js'
 
 /** A Lua function that returns the unexpired permit IDs, both hex-encoded and raw. */
-const IDS = `
+const PERMIT_IDS_LUA = `
 local function ids()
   local time = redis.call('time')
   local now = time[1] * 1000 + math.floor(time[2] / 1000)
@@ -21,7 +21,7 @@ local function ids()
 end`
 
 /** A script that removes a lock of any kind, or returns a semaphore's permits, and replies with the holders. */
-const TAKE_AWAY = `${IDS}
+const FORCE_RELEASE_SCRIPT = `${PERMIT_IDS_LUA}
 local kind = redis.call('type', KEYS[1]).ok
 local fields = {}
 if ARGV[1] == 'permits' then
@@ -40,7 +40,7 @@ return fields`
  * A script that replies with field and count pairs, then for a fair lock an empty string and the queue. A
  * reader whose first hold has expired gets the count 0.
  */
-export const LOOK = `${IDS}
+export const SNAPSHOT_SCRIPT = `${PERMIT_IDS_LUA}
 local kind = redis.call('type', KEYS[1]).ok
 local told = {}
 if ARGV[1] == 'permits' then
@@ -60,7 +60,7 @@ if ARGV[1] == 'fair' then
 end
 return told`
 
-const LIST = `
+const LIST_KEYS_SCRIPT = `
 local semaphores, told = {}, {}
 for _, name in ipairs(ARGV) do semaphores[name] = true end
 for _, key in ipairs(redis.call('keys', '*')) do
@@ -69,43 +69,43 @@ for _, key in ipairs(redis.call('keys', '*')) do
 end
 return told`
 
-const INSIST_MS = 10_000
-const AGAIN_MS = 50
+const RETRY_FOR_MS = 10_000
+const RETRY_DELAY_MS = 50
 
 type Command = readonly (string | number)[]
 
 /** The holders and queued waiters of a lock, as stored on the server. */
-export interface View {
+export interface LockState {
   readonly holders: readonly Holder[]
   readonly queue: readonly string[]
 }
 
-export class Control implements Overseer {
+export class RedisAdmin implements AdminClient {
   readonly port: number
-  readonly #limitMs: number | undefined
-  #link: Promise<Link> | undefined
+  readonly #timeoutMs: number | undefined
+  #connection: Promise<Link> | undefined
 
   /** `timeoutMs` limits the wait for each reply. Undefined means no limit. */
-  constructor(port: number, limitMs?: number) {
+  constructor(port: number, timeoutMs?: number) {
     this.port = port
-    this.#limitMs = limitMs
+    this.#timeoutMs = timeoutMs
   }
 
   /** Sends a command. Rejects if the server is down or times out; the next command reconnects. */
   send(...command: Command): Promise<Value> {
-    return this.#ask(command, this.#limitMs)
+    return this.#request(command, this.#timeoutMs)
   }
 
-  async #ask(command: Command, limit: number | undefined): Promise<Value> {
-    const opening = (this.#link ??= Link.open(this.port))
+  async #request(command: Command, timeoutMs: number | undefined): Promise<Value> {
+    const opening = (this.#connection ??= Link.open(this.port))
     let late: NodeJS.Immediate | undefined
     // A reply may have arrived while this process was busy, so let pending I/O run before timing out.
-    const judge = (): void => {
+    const onTimeout = (): void => {
       late = setImmediate(() => {
         this.#drop(opening)
       })
     }
-    const timer = limit === undefined ? undefined : setTimeout(judge, limit)
+    const timer = timeoutMs === undefined ? undefined : setTimeout(onTimeout, timeoutMs)
     try {
       return await (await opening).send(...command)
     } catch (error) {
@@ -121,73 +121,75 @@ export class Control implements Overseer {
    * Retries an idempotent command until it gets a reply. Sentinels close all connections of a server that they
    * demote.
    */
-  insist(...command: Command): Promise<Value> {
-    return this.#persist(command, this.#limitMs)
+  sendWithRetry(...command: Command): Promise<Value> {
+    return this.#retry(command, this.#timeoutMs)
   }
 
-  async #persist(command: Command, limit: number | undefined): Promise<Value> {
-    const endAt = now() + INSIST_MS
+  async #retry(command: Command, timeoutMs: number | undefined): Promise<Value> {
+    const endAt = now() + RETRY_FOR_MS
     for (;;) {
       try {
-        return await this.#ask(command, limit)
+        return await this.#request(command, timeoutMs)
       } catch (error) {
         if (now() >= endAt) {
           const what = `${String(this.port)} did not reply to ${String(command[0])} (${String(error)})`
           throw new Error(`the server on port ${what}`, { cause: error })
         }
-        await sleep(AGAIN_MS)
+        await sleep(RETRY_DELAY_MS)
       }
     }
   }
 
   async version(): Promise<string> {
-    const info = String(await this.insist('INFO', 'server'))
+    const info = String(await this.sendWithRetry('INFO', 'server'))
     const valkey = /^valkey_version:(\S+)/m.exec(info)?.[1]
     return valkey === undefined
       ? `Redis ${/^redis_version:(\S+)/m.exec(info)?.[1] ?? ''}`
       : `Valkey ${valkey}`
   }
 
-  async revive(): Promise<void> {
+  async dropStaleConnection(): Promise<void> {
     await this.send('PING').catch(() => undefined)
   }
 
   async flushScripts(): Promise<void> {
-    await this.revive()
-    await this.insist('SCRIPT', 'FLUSH')
+    await this.dropStaleConnection()
+    await this.sendWithRetry('SCRIPT', 'FLUSH')
   }
 
-  async look(thing: Thing): Promise<View> {
-    return viewOf(await this.send('EVAL', LOOK, ...wordsOf(thing)))
+  async snapshot(spec: LockSpec): Promise<LockState> {
+    return parseSnapshot(await this.send('EVAL', SNAPSHOT_SCRIPT, ...snapshotArgs(spec)))
   }
 
-  async takeAway(thing: Thing): Promise<readonly string[]> {
-    await this.revive()
-    const { holders } = viewOf(await this.insist('EVAL', LOOK, ...wordsOf(thing)))
-    const words = ['EVAL', TAKE_AWAY, ...wordsOf(thing)]
+  async forceRelease(spec: LockSpec): Promise<readonly string[]> {
+    await this.dropStaleConnection()
+    const { holders } = parseSnapshot(
+      await this.sendWithRetry('EVAL', SNAPSHOT_SCRIPT, ...snapshotArgs(spec)),
+    )
+    const words = ['EVAL', FORCE_RELEASE_SCRIPT, ...snapshotArgs(spec)]
     try {
-      return texts(await this.send(...words))
+      return toStrings(await this.send(...words))
     } catch {
       // The script may have run, so also report the holders that were seen before it.
-      return [...holders.map(({ field }) => field), ...texts(await this.insist(...words))]
+      return [...holders.map(({ field }) => field), ...toStrings(await this.sendWithRetry(...words))]
     }
   }
 
-  async killLinks(type: LinkType): Promise<void> {
-    await this.revive()
-    const own = String(await this.insist('CLIENT', 'ID'))
-    const lines = String(await this.insist('CLIENT', 'LIST', 'TYPE', type)).split('\n')
+  async killConnections(type: ConnectionType): Promise<void> {
+    await this.dropStaleConnection()
+    const own = String(await this.sendWithRetry('CLIENT', 'ID'))
+    const lines = String(await this.sendWithRetry('CLIENT', 'LIST', 'TYPE', type)).split('\n')
     for (const line of lines) {
       const id = /\bid=(\d+)/.exec(line)?.[1]
       if (id === undefined || id === own) continue
-      await this.insist('CLIENT', 'KILL', 'ID', id)
+      await this.sendWithRetry('CLIENT', 'KILL', 'ID', id)
     }
   }
 
   /** Lists all keys. There can be tens of thousands, so this uses a longer timeout. */
-  async keys(locks: readonly Thing[]): Promise<RemainingKey[]> {
+  async keys(locks: readonly LockSpec[]): Promise<RemainingKey[]> {
     const semaphores = locks.filter(({ kind }) => kind === 'permits').map(({ name }) => name)
-    const words = texts(await this.#persist(['EVAL', LIST, 0, ...semaphores], INSIST_MS))
+    const words = toStrings(await this.#retry(['EVAL', LIST_KEYS_SCRIPT, 0, ...semaphores], RETRY_FOR_MS))
     return words.flatMap((key, i) =>
       i % 3 === 0 ? [{ key, ttlMs: Number(words[i + 1]), value: words[i + 2] || undefined }] : [],
     )
@@ -195,20 +197,20 @@ export class Control implements Overseer {
 
   /** Lists the subscribed channels, except those of the Sentinels. */
   async channels(): Promise<readonly string[]> {
-    const plain = texts(await this.insist('PUBSUB', 'CHANNELS'))
-    const sharded = texts(await this.insist('PUBSUB', 'SHARDCHANNELS'))
+    const plain = toStrings(await this.sendWithRetry('PUBSUB', 'CHANNELS'))
+    const sharded = toStrings(await this.sendWithRetry('PUBSUB', 'SHARDCHANNELS'))
     return [...plain, ...sharded].filter((channel) => !channel.startsWith('__sentinel__'))
   }
 
   close(): void {
-    if (this.#link !== undefined) this.#drop(this.#link)
+    if (this.#connection !== undefined) this.#drop(this.#connection)
   }
 
   #drop(opening: Promise<Link>): void {
-    if (this.#link === opening) this.#link = undefined
+    if (this.#connection === opening) this.#connection = undefined
     opening.then(
-      (link) => {
-        link.close()
+      (connection) => {
+        connection.close()
       },
       () => undefined,
     )
@@ -216,13 +218,13 @@ export class Control implements Overseer {
 }
 
 /** Returns the admin clients that are connected to Redis servers. */
-export function controlsIn(overseers: readonly Overseer[]): readonly Control[] {
-  return overseers.filter((overseer) => overseer instanceof Control)
+export function redisAdmins(admins: readonly AdminClient[]): readonly RedisAdmin[] {
+  return admins.filter((admin) => admin instanceof RedisAdmin)
 }
 
 /** Parses the reply of `SNAPSHOT_SCRIPT`. */
-export function viewOf(reply: Value): View {
-  const words = texts(reply)
+export function parseSnapshot(reply: Value): LockState {
+  const words = toStrings(reply)
   const end = words.indexOf('')
   const pairs = end < 0 ? words : words.slice(0, end)
   return {
@@ -232,11 +234,11 @@ export function viewOf(reply: Value): View {
 }
 
 /** Returns the key count, keys and arguments for `SNAPSHOT_SCRIPT`. */
-export function wordsOf({ name, kind }: Thing): (string | number)[] {
+export function snapshotArgs({ name, kind }: LockSpec): (string | number)[] {
   return [3, name, `{${name}}:timeout`, `redisson_lock_queue:{${name}}`, kind, `{${name}}`]
 }
 
 /** Converts an array reply to strings. Any other reply gives an empty list. */
-export function texts(value: Value): string[] {
+export function toStrings(value: Value): string[] {
   return Array.isArray(value) ? value.map(String) : []
 }

@@ -1,10 +1,10 @@
 /** Summarises the explained overlaps of a run by cause. */
 import { overlapsOf, totalMs } from './overlaps.js'
 import type { Cause } from './reasons.js'
-import type { Story } from './story.js'
+import type { History } from './story.js'
 
 /** The overlaps that one cause explains. */
-export interface Expectation {
+export interface CauseSummary {
   readonly why: Cause
   readonly overlaps: number
   /** Their total duration. */
@@ -12,9 +12,13 @@ export interface Expectation {
 }
 
 /** The causes that occurred, with or without an overlap. */
-export function expectations(story: Story): Expectation[] {
-  const overlaps = overlapsOf(story)
-  const causes = [...overlaps.flatMap(({ cause }) => cause ?? []), ...story.rollbacks, ...story.returns]
+export function summariseCauses(history: History): CauseSummary[] {
+  const overlaps = overlapsOf(history)
+  const causes = [
+    ...overlaps.flatMap(({ cause }) => cause ?? []),
+    ...history.rollbacks,
+    ...history.undoneReleases,
+  ]
   return [...new Set(causes.map(({ why }) => why))].map((why) => {
     const own = overlaps.filter(({ cause }) => cause?.why === why)
     return { why, overlaps: own.length, ms: totalMs(own) }

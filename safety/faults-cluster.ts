@@ -2,59 +2,65 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { slotOf } from '../src/stores/redis/clients/slot.js'
 import type { Migration } from '../test/support/migration.js'
-import { quickCopies, slowCopies } from './copies.js'
+import { restoreFullSyncSpeed, slowDownFullSync } from './copies.js'
 import { now } from './journal.js'
 import { pauseClients } from './pause.js'
 import { restartWithData } from './restarts.js'
-import { inShape, lastMoment, settling, standAlone, type Scene } from './scene.js'
+import {
+  topologyFault,
+  recordPrimaryFailure,
+  topologyFaultWithRecovery,
+  killIsolatedPrimary,
+  type FaultContext,
+} from './scene.js'
 
 /** How many locks have their slots migrated at once. */
-const TORN = 4
+const HALF_MIGRATED_LOCKS = 4
 /** How long to wait after a failover before killing the new primary. Its replica may not be electable sooner. */
 const ELECTION_MS = 6_000
 
-const killPrimary = inShape('cluster', 'primary killed, restarted later', async (shape, scene) => {
-  const { servers } = shape
-  const slot = someSlot(scene)
+const killPrimary = topologyFault('cluster', 'primary killed, restarted later', async (topology, context) => {
+  const { servers } = topology
+  const slot = randomLockSlot(context)
   const dead = await servers.primaryOf(slot)
-  await sleep((shape.tookOverAt.get(dead) ?? -Infinity) + ELECTION_MS - now())
-  const slots = await shape.slotsOf(dead)
+  await sleep((topology.tookOverAt.get(dead) ?? -Infinity) + ELECTION_MS - now())
+  const slots = await topology.slotsOf(dead)
   await dead.kill()
-  lastMoment(scene, slots)
+  recordPrimaryFailure(context, slots)
   await servers.replaced(slot, dead)
   await dead.start()
   await servers.inStep(slot)
 })
 
-const cutReplica = inShape(
+const cutReplica = topologyFault(
   'cluster',
   'replica cut off, primary killed, the replica takes over',
-  async (shape, scene) => {
-    const { servers } = shape
-    const slot = someSlot(scene)
+  async (topology, context) => {
+    const { servers } = topology
+    const slot = randomLockSlot(context)
     const dead = await servers.primaryOf(slot)
-    await sleep((shape.tookOverAt.get(dead) ?? -Infinity) + ELECTION_MS - now())
+    await sleep((topology.tookOverAt.get(dead) ?? -Infinity) + ELECTION_MS - now())
     await servers.inStep(slot)
-    const isolation = { slots: await shape.slotsOf(dead), from: now(), replication: shape.replication }
-    await servers.loseLatest(slot, () => standAlone(scene, dead, isolation))
+    const isolation = { slots: await topology.slotsOf(dead), from: now(), replication: topology.replication }
+    await servers.loseLatest(slot, () => killIsolatedPrimary(context, dead, isolation))
     await dead.start()
     await servers.inStep(slot)
   },
 )
 
 /** When it resumes, the old primary executes buffered commands before it learns of the failover. */
-const stopPrimary = inShape(
+const stopPrimary = topologyFault(
   'cluster',
   'primary stopped until its replica has taken over',
-  async (shape, scene) => {
-    const { servers } = shape
-    const slot = someSlot(scene)
+  async (topology, context) => {
+    const { servers } = topology
+    const slot = randomLockSlot(context)
     const silent = await servers.primaryOf(slot)
-    await sleep((shape.tookOverAt.get(silent) ?? -Infinity) + ELECTION_MS - now())
+    await sleep((topology.tookOverAt.get(silent) ?? -Infinity) + ELECTION_MS - now())
     await servers.inStep(slot)
-    const slots = await shape.slotsOf(silent)
+    const slots = await topology.slotsOf(silent)
     silent.pause()
-    lastMoment(scene, slots)
+    recordPrimaryFailure(context, slots)
     try {
       await servers.replaced(slot, silent)
     } finally {
@@ -62,34 +68,42 @@ const stopPrimary = inShape(
     }
     const from = now()
     await servers.replaced(slot, silent)
-    scene.tell({ is: 'rolled-back', from, why: 'split', slots })
+    context.record({ is: 'rolled-back', from, why: 'split', slots })
     await servers.inStep(slot)
   },
 )
 
-const handOver = inShape('cluster', 'planned failover (CLUSTER FAILOVER)', async (shape, scene) => {
-  shape.tookOverAt.set(await shape.servers.failover(someSlot(scene)), now())
-})
+const handOver = topologyFault(
+  'cluster',
+  'planned failover (CLUSTER FAILOVER)',
+  async (topology, context) => {
+    topology.tookOverAt.set(await topology.servers.failover(randomLockSlot(context)), now())
+  },
+)
 
 /** Pauses between the stages of the migration, so that the lock is used during each stage. */
-const moveSlot = inShape('cluster', 'slot migrated to another primary', async ({ servers }, scene) => {
-  const slot = someSlot(scene)
-  const migration = await servers.migrate(slot)
-  await sleep(scene.random.between(0, 500))
-  await migration.moveKeys()
-  await sleep(scene.random.between(0, 500))
-  await migration.end()
-  // If a replica that has not learned of the migration took over, no node would own the slot.
-  await servers.replaced(slot, migration.from)
-})
+const moveSlot = topologyFault(
+  'cluster',
+  'slot migrated to another primary',
+  async ({ servers }, context) => {
+    const slot = randomLockSlot(context)
+    const migration = await servers.migrate(slot)
+    await sleep(context.random.between(0, 500))
+    await migration.moveKeys()
+    await sleep(context.random.between(0, 500))
+    await migration.end()
+    // If a replica that has not learned of the migration took over, no node would own the slot.
+    await servers.replaced(slot, migration.from)
+  },
+)
 
 /** Moves only each lock's main key, so that no node has all keys of the lock until the migration ends. */
-const tearSlots = inShape(
+const halfMigrateSlots = topologyFault(
   'cluster',
   'slots half migrated, keys on both nodes',
-  async ({ servers }, scene) => {
-    const { random, things, watchdogMs } = scene
-    const names = random.shuffled(things.map(({ name }) => name)).slice(0, TORN)
+  async ({ servers }, context) => {
+    const { random, specs, watchdogMs } = context
+    const names = random.shuffled(specs.map(({ name }) => name)).slice(0, HALF_MIGRATED_LOCKS)
     const moves = new Map<number, Migration>()
     for (const name of names) {
       const slot = slotOf(name)
@@ -106,7 +120,7 @@ const tearSlots = inShape(
 )
 
 /** A rolling restart: for each shard, restart the replica, fail over to it, then restart the old primary. */
-const restartAll = inShape(
+const rollingRestart = topologyFault(
   'cluster',
   'rolling restart of all servers, with their data',
   async ({ servers, tookOverAt }) => {
@@ -121,24 +135,28 @@ const restartAll = inShape(
 )
 
 /** Each primary has one replica, so grants need no acknowledgement until its full sync has finished. */
-const emptyReplica = settling('cluster', 'replica restarted without its data, then a full sync', {
-  make: async ({ servers }, scene) => {
-    const slot = someSlot(scene)
-    const [replica] = await servers.replicasOf(slot)
-    await slowCopies(await servers.primaryOf(slot))
-    await replica?.kill()
-    await replica?.start()
+const emptyReplica = topologyFaultWithRecovery(
+  'cluster',
+  'replica restarted without its data, then a full sync',
+  {
+    inject: async ({ servers }, context) => {
+      const slot = randomLockSlot(context)
+      const [replica] = await servers.replicasOf(slot)
+      await slowDownFullSync(await servers.primaryOf(slot))
+      await replica?.kill()
+      await replica?.start()
+    },
+    settle: async ({ servers }) => {
+      for (const { from: slot, primary } of await servers.ranges()) {
+        await servers.inStep(slot)
+        await restoreFullSyncSpeed(primary)
+      }
+    },
   },
-  settle: async ({ servers }) => {
-    for (const { from: slot, primary } of await servers.ranges()) {
-      await servers.inStep(slot)
-      await quickCopies(primary)
-    }
-  },
-})
+)
 
-function someSlot({ random, things }: Scene): number {
-  return slotOf(random.pick(things).name)
+function randomLockSlot({ random, specs }: FaultContext): number {
+  return slotOf(random.pick(specs).name)
 }
 
 /** The faults that are specific to Redis Cluster. */
@@ -148,9 +166,9 @@ export const CLUSTER_FAULTS = {
   stopPrimary,
   handOver,
   moveSlot,
-  tearSlots,
+  halfMigrateSlots,
   emptyReplica,
-  restartAll,
+  rollingRestart,
   pauseAll: pauseClients('cluster', 'ALL'),
   pauseWrites: pauseClients('cluster', 'WRITE'),
 } as const

@@ -2,29 +2,29 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { DatabaseServer } from '../test/support/databases/server.js'
 import type { Reply } from '../test/support/proxy.js'
-import { MESSAGES_LOST } from './hand-overs.js'
+import { NOTIFICATIONS_LOST } from './hand-overs.js'
 import { now } from './journal.js'
-import { longSpan, span, type Fault, type Scene } from './scene.js'
-import type { LinkType } from './shape.js'
+import { longFaultDurationMs, faultDurationMs, type Fault, type FaultContext } from './scene.js'
+import type { ConnectionType } from './shape.js'
 
 /**
  * The maximum age of an asynchronous PostgreSQL commit that has not reached the disk: three `wal_writer_delay`
  * periods.
  */
-const UNWRITTEN_MS = 600
+const UNFLUSHED_MS = 600
 
-const stopServer = onServer('server stopped (STOP, CONT)', async (server, scene) => {
+const stopServer = onServer('server stopped (STOP, CONT)', async (server, context) => {
   server.pause()
-  await sleep(span(scene))
+  await sleep(faultDurationMs(context))
   server.resume()
 })
 
 const killServer = onServer(
   'server killed, restarted with its data',
-  async (server, { shape, random, tell }) => {
-    const from = now() - UNWRITTEN_MS
+  async (server, { topology, random, record }) => {
+    const from = now() - UNFLUSHED_MS
     await server.kill()
-    if (shape.name.startsWith('postgres')) tell({ is: 'rolled-back', from, why: 'releases' })
+    if (topology.name.startsWith('postgres')) record({ is: 'rolled-back', from, why: 'releases' })
     await sleep(random.between(0, 800))
     await server.start()
   },
@@ -32,13 +32,16 @@ const killServer = onServer(
 
 const restartServer = onServer('server restarted cleanly', (server) => server.restart())
 
-function onServer(name: string, make: (server: DatabaseServer, scene: Scene) => Promise<void>): Fault {
+function onServer(
+  name: string,
+  inject: (server: DatabaseServer, context: FaultContext) => Promise<void>,
+): Fault {
   return {
     name,
     on: 'all',
-    make: (scene) => {
-      if ('server' in scene.shape && scene.shape.server instanceof DatabaseServer)
-        return make(scene.shape.server, scene)
+    inject: (context) => {
+      if ('server' in context.topology && context.topology.server instanceof DatabaseServer)
+        return inject(context.topology.server, context)
       throw new Error(`fault '${name}' requires a SQL topology`)
     },
   }
@@ -51,68 +54,71 @@ function onServer(name: string, make: (server: DatabaseServer, scene: Scene) => 
 const cutServerSide: Fault = {
   name: 'connections of a worker cut on the server side only',
   on: 'worker',
-  make: async (scene, { links }) => {
-    links.cutServers()
-    await sleep(longSpan(scene))
-    links.cutAll()
+  inject: async (context, { network }) => {
+    network.cutServers()
+    await sleep(longFaultDurationMs(context))
+    network.cutAll()
   },
 }
 
 /** Drops the replies to statements that acquire, renew or release. */
-const lostAnswers = loseAnswers('write applied, connection cut before the reply', /INSERT INTO|UPDATE/)
+const lostWriteReplies = dropRepliesFault(
+  'write applied, connection cut before the reply',
+  /INSERT INTO|UPDATE/,
+)
 
 /** Drops the replies to commits, which multi-row operations use. */
-const lostCommits = loseAnswers('commit applied, connection cut before the reply', /COMMIT/)
+const lostCommits = dropRepliesFault('commit applied, connection cut before the reply', /COMMIT/)
 
 /**
  * Drops the replies to counter updates. The pattern matches the row's `{"c":` prefix, which is sent to MySQL in
  * hex.
  */
-const lostCounts = loseAnswers(
+const lostCounts = dropRepliesFault(
   'permit or latch count applied, connection cut before the reply',
   /(UPDATE|INSERT)[^]*(\{"c":|7b2263223a)/i,
 )
 
-function loseAnswers(name: string, what: RegExp): Fault {
+function dropRepliesFault(name: string, what: RegExp): Fault {
   return {
     name,
     on: 'all',
-    make: async ({ seats, random, watchdogMs }) => {
-      for (const { links } of seats) links.dropReply(what, random.between(1, 3))
+    inject: async ({ workers, random, watchdogMs }) => {
+      for (const { network } of workers) network.dropReply(what, random.between(1, 3))
       await sleep(watchdogMs / 2)
-      await Promise.all(seats.map(({ links }) => links.pass()))
+      await Promise.all(workers.map(({ network }) => network.pass()))
     },
   }
 }
 
 /** Drops PostgreSQL notifications silently, leaving the connections open. */
-const lostMessages: Fault = {
-  name: MESSAGES_LOST,
+const lostNotifications: Fault = {
+  name: NOTIFICATIONS_LOST,
   on: 'all',
-  make: async (scene) => {
-    for (const { links } of scene.seats) links.loseReplies(isMessage)
-    await sleep(longSpan(scene))
-    await Promise.all(scene.seats.map(({ links }) => links.pass()))
+  inject: async (context) => {
+    for (const { network } of context.workers) network.loseReplies(isNotification)
+    await sleep(longFaultDurationMs(context))
+    await Promise.all(context.workers.map(({ network }) => network.pass()))
   },
 }
 
 /** Whether a chunk holds only PostgreSQL NotificationResponse messages: the byte `A`, a length and a payload. */
-function isMessage({ bytes }: Reply): boolean {
+function isNotification({ bytes }: Reply): boolean {
   let at = 0
   while (at + 5 <= bytes.length && bytes[at] === 'A'.charCodeAt(0)) at += 1 + bytes.readInt32BE(at + 1)
   return at > 0 && at === bytes.length
 }
 
 /** Simulates an idle timeout or an administrator who ends sessions. */
-const endedLinks = endLinks('connections closed by the server', 'normal')
-const endedListeners = endLinks('listening connections closed by the server', 'pubsub')
+const closedConnections = closeConnectionsFault('connections closed by the server', 'normal')
+const closedListeners = closeConnectionsFault('listening connections closed by the server', 'pubsub')
 
-function endLinks(name: string, type: LinkType): Fault {
+function closeConnectionsFault(name: string, type: ConnectionType): Fault {
   return {
     name,
     on: 'all',
-    make: async ({ shape }) => {
-      await Promise.all(shape.everybody().map((control) => control.killLinks(type)))
+    inject: async ({ topology }) => {
+      await Promise.all(topology.allAdmins().map((admin) => admin.killConnections(type)))
     },
   }
 }
@@ -123,11 +129,11 @@ export const DATABASE_FAULTS = {
   killServer,
   restartServer,
   cutServerSide,
-  lostAnswers,
+  lostWriteReplies,
   lostCommits,
   lostCounts,
-  endedLinks,
+  closedConnections,
 } as const
 
 /** The faults for PostgreSQL's LISTEN and NOTIFY. */
-export const MESSAGE_FAULTS = { lostMessages, endedListeners } as const
+export const NOTIFICATION_FAULTS = { lostNotifications, closedListeners } as const

@@ -1,54 +1,54 @@
 /** Faults that remove data from running Redis servers. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { controlsIn } from './control.js'
-import { evictSome, flushAll, memberOf, type Losing } from './losses.js'
-import { REMOVALS } from './reasons.js'
-import type { Fault, Scene } from './scene.js'
+import { redisAdmins } from './control.js'
+import { evictSome, flushAll, memberContext, type RemovalContext } from './losses.js'
+import { REMOVAL_FAULT_NAMES } from './reasons.js'
+import type { Fault, FaultContext } from './scene.js'
 
 const flush: Fault = {
-  name: REMOVALS.flush,
+  name: REMOVAL_FAULT_NAMES.flush,
   on: 'all',
-  make: async (scene) => {
-    for (const { port, losing } of await homes(scene)) await flushAll(port, losing)
+  inject: async (context) => {
+    for (const { port, removal } of await lossTargets(context)) await flushAll(port, removal)
   },
 }
 
 const evict: Fault = {
-  name: REMOVALS.evict,
+  name: REMOVAL_FAULT_NAMES.evict,
   on: 'all',
-  make: async (scene) => {
+  inject: async (context) => {
     for (let times = 0; times < 3; times++) {
-      for (const { port, losing } of await homes(scene)) await evictSome(port, losing)
-      await sleep(scene.random.between(50, 400))
+      for (const { port, removal } of await lossTargets(context)) await evictSome(port, removal)
+      await sleep(context.random.between(50, 400))
     }
   },
 }
 
-interface Home {
+interface LossTarget {
   readonly port: number
-  readonly losing: Losing
+  readonly removal: RemovalContext
 }
 
 /**
  * Returns the servers that lose data, each with the locks stored on it. On `masters`, one random server is
  * chosen.
  */
-async function homes(scene: Scene): Promise<readonly Home[]> {
-  const { shape, things, random } = scene
-  const primaries = controlsIn(await shape.primaries())
-  if (shape.name === 'masters') {
+async function lossTargets(context: FaultContext): Promise<readonly LossTarget[]> {
+  const { topology, specs, random } = context
+  const primaries = redisAdmins(await topology.primaries())
+  if (topology.name === 'masters') {
     const { port } = random.pick(primaries)
-    return [{ port, losing: memberOf(scene, port) }]
+    return [{ port, removal: memberContext(context, port) }]
   }
-  const sight = await shape.sight()
-  const found: Home[] = []
-  for (const control of primaries) {
-    const own = things.filter(({ name }) => sight?.controlOf(name) === control)
-    const slots = shape.name === 'cluster' ? await shape.slotsOf(control) : undefined
-    if (own.length > 0) found.push({ port: control.port, losing: { ...scene, things: own, slots } })
+  const routing = await topology.routing()
+  const found: LossTarget[] = []
+  for (const admin of primaries) {
+    const own = specs.filter(({ name }) => routing?.adminFor(name) === admin)
+    const slots = topology.name === 'cluster' ? await topology.slotsOf(admin) : undefined
+    if (own.length > 0) found.push({ port: admin.port, removal: { ...context, specs: own, slots } })
   }
   return found
 }
 
 /** The data-loss faults for all Redis topologies. */
-export const LOSS_FAULTS = { flush, evict } as const satisfies Readonly<Record<string, Fault>>
+export const DATA_LOSS_FAULTS = { flush, evict } as const satisfies Readonly<Record<string, Fault>>

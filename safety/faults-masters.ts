@@ -1,11 +1,17 @@
 /** Faults for the independent servers of a red lock. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { RedisServer } from '../test/support/server.js'
-import { endEmpty, memberOf } from './losses.js'
+import { flushAndKill, memberContext } from './losses.js'
 import { pauseClients } from './pause.js'
-import type { Links } from './links.js'
+import type { WorkerNetwork } from './links.js'
 import { restartWithData } from './restarts.js'
-import { inShape, longSpan, span, type Fault, type Scene } from './scene.js'
+import {
+  topologyFault,
+  longFaultDurationMs,
+  faultDurationMs,
+  type Fault,
+  type FaultContext,
+} from './scene.js'
 
 /**
  * With two servers stopped a majority remains. With three, no grant is possible and holders lose their leases
@@ -14,19 +20,19 @@ import { inShape, longSpan, span, type Fault, type Scene } from './scene.js'
 const stopTwo = stopSome(2, 'two of five servers stopped (STOP, CONT)')
 const stopThree = stopSome(3, 'three of five servers stopped (STOP, CONT)')
 
-const restartTwo = inShape(
+const restartTwo = topologyFault(
   'masters',
   'two of five servers killed, restarted with their data',
-  async ({ servers }, scene) => {
-    const dead = someOf(servers, 2, scene)
+  async ({ servers }, context) => {
+    const dead = someOf(servers, 2, context)
     await Promise.all(dead.map((server) => server.kill()))
-    await sleep(span(scene))
+    await sleep(faultDurationMs(context))
     await Promise.all(dead.map((server) => server.start()))
   },
 )
 
 /** A rolling restart, during which a majority is always available. */
-const restartAll = inShape(
+const rollingRestart = topologyFault(
   'masters',
   'rolling restart of all servers, with their data',
   async ({ servers }, { random }) => {
@@ -41,55 +47,67 @@ const restartAll = inShape(
  * A holder whose minimal majority included this server is no longer exclusive. The remedy is to delay the
  * restart past the longest lease.
  */
-const restartEmpty = inShape(
+const restartEmpty = topologyFault(
   'masters',
   'one of five servers restarted without its data',
-  async ({ servers }, scene) => {
-    const server = scene.random.pick(servers)
-    await endEmpty(server, memberOf(scene, server.port))
-    await sleep(scene.random.between(0, 800))
+  async ({ servers }, context) => {
+    const server = context.random.pick(servers)
+    await flushAndKill(server, memberContext(context, server.port))
+    await sleep(context.random.between(0, 800))
     await server.start()
   },
 )
 
 function stopSome(count: number, name: string): Fault {
-  return inShape('masters', name, async ({ servers }, scene) => {
-    const stopped = someOf(servers, count, scene)
+  return topologyFault('masters', name, async ({ servers }, context) => {
+    const stopped = someOf(servers, count, context)
     for (const server of stopped) server.pause()
-    await sleep(span(scene))
+    await sleep(faultDurationMs(context))
     for (const server of stopped) server.resume()
   })
 }
 
-function someOf(servers: readonly RedisServer[], count: number, { random }: Scene): readonly RedisServer[] {
+function someOf(
+  servers: readonly RedisServer[],
+  count: number,
+  { random }: FaultContext,
+): readonly RedisServer[] {
   return random.shuffled(servers).slice(0, count)
 }
 
 /** The worker must acquire with the remaining three servers. */
-const muteTwo = halfDeaf(
+const blackHoleTwo = partialNetworkFault(
   2,
   'connections of a worker to two of five servers black-holed',
-  async (links, scene) => {
-    links.blackHole()
-    await sleep(longSpan(scene))
-    links.cutAll()
+  async (network, context) => {
+    network.blackHole()
+    await sleep(longFaultDurationMs(context))
+    network.cutAll()
   },
 )
 
 /** The servers vote, but their replies may arrive after the votes have expired. */
-const lateThree = halfDeaf(3, 'votes of three of five servers delayed', async (links, scene) => {
-  links.holdReplies()
-  await sleep(span(scene))
-})
+const lateThree = partialNetworkFault(
+  3,
+  'votes of three of five servers delayed',
+  async (network, context) => {
+    network.holdReplies()
+    await sleep(faultDurationMs(context))
+  },
+)
 
-function halfDeaf(count: number, name: string, make: (links: Links, scene: Scene) => Promise<void>): Fault {
+function partialNetworkFault(
+  count: number,
+  name: string,
+  inject: (network: WorkerNetwork, context: FaultContext) => Promise<void>,
+): Fault {
   return {
     name,
     on: 'worker',
-    make: async (scene, { links }) => {
-      const places = scene.random.shuffled(links.ports.map((_, place) => place)).slice(0, count)
-      const some = links.part(places)
-      await make(some, scene)
+    inject: async (context, { network }) => {
+      const indexes = context.random.shuffled(network.ports.map((_, index) => index)).slice(0, count)
+      const some = network.subset(indexes)
+      await inject(some, context)
       await some.pass()
     },
   }
@@ -97,12 +115,12 @@ function halfDeaf(count: number, name: string, make: (links: Links, scene: Scene
 
 /** The faults that are specific to the `masters` topology. */
 export const MASTERS_FAULTS = {
-  muteTwo,
+  blackHoleTwo,
   lateThree,
   stopTwo,
   stopThree,
   restartTwo,
   restartEmpty,
-  restartAll,
+  rollingRestart,
   pauseAll: pauseClients('masters', 'ALL'),
 } as const

@@ -4,91 +4,117 @@ import { eventually } from '../test/support/eventually.js'
 import { startProxy } from '../test/support/proxy.js'
 import { followedBy, type Replicas } from '../test/support/replicas.js'
 import type { RedisServer } from '../test/support/server.js'
-import { copied, copyAnew } from './copies.js'
+import { waitForFullSync, forceFullSync } from './copies.js'
 import { now } from './journal.js'
 import { restartWithData } from './restarts.js'
-import { inShape, lastMoment, longSpan, settling, span, standAlone, type Scene } from './scene.js'
-import type { ReplicasShape } from './shape-replicas.js'
+import {
+  topologyFault,
+  recordPrimaryFailure,
+  longFaultDurationMs,
+  topologyFaultWithRecovery,
+  faultDurationMs,
+  killIsolatedPrimary,
+  type FaultContext,
+} from './scene.js'
+import type { ReplicasTopology } from './shape-replicas.js'
 
-const stopPrimary = inShape('replicas', 'primary stopped (STOP, CONT)', async ({ servers }, scene) => {
-  servers.primary.pause()
-  await sleep(span(scene))
-  servers.primary.resume()
-})
+const stopPrimary = topologyFault(
+  'replicas',
+  'primary stopped (STOP, CONT)',
+  async ({ servers }, context) => {
+    servers.primary.pause()
+    await sleep(faultDurationMs(context))
+    servers.primary.resume()
+  },
+)
 
-const stopReplica = inShape('replicas', 'replica stopped (STOP, CONT)', async ({ servers }, scene) => {
-  const replica = scene.random.pick(servers.replicas)
-  replica.pause()
-  await sleep(longSpan(scene))
-  replica.resume()
-})
+const stopReplica = topologyFault(
+  'replicas',
+  'replica stopped (STOP, CONT)',
+  async ({ servers }, context) => {
+    const replica = context.random.pick(servers.replicas)
+    replica.pause()
+    await sleep(longFaultDurationMs(context))
+    replica.resume()
+  },
+)
 
-const stopReplicas = inShape('replicas', 'all replicas stopped (STOP, CONT)', async ({ servers }, scene) => {
-  for (const replica of servers.replicas) replica.pause()
-  await sleep(longSpan(scene))
-  for (const replica of servers.replicas) replica.resume()
-})
+const stopReplicas = topologyFault(
+  'replicas',
+  'all replicas stopped (STOP, CONT)',
+  async ({ servers }, context) => {
+    for (const replica of servers.replicas) replica.pause()
+    await sleep(longFaultDurationMs(context))
+    for (const replica of servers.replicas) replica.resume()
+  },
+)
 
-const promoteReplica = inShape('replicas', 'primary killed, a replica promoted', async (shape, scene) => {
-  const { servers } = shape
-  const dead = servers.primary
-  await dead.kill()
-  lastMoment(scene)
-  await sleep(scene.random.between(0, 300))
-  await servers.promote(await furthest(servers.replicas))
-  await leadTo(shape, scene, dead)
-})
+const promoteReplica = topologyFault(
+  'replicas',
+  'primary killed, a replica promoted',
+  async (topology, context) => {
+    const { servers } = topology
+    const dead = servers.primary
+    await dead.kill()
+    recordPrimaryFailure(context)
+    await sleep(context.random.between(0, 300))
+    await servers.promote(await mostUpToDate(servers.replicas))
+    await completeFailover(topology, context, dead)
+  },
+)
 
-const cutReplicas = inShape(
+const cutReplicas = topologyFault(
   'replicas',
   'replicas cut off, primary killed, a replica promoted',
-  async (shape, scene) => {
-    const dead = shape.servers.primary
+  async (topology, context) => {
+    const dead = topology.servers.primary
     const from = now()
-    for (const replica of shape.servers.replicas) await reaches(replica, await offsetOf(dead))
-    await shape.servers.loseLatest(() => standAlone(scene, dead, { from, replication: shape.replication }))
-    await leadTo(shape, scene, dead)
+    for (const replica of topology.servers.replicas) await waitForOffset(replica, await offsetOf(dead))
+    await topology.servers.loseLatest(() =>
+      killIsolatedPrimary(context, dead, { from, replication: topology.replication }),
+    )
+    await completeFailover(topology, context, dead)
   },
 )
 
 /** Promotes a replica that was cut off while the other replica acknowledged the grants. */
-const promoteDeaf = inShape(
+const promoteLaggingReplica = topologyFault(
   'replicas',
   'primary killed, the lagging replica promoted',
-  async (shape, scene) => {
-    const { servers } = shape
-    const { random, tell } = scene
+  async (topology, context) => {
+    const { servers } = topology
+    const { random, record } = context
     const dead = servers.primary
     const chosen = random.pick(servers.replicas)
-    using deaf = await deafen(servers, [chosen])
+    using partition = await partitionReplicas(servers, [chosen])
     await sleep(random.between(300, 900))
     await dead.kill()
-    tell({ is: 'rolled-back', from: deaf.from, why: 'other' })
+    record({ is: 'rolled-back', from: partition.from, why: 'other' })
     await servers.promote(chosen)
-    await leadTo(shape, scene, dead)
+    await completeFailover(topology, context, dead)
   },
 )
 
 /** A pending WAIT fails with an error at the demotion, so its caller must not get the lock. */
-const demotePrimary = inShape(
+const demotePrimary = topologyFault(
   'replicas',
   'primary demoted while grants wait for replicas',
-  async (shape, scene) => {
-    const { servers } = shape
-    const { random, seats, tell } = scene
+  async (topology, context) => {
+    const { servers } = topology
+    const { random, workers, record } = context
     const old = servers.primary
-    using deaf = await deafen(servers, servers.replicas)
+    using partition = await partitionReplicas(servers, servers.replicas)
     await sleep(random.between(100, 700))
-    const chosen = (await furthest(servers.replicas)) ?? old
+    const chosen = (await mostUpToDate(servers.replicas)) ?? old
     const takeoverAt = now()
     const leave = async (): Promise<void> => {
       await eventually(
         async () => (await infoOf(old)).includes('role:slave'),
         'the old primary to be demoted',
       )
-      tell({ is: 'rolled-back', from: deaf.from, why: 'renewals', takeoverAt })
+      record({ is: 'rolled-back', from: partition.from, why: 'renewals', takeoverAt })
       await sleep(random.between(0, 200))
-      leadWorkers(seats, chosen)
+      redirectWorkers(workers, chosen)
     }
     // Redirect the workers without waiting for `promote`, which takes longer than a lease.
     await Promise.all([servers.promote(chosen), leave()])
@@ -99,16 +125,16 @@ const demotePrimary = inShape(
  * No replica is in sync during this fault, and locks must still be granted. The next fault waits for the sync
  * to end.
  */
-const copyData = settling('replicas', 'all replicas forced into a full sync', {
-  make: ({ servers }) => copyAnew(servers.primary),
-  settle: ({ servers }) => copied(servers.primary, servers.replicas.length),
+const fullSync = topologyFaultWithRecovery('replicas', 'all replicas forced into a full sync', {
+  inject: ({ servers }) => forceFullSync(servers.primary),
+  settle: ({ servers }) => waitForFullSync(servers.primary, servers.replicas.length),
 })
 
 /** A rolling restart: restart the replicas, fail over to one of them, then restart the old primary. */
-const restartAll = inShape(
+const rollingRestart = topologyFault(
   'replicas',
   'rolling restart of all servers, with their data',
-  async ({ servers }, { random, seats, tell }) => {
+  async ({ servers }, { random, workers, record }) => {
     for (const replica of servers.replicas) {
       await restartWithData(replica)
       await follow(servers, replica, servers.portOf(servers.primary))
@@ -117,8 +143,8 @@ const restartAll = inShape(
     const old = servers.primary
     const from = now()
     const chosen = await switchTo(servers, random.pick(servers.replicas))
-    tell({ is: 'rolled-back', from, why: 'renewals', takeoverAt: from })
-    leadWorkers(seats, chosen)
+    record({ is: 'rolled-back', from, why: 'renewals', takeoverAt: from })
+    redirectWorkers(workers, chosen)
     await restartWithData(old)
     await follow(servers, old, servers.portOf(chosen))
   },
@@ -128,7 +154,7 @@ const restartAll = inShape(
 async function switchTo(servers: Replicas, chosen: RedisServer): Promise<RedisServer> {
   const old = servers.primary
   await old.send('CLIENT', 'PAUSE', PAUSE_MS, 'WRITE')
-  await reaches(chosen, await offsetOf(old))
+  await waitForOffset(chosen, await offsetOf(old))
   await servers.promote(chosen)
   await old.send('CLIENT', 'UNPAUSE')
   return chosen
@@ -137,26 +163,29 @@ async function switchTo(servers: Replicas, chosen: RedisServer): Promise<RedisSe
 const PAUSE_MS = 60_000
 
 /** A partition in which replicas receive nothing, although their connections to the primary stay open. */
-interface Deafness extends Disposable {
+interface ReplicaPartition extends Disposable {
   /** The replicas have every write made before this time. */
   readonly from: number
 }
 
-async function deafen(servers: Replicas, replicas: readonly RedisServer[]): Promise<Deafness> {
-  const way = await startProxy({ port: servers.portOf(servers.primary) })
-  for (const replica of replicas) await follow(servers, replica, way.port)
+async function partitionReplicas(
+  servers: Replicas,
+  replicas: readonly RedisServer[],
+): Promise<ReplicaPartition> {
+  const proxy = await startProxy({ port: servers.portOf(servers.primary) })
+  for (const replica of replicas) await follow(servers, replica, proxy.port)
   const from = now()
-  for (const replica of replicas) await reaches(replica, await offsetOf(servers.primary))
-  way.blackHole()
+  for (const replica of replicas) await waitForOffset(replica, await offsetOf(servers.primary))
+  proxy.blackHole()
   return {
     from,
     [Symbol.dispose]: () => {
-      way.close()
+      proxy.close()
     },
   }
 }
 
-async function reaches(replica: RedisServer, offset: number): Promise<void> {
+async function waitForOffset(replica: RedisServer, offset: number): Promise<void> {
   await eventually(async () => (await offsetOf(replica)) >= offset, 'the replica to catch up')
 }
 
@@ -168,22 +197,26 @@ async function follow(servers: Replicas, replica: RedisServer, port: number): Pr
   await followedBy(servers.primary, servers.replicas.length)
 }
 
-function leadWorkers(seats: Scene['seats'], { port }: RedisServer): void {
-  for (const { links } of seats) {
-    links.retarget(port)
-    links.cutAll()
+function redirectWorkers(workers: FaultContext['workers'], { port }: RedisServer): void {
+  for (const { network } of workers) {
+    network.retarget(port)
+    network.cutAll()
   }
 }
 
 /** Redirects the workers to the new primary, and restarts the old primary as an empty replica. */
-async function leadTo({ servers }: ReplicasShape, { seats }: Scene, dead: RedisServer): Promise<void> {
+async function completeFailover(
+  { servers }: ReplicasTopology,
+  { workers }: FaultContext,
+  dead: RedisServer,
+): Promise<void> {
   const { primary } = servers
-  leadWorkers(seats, primary)
+  redirectWorkers(workers, primary)
   await dead.start()
   await servers.promote(primary)
 }
 
-async function furthest(replicas: readonly RedisServer[]): Promise<RedisServer | undefined> {
+async function mostUpToDate(replicas: readonly RedisServer[]): Promise<RedisServer | undefined> {
   const offsets = await Promise.all(
     replicas.map(async (replica) => ({ replica, offset: await offsetOf(replica) })),
   )
@@ -208,8 +241,8 @@ export const REPLICAS_FAULTS = {
   stopReplicas,
   promoteReplica,
   cutReplicas,
-  promoteDeaf,
+  promoteLaggingReplica,
   demotePrimary,
-  copyData,
-  restartAll,
+  fullSync,
+  rollingRestart,
 } as const

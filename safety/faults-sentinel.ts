@@ -3,155 +3,189 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { eventually } from '../test/support/eventually.js'
 import { PRIMARY_NAME } from '../test/support/sentinel.js'
 import type { RedisServer } from '../test/support/server.js'
-import { quickCopies, slowCopies } from './copies.js'
+import { restoreFullSyncSpeed, slowDownFullSync } from './copies.js'
 import { now } from './journal.js'
 import { pauseClients } from './pause.js'
 import { restartWithData } from './restarts.js'
-import { inShape, lastMoment, settling, span, standAlone, type Scene } from './scene.js'
-import type { SentinelShape } from './shape-sentinel.js'
+import {
+  topologyFault,
+  recordPrimaryFailure,
+  topologyFaultWithRecovery,
+  faultDurationMs,
+  killIsolatedPrimary,
+  type FaultContext,
+} from './scene.js'
+import type { SentinelTopology } from './shape-sentinel.js'
 
 const SETTLED_WITHIN_MS = 60_000
 
-const switchOver = inShape('sentinel', 'planned failover (SENTINEL FAILOVER)', async (shape) => {
-  await shape.servers.failover()
-  await settled(shape)
-})
+const plannedFailover = topologyFault(
+  'sentinel',
+  'planned failover (SENTINEL FAILOVER)',
+  async (topology) => {
+    await topology.servers.failover()
+    await settled(topology)
+  },
+)
 
-const killPrimary = inShape('sentinel', 'primary killed, restarted later', async (shape, scene) => {
-  const { servers } = shape
-  const dead = await servers.primary()
-  await dead.kill()
-  lastMoment(scene)
-  await servers.replaced(dead)
-  await comeBack(shape, dead)
-})
+const killPrimary = topologyFault(
+  'sentinel',
+  'primary killed, restarted later',
+  async (topology, context) => {
+    const { servers } = topology
+    const dead = await servers.primary()
+    await dead.kill()
+    recordPrimaryFailure(context)
+    await servers.replaced(dead)
+    await rejoinAsReplica(topology, dead)
+  },
+)
 
-async function comeBack(shape: SentinelShape, dead: RedisServer): Promise<void> {
+async function rejoinAsReplica(topology: SentinelTopology, dead: RedisServer): Promise<void> {
   await dead.start()
-  await follow(shape, dead)
-  await settled(shape)
+  await follow(topology, dead)
+  await settled(topology)
 }
 
 /**
  * Makes a server a replica of the current primary. In production, the config file that Sentinels rewrite would
  * do this.
  */
-async function follow({ servers }: SentinelShape, server: RedisServer): Promise<void> {
+async function follow({ servers }: SentinelTopology, server: RedisServer): Promise<void> {
   const port = servers.portOf(await servers.primary())
-  const told = (): Promise<boolean> =>
+  const accepted = (): Promise<boolean> =>
     server.send('REPLICAOF', '127.0.0.1', port).then(
       () => true,
       () => false,
     )
   // Retry, because the Sentinels may be reconfiguring the same server, which closes its connections.
-  await eventually(told, 'the server to accept REPLICAOF')
+  await eventually(accepted, 'the server to accept REPLICAOF')
 }
 
 /** The other replica keeps acknowledging grants. The restarted one must not be waited for until it has synced. */
-const emptyReplica = settling('sentinel', 'replica restarted without its data, then a full sync', {
-  make: async (shape, scene) => {
-    const { servers } = shape
-    const primary = await servers.primary()
-    const replica = scene.random.pick(servers.data.filter((server) => server !== primary))
-    await slowCopies(primary)
-    await unreached(scene, replica, async () => {
-      await replica.kill()
-      await replica.start()
-      await follow(shape, replica)
-    })
+const emptyReplica = topologyFaultWithRecovery(
+  'sentinel',
+  'replica restarted without its data, then a full sync',
+  {
+    inject: async (topology, context) => {
+      const { servers } = topology
+      const primary = await servers.primary()
+      const replica = context.random.pick(servers.data.filter((server) => server !== primary))
+      await slowDownFullSync(primary)
+      await hiddenFromWorkers(context, replica, async () => {
+        await replica.kill()
+        await replica.start()
+        await follow(topology, replica)
+      })
+    },
+    settle: async (topology) => {
+      await settled(topology)
+      await restoreFullSyncSpeed(await topology.servers.primary())
+    },
   },
-  settle: async (shape) => {
-    await settled(shape)
-    await quickCopies(await shape.servers.primary())
-  },
-})
+)
 
 /** A rolling restart: the Sentinels, the replicas, then the old primary after a failover. */
-const restartAll = inShape(
+const rollingRestart = topologyFault(
   'sentinel',
   'rolling restart of all servers, with their data',
-  async (shape, scene) => {
-    const { servers } = shape
+  async (topology, context) => {
+    const { servers } = topology
     const before = await servers.primary()
     for (const sentinel of servers.sentinels) {
       await sentinel.kill()
       await sentinel.start()
-      await settled(shape)
+      await settled(topology)
     }
-    for (const server of servers.data.filter((one) => one !== before)) await renew(shape, scene, server)
+    for (const server of servers.data.filter((one) => one !== before))
+      await restartReplica(topology, context, server)
     await servers.failover()
-    await settled(shape)
-    await renew(shape, scene, before)
+    await settled(topology)
+    await restartReplica(topology, context, before)
   },
 )
 
-async function renew(shape: SentinelShape, scene: Scene, replica: RedisServer): Promise<void> {
-  await unreached(scene, replica, async () => {
+async function restartReplica(
+  topology: SentinelTopology,
+  context: FaultContext,
+  replica: RedisServer,
+): Promise<void> {
+  await hiddenFromWorkers(context, replica, async () => {
     await restartWithData(replica)
-    await follow(shape, replica)
+    await follow(topology, replica)
   })
-  await settled(shape)
+  await settled(topology)
 }
 
 /**
  * Hides a server from the workers during `work`. Without a config file it restarts as a primary, which it would
  * not do in production.
  */
-async function unreached(
-  { shape, seats }: Scene,
+async function hiddenFromWorkers(
+  { topology, workers }: FaultContext,
   server: RedisServer,
   work: () => Promise<void>,
 ): Promise<void> {
-  const ways = seats.map(({ links }) => links.part([shape.targets.indexOf(server.port)]))
-  for (const way of ways) {
-    way.refuse()
-    way.cutAll()
+  const proxies = workers.map(({ network }) => network.subset([topology.targets.indexOf(server.port)]))
+  for (const proxy of proxies) {
+    proxy.refuse()
+    proxy.cutAll()
   }
   await work()
-  await Promise.all(ways.map((way) => way.pass()))
+  await Promise.all(proxies.map((proxy) => proxy.pass()))
 }
 
-const cutReplicas = inShape(
+const cutReplicas = topologyFault(
   'sentinel',
   'replicas cut off, primary killed, another elected',
-  async (shape, scene) => {
-    const { servers } = shape
+  async (topology, context) => {
+    const { servers } = topology
     const dead = await servers.primary()
     const from = now()
-    await servers.loseLatest(() => standAlone(scene, dead, { from, replication: shape.replication }))
-    await comeBack(shape, dead)
+    await servers.loseLatest(() =>
+      killIsolatedPrimary(context, dead, { from, replication: topology.replication }),
+    )
+    await rejoinAsReplica(topology, dead)
   },
 )
 
 /** After it resumes, the old primary claims to be the primary for several seconds. */
-const stopPrimary = inShape('sentinel', 'primary stopped until another is elected', async (shape, scene) => {
-  const silent = await shape.servers.primary()
-  silent.pause()
-  lastMoment(scene)
-  try {
-    await shape.servers.replaced(silent)
-  } finally {
-    silent.resume()
-  }
-  await settled(shape)
-})
+const stopPrimary = topologyFault(
+  'sentinel',
+  'primary stopped until another is elected',
+  async (topology, context) => {
+    const silent = await topology.servers.primary()
+    silent.pause()
+    recordPrimaryFailure(context)
+    try {
+      await topology.servers.replaced(silent)
+    } finally {
+      silent.resume()
+    }
+    await settled(topology)
+  },
+)
 
-const stopReplica = inShape('sentinel', 'replica stopped (STOP, CONT)', async ({ servers }, scene) => {
-  const primary = await servers.primary()
-  const replica = scene.random.pick(servers.data.filter((server) => server !== primary))
-  replica.pause()
-  await sleep(span(scene))
-  replica.resume()
-})
+const stopReplica = topologyFault(
+  'sentinel',
+  'replica stopped (STOP, CONT)',
+  async ({ servers }, context) => {
+    const primary = await servers.primary()
+    const replica = context.random.pick(servers.data.filter((server) => server !== primary))
+    replica.pause()
+    await sleep(faultDurationMs(context))
+    replica.resume()
+  },
+)
 
 /**
  * Resolves when the Sentinels agree and all replicas follow the primary directly. A primary that is
  * unresponsive for a second is replaced, and that failover must finish before the fault counts as healed.
  */
-async function settled({ servers }: SentinelShape): Promise<void> {
-  const calm = async (): Promise<boolean> =>
+async function settled({ servers }: SentinelTopology): Promise<void> {
+  const sentinelsAgree = async (): Promise<boolean> =>
     (await Promise.all(servers.sentinels.map(flagsAt))).every((flags) => flags === 'master')
-  await eventually(calm, 'the Sentinels to agree on the primary', SETTLED_WITHIN_MS)
+  await eventually(sentinelsAgree, 'the Sentinels to agree on the primary', SETTLED_WITHIN_MS)
   const followed = async (): Promise<boolean> => {
     // The Sentinels close all connections of a server that they demote, including this one.
     const info = String(await (await servers.primary()).send('INFO', 'replication').catch(() => ''))
@@ -167,13 +201,13 @@ async function flagsAt(sentinel: RedisServer): Promise<string | undefined> {
 
 /** The faults that are specific to the `sentinel` topology. */
 export const SENTINEL_FAULTS = {
-  switchOver,
+  plannedFailover,
   killPrimary,
   cutReplicas,
   stopPrimary,
   stopReplica,
   emptyReplica,
-  restartAll,
+  rollingRestart,
   pauseAll: pauseClients('sentinel', 'ALL', settled),
   pauseWrites: pauseClients('sentinel', 'WRITE', settled),
 } as const

@@ -1,16 +1,16 @@
 /** Faults for a single Redis server. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { endEmpty } from './losses.js'
+import { flushAndKill } from './losses.js'
 import { pauseClients } from './pause.js'
-import { inShape, span } from './scene.js'
+import { topologyFault, faultDurationMs } from './scene.js'
 
-const stopServer = inShape('single', 'server stopped (STOP, CONT)', async ({ server }, scene) => {
+const stopServer = topologyFault('single', 'server stopped (STOP, CONT)', async ({ server }, context) => {
   server.pause()
-  await sleep(span(scene))
+  await sleep(faultDurationMs(context))
   server.resume()
 })
 
-const restartServer = inShape(
+const restartServer = topologyFault(
   'single',
   'server killed, restarted with its data',
   async ({ server }, { random }) => {
@@ -20,11 +20,15 @@ const restartServer = inShape(
   },
 )
 
-const restartEmpty = inShape('single', 'server restarted without its data', async ({ server }, scene) => {
-  await endEmpty(server, scene)
-  await sleep(scene.random.between(0, 800))
-  await server.start()
-})
+const restartEmpty = topologyFault(
+  'single',
+  'server restarted without its data',
+  async ({ server }, context) => {
+    await flushAndKill(server, context)
+    await sleep(context.random.between(0, 800))
+    await server.start()
+  },
+)
 
 /** The faults that are specific to the `single` topology. */
 export const SINGLE_FAULTS = {

@@ -5,34 +5,43 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Interruption } from '../test/support/databases/replicated.js'
 import { now } from './journal.js'
-import { LAG_MS } from './reasons.js'
-import { inShape, longSpan, span, type Fault, type Scene } from './scene.js'
-import type { StandbyShape } from './shape-standby.js'
+import { REPLICATION_LAG_MS } from './reasons.js'
+import {
+  topologyFault,
+  longFaultDurationMs,
+  faultDurationMs,
+  type Fault,
+  type FaultContext,
+} from './scene.js'
+import type { StandbyTopology } from './shape-standby.js'
 
 /** PostgreSQL sends an asynchronous commit to the standby once it is flushed: within three `wal_writer_delay`. */
-const UNSENT_MS = 600 + LAG_MS
+const UNSENT_MS = 600 + REPLICATION_LAG_MS
 
-function onStandby(name: string, make: (shape: StandbyShape, scene: Scene) => Promise<void>): Fault {
-  return inShape('postgres-standby', name, make)
+function onStandby(
+  name: string,
+  inject: (topology: StandbyTopology, context: FaultContext) => Promise<void>,
+): Fault {
+  return topologyFault('postgres-standby', name, inject)
 }
 
-const cutOff = onStandby('standby cut off', async ({ database }, scene) => {
+const cutOff = onStandby('standby cut off', async ({ database }, context) => {
   database.cut()
-  await sleep(span(scene))
+  await sleep(faultDurationMs(context))
   await database.heal()
 })
 
 const cancelledWaits = onStandby(
   'standby cut off, waiting commits cancelled',
-  async ({ database }, scene) => {
+  async ({ database }, context) => {
     database.cut()
-    await database.interruptDuring('cancel', sleep(longSpan(scene)))
+    await database.interruptDuring('cancel', sleep(longFaultDurationMs(context)))
     await database.heal()
   },
 )
 
-const failover = onStandby('primary killed, standby promoted', (shape, scene) =>
-  replacePrimary(shape, scene, now()),
+const failover = onStandby('primary killed, standby promoted', (topology, context) =>
+  replacePrimary(topology, context, now()),
 )
 
 /**
@@ -40,38 +49,42 @@ const failover = onStandby('primary killed, standby promoted', (shape, scene) =>
  * standby never gets.
  */
 function failoverAfter(how: Interruption, name: string): Fault {
-  return onStandby(name, async (shape, scene) => {
+  return onStandby(name, async (topology, context) => {
     const cutAt = now()
-    shape.database.cut()
-    await shape.database.interruptDuring(how, sleep(span(scene)))
-    await replacePrimary(shape, scene, cutAt)
+    topology.database.cut()
+    await topology.database.interruptDuring(how, sleep(faultDurationMs(context)))
+    await replacePrimary(topology, context, cutAt)
   })
 }
 
-async function replacePrimary(shape: StandbyShape, { seats, tell }: Scene, cutAt: number): Promise<void> {
-  await shape.server.stop()
-  await shape.promote()
-  tell({ is: 'rolled-back', from: cutAt - UNSENT_MS, why: 'releases' })
-  for (const { links } of seats) links.retarget(shape.server.port)
+async function replacePrimary(
+  topology: StandbyTopology,
+  { workers, record }: FaultContext,
+  cutAt: number,
+): Promise<void> {
+  await topology.server.stop()
+  await topology.promote()
+  record({ is: 'rolled-back', from: cutAt - UNSENT_MS, why: 'releases' })
+  for (const { network } of workers) network.retarget(topology.server.port)
 }
 
 /** One worker moves to the new primary at once. The others stay with the old one, which goes on committing locally. */
-const splitBrain = onStandby('standby promoted while the primary still runs', async (shape, scene) => {
-  const { database, server: old } = shape
-  const { seats, random, tell } = scene
+const splitBrain = onStandby('standby promoted while the primary still runs', async (topology, context) => {
+  const { database, server: old } = topology
+  const { workers, random, record } = context
   const cutAt = now()
   const split = async (): Promise<void> => {
-    await shape.promote()
-    const { links } = random.pick(seats)
-    links.retarget(shape.server.port)
-    links.cutAll()
-    await sleep(longSpan(scene))
+    await topology.promote()
+    const { network } = random.pick(workers)
+    network.retarget(topology.server.port)
+    network.cutAll()
+    await sleep(longFaultDurationMs(context))
   }
   database.cut()
   await database.interruptDuring('cancel', split())
   await old.stop()
-  tell({ is: 'rolled-back', from: cutAt - UNSENT_MS, why: 'releases' })
-  for (const { links } of seats) links.retarget(shape.server.port)
+  record({ is: 'rolled-back', from: cutAt - UNSENT_MS, why: 'releases' })
+  for (const { network } of workers) network.retarget(topology.server.port)
 })
 
 export const STANDBY_FAULTS = {

@@ -2,9 +2,15 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { DatabaseServer } from '../test/support/databases/server.js'
 import type { Ensemble } from '../test/support/zookeeper/ensemble.js'
-import { inShape, longSpan, span, type Fault, type Scene } from './scene.js'
+import {
+  topologyFault,
+  longFaultDurationMs,
+  faultDurationMs,
+  type Fault,
+  type FaultContext,
+} from './scene.js'
 
-const killLeader = inShape(
+const killLeader = topologyFault(
   'zookeeper',
   'leader killed, restarted later',
   async ({ ensemble }, { random }) => {
@@ -12,9 +18,13 @@ const killLeader = inShape(
   },
 )
 
-const killFollower = inShape('zookeeper', 'follower killed, restarted later', async ({ ensemble }, scene) => {
-  await killFor(await followerOf(ensemble, scene), scene.random.between(0, 1_500))
-})
+const killFollower = topologyFault(
+  'zookeeper',
+  'follower killed, restarted later',
+  async ({ ensemble }, context) => {
+    await killFor(await followerOf(ensemble, context), context.random.between(0, 1_500))
+  },
+)
 
 async function killFor(server: DatabaseServer, ms: number): Promise<void> {
   await server.kill()
@@ -22,7 +32,7 @@ async function killFor(server: DatabaseServer, ms: number): Promise<void> {
   await server.start()
 }
 
-const killAll = inShape(
+const killAll = topologyFault(
   'zookeeper',
   'all servers killed, restarted with their data',
   async ({ ensemble }) => {
@@ -32,26 +42,30 @@ const killAll = inShape(
 )
 
 /** The followers elect a new leader, and the old leader finds out when it resumes. */
-const stopLeader = inShape('zookeeper', 'leader stopped (STOP, CONT)', async ({ ensemble }, scene) => {
-  const leader = await ensemble.leader()
-  leader.pause()
-  await sleep(longSpan(scene))
-  leader.resume()
-})
+const stopLeader = topologyFault(
+  'zookeeper',
+  'leader stopped (STOP, CONT)',
+  async ({ ensemble }, context) => {
+    const leader = await ensemble.leader()
+    leader.pause()
+    await sleep(longFaultDurationMs(context))
+    leader.resume()
+  },
+)
 
 /** The isolated follower keeps answering pings and reads for a while. */
-const cutOffFollower = inShape(
+const cutOffFollower = topologyFault(
   'zookeeper',
   'follower cut off from the leader',
-  async ({ ensemble }, scene) => {
-    const follower = await followerOf(ensemble, scene)
+  async ({ ensemble }, context) => {
+    const follower = await followerOf(ensemble, context)
     await ensemble.cutOff(follower)
-    await sleep(longSpan(scene))
+    await sleep(longFaultDurationMs(context))
     ensemble.rejoin(follower)
   },
 )
 
-async function followerOf(ensemble: Ensemble, { random }: Scene): Promise<DatabaseServer> {
+async function followerOf(ensemble: Ensemble, { random }: FaultContext): Promise<DatabaseServer> {
   const leader = await ensemble.leader()
   return random.pick(ensemble.servers.filter((server) => server !== leader))
 }
@@ -60,13 +74,13 @@ async function followerOf(ensemble: Ensemble, { random }: Scene): Promise<Databa
  * Drops the replies to requests that create, delete or confirm a queue node. All of them contain the node's
  * `_c_` prefix.
  */
-const lostAnswers: Fault = {
+const lostWriteReplies: Fault = {
   name: 'queue node created or deleted, connection cut before the reply',
   on: 'all',
-  make: async (scene) => {
-    for (const { links } of scene.seats) links.dropReply(/\/_c_/, scene.random.between(1, 3))
-    await sleep(span(scene))
-    await Promise.all(scene.seats.map(({ links }) => links.pass()))
+  inject: async (context) => {
+    for (const { network } of context.workers) network.dropReply(/\/_c_/, context.random.between(1, 3))
+    await sleep(faultDurationMs(context))
+    await Promise.all(context.workers.map(({ network }) => network.pass()))
   },
 }
 
@@ -77,5 +91,5 @@ export const ZOOKEEPER_FAULTS = {
   killAll,
   stopLeader,
   cutOffFollower,
-  lostAnswers,
+  lostWriteReplies,
 } as const

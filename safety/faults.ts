@@ -4,19 +4,19 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Request } from '../test/support/proxy.js'
-import { BARE } from './bare-permits.js'
-import { controlsIn } from './control.js'
-import { LATCH } from './latches.js'
-import { REMOVALS } from './reasons.js'
-import { longSpan, span, type Fault, type Scene } from './scene.js'
+import { UNLEASED_PREFIX } from './bare-permits.js'
+import { redisAdmins } from './control.js'
+import { LATCH_PREFIX } from './latches.js'
+import { REMOVAL_FAULT_NAMES } from './reasons.js'
+import { longFaultDurationMs, faultDurationMs, type Fault, type FaultContext } from './scene.js'
 import { DISTANT_WORKER } from './starvation.js'
 
 const stopWorker: Fault = {
   name: 'worker stopped (STOP, CONT)',
   on: 'worker',
-  make: async (scene, victim) => {
+  inject: async (context, victim) => {
     victim.stop()
-    await sleep(longSpan(scene))
+    await sleep(longFaultDurationMs(context))
     victim.resume()
   },
 }
@@ -24,61 +24,61 @@ const stopWorker: Fault = {
 const killWorker: Fault = {
   name: 'worker killed (kill -9)',
   on: 'worker',
-  make: async ({ random }, victim) => {
+  inject: async ({ random }, victim) => {
     await victim.kill()
     await sleep(random.between(0, 300))
-    await victim.fill()
+    await victim.start()
   },
 }
 
 const blockWorker: Fault = {
   name: 'event loop of a worker blocked',
   on: 'worker',
-  make: async (scene, victim) => {
-    const ms = longSpan(scene)
-    victim.order({ do: 'block', ms })
+  inject: async (context, victim) => {
+    const ms = longFaultDurationMs(context)
+    victim.send({ do: 'block', ms })
     await sleep(ms)
   },
 }
 
-const cutLinks: Fault = {
+const cutConnections: Fault = {
   name: 'connections cut',
   on: 'all',
-  make: async ({ seats }) => {
-    for (const { links } of seats) links.cutAll()
+  inject: async ({ workers }) => {
+    for (const { network } of workers) network.cutAll()
   },
 }
 
-const refuseLinks: Fault = {
+const refuseConnections: Fault = {
   name: 'connections of a worker cut and refused',
   on: 'worker',
-  make: async (scene, { links }) => {
-    links.refuse()
-    links.cutAll()
-    await sleep(span(scene))
-    await links.pass()
+  inject: async (context, { network }) => {
+    network.refuse()
+    network.cutAll()
+    await sleep(faultDurationMs(context))
+    await network.pass()
   },
 }
 
 const blackHole: Fault = {
   name: 'connections of a worker black-holed, data lost',
   on: 'worker',
-  make: async (scene, { links }) => {
-    links.blackHole()
-    await sleep(longSpan(scene))
-    links.cutAll()
-    await links.pass()
+  inject: async (context, { network }) => {
+    network.blackHole()
+    await sleep(longFaultDurationMs(context))
+    network.cutAll()
+    await network.pass()
   },
 }
 
 const partition: Fault = {
   name: 'connections of a worker partitioned, data delayed',
   on: 'worker',
-  make: async (scene, { links }) => {
-    links.holdRequests()
-    links.holdReplies()
-    await sleep(longSpan(scene))
-    await links.pass()
+  inject: async (context, { network }) => {
+    network.holdRequests()
+    network.holdReplies()
+    await sleep(longFaultDurationMs(context))
+    await network.pass()
   },
 }
 
@@ -86,16 +86,16 @@ const partition: Fault = {
  * Returns a fault that delivers the last requests of closed connections after the requests of their
  * replacements.
  */
-export function lateBytes(leastMs: number, mostMs: number): Fault {
+export function lateRequests(minMs: number, maxMs: number): Fault {
   return {
     name: 'connections cut, their last requests delivered late',
     on: 'all',
-    make: async (scene) => {
-      for (const { links } of scene.seats) links.holdRequestsOfNow()
-      await sleep(scene.random.between(leastMs, mostMs))
-      for (const { links } of scene.seats) links.cutClients()
-      await sleep(longSpan(scene))
-      await Promise.all(scene.seats.map(({ links }) => links.pass()))
+    inject: async (context) => {
+      for (const { network } of context.workers) network.holdRequestsOnOpenConnections()
+      await sleep(context.random.between(minMs, maxMs))
+      for (const { network } of context.workers) network.cutClients()
+      await sleep(longFaultDurationMs(context))
+      await Promise.all(context.workers.map(({ network }) => network.pass()))
     },
   }
 }
@@ -103,40 +103,40 @@ export function lateBytes(leastMs: number, mostMs: number): Fault {
 const heldReplies: Fault = {
   name: 'replies to a worker withheld',
   on: 'worker',
-  make: async (scene, { links }) => {
-    links.holdReplies()
-    await sleep(span(scene))
-    await links.pass()
+  inject: async (context, { network }) => {
+    network.holdReplies()
+    await sleep(faultDurationMs(context))
+    await network.pass()
   },
 }
 
 const heldRepliesToAll: Fault = {
   name: 'replies to all workers withheld',
   on: 'all',
-  make: async (scene) => {
-    for (const { links } of scene.seats) links.holdReplies()
-    await sleep(longSpan(scene))
-    await Promise.all(scene.seats.map(({ links }) => links.pass()))
+  inject: async (context) => {
+    for (const { network } of context.workers) network.holdReplies()
+    await sleep(longFaultDurationMs(context))
+    await Promise.all(context.workers.map(({ network }) => network.pass()))
   },
 }
 
 const slowReplies: Fault = {
   name: 'slow replies to a worker',
   on: 'worker',
-  make: async (scene, { links }) => {
-    links.delayReplies(scene.random.between(100, 700))
-    await sleep(longSpan(scene))
-    await links.pass()
+  inject: async (context, { network }) => {
+    network.delayReplies(context.random.between(100, 700))
+    await sleep(longFaultDurationMs(context))
+    await network.pass()
   },
 }
 
 const slowRequests: Fault = {
   name: 'slow requests of a worker',
   on: 'worker',
-  make: async (scene, { links }) => {
-    links.delayRequests(scene.random.between(100, 700))
-    await sleep(longSpan(scene))
-    await links.pass()
+  inject: async (context, { network }) => {
+    network.delayRequests(context.random.between(100, 700))
+    await sleep(longFaultDurationMs(context))
+    await network.pass()
   },
 }
 
@@ -147,59 +147,59 @@ const distantWorker: Fault = {
   name: DISTANT_WORKER,
   // Every worker gets extra load, which can saturate a database.
   on: 'all',
-  make: async ({ seats }, victim) => {
-    victim.links.delayRequests(20)
-    for (const seat of seats) seat.order({ do: 'compete', ms: COMPETITION_MS, large: seat === victim })
+  inject: async ({ workers }, victim) => {
+    victim.network.delayRequests(20)
+    for (const worker of workers) worker.send({ do: 'compete', ms: COMPETITION_MS, large: worker === victim })
     await sleep(COMPETITION_MS)
-    await victim.links.pass()
+    await victim.network.pass()
   },
 }
 
 const lostReplies: Fault = {
   name: 'script applied, connection cut before the reply',
   on: 'all',
-  make: async (scene) => {
-    for (const { links } of scene.seats) links.dropReply(/^EVAL/, scene.random.between(1, 3))
-    await sleep(scene.watchdogMs / 2)
-    await Promise.all(scene.seats.map(({ links }) => links.pass()))
+  inject: async (context) => {
+    for (const { network } of context.workers) network.dropReply(/^EVAL/, context.random.between(1, 3))
+    await sleep(context.watchdogMs / 2)
+    await Promise.all(context.workers.map(({ network }) => network.pass()))
   },
 }
 
 const lostAcquireReplies: Fault = {
   name: 'acquire applied, connection cut before the reply',
   on: 'all',
-  make: async (scene) => {
-    for (const { links } of scene.seats)
-      links.dropReply(({ request }) => request !== undefined && isAcquire(request), 2)
-    await sleep(scene.watchdogMs / 2)
-    await Promise.all(scene.seats.map(({ links }) => links.pass()))
+  inject: async (context) => {
+    for (const { network } of context.workers)
+      network.dropReply(({ request }) => request !== undefined && isAcquire(request), 2)
+    await sleep(context.watchdogMs / 2)
+    await Promise.all(context.workers.map(({ network }) => network.pass()))
   },
 }
 
 const lostLatchReplies: Fault = {
   name: 'latch count-down applied, connection cut before the reply',
   on: 'all',
-  make: async (scene) => {
-    await loseReplies(scene, LATCH)
+  inject: async (context) => {
+    await loseReplies(context, LATCH_PREFIX)
   },
 }
 
 const lostPermitReplies: Fault = {
   name: 'unleased permit change applied, connection cut before the reply',
   on: 'all',
-  make: async (scene) => {
-    await loseReplies(scene, BARE)
+  inject: async (context) => {
+    await loseReplies(context, UNLEASED_PREFIX)
   },
 }
 
 /** Drops the replies to scripts whose first key starts with `prefix`. */
-async function loseReplies({ seats, watchdogMs }: Scene, begin: string): Promise<void> {
+async function loseReplies({ workers, watchdogMs }: FaultContext, prefix: string): Promise<void> {
   const isAbout = ({ words }: Request): boolean =>
-    /^EVAL/i.test(words[0] ?? '') && words[3]?.startsWith(begin) === true
-  for (const { links } of seats)
-    links.dropReply(({ request }) => request !== undefined && isAbout(request), 3)
+    /^EVAL/i.test(words[0] ?? '') && words[3]?.startsWith(prefix) === true
+  for (const { network } of workers)
+    network.dropReply(({ request }) => request !== undefined && isAbout(request), 3)
   await sleep(watchdogMs / 2)
-  await Promise.all(seats.map(({ links }) => links.pass()))
+  await Promise.all(workers.map(({ network }) => network.pass()))
 }
 
 /**
@@ -210,37 +210,37 @@ function isAcquire({ words }: Request): boolean {
   return /^EVAL/i.test(words[0] ?? '') && words[2] === '3' && words.length <= 10
 }
 
-const killCommandLinks: Fault = {
+const killCommandConnections: Fault = {
   name: 'CLIENT KILL normal',
   on: 'all',
-  make: async ({ shape }) => {
-    await Promise.all((await shape.primaries()).map((control) => control.killLinks('normal')))
+  inject: async ({ topology }) => {
+    await Promise.all((await topology.primaries()).map((admin) => admin.killConnections('normal')))
   },
 }
 
-const killSubscriberLinks: Fault = {
+const killSubscriberConnections: Fault = {
   name: 'CLIENT KILL pubsub',
   on: 'all',
-  make: async ({ shape }) => {
-    await Promise.all(shape.everybody().map((control) => control.killLinks('pubsub')))
+  inject: async ({ topology }) => {
+    await Promise.all(topology.allAdmins().map((admin) => admin.killConnections('pubsub')))
   },
 }
 
 const flushScripts: Fault = {
   name: 'SCRIPT FLUSH',
   on: 'all',
-  make: async ({ shape }) => {
-    await Promise.all(controlsIn(shape.everybody()).map((control) => control.flushScripts()))
+  inject: async ({ topology }) => {
+    await Promise.all(redisAdmins(topology.allAdmins()).map((admin) => admin.flushScripts()))
   },
 }
 
 const force: Fault = {
-  name: REMOVALS.force,
+  name: REMOVAL_FAULT_NAMES.force,
   on: 'all',
-  make: async (scene) => {
+  inject: async (context) => {
     for (let times = 0; times < 3; times++) {
-      await scene.rob()
-      await sleep(scene.random.between(50, 400))
+      await context.forceReleaseAll()
+      await sleep(context.random.between(50, 400))
     }
   },
 }
@@ -253,12 +253,12 @@ export const WORKER_FAULTS = {
 } as const satisfies Readonly<Record<string, Fault>>
 
 /** Network faults between the workers and the servers that work with any protocol. */
-export const BYTE_FAULTS = {
-  cutLinks,
-  refuseLinks,
+export const NETWORK_FAULTS = {
+  cutConnections,
+  refuseConnections,
   blackHole,
   partition,
-  lateBytes: lateBytes(30, 200),
+  lateRequests: lateRequests(30, 200),
   heldReplies,
   heldRepliesToAll,
   slowReplies,
@@ -267,8 +267,8 @@ export const BYTE_FAULTS = {
 } as const satisfies Readonly<Record<string, Fault>>
 
 /** `NETWORK_FAULTS` plus the faults that match Redis commands. */
-export const LINK_FAULTS = {
-  ...BYTE_FAULTS,
+export const REDIS_NETWORK_FAULTS = {
+  ...NETWORK_FAULTS,
   lostReplies,
   lostAcquireReplies,
   lostLatchReplies,
@@ -277,8 +277,8 @@ export const LINK_FAULTS = {
 
 /** Faults that the coordinator injects with admin commands. */
 export const COMMAND_FAULTS = {
-  killCommandLinks,
-  killSubscriberLinks,
+  killCommandConnections,
+  killSubscriberConnections,
   flushScripts,
   force,
 } as const satisfies Readonly<Record<string, Fault>>

@@ -1,23 +1,23 @@
 /** Checks the tokens of fenced locks, and the guarded resource that rejects stale tokens. */
-import { byBase } from './canary.js'
+import { groupByReadValue } from './canary.js'
 import { excusesOf, tokenLostAt } from './excuses.js'
 import type { Finding } from './findings.js'
-import type { Hold, Story } from './story.js'
+import type { Hold, History } from './story.js'
 
 /**
  * Each token is above those of all earlier grants; one owner may keep its own. Only a lost grant is exempt, once
  * another primary exists: neither force nor a lost renewal changes the counter.
  */
-export function checkTokens(story: Story): Finding[] {
-  return locksOf(story).flatMap((lock) => {
-    const holds = story.of(lock)
+export function checkTokens(history: History): Finding[] {
+  return locksOf(history).flatMap((lock) => {
+    const holds = history.holdsOf(lock)
     let highest: Hold | undefined
     return holds.flatMap((hold) => {
       const before = highest
       if (tokenOf(hold) > tokenOf(highest)) highest = hold
       if (before === undefined || grows(before, hold)) return []
-      const rival = rivalOf(story, hold, holds)
-      return rival === undefined ? [] : [lower(rival, hold)]
+      const conflict = conflictingHold(history, hold, holds)
+      return conflict === undefined ? [] : [tokenFinding(conflict, hold)]
     })
   })
 }
@@ -27,10 +27,10 @@ export function checkTokens(story: Story): Finding[] {
  * removed may arrive after its successor's, so such a token need only be unique and above all tokens from
  * before the removal.
  */
-function rivalOf(story: Story, hold: Hold, holds: readonly Hold[]): Hold | undefined {
-  const isKept = (one: Hold): boolean => tokenLostAt(story, one, one.grantedAt) > hold.grantedAt
+function conflictingHold(history: History, hold: Hold, holds: readonly Hold[]): Hold | undefined {
+  const isKept = (one: Hold): boolean => tokenLostAt(history, one, one.grantedAt) > hold.grantedAt
   if (!isKept(hold)) return undefined
-  const orderedUntil = Math.min(hold.grantedAt, ...excusesOf(story, hold).map(({ from }) => from))
+  const orderedUntil = Math.min(hold.grantedAt, ...excusesOf(history, hold).map(({ from }) => from))
   return holds
     .slice(0, holds.indexOf(hold))
     .find(
@@ -49,13 +49,13 @@ function tokenOf(hold: Hold | undefined): number {
   return hold?.token ?? 0
 }
 
-function lower(before: Hold, after: Hold): Finding {
+function tokenFinding(before: Hold, after: Hold): Finding {
   return {
     check: 'token',
     lock: after.lock,
     at: after.grantedAt,
     calls: [before.call, after.call],
-    what: `call ${after.call} got token ${String(tokenOf(after))} after call ${before.call} got token ${String(tokenOf(before))}`,
+    message: `call ${after.call} got token ${String(tokenOf(after))} after call ${before.call} got token ${String(tokenOf(before))}`,
   }
 }
 
@@ -63,13 +63,13 @@ function lower(before: Hold, after: Hold): Finding {
  * Checks that no two writes accepted by the fence were based on the same read value, whoever held the lock.
  * Holders that got the same token because of data loss are exempt, since a fence cannot distinguish them.
  */
-export function checkFence(story: Story): Finding[] {
-  return locksOf(story).flatMap((lock) => {
-    const written = story.of(lock).filter(({ fenced, wroteAt }) => fenced && wroteAt !== undefined)
-    return byBase(written)
+export function checkFence(history: History): Finding[] {
+  return locksOf(history).flatMap((lock) => {
+    const written = history.holdsOf(lock).filter(({ fenced, wroteAt }) => fenced && wroteAt !== undefined)
+    return groupByReadValue(written)
       .map((group) => {
         const lastWriteAt = Math.max(...group.map(({ wroteAt = 0 }) => wroteAt))
-        return group.filter((hold) => tokenLostAt(story, hold) > lastWriteAt)
+        return group.filter((hold) => tokenLostAt(history, hold) > lastWriteAt)
       })
       .filter((group) => group.length > 1)
       .map((group) => ({
@@ -77,11 +77,11 @@ export function checkFence(story: Story): Finding[] {
         lock,
         at: Math.max(...group.map(({ wroteAt = 0 }) => wroteAt)),
         calls: group.map(({ call }) => call),
-        what: `the fence accepted writes from calls ${group.map(({ call }) => call).join(' and ')}, which had read the same value`,
+        message: `the fence accepted writes from calls ${group.map(({ call }) => call).join(' and ')}, which had read the same value`,
       }))
   })
 }
 
-function locksOf({ terms }: Story): string[] {
-  return terms.locks.filter(({ kind }) => kind === 'fenced').map(({ name }) => name)
+function locksOf({ config }: History): string[] {
+  return config.locks.filter(({ kind }) => kind === 'fenced').map(({ name }) => name)
 }

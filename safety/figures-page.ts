@@ -1,9 +1,9 @@
 /** Renders the detailed per-object figures that `--figures` writes. */
 import { titleOf } from './acks.js'
 import { handOverTimes } from './hand-overs.js'
-import { crossed, faultOf, signals, totals, type Measures } from './measures.js'
+import { measuresByFaultAndLock, faultOf, lossSignalTimes, totals, type Measures } from './measures.js'
 import { overlapsOf } from './overlaps.js'
-import { figure, ms, table, type Ran } from './report-page.js'
+import { formatNumber, formatMs, table, type DeploymentResult } from './report-page.js'
 
 const COLUMNS = `- **sections**: critical sections that began between this fault and the next.
 - **overlap**: unexplained time with two holders, or with too many permits in use.
@@ -20,45 +20,45 @@ An explained overlap counts under the fault that caused it.
 The last five rows of each table have no loss signals or writes, and all workers share the objects of the last two. In these rows, **sections** counts rounds, and **overlap** is the time for which a latch was open early or too many permits were in use. **idle** is the longest time from the last count-down or the release until the waiter continued, including time under faults. **left-overs** counts latches that did not open and permits that did not come back.`
 
 /** Returns the figures page as Markdown. */
-export function figuresOf(ran: readonly Ran[]): string {
-  const sections = ran.flatMap((one) => [
+export function renderFigures(results: readonly DeploymentResult[]): string {
+  const sections = results.flatMap((one) => [
     `## ${titleOf(one)}`,
     '',
     ...overlapList(one),
-    ...tables(crossed(one.story)),
+    ...tables(measuresByFaultAndLock(one.history)),
   ])
-  return `${['# Figures of a safety run', '', amounts(ran), '', COLUMNS, '', ...sections].join('\n').trimEnd()}\n`
+  return `${['# Figures of a safety run', '', totalsTable(results), '', COLUMNS, '', ...sections].join('\n').trimEnd()}\n`
 }
 
 /** Returns the table of totals, with one row for each deployment. */
-function amounts(ran: readonly Ran[]): string {
+function totalsTable(results: readonly DeploymentResult[]): string {
   const heads = [
     ...['deployment', 'sections', 'nested', 'faults', 'not granted', 'writes', 'late', 'refused by a fence'],
     ...['hand-over time, ms: p50, p99, max', 'loss signals, ms: p50, p99, max'],
   ]
-  return table(heads, ran.map(amountOf))
+  return table(heads, results.map(totalsRow))
 }
 
-function amountOf(ran: Ran): readonly string[] {
-  const { sections, nested, faults, refusals, writes } = totals(ran.story)
+function totalsRow(results: DeploymentResult): readonly string[] {
+  const { sections, nested, faults, refusals, writes } = totals(results.history)
   const refused = [...refusals.values()].reduce((sum, count) => sum + count, 0)
   const counts = [sections, nested, faults, refused, writes.inTime, writes.late, writes.refused]
   return [
-    titleOf(ran),
+    titleOf(results),
     ...counts.map((count) => count.toLocaleString('en')),
-    ...[handOverTimes(ran.story), signals(ran.story)].map((times) =>
-      times === undefined ? '' : [times.p50, times.p99, times.max].map(figure).join(', '),
+    ...[handOverTimes(results.history), lossSignalTimes(results.history)].map((times) =>
+      times === undefined ? '' : [times.p50, times.p99, times.max].map(formatNumber).join(', '),
     ),
   ]
 }
 
 /** Every overlap, with what is needed to find it in the history. */
-function overlapList({ story }: Ran): string[] {
-  const lines = overlapsOf(story).map((overlap) => {
+function overlapList({ history }: DeploymentResult): string[] {
+  const lines = overlapsOf(history).map((overlap) => {
     const { key, from, to, calls, cause } = overlap
     const holders = calls.length === 0 ? '' : ` (${calls.join(', ')})`
     const why = cause === undefined ? '**unexplained**' : `${cause.why} at ${cause.lostAt.toFixed(0)}`
-    return `- At ${from.toFixed(0)}, ${ms(to - from)} on ${key}${holders}: ${why}; ${faultOf(story, overlap)}`
+    return `- At ${from.toFixed(0)}, ${formatMs(to - from)} on ${key}${holders}: ${why}; ${faultOf(history, overlap)}`
   })
   return lines.length === 0 ? [] : ['### Overlaps', '', ...lines, '']
 }
@@ -73,13 +73,13 @@ function tables(rows: readonly Measures[]): string[] {
       '| --- | --: | --: | --: | --: | --: | --: | --: | --: | --: | --: |',
       ...own.map(
         (row) =>
-          `| ${[row.lock, row.sections, ms(row.overlapMs), ms(row.forcedMs), ms(row.expectedMs), row.lateWrites, row.lostUpdates, row.losses, maybe(row.latestSignalMs), maybe(row.idleMs), row.leftOvers].join(' | ')} |`,
+          `| ${[row.lock, row.sections, formatMs(row.overlapMs), formatMs(row.forcedMs), formatMs(row.expectedMs), row.lateWrites, row.lostUpdates, row.losses, optionalMs(row.latestSignalMs), optionalMs(row.idleMs), row.leftOvers].join(' | ')} |`,
       ),
       '',
     ]
   })
 }
 
-function maybe(value: number | undefined): string {
-  return value === undefined ? '' : ms(value)
+function optionalMs(value: number | undefined): string {
+  return value === undefined ? '' : formatMs(value)
 }

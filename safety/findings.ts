@@ -4,7 +4,7 @@ export interface Finding {
   readonly lock: string | undefined
   /** The time of the violation. */
   readonly at: number
-  readonly what: string
+  readonly message: string
   /** The IDs of the calls involved. */
   readonly calls: readonly string[]
   /** How long the violation lasted, if it has a duration. */

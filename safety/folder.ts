@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 
-export class Folder implements Disposable {
+export class TempFolder implements Disposable {
   readonly path: string
   readonly #remove = (): void => {
     rmSync(this.path, { recursive: true, force: true })

@@ -4,53 +4,57 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { CountDownLatch, Holdfast } from '../src/index.js'
-import { BARE, TOTAL } from './bare-permits.js'
+import { UNLEASED_PREFIX, TOTAL_PERMITS } from './bare-permits.js'
 import { lossesOf } from './data-loss.js'
 import type { Finding } from './findings.js'
-import type { GatheringEvent } from './history.js'
-import { meets, type Span } from './intervals.js'
+import type { SharedObjectEvent } from './history.js'
+import { intersects, type Span } from './intervals.js'
 import { now } from './journal.js'
-import { LATCH } from './latches.js'
+import { LATCH_PREFIX } from './latches.js'
 import type { Overlap } from './overlaps.js'
 import type { Random } from './random.js'
-import type { Story } from './story.js'
+import type { History } from './story.js'
 
 /** The number of count-downs, from any workers, that opens a shared latch. */
-export const STEPS = 12
+export const SHARED_LATCH_COUNT = 12
 
-const LASTS_MS = 4_000
+const EPOCH_MS = 4_000
 /** A latch is initialised only this early in its epoch. Later, other workers may already have opened it. */
-const BEGUN_WITHIN_MS = 300
+const INITIALISE_WITHIN_MS = 300
 const WAIT_MS = 1_500
 const TTL_MS = 60_000
 
-export interface Gathering {
+export interface SharedWorkloadContext {
   readonly holdfast: Holdfast
   readonly random: Random
   /** The longest pause between two uses of permits. */
-  readonly restMs: number
-  readonly tell: (event: GatheringEvent) => void
+  readonly pauseMs: number
+  readonly record: (event: SharedObjectEvent) => void
   readonly isOver: () => boolean
 }
 
 /** Returns the current epoch, which is the same in all processes because they share a clock. */
-function currentEra(): { readonly name: string; readonly ageMs: number } {
-  const era = Math.floor(now() / LASTS_MS)
-  return { name: `all#${String(era)}`, ageMs: now() - era * LASTS_MS }
+function currentEpoch(): { readonly name: string; readonly ageMs: number } {
+  const epoch = Math.floor(now() / EPOCH_MS)
+  return { name: `all#${String(epoch)}`, ageMs: now() - epoch * EPOCH_MS }
 }
 
 /** Acquires and releases permits of the shared semaphore until the run ends. */
-export async function sharePermits(gathering: Gathering): Promise<void> {
-  const { random, restMs, tell, isOver } = gathering
+export async function runSharedSemaphores(workload: SharedWorkloadContext): Promise<void> {
+  const { random, pauseMs, record, isOver } = workload
   while (!isOver()) {
-    const request = { semaphore: BARE + currentEra().name, permits: random.between(1, 2), invokedAt: now() }
-    const settled = await usePermits(gathering, request).catch(() => false)
-    if (!settled) tell({ is: 'unsettled', ...request })
-    await sleep(random.between(0, restMs))
+    const request = {
+      semaphore: UNLEASED_PREFIX + currentEpoch().name,
+      permits: random.between(1, 2),
+      invokedAt: now(),
+    }
+    const settled = await usePermits(workload, request).catch(() => false)
+    if (!settled) record({ is: 'unsettled', ...request })
+    await sleep(random.between(0, pauseMs))
   }
 }
 
-interface Request {
+interface PermitRequest {
   readonly semaphore: string
   readonly permits: number
   /** The time just before the first command was sent. */
@@ -58,9 +62,12 @@ interface Request {
 }
 
 /** Resolves to false if the release goes on in the background. */
-async function usePermits({ holdfast, random, tell }: Gathering, request: Request): Promise<boolean> {
+async function usePermits(
+  { holdfast, random, record }: SharedWorkloadContext,
+  request: PermitRequest,
+): Promise<boolean> {
   const semaphore = holdfast.semaphore(request.semaphore)
-  await semaphore.trySet(TOTAL, { ttl: TTL_MS })
+  await semaphore.trySet(TOTAL_PERMITS, { ttl: TTL_MS })
   const grant = await semaphore.tryAcquire(request.permits, { waitTime: WAIT_MS })
   if (grant === null) return true
   // The recorded span runs from the grant to just before the release, so the server counts the permits
@@ -69,7 +76,7 @@ async function usePermits({ holdfast, random, tell }: Gathering, request: Reques
   await sleep(random.between(0, 15))
   const to = now()
   const outcome = await grant.release()
-  tell({ is: 'used', ...request, from, to })
+  record({ is: 'used', ...request, from, to })
   return outcome !== 'unknown'
 }
 
@@ -77,17 +84,17 @@ async function usePermits({ holdfast, random, tell }: Gathering, request: Reques
  * Counts down and waits on each epoch's shared latch until the run ends. The worker with `first` set
  * initialises the latches.
  */
-export async function countTogether(gathering: Gathering, first: boolean): Promise<void> {
-  const { holdfast, random, isOver } = gathering
+export async function runSharedLatches(workload: SharedWorkloadContext, first: boolean): Promise<void> {
+  const { holdfast, random, isOver } = workload
   let before = ''
   while (!isOver()) {
-    const { name, ageMs } = currentEra()
-    if (name !== before && (!first || ageMs < BEGUN_WITHIN_MS)) {
+    const { name, ageMs } = currentEpoch()
+    if (name !== before && (!first || ageMs < INITIALISE_WITHIN_MS)) {
       before = name
-      const gate = holdfast.countDownLatch(LATCH + name)
+      const countDownLatch = holdfast.countDownLatch(LATCH_PREFIX + name)
       // After an error, this worker skips the latch until the next epoch.
-      await (first ? gate.trySetCount(STEPS) : sleep(2 * BEGUN_WITHIN_MS))
-        .then(() => countDown(gathering, gate, LATCH + name))
+      await (first ? countDownLatch.trySetCount(SHARED_LATCH_COUNT) : sleep(2 * INITIALISE_WITHIN_MS))
+        .then(() => countDown(workload, countDownLatch, LATCH_PREFIX + name))
         .catch(() => undefined)
     }
     await sleep(random.between(20, 100))
@@ -95,27 +102,31 @@ export async function countTogether(gathering: Gathering, first: boolean): Promi
 }
 
 /** Counts down repeatedly, so that the latch opens even if other workers are killed. */
-async function countDown({ random, tell }: Gathering, gate: CountDownLatch, latch: string): Promise<void> {
+async function countDown(
+  { random, record }: SharedWorkloadContext,
+  countDownLatch: CountDownLatch,
+  latch: string,
+): Promise<void> {
   const from = now()
   const step = (): Promise<number> => {
-    tell({ is: 'counted', latch })
-    return gate.countDown()
+    record({ is: 'counted', latch })
+    return countDownLatch.countDown()
   }
   // At 0 the latch is unset or open. A read is not proof that it is set: it may show a write that a failover undoes.
-  if ((await gate.getCount()) === 0 || (await step()) === 0) return
-  const opened = gate.tryWait({ waitTime: LASTS_MS }).then((isOpen) => (isOpen ? now() : undefined))
+  if ((await countDownLatch.getCount()) === 0 || (await step()) === 0) return
+  const opened = countDownLatch.tryWait({ waitTime: EPOCH_MS }).then((isOpen) => (isOpen ? now() : undefined))
   const at = opened.catch(() => undefined)
   for (let isOpen = false; !isOpen;) {
     isOpen = (await step()) === 0
     await sleep(random.between(0, 30))
   }
   const openedAt = await at
-  if (openedAt !== undefined) tell({ is: 'opened', latch, from, at: openedAt })
+  if (openedAt !== undefined) record({ is: 'opened', latch, from, at: openedAt })
 }
 
 /** Returns the spans in which a shared semaphore had more permits in use than its limit. */
-export function sharedExcesses(story: Story): (Overlap & { readonly out: number })[] {
-  return [...story.uses].flatMap(([key, uses]) => {
+export function sharedExcesses(history: History): (Overlap & { readonly out: number })[] {
+  return [...history.uses].flatMap(([key, uses]) => {
     const firstUse = Math.min(...uses.map(({ invokedAt }) => invokedAt))
     const changes = uses
       .flatMap(({ permits, from, to }) => [
@@ -126,10 +137,10 @@ export function sharedExcesses(story: Story): (Overlap & { readonly out: number 
     let out = 0
     return changes.flatMap(({ t, by }, i) => {
       out += by
-      if (out <= TOTAL) return []
-      const losses = lossesOf(story, key, { from: firstUse, to: t })
-      const added = losses.reduce((sum, loss) => sum + permitsInUse(story, key, loss), 0)
-      const cause = out <= TOTAL + added ? losses.at(-1) : undefined
+      if (out <= TOTAL_PERMITS) return []
+      const losses = lossesOf(history, key, { from: firstUse, to: t })
+      const added = losses.reduce((sum, loss) => sum + permitsInUse(history, key, loss), 0)
+      const cause = out <= TOTAL_PERMITS + added ? losses.at(-1) : undefined
       return [{ key, from: t, to: changes[i + 1]?.t ?? t, calls: [], cause, out }]
     })
   })
@@ -139,27 +150,27 @@ export function sharedExcesses(story: Story): (Overlap & { readonly out: number 
  * Returns the permits in use during a loss. They are released into a counter that never subtracted them, which
  * raises the limit.
  */
-function permitsInUse(story: Story, semaphore: string, loss: Span): number {
+function permitsInUse(history: History, semaphore: string, loss: Span): number {
   const inUse = [
-    ...(story.uses.get(semaphore) ?? []).filter(({ invokedAt, t }) =>
-      meets({ from: invokedAt, to: t }, loss),
+    ...(history.uses.get(semaphore) ?? []).filter(({ invokedAt, t }) =>
+      intersects({ from: invokedAt, to: t }, loss),
     ),
-    ...story.unsettled.filter((use) => use.semaphore === semaphore && use.invokedAt <= loss.to),
+    ...history.unsettled.filter((use) => use.semaphore === semaphore && use.invokedAt <= loss.to),
   ]
   // `inUse` includes callers that were only waiting, so cap the sum.
   return Math.min(
-    TOTAL,
+    TOTAL_PERMITS,
     inUse.reduce((sum, { permits }) => sum + permits, 0),
   )
 }
 
 /** Reports unexplained spans in which a shared semaphore exceeded its limit. */
-export function checkShared(story: Story): Finding[] {
-  return sharedExcesses(story)
+export function checkSharedSemaphores(history: History): Finding[] {
+  return sharedExcesses(history)
     .filter(({ cause }) => cause === undefined)
     .map(({ key, from: at, out }) => {
-      const what = `${String(out)} of ${String(TOTAL)} ${key} were in use at once`
-      return { check: 'bare', lock: undefined, at, what, calls: [] }
+      const message = `${String(out)} of ${String(TOTAL_PERMITS)} ${key} were in use at once`
+      return { check: 'bare', lock: undefined, at, message, calls: [] }
     })
 }
 
@@ -167,22 +178,24 @@ export function checkShared(story: Story): Finding[] {
  * The waiters that passed a shared latch before enough count-downs were sent, answered or not. Each span ends with
  * the count-down that should have opened the latch, or with the last one if there were too few.
  */
-export function earlySharedLatches(story: Story): (Overlap & { readonly counted: number })[] {
-  return story.opened.flatMap(({ latch: key, from, at }) => {
-    const times = story.counted.get(key) ?? []
+export function earlySharedLatches(history: History): (Overlap & { readonly counted: number })[] {
+  return history.opened.flatMap(({ latch: key, from, at }) => {
+    const times = history.counted.get(key) ?? []
     const counted = times.filter((t) => t <= at).length
-    if (counted >= STEPS) return []
-    const cause = lossesOf(story, key, { from, to: at }).at(-1)
-    return [{ key, from: at, to: Math.max(at, ...times.slice(0, STEPS)), calls: [], cause, counted }]
+    if (counted >= SHARED_LATCH_COUNT) return []
+    const cause = lossesOf(history, key, { from, to: at }).at(-1)
+    return [
+      { key, from: at, to: Math.max(at, ...times.slice(0, SHARED_LATCH_COUNT)), calls: [], cause, counted },
+    ]
   })
 }
 
 /** Reports waiters that passed a shared latch early without an explaining fault. */
-export function checkGates(story: Story): Finding[] {
-  return earlySharedLatches(story)
+export function checkSharedLatches(history: History): Finding[] {
+  return earlySharedLatches(history)
     .filter(({ cause }) => cause === undefined)
     .map(({ key, from: at, counted }) => {
-      const what = `${key} opened after ${String(counted)} of ${String(STEPS)} count-downs`
-      return { check: 'latch', lock: undefined, at, what, calls: [] }
+      const message = `${key} opened after ${String(counted)} of ${String(SHARED_LATCH_COUNT)} count-downs`
+      return { check: 'latch', lock: undefined, at, message, calls: [] }
     })
 }

@@ -6,8 +6,8 @@
  */
 
 import type { Acks } from './acks.js'
-import type { Why } from './reasons.js'
-import type { Thing } from './things.js'
+import type { RollbackCause } from './reasons.js'
+import type { LockSpec } from './things.js'
 
 /** An event that a worker records about one `acquire`, `tryAcquire` or `using` call and its lease. */
 export type CallEvent =
@@ -108,7 +108,7 @@ export interface HandOverEvent {
 }
 
 /** An event on a semaphore or latch that all workers share. */
-export type GatheringEvent =
+export type SharedObjectEvent =
   /** Permits were held from `from` to `to`. `invokedAt` is the time of the first command. */
   | {
       readonly is: 'used'
@@ -132,7 +132,7 @@ export type GatheringEvent =
 
 /** A worker event that does not belong to a call. */
 export type ProcessEvent =
-  | GatheringEvent
+  | SharedObjectEvent
   | LatchEvent
   | SemaphoreEvent
   | HandOverEvent
@@ -146,7 +146,7 @@ export type ProcessEvent =
   | { readonly is: 'ended'; readonly left: number }
 
 /** An event that the coordinator records. */
-export type WorldEvent =
+export type CoordinatorEvent =
   /** A fault begins. `on` is the affected process, or null for all processes. */
   | { readonly is: 'fault'; readonly id: number; readonly fault: string; readonly on: string | null }
   /** The fault with this ID has ended. */
@@ -180,7 +180,7 @@ export type WorldEvent =
   | {
       readonly is: 'rolled-back'
       readonly from: number
-      readonly why: Why
+      readonly why: RollbackCause
       /**
        * The earliest time at which another primary can exist. Defaults to `from` for a split, otherwise to the
        * time of the event.
@@ -246,19 +246,19 @@ export interface RemainingKey {
  * The time and source of an event. `process` is `world` for the coordinator, and
  * `<worker number>.<incarnation>` for a worker.
  */
-interface Stamp {
+interface EventStamp {
   readonly t: number
   readonly process: string
 }
 
 /** One event of a history, with its time and source. */
-export type Entry = Stamp & ((CallEvent & { readonly call: string }) | ProcessEvent | WorldEvent)
+export type Entry = EventStamp & ((CallEvent & { readonly call: string }) | ProcessEvent | CoordinatorEvent)
 
 /** An event as stored in a journal, where the file name identifies the process. */
-export type Line = Entry extends infer E ? (E extends Entry ? Omit<E, 'process'> : never) : never
+export type JournalLine = Entry extends infer E ? (E extends Entry ? Omit<E, 'process'> : never) : never
 
 /** The parameters of a run that the checks need. */
-export interface Terms {
+export interface RunConfig {
   /** How many replicas must acknowledge a grant. Undefined if the topology has no Redis replicas. */
   readonly acks?: Acks | undefined
   /** How many replicas each healthy primary has. */
@@ -270,7 +270,7 @@ export interface Terms {
   /** Whether the server counts nested holds. @defaultValue true */
   readonly counts?: boolean | undefined
   /** All locks of the run, including the members of multi-locks. */
-  readonly locks: readonly Thing[]
+  readonly locks: readonly LockSpec[]
   /** The longest TTL that any lease may have. */
   readonly longestTtlMs: number
   readonly commandTimeoutMs: number

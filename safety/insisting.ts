@@ -1,18 +1,18 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { now } from './journal.js'
 
-const AGAIN_MS = 50
+const RETRY_DELAY_MS = 50
 
 /** Returns a function that retries idempotent work for up to `timeoutMs`, to outlast a server outage. */
-export function insisting(limitMs: number): <T>(work: () => Promise<T>) => Promise<T> {
+export function retryFor(timeoutMs: number): <T>(work: () => Promise<T>) => Promise<T> {
   return async (work) => {
-    const endAt = now() + limitMs
+    const endAt = now() + timeoutMs
     for (;;) {
       try {
         return await work()
       } catch (error) {
         if (now() >= endAt) throw error
-        await sleep(AGAIN_MS)
+        await sleep(RETRY_DELAY_MS)
       }
     }
   }

@@ -1,8 +1,8 @@
 /** A worker's Holdfast instances. */
 import type * as Library from '../src/index.js'
 import type { Holdfast, HoldfastOptions } from '../src/index.js'
-import { connect, type ClientEntry } from './connect.js'
-import type { Task } from './messages.js'
+import { connect, type ClientEndpoint } from './connect.js'
+import type { WorkerConfig } from './messages.js'
 
 export interface Instances {
   readonly holdfast: Holdfast
@@ -17,29 +17,29 @@ export interface Instances {
 const UNAVAILABLE_MS = 4_000
 
 /** Creates a worker's instances, and resolves when they are connected. */
-export async function openInstances(library: typeof Library, task: Task): Promise<Instances> {
-  const { entry, otherPorts } = task
+export async function openInstances(library: typeof Library, config: WorkerConfig): Promise<Instances> {
+  const { endpoint, otherPorts } = config
   const options = {
-    lockWatchdogTimeout: task.watchdogMs,
-    fairLockWaitTimeout: task.placeMs,
-    commandTimeout: task.commandTimeoutMs,
+    lockWatchdogTimeout: config.watchdogMs,
+    fairLockWaitTimeout: config.queueEntryTtlMs,
+    commandTimeout: config.commandTimeoutMs,
     unavailableAfter: UNAVAILABLE_MS,
   }
-  if (entry.kind === 'address') {
-    const open = (): Promise<Holdfast> => library.Holdfast.connect(entry.url, options)
+  if (endpoint.kind === 'address') {
+    const open = (): Promise<Holdfast> => library.Holdfast.connect(endpoint.url, options)
     return { holdfast: await open(), second: await open(), others: [], close: () => undefined }
   }
   const further = otherPorts.map((port) => ({ kind: 'server', port }) as const)
-  const connectTo = (one: ClientEntry) => connect(task.client, one)
-  const [own, ...rest] = await Promise.all([connectTo(entry), ...further.map(connectTo)])
+  const connectTo = (one: ClientEndpoint) => connect(config.client, one)
+  const [own, ...rest] = await Promise.all([connectTo(endpoint), ...further.map(connectTo)])
   const on = ({ client }: typeof own, replication: HoldfastOptions['replication']): Holdfast =>
     new library.Holdfast(client, { ...options, replication })
   return {
-    holdfast: on(own, task.replication),
+    holdfast: on(own, config.replication),
     // This instance waits for no replicas, so the checker can attribute all replica counts on these connections
     // to the first.
-    second: on(own, entry.kind === 'database' ? undefined : { acks: 0 }),
-    others: rest.map((connection) => on(connection, task.replication)),
+    second: on(own, endpoint.kind === 'database' ? undefined : { acks: 0 }),
+    others: rest.map((connection) => on(connection, config.replication)),
     close: () => {
       for (const connection of [own, ...rest]) connection.close()
     },

@@ -5,13 +5,13 @@ export interface Span {
 }
 
 /** Returns the intersection of two spans. It is empty (`to` ≤ `from`) if they do not overlap. */
-export function common(a: Span, b: Span): Span {
+export function intersection(a: Span, b: Span): Span {
   return { from: Math.max(a.from, b.from), to: Math.min(a.to, b.to) }
 }
 
 /** Whether two spans overlap or touch. */
-export function meets(a: Span, b: Span): boolean {
-  const { from, to } = common(a, b)
+export function intersects(a: Span, b: Span): boolean {
+  const { from, to } = intersection(a, b)
   return to >= from
 }
 
@@ -33,7 +33,7 @@ export function lengthInside(span: Span, others: readonly Span[]): number {
 }
 
 /** Sorts spans by their start, and merges those that overlap or touch. */
-export function joined(spans: readonly Span[]): Span[] {
+export function mergeSpans(spans: readonly Span[]): Span[] {
   const found: Span[] = []
   for (const span of [...spans].sort((a, b) => a.from - b.from)) {
     const last = found.at(-1)
@@ -44,9 +44,9 @@ export function joined(spans: readonly Span[]): Span[] {
 }
 
 /** The time at which `ms` have passed since `start`, not counting the pauses. */
-export function afterRunning(start: number, ms: number, pauses: readonly Span[]): number {
+export function addRunningTime(start: number, ms: number, pauses: readonly Span[]): number {
   let end = start + ms
-  for (const { from, to } of joined(pauses.filter((pause) => pause.to > start))) {
+  for (const { from, to } of mergeSpans(pauses.filter((pause) => pause.to > start))) {
     if (from >= end) break
     end += to - Math.max(from, start)
   }
@@ -56,15 +56,15 @@ export function afterRunning(start: number, ms: number, pauses: readonly Span[])
 /** A stall of at least this length can delay replies as a fault does. */
 const LONG_STALL_MS = 100
 
-export function isLong({ from, to }: Span): boolean {
+export function isLongStall({ from, to }: Span): boolean {
   return to - from >= LONG_STALL_MS
 }
 
-const DAY_MS = 1_000
+const BUCKET_MS = 1_000
 
 /** Indexes items in one-second buckets, so that range queries do not scan the whole history. */
-export class Calendar<T> {
-  readonly #days = new Map<number, T[]>()
+export class SpanIndex<T> {
+  readonly #buckets = new Map<number, T[]>()
   readonly #spanOf: (item: T) => Span
 
   /** Items without an end are indexed only up to `end`. */
@@ -72,9 +72,9 @@ export class Calendar<T> {
     this.#spanOf = spanOf
     for (const item of items) {
       const { from, to } = spanOf(item)
-      for (let day = dayOf(from); day <= dayOf(Math.min(to, end)); day++) {
-        const others = this.#days.get(day)
-        if (others === undefined) this.#days.set(day, [item])
+      for (let bucket = bucketOf(from); bucket <= bucketOf(Math.min(to, end)); bucket++) {
+        const others = this.#buckets.get(bucket)
+        if (others === undefined) this.#buckets.set(bucket, [item])
         else others.push(item)
       }
     }
@@ -83,14 +83,15 @@ export class Calendar<T> {
   /** Returns the items that overlap or touch `span`. */
   during(span: Span): T[] {
     const found = new Set<T>()
-    for (let day = dayOf(span.from); day <= dayOf(span.to); day++)
-      for (const item of this.#days.get(day) ?? []) if (meets(this.#spanOf(item), span)) found.add(item)
+    for (let bucket = bucketOf(span.from); bucket <= bucketOf(span.to); bucket++)
+      for (const item of this.#buckets.get(bucket) ?? [])
+        if (intersects(this.#spanOf(item), span)) found.add(item)
     return [...found]
   }
 }
 
-function dayOf(ms: number): number {
-  return Math.floor(ms / DAY_MS)
+function bucketOf(ms: number): number {
+  return Math.floor(ms / BUCKET_MS)
 }
 
 /** Returns the value below which the fraction `share` of the values lies. */

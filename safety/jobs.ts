@@ -4,14 +4,14 @@
  */
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
-import type { Setting } from './acks.js'
+import type { Deployment } from './acks.js'
 import type { RunOptions } from './arguments.js'
 import { MUTANTS } from './mutants.js'
-import { Story } from './story.js'
-import { broken, honest, type Outcome } from './trials.js'
+import { History } from './story.js'
+import { runMutant, runDeployment, type Outcome } from './trials.js'
 
 export type Job = { readonly options: RunOptions } & (
-  { readonly setting: Setting } | { readonly mutant: string }
+  { readonly deployment: Deployment } | { readonly mutant: string }
 )
 
 /** The reply of a job's child process. Serialisation strips the methods of its `History`. */
@@ -19,13 +19,13 @@ export type JobReply = { readonly outcome: Outcome | undefined } | { readonly er
 
 /** Runs a job, in a child process if jobs run in parallel. Resolves to undefined if there was nothing to run. */
 export function runJob(job: Job): Promise<Outcome | undefined> {
-  return job.options.atOnce === 1 ? runHere(job) : runInChild(job)
+  return job.options.concurrency === 1 ? runInProcess(job) : runInChild(job)
 }
 
-export async function runHere(job: Job): Promise<Outcome | undefined> {
-  if ('setting' in job) return honest(job.setting, job.options)
+export async function runInProcess(job: Job): Promise<Outcome | undefined> {
+  if ('deployment' in job) return runDeployment(job.deployment, job.options)
   const mutant = MUTANTS.find(({ name }) => name === job.mutant)
-  return mutant === undefined ? undefined : broken(mutant, job.options)
+  return mutant === undefined ? undefined : runMutant(mutant, job.options)
 }
 
 async function runInChild(job: Job): Promise<Outcome | undefined> {
@@ -39,7 +39,7 @@ async function runInChild(job: Job): Promise<Outcome | undefined> {
     throw new Error(`the job's process exited without a result (${String(signal ?? code)})`)
   if ('error' in reply) throw reply.error
   const { outcome } = reply
-  if (outcome?.ran === undefined) return outcome
-  const { entries, terms } = outcome.ran.story
-  return { ...outcome, ran: { ...outcome.ran, story: new Story(entries, terms) } }
+  if (outcome?.result === undefined) return outcome
+  const { entries, config } = outcome.result.history
+  return { ...outcome, result: { ...outcome.result, history: new History(entries, config) } }
 }

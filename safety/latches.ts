@@ -5,12 +5,12 @@ import type { Finding } from './findings.js'
 import type { LatchEvent } from './history.js'
 import { now } from './journal.js'
 import type { Overlap } from './overlaps.js'
-import type { Story } from './story.js'
+import type { History } from './story.js'
 
 /** The name prefix of all latches. */
-export const LATCH = 'latch of '
+export const LATCH_PREFIX = 'latch of '
 
-const STEPS = 4
+const LATCH_COUNT = 4
 const OPEN_WITHIN_MS = 20_000
 
 /**
@@ -19,52 +19,52 @@ const OPEN_WITHIN_MS = 20_000
  */
 export async function latchRound(holdfast: Holdfast, latch: string): Promise<LatchEvent | undefined> {
   const from = now()
-  const gate = holdfast.countDownLatch(latch)
+  const countDownLatch = holdfast.countDownLatch(latch)
   const ended = new AbortController()
   let opened: Promise<number | undefined> | undefined
   let lastAt: number | undefined
   try {
-    if (!(await gate.trySetCount(STEPS))) return undefined
-    opened = openedAt(gate, ended.signal)
-    for (let step = 1; step < STEPS; step++) await gate.countDown()
+    if (!(await countDownLatch.trySetCount(LATCH_COUNT))) return undefined
+    opened = openedAt(countDownLatch, ended.signal)
+    for (let step = 1; step < LATCH_COUNT; step++) await countDownLatch.countDown()
     lastAt = now()
-    await gate.countDown()
+    await countDownLatch.countDown()
     return { is: 'latch', latch, from, lastAt, openedAt: (await opened) ?? null }
   } catch {
     ended.abort()
     lastAt ??= now()
     const at = await opened
     // Delete the latch, because no other caller would count it down.
-    await gate.delete().catch(() => false)
+    await countDownLatch.delete().catch(() => false)
     return at === undefined || at >= lastAt ? undefined : { is: 'latch', latch, from, lastAt, openedAt: at }
   }
 }
 
 /** Waits on the latch. Returns when it opened, or undefined on a timeout or error. */
-async function openedAt(gate: CountDownLatch, signal: AbortSignal): Promise<number | undefined> {
-  const isOpen = await gate.tryWait({ waitTime: OPEN_WITHIN_MS, signal }).catch(() => false)
+async function openedAt(countDownLatch: CountDownLatch, signal: AbortSignal): Promise<number | undefined> {
+  const isOpen = await countDownLatch.tryWait({ waitTime: OPEN_WITHIN_MS, signal }).catch(() => false)
   return isOpen ? now() : undefined
 }
 
 /** The latches that opened before their last count-down was sent. */
-export function earlyLatches(story: Story): Overlap[] {
-  return story.latches.flatMap(({ latch: key, from, lastAt, openedAt: at }) => {
+export function earlyLatches(history: History): Overlap[] {
+  return history.latches.flatMap(({ latch: key, from, lastAt, openedAt: at }) => {
     if (at === null || at >= lastAt) return []
-    return [{ key, from: at, to: lastAt, calls: [], cause: lossesOf(story, key, { from, to: at }).at(-1) }]
+    return [{ key, from: at, to: lastAt, calls: [], cause: lossesOf(history, key, { from, to: at }).at(-1) }]
   })
 }
 
 /** Reports latches that opened early or never, unless their server had lost data by then. */
-export function checkLatches(story: Story): Finding[] {
-  const early = earlyLatches(story)
+export function checkLatches(history: History): Finding[] {
+  const early = earlyLatches(history)
     .filter(({ cause }) => cause === undefined)
     .map(({ key, from, to }) => ({
       at: from,
-      what: `${key} opened ${(to - from).toFixed(3)} ms before its last count-down`,
+      message: `${key} opened ${(to - from).toFixed(3)} ms before its last count-down`,
     }))
-  const stuck = story.latches
+  const stuck = history.latches
     .filter(({ openedAt: at }) => at === null)
-    .filter(({ latch, from, t }) => lossesOf(story, latch, { from, to: t }).length === 0)
-    .map(({ latch, t }) => ({ at: t, what: `${latch} did not open after its last count-down` }))
+    .filter(({ latch, from, t }) => lossesOf(history, latch, { from, to: t }).length === 0)
+    .map(({ latch, t }) => ({ at: t, message: `${latch} did not open after its last count-down` }))
   return [...early, ...stuck].map((found) => ({ ...found, check: 'latch', lock: undefined, calls: [] }))
 }

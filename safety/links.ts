@@ -1,7 +1,7 @@
 /** A worker's network: one proxy for each server. Each method injects its fault on all of the proxies. */
 import { startProxy, type Proxy, type Reply, type ReplyMatch } from '../test/support/proxy.js'
 
-export class Links implements Disposable {
+export class WorkerNetwork implements Disposable {
   readonly #proxies: readonly Proxy[]
 
   private constructor(proxies: readonly Proxy[]) {
@@ -14,15 +14,15 @@ export class Links implements Disposable {
    */
   static async open(
     targets: readonly number[],
-    { listen, foreign }: { listen?: (way: number) => (reply: Reply) => void; foreign?: boolean } = {},
-  ): Promise<Links> {
-    const proxies = targets.map((port, way) => startProxy({ port, foreign, onReply: listen?.(way) }))
-    return new Links(await Promise.all(proxies))
+    { listen, foreign }: { listen?: (index: number) => (reply: Reply) => void; foreign?: boolean } = {},
+  ): Promise<WorkerNetwork> {
+    const proxies = targets.map((port, index) => startProxy({ port, foreign, onReply: listen?.(index) }))
+    return new WorkerNetwork(await Promise.all(proxies))
   }
 
   /** Returns a view of the proxies at these indexes. */
-  part(places: readonly number[]): Links {
-    return new Links(places.flatMap((place) => this.#proxies[place] ?? []))
+  subset(indexes: readonly number[]): WorkerNetwork {
+    return new WorkerNetwork(indexes.flatMap((index) => this.#proxies[index] ?? []))
   }
 
   /** The proxy ports that the worker connects to, in server order. */
@@ -62,7 +62,7 @@ export class Links implements Disposable {
   }
 
   /** Withholds requests on the connections that are open now, but not on later ones. */
-  holdRequestsOfNow(): void {
+  holdRequestsOnOpenConnections(): void {
     for (const proxy of this.#proxies) {
       const newest = proxy.accepted
       proxy.holdRequests(({ connection }) => connection <= newest)
@@ -102,7 +102,7 @@ export class Links implements Disposable {
   }
 
   /** Clears the proxies' request logs to free memory. */
-  forget(): void {
+  clearRequestLogs(): void {
     for (const proxy of this.#proxies) proxy.requests.length = 0
   }
 

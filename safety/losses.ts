@@ -8,14 +8,14 @@
 import { Link } from '../test/support/link.js'
 import { encode, type Value } from '../test/support/resp.js'
 import type { RedisServer } from '../test/support/server.js'
-import { LOOK, texts, viewOf, wordsOf } from './control.js'
+import { SNAPSHOT_SCRIPT, toStrings, parseSnapshot, snapshotArgs } from './control.js'
 import type { Slots, Votes } from './history.js'
 import { now } from './journal.js'
-import type { Scene } from './scene.js'
-import type { Thing } from './things.js'
+import type { FaultContext } from './scene.js'
+import type { LockSpec } from './things.js'
 
 /** The part of a `FaultContext` that a removal needs. `specs` lists the locks that have keys on the server. */
-export interface Losing extends Pick<Scene, 'things' | 'members' | 'tell'> {
+export interface RemovalContext extends Pick<FaultContext, 'specs' | 'members' | 'record'> {
   /** The server's hash slots. Undefined means all slots. */
   readonly slots?: Slots | undefined
 }
@@ -24,8 +24,8 @@ export interface Losing extends Pick<Scene, 'things' | 'members' | 'tell'> {
  * Returns the context for one of several independent servers. Only the first server stores objects other than
  * red locks.
  */
-export function memberOf(scene: Scene, port: number): Losing {
-  return { ...scene, slots: port === scene.members[0] ? undefined : [] }
+export function memberContext(context: FaultContext, port: number): RemovalContext {
+  return { ...context, slots: port === context.members[0] ? undefined : [] }
 }
 
 type Command = readonly (string | number)[]
@@ -63,73 +63,87 @@ elseif redis.call('exists', KEYS[2]) == 0 then redis.call('set', KEYS[1], ARGV[1
 const VOTES = `return {redis.call('pttl', KEYS[1]), unpack(redis.call('hkeys', KEYS[1]))}`
 
 /** Flushes the server, except for fencing counters. The commands in `then` are sent in the same pipeline. */
-export async function flushAll(port: number, losing: Losing, then: readonly Command[] = []): Promise<void> {
-  const { things, tell, slots } = losing
-  await using link = await Link.open(port)
-  const sha = String(await link.send('SCRIPT', 'LOAD', LOOK))
-  const counters = countersOf(things)
-  const votes = await votesBeside(port, losing)
+export async function flushAll(
+  port: number,
+  removal: RemovalContext,
+  then: readonly Command[] = [],
+): Promise<void> {
+  const { specs, record, slots } = removal
+  await using connection = await Link.open(port)
+  const sha = String(await connection.send('SCRIPT', 'LOAD', SNAPSHOT_SCRIPT))
+  const counters = countersOf(specs)
+  const votes = await votesOnOtherMembers(port, removal)
   const from = now()
-  const looks = await sendAll(link, [
-    ...things.map((thing) => ['EVALSHA', sha, ...wordsOf(thing)]),
+  const snapshots = await sendAll(connection, [
+    ...specs.map((spec) => ['EVALSHA', sha, ...snapshotArgs(spec)]),
     ['EVAL', FLUSH, counters.length, ...counters],
     ...then,
   ])
-  tell({ is: 'wiped', from, slots })
-  for (const [i, { name: lock }] of things.entries())
-    tell({ is: 'forced', from, lock, fields: fieldsIn(looks[i] ?? null), votes: votes.get(lock) })
+  record({ is: 'wiped', from, slots })
+  for (const [i, { name: lock }] of specs.entries())
+    record({ is: 'forced', from, lock, fields: fieldsIn(snapshots[i] ?? null), votes: votes.get(lock) })
 }
 
 /** Flushes and kills a server, so that it restarts without its data. */
-export async function endEmpty(server: RedisServer, losing: Losing): Promise<void> {
+export async function flushAndKill(server: RedisServer, removal: RemovalContext): Promise<void> {
   // The pause keeps clients from writing between the flush and the kill.
-  await flushAll(server.port, losing, [['CLIENT', 'PAUSE', PAUSE_MS, 'ALL']])
+  await flushAll(server.port, removal, [['CLIENT', 'PAUSE', PAUSE_MS, 'ALL']])
   await server.kill()
 }
 
 /** Makes the server evict about half of its keys at random. */
-export async function evictSome(port: number, losing: Losing): Promise<void> {
-  const { things, tell, slots } = losing
-  await using link = await Link.open(port)
-  const sha = String(await link.send('SCRIPT', 'LOAD', LOOK))
-  const looks = [
-    ...things.map((thing) => ['EVALSHA', sha, ...wordsOf(thing)]),
+export async function evictSome(port: number, removal: RemovalContext): Promise<void> {
+  const { specs, record, slots } = removal
+  await using connection = await Link.open(port)
+  const sha = String(await connection.send('SCRIPT', 'LOAD', SNAPSHOT_SCRIPT))
+  const snapshots = [
+    ...specs.map((spec) => ['EVALSHA', sha, ...snapshotArgs(spec)]),
     ['KEYS', '{*:rwlock_timeout:*'],
   ]
-  const repairs = await repairsOf(link, things)
-  await link.send('CONFIG', 'SET', 'maxmemory-policy', 'allkeys-random', 'maxmemory-eviction-tenacity', 100)
+  const repairs = await repairsOf(connection, specs)
+  await connection.send(
+    'CONFIG',
+    'SET',
+    'maxmemory-policy',
+    'allkeys-random',
+    'maxmemory-eviction-tenacity',
+    100,
+  )
   // The hash tag puts the filler keys on this server in a cluster.
-  const fillers = `{${things[0]?.name ?? ''}} filler `
-  await link.send('EVAL', FILL, 1, fillers, FILLERS, FILLER_BYTES)
-  const used = /^used_memory:(\d+)/m.exec(String(await link.send('INFO', 'memory')))?.[1]
+  const fillers = `{${specs[0]?.name ?? ''}} filler `
+  await connection.send('EVAL', FILL, 1, fillers, FILLERS, FILLER_BYTES)
+  const used = /^used_memory:(\d+)/m.exec(String(await connection.send('INFO', 'memory')))?.[1]
   const limit = Number(used) - (FILLERS * FILLER_BYTES) / 2
-  const votes = await votesBeside(port, losing)
+  const votes = await votesOnOtherMembers(port, removal)
   const from = now()
   // Redis executes commands from one write without interleaving others, and evicts before a command, never
   // during one.
-  const replies = await sendAll(link, [
-    ...looks,
+  const replies = await sendAll(connection, [
+    ...snapshots,
     ['CONFIG', 'SET', 'maxmemory', limit],
     ['PING'],
     ['CONFIG', 'SET', 'maxmemory', 0],
     ...repairs,
-    ...looks,
+    ...snapshots,
   ])
-  tell({ is: 'wiped', from, slots })
-  const [before, after] = [replies.slice(0, looks.length), replies.slice(-looks.length)]
-  for (const [i, thing] of things.entries()) {
+  record({ is: 'wiped', from, slots })
+  const [before, after] = [replies.slice(0, snapshots.length), replies.slice(-snapshots.length)]
+  for (const [i, spec] of specs.entries()) {
     const gone = missing(fieldsIn(before[i] ?? null), fieldsIn(after[i] ?? null))
-    const keys = missing(texts(before.at(-1) ?? null), texts(after.at(-1) ?? null))
-    const fields = [...gone, ...readersOf(thing, keys)]
-    tell({ is: 'forced', from, lock: thing.name, fields, votes: votes.get(thing.name) })
+    const keys = missing(toStrings(before.at(-1) ?? null), toStrings(after.at(-1) ?? null))
+    const fields = [...gone, ...readersOf(spec, keys)]
+    record({ is: 'forced', from, lock: spec.name, fields, votes: votes.get(spec.name) })
   }
-  await link.send('EVAL', CLEAR, 1, fillers, FILLERS)
+  await connection.send('EVAL', CLEAR, 1, fillers, FILLERS)
 }
 
 /** For each red lock, the votes on all its members but the one at `port`. */
-async function votesBeside(port: number, { things, members }: Losing): Promise<ReadonlyMap<string, Votes>> {
+async function votesOnOtherMembers(
+  port: number,
+  { specs, members }: RemovalContext,
+): Promise<ReadonlyMap<string, Votes>> {
   const votes = new Map<string, Votes>()
-  for (const { name } of things.filter(({ kind }) => kind === 'red')) {
+  for (const { name } of specs.filter(({ kind }) => kind === 'red')) {
     const others = await Promise.all(members.filter((one) => one !== port).map((one) => votesAt(one, name)))
     votes.set(name, { members: members.length, others: others.flat() })
   }
@@ -137,28 +151,28 @@ async function votesBeside(port: number, { things, members }: Losing): Promise<R
 }
 
 async function votesAt(port: number, lock: string): Promise<Votes['others']> {
-  await using link = await Link.open(port)
+  await using connection = await Link.open(port)
   const sentAt = now()
-  const [ttlMs, ...fields] = texts(await link.send('EVAL', VOTES, 1, lock))
+  const [ttlMs, ...fields] = toStrings(await connection.send('EVAL', VOTES, 1, lock))
   return fields.map((field) => ({ field, until: sentAt + Number(ttlMs) }))
 }
 
 /** Sends the commands in one write, so that no other client's command runs between them. */
-function sendAll(link: Link, commands: readonly Command[]): Promise<readonly Value[]> {
+function sendAll(connection: Link, commands: readonly Command[]): Promise<readonly Value[]> {
   const [first, ...others] = commands.map((command) => encode(command.map(String)))
   if (first === undefined) return Promise.resolve([])
   // The first call sends all commands. The empty writes only wait for the remaining replies.
   return Promise.all([
-    link.sendBytes(Buffer.concat([first, ...others])),
-    ...others.map(() => link.sendBytes(Buffer.alloc(0))),
+    connection.sendBytes(Buffer.concat([first, ...others])),
+    ...others.map(() => connection.sendBytes(Buffer.alloc(0))),
   ])
 }
 
-async function repairsOf(link: Link, things: readonly Thing[]): Promise<readonly Command[]> {
+async function repairsOf(connection: Link, specs: readonly LockSpec[]): Promise<readonly Command[]> {
   const counters = await Promise.all(
-    countersOf(things).map(async (key) => ({ key, value: Number(await link.send('GET', key)) })),
+    countersOf(specs).map(async (key) => ({ key, value: Number(await connection.send('GET', key)) })),
   )
-  const semaphores = things.filter(({ kind }) => kind === 'permits')
+  const semaphores = specs.filter(({ kind }) => kind === 'permits')
   return [
     ...counters.map(({ key, value }) => ['EVAL', REPAIR_COUNTER, 1, key, value + SKIPPED_TOKENS]),
     ...semaphores.map(({ name, permits = 1 }) => [
@@ -168,13 +182,13 @@ async function repairsOf(link: Link, things: readonly Thing[]): Promise<readonly
   ]
 }
 
-function countersOf(things: readonly Thing[]): string[] {
-  return things.filter(({ kind }) => kind === 'fenced').map(({ name }) => `redisson_lock_token:{${name}}`)
+function countersOf(specs: readonly LockSpec[]): string[] {
+  return specs.filter(({ kind }) => kind === 'fenced').map(({ name }) => `redisson_lock_token:{${name}}`)
 }
 
 /** Returns the holder fields in a snapshot reply, without readers whose first hold has expired. */
 function fieldsIn(reply: Value): string[] {
-  return viewOf(reply)
+  return parseSnapshot(reply)
     .holders.filter(({ count }) => count > 0)
     .map(({ field }) => field)
 }
@@ -184,7 +198,7 @@ function missing(before: readonly string[], after: readonly string[]): string[] 
 }
 
 /** Returns the readers that lost at least one hold key, given the removed `keys`. */
-function readersOf({ name, kind }: Thing, keys: readonly string[]): string[] {
+function readersOf({ name, kind }: LockSpec, keys: readonly string[]): string[] {
   if (kind !== 'read-write') return []
   const start = `{${name}}:`
   const own = keys.filter((key) => key.startsWith(start))

@@ -1,8 +1,33 @@
 /** Workload profiles that expose particular mutants. */
-import type { Manners } from './messages.js'
+import type { WorkloadProfile } from './messages.js'
 
-export const USUAL: Manners = { greed: 0.15, haste: 0.2, leased: 0.4, restMs: 60 }
-export const GREEDY: Manners = { greed: 0.5, haste: 0, leased: 0.4, restMs: 60 }
-export const RENEWING: Manners = { greed: 1, haste: 0, leased: 0, restMs: 60 }
-export const BRISK: Manners = { greed: 0, haste: 0, leased: 0.4, restMs: 20 }
-export const HASTY: Manners = { greed: 0, haste: 0.8, leased: 0, restMs: 250 }
+export const MIXED: WorkloadProfile = {
+  longHoldRate: 0.15,
+  singleAttemptRate: 0.2,
+  fixedLeaseRate: 0.4,
+  pauseMs: 60,
+}
+export const LONG_HOLDS: WorkloadProfile = {
+  longHoldRate: 0.5,
+  singleAttemptRate: 0,
+  fixedLeaseRate: 0.4,
+  pauseMs: 60,
+}
+export const RENEWED_HOLDS: WorkloadProfile = {
+  longHoldRate: 1,
+  singleAttemptRate: 0,
+  fixedLeaseRate: 0,
+  pauseMs: 60,
+}
+export const SHORT_HOLDS: WorkloadProfile = {
+  longHoldRate: 0,
+  singleAttemptRate: 0,
+  fixedLeaseRate: 0.4,
+  pauseMs: 20,
+}
+export const SINGLE_ATTEMPTS: WorkloadProfile = {
+  longHoldRate: 0,
+  singleAttemptRate: 0.8,
+  fixedLeaseRate: 0,
+  pauseMs: 250,
+}

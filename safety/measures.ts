@@ -8,10 +8,10 @@ import type { Finding } from './findings.js'
 import { percentile, type Span } from './intervals.js'
 import { latenesses, type Lateness } from './lateness.js'
 import { regrants } from './liveness.js'
-import { listedAt, overlapsOf, totalMs, type Listed } from './overlaps.js'
+import { attributionTime, overlapsOf, totalMs, type ReportedOverlap } from './overlaps.js'
 import { roundsOf, type Round } from './rounds.js'
-import type { Hold, Story } from './story.js'
-import { checkGhosts } from './tidiness.js'
+import type { Hold, History } from './story.js'
+import { checkOrphanedOwners } from './tidiness.js'
 
 /** One row of the figures table. */
 export interface Measures {
@@ -42,54 +42,54 @@ interface Period extends Span {
 }
 
 /** Returns one row for each fault over all locks, then one row for each lock over all faults. */
-export function measures(story: Story): Measures[] {
-  const periods = periodsOf(story)
-  const gathered = gather(story)
+export function measures(history: History): Measures[] {
+  const periods = periodsOf(history)
+  const analysis = analyse(history)
   const faults = [...new Set(periods.map(({ fault }) => fault))]
-  const all = story.terms.locks.map(({ name }) => name)
-  const rows = [...all, ...gathered.rounds.keys()]
+  const all = history.config.locks.map(({ name }) => name)
+  const rows = [...all, ...analysis.rounds.keys()]
   return [
     ...faults.map((fault) => {
       const own = periods.filter((period) => period.fault === fault)
-      return row(story, gathered, { fault, lock: 'all', locks: rows, periods: own })
+      return row(history, analysis, { fault, lock: 'all', locks: rows, periods: own })
     }),
-    ...all.map((lock) => row(story, gathered, { fault: 'all', lock, locks: [lock], periods })),
-    ...[...gathered.rounds.keys()].map((lock) => rowOf(gathered, { fault: 'all', lock, periods })),
+    ...all.map((lock) => row(history, analysis, { fault: 'all', lock, locks: [lock], periods })),
+    ...[...analysis.rounds.keys()].map((lock) => rowOf(analysis, { fault: 'all', lock, periods })),
   ]
 }
 
 /** Returns one row for each combination of fault and lock. */
-export const crossed = cached((story): readonly Measures[] => {
-  const periods = periodsOf(story)
-  const gathered = gather(story)
+export const measuresByFaultAndLock = cached((history): readonly Measures[] => {
+  const periods = periodsOf(history)
+  const analysis = analyse(history)
   return [...new Set(periods.map(({ fault }) => fault))].sort().flatMap((fault) => {
     const own = periods.filter((period) => period.fault === fault)
     return [
-      ...story.terms.locks.map(({ name }) =>
-        row(story, gathered, { fault, lock: name, locks: [name], periods: own }),
+      ...history.config.locks.map(({ name }) =>
+        row(history, analysis, { fault, lock: name, locks: [name], periods: own }),
       ),
-      ...[...gathered.rounds.keys()].map((lock) => rowOf(gathered, { fault, lock, periods: own })),
+      ...[...analysis.rounds.keys()].map((lock) => rowOf(analysis, { fault, lock, periods: own })),
     ]
   })
 })
 
-interface Gathered {
-  readonly overlaps: readonly Listed[]
+interface Analysis {
+  readonly overlaps: readonly ReportedOverlap[]
   readonly latenesses: readonly Lateness[]
   readonly regrants: ReturnType<typeof regrants>
   readonly lost: readonly Hold[]
-  readonly ghosts: readonly Finding[]
+  readonly orphans: readonly Finding[]
   readonly rounds: ReadonlyMap<string, readonly Round[]>
 }
 
-function gather(story: Story): Gathered {
+function analyse(history: History): Analysis {
   return {
-    overlaps: overlapsOf(story),
-    latenesses: latenesses(story),
-    regrants: regrants(story),
-    lost: lostUpdates(story.holds),
-    ghosts: checkGhosts(story),
-    rounds: roundsOf(story),
+    overlaps: overlapsOf(history),
+    latenesses: latenesses(history),
+    regrants: regrants(history),
+    lost: lostUpdates(history.holds),
+    orphans: checkOrphanedOwners(history),
+    rounds: roundsOf(history),
   }
 }
 
@@ -105,23 +105,23 @@ function isInside(periods: readonly Period[], at: number): boolean {
 }
 
 /** Returns the row of a round-based workload, which has no loss signals or writes. */
-function rowOf(gathered: Gathered, { fault, lock, periods }: Omit<Cell, 'locks'>): Measures {
-  const own = (gathered.rounds.get(lock) ?? []).filter(({ from }) => isInside(periods, from))
+function rowOf(analysis: Analysis, { fault, lock, periods }: Omit<Cell, 'locks'>): Measures {
+  const own = (analysis.rounds.get(lock) ?? []).filter(({ from }) => isInside(periods, from))
   return {
     ...{ fault, lock, times: periods.length, sections: own.length },
     ...{ lateWrites: 0, lostUpdates: 0, losses: 0, latestSignalMs: undefined },
-    ...overlapTimes(gathered, [lock], periods),
+    ...overlapTimes(analysis, [lock], periods),
     idleMs: largest(own.flatMap(({ idleMs }) => idleMs ?? [])),
     leftOvers: sum(own.map(({ leftOvers = 0 }) => leftOvers)),
   }
 }
 
-function row(story: Story, gathered: Gathered, { fault, lock, locks, periods }: Cell): Measures {
+function row(history: History, analysis: Analysis, { fault, lock, locks, periods }: Cell): Measures {
   const named = new Set(periods.map((period) => period.fault))
   const inside = (at: number): boolean => isInside(periods, at)
-  const holds = locks.flatMap((name) => story.of(name)).filter(({ grantedAt }) => inside(grantedAt))
-  const late = gathered.latenesses.filter(({ hold, at }) => locks.includes(hold.lock) && inside(at))
-  const again = gathered.regrants.filter(
+  const holds = locks.flatMap((name) => history.holdsOf(name)).filter(({ grantedAt }) => inside(grantedAt))
+  const late = analysis.latenesses.filter(({ hold, at }) => locks.includes(hold.lock) && inside(at))
+  const again = analysis.regrants.filter(
     (regrant) => locks.includes(regrant.lock) && named.has(regrant.fault.fault),
   )
   return {
@@ -129,22 +129,24 @@ function row(story: Story, gathered: Gathered, { fault, lock, locks, periods }: 
     lock,
     times: periods.length,
     sections: holds.filter(({ attempt }) => attempt.parent === undefined).length,
-    ...overlapTimes(gathered, locks, periods),
-    lateWrites: writesOf(story, holds).late,
-    lostUpdates: gathered.lost.filter((hold) => holds.includes(hold)).length,
+    ...overlapTimes(analysis, locks, periods),
+    lateWrites: writesOf(history, holds).late,
+    lostUpdates: analysis.lost.filter((hold) => holds.includes(hold)).length,
     losses: late.length,
     latestSignalMs: largest(late.map(({ ms }) => ms)),
     idleMs: largest(again.map(({ idleMs }) => idleMs)),
-    leftOvers: gathered.ghosts.filter(({ lock: on = '', at }) => locks.includes(on) && inside(at)).length,
+    leftOvers: analysis.orphans.filter(({ lock: on = '', at }) => locks.includes(on) && inside(at)).length,
   }
 }
 
 function overlapTimes(
-  { overlaps }: Gathered,
+  { overlaps }: Analysis,
   rows: readonly string[],
   periods: readonly Period[],
 ): Pick<Measures, 'overlapMs' | 'forcedMs' | 'expectedMs'> {
-  const own = overlaps.filter((overlap) => rows.includes(overlap.row) && isInside(periods, listedAt(overlap)))
+  const own = overlaps.filter(
+    (overlap) => rows.includes(overlap.row) && isInside(periods, attributionTime(overlap)),
+  )
   return {
     overlapMs: totalMs(own.filter(({ cause }) => cause === undefined)),
     forcedMs: totalMs(own.filter(({ cause }) => cause?.why === 'removed')),
@@ -153,16 +155,18 @@ function overlapTimes(
 }
 
 /** The fault that caused an overlap; for an unexplained one, the last fault before it. */
-export function faultOf({ faults }: Story, overlap: Listed): string {
-  return faults.filter(({ from }) => from <= listedAt(overlap)).at(-1)?.fault ?? 'before the first fault'
+export function faultOf({ faults }: History, overlap: ReportedOverlap): string {
+  return (
+    faults.filter(({ from }) => from <= attributionTime(overlap)).at(-1)?.fault ?? 'before the first fault'
+  )
 }
 
-function periodsOf({ faults, end }: Story): Period[] {
+function periodsOf({ faults, end }: History): Period[] {
   return faults.map(({ fault, from }, i) => ({ fault, from, to: faults[i + 1]?.from ?? end }))
 }
 
 /** Percentiles of the timing of expiry signals, in ms after the earliest possible grant to another caller. */
-export interface Signals {
+export interface LossSignalTimes {
   readonly count: number
   readonly p50: number
   readonly p99: number
@@ -171,8 +175,8 @@ export interface Signals {
   readonly runningMax: number
 }
 
-export function signals(story: Story): Signals | undefined {
-  const all = latenesses(story)
+export function lossSignalTimes(history: History): LossSignalTimes | undefined {
+  const all = latenesses(history)
   if (all.length === 0) return undefined
   const values = all.map(({ ms }) => ms)
   return {
@@ -195,18 +199,18 @@ export interface Totals {
   readonly writes: ReturnType<typeof writesOf>
 }
 
-export function totals(story: Story): Totals {
-  const attempts = [...story.attempts.values()]
-  const whole = story.holds.filter(({ attempt }) => attempt.whole === undefined)
+export function totals(history: History): Totals {
+  const attempts = [...history.attempts.values()]
+  const whole = history.holds.filter(({ attempt }) => attempt.whole === undefined)
   const sections = whole.filter(({ attempt }) => attempt.parent === undefined).length
   return {
     sections,
     nested: whole.length - sections,
-    faults: story.faults.length,
-    processes: story.beginnings.size,
+    faults: history.faults.length,
+    processes: history.clientByProcess.size,
     refusals: tally(attempts.map(({ refusal }) => refusal)),
-    losses: tally(story.holds.map(({ lost }: Hold) => lost?.reason)),
-    writes: writesOf(story, story.holds),
+    losses: tally(history.holds.map(({ lost }: Hold) => lost?.reason)),
+    writes: writesOf(history, history.holds),
   }
 }
 

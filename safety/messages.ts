@@ -1,5 +1,5 @@
 /** The configuration that the coordinator passes to a worker, and the IPC messages between them. */
-import type { Thing } from './things.js'
+import type { LockSpec } from './things.js'
 
 export const CLIENTS = ['ioredis', 'node-redis', 'valkey-glide'] as const
 
@@ -18,7 +18,7 @@ export const GLIDE_TIMEOUT_MS = 250
 export type AddressMap = Readonly<Record<string, { readonly host: string; readonly port: number }>>
 
 /** The addresses that a client needs for its first connection. */
-export type Entry =
+export type Endpoint =
   | { readonly kind: 'server'; readonly port: number }
   | {
       readonly kind: 'sentinel'
@@ -38,51 +38,51 @@ export interface Replication {
 }
 
 /** The mix of operations that workers generate. */
-export interface Manners {
+export interface WorkloadProfile {
   /** The fraction of critical sections that last until the lease is lost, or for more than two renewals. */
-  readonly greed: number
+  readonly longHoldRate: number
   /** The fraction of calls that make a single attempt with a long lease time. */
-  readonly haste: number
+  readonly singleAttemptRate: number
   /** The fraction of the remaining calls that use a fixed lease time instead of the watchdog. */
-  readonly leased: number
+  readonly fixedLeaseRate: number
   /** The longest pause between two attempts. */
-  readonly restMs: number
+  readonly pauseMs: number
 }
 
 /** The configuration of one worker process. */
-export interface Task {
+export interface WorkerConfig {
   readonly process: string
   /** The file to load Holdfast from. */
   readonly source: string
   readonly folder: string
   /** The proxied endpoint of the servers under test. */
-  readonly entry: Entry
+  readonly endpoint: Endpoint
   /** Undefined means the library's default. */
   readonly replication?: Replication | undefined
   /** The port of the server that stores the protected resource. No fault affects it. */
-  readonly storePort: number
+  readonly resourcePort: number
   /** The ports of the other member servers of red locks. */
   readonly otherPorts: readonly number[]
   readonly client: ClientName
   readonly seed: string
-  readonly things: readonly Thing[]
+  readonly specs: readonly LockSpec[]
   /** Whether the store supports semaphores without leases. */
   readonly bare: boolean
   /** The number of concurrent callers for each lock. */
-  readonly lanes: number
+  readonly callersPerLock: number
   readonly watchdogMs: number
   readonly commandTimeoutMs: number
   /** How long a fair lock keeps the queue entry of a waiter that has no wait time (`fairLockWaitTimeout`). */
-  readonly placeMs: number
-  readonly manners: Manners
+  readonly queueEntryTtlMs: number
+  readonly profile: WorkloadProfile
 }
 
 /** A command from the coordinator to a worker. */
-export type Order =
+export type WorkerCommand =
   | { readonly do: 'block'; readonly ms: number }
   /** Acquires repeatedly without pausing for `ms`. With `large`, requests the write lock or the most permits. */
   | { readonly do: 'compete'; readonly ms: number; readonly large: boolean }
   | { readonly do: 'finish' }
 
 /** A message from a worker to the coordinator. */
-export type Report = { readonly report: 'ready' } | { readonly report: 'client'; readonly id: string }
+export type WorkerMessage = { readonly report: 'ready' } | { readonly report: 'client'; readonly id: string }

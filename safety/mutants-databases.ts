@@ -2,29 +2,34 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { DATABASE_FAULTS } from './faults-databases.js'
 import { STANDBY_FAULTS } from './faults-standby.js'
-import type { Manners } from './messages.js'
+import type { WorkloadProfile } from './messages.js'
 import type { Mutant } from './mutants.js'
 import type { Fault } from './scene.js'
 
-const USUAL: Manners = { greed: 0.15, haste: 0.2, leased: 0.4, restMs: 60 }
+const MIXED: WorkloadProfile = {
+  longHoldRate: 0.15,
+  singleAttemptRate: 0.2,
+  fixedLeaseRate: 0.4,
+  pauseMs: 60,
+}
 
 /** Slows all workers for several turns. The usual fault slows only the holder, and mostly ends before its next turn. */
 const slowGrants: Fault = {
   name: 'slow replies to all workers',
   on: 'all',
-  make: async ({ seats }) => {
-    for (const { links } of seats) links.delayReplies(200)
+  inject: async ({ workers }) => {
+    for (const { network } of workers) network.delayReplies(200)
     await sleep(5_000)
-    await Promise.all(seats.map(({ links }) => links.pass()))
+    await Promise.all(workers.map(({ network }) => network.pass()))
   },
 }
 
 export const DATABASE_MUTANTS: readonly Mutant[] = [
   {
     name: 'row-overwritten',
-    what: 'a row is written although another client changed it after it was read',
+    description: 'a row is written although another client changed it after it was read',
     kind: 'read-write',
-    shape: 'postgres',
+    topology: 'postgres',
     edits: [
       {
         file: 'stores/sql/dialects/postgres.ts',
@@ -33,25 +38,25 @@ export const DATABASE_MUTANTS: readonly Mutant[] = [
       },
     ],
     faults: [],
-    manners: USUAL,
-    caughtBy: ['overlap', 'server'],
+    profile: MIXED,
+    detectedBy: ['overlap', 'server'],
   },
   {
     name: 'rows-unlogged',
-    what: 'the lock table is unlogged, so PostgreSQL empties it after a crash',
+    description: 'the lock table is unlogged, so PostgreSQL empties it after a crash',
     kind: 'fenced',
-    shape: 'postgres',
+    topology: 'postgres',
     edits: [{ file: 'stores/sql/dialects/postgres.ts', from: `CREATE TABLE`, to: `CREATE UNLOGGED TABLE` }],
     faults: [DATABASE_FAULTS.killServer],
-    manners: USUAL,
+    profile: MIXED,
     // Most leases are over before the server is back, but tokens outlive them.
-    caughtBy: ['token'],
+    detectedBy: ['token'],
   },
   {
     name: 'cancel-believed',
-    what: 'a commit counts as replicated although its wait for the standby was cancelled',
+    description: 'a commit counts as replicated although its wait for the standby was cancelled',
     kind: 'fenced',
-    shape: 'postgres-standby',
+    topology: 'postgres-standby',
     edits: [
       {
         file: 'stores/sql/clients/postgres-session.ts',
@@ -60,14 +65,15 @@ export const DATABASE_MUTANTS: readonly Mutant[] = [
       },
     ],
     faults: [STANDBY_FAULTS.splitBrain],
-    manners: USUAL,
-    caughtBy: ['overlap', 'token'],
+    profile: MIXED,
+    detectedBy: ['overlap', 'token'],
   },
   {
     name: 'look-forgotten',
-    what: "the local deadline counts from the write, while the row's expiry counts from the earlier read",
+    description:
+      "the local deadline counts from the write, while the row's expiry counts from the earlier read",
     kind: 'fair',
-    shape: 'mariadb',
+    topology: 'mariadb',
     edits: [
       {
         file: 'stores/sql/rows/send-tracker.ts',
@@ -76,7 +82,7 @@ export const DATABASE_MUTANTS: readonly Mutant[] = [
       },
     ],
     faults: [slowGrants],
-    manners: { greed: 0.8, haste: 0, leased: 1, restMs: 60 },
-    caughtBy: ['overlap', 'server'],
+    profile: { longHoldRate: 0.8, singleAttemptRate: 0, fixedLeaseRate: 1, pauseMs: 60 },
+    detectedBy: ['overlap', 'server'],
   },
 ]

@@ -2,16 +2,16 @@
 import { MASTERS_FAULTS } from './faults-masters.js'
 import { REPLICAS_FAULTS } from './faults-replicas.js'
 import { SENTINEL_FAULTS } from './faults-sentinel.js'
-import { GREEDY, RENEWING, USUAL } from './manners.js'
+import { LONG_HOLDS, RENEWED_HOLDS, MIXED } from './manners.js'
 import type { Mutant } from './mutants.js'
 import { REPLICAS } from './shape.js'
 
 export const DEPLOYMENT_MUTANTS: readonly Mutant[] = [
   {
     name: 'no-wait',
-    what: 'grants wait for no replica',
+    description: 'grants wait for no replica',
     kind: 'lock',
-    shape: 'replicas',
+    topology: 'replicas',
     acks: REPLICAS,
     edits: [
       {
@@ -21,14 +21,15 @@ export const DEPLOYMENT_MUTANTS: readonly Mutant[] = [
       },
     ],
     faults: [REPLICAS_FAULTS.cutReplicas],
-    manners: { ...GREEDY, leased: 1 },
-    caughtBy: ['overlap', 'server'],
+    profile: { ...LONG_HOLDS, fixedLeaseRate: 1 },
+    detectedBy: ['overlap', 'server'],
   },
   {
     name: 'renewal-shortens',
-    what: 'a renewal keeps the key only until the next one, so a failover that loses that one ends a confirmed grant',
+    description:
+      'a renewal keeps the key only until the next one, so a failover that loses that one ends a confirmed grant',
     kind: 'lock',
-    shape: 'replicas',
+    topology: 'replicas',
     acks: REPLICAS,
     // The deadline is long after the failover, and every holder renews during it.
     watchdogMs: 4_000,
@@ -42,14 +43,14 @@ export const DEPLOYMENT_MUTANTS: readonly Mutant[] = [
     ],
     // Without a pause, each fault would begin right after a grant, before its first renewal.
     faults: [undefined, REPLICAS_FAULTS.cutReplicas],
-    manners: RENEWING,
-    caughtBy: ['overlap', 'server', 'theft'],
+    profile: RENEWED_HOLDS,
+    detectedBy: ['overlap', 'server', 'theft'],
   },
   {
     name: 'wait-for-one',
-    what: 'grants wait for one replica, whatever `acks` requires',
+    description: 'grants wait for one replica, whatever `acks` requires',
     kind: 'lock',
-    shape: 'sentinel',
+    topology: 'sentinel',
     acks: REPLICAS,
     edits: [
       {
@@ -58,15 +59,15 @@ export const DEPLOYMENT_MUTANTS: readonly Mutant[] = [
         to: `undefined : { acks: Math.min(acks, 1), timeoutMs,`,
       },
     ],
-    faults: [SENTINEL_FAULTS.switchOver],
-    manners: { ...GREEDY, leased: 1 },
-    caughtBy: ['overlap', 'server'],
+    faults: [SENTINEL_FAULTS.plannedFailover],
+    profile: { ...LONG_HOLDS, fixedLeaseRate: 1 },
+    detectedBy: ['overlap', 'server'],
   },
   {
     name: 'demotion-confirms',
-    what: 'a WAIT that fails because the primary was demoted is treated as if there were no replicas',
+    description: 'a WAIT that fails because the primary was demoted is treated as if there were no replicas',
     kind: 'lock',
-    shape: 'replicas',
+    topology: 'replicas',
     acks: 'any',
     edits: [
       {
@@ -76,14 +77,14 @@ export const DEPLOYMENT_MUTANTS: readonly Mutant[] = [
       },
     ],
     faults: [REPLICAS_FAULTS.demotePrimary],
-    manners: { ...GREEDY, leased: 1 },
-    caughtBy: ['overlap', 'confirmed'],
+    profile: { ...LONG_HOLDS, fixedLeaseRate: 1 },
+    detectedBy: ['overlap', 'confirmed'],
   },
   {
     name: 'copies-counted',
-    what: 'grants wait for replicas that are in a full sync and cannot acknowledge',
+    description: 'grants wait for replicas that are in a full sync and cannot acknowledge',
     kind: 'lock',
-    shape: 'replicas',
+    topology: 'replicas',
     edits: [
       {
         file: 'engine/replicas.ts',
@@ -91,15 +92,15 @@ export const DEPLOYMENT_MUTANTS: readonly Mutant[] = [
         to: `const online = lines`,
       },
     ],
-    faults: [REPLICAS_FAULTS.copyData],
-    manners: USUAL,
-    caughtBy: ['regrant'],
+    faults: [REPLICAS_FAULTS.fullSync],
+    profile: MIXED,
+    detectedBy: ['regrant'],
   },
   {
     name: 'slots-mixed',
-    what: 'renewals for several hash slots are sent in one script',
+    description: 'renewals for several hash slots are sent in one script',
     kind: 'multi',
-    shape: 'cluster',
+    topology: 'cluster',
     edits: [
       {
         file: 'lease/hold/watchdog.ts',
@@ -110,14 +111,14 @@ export const DEPLOYMENT_MUTANTS: readonly Mutant[] = [
       { file: 'lease/hold/watchdog.ts', from: `const AHEAD = 0.1`, to: `const AHEAD = 1` },
     ],
     faults: [],
-    manners: { greed: 1, haste: 0, leased: 0, restMs: 10 },
-    caughtBy: ['kept'],
+    profile: { longHoldRate: 1, singleAttemptRate: 0, fixedLeaseRate: 0, pauseMs: 10 },
+    detectedBy: ['kept'],
   },
   {
     name: 'red-minority',
-    what: 'two of five servers are enough for a red lock',
+    description: 'two of five servers are enough for a red lock',
     kind: 'red',
-    shape: 'masters',
+    topology: 'masters',
     edits: [
       {
         file: 'locks/red-lock.ts',
@@ -126,7 +127,7 @@ export const DEPLOYMENT_MUTANTS: readonly Mutant[] = [
       },
     ],
     faults: [MASTERS_FAULTS.stopTwo],
-    manners: USUAL,
-    caughtBy: ['overlap'],
+    profile: MIXED,
+    detectedBy: ['overlap'],
   },
 ]

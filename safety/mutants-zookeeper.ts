@@ -1,14 +1,14 @@
 /** Mutants of the ZooKeeper store. */
-import { BYTE_FAULTS } from './faults.js'
+import { NETWORK_FAULTS } from './faults.js'
 import { ZOOKEEPER_FAULTS } from './faults-zookeeper.js'
 import type { Mutant } from './mutants.js'
 
 export const ZOOKEEPER_MUTANTS: readonly Mutant[] = [
   {
     name: 'gap-entered',
-    what: "a waiter whose predecessor's node was deleted assumes that it is first in the queue",
+    description: "a waiter whose predecessor's node was deleted assumes that it is first in the queue",
     kind: 'lock',
-    shape: 'zookeeper',
+    topology: 'zookeeper',
     edits: [
       {
         file: 'engine/model/sequence-queue.ts',
@@ -17,14 +17,15 @@ export const ZOOKEEPER_MUTANTS: readonly Mutant[] = [
       },
     ],
     faults: [],
-    manners: { greed: 0, haste: 0, leased: 0.4, restMs: 60 },
-    caughtBy: ['overlap', 'server'],
+    profile: { longHoldRate: 0, singleAttemptRate: 0, fixedLeaseRate: 0.4, pauseMs: 60 },
+    detectedBy: ['overlap', 'server'],
   },
   {
     name: 'proof-forgotten',
-    what: 'a holder keeps its lease until the session is reported as expired, even without acknowledged renewals',
+    description:
+      'a holder keeps its lease until the session is reported as expired, even without acknowledged renewals',
     kind: 'lock',
-    shape: 'zookeeper',
+    topology: 'zookeeper',
     edits: [
       {
         file: 'lease/hold/hold.ts',
@@ -32,15 +33,15 @@ export const ZOOKEEPER_MUTANTS: readonly Mutant[] = [
         to: `this.deadlineMs = deadlineMs + 60_000`,
       },
     ],
-    faults: [BYTE_FAULTS.blackHole],
-    manners: { greed: 0.8, haste: 0, leased: 0, restMs: 60 },
-    caughtBy: ['overlap', 'server'],
+    faults: [NETWORK_FAULTS.blackHole],
+    profile: { longHoldRate: 0.8, singleAttemptRate: 0, fixedLeaseRate: 0, pauseMs: 60 },
+    detectedBy: ['overlap', 'server'],
   },
   {
     name: 'ghost-forgotten',
-    what: 'a create request whose reply was lost is assumed to have failed',
+    description: 'a create request whose reply was lost is assumed to have failed',
     kind: 'lock',
-    shape: 'zookeeper',
+    topology: 'zookeeper',
     edits: [
       {
         file: 'stores/zookeeper/sequential/locks.ts',
@@ -48,8 +49,8 @@ export const ZOOKEEPER_MUTANTS: readonly Mutant[] = [
         to: `if (error.outcome !== 'unknown') entry.markUnknown()`,
       },
     ],
-    faults: [ZOOKEEPER_FAULTS.lostAnswers],
-    manners: { greed: 0, haste: 0.2, leased: 0.4, restMs: 60 },
-    caughtBy: ['ghost', 'regrant', 'wakeup'],
+    faults: [ZOOKEEPER_FAULTS.lostWriteReplies],
+    profile: { longHoldRate: 0, singleAttemptRate: 0.2, fixedLeaseRate: 0.4, pauseMs: 60 },
+    detectedBy: ['ghost', 'regrant', 'wakeup'],
   },
 ]

@@ -7,24 +7,24 @@ import { cpSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import type { Acks } from './acks.js'
-import { COMMAND_FAULTS, lateBytes, LINK_FAULTS, WORKER_FAULTS } from './faults.js'
+import { COMMAND_FAULTS, lateRequests, REDIS_NETWORK_FAULTS, WORKER_FAULTS } from './faults.js'
 import type { Check } from './findings.js'
-import { Folder } from './folder.js'
-import type { Manners } from './messages.js'
-import { BRISK, GREEDY, HASTY, RENEWING, USUAL } from './manners.js'
+import { TempFolder } from './folder.js'
+import type { WorkloadProfile } from './messages.js'
+import { SHORT_HOLDS, LONG_HOLDS, SINGLE_ATTEMPTS, RENEWED_HOLDS, MIXED } from './manners.js'
 import { DATABASE_MUTANTS } from './mutants-databases.js'
 import { DEPLOYMENT_MUTANTS } from './mutants-deployments.js'
 import { ZOOKEEPER_MUTANTS } from './mutants-zookeeper.js'
 import type { Fault } from './scene.js'
-import type { ShapeName } from './shape.js'
-import type { Kind } from './things.js'
+import type { TopologyName } from './shape.js'
+import type { LockKind } from './things.js'
 
 export interface Mutant {
   readonly name: string
-  readonly what: string
-  readonly kind: Kind
+  readonly description: string
+  readonly kind: LockKind
   /** The topology to run the mutant on. Defaults to `single`. */
-  readonly shape?: ShapeName | undefined
+  readonly topology?: TopologyName | undefined
   /** The `acks` setting on topologies with replicas. Defaults to `all`. */
   readonly acks?: Acks | undefined
   /** The watchdog's TTL. Defaults to that of the topology. */
@@ -35,9 +35,9 @@ export interface Mutant {
    * without faults.
    */
   readonly faults: readonly (Fault | undefined)[]
-  readonly manners: Manners
+  readonly profile: WorkloadProfile
   /** At least one of these checks must report a finding. */
-  readonly caughtBy: readonly Check[]
+  readonly detectedBy: readonly Check[]
 }
 
 /** A text replacement in one file under `src`. `from` must occur exactly once. */
@@ -48,7 +48,7 @@ interface Edit {
 }
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url))
-const FAULTS = { ...WORKER_FAULTS, ...LINK_FAULTS, ...COMMAND_FAULTS }
+const FAULTS = { ...WORKER_FAULTS, ...REDIS_NETWORK_FAULTS, ...COMMAND_FAULTS }
 const LUA = 'stores/redis/lua'
 
 /**
@@ -63,7 +63,7 @@ const LUA = 'stores/redis/lua'
 export const MUTANTS: readonly Mutant[] = [
   {
     name: 'release-blind',
-    what: 'a release does not check the owner',
+    description: 'a release does not check the owner',
     kind: 'lock',
     edits: [
       {
@@ -73,21 +73,21 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     faults: [FAULTS.lostAcquireReplies, FAULTS.stopWorker],
-    manners: USUAL,
-    caughtBy: ['overlap', 'server', 'theft'],
+    profile: MIXED,
+    detectedBy: ['overlap', 'server', 'theft'],
   },
   {
     name: 'release-mute',
-    what: 'a release notifies no waiter',
+    description: 'a release notifies no waiter',
     kind: 'lock',
     edits: [{ file: `${LUA}/lock/release.lua`, from: `if released == 1 then`, to: `if released == 2 then` }],
     faults: [],
-    manners: BRISK,
-    caughtBy: ['wakeup'],
+    profile: SHORT_HOLDS,
+    detectedBy: ['wakeup'],
   },
   {
     name: 'message-first',
-    what: 'a release notifies the waiters in a separate command before it frees the lock',
+    description: 'a release notifies the waiters in a separate command before it frees the lock',
     kind: 'lock',
     edits: [
       {
@@ -105,12 +105,12 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     faults: [],
-    manners: BRISK,
-    caughtBy: ['wakeup'],
+    profile: SHORT_HOLDS,
+    detectedBy: ['wakeup'],
   },
   {
     name: 'message-is-grant',
-    what: 'a woken waiter assumes that it has the lock',
+    description: 'a woken waiter assumes that it has the lock',
     kind: 'lock',
     edits: [
       {
@@ -127,12 +127,12 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     faults: [],
-    manners: USUAL,
-    caughtBy: ['overlap', 'server'],
+    profile: MIXED,
+    detectedBy: ['overlap', 'server'],
   },
   {
     name: 'no-second-look',
-    what: 'a waiter does not retry after subscribing, and misses a release in between',
+    description: 'a waiter does not retry after subscribing, and misses a release in between',
     kind: 'lock',
     edits: [
       {
@@ -148,12 +148,12 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     faults: [],
-    manners: BRISK,
-    caughtBy: ['wakeup'],
+    profile: SHORT_HOLDS,
+    detectedBy: ['wakeup'],
   },
   {
     name: 'mutex-release-blind',
-    what: 'the release of a mutex does not check the owner',
+    description: 'the release of a mutex does not check the owner',
     kind: 'mutex',
     edits: [
       {
@@ -163,21 +163,21 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     faults: [FAULTS.lostAcquireReplies, FAULTS.stopWorker],
-    manners: USUAL,
-    caughtBy: ['overlap', 'server', 'theft'],
+    profile: MIXED,
+    detectedBy: ['overlap', 'server', 'theft'],
   },
   {
     name: 'renew-blind',
-    what: 'a renewal does not check the owner',
+    description: 'a renewal does not check the owner',
     kind: 'lock',
     edits: [{ file: `${LUA}/lock/renew.lua`, from: `if held == 1 then`, to: `if held then` }],
     faults: [FAULTS.force],
-    manners: GREEDY,
-    caughtBy: ['overlap', 'server'],
+    profile: LONG_HOLDS,
+    detectedBy: ['overlap', 'server'],
   },
   {
     name: 'theft-ignored',
-    what: 'a holder whose renewal finds the key gone keeps its lease until the deadline',
+    description: 'a holder whose renewal finds the key gone keeps its lease until the deadline',
     kind: 'lock',
     // On a busy machine, stalls would use up the rest of a shorter lease.
     watchdogMs: 4_000,
@@ -189,12 +189,12 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     faults: [FAULTS.force],
-    manners: RENEWING,
-    caughtBy: ['overlap', 'server'],
+    profile: RENEWED_HOLDS,
+    detectedBy: ['overlap', 'server'],
   },
   {
     name: 'acquire-blind',
-    what: 'acquiring a held lock does not check the owner',
+    description: 'acquiring a held lock does not check the owner',
     kind: 'lock',
     edits: [
       {
@@ -203,13 +203,14 @@ export const MUTANTS: readonly Mutant[] = [
         to: `local held = redis.call('hlen', lock) > 0 and '1'`,
       },
     ],
-    faults: [FAULTS.cutLinks],
-    manners: USUAL,
-    caughtBy: ['overlap', 'server'],
+    faults: [FAULTS.cutConnections],
+    profile: MIXED,
+    detectedBy: ['overlap', 'server'],
   },
   {
     name: 'handed-on-early',
-    what: 'the lock is handed to the next local caller when a nested lease ends, instead of the last one',
+    description:
+      'the lock is handed to the next local caller when a nested lease ends, instead of the last one',
     kind: 'lock',
     edits: [
       {
@@ -220,12 +221,12 @@ export const MUTANTS: readonly Mutant[] = [
       { file: 'lease/waiting/hand-off.ts', from: `&& count === 1 && fresh`, to: `&& count > 0 && fresh` },
     ],
     faults: [],
-    manners: { greed: 0, haste: 0, leased: 0, restMs: 5 },
-    caughtBy: ['overlap', 'canary'],
+    profile: { longHoldRate: 0, singleAttemptRate: 0, fixedLeaseRate: 0, pauseMs: 5 },
+    detectedBy: ['overlap', 'canary'],
   },
   {
     name: 'nested-unsent',
-    what: 'the release of a nested lease is not sent to the server',
+    description: 'the release of a nested lease is not sent to the server',
     kind: 'lock',
     edits: [
       {
@@ -235,12 +236,12 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     faults: [],
-    manners: BRISK,
-    caughtBy: ['count'],
+    profile: SHORT_HOLDS,
+    detectedBy: ['count'],
   },
   {
     name: 'reply-deadline',
-    what: 'the local deadline counts from the reply, without an allowance for drift',
+    description: 'the local deadline counts from the reply, without an allowance for drift',
     kind: 'lock',
     edits: [
       {
@@ -250,12 +251,12 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     faults: [FAULTS.slowReplies],
-    manners: { greed: 0.8, haste: 0, leased: 1, restMs: 60 },
-    caughtBy: ['overlap', 'server'],
+    profile: { longHoldRate: 0.8, singleAttemptRate: 0, fixedLeaseRate: 1, pauseMs: 60 },
+    detectedBy: ['overlap', 'server'],
   },
   {
     name: 'no-compensation',
-    what: 'a call that gives up without a reply sends no compensating release',
+    description: 'a call that gives up without a reply sends no compensating release',
     kind: 'lock',
     edits: [
       {
@@ -265,12 +266,12 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     faults: [FAULTS.heldRepliesToAll],
-    manners: HASTY,
-    caughtBy: ['ghost'],
+    profile: SINGLE_ATTEMPTS,
+    detectedBy: ['ghost'],
   },
   {
     name: 'tombstone-blind',
-    what: "an acquire that arrives after its owner's release ignores the tombstone",
+    description: "an acquire that arrives after its owner's release ignores the tombstone",
     kind: 'lock',
     edits: [
       {
@@ -280,14 +281,14 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     // Each fault restarts the time that a leftover is allowed to stay, so pause between faults.
-    faults: [lateBytes(500, 700), undefined],
+    faults: [lateRequests(500, 700), undefined],
     // The late acquire must find the lock free, so callers neither wait for it nor hold it long.
-    manners: { ...HASTY, haste: 1, restMs: 800 },
-    caughtBy: ['ghost'],
+    profile: { ...SINGLE_ATTEMPTS, singleAttemptRate: 1, pauseMs: 800 },
+    detectedBy: ['ghost'],
   },
   {
     name: 'deadline-unseen',
-    what: 'a holder keeps its lease after the deadline',
+    description: 'a holder keeps its lease after the deadline',
     kind: 'lock',
     edits: [
       {
@@ -307,12 +308,12 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     faults: [FAULTS.blackHole, FAULTS.stopWorker],
-    manners: GREEDY,
-    caughtBy: ['overlap', 'server'],
+    profile: LONG_HOLDS,
+    detectedBy: ['overlap', 'server'],
   },
   {
     name: 'spin-release-blind',
-    what: 'the release of a spin lock does not check the owner',
+    description: 'the release of a spin lock does not check the owner',
     kind: 'spin',
     edits: [
       {
@@ -322,12 +323,12 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     faults: [FAULTS.lostAcquireReplies, FAULTS.stopWorker],
-    manners: USUAL,
-    caughtBy: ['overlap', 'server', 'theft'],
+    profile: MIXED,
+    detectedBy: ['overlap', 'server', 'theft'],
   },
   {
     name: 'queue-turned',
-    what: 'a new waiter on a fair lock joins the front of the queue',
+    description: 'a new waiter on a fair lock joins the front of the queue',
     kind: 'fair',
     edits: [
       {
@@ -336,13 +337,13 @@ export const MUTANTS: readonly Mutant[] = [
         to: `redis.call('lpush', queue, owner)`,
       },
     ],
-    faults: [FAULTS.cutLinks],
-    manners: USUAL,
-    caughtBy: ['order'],
+    faults: [FAULTS.cutConnections],
+    profile: MIXED,
+    detectedBy: ['order'],
   },
   {
     name: 'token-still',
-    what: 'the token of a fenced lock does not increase',
+    description: 'the token of a fenced lock does not increase',
     kind: 'fenced',
     edits: [
       {
@@ -351,13 +352,13 @@ export const MUTANTS: readonly Mutant[] = [
         to: `local token = redis.call('exists', KEYS[3]) == 0 and redis.call('incr', KEYS[3]) or 1`,
       },
     ],
-    faults: [FAULTS.cutLinks],
-    manners: USUAL,
-    caughtBy: ['token'],
+    faults: [FAULTS.cutConnections],
+    profile: MIXED,
+    detectedBy: ['token'],
   },
   {
     name: 'token-mortal',
-    what: 'the token counter expires with the lease and restarts',
+    description: 'the token counter expires with the lease and restarts',
     kind: 'fenced',
     edits: [
       {
@@ -367,23 +368,23 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     faults: [FAULTS.stopWorker, FAULTS.killWorker],
-    manners: USUAL,
-    caughtBy: ['token'],
+    profile: MIXED,
+    detectedBy: ['token'],
   },
   {
     name: 'fence-down',
-    what: 'the fence accepts stale tokens',
+    description: 'the fence accepts stale tokens',
     kind: 'fenced',
     edits: [
       { file: `${LUA}/guard/access.lua`, from: `if tonumber(ARGV[1]) < floor then`, to: `if false then` },
     ],
     faults: [FAULTS.stopWorker, FAULTS.blockWorker],
-    manners: GREEDY,
-    caughtBy: ['fence'],
+    profile: LONG_HOLDS,
+    detectedBy: ['fence'],
   },
   {
     name: 'fence-unsealed',
-    what: 'the fence is raised by writes only, not by reads',
+    description: 'the fence is raised by writes only, not by reads',
     kind: 'fenced',
     edits: [
       {
@@ -393,12 +394,12 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     faults: [FAULTS.stopWorker, FAULTS.blockWorker],
-    manners: GREEDY,
-    caughtBy: ['fence'],
+    profile: LONG_HOLDS,
+    detectedBy: ['fence'],
   },
   {
     name: 'reader-unasked',
-    what: 'a reader is admitted while a writer holds the lock',
+    description: 'a reader is admitted while a writer holds the lock',
     kind: 'read-write',
     edits: [
       {
@@ -407,13 +408,13 @@ export const MUTANTS: readonly Mutant[] = [
         to: `local busy = mode == 'none' and`,
       },
     ],
-    faults: [FAULTS.cutLinks],
-    manners: USUAL,
-    caughtBy: ['overlap'],
+    faults: [FAULTS.cutConnections],
+    profile: MIXED,
+    detectedBy: ['overlap'],
   },
   {
     name: 'writer-unasked',
-    what: 'a writer is admitted while readers hold the lock',
+    description: 'a writer is admitted while readers hold the lock',
     kind: 'read-write',
     edits: [
       {
@@ -422,13 +423,13 @@ export const MUTANTS: readonly Mutant[] = [
         to: `if count == 1 and redis.call('hget', lock, 'mode') ~= 'write' then`,
       },
     ],
-    faults: [FAULTS.cutLinks],
-    manners: USUAL,
-    caughtBy: ['overlap'],
+    faults: [FAULTS.cutConnections],
+    profile: MIXED,
+    detectedBy: ['overlap'],
   },
   {
     name: 'reader-unrenewed',
-    what: "a reader's renewal does not extend its hold key",
+    description: "a reader's renewal does not extend its hold key",
     kind: 'read-write',
     edits: [
       {
@@ -437,13 +438,13 @@ export const MUTANTS: readonly Mutant[] = [
         to: `and redis.call('exists', holdKey(lock, owner, 1)) == 1 then`,
       },
     ],
-    faults: [FAULTS.cutLinks],
-    manners: { greed: 0.5, haste: 0, leased: 0, restMs: 60 },
-    caughtBy: ['server', 'overlap'],
+    faults: [FAULTS.cutConnections],
+    profile: { longHoldRate: 0.5, singleAttemptRate: 0, fixedLeaseRate: 0, pauseMs: 60 },
+    detectedBy: ['server', 'overlap'],
   },
   {
     name: 'permit-short',
-    what: 'a request for two permits is granted when only one is available',
+    description: 'a request for two permits is granted when only one is available',
     kind: 'permits',
     edits: [
       {
@@ -452,13 +453,13 @@ export const MUTANTS: readonly Mutant[] = [
         to: `local reply = available < 1 and`,
       },
     ],
-    faults: [FAULTS.cutLinks],
-    manners: USUAL,
-    caughtBy: ['overlap'],
+    faults: [FAULTS.cutConnections],
+    profile: MIXED,
+    detectedBy: ['overlap'],
   },
   {
     name: 'permits-of-the-dead',
-    what: 'the permits of dead holders never expire',
+    description: 'the permits of dead holders never expire',
     kind: 'permits',
     edits: [
       {
@@ -468,12 +469,12 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     faults: [FAULTS.killWorker],
-    manners: USUAL,
-    caughtBy: ['regrant'],
+    profile: MIXED,
+    detectedBy: ['regrant'],
   },
   {
     name: 'multi-part',
-    what: 'a multi-lock checks only that its first member is free',
+    description: 'a multi-lock checks only that its first member is free',
     kind: 'multi',
     edits: [
       {
@@ -482,31 +483,31 @@ export const MUTANTS: readonly Mutant[] = [
         to: `if i == 1 and not held[i] and redis.call('exists', lock) == 1 then`,
       },
     ],
-    faults: [FAULTS.cutLinks],
-    manners: USUAL,
-    caughtBy: ['overlap', 'server'],
+    faults: [FAULTS.cutConnections],
+    profile: MIXED,
+    detectedBy: ['overlap', 'server'],
   },
   {
     name: 'latch-twice',
-    what: 'a resent count-down is applied twice',
+    description: 'a resent count-down is applied twice',
     kind: 'mutex',
     edits: [{ file: `${LUA}/latch/count-down.lua`, from: `\nif record then`, to: `\nif false then` }],
     faults: [FAULTS.lostLatchReplies],
-    manners: USUAL,
-    caughtBy: ['latch'],
+    profile: MIXED,
+    detectedBy: ['latch'],
   },
   {
     name: 'semaphore-twice',
-    what: 'a resent request for unleased permits is applied twice',
+    description: 'a resent request for unleased permits is applied twice',
     kind: 'mutex',
     edits: [{ file: `${LUA}/semaphore/acquire.lua`, from: `\nif record then`, to: `\nif false then` }],
     faults: [FAULTS.lostPermitReplies],
-    manners: USUAL,
-    caughtBy: ['bare'],
+    profile: MIXED,
+    detectedBy: ['bare'],
   },
   {
     name: 'reservation-ignored',
-    what: 'a grant ignores the reservation of a starving waiter',
+    description: 'a grant ignores the reservation of a starving waiter',
     kind: 'read-write',
     edits: [
       {
@@ -516,8 +517,8 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     faults: [FAULTS.distantWorker],
-    manners: BRISK,
-    caughtBy: ['starvation'],
+    profile: SHORT_HOLDS,
+    detectedBy: ['starvation'],
   },
   ...DEPLOYMENT_MUTANTS,
   ...DATABASE_MUTANTS,
@@ -525,10 +526,10 @@ export const MUTANTS: readonly Mutant[] = [
 ]
 
 /** A copy of `src` with the mutant's changes. */
-export class BrokenCopy implements Disposable {
+export class MutatedSource implements Disposable {
   /** The file to load Holdfast from. */
   readonly source: string
-  readonly #folder = new Folder('holdfast-mutant-')
+  readonly #folder = new TempFolder('holdfast-mutant-')
 
   constructor({ edits }: Mutant) {
     cpSync(join(ROOT, 'src'), join(this.#folder.path, 'src'), { recursive: true })

@@ -1,5 +1,5 @@
 /** Every overlap of a run, on all kinds of objects, with its cause. The report's figures all come from this list. */
-import { bareExcesses } from './bare-permits.js'
+import { unleasedPermitExcesses } from './bare-permits.js'
 import { cached } from './cached.js'
 import { earlySharedLatches, sharedExcesses } from './gatherings.js'
 import type { Span } from './intervals.js'
@@ -27,24 +27,25 @@ export const ROWS = {
 } as const
 
 /** An overlap and the name of its row in the report tables. */
-export interface Listed extends Overlap {
+export interface ReportedOverlap extends Overlap {
   readonly row: string
 }
 
 /** Returns all overlaps in time order. Adjacent overlaps with the same key and cause are merged. */
-export const overlapsOf = cached((story): readonly Listed[] => {
-  const inRow = (row: string, found: readonly Overlap[]): Listed[] => found.map((one) => ({ ...one, row }))
+export const overlapsOf = cached((history): readonly ReportedOverlap[] => {
+  const inRow = (row: string, found: readonly Overlap[]): ReportedOverlap[] =>
+    found.map((one) => ({ ...one, row }))
   return merged([
-    ...leaseOverlaps(story).map((overlap) => ({ ...overlap, row: overlap.key })),
-    ...inRow(ROWS.latches, earlyLatches(story)),
-    ...inRow(ROWS.semaphores, bareExcesses(story)),
-    ...inRow(ROWS.sharedLatches, earlySharedLatches(story)),
-    ...inRow(ROWS.sharedSemaphores, sharedExcesses(story)),
+    ...leaseOverlaps(history).map((overlap) => ({ ...overlap, row: overlap.key })),
+    ...inRow(ROWS.latches, earlyLatches(history)),
+    ...inRow(ROWS.semaphores, unleasedPermitExcesses(history)),
+    ...inRow(ROWS.sharedLatches, earlySharedLatches(history)),
+    ...inRow(ROWS.sharedSemaphores, sharedExcesses(history)),
   ])
 })
 
 /** The time that decides under which fault an overlap is listed: that of its cause, if it has one. */
-export function listedAt({ cause, from }: Overlap): number {
+export function attributionTime({ cause, from }: Overlap): number {
   return cause?.lostAt ?? from
 }
 
@@ -53,8 +54,8 @@ export function totalMs(overlaps: readonly Span[]): number {
   return overlaps.reduce((sum, { from, to }) => sum + to - from, 0)
 }
 
-function merged(overlaps: readonly Listed[]): Listed[] {
-  const result: Listed[] = []
+function merged(overlaps: readonly ReportedOverlap[]): ReportedOverlap[] {
+  const result: ReportedOverlap[] = []
   const latest = new Map<string, number>()
   for (const next of [...overlaps].sort((a, b) => a.from - b.from)) {
     const id = `${next.key} ${next.cause?.why ?? ''}`

@@ -1,21 +1,21 @@
 /** The `CLIENT PAUSE` fault for Redis topologies. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { controlsIn } from './control.js'
-import { inShape, span, type Fault, type Scene } from './scene.js'
-import type { ShapeName } from './shape.js'
-import type { AnyShape } from './shapes.js'
+import { redisAdmins } from './control.js'
+import { topologyFault, faultDurationMs, type Fault, type FaultContext } from './scene.js'
+import type { TopologyName } from './shape.js'
+import type { AnyTopology } from './shapes.js'
 
 /** Returns a fault that pauses all clients, or only writes. The fault is not healed until `after` has resolved. */
-export function pauseClients<N extends ShapeName>(
-  shape: N,
+export function pauseClients<N extends TopologyName>(
+  topology: N,
   whom: 'ALL' | 'WRITE',
-  after?: (shape: Extract<AnyShape, { readonly name: N }>, scene: Scene) => Promise<void>,
+  after?: (topology: Extract<AnyTopology, { readonly name: N }>, context: FaultContext) => Promise<void>,
 ): Fault {
-  return inShape(shape, `CLIENT PAUSE ${whom}`, async (own, scene) => {
-    const ms = span(scene)
-    const controls = controlsIn(await own.primaries())
-    await Promise.all(controls.map((control) => control.insist('CLIENT', 'PAUSE', ms, whom)))
+  return topologyFault(topology, `CLIENT PAUSE ${whom}`, async (own, context) => {
+    const ms = faultDurationMs(context)
+    const admins = redisAdmins(await own.primaries())
+    await Promise.all(admins.map((admin) => admin.sendWithRetry('CLIENT', 'PAUSE', ms, whom)))
     await sleep(ms)
-    await after?.(own, scene)
+    await after?.(own, context)
   })
 }

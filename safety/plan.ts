@@ -1,7 +1,7 @@
 /** The randomly drawn parameters of one call and its critical section. */
-import type { Manners } from './messages.js'
+import type { WorkloadProfile } from './messages.js'
 import type { Random } from './random.js'
-import type { Way } from './ways.js'
+import type { AccessMode } from './ways.js'
 
 export interface Plan {
   readonly how: 'acquire' | 'try' | 'using'
@@ -23,23 +23,28 @@ export interface Plan {
 /** The longest TTL that a plan may ask for. */
 export const LONGEST_TTL_MS = 5_000
 
-export function drawPlan(random: Random, way: Way, manners: Manners, watchdogMs: number): Plan {
-  const { greed, haste, leased } = manners
-  if (random.chance(haste)) return hasty(random)
+export function drawPlan(
+  random: Random,
+  mode: AccessMode,
+  profile: WorkloadProfile,
+  watchdogMs: number,
+): Plan {
+  const { longHoldRate, singleAttemptRate, fixedLeaseRate } = profile
+  if (random.chance(singleAttemptRate)) return singleAttemptPlan(random)
   const how = random.pick(['acquire', 'using', 'using', 'try'] as const)
-  const leaseMs = random.chance(leased) ? random.between(400, 2_000) : undefined
-  const greedy = random.chance(greed)
+  const leaseMs = random.chance(fixedLeaseRate) ? random.between(400, 2_000) : undefined
+  const isLongHold = random.chance(longHoldRate)
   return {
     how,
     waitMs: how === 'try' ? random.pick([undefined, 60, 400]) : random.pick([undefined, 700, 2_500]),
     abortMs: random.chance(0.15) ? random.between(5, 1_200) : undefined,
     leaseMs,
-    minHoldMs: way.permits === undefined && random.chance(0.05) ? random.between(1, 150) : undefined,
-    holdMs: greedy
+    minHoldMs: mode.permits === undefined && random.chance(0.05) ? random.between(1, 150) : undefined,
+    holdMs: isLongHold
       ? (leaseMs ?? watchdogMs) * random.pick([0.7, 1.3, 2.5])
       : random.pick([0, 2, 5, 10, 25, 60, 150]),
-    extendMs: !greedy && random.chance(0.1) ? random.between(300, 1_500) : undefined,
-    nested: way.inner.length > 0 && random.chance(0.25) ? random.between(1, 2) : 0,
+    extendMs: !isLongHold && random.chance(0.1) ? random.between(300, 1_500) : undefined,
+    nested: mode.inner.length > 0 && random.chance(0.25) ? random.between(1, 2) : 0,
   }
 }
 
@@ -47,7 +52,7 @@ export function drawPlan(random: Random, way: Way, manners: Manners, watchdogMs:
  * Returns a plan for a single attempt with a long lease, which exposes an unknown outcome that is not
  * compensated.
  */
-function hasty(random: Random): Plan {
+function singleAttemptPlan(random: Random): Plan {
   return {
     how: 'try',
     waitMs: undefined,

@@ -1,74 +1,74 @@
 /** A loss that no lock can prevent, and the setting that avoids it. `excuses.ts` has the exact conditions. */
-interface Reason {
-  readonly what: string
+interface CauseDescription {
+  readonly description: string
   readonly why: string
-  readonly closedBy: string
+  readonly remedy: string
   /** Whether the loss can include grants. Otherwise it includes only renewals and releases. */
-  readonly ofGrants: boolean
+  readonly losesGrants: boolean
   /** Whether the loss only undoes recent releases, and so never takes a lock from its holder. */
-  readonly ofReleases?: boolean
+  readonly onlyUndoesReleases?: boolean
 }
 
 /** The replication lag allowed for: an unacknowledged write from this long before a failover may be lost. */
-export const LAG_MS = 100
+export const REPLICATION_LAG_MS = 100
 
 /** The known causes of data loss, keyed by the name that histories and reports use. */
-export const EXPECTED = {
+export const CAUSES = {
   removed: {
-    what: 'keys removed by force, `FLUSHALL`, eviction or a restart without data',
+    description: 'keys removed by force, `FLUSHALL`, eviction or a restart without data',
     why: 'the holder finds out at its next renewal or its deadline',
-    closedBy: '`noeviction`, `appendonly yes` and not using force',
-    ofGrants: true,
+    remedy: '`noeviction`, `appendonly yes` and not using force',
+    losesGrants: true,
   },
   alone: {
-    what: 'writes to a primary that had lost its replicas',
+    description: 'writes to a primary that had lost its replicas',
     why: 'unless `acks` is a number, only connected replicas count',
-    closedBy: '`acks` as a number for grants, and `min-replicas-to-write` on the servers for renewals',
-    ofGrants: true,
+    remedy: '`acks` as a number for grants, and `min-replicas-to-write` on the servers for renewals',
+    losesGrants: true,
   },
   split: {
-    what: 'writes to an old primary that still runs after a failover, planned or not',
+    description: 'writes to an old primary that still runs after a failover, planned or not',
     why: 'it accepts writes until it learns of the failover',
-    closedBy:
+    remedy:
       '`acks` as a number for grants, and `min-replicas-to-write` as the number of replicas for renewals',
-    ofGrants: true,
+    losesGrants: true,
   },
   other: {
-    what: 'grants confirmed only by a replica that was not promoted',
+    description: 'grants confirmed only by a replica that was not promoted',
     why: 'by default, any one replica suffices',
-    closedBy: '`acks` as the number of replicas',
-    ofGrants: true,
+    remedy: '`acks` as the number of replicas',
+    losesGrants: true,
   },
   uncounted: {
-    what: 'grants made just after replicas returned',
+    description: 'grants made just after replicas returned',
     why: 'the replica count is cached for a second',
-    closedBy: '`acks` as a number',
-    ofGrants: true,
+    remedy: '`acks` as a number',
+    losesGrants: true,
   },
   renewals: {
-    what: 'renewals and releases that the new primary missed',
+    description: 'renewals and releases that the new primary missed',
     why: 'they wait for no replica',
-    closedBy:
+    remedy:
       '`min-replicas-to-write` as the number of replicas, except for the last writes before the failover',
-    ofGrants: false,
+    losesGrants: false,
   },
   releases: {
-    what: 'releases that had not reached the disk or the standby when PostgreSQL failed',
+    description: 'releases that had not reached the disk or the standby when PostgreSQL failed',
     why: 'the lock stays taken until it expires',
-    closedBy: 'no setting; this delays the next grant, but never causes two holders',
-    ofGrants: false,
-    ofReleases: true,
+    remedy: 'no setting; this delays the next grant, but never causes two holders',
+    losesGrants: false,
+    onlyUndoesReleases: true,
   },
-} as const satisfies Readonly<Record<string, Reason>>
+} as const satisfies Readonly<Record<string, CauseDescription>>
 
 /** A cause of data loss that can explain an overlap. */
-export type Cause = keyof typeof EXPECTED
+export type Cause = keyof typeof CAUSES
 
 /** Why a server's last writes were rolled back. */
-export type Why = Exclude<Cause, 'removed'>
+export type RollbackCause = Exclude<Cause, 'removed'>
 
 /** The faults that only remove keys. They delay no renewal. */
-export const REMOVALS = {
+export const REMOVAL_FAULT_NAMES = {
   force: 'locks released by force',
   flush: 'FLUSHALL',
   evict: 'keys evicted (allkeys-random)',

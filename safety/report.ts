@@ -1,15 +1,15 @@
 /** Prints a run's results to the console. */
-import { excerpt, inapplicable } from './checker.js'
-import { expectations } from './expected.js'
-import { EXPECTED } from './reasons.js'
+import { excerpt, inapplicableChecks } from './checker.js'
+import { summariseCauses } from './expected.js'
+import { CAUSES } from './reasons.js'
 import { CHECKS, type Check, type Finding } from './findings.js'
 import { handOverTimes } from './hand-overs.js'
 import type { Entry } from './history.js'
 import { regrants } from './liveness.js'
-import { measures, signals, totals, type Measures } from './measures.js'
+import { measures, lossSignalTimes, totals, type Measures } from './measures.js'
 import { overlapsOf } from './overlaps.js'
 import { overlapCounts } from './report-page.js'
-import type { Story } from './story.js'
+import type { History } from './story.js'
 
 const SHOWN_FINDINGS = 3
 
@@ -17,9 +17,12 @@ const SHOWN_FINDINGS = 3
  * Prints one line for each check, with history excerpts for failures. Returns the numbers of passed and failed
  * checks.
  */
-export function printChecks(story: Story, findings: readonly Finding[]): { passed: number; failed: number } {
+export function printChecks(
+  history: History,
+  findings: readonly Finding[],
+): { passed: number; failed: number } {
   const counts = { passed: 0, failed: 0 }
-  const empty = inapplicable(story.terms)
+  const empty = inapplicableChecks(history.config)
   for (const check of Object.keys(CHECKS) as Check[]) {
     const found = findings.filter((finding) => finding.check === check)
     if (found.length === 0 && empty.includes(check)) {
@@ -28,7 +31,7 @@ export function printChecks(story: Story, findings: readonly Finding[]): { passe
     }
     counts[found.length === 0 ? 'passed' : 'failed'] += 1
     console.log(`${found.length === 0 ? '  ok  ' : 'FAILED'}  ${CHECKS[check]}`)
-    for (const finding of found.slice(0, SHOWN_FINDINGS)) printFinding(story, finding)
+    for (const finding of found.slice(0, SHOWN_FINDINGS)) printFinding(history, finding)
     if (found.length > SHOWN_FINDINGS)
       console.log(`        and ${String(found.length - SHOWN_FINDINGS)} more findings of this check`)
   }
@@ -36,14 +39,14 @@ export function printChecks(story: Story, findings: readonly Finding[]): { passe
 }
 
 /** Prints a finding and the surrounding events, with times in ms relative to the finding. */
-function printFinding(story: Story, finding: Finding): void {
-  console.log(`        ${finding.lock === undefined ? '' : `lock '${finding.lock}': `}${finding.what}`)
-  for (const entry of excerpt(story, finding)) console.log(`        ${lineOf(entry, finding.at)}`)
+function printFinding(history: History, finding: Finding): void {
+  console.log(`        ${finding.lock === undefined ? '' : `lock '${finding.lock}': `}${finding.message}`)
+  for (const entry of excerpt(history, finding)) console.log(`        ${lineOf(entry, finding.at)}`)
 }
 
 function lineOf({ t, process, ...rest }: Entry, zero: number): string {
-  const facts = Object.entries(rest).filter(([name, value]) => name !== 'is' && value !== undefined)
-  const words = facts.map(([name, value]) => `${name}=${valueOf(name, value, zero)}`)
+  const fields = Object.entries(rest).filter(([name, value]) => name !== 'is' && value !== undefined)
+  const words = fields.map(([name, value]) => `${name}=${valueOf(name, value, zero)}`)
   return `${(t - zero).toFixed(3).padStart(10)}  ${process.padEnd(6)} ${rest.is} ${words.join(' ')}`
 }
 
@@ -54,30 +57,30 @@ function valueOf(name: string, value: unknown, zero: number): string {
 }
 
 /** Prints the totals and timing percentiles of a run. */
-export function printTotals(story: Story): void {
-  const { sections, nested, faults, processes, refusals, losses, writes } = totals(story)
+export function printTotals(history: History): void {
+  const { sections, nested, faults, processes, refusals, losses, writes } = totals(history)
   console.log(
     `${String(sections)} critical sections (and ${String(nested)} nested ones) by ${String(processes)} processes under ${String(faults)} faults`,
   )
-  console.log(`  not granted: ${listed(refusals)}; lost: ${listed(losses)}`)
+  console.log(`  not granted: ${formatCounts(refusals)}; lost: ${formatCounts(losses)}`)
   console.log(
     `  writes to the resources: ${String(writes.inTime)} in time, ${String(writes.late)} late or unacknowledged` +
-      ` (${String(writes.coveredByLate)} updates overwritten, which fencing tokens prevent),` +
+      ` (${String(writes.overwritten)} updates overwritten, which fencing tokens prevent),` +
       ` ${String(writes.refused)} refused by a fence`,
   )
-  const handed = handOverTimes(story)
+  const handed = handOverTimes(history)
   if (handed !== undefined)
     console.log(
       `  hand-over time from release to grant, ${String(handed.count)} samples outside faults:` +
         ` p50 ${ms(handed.p50)}, p99 ${ms(handed.p99)}, max ${ms(handed.max)}`,
     )
-  const gaps = regrants(story).map(({ unexplainedMs }) => unexplainedMs)
+  const gaps = regrants(history).map(({ unexplainedMs }) => unexplainedMs)
   if (gaps.length > 0)
     console.log(
       '  time that a lock stayed unheld after a fault ended: max' +
-        ` ${ms(Math.max(...gaps))}; the longest TTL is ${ms(story.terms.longestTtlMs)}`,
+        ` ${ms(Math.max(...gaps))}; the longest TTL is ${ms(history.config.longestTtlMs)}`,
     )
-  const signal = signals(story)
+  const signal = lossSignalTimes(history)
   if (signal === undefined) return
   const { count, p50, p99, max, runningMax } = signal
   console.log(
@@ -87,17 +90,17 @@ export function printTotals(story: Story): void {
 }
 
 /** Prints the overlap counts, and each cause of data loss that occurred with its remedy. */
-export function printExpected(story: Story): void {
-  console.log(`overlaps: ${overlapCounts(overlapsOf(story))}`)
-  for (const { why, overlaps, ms: length } of expectations(story)) {
-    const { what, closedBy } = EXPECTED[why]
-    console.log(`expected  ${what}: ${String(overlaps)} overlaps, ${ms(length)} in all`)
-    console.log(`          remedy: ${closedBy}`)
+export function printCauses(history: History): void {
+  console.log(`overlaps: ${overlapCounts(overlapsOf(history))}`)
+  for (const { why, overlaps, ms: length } of summariseCauses(history)) {
+    const { description, remedy } = CAUSES[why]
+    console.log(`expected  ${description}: ${String(overlaps)} overlaps, ${ms(length)} in all`)
+    console.log(`          remedy: ${remedy}`)
   }
 }
 
 /** Prints the table of figures for each fault and each lock. */
-export function printTable(story: Story): void {
+export function printTable(history: History): void {
   const heads = [
     'fault',
     'lock',
@@ -110,7 +113,7 @@ export function printTable(story: Story): void {
     'lost updates',
     'losses',
   ]
-  const rows = [[...heads, 'latest signal', 'longest idle', 'left-overs'], ...measures(story).map(cells)]
+  const rows = [[...heads, 'latest signal', 'longest idle', 'left-overs'], ...measures(history).map(cells)]
   const widths = (rows[0] ?? []).map((_, column) => Math.max(...rows.map((row) => row[column]?.length ?? 0)))
   for (const row of rows) {
     const padded = row.map((cell, column) =>
@@ -137,7 +140,7 @@ function ms(value: number): string {
   return `${value.toFixed(value === 0 || Math.abs(value) >= 100 ? 0 : 1)} ms`
 }
 
-function listed(counts: ReadonlyMap<string, number>): string {
+function formatCounts(counts: ReadonlyMap<string, number>): string {
   const parts = [...counts].map(([word, count]) => `${word} ${String(count)}`)
   return parts.length === 0 ? 'none' : parts.join(', ')
 }

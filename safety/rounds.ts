@@ -1,9 +1,9 @@
 /** Converts the rounds of the latch, unleased-permit and hand-over workloads into the figures that locks have. */
-import { TOTAL } from './bare-permits.js'
+import { TOTAL_PERMITS } from './bare-permits.js'
 import { lossesOf } from './data-loss.js'
 import type { Span } from './intervals.js'
 import { ROWS } from './overlaps.js'
-import type { Story } from './story.js'
+import type { History } from './story.js'
 
 /** The figures of one round of a workload. */
 export interface Round {
@@ -15,19 +15,19 @@ export interface Round {
 }
 
 /** Returns all rounds, keyed by their row in the report tables. */
-export function roundsOf(story: Story): ReadonlyMap<string, readonly Round[]> {
+export function roundsOf(history: History): ReadonlyMap<string, readonly Round[]> {
   const unexplained = (count: number, key: string, span: Span): number =>
-    count > 0 && lossesOf(story, key, span).length === 0 ? count : 0
-  const latches = story.latches.map(({ latch, from, t, lastAt, openedAt }) => ({
+    count > 0 && lossesOf(history, key, span).length === 0 ? count : 0
+  const latches = history.latches.map(({ latch, from, t, lastAt, openedAt }) => ({
     from,
     idleMs: openedAt === null ? undefined : openedAt - lastAt,
     leftOvers: unexplained(openedAt === null ? 1 : 0, latch, { from, to: t }),
   }))
-  const semaphores = story.semaphores.map(({ semaphore, from, t, left }) => ({
+  const semaphores = history.semaphores.map(({ semaphore, from, t, left }) => ({
     from,
-    leftOvers: unexplained(Math.abs(TOTAL - left), semaphore, { from, to: t }),
+    leftOvers: unexplained(Math.abs(TOTAL_PERMITS - left), semaphore, { from, to: t }),
   }))
-  const handOvers = story.handOvers.map(({ from, releasedAt, grantedAt }) => ({
+  const handOvers = history.handOvers.map(({ from, releasedAt, grantedAt }) => ({
     from,
     idleMs: grantedAt === null ? undefined : grantedAt - releasedAt,
   }))
@@ -35,7 +35,7 @@ export function roundsOf(story: Story): ReadonlyMap<string, readonly Round[]> {
     [ROWS.latches, latches],
     [ROWS.semaphores, semaphores],
     [ROWS.handOvers, handOvers],
-    [ROWS.sharedLatches, story.opened],
-    [ROWS.sharedSemaphores, [...story.uses.values()].flat()],
+    [ROWS.sharedLatches, history.opened],
+    [ROWS.sharedSemaphores, [...history.uses.values()].flat()],
   ])
 }

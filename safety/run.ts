@@ -3,17 +3,17 @@
  * analyses the recorded history. See `--help`. The last line of output counts the passed and failed checks.
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
-import { settingsOf, type Setting } from './acks.js'
+import { deploymentsOf, type Deployment } from './acks.js'
 import { HELP, parseArguments, type RunOptions } from './arguments.js'
-import { figuresOf } from './figures-page.js'
+import { renderFigures } from './figures-page.js'
 import { runJob } from './jobs.js'
 import { MUTANTS, type Mutant } from './mutants.js'
-import { pageOf, type Unfinished } from './report-page.js'
+import { renderReport, type Unfinished } from './report-page.js'
 import { speaksRedis } from './shape.js'
-import { shownPage, type Result } from '../test/faults/limits/page.js'
-import { SHOWN } from '../test/faults/limits/shown.js'
+import { renderKnownLimits, type LimitResult } from '../test/faults/limits/page.js'
+import { KNOWN_LIMITS } from '../test/faults/limits/shown.js'
 import type { Verdict } from '../test/faults/limits/stage.js'
-import { clientsOf, crashed, type Counts, type Outcome } from './trials.js'
+import { clientsOf, crashHandler, type Counts, type Outcome } from './trials.js'
 
 /**
  * The mutants that `--short` runs: one each for locks, read/write locks, permits, notifications, starvation,
@@ -33,44 +33,54 @@ const SHORT_MUTANTS: readonly string[] = [
 ]
 
 /** Reproduces each known limit and tries its remedies. */
-async function demonstrate(): Promise<Counts & { readonly results: readonly Result[] }> {
+async function demonstrate(): Promise<Counts & { readonly results: readonly LimitResult[] }> {
   console.log('\nknown limits')
   const counts = { passed: 0, failed: 0 }
-  const results: Result[] = []
-  const judged = (expected: Verdict, seen: Verdict, what: string): void => {
+  const results: LimitResult[] = []
+  const printVerdict = (expected: Verdict, seen: Verdict, what: string): void => {
     counts[seen === expected ? 'passed' : 'failed'] += 1
     console.log(`${seen === expected ? '  ok  ' : 'FAILED'}  ${what}: ${seen}`)
   }
-  for (const shown of SHOWN) {
-    const without = await shown.without()
-    judged('two holders', without, shown.title)
-    console.log(`          ${shown.made}`)
+  for (const limit of KNOWN_LIMITS) {
+    const withoutRemedy = await limit.reproduce()
+    printVerdict('two holders', withoutRemedy, limit.title)
+    console.log(`          ${limit.steps}`)
     const seen: Verdict[] = []
-    for (const { what, then, trial } of shown.remedies) {
+    for (const { what, then, trial } of limit.remedies) {
       const verdict = await trial()
-      judged(then, verdict, `  with ${what}`)
+      printVerdict(then, verdict, `  with ${what}`)
       seen.push(verdict)
     }
-    results.push({ shown, without, with: seen })
+    results.push({ limit, withoutRemedy, withRemedies: seen })
   }
   return { ...counts, results }
 }
 
 function writeReport(
   { report, figures }: RunOptions,
-  outcomes: ReadonlyMap<Setting, Outcome>,
-  { mutants, shown }: { readonly mutants: readonly Tried[]; readonly shown: readonly Result[] },
+  outcomes: ReadonlyMap<Deployment, Outcome>,
+  { mutants, limit }: { readonly mutants: readonly MutantResult[]; readonly limit: readonly LimitResult[] },
 ): void {
-  const ran = [...outcomes.values()].flatMap((outcome) => outcome.ran ?? [])
-  const unfinished = [...outcomes].flatMap(([setting, { failure }]): Unfinished[] =>
-    failure === undefined ? [] : [{ ...setting, reason: failure }],
+  const results = [...outcomes.values()].flatMap((outcome) => outcome.result ?? [])
+  const unfinished = [...outcomes].flatMap(([deployment, { failure }]): Unfinished[] =>
+    failure === undefined ? [] : [{ ...deployment, reason: failure }],
   )
-  if (figures !== undefined) writeFileSync(figures, figuresOf(ran))
+  if (figures !== undefined) writeFileSync(figures, renderFigures(results))
   if (report === undefined) return
   const command = ['npm run test:safety --', ...process.argv.slice(2)].join(' ')
   const date = new Date().toISOString().slice(0, 10)
   const before = existsSync(report) ? readFileSync(report, 'utf8') : ''
-  writeFileSync(report, pageOf(ran, { command, date, mutants, shown: shownPage(shown), unfinished, before }))
+  writeFileSync(
+    report,
+    renderReport(results, {
+      command,
+      date,
+      mutants,
+      knownLimits: renderKnownLimits(limit),
+      unfinished,
+      before,
+    }),
+  )
 }
 
 /**
@@ -78,27 +88,27 @@ function writeReport(
  * topologies.
  */
 function chosenMutants(options: RunOptions): readonly Mutant[] {
-  const { short, mutant, shapes } = options
-  const possible = MUTANTS.filter(({ shape = 'single' }) => clientsOf(shape, options).length > 0)
+  const { short, mutant, topologies } = options
+  const possible = MUTANTS.filter(({ topology = 'single' }) => clientsOf(topology, options).length > 0)
   if (mutant !== undefined) return possible.filter(({ name }) => name === mutant)
-  const here = possible.filter(({ shape = 'single' }) => shapes.includes(shape))
+  const here = possible.filter(({ topology = 'single' }) => topologies.includes(topology))
   return short ? here.filter(({ name }) => SHORT_MUTANTS.includes(name)) : here
 }
 
-interface Tried extends Mutant {
-  readonly caught: boolean
+interface MutantResult extends Mutant {
+  readonly detected: boolean
 }
 
-async function sideBySide<T>(
-  atOnce: number,
+async function runInParallel<T>(
+  concurrency: number,
   all: readonly T[],
   work: (one: T) => Promise<void>,
 ): Promise<void> {
   const left = [...all]
-  const lane = async (): Promise<void> => {
+  const runLane = async (): Promise<void> => {
     for (let one = left.shift(); one !== undefined; one = left.shift()) await work(one)
   }
-  await Promise.all(Array.from({ length: atOnce }, lane))
+  await Promise.all(Array.from({ length: concurrency }, runLane))
 }
 
 async function main(args: readonly string[]): Promise<number> {
@@ -114,29 +124,29 @@ async function main(args: readonly string[]): Promise<number> {
   }
   const mutants = chosenMutants(options)
   if (mutants.length > 0) console.log(`mutants: seed ${options.seed}`)
-  const tried: Tried[] = []
-  await sideBySide(options.atOnce, mutants, async (mutant) => {
+  const tried: MutantResult[] = []
+  await runInParallel(options.concurrency, mutants, async (mutant) => {
     const result = await runJob({ mutant: mutant.name, options })
     if (result === undefined) return
     add(result)
-    tried.push({ ...mutant, caught: result.failed === 0 })
+    tried.push({ ...mutant, detected: result.failed === 0 })
   })
   if (options.mutant === undefined || options.mutant === 'none') {
-    const all = !options.short && options.faults.length === 0 && options.shapes.some(speaksRedis)
+    const all = !options.short && options.faults.length === 0 && options.topologies.some(speaksRedis)
     const demonstrated = all ? await demonstrate() : { passed: 0, failed: 0, results: [] }
     add(demonstrated)
-    const settings = settingsOf(options.shapes, options.acks)
+    const deployments = deploymentsOf(options.topologies, options.acks)
     const pending: Outcome = { passed: 0, failed: 0, failure: 'the run was stopped first' }
-    const outcomes = new Map(settings.map((setting) => [setting, pending]))
-    await sideBySide(options.atOnce, settings, async (setting) => {
-      const outcome = await runJob({ setting, options }).catch(crashed(setting))
-      if (outcome === undefined) outcomes.delete(setting)
+    const outcomes = new Map(deployments.map((deployment) => [deployment, pending]))
+    await runInParallel(options.concurrency, deployments, async (deployment) => {
+      const outcome = await runJob({ deployment, options }).catch(crashHandler(deployment))
+      if (outcome === undefined) outcomes.delete(deployment)
       else {
         add(outcome)
-        outcomes.set(setting, outcome)
+        outcomes.set(deployment, outcome)
       }
       // Rewrite the report after each deployment, so that an interrupted run still leaves its results.
-      writeReport(options, outcomes, { mutants: tried, shown: demonstrated.results })
+      writeReport(options, outcomes, { mutants: tried, limit: demonstrated.results })
     })
   }
   console.log(`${String(counts.passed)} passed, ${String(counts.failed)} failed`)

@@ -5,49 +5,53 @@ import { existsSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { removeGlideSocket } from '../test/support/glide-socket.js'
 import { now } from './journal.js'
-import type { Links } from './links.js'
-import type { Entry, Order, Report, Task } from './messages.js'
-import type { Ending } from './story.js'
+import type { WorkerNetwork } from './links.js'
+import type { Endpoint, WorkerCommand, WorkerMessage, WorkerConfig } from './messages.js'
+import type { ProcessExit } from './story.js'
 
 const WORKER = fileURLToPath(new URL('worker.ts', import.meta.url))
 const ROOT = fileURLToPath(new URL('..', import.meta.url))
-const KEPT_ERRORS = 2_000
+const MAX_STDERR_CHARS = 2_000
 const READY_WITHIN_MS = 120_000
 // `setpriv` makes the kernel kill a worker when the coordinator dies, even if the worker is stopped.
 const SETPRIV = ['/usr/bin/setpriv', '/bin/setpriv'].find((path) => existsSync(path))
 
 /** What a worker slot needs from the coordinator. */
-export interface Surroundings {
+export interface WorkerSlotDependencies {
   /** The configuration that all processes of this slot share. */
-  readonly task: Omit<Task, 'process' | 'entry' | 'otherPorts' | 'client'>
+  readonly config: Omit<WorkerConfig, 'process' | 'endpoint' | 'otherPorts' | 'client'>
   /** Returns the endpoint for a worker whose proxies have these ports. */
-  entry(ports: readonly number[]): Entry
-  others(ports: readonly number[]): readonly number[]
-  onGone(process: string, ending: Ending): void
+  endpoint(ports: readonly number[]): Endpoint
+  otherMemberPorts(ports: readonly number[]): readonly number[]
+  onGone(process: string, exit: ProcessExit): void
 }
 
-export class Seat {
-  readonly place: number
-  readonly links: Links
+export class WorkerSlot {
+  readonly workerNumber: number
+  readonly network: WorkerNetwork
   /** The prefix of the current process's owner IDs. Undefined until its first lease. */
   clientId: string | undefined
-  readonly #client: Task['client']
-  readonly #surroundings: Surroundings
-  #life = 0
+  readonly #client: WorkerConfig['client']
+  readonly #dependencies: WorkerSlotDependencies
+  #incarnation = 0
   #child: ChildProcess | undefined
   #killed = false
   #errors = ''
 
-  constructor(place: number, links: Links, parts: Surroundings & { readonly client: Task['client'] }) {
-    this.place = place
-    this.links = links
-    this.#client = parts.client
-    this.#surroundings = parts
+  constructor(
+    workerNumber: number,
+    network: WorkerNetwork,
+    dependencies: WorkerSlotDependencies & { readonly client: WorkerConfig['client'] },
+  ) {
+    this.workerNumber = workerNumber
+    this.network = network
+    this.#client = dependencies.client
+    this.#dependencies = dependencies
   }
 
   /** The name of the current process: `<worker number>.<incarnation>`. */
   get process(): string {
-    return `${this.place}.${this.#life}`
+    return `${this.workerNumber}.${this.#incarnation}`
   }
 
   get alive(): boolean {
@@ -55,8 +59,8 @@ export class Seat {
   }
 
   /** Starts the next process, and resolves when it has connected. */
-  async fill(): Promise<void> {
-    this.#life += 1
+  async start(): Promise<void> {
+    this.#incarnation += 1
     this.#killed = false
     this.clientId = undefined
     this.#errors = ''
@@ -67,7 +71,7 @@ export class Seat {
         reject(new Error(`worker ${this.process} did not connect in time:\n${this.#errors}`))
       }, READY_WITHIN_MS)
       child.on('message', (message) => {
-        const report = message as Report
+        const report = message as WorkerMessage
         if (report.report === 'client') this.clientId = report.id
         else {
           clearTimeout(timer)
@@ -84,8 +88,8 @@ export class Seat {
     })
   }
 
-  order(order: Order): void {
-    if (this.#child?.connected === true) this.#child.send(order, () => undefined)
+  send(command: WorkerCommand): void {
+    if (this.#child?.connected === true) this.#child.send(command, () => undefined)
   }
 
   /** Suspends the process with SIGSTOP. */
@@ -114,19 +118,19 @@ export class Seat {
   }
 
   #spawn(): ChildProcess {
-    const task: Task = {
-      ...this.#surroundings.task,
+    const config: WorkerConfig = {
+      ...this.#dependencies.config,
       process: this.process,
-      entry: this.#surroundings.entry(this.links.ports),
-      otherPorts: this.#surroundings.others(this.links.ports),
+      endpoint: this.#dependencies.endpoint(this.network.ports),
+      otherPorts: this.#dependencies.otherMemberPorts(this.network.ports),
       client: this.#client,
     }
-    const words = [process.execPath, '--import', 'tsx', WORKER, JSON.stringify(task)]
+    const words = [process.execPath, '--import', 'tsx', WORKER, JSON.stringify(config)]
     const [command = '', ...args] =
       SETPRIV === undefined ? words : [SETPRIV, '--pdeathsig', 'KILL', '--', ...words]
     const child = spawn(command, args, { cwd: ROOT, stdio: ['ignore', 'ignore', 'pipe', 'ipc'] })
     child.stderr?.setEncoding('utf8').on('data', (text: string) => {
-      this.#errors = (this.#errors + text).slice(-KEPT_ERRORS)
+      this.#errors = (this.#errors + text).slice(-MAX_STDERR_CHARS)
     })
     return child
   }
@@ -135,7 +139,7 @@ export class Seat {
     if (this.#child !== child) return
     this.#child = undefined
     const crashed = !this.#killed && how !== 'exit 0'
-    this.#surroundings.onGone(this.process, {
+    this.#dependencies.onGone(this.process, {
       at: now(),
       killed: this.#killed,
       how: crashed ? `${how}: ${this.#errors.trim()}` : how,

@@ -5,29 +5,31 @@
 import { slotOf } from '../src/stores/redis/clients/slot.js'
 import { startCluster, type SlotRange, type TestCluster } from '../test/support/cluster.js'
 import type { RedisServer } from '../test/support/server.js'
-import { Control } from './control.js'
+import { RedisAdmin } from './control.js'
 import type { Slots } from './history.js'
-import type { Entry, Replication } from './messages.js'
-import { mapped, type Shape, type Sight } from './shape.js'
+import type { Endpoint, Replication } from './messages.js'
+import { proxyAddressMap, type Topology, type Routing } from './shape.js'
 
-const LOOK_WITHIN_MS = 500
+const SNAPSHOT_TIMEOUT_MS = 500
 
-export class ClusterShape implements Shape {
+export class ClusterTopology implements Topology {
   readonly name = 'cluster'
   readonly replication: Replication | undefined
   readonly servers: TestCluster
   /** When each node last took over in a planned failover. */
   readonly tookOverAt = new Map<RedisServer, number>()
-  readonly #controls: ReadonlyMap<RedisServer, Control>
+  readonly #admins: ReadonlyMap<RedisServer, RedisAdmin>
 
   private constructor(servers: TestCluster, replication: Replication | undefined) {
     this.servers = servers
     this.replication = replication
-    this.#controls = new Map(servers.nodes.map((node) => [node, new Control(node.port, LOOK_WITHIN_MS)]))
+    this.#admins = new Map(
+      servers.nodes.map((node) => [node, new RedisAdmin(node.port, SNAPSHOT_TIMEOUT_MS)]),
+    )
   }
 
-  static async open(replication: Replication | undefined): Promise<ClusterShape> {
-    return new ClusterShape(await startCluster(), replication)
+  static async open(replication: Replication | undefined): Promise<ClusterTopology> {
+    return new ClusterTopology(await startCluster(), replication)
   }
 
   get targets(): readonly number[] {
@@ -35,27 +37,27 @@ export class ClusterShape implements Shape {
   }
 
   /** Lists all nodes, because some may be down when a worker starts. */
-  entry(ports: readonly number[]): Entry {
-    return { kind: 'cluster', ports, map: mapped(this.targets, ports) }
+  endpoint(ports: readonly number[]): Endpoint {
+    return { kind: 'cluster', ports, map: proxyAddressMap(this.targets, ports) }
   }
 
-  others(): readonly number[] {
+  otherMemberPorts(): readonly number[] {
     return []
   }
 
-  async sight(): Promise<Sight | undefined> {
+  async routing(): Promise<Routing | undefined> {
     const ranges = await this.servers.ranges().catch(() => undefined)
     if (ranges === undefined) return undefined
     return {
-      controlOf: (thing) => this.#controlAt(ranges, slotOf(thing)),
-      stands: () => Promise.resolve(true),
+      adminFor: (spec) => this.#adminAt(ranges, slotOf(spec)),
+      isStillValid: () => Promise.resolve(true),
     }
   }
 
-  async primaries(): Promise<readonly Control[]> {
+  async primaries(): Promise<readonly RedisAdmin[]> {
     const ranges = await this.servers.ranges()
     const primaries = new Set(ranges.map(({ primary }) => primary))
-    return [...primaries].flatMap((primary) => this.#controls.get(primary) ?? [])
+    return [...primaries].flatMap((primary) => this.#admins.get(primary) ?? [])
   }
 
   /** The slots of the primary at this port. */
@@ -64,17 +66,17 @@ export class ClusterShape implements Shape {
     return ranges.filter(({ primary }) => primary.port === port).map(({ from, to }) => ({ from, to }))
   }
 
-  everybody(): readonly Control[] {
-    return [...this.#controls].filter(([{ running }]) => running).map(([, control]) => control)
+  allAdmins(): readonly RedisAdmin[] {
+    return [...this.#admins].filter(([{ running }]) => running).map(([, admin]) => admin)
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    for (const control of this.#controls.values()) control.close()
+    for (const admin of this.#admins.values()) admin.close()
     await this.servers[Symbol.asyncDispose]()
   }
 
-  #controlAt(ranges: readonly SlotRange[], slot: number): Control | undefined {
+  #adminAt(ranges: readonly SlotRange[], slot: number): RedisAdmin | undefined {
     const range = ranges.find(({ from, to }) => from <= slot && slot <= to)
-    return range === undefined ? undefined : this.#controls.get(range.primary)
+    return range === undefined ? undefined : this.#admins.get(range.primary)
   }
 }

@@ -7,34 +7,34 @@ import { startMariadb, startMysql } from '../test/support/databases/mysql.js'
 import { startPostgres } from '../test/support/databases/postgres.js'
 import type { DatabaseServer } from '../test/support/databases/server.js'
 import { startRedis, type RedisServer } from '../test/support/server.js'
-import { TableControl } from './control-table.js'
-import type { Entry } from './messages.js'
-import type { DatabaseName, Shape, Sight } from './shape.js'
+import { SqlAdmin } from './control-table.js'
+import type { Endpoint } from './messages.js'
+import type { DatabaseName, Topology, Routing } from './shape.js'
 
-const FURTHER = 2
+const EXTRA_RED_LOCK_SERVERS = 2
 const START = { postgres: startPostgres, mariadb: startMariadb, mysql: startMysql }
 
-export class DatabaseShape implements Shape {
+export class DatabaseTopology implements Topology {
   readonly name: DatabaseName
   readonly replication = undefined
   readonly server: DatabaseServer
-  readonly control: TableControl
+  readonly admin: SqlAdmin
   readonly #others: readonly RedisServer[]
 
   private constructor(name: DatabaseName, server: DatabaseServer, others: readonly RedisServer[]) {
     this.name = name
     this.server = server
     this.#others = others
-    this.control = controlOf(name, server)
+    this.admin = openSqlAdmin(name, server)
   }
 
-  static async open(name: DatabaseName): Promise<DatabaseShape> {
+  static async open(name: DatabaseName): Promise<DatabaseTopology> {
     await ensureDatabase(name)
     const server = await START[name]()
-    return new DatabaseShape(
+    return new DatabaseTopology(
       name,
       server,
-      await Promise.all(Array.from({ length: FURTHER }, () => startRedis())),
+      await Promise.all(Array.from({ length: EXTRA_RED_LOCK_SERVERS }, () => startRedis())),
     )
   }
 
@@ -42,42 +42,42 @@ export class DatabaseShape implements Shape {
     return [this.server.port]
   }
 
-  others(): readonly number[] {
+  otherMemberPorts(): readonly number[] {
     return this.#others.map(({ port }) => port)
   }
 
-  entry([port = 0]: readonly number[]): Entry {
-    return entryAt(this.server, port)
+  endpoint([port = 0]: readonly number[]): Endpoint {
+    return proxiedEndpoint(this.server, port)
   }
 
-  sight(): Promise<Sight> {
-    return Promise.resolve({ controlOf: () => this.control, stands: () => Promise.resolve(true) })
+  routing(): Promise<Routing> {
+    return Promise.resolve({ adminFor: () => this.admin, isStillValid: () => Promise.resolve(true) })
   }
 
-  primaries(): Promise<readonly TableControl[]> {
-    return Promise.resolve([this.control])
+  primaries(): Promise<readonly SqlAdmin[]> {
+    return Promise.resolve([this.admin])
   }
 
-  everybody(): readonly TableControl[] {
-    return [this.control]
+  allAdmins(): readonly SqlAdmin[] {
+    return [this.admin]
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    this.control.close()
+    this.admin.close()
     await Promise.all([this.server, ...this.#others].map((server) => server.stop()))
   }
 }
 
 /** Creates the coordinator's admin client for a SQL server. */
-export function controlOf(name: DatabaseName, { url }: DatabaseServer): TableControl {
+export function openSqlAdmin(name: DatabaseName, { url }: DatabaseServer): SqlAdmin {
   // Only the pool's settings are read.
   const driver = sqlDriverOf(name === 'postgres' ? new pg.Pool({ connectionString: url }) : createPool(url))
   if (driver === undefined) throw new Error(`Holdfast does not recognise the ${name} connection pool`)
-  return new TableControl(driver)
+  return new SqlAdmin(driver)
 }
 
 /** The address of a server behind the proxy on `port`. */
-export function entryAt(server: DatabaseServer, port: number): Entry {
+export function proxiedEndpoint(server: DatabaseServer, port: number): Endpoint {
   const url = new URL(server.url)
   url.port = String(port)
   return { kind: 'database', url: url.href }

@@ -1,55 +1,55 @@
 /** Five independent Redis servers for red locks. Each worker reaches them through its own proxies. */
 import { startRedis, type RedisServer } from '../test/support/server.js'
-import { Control } from './control.js'
-import type { Entry } from './messages.js'
-import type { Shape, Sight } from './shape.js'
+import { RedisAdmin } from './control.js'
+import type { Endpoint } from './messages.js'
+import type { Topology, Routing } from './shape.js'
 
 const COUNT = 5
 
-export class MastersShape implements Shape {
+export class MastersTopology implements Topology {
   readonly name = 'masters'
   readonly replication = undefined
   readonly servers: readonly RedisServer[]
-  readonly #controls: readonly Control[]
+  readonly #admins: readonly RedisAdmin[]
 
   private constructor(servers: readonly RedisServer[]) {
     this.servers = servers
-    this.#controls = servers.map(({ port }) => new Control(port))
+    this.#admins = servers.map(({ port }) => new RedisAdmin(port))
   }
 
-  static async open(): Promise<MastersShape> {
+  static async open(): Promise<MastersTopology> {
     // The AOF is written before each reply, so acknowledged writes survive kill -9 even without fsync.
     const args = ['--appendonly', 'yes', '--appendfsync', 'no']
-    return new MastersShape(await Promise.all(Array.from({ length: COUNT }, () => startRedis({ args }))))
+    return new MastersTopology(await Promise.all(Array.from({ length: COUNT }, () => startRedis({ args }))))
   }
 
   get targets(): readonly number[] {
     return this.servers.map(({ port }) => port)
   }
 
-  others([, ...ports]: readonly number[]): readonly number[] {
+  otherMemberPorts([, ...ports]: readonly number[]): readonly number[] {
     return ports
   }
 
-  entry([port = 0]: readonly number[]): Entry {
+  endpoint([port = 0]: readonly number[]): Endpoint {
     return { kind: 'server', port }
   }
 
   /** Always undefined: no single server shows who has a majority. */
-  sight(): Promise<Sight | undefined> {
+  routing(): Promise<Routing | undefined> {
     return Promise.resolve(undefined)
   }
 
-  primaries(): Promise<readonly Control[]> {
-    return Promise.resolve(this.#controls)
+  primaries(): Promise<readonly RedisAdmin[]> {
+    return Promise.resolve(this.#admins)
   }
 
-  everybody(): readonly Control[] {
-    return this.#controls
+  allAdmins(): readonly RedisAdmin[] {
+    return this.#admins
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    for (const control of this.#controls) control.close()
+    for (const admin of this.#admins) admin.close()
     await Promise.all(this.servers.map((server) => server.stop()))
   }
 }

@@ -4,56 +4,56 @@
  */
 import { startReplicas, type Replicas } from '../test/support/replicas.js'
 import type { RedisServer } from '../test/support/server.js'
-import { Control } from './control.js'
-import type { Entry, Replication } from './messages.js'
-import type { Shape, Sight } from './shape.js'
+import { RedisAdmin } from './control.js'
+import type { Endpoint, Replication } from './messages.js'
+import type { Topology, Routing } from './shape.js'
 
-export class ReplicasShape implements Shape {
+export class ReplicasTopology implements Topology {
   readonly name = 'replicas'
   readonly replication: Replication | undefined
   readonly servers: Replicas
-  readonly #controls: ReadonlyMap<RedisServer, Control>
+  readonly #admins: ReadonlyMap<RedisServer, RedisAdmin>
 
   private constructor(servers: Replicas, replication: Replication | undefined) {
     this.servers = servers
     this.replication = replication
     const all = [servers.primary, ...servers.replicas]
-    this.#controls = new Map(all.map((server) => [server, new Control(server.port)]))
+    this.#admins = new Map(all.map((server) => [server, new RedisAdmin(server.port)]))
   }
 
-  static async open(replication: Replication | undefined): Promise<ReplicasShape> {
-    return new ReplicasShape(await startReplicas(), replication)
+  static async open(replication: Replication | undefined): Promise<ReplicasTopology> {
+    return new ReplicasTopology(await startReplicas(), replication)
   }
 
   get targets(): readonly number[] {
     return [this.servers.primary.port]
   }
 
-  entry([port = 0]: readonly number[]): Entry {
+  endpoint([port = 0]: readonly number[]): Endpoint {
     return { kind: 'server', port }
   }
 
-  others(): readonly number[] {
+  otherMemberPorts(): readonly number[] {
     return []
   }
 
-  sight(): Promise<Sight | undefined> {
+  routing(): Promise<Routing | undefined> {
     const { primary } = this.servers
-    const stands = (): Promise<boolean> => Promise.resolve(this.servers.primary === primary)
-    return Promise.resolve({ controlOf: () => this.#controls.get(primary), stands })
+    const isStillValid = (): Promise<boolean> => Promise.resolve(this.servers.primary === primary)
+    return Promise.resolve({ adminFor: () => this.#admins.get(primary), isStillValid })
   }
 
-  primaries(): Promise<readonly Control[]> {
-    const control = this.#controls.get(this.servers.primary)
-    return Promise.resolve(control === undefined ? [] : [control])
+  primaries(): Promise<readonly RedisAdmin[]> {
+    const admin = this.#admins.get(this.servers.primary)
+    return Promise.resolve(admin === undefined ? [] : [admin])
   }
 
-  everybody(): readonly Control[] {
-    return [...this.#controls.values()]
+  allAdmins(): readonly RedisAdmin[] {
+    return [...this.#admins.values()]
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    for (const control of this.#controls.values()) control.close()
+    for (const admin of this.#admins.values()) admin.close()
     await this.servers[Symbol.asyncDispose]()
   }
 }

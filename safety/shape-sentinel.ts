@@ -2,46 +2,56 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { PRIMARY_NAME, startWatched, type Watched } from '../test/support/sentinel.js'
 import type { RedisServer } from '../test/support/server.js'
-import { Control } from './control.js'
+import { RedisAdmin } from './control.js'
 import { now } from './journal.js'
-import type { Entry, Replication } from './messages.js'
-import { isCounted, mapped, type Shape, type Sight, type Tell } from './shape.js'
-import { placeIn, Streams, type Place } from './streams.js'
-import { Succession, type Answer } from './succession.js'
+import type { Endpoint, Replication } from './messages.js'
+import {
+  requiresAllReplicas,
+  proxyAddressMap,
+  type Topology,
+  type Routing,
+  type RecordEvent,
+} from './shape.js'
+import { parsePosition, OffsetTracker, type ReplicationPosition } from './streams.js'
+import { PrimaryTracker, type RoleReport } from './succession.js'
 
-const ASK_EVERY_MS = 20
+const ROLE_POLL_MS = 20
 /** A server that does not reply within this time has an unknown role. */
-const SILENT_AFTER_MS = 150
-const LOOK_WITHIN_MS = 500
-const LEAST_REPLICAS = 1
+const ROLE_TIMEOUT_MS = 150
+const SNAPSHOT_TIMEOUT_MS = 500
+const MIN_REPLICAS = 1
 /** Makes a primary reject writes at most two seconds after it loses its replicas. */
-const GUARDED = ['--min-replicas-to-write', String(LEAST_REPLICAS), '--min-replicas-max-lag', '2']
+const MIN_REPLICAS_ARGS = ['--min-replicas-to-write', String(MIN_REPLICAS), '--min-replicas-max-lag', '2']
 
-export class SentinelShape implements Shape {
+export class SentinelTopology implements Topology {
   readonly name = 'sentinel'
   readonly replication: Replication | undefined
   readonly servers: Watched
-  readonly #tell: Tell
-  readonly #askers: ReadonlyMap<RedisServer, Control>
-  readonly #lookers: ReadonlyMap<RedisServer, Control>
-  readonly #succession = new Succession<RedisServer>(now())
-  readonly #streams = new Streams()
+  readonly #record: RecordEvent
+  readonly #roleAdmins: ReadonlyMap<RedisServer, RedisAdmin>
+  readonly #snapshotAdmins: ReadonlyMap<RedisServer, RedisAdmin>
+  readonly #primaries = new PrimaryTracker<RedisServer>(now())
+  readonly #offsets = new OffsetTracker()
   /** When each server was last seen as a replica. */
   readonly #replicaAt = new Map<RedisServer, number>()
   #open = true
   readonly #watching: Promise<void>
 
-  private constructor(servers: Watched, replication: Replication | undefined, tell: Tell) {
+  private constructor(servers: Watched, replication: Replication | undefined, record: RecordEvent) {
     this.servers = servers
     this.replication = replication
-    this.#tell = tell
-    this.#askers = new Map(servers.data.map((server) => [server, new Control(server.port, SILENT_AFTER_MS)]))
-    this.#lookers = new Map(servers.data.map((server) => [server, new Control(server.port, LOOK_WITHIN_MS)]))
+    this.#record = record
+    this.#roleAdmins = new Map(
+      servers.data.map((server) => [server, new RedisAdmin(server.port, ROLE_TIMEOUT_MS)]),
+    )
+    this.#snapshotAdmins = new Map(
+      servers.data.map((server) => [server, new RedisAdmin(server.port, SNAPSHOT_TIMEOUT_MS)]),
+    )
     this.#watching = this.#watch()
   }
 
-  static async open(replication: Replication | undefined, tell: Tell): Promise<SentinelShape> {
-    return new SentinelShape(await startWatched({ args: GUARDED }), replication, tell)
+  static async open(replication: Replication | undefined, record: RecordEvent): Promise<SentinelTopology> {
+    return new SentinelTopology(await startWatched({ args: MIN_REPLICAS_ARGS }), replication, record)
   }
 
   /** The ports of the Sentinels, followed by those of the data servers. */
@@ -50,89 +60,94 @@ export class SentinelShape implements Shape {
     return [...sentinels, ...data].map(({ port }) => port)
   }
 
-  entry(ports: readonly number[]): Entry {
+  endpoint(ports: readonly number[]): Endpoint {
     const sentinels = ports.slice(0, this.servers.sentinels.length)
-    return { kind: 'sentinel', ports: sentinels, name: PRIMARY_NAME, map: mapped(this.targets, ports) }
+    return {
+      kind: 'sentinel',
+      ports: sentinels,
+      name: PRIMARY_NAME,
+      map: proxyAddressMap(this.targets, ports),
+    }
   }
 
-  others(): readonly number[] {
+  otherMemberPorts(): readonly number[] {
     return []
   }
 
-  async sight(): Promise<Sight | undefined> {
-    const primary = await this.#agreed()
+  async routing(): Promise<Routing | undefined> {
+    const primary = await this.#solePrimary()
     if (primary === undefined) return undefined
-    const stands = async (): Promise<boolean> => (await this.#agreed()) === primary
-    return { controlOf: () => this.#lookers.get(primary), stands }
+    const isStillValid = async (): Promise<boolean> => (await this.#solePrimary()) === primary
+    return { adminFor: () => this.#snapshotAdmins.get(primary), isStillValid }
   }
 
-  async primaries(): Promise<readonly Control[]> {
-    const primary = await this.#agreed()
-    const control = primary === undefined ? undefined : this.#lookers.get(primary)
-    return control === undefined ? [] : [control]
+  async primaries(): Promise<readonly RedisAdmin[]> {
+    const primary = await this.#solePrimary()
+    const admin = primary === undefined ? undefined : this.#snapshotAdmins.get(primary)
+    return admin === undefined ? [] : [admin]
   }
 
-  everybody(): readonly Control[] {
-    return [...this.#lookers].filter(([{ running }]) => running).map(([, control]) => control)
+  allAdmins(): readonly RedisAdmin[] {
+    return [...this.#snapshotAdmins].filter(([{ running }]) => running).map(([, admin]) => admin)
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.#open = false
     await this.#watching
-    for (const control of [...this.#askers.values(), ...this.#lookers.values()]) control.close()
+    for (const admin of [...this.#roleAdmins.values(), ...this.#snapshotAdmins.values()]) admin.close()
     await this.servers[Symbol.asyncDispose]()
   }
 
   /** Polls all servers again, and returns the primary if it is the only one that accepts writes. */
-  async #agreed(): Promise<RedisServer | undefined> {
-    await this.#ask()
-    return this.#succession.agreed
+  async #solePrimary(): Promise<RedisServer | undefined> {
+    await this.#pollRoles()
+    return this.#primaries.solePrimary
   }
 
   async #watch(): Promise<void> {
     while (this.#open) {
-      await this.#ask()
-      await sleep(ASK_EVERY_MS)
+      await this.#pollRoles()
+      await sleep(ROLE_POLL_MS)
     }
   }
 
-  async #ask(): Promise<void> {
+  async #pollRoles(): Promise<void> {
     const askedAt = now()
-    const running = [...this.#askers].filter(([{ running: isRunning }]) => isRunning)
-    const answers = await Promise.all(running.map(([server, control]) => answerOf(server, control)))
-    for (const answer of answers) {
-      if (answer.says === 'primary') this.#follow(answer, askedAt)
-      if (answer.says === 'replica') this.#replicaAt.set(answer.server, askedAt)
+    const running = [...this.#roleAdmins].filter(([{ running: isRunning }]) => isRunning)
+    const statuses = await Promise.all(running.map(([server, admin]) => pollStatus(server, admin)))
+    for (const status of statuses) {
+      if (status.role === 'primary') this.#trackOffset(status, askedAt)
+      if (status.role === 'replica') this.#replicaAt.set(status.server, askedAt)
     }
-    const from = this.#succession.hear(answers, askedAt)
-    const why = isCounted(this.replication) ? 'renewals' : 'split'
-    if (from !== undefined) this.#tell({ is: 'rolled-back', from, why, takeoverAt: from })
+    const from = this.#primaries.observe(statuses, askedAt)
+    const why = requiresAllReplicas(this.replication) ? 'renewals' : 'split'
+    if (from !== undefined) this.#record({ is: 'rolled-back', from, why, takeoverAt: from })
   }
 
   /**
    * Records a rollback if a new primary lacks writes. Sentinels choose a replica by offsets that may be out of
    * date.
    */
-  #follow({ server, place }: Told, askedAt: number): void {
-    const from = this.#streams.hear(place, askedAt)
+  #trackOffset({ server, position }: ServerStatus, askedAt: number): void {
+    const from = this.#offsets.observe(position, askedAt)
     if (from === undefined) return
     const takeoverAt = Math.max(from, this.#replicaAt.get(server) ?? from)
-    this.#tell({ is: 'rolled-back', from, why: 'other', takeoverAt })
+    this.#record({ is: 'rolled-back', from, why: 'other', takeoverAt })
   }
 }
 
-interface Told extends Answer<RedisServer> {
-  readonly place: Place
+interface ServerStatus extends RoleReport<RedisServer> {
+  readonly position: ReplicationPosition
 }
 
-async function answerOf(server: RedisServer, control: Control): Promise<Told> {
-  const info = String(await control.send('INFO', 'replication').catch(() => ''))
+async function pollStatus(server: RedisServer, admin: RedisAdmin): Promise<ServerStatus> {
+  const info = String(await admin.send('INFO', 'replication').catch(() => ''))
   const good = Number(/^min_slaves_good_slaves:(\d+)/m.exec(info)?.[1] ?? 0)
   const role = info.includes('role:master') ? 'primary' : 'replica'
   return {
     server,
-    says: info === '' ? 'nothing' : role,
-    writes: good >= LEAST_REPLICAS,
-    place: placeIn(info),
+    role: info === '' ? 'nothing' : role,
+    acceptsWrites: good >= MIN_REPLICAS,
+    position: parsePosition(info),
   }
 }

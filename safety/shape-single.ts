@@ -1,56 +1,59 @@
 /** One Redis server, and two fault-free servers that give red locks a permanent majority. */
 import { startRedis, type RedisServer } from '../test/support/server.js'
-import { Control } from './control.js'
-import type { Entry } from './messages.js'
-import type { Shape, Sight } from './shape.js'
+import { RedisAdmin } from './control.js'
+import type { Endpoint } from './messages.js'
+import type { Topology, Routing } from './shape.js'
 
-const FURTHER = 2
+const EXTRA_RED_LOCK_SERVERS = 2
 
-export class SingleShape implements Shape {
+export class SingleTopology implements Topology {
   readonly name = 'single'
   readonly replication = undefined
   readonly server: RedisServer
-  readonly control: Control
+  readonly admin: RedisAdmin
   readonly #others: readonly RedisServer[]
 
   private constructor(server: RedisServer, others: readonly RedisServer[]) {
     this.server = server
-    this.control = new Control(server.port)
+    this.admin = new RedisAdmin(server.port)
     this.#others = others
   }
 
-  static async open(): Promise<SingleShape> {
+  static async open(): Promise<SingleTopology> {
     // The AOF is written before each reply, so acknowledged writes survive kill -9 even without fsync.
     const server = await startRedis({ args: ['--appendonly', 'yes', '--appendfsync', 'no'] })
-    return new SingleShape(server, await Promise.all(Array.from({ length: FURTHER }, () => startRedis())))
+    return new SingleTopology(
+      server,
+      await Promise.all(Array.from({ length: EXTRA_RED_LOCK_SERVERS }, () => startRedis())),
+    )
   }
 
   get targets(): readonly number[] {
     return [this.server.port]
   }
 
-  others(): readonly number[] {
+  otherMemberPorts(): readonly number[] {
     return this.#others.map(({ port }) => port)
   }
 
-  entry([port = 0]: readonly number[]): Entry {
+  endpoint([port = 0]: readonly number[]): Endpoint {
     return { kind: 'server', port }
   }
 
-  sight(): Promise<Sight> {
-    return Promise.resolve({ controlOf: () => this.control, stands: () => Promise.resolve(true) })
+  routing(): Promise<Routing> {
+    return Promise.resolve({ adminFor: () => this.admin, isStillValid: () => Promise.resolve(true) })
   }
 
-  primaries(): Promise<readonly Control[]> {
-    return Promise.resolve([this.control])
+  primaries(): Promise<readonly RedisAdmin[]> {
+    return Promise.resolve([this.admin])
   }
 
-  everybody(): readonly Control[] {
-    return [this.control]
+  allAdmins(): readonly RedisAdmin[] {
+    return [this.admin]
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    this.control.close()
+    this.admin.close()
     await Promise.all([this.server, ...this.#others].map((server) => server.stop()))
   }
 }

@@ -3,26 +3,26 @@ import { ensureDatabase } from '../tools/servers/databases.mjs'
 import { postgresReplication } from '../test/support/databases/postgres-replication.js'
 import { ReplicatedDatabase } from '../test/support/databases/replicated.js'
 import type { DatabaseServer } from '../test/support/databases/server.js'
-import type { TableControl } from './control-table.js'
-import type { Entry } from './messages.js'
-import type { Shape, Sight } from './shape.js'
-import { controlOf, entryAt } from './shape-database.js'
+import type { SqlAdmin } from './control-table.js'
+import type { Endpoint } from './messages.js'
+import type { Topology, Routing } from './shape.js'
+import { openSqlAdmin, proxiedEndpoint } from './shape-database.js'
 
-export class StandbyShape implements Shape {
+export class StandbyTopology implements Topology {
   readonly name = 'postgres-standby'
   readonly replication = undefined
   readonly database: ReplicatedDatabase
   /** Undefined during a promotion, when neither server shows what holders may rely on. */
-  #control: TableControl | undefined
+  #admin: SqlAdmin | undefined
 
   private constructor(database: ReplicatedDatabase) {
     this.database = database
-    this.#control = controlOf('postgres', database.primary)
+    this.#admin = openSqlAdmin('postgres', database.primary)
   }
 
-  static async open(): Promise<StandbyShape> {
+  static async open(): Promise<StandbyTopology> {
     await ensureDatabase('postgres')
-    return new StandbyShape(await ReplicatedDatabase.start(postgresReplication()))
+    return new StandbyTopology(await ReplicatedDatabase.start(postgresReplication()))
   }
 
   /** The current primary. */
@@ -36,38 +36,38 @@ export class StandbyShape implements Shape {
 
   /** Resolves when the promoted standby has a standby of its own. The old primary is left as it is. */
   async promote(): Promise<void> {
-    this.#control?.close()
-    this.#control = undefined
+    this.#admin?.close()
+    this.#admin = undefined
     await this.database.promote()
-    this.#control = controlOf('postgres', this.server)
+    this.#admin = openSqlAdmin('postgres', this.server)
   }
 
-  others(): readonly number[] {
+  otherMemberPorts(): readonly number[] {
     return []
   }
 
-  entry([port = 0]: readonly number[]): Entry {
-    return entryAt(this.server, port)
+  endpoint([port = 0]: readonly number[]): Endpoint {
+    return proxiedEndpoint(this.server, port)
   }
 
-  sight(): Promise<Sight> {
-    const control = this.#control
+  routing(): Promise<Routing> {
+    const admin = this.#admin
     return Promise.resolve({
-      controlOf: () => control,
-      stands: () => Promise.resolve(this.#control === control),
+      adminFor: () => admin,
+      isStillValid: () => Promise.resolve(this.#admin === admin),
     })
   }
 
-  primaries(): Promise<readonly TableControl[]> {
-    return Promise.resolve(this.everybody())
+  primaries(): Promise<readonly SqlAdmin[]> {
+    return Promise.resolve(this.allAdmins())
   }
 
-  everybody(): readonly TableControl[] {
-    return this.#control === undefined ? [] : [this.#control]
+  allAdmins(): readonly SqlAdmin[] {
+    return this.#admin === undefined ? [] : [this.#admin]
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    this.#control?.close()
+    this.#admin?.close()
     await this.database[Symbol.asyncDispose]()
   }
 }

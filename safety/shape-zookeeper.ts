@@ -1,9 +1,9 @@
 /** A ZooKeeper ensemble of three servers, which tolerates the failure of any one. */
 import { ensureZookeeper } from '../tools/servers/zookeeper.mjs'
 import { startEnsemble, type Ensemble } from '../test/support/zookeeper/ensemble.js'
-import { PlacesControl } from './control-places.js'
-import type { Entry } from './messages.js'
-import type { Shape, Sight } from './shape.js'
+import { ZookeeperAdmin } from './control-places.js'
+import type { Endpoint } from './messages.js'
+import type { Topology, Routing } from './shape.js'
 
 /**
  * Disables fsync, since a killed process loses nothing that it has written, and removes empty container znodes
@@ -11,51 +11,51 @@ import type { Shape, Sight } from './shape.js'
  */
 const PROPERTIES = { 'zookeeper.forceSync': 'no', 'znode.container.checkIntervalMs': 500 }
 
-export class ZookeeperShape implements Shape {
+export class ZookeeperTopology implements Topology {
   readonly name = 'zookeeper'
   readonly replication = undefined
   readonly ensemble: Ensemble
-  readonly control: PlacesControl
+  readonly admin: ZookeeperAdmin
 
   private constructor(ensemble: Ensemble) {
     this.ensemble = ensemble
-    this.control = new PlacesControl(ensemble.url, ensemble.servers)
+    this.admin = new ZookeeperAdmin(ensemble.url, ensemble.servers)
   }
 
-  static async open(): Promise<ZookeeperShape> {
+  static async open(): Promise<ZookeeperTopology> {
     await ensureZookeeper('3.8')
-    return new ZookeeperShape(await startEnsemble({ properties: PROPERTIES }))
+    return new ZookeeperTopology(await startEnsemble({ properties: PROPERTIES }))
   }
 
   get targets(): readonly number[] {
     return this.ensemble.servers.map(({ port }) => port)
   }
 
-  others(): readonly number[] {
+  otherMemberPorts(): readonly number[] {
     return []
   }
 
-  entry(ports: readonly number[]): Entry {
+  endpoint(ports: readonly number[]): Endpoint {
     return {
       kind: 'address',
       url: `zookeeper://${ports.map((port) => `127.0.0.1:${String(port)}`).join(',')}`,
     }
   }
 
-  sight(): Promise<Sight> {
-    return Promise.resolve({ controlOf: () => this.control, stands: () => Promise.resolve(true) })
+  routing(): Promise<Routing> {
+    return Promise.resolve({ adminFor: () => this.admin, isStillValid: () => Promise.resolve(true) })
   }
 
-  primaries(): Promise<readonly PlacesControl[]> {
-    return Promise.resolve([this.control])
+  primaries(): Promise<readonly ZookeeperAdmin[]> {
+    return Promise.resolve([this.admin])
   }
 
-  everybody(): readonly PlacesControl[] {
-    return [this.control]
+  allAdmins(): readonly ZookeeperAdmin[] {
+    return [this.admin]
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await this.control.close()
+    await this.admin.close()
     await this.ensemble.stop()
   }
 }

@@ -2,14 +2,14 @@
  * The interfaces of a topology: its servers, the endpoints that workers use, and the coordinator's admin
  * clients.
  */
-import type { View } from './control.js'
-import type { RemainingKey, WorldEvent } from './history.js'
-import type { AddressMap, Entry, Replication } from './messages.js'
-import type { Thing } from './things.js'
+import type { LockState } from './control.js'
+import type { RemainingKey, CoordinatorEvent } from './history.js'
+import type { AddressMap, Endpoint, Replication } from './messages.js'
+import type { LockSpec } from './things.js'
 
 export const DATABASES = ['postgres', 'mariadb', 'mysql'] as const
 
-export const SHAPES = [
+export const TOPOLOGIES = [
   'single',
   'replicas',
   'sentinel',
@@ -23,77 +23,77 @@ export const SHAPES = [
 /** The number of replicas in the `replicas` and `sentinel` topologies. */
 export const REPLICAS = 2
 
-export type ShapeName = (typeof SHAPES)[number]
+export type TopologyName = (typeof TOPOLOGIES)[number]
 
 export type DatabaseName = (typeof DATABASES)[number]
 
 /** Whether the topology's servers speak the Redis protocol. */
-export function speaksRedis(name: ShapeName): boolean {
+export function speaksRedis(name: TopologyName): boolean {
   return ![...DATABASES, 'postgres-standby', 'zookeeper'].includes(name)
 }
 
 /** The type of a client connection: for commands or for notifications. */
-export type LinkType = 'normal' | 'pubsub'
+export type ConnectionType = 'normal' | 'pubsub'
 
 /** The coordinator's direct connection to a server, which bypasses the proxies. */
-export interface Overseer {
+export interface AdminClient {
   /** The server's name and version. */
   version(): Promise<string>
   /** Discards a connection that predates the server's last restart. */
-  revive(): Promise<void>
+  dropStaleConnection(): Promise<void>
   /** Reads a lock's holders and queue. Rejects if the server is down. */
-  look(thing: Thing): Promise<View>
+  snapshot(spec: LockSpec): Promise<LockState>
   /** Removes a lock's holders and returns their fields. The waiters of a fair lock stay queued. */
-  takeAway(thing: Thing): Promise<readonly string[]>
+  forceRelease(spec: LockSpec): Promise<readonly string[]>
   /** Closes all other client connections of this type. */
-  killLinks(type: LinkType): Promise<void>
+  killConnections(type: ConnectionType): Promise<void>
   /** Lists all keys, with the counter values of the semaphores in `locks`. */
-  keys(locks: readonly Thing[]): Promise<RemainingKey[]>
+  keys(locks: readonly LockSpec[]): Promise<RemainingKey[]>
   /** Lists the channels that have subscribers. */
   channels(): Promise<readonly string[]>
 }
 
 /** Maps locks to servers for one round of snapshots. */
-export interface Sight {
+export interface Routing {
   /** Returns the admin client of the server that has the lock's keys, or undefined if that is unknown. */
-  controlOf(thing: string): Overseer | undefined
+  adminFor(spec: string): AdminClient | undefined
   /** Called after the snapshots: whether this mapping was correct throughout. */
-  stands(): Promise<boolean>
+  isStillValid(): Promise<boolean>
 }
 
 /** The members that all topologies share. Each implementation also exposes its servers to its own faults. */
-export interface Shape extends AsyncDisposable {
-  readonly name: ShapeName
+export interface Topology extends AsyncDisposable {
+  readonly name: TopologyName
   /** The ports of the servers that each worker reaches through its own proxies. */
   readonly targets: readonly number[]
   /**
    * Returns the ports of the other members of red locks, given a worker's proxy ports in the order of
    * `targets`.
    */
-  others(ports: readonly number[]): readonly number[]
+  otherMemberPorts(ports: readonly number[]): readonly number[]
   /** The workers' `replication` option. Undefined means the library's default. */
   readonly replication: Replication | undefined
   /** Returns a worker's endpoint, given its proxy ports in the order of `targets`. */
-  entry(ports: readonly number[]): Entry
+  endpoint(ports: readonly number[]): Endpoint
   /** Returns the current mapping of locks to servers, or undefined if no valid snapshot is possible now. */
-  sight(): Promise<Sight | undefined>
+  routing(): Promise<Routing | undefined>
   /** Returns the admin clients of the current primaries. */
-  primaries(): Promise<readonly Overseer[]>
+  primaries(): Promise<readonly AdminClient[]>
   /** Returns the admin clients of all servers that clients may subscribe to. */
-  everybody(): readonly Overseer[]
+  allAdmins(): readonly AdminClient[]
 }
 
 /** Maps the addresses that servers advertise to a worker's proxies. */
-export function mapped(targets: readonly number[], ports: readonly number[]): AddressMap {
+export function proxyAddressMap(targets: readonly number[], ports: readonly number[]): AddressMap {
   const at = (port: number | undefined) => ({ host: '127.0.0.1', port: port ?? 0 })
   return Object.fromEntries(targets.map((target, i) => [`127.0.0.1:${String(target)}`, at(ports[i])]))
 }
 
 /** Whether a grant needs an acknowledgement from every replica, connected or not. */
-export function isCounted(replication: Replication | undefined): boolean {
+export function requiresAllReplicas(replication: Replication | undefined): boolean {
   const acks = replication?.acks
   return typeof acks === 'number' && acks >= REPLICAS
 }
 
 /** Records a coordinator event in the history at time `t`, which defaults to now. */
-export type Tell = (event: WorldEvent, t?: number) => void
+export type RecordEvent = (event: CoordinatorEvent, t?: number) => void

@@ -2,15 +2,15 @@
 import { Link } from '../test/support/link.js'
 import type { Value } from '../test/support/resp.js'
 
-const TAKE_OUT = `if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) end return 0`
+const REMOVE_CANARY_SCRIPT = `if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) end return 0`
 
 /**
  * Stores a canary and a value for each lock. After a connection failure, pending commands reject and the next
  * one reconnects.
  */
-export class Store {
+export class ResourceStore {
   readonly #port: number
-  #link: Promise<Link> | undefined
+  #connection: Promise<Link> | undefined
 
   constructor(port: number) {
     this.#port = port
@@ -23,7 +23,7 @@ export class Store {
 
   /** Removes the canary if it still belongs to this call, and returns whether it did. */
   async leave(lock: string, call: string): Promise<boolean> {
-    return (await this.#send('EVAL', TAKE_OUT, 1, `canary:${lock}`, call)) === 1
+    return (await this.#send('EVAL', REMOVE_CANARY_SCRIPT, 1, `canary:${lock}`, call)) === 1
   }
 
   /** Returns the ID of the call that wrote last. */
@@ -36,22 +36,22 @@ export class Store {
   }
 
   close(): void {
-    this.#link?.then(
-      (link) => {
-        link.close()
+    this.#connection?.then(
+      (connection) => {
+        connection.close()
       },
       () => undefined,
     )
   }
 
   async #send(...command: readonly (string | number)[]): Promise<Value> {
-    const opening = (this.#link ??= Link.open(this.#port))
+    const opening = (this.#connection ??= Link.open(this.#port))
     try {
       return await (await opening).send(...command)
     } catch (error) {
-      if (this.#link === opening) {
+      if (this.#connection === opening) {
         this.close()
-        this.#link = undefined
+        this.#connection = undefined
       }
       throw error
     }

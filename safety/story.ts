@@ -1,19 +1,19 @@
 /** Indexes the events of a run into calls, holds, faults and server snapshots for the checks. */
 import { slotOf } from '../src/stores/redis/clients/slot.js'
-import { EXPECTED, REMOVALS, type Why } from './reasons.js'
+import { CAUSES, REMOVAL_FAULT_NAMES, type RollbackCause } from './reasons.js'
 import type {
   Entry,
-  GatheringEvent,
+  SharedObjectEvent,
   HandOverEvent,
   Holder,
   LatchEvent,
   SemaphoreEvent,
   Slots,
-  Terms,
+  RunConfig,
   Votes,
 } from './history.js'
-import { isLong, type Span } from './intervals.js'
-import type { Thing } from './things.js'
+import { isLongStall, type Span } from './intervals.js'
+import type { LockSpec } from './things.js'
 
 /** One acquire call and its outcome. */
 export interface Attempt {
@@ -47,7 +47,7 @@ export interface Grant extends Span {
 }
 
 /** The state shared by all leases of one owner, including nested leases and local hand-overs. */
-export interface Tenure {
+export interface Ownership {
   /** The TTLs requested from the server. */
   readonly ttls: number[]
   /** The latest local deadline that the worker recorded. */
@@ -73,7 +73,7 @@ export interface Hold {
   readonly attempt: Attempt
   readonly grantedAt: number
   readonly token: number | undefined
-  readonly tenure: Tenure
+  readonly ownership: Ownership
   lost: { readonly at: number; readonly reason: string } | undefined
   releaseAt: number | undefined
   released: { readonly at: number; readonly outcome: string } | undefined
@@ -96,14 +96,14 @@ export interface FaultSpan extends Span {
 }
 
 /** The holders and queue of a lock, read from the server at some time in the span. */
-export interface Look extends Span {
+export interface Snapshot extends Span {
   readonly lock: string
   readonly holders: readonly Holder[]
   readonly queue: readonly string[]
 }
 
 /** A fault removed these holder fields at some time in the span. */
-export interface Theft extends Span {
+export interface Removal extends Span {
   readonly lock: string
   readonly fields: readonly string[]
   readonly votes: Votes | undefined
@@ -118,18 +118,18 @@ export interface ServerLoss extends Span {
 export interface Rollback extends ServerLoss {
   /** Before this time the old primary is the only one, and still has everything. */
   readonly takeoverAt: number
-  readonly why: Why
+  readonly why: RollbackCause
 }
 
 /** The exit of a worker process. */
-export interface Ending {
+export interface ProcessExit {
   readonly at: number
   readonly killed: boolean
   readonly how: string
 }
 
 /** A reply to WAIT. */
-export interface Answer {
+export interface WaitReply {
   readonly at: number
   readonly asked: number
   /** The number of acknowledgements, or undefined if WAIT failed. */
@@ -137,67 +137,67 @@ export interface Answer {
 }
 
 /** The number of replicas in sync that a primary reported through the proxy with index `way`. */
-export interface Count {
+export interface ReplicaCount {
   readonly at: number
   readonly way: number
   readonly inStep: number
 }
 
-type Told<I extends GatheringEvent['is']> = Extract<GatheringEvent, { readonly is: I }>
+type SharedEvent<I extends SharedObjectEvent['is']> = Extract<SharedObjectEvent, { readonly is: I }>
 
 type Remains = Extract<Entry, { readonly is: 'remains' }>
 
 /** A poll that takes longer shows that the server, or the coordinator, was not running. */
-const SLOW_LOOK_MS = 20
+const SLOW_POLL_MS = 20
 
 /** The events of a run, indexed for the checks. */
-export class Story {
-  readonly terms: Terms
+export class History {
+  readonly config: RunConfig
   readonly entries: readonly Entry[]
   readonly attempts = new Map<string, Attempt>()
   readonly holds: Hold[] = []
   readonly faults: FaultSpan[] = []
-  readonly looks: Look[] = []
+  readonly snapshots: Snapshot[] = []
   /** The parts of polls that exceeded `SLOW_POLL_MS`. */
-  readonly slowLooks: Span[] = []
-  readonly thefts: Theft[] = []
+  readonly slowPolls: Span[] = []
+  readonly removals: Removal[] = []
   readonly #wipes: ServerLoss[] = []
   readonly rollbacks: Rollback[] = []
   /** Rollbacks that can only undo releases, and so excuse no second holder. */
-  readonly returns: Rollback[] = []
+  readonly undoneReleases: Rollback[] = []
   /** The replies to WAIT, keyed by the owner or permit ID of the grant. */
-  readonly answers = new Map<string, Answer[]>()
+  readonly waitReplies = new Map<string, WaitReply[]>()
   /** The reported replica counts, keyed by worker number. */
-  readonly counts = new Map<string, Count[]>()
+  readonly replicaCounts = new Map<string, ReplicaCount[]>()
   readonly latches: (LatchEvent & { readonly t: number })[] = []
   readonly semaphores: (SemaphoreEvent & { readonly t: number })[] = []
   readonly handOvers: (HandOverEvent & { readonly t: number; readonly process: string })[] = []
   /** The uses of each shared semaphore. */
-  readonly uses = new Map<string, (Told<'used'> & { readonly t: number })[]>()
-  readonly unsettled: Told<'unsettled'>[] = []
+  readonly uses = new Map<string, (SharedEvent<'used'> & { readonly t: number })[]>()
+  readonly unsettled: SharedEvent<'unsettled'>[] = []
   /** The count-down times of each shared latch. */
   readonly counted = new Map<string, number[]>()
-  readonly opened: Told<'opened'>[] = []
-  readonly endings = new Map<string, Ending>()
+  readonly opened: SharedEvent<'opened'>[] = []
+  readonly exits = new Map<string, ProcessExit>()
   /** The number of items still pending in each worker that shut down normally. */
-  readonly ended = new Map<string, number>()
+  readonly pendingAtExit = new Map<string, number>()
   /** The client library that each process used. */
-  readonly beginnings = new Map<string, string>()
+  readonly clientByProcess = new Map<string, string>()
   drain: { readonly at: number; readonly who: readonly string[] } | undefined
   remains: Remains | undefined
   /** The leases that a worker recorded as held after it had recorded their loss. */
   readonly revived: { readonly hold: Hold; readonly at: number }[] = []
-  readonly #tenures = new Map<string, Tenure>()
+  readonly #ownerships = new Map<string, Ownership>()
   readonly #stalls = new Map<string, Span[]>()
-  readonly #troubles = new Map<string, readonly Span[]>()
-  readonly #holdsOf = new Map<string, Hold[]>()
-  readonly #open = new Map<number, Extract<Entry, { readonly is: 'fault' }>>()
+  readonly #disruptions = new Map<string, readonly Span[]>()
+  readonly #holdsByLock = new Map<string, Hold[]>()
+  readonly #activeFaults = new Map<number, Extract<Entry, { readonly is: 'fault' }>>()
 
-  constructor(entries: readonly Entry[], terms: Terms) {
+  constructor(entries: readonly Entry[], config: RunConfig) {
     this.entries = entries
-    this.terms = terms
+    this.config = config
     for (const entry of entries) this.#read(entry)
-    for (const fault of this.#open.values()) this.#fault(fault, Infinity)
+    for (const fault of this.#activeFaults.values()) this.#fault(fault, Infinity)
     this.faults.sort((a, b) => a.from - b.from)
   }
 
@@ -210,12 +210,12 @@ export class Story {
    * Returns the spans in which replies may not have reached a process: faults, and long stalls of it or the
    * coordinator.
    */
-  troubles(process: string): readonly Span[] {
-    const known = this.#troubles.get(process)
+  disruptions(process: string): readonly Span[] {
+    const known = this.#disruptions.get(process)
     if (known !== undefined) return known
-    const stalls = [...this.stalls(process), ...this.stalls('world')].filter(isLong)
+    const stalls = [...this.stalls(process), ...this.stalls('world')].filter(isLongStall)
     const found = [...this.faultsOn(process), ...stalls]
-    this.#troubles.set(process, found)
+    this.#disruptions.set(process, found)
     return found
   }
 
@@ -226,7 +226,7 @@ export class Story {
 
   /** The faults that may delay the commands of a process: all but those that only remove keys. */
   outages(process: string): readonly FaultSpan[] {
-    const removals: readonly string[] = Object.values(REMOVALS)
+    const removals: readonly string[] = Object.values(REMOVAL_FAULT_NAMES)
     return this.faultsOn(process).filter(({ fault }) => !removals.includes(fault))
   }
 
@@ -242,23 +242,23 @@ export class Story {
 
   /** Returns the outermost call that encloses `attempt`. */
   root(attempt: Attempt): Attempt {
-    const around = attempt.parent === undefined ? undefined : this.attempts.get(attempt.parent)
-    return around === undefined ? attempt : this.root(around)
+    const enclosing = attempt.parent === undefined ? undefined : this.attempts.get(attempt.parent)
+    return enclosing === undefined ? attempt : this.root(enclosing)
   }
 
   /** Returns the holds of a lock in grant order. */
-  of(lock: string): readonly Hold[] {
-    return this.#holdsOf.get(lock) ?? []
+  holdsOf(lock: string): readonly Hold[] {
+    return this.#holdsByLock.get(lock) ?? []
   }
 
   /** Returns the specification of the lock with this name. */
-  thing(lock: string): Thing | undefined {
-    return this.terms.locks.find(({ name }) => name === lock)
+  spec(lock: string): LockSpec | undefined {
+    return this.config.locks.find(({ name }) => name === lock)
   }
 
   /** The names of all locks except multi-locks, which are checked through their members. */
-  get singles(): readonly string[] {
-    return this.terms.locks.filter(({ members }) => members === undefined).map(({ name }) => name)
+  get simpleLockNames(): readonly string[] {
+    return this.config.locks.filter(({ members }) => members === undefined).map(({ name }) => name)
   }
 
   /** The time of the last event. */
@@ -275,29 +275,32 @@ export class Story {
     const attempt = this.attempts.get(entry.call)
     if (entry.is === 'invoke') this.attempts.set(entry.call, attemptOf(entry))
     else if (attempt === undefined) throw new Error(`call ${entry.call} was never invoked`)
-    else if (entry.is === 'granted' || entry.is === 'refused') this.#answer(attempt, entry)
+    else if (entry.is === 'granted' || entry.is === 'refused') this.#readOutcome(attempt, entry)
     else if (attempt.hold === undefined) throw new Error(`call ${entry.call} was never granted`)
     else this.#readHold(attempt.hold, entry)
   }
 
-  #answer(attempt: Attempt, entry: Extract<Entry, { readonly is: 'granted' | 'refused' }>): void {
+  #readOutcome(attempt: Attempt, entry: Extract<Entry, { readonly is: 'granted' | 'refused' }>): void {
     attempt.endedAt = entry.t
     if (entry.is === 'refused') attempt.refusal = entry.why
     else {
-      attempt.hold = holdOf(attempt, entry, this.#tenure(attempt, entry))
+      attempt.hold = holdOf(attempt, entry, this.#ownershipFor(attempt, entry))
       this.holds.push(attempt.hold)
-      append(this.#holdsOf, attempt.lock, attempt.hold)
+      append(this.#holdsByLock, attempt.lock, attempt.hold)
     }
   }
 
-  #tenure(attempt: Attempt, { t, owner, until, ttlMs }: Extract<Entry, { readonly is: 'granted' }>): Tenure {
+  #ownershipFor(
+    attempt: Attempt,
+    { t, owner, until, ttlMs }: Extract<Entry, { readonly is: 'granted' }>,
+  ): Ownership {
     const key = `${attempt.lock} ${owner} ${attempt.side ?? ''}`
-    const before = this.#tenures.get(key)
+    const before = this.#ownerships.get(key)
     // A multi-lock renews its members while it waits for the rest, so their first deadline may stem from a renewal.
     const whole = this.attempts.get(attempt.whole ?? '')
     const own = whole === undefined ? until : until - (t - whole.invokedAt)
     const grant = { attempt, from: Math.min(t, until - ttlMs), to: t, until: own }
-    const tenure: Tenure = before ?? {
+    const ownership: Ownership = before ?? {
       ttls: [],
       until,
       grants: [grant],
@@ -305,22 +308,24 @@ export class Story {
       failedRenewals: [],
       watched: true,
     }
-    this.#tenures.set(key, tenure)
+    this.#ownerships.set(key, ownership)
     // A nested entry renews the key. A local hand-over sends no command.
     const enters = before !== undefined && this.#isInside(attempt, attempt.lock, owner)
-    if (enters) tenure.grants.push({ ...grant, from: attempt.invokedAt })
-    if (enters || until > tenure.until + 1) tenure.renewals.push({ at: t, until })
-    tenure.until = Math.max(tenure.until, until)
-    tenure.ttls.push(ttlMs)
-    if (attempt.leased) tenure.watched = false
-    return tenure
+    if (enters) ownership.grants.push({ ...grant, from: attempt.invokedAt })
+    if (enters || until > ownership.until + 1) ownership.renewals.push({ at: t, until })
+    ownership.until = Math.max(ownership.until, until)
+    ownership.ttls.push(ttlMs)
+    if (attempt.leased) ownership.watched = false
+    return ownership
   }
 
   /** Whether a call is nested in a lease of this owner. */
   #isInside({ parent = '' }: Attempt, lock: string, owner: string): boolean {
-    const around = this.attempts.get(parent)
-    if (around === undefined) return false
-    return (around.lock === lock && around.hold?.owner === owner) || this.#isInside(around, lock, owner)
+    const enclosing = this.attempts.get(parent)
+    if (enclosing === undefined) return false
+    return (
+      (enclosing.lock === lock && enclosing.hold?.owner === owner) || this.#isInside(enclosing, lock, owner)
+    )
   }
 
   #readHold(hold: Hold, entry: Extract<Entry, { readonly call: string }>): void {
@@ -329,15 +334,16 @@ export class Story {
       case 'until':
         if (hold.lost !== undefined) this.revived.push({ hold, at: t })
         // Workers record the same deadline repeatedly with sub-millisecond jitter, which is not a renewal.
-        if (entry.until > hold.tenure.until + 1) hold.tenure.renewals.push({ at: t, until: entry.until })
-        hold.tenure.until = Math.max(hold.tenure.until, entry.until)
+        if (entry.until > hold.ownership.until + 1)
+          hold.ownership.renewals.push({ at: t, until: entry.until })
+        hold.ownership.until = Math.max(hold.ownership.until, entry.until)
         break
       case 'renewal-failed':
-        hold.tenure.failedRenewals.push(t)
+        hold.ownership.failedRenewals.push(t)
         break
       case 'extend':
-        hold.tenure.ttls.push(entry.ttlMs)
-        hold.tenure.watched = false
+        hold.ownership.ttls.push(entry.ttlMs)
+        hold.ownership.watched = false
         break
       case 'lost':
         hold.lost ??= { at: t, reason: entry.reason }
@@ -376,7 +382,7 @@ export class Story {
     const { t } = entry
     switch (entry.is) {
       case 'began':
-        this.beginnings.set(entry.process, entry.client)
+        this.clientByProcess.set(entry.process, entry.client)
         break
       case 'stall':
         append(this.#stalls, entry.process, { from: entry.from, to: t })
@@ -403,26 +409,26 @@ export class Story {
         this.opened.push(entry)
         break
       case 'ended':
-        this.ended.set(entry.process, entry.left)
+        this.pendingAtExit.set(entry.process, entry.left)
         break
       case 'fault':
-        this.#open.set(entry.id, entry)
+        this.#activeFaults.set(entry.id, entry)
         break
       case 'heal': {
-        const fault = this.#open.get(entry.id)
+        const fault = this.#activeFaults.get(entry.id)
         if (fault !== undefined) this.#fault(fault, t)
-        this.#open.delete(entry.id)
+        this.#activeFaults.delete(entry.id)
         break
       }
       case 'seen':
-        this.looks.push({
+        this.snapshots.push({
           ...{ from: entry.from, to: t, lock: entry.lock },
           ...{ holders: entry.holders, queue: entry.queue ?? [] },
         })
-        if (t - entry.from > SLOW_LOOK_MS) this.slowLooks.push({ from: entry.from + SLOW_LOOK_MS, to: t })
+        if (t - entry.from > SLOW_POLL_MS) this.slowPolls.push({ from: entry.from + SLOW_POLL_MS, to: t })
         break
       case 'forced':
-        this.thefts.push({
+        this.removals.push({
           from: entry.from,
           to: t,
           lock: entry.lock,
@@ -438,13 +444,13 @@ export class Story {
         break
       case 'waited':
         for (const owner of entry.owners)
-          append(this.answers, owner, { at: t, asked: entry.asked, acks: entry.acks ?? undefined })
+          append(this.waitReplies, owner, { at: t, asked: entry.asked, acks: entry.acks ?? undefined })
         break
       case 'replicas':
-        append(this.counts, String(entry.seat), { at: t, way: entry.way, inStep: entry.inStep })
+        append(this.replicaCounts, String(entry.seat), { at: t, way: entry.way, inStep: entry.inStep })
         break
       case 'gone':
-        this.endings.set(entry.who, { at: t, killed: entry.killed, how: entry.how })
+        this.exits.set(entry.who, { at: t, killed: entry.killed, how: entry.how })
         break
       case 'drain':
         this.drain = { at: t, who: entry.who }
@@ -456,8 +462,8 @@ export class Story {
 
   #rolledBack({ from, t: to, why, slots, takeoverAt }: Extract<Entry, { readonly is: 'rolled-back' }>): void {
     const rollback = { from, to, why, slots, takeoverAt: takeoverAt ?? (why === 'split' ? from : to) }
-    const isReturn = 'ofReleases' in EXPECTED[rollback.why]
-    ;(isReturn ? this.returns : this.rollbacks).push(rollback)
+    const isReturn = 'onlyUndoesReleases' in CAUSES[rollback.why]
+    ;(isReturn ? this.undoneReleases : this.rollbacks).push(rollback)
   }
 
   #fault({ id, fault, on, t }: Extract<Entry, { readonly is: 'fault' }>, to: number): void {
@@ -506,11 +512,15 @@ function attemptOf(entry: Extract<Entry, { readonly is: 'invoke' }>): Attempt {
   }
 }
 
-function holdOf(attempt: Attempt, entry: Extract<Entry, { readonly is: 'granted' }>, tenure: Tenure): Hold {
+function holdOf(
+  attempt: Attempt,
+  entry: Extract<Entry, { readonly is: 'granted' }>,
+  ownership: Ownership,
+): Hold {
   const { call, process, lock } = attempt
   const { owner, t: grantedAt, token, ids } = entry
   return {
-    ...{ call, process, lock, owner, attempt, grantedAt, token, tenure },
+    ...{ call, process, lock, owner, attempt, grantedAt, token, ownership },
     fields: ids ?? [attempt.side === 'write' ? `${owner}:write` : owner],
     lost: undefined,
     releaseAt: undefined,
@@ -529,7 +539,7 @@ function holdOf(attempt: Attempt, entry: Extract<Entry, { readonly is: 'granted'
  * Returns the span in which the worker believed that it held the lock: from the grant to the release call, loss
  * signal or local deadline, whichever came first.
  */
-export function belief(hold: Hold): Span {
-  const { grantedAt, tenure, lost, releaseAt } = hold
-  return { from: grantedAt, to: Math.min(tenure.until, lost?.at ?? Infinity, releaseAt ?? Infinity) }
+export function believedSpan(hold: Hold): Span {
+  const { grantedAt, ownership, lost, releaseAt } = hold
+  return { from: grantedAt, to: Math.min(ownership.until, lost?.at ?? Infinity, releaseAt ?? Infinity) }
 }

@@ -4,7 +4,7 @@
  */
 
 /** A server's replication position, from `INFO replication`. */
-export interface Place {
+export interface ReplicationPosition {
   /** The replication ID (`master_replid`). */
   readonly stream: string
   /** The current offset (`master_repl_offset`). */
@@ -15,30 +15,30 @@ export interface Place {
   readonly until: number
 }
 
-interface Mark {
+interface OffsetSample {
   readonly at: number
   readonly offset: number
 }
 
-export class Streams {
-  readonly #marks = new Map<string, Mark[]>()
+export class OffsetTracker {
+  readonly #samples = new Map<string, OffsetSample[]>()
 
   /**
    * Records a primary's position from a poll sent at `at`. If the primary is new, returns the last time up to
    * which it is known to have all writes.
    */
-  hear({ stream, offset, before, until }: Place, at: number): number | undefined {
-    const marks = this.#marks.get(stream)
-    marks?.push({ at, offset })
-    if (marks !== undefined) return undefined
-    this.#marks.set(stream, [{ at, offset }])
-    const known = this.#marks.get(before)?.filter((mark) => mark.offset < until)
+  observe({ stream, offset, before, until }: ReplicationPosition, at: number): number | undefined {
+    const samples = this.#samples.get(stream)
+    samples?.push({ at, offset })
+    if (samples !== undefined) return undefined
+    this.#samples.set(stream, [{ at, offset }])
+    const known = this.#samples.get(before)?.filter((sample) => sample.offset < until)
     return known?.at(-1)?.at
   }
 }
 
 /** Parses the replication position from the output of INFO. */
-export function placeIn(info: string): Place {
+export function parsePosition(info: string): ReplicationPosition {
   const field = (name: string): string => new RegExp(`^${name}:(\\S+)`, 'm').exec(info)?.[1] ?? ''
   return {
     ...{ stream: field('master_replid'), offset: Number(field('master_repl_offset')) },

@@ -4,13 +4,13 @@
  */
 
 /** The role that a running server reported. `writes` says whether it has enough replicas to accept writes. */
-export interface Answer<S> {
+export interface RoleReport<S> {
   readonly server: S
-  readonly says: 'nothing' | 'replica' | 'primary'
-  readonly writes: boolean
+  readonly role: 'nothing' | 'replica' | 'primary'
+  readonly acceptsWrites: boolean
 }
 
-export class Succession<S extends { readonly running: boolean }> {
+export class PrimaryTracker<S extends { readonly running: boolean }> {
   /** The primary whose writes survive. */
   #current: S | undefined
   /** Former primaries that have not been demoted yet. */
@@ -18,15 +18,15 @@ export class Succession<S extends { readonly running: boolean }> {
   /** Former primaries that were unresponsive at the failover and have not replied since. */
   readonly #silent = new Set<S>()
   /** The time of the last poll in which no other server could have accepted writes. */
-  #agreedAt: number
+  #lastSinglePrimaryAt: number
   #splitFrom: number | undefined
 
   constructor(at: number) {
-    this.#agreedAt = at
+    this.#lastSinglePrimaryAt = at
   }
 
   /** The only server that accepts writes, or undefined if there may be two. */
-  get agreed(): S | undefined {
+  get solePrimary(): S | undefined {
     return this.#splitFrom === undefined ? this.#current : undefined
   }
 
@@ -34,25 +34,25 @@ export class Succession<S extends { readonly running: boolean }> {
    * Processes one poll. Between a promotion and the moment when the old primary rejects writes or dies, its
    * writes are discarded even if replicas acknowledged them. When such a period ends, returns its start time.
    */
-  hear(answers: readonly Answer<S>[], askedAt: number): number | undefined {
-    this.#forget(answers)
-    const claims = answers.filter(({ says }) => says === 'primary')
+  observe(reports: readonly RoleReport<S>[], askedAt: number): number | undefined {
+    this.#forget(reports)
+    const claims = reports.filter(({ role }) => role === 'primary')
     const known = claims.find(({ server }) => server === this.#current)
     const next = claims
       .filter(({ server }) => server !== this.#current && !this.#deposed.has(server))
-      .find(({ writes }) => writes || known === undefined)
+      .find(({ acceptsWrites }) => acceptsWrites || known === undefined)
     // A primary demoted between two polls may have accepted writes after its successor was promoted.
-    const unseen = answers.some(({ server, says }) => server === this.#current && says === 'replica')
-    const switched = known?.writes !== true && next !== undefined
-    if (switched) this.#follow(next.server, answers)
+    const unseen = reports.some(({ server, role }) => server === this.#current && role === 'replica')
+    const switched = known?.acceptsWrites !== true && next !== undefined
+    if (switched) this.#follow(next.server, reports)
     const rivals = claims.filter(({ server }) => server !== this.#current)
-    const back = this.#isBack(answers)
-    const split = rivals.some(({ server, writes }) => writes || !this.#deposed.has(server))
-    if (split || back || (switched && unseen)) this.#splitFrom ??= this.#agreedAt
+    const back = this.#isBack(reports)
+    const split = rivals.some(({ server, acceptsWrites }) => acceptsWrites || !this.#deposed.has(server))
+    if (split || back || (switched && unseen)) this.#splitFrom ??= this.#lastSinglePrimaryAt
     if (split) return undefined
     const from = this.#splitFrom
     this.#splitFrom = undefined
-    if (!this.#mayBePromoted(answers)) this.#agreedAt = askedAt
+    if (!this.#mayBePromoted(reports)) this.#lastSinglePrimaryAt = askedAt
     return from
   }
 
@@ -60,29 +60,29 @@ export class Succession<S extends { readonly running: boolean }> {
    * Whether a stopped primary has resumed. It may have accepted writes before noticing that its replicas were
    * gone.
    */
-  #isBack(answers: readonly Answer<S>[]): boolean {
-    return answers.filter(({ server, says }) => says !== 'nothing' && this.#silent.delete(server)).length > 0
+  #isBack(reports: readonly RoleReport<S>[]): boolean {
+    return reports.filter(({ server, role }) => role !== 'nothing' && this.#silent.delete(server)).length > 0
   }
 
   /**
    * Whether an unresponsive replica may already be the next primary. Sentinels close all connections of a
    * server that they promote.
    */
-  #mayBePromoted(answers: readonly Answer<S>[]): boolean {
-    return answers.some(
-      ({ server, says }) => says === 'nothing' && server !== this.#current && !this.#deposed.has(server),
+  #mayBePromoted(reports: readonly RoleReport<S>[]): boolean {
+    return reports.some(
+      ({ server, role }) => role === 'nothing' && server !== this.#current && !this.#deposed.has(server),
     )
   }
 
-  #forget(answers: readonly Answer<S>[]): void {
-    for (const { server, says } of answers) if (says === 'replica') this.#deposed.delete(server)
+  #forget(reports: readonly RoleReport<S>[]): void {
+    for (const { server, role } of reports) if (role === 'replica') this.#deposed.delete(server)
     for (const server of this.#silent) if (!server.running) this.#silent.delete(server)
   }
 
-  #follow(next: S, answers: readonly Answer<S>[]): void {
-    const before = answers.find(({ server }) => server === this.#current)
+  #follow(next: S, reports: readonly RoleReport<S>[]): void {
+    const before = reports.find(({ server }) => server === this.#current)
     if (this.#current !== undefined) this.#deposed.add(this.#current)
-    if (before?.says === 'nothing') this.#silent.add(before.server)
+    if (before?.role === 'nothing') this.#silent.add(before.server)
     this.#current = next
   }
 }

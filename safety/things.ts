@@ -1,6 +1,6 @@
 /** The kinds of lock that workers compete for, and the specific locks of a run. */
 
-export const KINDS = [
+export const LOCK_KINDS = [
   'lock',
   'mutex',
   'fair',
@@ -12,20 +12,20 @@ export const KINDS = [
   'red',
 ] as const
 
-export type Kind = (typeof KINDS)[number]
+export type LockKind = (typeof LOCK_KINDS)[number]
 
 /** The kind, name and parameters of one lock or semaphore. */
-export interface Thing {
-  readonly kind: Kind
+export interface LockSpec {
+  readonly kind: LockKind
   readonly name: string
   /** The total permits of a semaphore. */
   readonly permits?: number
   /** The members of a multi-lock, in the order in which they can be nested without deadlock. */
-  readonly members?: readonly Thing[]
+  readonly members?: readonly LockSpec[]
 }
 
 /** Extra lock names, chosen so that every primary of a cluster has some. */
-const SPREAD: Readonly<Partial<Record<Kind, readonly string[]>>> = {
+const EXTRA_CLUSTER_NAMES: Readonly<Partial<Record<LockKind, readonly string[]>>> = {
   lock: ['turns on a second lock', 'turns on a third lock'],
   mutex: ['turns on a second mutex'],
 }
@@ -34,13 +34,13 @@ const SPREAD: Readonly<Partial<Record<Kind, readonly string[]>>> = {
  * Returns one lock of each kind, and semaphores with one and three permits. `spread` adds extra locks for a
  * cluster. `mutexes` says whether the store supports mutexes.
  */
-export function thingsOf(
-  kinds: readonly Kind[],
+export function lockSpecsFor(
+  kinds: readonly LockKind[],
   { spread = false, mutexes = true }: { readonly spread?: boolean; readonly mutexes?: boolean } = {},
-): Thing[] {
-  return kinds.flatMap((kind): Thing[] => {
+): LockSpec[] {
+  return kinds.flatMap((kind): LockSpec[] => {
     const name = `turns on a ${kind}`
-    const further = spread ? (SPREAD[kind] ?? []) : []
+    const further = spread ? (EXTRA_CLUSTER_NAMES[kind] ?? []) : []
     switch (kind) {
       case 'permits':
         return [
@@ -55,37 +55,35 @@ export function thingsOf(
   })
 }
 
-function membersOf(kinds: readonly Kind[]): Thing[] {
+function membersOf(kinds: readonly LockKind[]): LockSpec[] {
   return kinds.map((kind, i) => ({ kind, name: `member ${String(i + 1)}` }))
 }
 
 /** Returns the locks together with the members of multi-locks. */
-export function judgedOf(things: readonly Thing[]): Thing[] {
-  return things.flatMap((thing) => [thing, ...(thing.members ?? [])])
+export function withMembers(specs: readonly LockSpec[]): LockSpec[] {
+  return specs.flatMap((spec) => [spec, ...(spec.members ?? [])])
 }
 
 /** Returns the locks whose holders one server can show, which excludes multi-locks and red locks. */
-export function seenOf(things: readonly Thing[]): Thing[] {
-  return judgedOf(things).filter(({ kind, members }) => members === undefined && kind !== 'red')
+export function pollableLocks(specs: readonly LockSpec[]): LockSpec[] {
+  return withMembers(specs).filter(({ kind, members }) => members === undefined && kind !== 'red')
 }
 
 /** Returns the locks that have their own keys on a server, which includes red locks. */
-export function keptOf(things: readonly Thing[]): Thing[] {
-  return judgedOf(things).filter(({ members }) => members === undefined)
+export function locksWithKeys(specs: readonly LockSpec[]): LockSpec[] {
+  return withMembers(specs).filter(({ members }) => members === undefined)
 }
 
 /**
  * Returns the locks that the starvation check covers. Fair locks have a stricter check; multi-locks and red
  * locks have no bound.
  */
-export function boundedOf(things: readonly Thing[]): Thing[] {
-  const members = things.flatMap((thing) => thing.members ?? []).map(({ name }) => name)
-  return things.filter(
-    ({ kind, name }) => !['fair', 'multi', 'red'].includes(kind) && !members.includes(name),
-  )
+export function starvationBoundedLocks(specs: readonly LockSpec[]): LockSpec[] {
+  const members = specs.flatMap((spec) => spec.members ?? []).map(({ name }) => name)
+  return specs.filter(({ kind, name }) => !['fair', 'multi', 'red'].includes(kind) && !members.includes(name))
 }
 
 /** Whether several callers may hold the lock at once. */
-export function isShared(thing: Thing | undefined): boolean {
-  return thing?.kind === 'read-write' || (thing?.permits ?? 1) > 1
+export function isShared(spec: LockSpec | undefined): boolean {
+  return spec?.kind === 'read-write' || (spec?.permits ?? 1) > 1
 }

@@ -1,24 +1,24 @@
 /** Checks for leftovers: owners without a lease, excess hold counts, unclean worker exits and remaining keys. */
 import type { Finding } from './findings.js'
 import type { RemainingKey } from './history.js'
-import { BARE } from './bare-permits.js'
-import { HANDED } from './hand-overs.js'
-import { LATCH } from './latches.js'
-import { Calendar, isLong, meets, type Span } from './intervals.js'
-import { cameBack } from './places.js'
+import { UNLEASED_PREFIX } from './bare-permits.js'
+import { HAND_OVER_PREFIX } from './hand-overs.js'
+import { LATCH_PREFIX } from './latches.js'
+import { SpanIndex, isLongStall, intersects, type Span } from './intervals.js'
+import { wasRestored } from './places.js'
 import { GLIDE_TIMEOUT_MS } from './messages.js'
-import { LAG_MS } from './reasons.js'
-import type { Attempt, Hold, Look, Story } from './story.js'
-import type { Thing } from './things.js'
+import { REPLICATION_LAG_MS } from './reasons.js'
+import type { Attempt, Hold, Snapshot, History } from './story.js'
+import type { LockSpec } from './things.js'
 
 /** An owner must be gone from the server this long after its call gave up and the last fault ended. */
-const GIVE_BACK_MS = 2_500
+const RELEASE_WITHIN_MS = 2_500
 /** Commands may fail for this long after a fault, until the client has reconnected. */
-const AFTERMATH_MS = 1_000
+const RECOVERY_MS = 1_000
 /** A timer may fire this much early. */
-const EARLY_MS = 1
+const TIMER_TOLERANCE_MS = 1
 /** An orphaned permit is attributed to the calls that were running at most this long before it was first seen. */
-const LATE_MS = 6_000
+const PERMIT_LOOKBACK_MS = 6_000
 
 /** The span in which snapshots showed an owner or permit in a lock or its queue. */
 interface Sighting extends Span {
@@ -27,12 +27,12 @@ interface Sighting extends Span {
   readonly queued: boolean
 }
 
-function placeOf({ lock, field: owner }: Sighting, { from, to }: Span) {
+function queueEntryOf({ lock, field: owner }: Sighting, { from, to }: Span) {
   return { lock, owner, from, to }
 }
 
 /** The process and calls that a sighting is attributed to. */
-interface Suspect {
+interface Attribution {
   readonly process: string
   /** The latest time at which the server may still show the owner. */
   readonly limit: number
@@ -41,23 +41,23 @@ interface Suspect {
 }
 
 /** Reports owners that stayed on the server too long although none of their calls held a lease. */
-export function checkGhosts(story: Story): Finding[] {
-  const suspectOf = suspects(story)
-  return sightings(story.looks).flatMap((sighting) => {
-    const suspect = suspectOf(sighting)
-    if (suspect === undefined) return []
-    const { process, limit, state, calls } = suspect
+export function checkOrphanedOwners(history: History): Finding[] {
+  const attribute = createAttributor(history)
+  return sightings(history.snapshots).flatMap((sighting) => {
+    const attribution = attribute(sighting)
+    if (attribution === undefined) return []
+    const { process, limit, state, calls } = attribution
     const overMs = sighting.to - limit
     if (overMs <= 0) return []
     const where = sighting.queued ? 'in the queue ' : ''
-    const what = `${sighting.field} of worker ${process} ${state}, but the server showed it ${where}${overMs.toFixed(0)} ms too long`
+    const message = `${sighting.field} of worker ${process} ${state}, but the server showed it ${where}${overMs.toFixed(0)} ms too long`
     const lock = sighting.lock
     return [
       {
         check: 'ghost' as const,
         lock,
         at: sighting.to,
-        what,
+        message,
         ms: overMs,
         calls: calls.map(({ call }) => call),
       },
@@ -69,9 +69,9 @@ export function checkGhosts(story: Story): Finding[] {
  * Returns the span from the first to the last snapshot that showed each owner. It ignores the placeholder of a
  * minimum hold, and expired readers, whose field has the count 0 and is removed with the last reader.
  */
-function sightings(looks: readonly Look[]): Sighting[] {
+function sightings(snapshots: readonly Snapshot[]): Sighting[] {
   const found = new Map<string, Sighting>()
-  for (const { holders, queue, lock, from, to } of looks) {
+  for (const { holders, queue, lock, from, to } of snapshots) {
     const shown = [
       ...holders.filter(({ count }) => count > 0).map(({ field }) => ({ field, queued: false })),
       ...queue.map((field) => ({ field, queued: true })),
@@ -85,66 +85,70 @@ function sightings(looks: readonly Look[]): Sighting[] {
   return [...found.values()]
 }
 
-function suspects(story: Story): (sighting: Sighting) => Suspect | undefined {
-  const processes = new Map(story.holds.map(({ owner, process }) => [clientOf(owner), process]))
-  const tenures = tenuresOf(story)
-  const attempts = attemptsOf(story)
+function createAttributor(history: History): (sighting: Sighting) => Attribution | undefined {
+  const processes = new Map(history.holds.map(({ owner, process }) => [clientOf(owner), process]))
+  const tenures = callsByOwner(history)
+  const attempts = attemptsOf(history)
   return (sighting) => {
-    const own = attempts.get(sighting.lock) ?? new Calendar<Attempt>([], spanOf, 0)
+    const own = attempts.get(sighting.lock) ?? new SpanIndex<Attempt>([], spanOf, 0)
     const tenure = tenures.get(`${sighting.lock} ${sighting.field}`)
     if (tenure !== undefined) {
       const { process, calls } = tenure
       const granted = Math.max(...calls.map(({ hold }) => hold?.grantedAt ?? 0))
       // The first grant took the owner out of the queue. Nested calls and local hand-overs do not touch the queue.
-      const dequeued = calls[0]?.hold?.tenure.grants[0] ?? { from: granted, to: granted }
-      if (sighting.queued && cameBack(story, placeOf(sighting, dequeued))) return undefined
+      const dequeued = calls[0]?.hold?.ownership.grants[0] ?? { from: granted, to: granted }
+      if (sighting.queued && wasRestored(history, queueEntryOf(sighting, dequeued))) return undefined
       return sighting.queued
         ? {
             process,
             calls,
             state: 'was granted',
-            limit: givenBack(story, sighting, { process, endedAt: granted }),
+            limit: releaseDeadline(history, sighting, { process, endedAt: granted }),
           }
         : {
             process,
             calls,
             state: 'had released the lock',
-            limit: afterRelease(story, own, { sighting, tenure }),
+            limit: deadlineAfterRelease(history, own, { sighting, tenure }),
           }
     }
     // A permit ID does not identify its owner.
     const isPermit = !sighting.field.includes(':')
     const process = isPermit ? undefined : processes.get(clientOf(sighting.field))
     const state = 'never had a lease'
-    if (sighting.queued && cameBack(story, placeOf(sighting, sighting))) return undefined
+    if (sighting.queued && wasRestored(history, queueEntryOf(sighting, sighting))) return undefined
     if (process !== undefined)
-      return { process, calls: [], state, limit: afterCall(story, own, { sighting, process }) }
-    return isPermit ? ofAnybody(story, own, sighting) : undefined
+      return { process, calls: [], state, limit: deadlineAfterCall(history, own, { sighting, process }) }
+    return isPermit ? attributePermit(history, own, sighting) : undefined
   }
 }
 
-function ofAnybody(story: Story, attempts: Calendar<Attempt>, sighting: Sighting): Suspect | undefined {
+function attributePermit(
+  history: History,
+  attempts: SpanIndex<Attempt>,
+  sighting: Sighting,
+): Attribution | undefined {
   const { from } = sighting
-  const callers = attempts.during({ from: from - LATE_MS, to: from })
+  const callers = attempts.during({ from: from - PERMIT_LOOKBACK_MS, to: from })
   const limits = [...new Set(callers.map(({ process }) => process))].map((process) =>
-    afterCall(story, attempts, { sighting, process }),
+    deadlineAfterCall(history, attempts, { sighting, process }),
   )
   if (limits.length === 0) return undefined
   return { process: 'unknown', calls: [], state: 'never had a lease', limit: Math.max(...limits) }
 }
 
 /** Indexes the calls by lock. A multi-lock's call is also listed under each member. */
-function attemptsOf(story: Story): Map<string, Calendar<Attempt>> {
+function attemptsOf(history: History): Map<string, SpanIndex<Attempt>> {
   const found = new Map<string, Attempt[]>()
-  for (const attempt of story.attempts.values()) {
-    const members = story.thing(attempt.lock)?.members ?? []
+  for (const attempt of history.attempts.values()) {
+    const members = history.spec(attempt.lock)?.members ?? []
     for (const lock of [attempt.lock, ...members.map(({ name }) => name)]) {
       const others = found.get(lock)
       if (others === undefined) found.set(lock, [attempt])
       else others.push(attempt)
     }
   }
-  return new Map([...found].map(([lock, list]) => [lock, new Calendar(list, spanOf, story.end)]))
+  return new Map([...found].map(([lock, list]) => [lock, new SpanIndex(list, spanOf, history.end)]))
 }
 
 function spanOf({ invokedAt, endedAt = Infinity }: Attempt): Span {
@@ -152,67 +156,67 @@ function spanOf({ invokedAt, endedAt = Infinity }: Attempt): Span {
 }
 
 /** Returns the latest time at which a call that got no lease may still have an owner on the server. */
-function afterCall(
-  story: Story,
-  attempts: Calendar<Attempt>,
+function deadlineAfterCall(
+  history: History,
+  attempts: SpanIndex<Attempt>,
   { sighting, process }: { readonly sighting: Sighting; readonly process: string },
 ): number {
   const ends = attempts
     .during({ from: sighting.from, to: sighting.from })
     .filter((attempt) => attempt.process === process)
     .map(({ endedAt = Infinity }) => endedAt)
-  return givenBack(story, sighting, { process, endedAt: Math.max(sighting.from, ...ends) })
+  return releaseDeadline(history, sighting, { process, endedAt: Math.max(sighting.from, ...ends) })
 }
 
 /** Returns the latest time at which an owner may still be on the server after its last release. */
-function afterRelease(
-  story: Story,
-  attempts: Calendar<Attempt>,
-  { sighting, tenure }: { readonly sighting: Sighting; readonly tenure: Tenure },
+function deadlineAfterRelease(
+  history: History,
+  attempts: SpanIndex<Attempt>,
+  { sighting, tenure }: { readonly sighting: Sighting; readonly tenure: OwnerCalls },
 ): number {
   const { process, calls } = tenure
-  const ends = calls.map((call) => lifeOf(call).to)
+  const ends = calls.map((call) => callSpan(call).to)
   const endedAt = Math.max(...ends)
   const last = calls[ends.indexOf(endedAt)]
   if (endedAt === Infinity || calls.some(({ keeps }) => keeps)) return Infinity
-  const rolledBack = [...story.rollbacksOf(sighting.lock), ...story.returns].some(
-    ({ from, to }) => from - LAG_MS <= endedAt && endedAt <= to + AFTERMATH_MS,
+  const rolledBack = [...history.rollbacksOf(sighting.lock), ...history.undoneReleases].some(
+    ({ from, to }) => from - REPLICATION_LAG_MS <= endedAt && endedAt <= to + RECOVERY_MS,
   )
   const hold = last?.hold
   if (hold?.released?.outcome === 'released' && !rolledBack && !mayBeHandedOn(attempts, hold)) return endedAt
-  return givenBack(story, sighting, { process, endedAt })
+  return releaseDeadline(history, sighting, { process, endedAt })
 }
 
 /**
  * Whether the lock may have been handed to a local waiter that gave up at that moment, and so releases it
  * later.
  */
-function mayBeHandedOn(attempts: Calendar<Attempt>, { process, lock, releaseAt, released }: Hold): boolean {
+function mayBeHandedOn(attempts: SpanIndex<Attempt>, { process, lock, releaseAt, released }: Hold): boolean {
   if (releaseAt === undefined || released === undefined) return false
   return attempts
     .during({ from: releaseAt, to: released.at })
     .some((other) => other.process === process && other.lock === lock && other.hold === undefined)
 }
 
-function givenBack(
-  story: Story,
+function releaseDeadline(
+  history: History,
   sighting: Sighting,
   { process, endedAt }: { readonly process: string; readonly endedAt: number },
 ): number {
-  const ending = story.endings.get(process)
+  const exit = history.exits.get(process)
   // A dead process cannot release, so its owner stays until the TTL expires.
-  if (ending !== undefined && ending.at <= sighting.to) return Infinity
-  const troubles = story
-    .troubles(process)
+  if (exit !== undefined && exit.at <= sighting.to) return Infinity
+  const disruptions = history
+    .disruptions(process)
     .filter(({ from }) => from <= sighting.to)
-    .map(({ to }) => to + AFTERMATH_MS)
+    .map(({ to }) => to + RECOVERY_MS)
   // If the release was rolled back, the owner stays until the TTL expires. The next snapshot may come long
   // after the rollback.
   const sinceMs = Math.min(sighting.from, endedAt)
-  const rollbacks = [...story.rollbacksOf(sighting.lock), ...story.returns]
+  const rollbacks = [...history.rollbacksOf(sighting.lock), ...history.undoneReleases]
     .filter(({ from, to }) => from <= sighting.to && to >= sinceMs)
-    .map(({ to }) => to + story.terms.longestTtlMs)
-  return Math.max(Math.max(endedAt, ...troubles) + GIVE_BACK_MS, ...rollbacks)
+    .map(({ to }) => to + history.config.longestTtlMs)
+  return Math.max(Math.max(endedAt, ...disruptions) + RELEASE_WITHIN_MS, ...rollbacks)
 }
 
 /** Returns the client ID, the prefix that all owners of one process share. */
@@ -221,29 +225,29 @@ function clientOf(owner: string): string {
 }
 
 /** Checks the server's re-entry counts against the nested calls that the worker recorded. */
-export function checkCounts(story: Story): Finding[] {
-  const tenures = tenuresOf(story)
-  return story.looks.flatMap((look) =>
-    look.holders.flatMap(({ field, count }) => {
-      const tenure = count <= 1 ? undefined : tenures.get(`${look.lock} ${field}`)
-      if (tenure === undefined || count <= knownHolds(story, tenure, look)) return []
-      const what = `the server counts ${String(count)} holds of ${field}, more than its worker recorded`
+export function checkHoldCounts(history: History): Finding[] {
+  const tenures = callsByOwner(history)
+  return history.snapshots.flatMap((snapshot) =>
+    snapshot.holders.flatMap(({ field, count }) => {
+      const tenure = count <= 1 ? undefined : tenures.get(`${snapshot.lock} ${field}`)
+      if (tenure === undefined || count <= maxHoldCount(history, tenure, snapshot)) return []
+      const message = `the server counts ${String(count)} holds of ${field}, more than its worker recorded`
       const calls = tenure.calls.map(({ call }) => call)
-      return [{ check: 'count' as const, lock: look.lock, at: look.from, what, calls }]
+      return [{ check: 'count' as const, lock: snapshot.lock, at: snapshot.from, message, calls }]
     }),
   )
 }
 
 /** The calls of one owner. */
-interface Tenure {
+interface OwnerCalls {
   readonly process: string
   readonly calls: readonly Attempt[]
 }
 
-function tenuresOf(story: Story): Map<string, Tenure> {
+function callsByOwner(history: History): Map<string, OwnerCalls> {
   const calls = new Map<string, Attempt[]>()
-  for (const attempt of story.attempts.values()) {
-    for (const field of fieldsOf(story, attempt)) {
+  for (const attempt of history.attempts.values()) {
+    for (const field of fieldsOf(history, attempt)) {
       const key = `${attempt.lock} ${field}`
       const others = calls.get(key)
       if (others === undefined) calls.set(key, [attempt])
@@ -251,32 +255,32 @@ function tenuresOf(story: Story): Map<string, Tenure> {
     }
   }
   const entries = [...calls].map(([owner, list]) => [owner, { process: list[0]?.process ?? '', calls: list }])
-  return new Map(entries as [string, Tenure][])
+  return new Map(entries as [string, OwnerCalls][])
 }
 
 /**
  * Returns the holder fields that a call may have written. A failed nested call may have re-entered its parent's
  * owner.
  */
-function fieldsOf(story: Story, { hold, parent, lock, side }: Attempt): readonly string[] {
+function fieldsOf(history: History, { hold, parent, lock, side }: Attempt): readonly string[] {
   if (hold !== undefined) return hold.fields
-  const around = parent === undefined ? undefined : story.attempts.get(parent)
-  return around?.lock === lock && around.side === side ? (around.hold?.fields ?? []) : []
+  const enclosing = parent === undefined ? undefined : history.attempts.get(parent)
+  return enclosing?.lock === lock && enclosing.side === side ? (enclosing.hold?.fields ?? []) : []
 }
 
 /**
  * Returns the highest count that the server may show. A nested command with an unknown outcome leaves the count
  * as it is until the last release, so after a fault or a timeout the limit is the deepest nesting so far.
  */
-function knownHolds(story: Story, tenure: Tenure, look: Look): number {
+function maxHoldCount(history: History, tenure: OwnerCalls, snapshot: Snapshot): number {
   const { process, calls } = tenure
   const begun = Math.min(...calls.map(({ invokedAt }) => invokedAt))
-  const troubles = [...story.faultsOn(process), ...story.stalls(process).filter(isLong)]
-  const troubled =
-    troubles.some(({ from, to }) => from <= look.to && to + AFTERMATH_MS >= begun) ||
-    unanswered(story, tenure).some(({ from }) => from <= look.to)
-  const at = (moment: Span): number => calls.filter((call) => meets(lifeOf(call), moment)).length
-  if (!troubled) return at(look)
+  const disruptions = [...history.faultsOn(process), ...history.stalls(process).filter(isLongStall)]
+  const disrupted =
+    disruptions.some(({ from, to }) => from <= snapshot.to && to + RECOVERY_MS >= begun) ||
+    timedOutCommands(history, tenure).some(({ from }) => from <= snapshot.to)
+  const at = (moment: Span): number => calls.filter((call) => intersects(callSpan(call), moment)).length
+  if (!disrupted) return at(snapshot)
   return Math.max(...calls.map(({ invokedAt }) => at({ from: invokedAt, to: invokedAt })))
 }
 
@@ -284,20 +288,20 @@ function knownHolds(story: Story, tenure: Tenure, look: Look): number {
  * Returns the nested commands that reached their client's timeout, which can happen on a busy machine without a
  * fault. The outermost call is excluded, since it mostly waits for other holders.
  */
-function unanswered(story: Story, { process, calls }: Tenure): Span[] {
-  const isGlide = story.beginnings.get(process) === 'valkey-glide'
-  const patienceMs = isGlide ? GLIDE_TIMEOUT_MS : story.terms.commandTimeoutMs
+function timedOutCommands(history: History, { process, calls }: OwnerCalls): Span[] {
+  const isGlide = history.clientByProcess.get(process) === 'valkey-glide'
+  const timeoutMs = isGlide ? GLIDE_TIMEOUT_MS : history.config.commandTimeoutMs
   return calls
     .filter(({ parent }) => calls.some(({ call }) => call === parent))
-    .flatMap(({ invokedAt, endedAt = story.end, hold }) => [
+    .flatMap(({ invokedAt, endedAt = history.end, hold }) => [
       { from: invokedAt, to: endedAt },
-      { from: hold?.releaseAt ?? Infinity, to: hold?.released?.at ?? story.end },
+      { from: hold?.releaseAt ?? Infinity, to: hold?.released?.at ?? history.end },
     ])
-    .filter(({ from, to }) => to - from >= patienceMs - EARLY_MS)
+    .filter(({ from, to }) => to - from >= timeoutMs - TIMER_TOLERANCE_MS)
 }
 
 /** Returns the span from the call until it failed or its release completed. */
-function lifeOf({ invokedAt, endedAt, hold }: Attempt): Span {
+function callSpan({ invokedAt, endedAt, hold }: Attempt): Span {
   return { from: invokedAt, to: (hold === undefined ? endedAt : overAt(hold)) ?? Infinity }
 }
 
@@ -305,48 +309,50 @@ function overAt({ released }: Hold): number | undefined {
   return released?.at
 }
 
-export function checkExits(story: Story): Finding[] {
-  const died = [...story.endings]
+export function checkExits(history: History): Finding[] {
+  const died = [...history.exits]
     .filter(([, { killed }]) => !killed)
     .flatMap(([process, { at, how }]) => {
-      const left = story.ended.get(process)
+      const left = history.pendingAtExit.get(process)
       if (how === 'exit 0' && left === 0) return []
-      const what =
+      const message =
         left === undefined || left === 0
           ? `worker ${process} terminated with ${how}`
           : `worker ${process} exited with ${String(left)} holds, waiters or commands pending`
-      return [{ check: 'exit' as const, lock: undefined, at, what, calls: [] }]
+      return [{ check: 'exit' as const, lock: undefined, at, message, calls: [] }]
     })
-  const stayed = (story.drain?.who ?? []).filter((process) => story.endings.get(process)?.killed !== false)
+  const stayed = (history.drain?.who ?? []).filter((process) => history.exits.get(process)?.killed !== false)
   return [
     ...died,
     ...stayed.map((process) => ({
       check: 'exit' as const,
       lock: undefined,
-      at: story.end,
+      at: history.end,
       calls: [],
-      what: `worker ${process} did not exit by itself`,
+      message: `worker ${process} did not exit by itself`,
     })),
   ]
 }
 
-export function checkRemains(story: Story): Finding[] {
-  const { remains, terms } = story
+export function checkRemainingKeys(history: History): Finding[] {
+  const { remains, config } = history
   if (remains === undefined) return []
-  const finding = (what: string): Finding => ({
+  const finding = (message: string): Finding => ({
     check: 'remains',
     lock: undefined,
     at: remains.t,
-    what,
+    message,
     calls: [],
   })
   return [
-    ...remains.keys.filter((left) => !mayRemain(terms.locks, left)).map((left) => finding(toldOf(left))),
+    ...remains.keys
+      .filter((left) => !mayRemain(config.locks, left))
+      .map((left) => finding(describeKey(left))),
     ...remains.channels.map((channel) => finding(`a subscription to ${channel}`)),
   ]
 }
 
-function toldOf({ key, ttlMs, value }: RemainingKey): string {
+function describeKey({ key, ttlMs, value }: RemainingKey): string {
   const details = [ttlMs < 0 ? 'without a TTL' : '', value === undefined ? '' : `with the value ${value}`]
   return ['key', key, ...details.filter((detail) => detail !== '')].join(' ')
 }
@@ -355,18 +361,21 @@ function toldOf({ key, ttlMs, value }: RemainingKey): string {
  * Whether a key may remain after the run: an expiring tombstone, a token counter, or a semaphore with all its
  * permits.
  */
-export function mayRemain(locks: readonly Thing[], { key, ttlMs, value }: RemainingKey): boolean {
+export function mayRemain(locks: readonly LockSpec[], { key, ttlMs, value }: RemainingKey): boolean {
   // A reservation is named like a tombstone or an idempotency record, but must expire within seconds of its
   // waiter.
   if (key.endsWith(':reservation')) return false
   // A killed worker can leave a latch behind. Idempotency records and unleased semaphores must have a TTL.
-  if (key.startsWith(LATCH)) return true
-  if ([LATCH, BARE].some((begin) => key.startsWith(begin) || key.includes(`{${begin}`)) && ttlMs >= 0)
+  if (key.startsWith(LATCH_PREFIX)) return true
+  if (
+    [LATCH_PREFIX, UNLEASED_PREFIX].some((begin) => key.startsWith(begin) || key.includes(`{${begin}`)) &&
+    ttlMs >= 0
+  )
     return true
   // A killed worker's presence record must have a TTL.
   if (key.startsWith('holdfast_process:')) return ttlMs >= 0
   // Hand-over locks include token and permit counters, which never expire.
-  if (key.startsWith(HANDED) || key.includes(`{${HANDED}`)) return true
+  if (key.startsWith(HAND_OVER_PREFIX) || key.includes(`{${HAND_OVER_PREFIX}`)) return true
   return locks.some(({ name, kind, permits }) => {
     if (kind === 'permits' && key === name) return ttlMs < 0 && value === String(permits)
     if (kind === 'fenced' && key === `redisson_lock_token:{${name}}`) return ttlMs < 0

@@ -5,27 +5,27 @@ import type { CallEvent } from './history.js'
 import { now } from './journal.js'
 import { briefPlan, type Plan } from './plan.js'
 import type { Random } from './random.js'
-import type { Store } from './store.js'
-import { codeOf, tokenOf, Visit } from './visit.js'
-import { idsOf, membersIn, type Way } from './ways.js'
+import type { ResourceStore } from './store.js'
+import { codeOf, tokenOf, ResourceAccess } from './visit.js'
+import { idsOf, membersIn, type AccessMode } from './ways.js'
 
 /** The dependencies that all callers of a worker share. */
-export interface Kit {
+export interface CallerContext {
   readonly random: Random
-  readonly store: Store
+  readonly store: ResourceStore
   /** Returns the fence-protected value of a fenced lock. */
   guarded(name: string): GuardedValue
   readonly watchdogMs: number
-  readonly leases: Leases
+  readonly leases: HeldLeases
   newCall(): string
-  tell(call: string, event: CallEvent, t?: number): void
+  record(call: string, event: CallEvent, t?: number): void
 }
 
 /** The lease that encloses a nested operation. */
-interface Around {
+interface EnclosingLease {
   readonly call: string
   readonly lease: Lease
-  readonly way: Way
+  readonly mode: AccessMode
   /** Whether the nested code runs inside the lease's `using` callback. */
   readonly scoped: boolean
 }
@@ -33,7 +33,7 @@ interface Around {
 const STEP_MS = 15
 
 /** The currently held leases by owner, for diagnostics events that name only an owner. */
-export class Leases {
+export class HeldLeases {
   readonly #held = new Map<string, Map<string, Lease>>()
 
   add(call: string, lease: Lease): void {
@@ -60,31 +60,36 @@ function deadlineOf(lease: Lease): number | undefined {
 }
 
 /** Records the lease's current deadline if it is still held, and returns whether it is. */
-export function tellUntil(kit: Kit, call: string, lease: Lease): boolean {
+export function recordDeadline(caller: CallerContext, call: string, lease: Lease): boolean {
   const until = deadlineOf(lease)
-  if (until !== undefined) kit.tell(call, { is: 'until', until })
+  if (until !== undefined) caller.record(call, { is: 'until', until })
   return until !== undefined
 }
 
 /** Runs one operation according to `plan`. Errors are recorded, so the promise never rejects. */
-export async function takeTurn(kit: Kit, way: Way, plan: Plan, around?: Around): Promise<void> {
-  const call = kit.newCall()
-  const turn = new Turn(kit, { call, way, plan, around })
-  kit.tell(call, {
+export async function runOperation(
+  caller: CallerContext,
+  mode: AccessMode,
+  plan: Plan,
+  enclosing?: EnclosingLease,
+): Promise<void> {
+  const call = caller.newCall()
+  const operation = new Operation(caller, { call, mode, plan, enclosing })
+  caller.record(call, {
     is: 'invoke',
-    lock: way.name,
+    lock: mode.name,
     waitMs: waitOf(plan) ?? null,
     abortMs: plan.abortMs,
-    parent: around?.call,
-    side: way.side,
-    permits: way.permits,
-    ...marksOf(plan),
+    parent: enclosing?.call,
+    side: mode.side,
+    permits: mode.permits,
+    ...flagsOf(plan),
     final: plan.final,
   })
   try {
-    await turn.take(optionsOf(way, plan, around))
+    await operation.take(optionsOf(mode, plan, enclosing))
   } catch (error) {
-    turn.failed(error)
+    operation.failed(error)
   }
 }
 
@@ -92,7 +97,7 @@ function waitOf({ how, waitMs }: Plan): number | undefined {
   return how === 'try' ? (waitMs ?? 0) : waitMs
 }
 
-function marksOf({ minHoldMs, leaseMs }: Plan): { keeps: true | undefined; leased: true | undefined } {
+function flagsOf({ minHoldMs, leaseMs }: Plan): { keeps: true | undefined; leased: true | undefined } {
   return {
     keeps: minHoldMs === undefined ? undefined : true,
     leased: leaseMs === undefined ? undefined : true,
@@ -100,59 +105,62 @@ function marksOf({ minHoldMs, leaseMs }: Plan): { keeps: true | undefined; lease
 }
 
 function optionsOf(
-  way: Way,
+  mode: AccessMode,
   { waitMs, leaseMs, minHoldMs, abortMs }: Plan,
-  around: Around | undefined,
+  enclosing: EnclosingLease | undefined,
 ): AcquireOptions {
   return {
     waitTime: waitMs,
     leaseTime: leaseMs,
     minHold: minHoldMs,
     signal: abortMs === undefined ? undefined : AbortSignal.timeout(abortMs),
-    within: around === undefined || around.scoped || around.way.name !== way.name ? undefined : around.lease,
+    within:
+      enclosing === undefined || enclosing.scoped || enclosing.mode.name !== mode.name
+        ? undefined
+        : enclosing.lease,
   }
 }
 
 /** A lease as the history records it. A multi-lock has one for itself and one for each member. */
-interface Part {
+interface RecordedLease {
   readonly call: string
   /** The name of the lock in the history. */
   readonly name: string
   readonly lease: Lease
 }
 
-interface TurnParts {
+interface OperationOptions {
   readonly call: string
-  readonly way: Way
+  readonly mode: AccessMode
   readonly plan: Plan
-  readonly around: Around | undefined
+  readonly enclosing: EnclosingLease | undefined
 }
 
-class Turn {
-  readonly #kit: Kit
-  readonly #parts: TurnParts
+class Operation {
+  readonly #caller: CallerContext
+  readonly #options: OperationOptions
   /** The granted lease, followed by those of its members. Empty before the grant. */
-  #granted: readonly Part[] = []
+  #granted: readonly RecordedLease[] = []
 
-  constructor(kit: Kit, parts: TurnParts) {
-    this.#kit = kit
-    this.#parts = parts
+  constructor(caller: CallerContext, parts: OperationOptions) {
+    this.#caller = caller
+    this.#options = parts
   }
 
   async take(options: AcquireOptions): Promise<void> {
-    const { taking } = this.#parts.way
-    switch (this.#parts.plan.how) {
+    const { acquirer } = this.#options.mode
+    switch (this.#options.plan.how) {
       case 'using':
-        await taking.using(options, (lease) => this.#section(lease, true))
+        await acquirer.using(options, (lease) => this.#section(lease, true))
         this.#released('ended')
         break
       case 'acquire':
-        await this.#bare(await taking.acquire(options))
+        await this.#useAndRelease(await acquirer.acquire(options))
         break
       case 'try': {
-        const lease = await taking.tryAcquire(options)
-        if (lease === null) this.#kit.tell(this.#parts.call, { is: 'refused', why: 'busy' })
-        else await this.#bare(lease)
+        const lease = await acquirer.tryAcquire(options)
+        if (lease === null) this.#caller.record(this.#options.call, { is: 'refused', why: 'busy' })
+        else await this.#useAndRelease(lease)
       }
     }
   }
@@ -160,16 +168,16 @@ class Turn {
   failed(error: unknown): void {
     const why = nameOf(error)
     if (this.#granted.length > 0) this.#released(why)
-    else this.#kit.tell(this.#parts.call, { is: 'refused', why })
+    else this.#caller.record(this.#options.call, { is: 'refused', why })
   }
 
-  async #bare(lease: Lease): Promise<void> {
+  async #useAndRelease(lease: Lease): Promise<void> {
     await this.#section(lease, false)
     this.#released(await lease.release())
   }
 
   #released(outcome: string): void {
-    this.#tellAll({ is: 'released', outcome })
+    this.#recordForAll({ is: 'released', outcome })
   }
 
   /**
@@ -177,46 +185,46 @@ class Turn {
    * returns.
    */
   async #section(lease: Lease, scoped: boolean): Promise<void> {
-    const { around, plan } = this.#parts
+    const { enclosing, plan } = this.#options
     this.#begin(lease)
-    for (const part of this.#granted) this.#kit.leases.add(part.call, part.lease)
+    for (const part of this.#granted) this.#caller.leases.add(part.call, part.lease)
     try {
-      if (around === undefined) await this.#onResources(lease, () => this.#work(lease, scoped))
+      if (enclosing === undefined) await this.#onResources(lease, () => this.#work(lease, scoped))
       else await this.#hold(lease, plan.holdMs)
     } finally {
-      for (const part of this.#granted) this.#kit.leases.remove(part.call, part.lease)
-      this.#tellAll({ is: 'release' })
+      for (const part of this.#granted) this.#caller.leases.remove(part.call, part.lease)
+      this.#recordForAll({ is: 'release' })
     }
   }
 
   #begin(lease: Lease): void {
-    const { call, way, plan, around } = this.#parts
+    const { call, mode, plan, enclosing } = this.#options
     const members = membersIn(lease).map((member, i) => ({
       call: `${call}/${String(i + 1)}`,
       name: member.lock,
       lease: member,
     }))
-    this.#granted = [{ call, name: way.name, lease }, ...members]
+    this.#granted = [{ call, name: mode.name, lease }, ...members]
     for (const { call: part, name } of members)
-      this.#kit.tell(part, {
-        ...{ is: 'invoke', lock: name, waitMs: waitOf(plan) ?? null, whole: call, parent: around?.call },
-        ...marksOf(plan),
+      this.#caller.record(part, {
+        ...{ is: 'invoke', lock: name, waitMs: waitOf(plan) ?? null, whole: call, parent: enclosing?.call },
+        ...flagsOf(plan),
       })
-    for (const part of this.#granted) this.#tellGranted(part)
-    const told = (): void => {
+    for (const part of this.#granted) this.#recordGrant(part)
+    const onLost = (): void => {
       // The members of a lost multi-lock may stay held for a while, but the caller no longer relies on them.
-      for (const part of this.#granted) this.#kit.leases.remove(part.call, part.lease)
-      this.#tellAll({ is: 'lost', reason: reasonOf(lease.signal) })
+      for (const part of this.#granted) this.#caller.leases.remove(part.call, part.lease)
+      this.#recordForAll({ is: 'lost', reason: reasonOf(lease.signal) })
     }
-    if (lease.signal.aborted) told()
-    else lease.signal.addEventListener('abort', told)
+    if (lease.signal.aborted) onLost()
+    else lease.signal.addEventListener('abort', onLost)
   }
 
-  #tellGranted({ call, lease }: Part): void {
-    const { leaseMs: ttlMs = this.#kit.watchdogMs } = this.#parts.plan
+  #recordGrant({ call, lease }: RecordedLease): void {
+    const { leaseMs: ttlMs = this.#caller.watchdogMs } = this.#options.plan
     const at = now()
     const { owner, remaining } = lease
-    this.#kit.tell(
+    this.#caller.record(
       call,
       { is: 'granted', owner, until: at + remaining, ttlMs, token: tokenOf(lease), ids: idsOf(lease) },
       at,
@@ -225,35 +233,35 @@ class Turn {
 
   /** Runs `work` while using the lock's protected resource, or those of all members of a multi-lock. */
   async #onResources(lease: Lease, work: () => Promise<void>): Promise<void> {
-    const visits = this.#parts.way.alone ? this.#visits(lease) : []
-    for (const visit of visits) await visit.enter()
+    const accesses = this.#options.mode.exclusive ? this.#accesses(lease) : []
+    for (const access of accesses) await access.enter()
     await work()
-    for (const visit of visits) await visit.leave()
+    for (const access of accesses) await access.leave()
   }
 
-  #visits(lease: Lease): Visit[] {
-    const { kind } = this.#parts.way
+  #accesses(lease: Lease): ResourceAccess[] {
+    const { kind } = this.#options.mode
     const own = this.#granted.length > 1 ? this.#granted.slice(1) : this.#granted
     return own.map(
       ({ call, name }) =>
-        new Visit({
-          ...{ call, name, lease, store: this.#kit.store },
-          guarded: kind === 'fenced' ? this.#kit.guarded(name) : undefined,
-          tell: (event) => {
-            this.#kit.tell(call, event)
+        new ResourceAccess({
+          ...{ call, name, lease, store: this.#caller.store },
+          guarded: kind === 'fenced' ? this.#caller.guarded(name) : undefined,
+          record: (event) => {
+            this.#caller.record(call, event)
           },
         }),
     )
   }
 
   async #work(lease: Lease, scoped: boolean): Promise<void> {
-    const { plan, call, way } = this.#parts
+    const { plan, call, mode } = this.#options
     await this.#hold(lease, plan.holdMs / 2)
     if (plan.extendMs !== undefined) await this.#extend(lease, plan.extendMs)
     for (let inner = 0; inner < plan.nested; inner++) {
-      const { way: next, waitMs } = this.#kit.random.pick(way.inner)
-      const brief = briefPlan(scoped ? 'using' : 'acquire', waitMs, this.#kit.random.between(0, 30))
-      await takeTurn(this.#kit, next, brief, { call, lease, way, scoped })
+      const { mode: next, waitMs } = this.#caller.random.pick(mode.inner)
+      const brief = briefPlan(scoped ? 'using' : 'acquire', waitMs, this.#caller.random.between(0, 30))
+      await runOperation(this.#caller, next, brief, { call, lease, mode, scoped })
     }
     await this.#hold(lease, plan.holdMs / 2)
   }
@@ -263,33 +271,33 @@ class Turn {
     const endAt = now() + ms
     while (now() < endAt) {
       await sleep(Math.min(STEP_MS, endAt - now()))
-      if (!this.#tellUntil()) return
+      if (!this.#recordDeadlines()) return
     }
   }
 
   async #extend(lease: Lease, ttlMs: number): Promise<void> {
-    this.#tellAll({ is: 'extend', ttlMs })
+    this.#recordForAll({ is: 'extend', ttlMs })
     try {
       await lease.extend(ttlMs)
     } catch {
       // The lease's own state shows whether it is still held.
     }
-    this.#tellUntil()
+    this.#recordDeadlines()
   }
 
-  #tellUntil(): boolean {
+  #recordDeadlines(): boolean {
     const [whole, ...members] = this.#granted
-    if (whole === undefined || !tellUntil(this.#kit, whole.call, whole.lease)) return false
+    if (whole === undefined || !recordDeadline(this.#caller, whole.call, whole.lease)) return false
     for (const { call, lease } of members) {
       // Losing one member ends the whole multi-lock, although other members may last a moment longer.
       if (whole.lease.signal.aborted) return false
-      tellUntil(this.#kit, call, lease)
+      recordDeadline(this.#caller, call, lease)
     }
     return true
   }
 
-  #tellAll(event: CallEvent): void {
-    for (const { call } of this.#granted) this.#kit.tell(call, event)
+  #recordForAll(event: CallEvent): void {
+    for (const { call } of this.#granted) this.#caller.record(call, event)
   }
 }
 

@@ -5,36 +5,36 @@
 import type { GuardedValue, Lease } from '../src/index.js'
 import type { CallEvent } from './history.js'
 import { now } from './journal.js'
-import type { Store } from './store.js'
+import type { ResourceStore } from './store.js'
 
 /** The dependencies of a `ResourceAccess`. */
-export interface VisitParts {
+export interface ResourceAccessDependencies {
   readonly call: string
   readonly name: string
   /** The lease that is checked before an unfenced write. */
   readonly lease: Lease
-  readonly store: Store
+  readonly store: ResourceStore
   /** The fence-protected value, which is written whether or not the lease is still held. */
   readonly guarded: GuardedValue | undefined
-  readonly tell: (event: CallEvent) => void
+  readonly record: (event: CallEvent) => void
 }
 
 /** Accesses the protected resource. If the resource is unreachable, the critical section continues without it. */
-export class Visit {
-  readonly #parts: VisitParts
+export class ResourceAccess {
+  readonly #dependencies: ResourceAccessDependencies
   #entered = false
 
-  constructor(parts: VisitParts) {
-    this.#parts = parts
+  constructor(dependencies: ResourceAccessDependencies) {
+    this.#dependencies = dependencies
   }
 
   async enter(): Promise<void> {
-    const { call, name, store, tell } = this.#parts
+    const { call, name, store, record } = this.#dependencies
     try {
       const from = now()
       const found = await store.enter(name, call)
-      tell({ is: 'entered', from, found })
-      tell({ is: 'read', saw: await this.#read() })
+      record({ is: 'entered', from, found })
+      record({ is: 'read', saw: await this.#read() })
       this.#entered = true
     } catch (error) {
       this.#failed(error)
@@ -43,12 +43,12 @@ export class Visit {
 
   async leave(): Promise<void> {
     if (!this.#entered) return
-    const { call, name, store, tell } = this.#parts
+    const { call, name, store, record } = this.#dependencies
     try {
       await this.#write()
       const from = now()
       const intact = await store.leave(name, call)
-      tell({ is: 'left', from, intact })
+      record({ is: 'left', from, intact })
     } catch (error) {
       // A failed write has no `wrote` event, so the checker treats it as unacknowledged.
       this.#failed(error)
@@ -56,25 +56,25 @@ export class Visit {
   }
 
   async #read(): Promise<string> {
-    const { name, lease, store, guarded } = this.#parts
+    const { name, lease, store, guarded } = this.#dependencies
     return guarded === undefined ? store.read(name) : ((await guarded.read(tokenOf(lease) ?? 0)) ?? '')
   }
 
   async #write(): Promise<void> {
-    const { call, name, lease, store, guarded, tell } = this.#parts
+    const { call, name, lease, store, guarded, record } = this.#dependencies
     if (guarded !== undefined) {
       const token = tokenOf(lease) ?? 0
-      tell({ is: 'write', fenced: true })
+      record({ is: 'write', fenced: true })
       await guarded.write(token, call)
     } else if (isHeld(lease)) {
-      tell({ is: 'write' })
+      record({ is: 'write' })
       await store.write(name, call)
     } else return
-    tell({ is: 'wrote' })
+    record({ is: 'wrote' })
   }
 
   #failed(error: unknown): void {
-    if (codeOf(error) === 'HOLDFAST_STALE_TOKEN') this.#parts.tell({ is: 'stale' })
+    if (codeOf(error) === 'HOLDFAST_STALE_TOKEN') this.#dependencies.record({ is: 'stale' })
   }
 }
 

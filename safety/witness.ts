@@ -3,10 +3,10 @@
  * and replica counts.
  */
 import type { Reply } from '../test/support/proxy.js'
-import type { WorldEvent } from './history.js'
+import type { CoordinatorEvent } from './history.js'
 
 /** Identifies a proxy by the worker's number (`seat`) and the proxy's index (`way`). */
-export interface Way {
+export interface ProxyId {
   readonly seat: number
   readonly way: number
 }
@@ -14,20 +14,20 @@ export interface Way {
 /** Matches an owner or permit ID among the arguments of a script. */
 const OWNER = /^(?:[0-9a-f-]{36}:\d+|[0-9a-f]{32})$/
 /** Limits the owners remembered for a connection that never sends WAIT. */
-const KEPT = 256
+const MAX_PENDING_OWNERS = 256
 
-export class Witness {
-  readonly #way: Way
-  readonly #tell: (event: WorldEvent) => void
+export class ReplicationObserver {
+  readonly #proxy: ProxyId
+  readonly #record: (event: CoordinatorEvent) => void
   /** For each connection, the granted owners that no WAIT has covered yet. */
   readonly #owners = new Map<number, readonly string[]>()
 
-  constructor(way: Way, tell: (event: WorldEvent) => void) {
-    this.#way = way
-    this.#tell = tell
+  constructor(proxy: ProxyId, record: (event: CoordinatorEvent) => void) {
+    this.#proxy = proxy
+    this.#record = record
   }
 
-  hear({ connection, request, value }: Reply): void {
+  observe({ connection, request, value }: Reply): void {
     if (request === undefined) return
     const { name, words } = request
     if (name === 'WAIT') this.#waited(connection, Number(words[1]), value)
@@ -37,7 +37,10 @@ export class Witness {
 
   #granted(connection: number, words: readonly string[]): void {
     const owners = words.filter((word) => OWNER.test(word))
-    this.#owners.set(connection, [...(this.#owners.get(connection) ?? []), ...owners].slice(-KEPT))
+    this.#owners.set(
+      connection,
+      [...(this.#owners.get(connection) ?? []), ...owners].slice(-MAX_PENDING_OWNERS),
+    )
   }
 
   #waited(connection: number, asked: number, value: Reply['value']): void {
@@ -45,7 +48,7 @@ export class Witness {
     this.#owners.delete(connection)
     if (owners.length === 0) return
     const acks = typeof value === 'number' ? value : null
-    this.#tell({ is: 'waited', ...this.#way, owners, asked, acks })
+    this.#record({ is: 'waited', ...this.#proxy, owners, asked, acks })
   }
 
   /**
@@ -55,7 +58,7 @@ export class Witness {
   #counted(info: string): void {
     if (!info.includes('role:master')) return
     const inStep = info.match(/^slave\d+:.*\bstate=online\b/gm)?.length ?? 0
-    this.#tell({ is: 'replicas', ...this.#way, inStep })
+    this.#record({ is: 'replicas', ...this.#proxy, inStep })
   }
 }
 

@@ -4,135 +4,148 @@ import { subscribe } from 'node:diagnostics_channel'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Redis } from 'ioredis'
 import type { Holdfast, RenewFailedEvent, RenewOkEvent } from '../src/index.js'
-import { BARE, semaphoreRound } from './bare-permits.js'
-import { countTogether, sharePermits, type Gathering } from './gatherings.js'
+import { UNLEASED_PREFIX, semaphoreRound } from './bare-permits.js'
+import { runSharedLatches, runSharedSemaphores, type SharedWorkloadContext } from './gatherings.js'
 import { handOverRound } from './hand-overs.js'
-import type { CallEvent, Line } from './history.js'
+import type { CallEvent, JournalLine } from './history.js'
 import { Journal, now } from './journal.js'
 import { openInstances } from './instances.js'
-import { LATCH, latchRound } from './latches.js'
-import type { Order, Report, Task } from './messages.js'
+import { LATCH_PREFIX, latchRound } from './latches.js'
+import type { WorkerCommand, WorkerMessage, WorkerConfig } from './messages.js'
 import { briefPlan, drawPlan } from './plan.js'
 import { Random } from './random.js'
-import { Store } from './store.js'
-import { boundedOf, judgedOf, type Thing } from './things.js'
-import { Leases, takeTurn, tellUntil, type Kit } from './turn.js'
-import { waysOf, type Way } from './ways.js'
+import { ResourceStore } from './store.js'
+import { starvationBoundedLocks, withMembers, type LockSpec } from './things.js'
+import { HeldLeases, runOperation, recordDeadline, type CallerContext } from './turn.js'
+import { accessModesOf, type AccessMode } from './ways.js'
 
-const BEAT_MS = 5
+const STALL_TICK_MS = 5
 /** A timer tick that is later than this is recorded as a stall. */
-const TOLERATED_MS = 3
+const STALL_TOLERANCE_MS = 3
 const FINAL_WAIT_MS = 15_000
 const END_WITHIN_MS = 2_000
 const COMPETING_HOLD_MS = 50
 
-const task = JSON.parse(process.argv[2] ?? '') as Task
-const library = (await import(task.source)) as typeof Library
-const journal = new Journal(task.folder, task.process)
-const random = new Random(`${task.seed} ${task.process}`)
-const leases = new Leases()
+const config = JSON.parse(process.argv[2] ?? '') as WorkerConfig
+const library = (await import(config.source)) as typeof Library
+const journal = new Journal(config.folder, config.process)
+const random = new Random(`${config.seed} ${config.process}`)
+const leases = new HeldLeases()
 /** The running `compete` loops, keyed by lock name. */
 const competitors = new Map<string, Promise<void>>()
 let calls = 0
 let finishing = false
-let clientTold = false
+let clientIdReported = false
 
-function write(line: Line): void {
+function write(line: JournalLine): void {
   journal.write(line)
 }
 
-function tellCall(call: string, event: CallEvent, t = now()): void {
+function recordCall(call: string, event: CallEvent, t = now()): void {
   write({ t, call, ...event })
-  if (event.is === 'granted' && !clientTold) {
-    clientTold = true
+  if (event.is === 'granted' && !clientIdReported) {
+    clientIdReported = true
     report({ report: 'client', id: event.owner.slice(0, event.owner.lastIndexOf(':')) })
   }
 }
 
-function report(message: Report): void {
+function report(message: WorkerMessage): void {
   process.send?.(message)
 }
 
 /** Starts recording event-loop stalls, and returns a function that stops it. */
-function startBeat(): () => void {
+function startStallDetector(): () => void {
   let last = now()
   const timer = setInterval(() => {
     const t = now()
-    if (t - last > BEAT_MS + TOLERATED_MS) write({ t, is: 'stall', from: last })
+    if (t - last > STALL_TICK_MS + STALL_TOLERANCE_MS) write({ t, is: 'stall', from: last })
     last = t
-  }, BEAT_MS)
+  }, STALL_TICK_MS)
   return () => {
     clearInterval(timer)
   }
 }
 
 /** Runs one caller, which acquires one lock repeatedly in random access modes. */
-async function lane(kit: Kit, ways: readonly Way[]): Promise<void> {
+async function runCaller(caller: CallerContext, modes: readonly AccessMode[]): Promise<void> {
   while (!finishing) {
-    await sleep(random.between(0, task.manners.restMs))
-    const way = random.pick(ways)
+    await sleep(random.between(0, config.profile.pauseMs))
+    const mode = random.pick(modes)
     // Pause during a competition, where this caller's long holds would leave too few grants to check.
-    await competitors.get(way.name)
-    await takeTurn(kit, way, drawPlan(random, way, task.manners, task.watchdogMs))
+    await competitors.get(mode.name)
+    await runOperation(caller, mode, drawPlan(random, mode, config.profile, config.watchdogMs))
   }
 }
 
 /** Runs a caller that acquires again right after each release, and so overtakes slower processes. */
-async function compete(thing: Thing, { ms, large }: Extract<Order, { do: 'compete' }>): Promise<void> {
-  const way = waysOf(holdfast, thing, others).at(large ? -1 : 0)
-  for (const endAt = now() + ms; way !== undefined && now() < endAt;)
-    await takeTurn(kit, way, briefPlan('acquire', Math.ceil(endAt - now()), COMPETING_HOLD_MS))
+async function compete(
+  spec: LockSpec,
+  { ms, large }: Extract<WorkerCommand, { do: 'compete' }>,
+): Promise<void> {
+  const mode = accessModesOf(holdfast, spec, others).at(large ? -1 : 0)
+  for (const endAt = now() + ms; mode !== undefined && now() < endAt;)
+    await runOperation(caller, mode, briefPlan('acquire', Math.ceil(endAt - now()), COMPETING_HOLD_MS))
 }
 
 /** Runs latch rounds until the worker is told to finish. */
 async function latches(holdfast: Holdfast): Promise<void> {
   for (let round = 1; !finishing; round++) {
-    const event = await latchRound(holdfast, `${LATCH}${task.process}#${String(round)}`)
+    const event = await latchRound(holdfast, `${LATCH_PREFIX}${config.process}#${String(round)}`)
     if (event !== undefined) write({ t: now(), ...event })
-    await sleep(random.between(0, task.manners.restMs))
+    await sleep(random.between(0, config.profile.pauseMs))
   }
 }
 
 /** Runs unleased-permit rounds until the worker is told to finish. */
 async function semaphores(holdfast: Holdfast): Promise<void> {
   for (let round = 1; !finishing; round++) {
-    const event = await semaphoreRound(holdfast, `${BARE}${task.process}#${String(round)}`, random)
+    const event = await semaphoreRound(
+      holdfast,
+      `${UNLEASED_PREFIX}${config.process}#${String(round)}`,
+      random,
+    )
     if (event !== undefined) write({ t: now(), ...event })
-    await sleep(random.between(0, task.manners.restMs))
+    await sleep(random.between(0, config.profile.pauseMs))
   }
 }
 
 /** Runs hand-over rounds until the worker is told to finish. */
-async function handOvers(giver: Holdfast, taker: Holdfast): Promise<void> {
+async function handOvers(holder: Holdfast, waiter: Holdfast): Promise<void> {
   for (let round = 1; !finishing; round++) {
-    const event = await handOverRound({ giver, taker, place: task.process, round, silent }, random)
+    const event = await handOverRound({ holder, waiter, workerName: config.process, round, polls }, random)
     if (event !== undefined) write({ t: now(), ...event })
-    await sleep(random.between(0, task.manners.restMs))
+    await sleep(random.between(0, config.profile.pauseMs))
   }
 }
 
 /** Acquires every lock once more after all faults have healed. */
-async function lastRound(kit: Kit, holdfast: Holdfast, others: readonly Holdfast[]): Promise<void> {
-  for (const thing of judgedOf(task.things)) {
-    const ways = waysOf(holdfast, thing, others)
-    const way = ways.find(({ alone }) => alone) ?? ways[0]
-    if (way !== undefined)
-      await takeTurn(kit, way, { ...briefPlan('acquire', FINAL_WAIT_MS, 0), final: true })
+async function finalRound(
+  caller: CallerContext,
+  holdfast: Holdfast,
+  others: readonly Holdfast[],
+): Promise<void> {
+  for (const spec of withMembers(config.specs)) {
+    const modes = accessModesOf(holdfast, spec, others)
+    const mode = modes.find(({ exclusive }) => exclusive) ?? modes[0]
+    if (mode !== undefined)
+      await runOperation(caller, mode, { ...briefPlan('acquire', FINAL_WAIT_MS, 0), final: true })
   }
 }
 
 function listen(): void {
   subscribe('holdfast:renew:ok', (message) => {
-    for (const [call, lease] of leases.of(message as RenewOkEvent)) tellUntil(kit, call, lease)
+    for (const [call, lease] of leases.of(message as RenewOkEvent)) recordDeadline(caller, call, lease)
   })
   subscribe('holdfast:renew:failed', (message) => {
-    for (const [call] of leases.of(message as RenewFailedEvent)) tellCall(call, { is: 'renewal-failed' })
+    for (const [call] of leases.of(message as RenewFailedEvent)) recordCall(call, { is: 'renewal-failed' })
   })
   process.on('message', (message) => {
-    const order = message as Order
+    const order = message as WorkerCommand
     if (order.do === 'finish') finishing = true
     else if (order.do === 'block') block(order.ms)
-    else for (const thing of boundedOf(task.things)) competitors.set(thing.name, compete(thing, order))
+    else
+      for (const spec of starvationBoundedLocks(config.specs))
+        competitors.set(spec.name, compete(spec, order))
   })
   // Without the coordinator, nothing would ever stop this worker.
   process.on('disconnect', () => process.exit(1))
@@ -145,44 +158,46 @@ function block(ms: number): void {
   while (now() < endAt);
 }
 
-const fences = new Redis({ port: task.storePort, host: '127.0.0.1' })
+const fences = new Redis({ port: config.resourcePort, host: '127.0.0.1' })
 fences.on('error', () => undefined)
 const guard = new library.RedisGuard(fences)
-const kit: Kit = {
+const caller: CallerContext = {
   random,
   leases,
-  store: new Store(task.storePort),
+  store: new ResourceStore(config.resourcePort),
   guarded: (name) => guard.value(`fence:${name}`),
-  watchdogMs: task.watchdogMs,
-  newCall: () => `${task.process}#${String((calls += 1))}`,
-  tell: tellCall,
+  watchdogMs: config.watchdogMs,
+  newCall: () => `${config.process}#${String((calls += 1))}`,
+  record: recordCall,
 }
 
 /** MySQL and MariaDB have no notifications. */
-const silent = task.client === 'mysql2'
-const { holdfast, second, others, close } = await openInstances(library, task)
-const stopBeat = startBeat()
+const polls = config.client === 'mysql2'
+const { holdfast, second, others, close } = await openInstances(library, config)
+const stopStallDetector = startStallDetector()
 listen()
-write({ t: now(), is: 'began', client: task.client })
+write({ t: now(), is: 'began', client: config.client })
 report({ report: 'ready' })
 
-const lanes = task.things.flatMap((thing) =>
-  Array.from({ length: task.lanes }, () => lane(kit, waysOf(holdfast, thing, others))),
+const callers = config.specs.flatMap((spec) =>
+  Array.from({ length: config.callersPerLock }, () =>
+    runCaller(caller, accessModesOf(holdfast, spec, others)),
+  ),
 )
-const gathering: Gathering = {
-  ...{ holdfast, random, isOver: () => finishing, restMs: task.manners.restMs / 3 },
-  tell: (event) => {
+const workload: SharedWorkloadContext = {
+  ...{ holdfast, random, isOver: () => finishing, pauseMs: config.profile.pauseMs / 3 },
+  record: (event) => {
     write({ t: now(), ...event })
   },
 }
 await Promise.all([
-  ...lanes,
+  ...callers,
   ...[latches(holdfast), handOvers(holdfast, second)],
-  ...(task.bare ? [semaphores(holdfast), sharePermits(gathering)] : []),
-  countTogether(gathering, task.process.startsWith('1.')),
+  ...(config.bare ? [semaphores(holdfast), runSharedSemaphores(workload)] : []),
+  runSharedLatches(workload, config.process.startsWith('1.')),
 ])
 await Promise.all(competitors.values())
-await lastRound(kit, holdfast, others)
+await finalRound(caller, holdfast, others)
 const all = [holdfast, second, ...others]
 const leftOver = (): number =>
   all.reduce((sum, one) => {
@@ -196,6 +211,6 @@ await Promise.all(all.map((one) => one.close()))
 await guard.close()
 close()
 fences.disconnect()
-kit.store.close()
-stopBeat()
+caller.store.close()
+stopStallDetector()
 write({ t: now(), is: 'ended', left })

@@ -1,11 +1,11 @@
 /** Reproduces each known limit, and checks that its remedies prevent two holders. */
 import { describe, expect, it } from 'vitest'
-import { shownPage } from './page.js'
-import { SHOWN } from './shown.js'
+import { renderKnownLimits } from './page.js'
+import { KNOWN_LIMITS } from './shown.js'
 
-describe.each(SHOWN)('$title', ({ without, remedies }) => {
+describe.each(KNOWN_LIMITS)('$title', ({ reproduce, remedies }) => {
   it('produces two holders without a remedy', async () => {
-    expect(await without()).toBe('two holders')
+    expect(await reproduce()).toBe('two holders')
   })
 
   it.each(remedies)('does not produce two holders with $what', async ({ trial, then }) => {
@@ -14,13 +14,13 @@ describe.each(SHOWN)('$title', ({ without, remedies }) => {
 })
 
 it('the report lists each known limit, and marks one that was not reproduced', () => {
-  const [shown] = SHOWN
-  if (shown === undefined) throw new Error('KNOWN_LIMITS is empty')
-  const page = shownPage([
-    { shown, without: 'two holders', with: ['refused'] },
-    { shown, without: 'one holder', with: ['refused'] },
+  const [limit] = KNOWN_LIMITS
+  if (limit === undefined) throw new Error('KNOWN_LIMITS is empty')
+  const page = renderKnownLimits([
+    { limit, withoutRemedy: 'two holders', withRemedies: ['refused'] },
+    { limit, withoutRemedy: 'one holder', withRemedies: ['refused'] },
   ])
   const [seen, unseen] = page.split('\n').slice(2)
-  expect(seen).toContain(`- **${shown.title}.** ${shown.remedies[0]?.what}: refused.`)
-  expect(unseen).toContain(`- **${shown.title} (not reproduced: one holder).**`)
+  expect(seen).toContain(`- **${limit.title}.** ${limit.remedies[0]?.what}: refused.`)
+  expect(unseen).toContain(`- **${limit.title} (not reproduced: one holder).**`)
 })

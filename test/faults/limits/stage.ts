@@ -10,21 +10,21 @@ export const NAME = 'orders'
 /** Long enough that no lease expires during a demonstration. */
 export const LEASE_MS = 60_000
 /** A free lock is granted within this time, even on a busy machine. */
-export const PATIENCE_MS = 20_000
+export const GRANT_TIMEOUT_MS = 20_000
 /** Clients must not reconnect during a demonstration, or they would detect their loss or deliver a late vote. */
-const RETURN_MS = LEASE_MS
+const RECONNECT_DELAY_MS = LEASE_MS
 
 /** Creates independent Holdfast instances, and closes all of them on disposal. */
-export class Programs implements AsyncDisposable {
-  readonly #endings: (() => Promise<void>)[] = []
+export class Clients implements AsyncDisposable {
+  readonly #cleanups: (() => Promise<void>)[] = []
 
   /** Creates an instance with its own connection to the server at `port`. */
   join(port: number, options: HoldfastOptions = {}): Holdfast {
-    const client = new Redis({ port, host: '127.0.0.1', retryStrategy: () => RETURN_MS })
+    const client = new Redis({ port, host: '127.0.0.1', retryStrategy: () => RECONNECT_DELAY_MS })
     client.on('error', () => undefined)
-    const patience = { commandTimeout: PATIENCE_MS, unavailableAfter: PATIENCE_MS }
-    const holdfast = new Holdfast(client, { ...patience, ...options })
-    this.#endings.push(async () => {
+    const timeouts = { commandTimeout: GRANT_TIMEOUT_MS, unavailableAfter: GRANT_TIMEOUT_MS }
+    const holdfast = new Holdfast(client, { ...timeouts, ...options })
+    this.#cleanups.push(async () => {
       // Disconnect first, or the release of a lease would wait for its lost connection until the command
       // timeout.
       client.disconnect()
@@ -34,14 +34,14 @@ export class Programs implements AsyncDisposable {
   }
 
   /** Creates a red lock over these servers, with new instances. */
-  red(ports: readonly number[]): ReturnType<Holdfast['redLock']> {
+  redLock(ports: readonly number[]): ReturnType<Holdfast['redLock']> {
     const [first, ...others] = ports.map((port) => this.join(port))
     if (first === undefined) throw new Error('a red lock needs at least one server')
-    return first.redLock(NAME, [first, ...others], { memberTimeout: PATIENCE_MS })
+    return first.redLock(NAME, [first, ...others], { memberTimeout: GRANT_TIMEOUT_MS })
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await Promise.all(this.#endings.map((ending) => ending()))
+    await Promise.all(this.#cleanups.map((cleanup) => cleanup()))
   }
 }
 

@@ -1,27 +1,27 @@
 /** Tests the checks that are specific to one kind of lock, on synthetic histories. */
 import { describe, expect, test } from 'vitest'
-import type { Thing } from '../../../safety/things.js'
-import { A, B, Chronicle, LOCK } from './chronicle.js'
+import type { LockSpec } from '../../../safety/things.js'
+import { A, B, Scenario, LOCK } from './chronicle.js'
 
 const C = 'client-c:1'
-const about = (thing: Omit<Thing, 'name'>): Chronicle => new Chronicle([{ name: LOCK, ...thing }])
+const scenarioFor = (spec: Omit<LockSpec, 'name'>): Scenario => new Scenario([{ name: LOCK, ...spec }])
 
 describe('checking a read/write lock', () => {
-  const locks = (): Chronicle => about({ kind: 'read-write' })
+  const locks = (): Scenario => scenarioFor({ kind: 'read-write' })
   const reads = { side: 'read' } as const
   const writes = { side: 'write' } as const
 
   test('accepts concurrent readers', () => {
-    const history = locks()
-      .take(10, '1.1#1', { owner: A, ...reads })
-      .take(20, '2.1#1', { owner: B, ...reads })
-      .shows(25, [
+    const scenario = locks()
+      .grantWith(10, '1.1#1', { owner: A, ...reads })
+      .grantWith(20, '2.1#1', { owner: B, ...reads })
+      .snapshot(25, [
         { field: A, count: 1 },
         { field: B, count: 1 },
       ])
       .release(30, '1.1#1')
       .release(40, '2.1#1')
-    expect(history.foundAtEnd).toEqual([])
+    expect(scenario.failedChecksAtEnd).toEqual([])
   })
 
   test.each([
@@ -29,47 +29,47 @@ describe('checking a read/write lock', () => {
     ['a reader admitted during a write', writes, reads],
     ['two writers', writes, writes],
   ])('reports %s', (_what, first, second) => {
-    const history = locks()
-      .take(10, '1.1#1', { owner: A, ...first })
-      .take(40, '2.1#1', { owner: B, ...second })
+    const scenario = locks()
+      .grantWith(10, '1.1#1', { owner: A, ...first })
+      .grantWith(40, '2.1#1', { owner: B, ...second })
       .release(50, '1.1#1')
       .release(60, '2.1#1')
-    expect(history.found).toEqual(['overlap'])
-    expect(history.overlaps).toEqual([{ from: 40, to: 50 }])
+    expect(scenario.failedChecks).toEqual(['overlap'])
+    expect(scenario.overlaps).toEqual([{ from: 40, to: 50 }])
   })
 
   test("accepts a read nested in the same caller's write", () => {
-    const history = locks()
-      .take(10, '1.1#1', { owner: A, ...writes })
-      .take(20, '1.1#2', { owner: A, ...reads, parent: '1.1#1' })
-      .shows(25, [
+    const scenario = locks()
+      .grantWith(10, '1.1#1', { owner: A, ...writes })
+      .grantWith(20, '1.1#2', { owner: A, ...reads, parent: '1.1#1' })
+      .snapshot(25, [
         { field: `${A}:write`, count: 1 },
         { field: A, count: 1 },
       ])
       .release(30, '1.1#2', 'still-held')
       .release(40, '1.1#1')
-    expect(history.found).toEqual([])
+    expect(scenario.failedChecks).toEqual([])
   })
 
   test('reports a writer that the server shows only as a reader', () => {
-    const history = locks()
-      .take(10, '1.1#1', { owner: A, ...writes })
+    const scenario = locks()
+      .grantWith(10, '1.1#1', { owner: A, ...writes })
       .seen(20, A)
       .release(30, '1.1#1')
-    expect(history.found).toContain('server')
+    expect(scenario.failedChecks).toContain('server')
   })
 
   test('reports a reader whose hold is missing on the server', () => {
-    const history = locks()
-      .take(10, '1.1#1', { owner: A, ...reads })
+    const scenario = locks()
+      .grantWith(10, '1.1#1', { owner: A, ...reads })
       .seen(20, A, 0)
       .release(30, '1.1#1')
-    expect(history.found).toContain('server')
+    expect(scenario.failedChecks).toContain('server')
   })
 })
 
 describe('checking a semaphore with leases', () => {
-  const three = (): Chronicle => about({ kind: 'permits', permits: 3 })
+  const three = (): Scenario => scenarioFor({ kind: 'permits', permits: 3 })
   const taking = (id: string, permits = 1) => ({
     owner: id,
     permits,
@@ -77,59 +77,60 @@ describe('checking a semaphore with leases', () => {
   })
 
   test('accepts all permits being in use at once', () => {
-    const history = three()
-      .take(10, '1.1#1', taking('a'))
-      .take(20, '2.1#1', taking('b', 2))
+    const scenario = three()
+      .grantWith(10, '1.1#1', taking('a'))
+      .grantWith(20, '2.1#1', taking('b', 2))
       .release(30, '1.1#1')
-      .take(40, '3.1#1', taking('c'))
+      .grantWith(40, '3.1#1', taking('c'))
       .release(50, '2.1#1')
       .release(60, '3.1#1')
-    expect(history.found).toEqual([])
+    expect(scenario.failedChecks).toEqual([])
   })
 
   test('reports an excess permit, from its grant until the next release', () => {
-    const history = three()
-      .take(10, '1.1#1', taking('a'))
-      .take(20, '2.1#1', taking('b', 2))
-      .take(40, '3.1#1', taking('c'))
+    const scenario = three()
+      .grantWith(10, '1.1#1', taking('a'))
+      .grantWith(20, '2.1#1', taking('b', 2))
+      .grantWith(40, '3.1#1', taking('c'))
       .release(55, '1.1#1')
       .release(70, '2.1#1')
       .release(80, '3.1#1')
-    expect(history.found).toEqual(['overlap'])
-    expect(history.overlaps).toEqual([{ from: 40, to: 55 }])
+    expect(scenario.failedChecks).toEqual(['overlap'])
+    expect(scenario.overlaps).toEqual([{ from: 40, to: 55 }])
   })
 
   test('reports an orphaned permit unless a killed worker may have taken it', () => {
     const left = () =>
       three()
-        .take(10, '1.1#1', taking('a'))
+        .grantWith(10, '1.1#1', taking('a'))
         .release(20, '1.1#1')
         .call(50, '2.1#1', { is: 'invoke', lock: LOCK, waitMs: 0, permits: 1 })
-        .shows(60, [{ field: 'b0', count: 1 }])
-        .shows(4_000, [{ field: 'b0', count: 1 }])
-    expect(left().call(70, '2.1#1', { is: 'refused', why: 'busy' }).found).toEqual(['ghost'])
+        .snapshot(60, [{ field: 'b0', count: 1 }])
+        .snapshot(4_000, [{ field: 'b0', count: 1 }])
+    expect(left().call(70, '2.1#1', { is: 'refused', why: 'busy' }).failedChecks).toEqual(['ghost'])
     const killed = { is: 'gone', who: '2.1', killed: true, how: 'signal SIGKILL' } as const
-    expect(left().world(70, killed).found).toEqual([])
+    expect(left().coordinator(70, killed).failedChecks).toEqual([])
   })
 
   test('reports a lease if one of its permits is missing on the server', () => {
-    const taken = (): Chronicle => three().take(10, '1.1#1', taking('b', 2))
+    const taken = (): Scenario => three().grantWith(10, '1.1#1', taking('b', 2))
     const shown = (fields: readonly string[]) => fields.map((field) => ({ field, count: 1 }))
     expect(
       taken()
-        .shows(20, shown(['b0', 'b1', 'x']))
-        .release(30, '1.1#1').found,
+        .snapshot(20, shown(['b0', 'b1', 'x']))
+        .release(30, '1.1#1').failedChecks,
     ).not.toContain('server')
     expect(
       taken()
-        .shows(20, shown(['b0']))
-        .release(30, '1.1#1').found,
+        .snapshot(20, shown(['b0']))
+        .release(30, '1.1#1').failedChecks,
     ).toContain('server')
   })
 
   test('reports a wrong permit count at the end of the run', () => {
     const left = (value: string) =>
-      three().world(10, { is: 'remains', keys: [{ key: LOCK, ttlMs: -1, value }], channels: [] }).foundAtEnd
+      three().coordinator(10, { is: 'remains', keys: [{ key: LOCK, ttlMs: -1, value }], channels: [] })
+        .failedChecksAtEnd
     expect(left('3')).toEqual([])
     expect(left('2')).toEqual(['remains'])
     expect(left('4')).toEqual(['remains'])
@@ -141,51 +142,51 @@ describe('checking a multi-lock', () => {
     { kind: 'lock', name: LOCK },
     { kind: 'mutex', name: 'second' },
   ] as const
-  const together = (): Chronicle => new Chronicle([{ kind: 'multi', name: 'both', members }])
-  const both = (history: Chronicle, t: number, call: string, owner: string): Chronicle =>
-    history
-      .take(t, call, { owner, lock: 'both' })
-      .take(t, `${call}/1`, { owner: `${owner}1`, whole: call })
-      .take(t, `${call}/2`, { owner: `${owner}2`, whole: call, lock: 'second' })
-  const released = (history: Chronicle, t: number, call: string): Chronicle =>
-    ['', '/1', '/2'].reduce((told, part) => told.release(t, call + part), history)
+  const together = (): Scenario => new Scenario([{ kind: 'multi', name: 'both', members }])
+  const both = (scenario: Scenario, t: number, call: string, owner: string): Scenario =>
+    scenario
+      .grantWith(t, call, { owner, lock: 'both' })
+      .grantWith(t, `${call}/1`, { owner: `${owner}1`, whole: call })
+      .grantWith(t, `${call}/2`, { owner: `${owner}2`, whole: call, lock: 'second' })
+  const released = (scenario: Scenario, t: number, call: string): Scenario =>
+    ['', '/1', '/2'].reduce((recorded, part) => recorded.release(t, call + part), scenario)
 
   test('reports an overlap on one member', () => {
-    const history = both(together(), 10, '1.1#1', A)
-    released(history, 40, '1.1#1')
-    history.take(30, '2.1#1', { owner: B, lock: 'second' }).release(50, '2.1#1')
-    expect(history.found).toEqual(['overlap'])
-    expect(history.story.of('both')).toHaveLength(1)
+    const scenario = both(together(), 10, '1.1#1', A)
+    released(scenario, 40, '1.1#1')
+    scenario.grantWith(30, '2.1#1', { owner: B, lock: 'second' }).release(50, '2.1#1')
+    expect(scenario.failedChecks).toEqual(['overlap'])
+    expect(scenario.history.holdsOf('both')).toHaveLength(1)
   })
 
   test("accepts another caller taking a member after the multi-lock's release", () => {
-    const history = both(together(), 10, '1.1#1', A)
-    released(history, 20, '1.1#1')
-    history.take(30, '2.1#1', { owner: B, lock: 'second' }).release(50, '2.1#1')
-    expect(history.found).toEqual([])
+    const scenario = both(together(), 10, '1.1#1', A)
+    released(scenario, 20, '1.1#1')
+    scenario.grantWith(30, '2.1#1', { owner: B, lock: 'second' }).release(50, '2.1#1')
+    expect(scenario.failedChecks).toEqual([])
   })
 
   test('accepts `stolen` on all members after one member was removed', () => {
-    const history = both(together(), 10, '1.1#1', A)
-    for (const part of ['', '/1', '/2']) history.call(50, `1.1#1${part}`, { is: 'lost', reason: 'stolen' })
-    expect(history.found).toEqual(['theft'])
-    history.world(40, { is: 'forced', from: 39, lock: 'second', fields: [`${A}2`] })
-    expect(history.found).toEqual([])
+    const scenario = both(together(), 10, '1.1#1', A)
+    for (const part of ['', '/1', '/2']) scenario.call(50, `1.1#1${part}`, { is: 'lost', reason: 'stolen' })
+    expect(scenario.failedChecks).toEqual(['theft'])
+    scenario.coordinator(40, { is: 'forced', from: 39, lock: 'second', fields: [`${A}2`] })
+    expect(scenario.failedChecks).toEqual([])
   })
 })
 
 describe('checking a fenced lock', () => {
-  const fenced = (): Chronicle => about({ kind: 'fenced' })
+  const fenced = (): Scenario => scenarioFor({ kind: 'fenced' })
 
   test('accepts tokens that increase between holders and repeat on re-entry', () => {
-    const history = fenced()
-      .take(10, '1.1#1', { owner: A, token: 7 })
-      .take(20, '1.1#2', { owner: A, token: 7, parent: '1.1#1' })
+    const scenario = fenced()
+      .grantWith(10, '1.1#1', { owner: A, token: 7 })
+      .grantWith(20, '1.1#2', { owner: A, token: 7, parent: '1.1#1' })
       .release(25, '1.1#2', 'still-held')
       .release(30, '1.1#1')
-      .take(40, '2.1#1', { owner: B, token: 9 })
+      .grantWith(40, '2.1#1', { owner: B, token: 9 })
       .release(50, '2.1#1')
-    expect(history.found).toEqual([])
+    expect(scenario.failedChecks).toEqual([])
   })
 
   test.each([
@@ -193,32 +194,32 @@ describe('checking a fenced lock', () => {
     ['repeated', 7],
     ['missing', undefined],
   ])('reports a token that is %s', (_what, token) => {
-    const history = fenced()
-      .take(10, '1.1#1', { owner: A, token: 7 })
+    const scenario = fenced()
+      .grantWith(10, '1.1#1', { owner: A, token: 7 })
       .release(30, '1.1#1')
-      .take(40, '2.1#1', { owner: B, token })
+      .grantWith(40, '2.1#1', { owner: B, token })
       .release(50, '2.1#1')
-    expect(history.found).toEqual(['token'])
+    expect(scenario.failedChecks).toEqual(['token'])
   })
 
   test('accepts a late write that the fence rejects, and reports one that it lets through', () => {
-    const late = (): Chronicle =>
+    const late = (): Scenario =>
       fenced()
-        .take(10, '1.1#1', { owner: A, token: 7 })
+        .grantWith(10, '1.1#1', { owner: A, token: 7 })
         .call(20, '1.1#1', { is: 'read', saw: '0.1#0' })
-        .take(1_100, '2.1#1', { owner: B, token: 8 })
+        .grantWith(1_100, '2.1#1', { owner: B, token: 8 })
         .call(1_110, '2.1#1', { is: 'read', saw: '0.1#0' })
         .call(1_120, '2.1#1', { is: 'write', fenced: true })
         .call(1_121, '2.1#1', { is: 'wrote' })
         .release(1_130, '2.1#1')
         .call(1_200, '1.1#1', { is: 'write', fenced: true })
-    expect(late().call(1_201, '1.1#1', { is: 'stale' }).found).toEqual([])
-    expect(late().call(1_201, '1.1#1', { is: 'wrote' }).found).toEqual(['fence'])
+    expect(late().call(1_201, '1.1#1', { is: 'stale' }).failedChecks).toEqual([])
+    expect(late().call(1_201, '1.1#1', { is: 'wrote' }).failedChecks).toEqual(['fence'])
   })
 
   test("allows only the lock's own token counter to remain, and only without a TTL", () => {
     const left = (key: string, ttlMs: number) =>
-      fenced().world(10, { is: 'remains', keys: [{ key, ttlMs }], channels: [] }).foundAtEnd
+      fenced().coordinator(10, { is: 'remains', keys: [{ key, ttlMs }], channels: [] }).failedChecksAtEnd
     expect(left(`redisson_lock_token:{${LOCK}}`, -1)).toEqual([])
     expect(left(`redisson_lock_token:{${LOCK}}`, 500)).toEqual(['remains'])
     expect(left('redisson_lock_token:{other}', -1)).toEqual(['remains'])
@@ -226,19 +227,19 @@ describe('checking a fenced lock', () => {
 })
 
 describe('checking a fair lock', () => {
-  const fair = (): Chronicle => about({ kind: 'fair' })
+  const fair = (): Scenario => scenarioFor({ kind: 'fair' })
   const held = [{ field: A, count: 1 }]
   const granted = (owner: string) => ({ is: 'granted', owner, until: 900, ttlMs: 1_000 }) as const
-  const waiting = (): Chronicle =>
+  const waiting = (): Scenario =>
     fair()
       .grant(10, '1.1#1', A)
       .call(15, '2.1#1', { is: 'invoke', lock: LOCK, waitMs: null })
       .call(16, '3.1#1', { is: 'invoke', lock: LOCK, waitMs: null })
-      .shows(20, held, [B, C])
+      .snapshot(20, held, [B, C])
 
   /** Grants the lock to the last waiter in the queue first. */
-  const overtaken = (history: Chronicle): Chronicle =>
-    history
+  const overtaken = (scenario: Scenario): Scenario =>
+    scenario
       .release(30, '1.1#1')
       .call(40, '3.1#1', granted(C))
       .release(50, '3.1#1')
@@ -246,18 +247,18 @@ describe('checking a fair lock', () => {
       .release(70, '2.1#1')
 
   test('accepts grants in queue order', () => {
-    const history = waiting()
+    const scenario = waiting()
       .release(30, '1.1#1')
       .call(40, '2.1#1', granted(B))
       .release(50, '2.1#1')
       .call(60, '3.1#1', granted(C))
       .release(70, '3.1#1')
-    expect(history.found).toEqual([])
+    expect(scenario.failedChecks).toEqual([])
   })
 
   test('reports a waiter that overtakes another', () => {
-    const history = overtaken(waiting())
-    expect(history.found).toEqual(['order'])
+    const scenario = overtaken(waiting())
+    expect(scenario.failedChecks).toEqual(['order'])
   })
 
   test('reports an overtaken waiter even if its notification was lost', () => {
@@ -265,11 +266,11 @@ describe('checking a fair lock', () => {
       waiting()
         .fault(25, 35, null, fault)
         .release(30, '1.1#1')
-        .shows(t, [], [B, C])
-        .take(t + 10, '3.1#2', { owner: C })
+        .snapshot(t, [], [B, C])
+        .grantWith(t + 10, '3.1#2', { owner: C })
         .release(t + 20, '3.1#2')
         .call(t + 30, '2.1#1', { ...granted(B), until: t + 900 })
-        .release(t + 40, '2.1#1').found
+        .release(t + 40, '2.1#1').failedChecks
     expect(late(2_000, 'connections cut')).toContain('order')
     expect(late(2_000, 'notifications lost')).toContain('order')
     // While the fault lasts, cut connections explain the overtaking, and lost notifications do not.
@@ -278,37 +279,37 @@ describe('checking a fair lock', () => {
   })
 
   test('reports a new caller that bypasses the queue', () => {
-    const history = fair()
+    const scenario = fair()
       .grant(10, '1.1#1', A)
       .call(15, '2.1#1', { is: 'invoke', lock: LOCK, waitMs: null })
-      .shows(20, held, [B])
+      .snapshot(20, held, [B])
       .release(30, '1.1#1')
       .grant(40, '3.1#1', C)
       .release(50, '3.1#1')
       .call(60, '2.1#1', { is: 'granted', owner: B, until: 900, ttlMs: 1_000 })
       .release(70, '2.1#1')
-    expect(history.found).toEqual(['order'])
+    expect(scenario.failedChecks).toEqual(['order'])
   })
 
   test('excuses overtaking a waiter that was disconnected at the time', () => {
-    const history = overtaken(waiting().fault(25, 45, '2.1'))
-    expect(history.found).not.toContain('order')
+    const scenario = overtaken(waiting().fault(25, 45, '2.1'))
+    expect(scenario.failedChecks).not.toContain('order')
   })
 
   test.each([
     ['is excused if the outage outlasted its queue entry', -1_300, []],
     ['is reported if the outage was shorter', -1_100, ['order']],
   ])('overtaking a recently disconnected waiter %s', (_what, cutAt, found) => {
-    const history = overtaken(waiting().fault(cutAt, -200, '2.1'))
-    expect(history.found).toEqual(found)
+    const scenario = overtaken(waiting().fault(cutAt, -200, '2.1'))
+    expect(scenario.failedChecks).toEqual(found)
   })
 
   test.each([
     ['is excused if the outages are contiguous', -700, []],
     ['is reported if there is a gap between them', -600, ['order']],
   ])('overtaking a waiter after two short outages %s', (_what, againAt, found) => {
-    const history = overtaken(waiting().fault(-1_300, -700, '2.1').fault(againAt, -200, '2.1'))
-    expect(history.found).toEqual(found)
+    const scenario = overtaken(waiting().fault(-1_300, -700, '2.1').fault(againAt, -200, '2.1'))
+    expect(scenario.failedChecks).toEqual(found)
   })
 
   test.each([
@@ -316,19 +317,21 @@ describe('checking a fair lock', () => {
     ['is reported long after a failover', -3_100, -4_000, ['order']],
     ['is reported shortly after any other fault', -2_900, -9_000, ['order']],
   ])('overtaking %s', (_what, healedAt, lostAt, found) => {
-    const history = overtaken(
-      waiting().fault(-5_000, healedAt).world(lostAt, { is: 'rolled-back', from: lostAt, why: 'renewals' }),
+    const scenario = overtaken(
+      waiting()
+        .fault(-5_000, healedAt)
+        .coordinator(lostAt, { is: 'rolled-back', from: lostAt, why: 'renewals' }),
     )
-    expect(history.found).toEqual(found)
+    expect(scenario.failedChecks).toEqual(found)
   })
 
   test('reports a queue entry that stays after its waiter gave up', () => {
-    const history = waiting()
+    const scenario = waiting()
       .call(5, '2.1#1', { is: 'invoke', lock: LOCK, waitMs: 100 })
       .call(105, '2.1#1', { is: 'refused', why: 'HOLDFAST_WAIT_TIMEOUT' })
       .call(106, '2.1#2', { is: 'invoke', lock: LOCK, waitMs: 0 })
       .call(107, '2.1#2', { is: 'granted', owner: 'client-b:2', until: 500, ttlMs: 1_000 })
-      .shows(9_000, [], [B])
-    expect(history.found).toContain('ghost')
+      .snapshot(9_000, [], [B])
+    expect(scenario.failedChecks).toContain('ghost')
   })
 })

@@ -4,21 +4,21 @@ import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { parseArguments } from '../../../safety/arguments.js'
 import { writesOf } from '../../../safety/canary.js'
-import { excerpt, judge, judgeSoFar } from '../../../safety/checker.js'
+import { excerpt, checkHistory, checkPartialHistory } from '../../../safety/checker.js'
 import type { Entry } from '../../../safety/history.js'
 import { lengthInside, lengthOutside, percentile } from '../../../safety/intervals.js'
 import { Journal, readJournals } from '../../../safety/journal.js'
 import { latenesses } from '../../../safety/lateness.js'
-import { measures, signals } from '../../../safety/measures.js'
-import { BrokenCopy, MUTANTS } from '../../../safety/mutants.js'
+import { measures, lossSignalTimes } from '../../../safety/measures.js'
+import { MutatedSource, MUTANTS } from '../../../safety/mutants.js'
 import { Random } from '../../../safety/random.js'
-import { A, B, Chronicle, LOCK, TTL } from './chronicle.js'
+import { A, B, Scenario, LOCK, TTL } from './chronicle.js'
 
-const chronicle = (): Chronicle => new Chronicle()
+const newScenario = (): Scenario => new Scenario()
 
 describe('checking mutual exclusion', () => {
   test('accepts consecutive holds', () => {
-    const history = chronicle()
+    const scenario = newScenario()
       .grant(10, '1.1#1', A)
       .seen(20, A)
       .release(30, '1.1#1')
@@ -26,163 +26,163 @@ describe('checking mutual exclusion', () => {
       .grant(40, '2.1#1', B)
       .seen(50, B)
       .release(60, '2.1#1')
-    expect(history.foundAtEnd).toEqual([])
+    expect(scenario.failedChecksAtEnd).toEqual([])
   })
 
   test('reports overlapping holds of two owners, with the span of the overlap', () => {
-    const history = chronicle()
+    const scenario = newScenario()
       .grant(10, '1.1#1', A)
       .grant(40, '2.1#1', B)
       .release(52.5, '1.1#1')
       .release(60, '2.1#1')
-    expect(history.found).toEqual(['overlap'])
-    expect(history.overlaps).toEqual([{ from: 40, to: 52.5 }])
+    expect(scenario.failedChecks).toEqual(['overlap'])
+    expect(scenario.overlaps).toEqual([{ from: 40, to: 52.5 }])
   })
 
   test('ends a hold at its local deadline, even if a stopped holder gets the loss signal much later', () => {
-    const history = chronicle()
+    const scenario = newScenario()
       .grant(10, '1.1#1', A)
       .grant(1_010, '2.1#1', B)
       .process(1_500, '1.1', { is: 'stall', from: 100 })
       .call(1_500, '1.1#1', { is: 'lost', reason: 'expired' })
       .release(1_510, '1.1#1', 'expired')
       .release(1_600, '2.1#1')
-    expect(history.foundAtEnd).toEqual([])
+    expect(scenario.failedChecksAtEnd).toEqual([])
   })
 
   test('extends a hold with each recorded renewal', () => {
-    const history = chronicle()
+    const scenario = newScenario()
       .grant(10, '1.1#1', A)
       .call(400, '1.1#1', { is: 'until', until: 1_388 })
       .grant(1_010, '2.1#1', B)
       .release(1_020, '2.1#1')
-    expect(history.found).toEqual(['overlap'])
+    expect(scenario.failedChecks).toEqual(['overlap'])
   })
 
   test('ends a hold at its loss signal', () => {
-    const history = chronicle()
+    const scenario = newScenario()
       .grant(10, '1.1#1', A)
       .call(30, '1.1#1', { is: 'lost', reason: 'max-hold' })
       .grant(40, '2.1#1', B)
       .release(50, '2.1#1')
       .release(50, '1.1#1')
-    expect(history.found).toEqual([])
+    expect(scenario.failedChecks).toEqual([])
   })
 
   test('counts a killed holder as holding until its deadline', () => {
-    const history = chronicle()
+    const scenario = newScenario()
       .grant(10, '1.1#1', A)
-      .world(20, { is: 'gone', who: '1.1', killed: true, how: 'signal SIGKILL' })
+      .coordinator(20, { is: 'gone', who: '1.1', killed: true, how: 'signal SIGKILL' })
       .grant(500, '2.1#1', B)
       .release(510, '2.1#1')
-    expect(history.found).toEqual(['overlap'])
+    expect(scenario.failedChecks).toEqual(['overlap'])
   })
 
   test('gives all holds of one owner the same deadline', () => {
-    const history = chronicle()
-      .take(10, '1.1#1', { owner: A, leased: true })
+    const scenario = newScenario()
+      .grantWith(10, '1.1#1', { owner: A, leased: true })
       .call(500, '1.1#2', { is: 'invoke', lock: LOCK, waitMs: null, parent: '1.1#1' })
       .call(501, '1.1#2', { is: 'granted', owner: A, until: 1_489, ttlMs: TTL })
       .release(510, '1.1#2', 'still-held')
       .call(1_490, '1.1#1', { is: 'lost', reason: 'expired' })
-    expect(latenesses(history.story)).toMatchObject([{ ms: -11 }])
-    expect(history.grant(1_100, '2.1#1', B).release(1_110, '2.1#1').found).toEqual(['overlap'])
+    expect(latenesses(scenario.history)).toMatchObject([{ ms: -11 }])
+    expect(scenario.grant(1_100, '2.1#1', B).release(1_110, '2.1#1').failedChecks).toEqual(['overlap'])
   })
 
   test('accepts nested holds of one owner', () => {
-    const history = chronicle()
+    const scenario = newScenario()
       .grant(10, '1.1#1', A)
       .call(20, '1.1#2', { is: 'invoke', lock: LOCK, waitMs: null, parent: '1.1#1' })
       .call(21, '1.1#2', { is: 'granted', owner: A, until: 998, ttlMs: TTL })
       .release(30, '1.1#2', 'still-held')
       .release(40, '1.1#1')
-    expect(history.found).toEqual([])
+    expect(scenario.failedChecks).toEqual([])
   })
 
   test('excuses an overlap after a forced release only until the next renewal', () => {
-    const robbed = chronicle()
+    const forced = newScenario()
       .grant(10, '1.1#1', A)
-      .world(100, { is: 'forced', from: 99, lock: LOCK, fields: [A] })
+      .coordinator(100, { is: 'forced', from: 99, lock: LOCK, fields: [A] })
       .grant(110, '2.1#1', B)
-    const told = chronicle()
-    told.entries.push(...robbed.entries)
-    told.call(400, '1.1#1', { is: 'lost', reason: 'stolen' }).release(410, '1.1#1', 'stolen')
-    expect(told.release(500, '2.1#1').found).toEqual([])
-    expect(told.overlaps).toEqual([{ from: 110, to: 400, why: 'removed' }])
+    const recorded = newScenario()
+    recorded.entries.push(...forced.entries)
+    recorded.call(400, '1.1#1', { is: 'lost', reason: 'stolen' }).release(410, '1.1#1', 'stolen')
+    expect(recorded.release(500, '2.1#1').failedChecks).toEqual([])
+    expect(recorded.overlaps).toEqual([{ from: 110, to: 400, why: 'removed' }])
 
-    robbed
+    forced
       .call(900, '1.1#1', { is: 'until', until: 1_888 })
       .call(1_000, '2.1#1', { is: 'until', until: 1_900 })
-    expect(robbed.found).toEqual(['overlap'])
-    expect(robbed.overlaps).toMatchObject([
+    expect(forced.failedChecks).toEqual(['overlap'])
+    expect(forced.overlaps).toMatchObject([
       { from: 110, why: 'removed' },
       { from: expect.closeTo(100 + TTL / 3 + 150) as number, to: 1_888, why: undefined },
     ])
   })
 
   test('reports a holder that the server does not show, even without a second grant', () => {
-    const holder = () => chronicle().grant(10, '1.1#1', A)
-    expect(holder().seen(500, null).release(600, '1.1#1').found).toEqual(['server'])
-    expect(holder().seen(500, 'client-c:7').release(600, '1.1#1').found).toEqual(['server'])
+    const holder = () => newScenario().grant(10, '1.1#1', A)
+    expect(holder().seen(500, null).release(600, '1.1#1').failedChecks).toEqual(['server'])
+    expect(holder().seen(500, 'client-c:7').release(600, '1.1#1').failedChecks).toEqual(['server'])
   })
 
   test('ignores snapshots that do not lie entirely within a hold', () => {
-    const history = chronicle()
+    const scenario = newScenario()
       .seen(9.8, null)
       .grant(10, '1.1#1', A)
-      .world(600.5, { is: 'seen', from: 599.9, lock: LOCK, holders: [] })
+      .coordinator(600.5, { is: 'seen', from: 599.9, lock: LOCK, holders: [] })
       .release(600, '1.1#1')
-    expect(history.found).toEqual([])
+    expect(scenario.failedChecks).toEqual([])
   })
 })
 
 describe('checking lost leases', () => {
   test('reports `stolen` unless a fault removed the key', () => {
-    const lost = () => chronicle().grant(10, '1.1#1', A).call(50, '1.1#1', { is: 'lost', reason: 'stolen' })
-    expect(lost().release(60, '1.1#1', 'stolen').found).toEqual(['theft'])
-    const robbed = lost().world(40, { is: 'forced', from: 39, lock: LOCK, fields: [A] })
-    expect(robbed.release(60, '1.1#1', 'stolen').found).toEqual([])
+    const lost = () => newScenario().grant(10, '1.1#1', A).call(50, '1.1#1', { is: 'lost', reason: 'stolen' })
+    expect(lost().release(60, '1.1#1', 'stolen').failedChecks).toEqual(['theft'])
+    const forced = lost().coordinator(40, { is: 'forced', from: 39, lock: LOCK, fields: [A] })
+    expect(forced.release(60, '1.1#1', 'stolen').failedChecks).toEqual([])
   })
 
   test('reports a lease that is held again after its loss', () => {
-    const history = chronicle()
+    const scenario = newScenario()
       .grant(10, '1.1#1', A)
       .call(50, '1.1#1', { is: 'lost', reason: 'max-hold' })
       .call(60, '1.1#1', { is: 'until', until: 1_048 })
       .release(70, '1.1#1')
-    expect(history.found).toEqual(['revival'])
+    expect(scenario.failedChecks).toEqual(['revival'])
   })
 
   test('allows a renewal after the loss for a multi-lock member, but not for a whole lease', () => {
     const renewed = (call: string) =>
-      chronicle()
-        .take(10, '1.1#1/1', { owner: A, whole: '1.1#1' })
+      newScenario()
+        .grantWith(10, '1.1#1/1', { owner: A, whole: '1.1#1' })
         .call(50, '1.1#1/1', { is: 'lost', reason: 'max-hold' })
-        .take(10, '1.1#2', { owner: B, lock: 'second' })
+        .grantWith(10, '1.1#2', { owner: B, lock: 'second' })
         .call(50, '1.1#2', { is: 'lost', reason: 'max-hold' })
         .call(60, call, { is: 'until', until: 900 })
-    expect(renewed('1.1#1/1').found).not.toContain('revival')
-    expect(renewed('1.1#2').found).toContain('revival')
+    expect(renewed('1.1#1/1').failedChecks).not.toContain('revival')
+    expect(renewed('1.1#2').failedChecks).toContain('revival')
   })
 
   test('reports a loss signal that comes after the server can free the lock, unless the process stalled', () => {
     const lost = (at: number) =>
-      chronicle()
-        .take(10, '1.1#1', { owner: A, until: 1_000, leased: true })
+      newScenario()
+        .grantWith(10, '1.1#1', { owner: A, until: 1_000, leased: true })
         .call(at, '1.1#1', { is: 'lost', reason: 'expired' })
         .release(at + 1, '1.1#1', 'expired')
-    expect(lost(1_005).foundAtEnd).toEqual([])
-    expect(lost(1_040).foundAtEnd).toEqual(['lateness'])
-    expect(latenesses(lost(1_040).story)).toMatchObject([{ ms: 28, runningMs: 28 }])
+    expect(lost(1_005).failedChecksAtEnd).toEqual([])
+    expect(lost(1_040).failedChecksAtEnd).toEqual(['lateness'])
+    expect(latenesses(lost(1_040).history)).toMatchObject([{ ms: 28, runningMs: 28 }])
     const stalled = lost(1_040).process(1_038, '1.1', { is: 'stall', from: 900 })
-    expect(stalled.foundAtEnd).toEqual([])
-    expect(signals(stalled.story)).toMatchObject({ count: 1, max: 28, runningMax: -10 })
+    expect(stalled.failedChecksAtEnd).toEqual([])
+    expect(lossSignalTimes(stalled.history)).toMatchObject({ count: 1, max: 28, runningMax: -10 })
   })
 })
 
 describe('checking the protected resource', () => {
   const inside = (found: string | null) =>
-    chronicle()
+    newScenario()
       .grant(10, '1.1#1', A)
       .call(12, '1.1#1', { is: 'entered', from: 11, found: null })
       .call(900, '2.1#1', { is: 'invoke', lock: LOCK, waitMs: null })
@@ -190,14 +190,14 @@ describe('checking the protected resource', () => {
       .call(953, '2.1#1', { is: 'entered', from: 951, found })
 
   test('reports an entry while another holder is inside', () => {
-    expect(inside('1.1#1').found).toEqual(['overlap', 'canary'])
+    expect(inside('1.1#1').failedChecks).toEqual(['overlap', 'canary'])
   })
 
   test('accepts finding the canary of a holder whose lease has expired', () => {
-    const history = inside('1.1#1')
-    const late = new Chronicle()
-    late.entries.push(...history.entries.map((entry) => ({ ...entry, t: shifted(entry) })))
-    expect(late.found).toEqual([])
+    const scenario = inside('1.1#1')
+    const late = new Scenario()
+    late.entries.push(...scenario.entries.map((entry) => ({ ...entry, t: shifted(entry) })))
+    expect(late.failedChecks).toEqual([])
   })
 
   /** Delays the second caller until after the first caller's deadline. */
@@ -207,16 +207,16 @@ describe('checking the protected resource', () => {
 
   test('reports a missing canary on exit only if the lease was still held', () => {
     const leaving = (until: number) =>
-      chronicle()
+      newScenario()
         .grant(10, '1.1#1', A, until)
         .call(52, '1.1#1', { is: 'left', from: 51, intact: false })
         .release(60, '1.1#1')
-    expect(leaving(900).found).toEqual(['canary'])
-    expect(leaving(50).found).toEqual([])
+    expect(leaving(900).failedChecks).toEqual(['canary'])
+    expect(leaving(50).failedChecks).toEqual([])
   })
 
   test('accepts a late entry by a holder that was stopped after its grant', () => {
-    const history = chronicle()
+    const scenario = newScenario()
       .grant(10, '2.1#1', B)
       .grant(1_010, '1.1#1', A)
       .call(1_020, '1.1#1', { is: 'entered', from: 1_019, found: null })
@@ -224,174 +224,176 @@ describe('checking the protected resource', () => {
       .release(1_035, '2.1#1', 'expired')
       .call(1_040, '1.1#1', { is: 'left', from: 1_039, intact: false })
       .release(1_041, '1.1#1')
-    expect(history.found).toEqual([])
+    expect(scenario.failedChecks).toEqual([])
   })
 
   test('accepts an entry by a holder that has not yet noticed a forced release', () => {
-    const history = chronicle()
+    const scenario = newScenario()
       .grant(10, '2.1#1', B)
-      .world(20, { is: 'forced', from: 19, lock: LOCK, fields: [B] })
+      .coordinator(20, { is: 'forced', from: 19, lock: LOCK, fields: [B] })
       .grant(30, '1.1#1', A)
       .call(32, '1.1#1', { is: 'entered', from: 31, found: null })
       .call(34, '2.1#1', { is: 'entered', from: 33, found: '1.1#1' })
       .release(36, '2.1#1', 'stolen')
       .call(40, '1.1#1', { is: 'left', from: 39, intact: false })
       .release(41, '1.1#1')
-    expect(history.found).toEqual([])
+    expect(scenario.failedChecks).toEqual([])
   })
 
   test('reports a lost update between two timely writes', () => {
-    const history = chronicle()
+    const scenario = newScenario()
       .grant(10, '1.1#1', A)
       .wrote(20, '1.1#1', 'first')
       .release(30, '1.1#1')
       .grant(40, '2.1#1', B)
       .wrote(50, '2.1#1', 'first')
       .release(60, '2.1#1')
-    expect(history.found).toEqual(['update'])
+    expect(scenario.failedChecks).toEqual(['update'])
   })
 
   test('counts an update lost to a late write without reporting it', () => {
-    const history = chronicle()
+    const scenario = newScenario()
       .grant(10, '1.1#1', A)
       .wrote(20, '1.1#1', 'first', 1_500)
       .release(1_600, '1.1#1', 'expired')
       .grant(1_040, '2.1#1', B)
       .wrote(1_050, '2.1#1', 'first')
       .release(1_060, '2.1#1')
-    expect(history.found).toEqual([])
-    expect(writesOf(history.story, history.story.holds)).toEqual({
+    expect(scenario.failedChecks).toEqual([])
+    expect(writesOf(scenario.history, scenario.history.holds)).toEqual({
       inTime: 1,
       late: 1,
-      coveredByLate: 1,
+      overwritten: 1,
       refused: 0,
     })
   })
 
   test('treats an unacknowledged write as late', () => {
-    const history = chronicle()
+    const scenario = newScenario()
       .grant(10, '1.1#1', A)
       .call(20, '1.1#1', { is: 'read', saw: 'first' })
       .call(21, '1.1#1', { is: 'write' })
       .grant(1_040, '2.1#1', B)
       .wrote(1_050, '2.1#1', 'first')
       .release(1_060, '2.1#1')
-    expect(history.found).toEqual([])
+    expect(scenario.failedChecks).toEqual([])
   })
 })
 
 describe('checking liveness', () => {
   test('requires a grant within the longest TTL plus a second after each fault', () => {
     const again = (t: number) =>
-      chronicle()
+      newScenario()
         .fault(0, 100)
         .grant(t, '1.1#1', A)
         .release(t + 10, '1.1#1')
-    expect(again(6_050).foundAtEnd).toEqual([])
-    expect(again(6_150).foundAtEnd).toEqual(['regrant'])
+    expect(again(6_050).failedChecksAtEnd).toEqual([])
+    expect(again(6_150).failedChecksAtEnd).toEqual(['regrant'])
   })
 
   test('does not count time in which the lock is held or another fault is active', () => {
-    const held = chronicle()
+    const held = newScenario()
       .grant(10, '1.1#1', A, 9_000)
       .fault(20, 100)
       .grant(12_000, '2.1#1', B)
       .release(12_010, '2.1#1')
-    expect(held.foundAtEnd).toEqual([])
-    const broken = chronicle().fault(0, 100).fault(200, 9_000).grant(12_000, '2.1#1', B)
-    expect(broken.release(12_010, '2.1#1').foundAtEnd).toEqual([])
+    expect(held.failedChecksAtEnd).toEqual([])
+    const broken = newScenario().fault(0, 100).fault(200, 9_000).grant(12_000, '2.1#1', B)
+    expect(broken.release(12_010, '2.1#1').failedChecksAtEnd).toEqual([])
   })
 
   test('counts only the time in which a read/write lock is free', () => {
     const waiting = (heldUntil: number) =>
-      new Chronicle([{ kind: 'read-write', name: LOCK }])
+      new Scenario([{ kind: 'read-write', name: LOCK }])
         .call(0, '1.1#1', { is: 'invoke', lock: LOCK, waitMs: null, side: 'write' })
-        .take(10, '2.1#1', { owner: B, side: 'read', until: heldUntil })
+        .grantWith(10, '2.1#1', { owner: B, side: 'read', until: heldUntil })
         .release(heldUntil, '2.1#1')
         .call(60_000, '1.1#1', { is: 'refused', why: 'busy' })
-    expect(waiting(51_000).foundAtEnd).toEqual([])
-    expect(waiting(49_000).foundAtEnd).toEqual(['waiting'])
+    expect(waiting(51_000).failedChecksAtEnd).toEqual([])
+    expect(waiting(49_000).failedChecksAtEnd).toEqual(['waiting'])
   })
 
   test('does not count a multi-lock as idle while one of its members is held', () => {
     const [part, whole] = ['left', LOCK]
-    const history = (until: number) =>
-      new Chronicle([{ kind: 'multi', name: whole, members: [{ kind: 'lock', name: part }] }])
+    const scenario = (until: number) =>
+      new Scenario([{ kind: 'multi', name: whole, members: [{ kind: 'lock', name: part }] }])
         .fault(0, 100)
-        .take(110, '1.1#1', { lock: part, owner: A, until })
+        .grantWith(110, '1.1#1', { lock: part, owner: A, until })
         .release(until, '1.1#1')
         .grant(9_000, '2.1#1', B)
     const late = (until: number) =>
-      judge(history(until).story).filter(({ check, lock }) => check === 'regrant' && lock === whole)
+      checkHistory(scenario(until).history).filter(({ check, lock }) => check === 'regrant' && lock === whole)
     expect(late(8_000)).toEqual([])
     expect(late(2_000)).toHaveLength(1)
   })
 
   test('excuses an idle multi-lock member that has no waiter while another member is held', () => {
-    const history = (waitMs?: number) => {
+    const scenario = (waitMs?: number) => {
       const members = ['left', 'right'].map((name) => ({ kind: 'lock', name }) as const)
-      const begun = new Chronicle([{ kind: 'multi', name: LOCK, members }])
+      const begun = new Scenario([{ kind: 'multi', name: LOCK, members }])
         .fault(0, 100)
-        .take(110, '1.1#1', { lock: 'left', owner: A, until: 8_000 })
+        .grantWith(110, '1.1#1', { lock: 'left', owner: A, until: 8_000 })
       if (waitMs !== undefined)
         begun
           .call(120, '2.1#1', { is: 'invoke', lock: 'right', waitMs })
           .call(120 + waitMs, '2.1#1', { is: 'refused', why: 'busy' })
-      return begun.release(8_000, '1.1#1').take(8_100, '3.1#1', { lock: 'right', owner: B })
+      return begun.release(8_000, '1.1#1').grantWith(8_100, '3.1#1', { lock: 'right', owner: B })
     }
     const late = (waitMs?: number) =>
-      judge(history(waitMs).story).filter(({ check, lock }) => check === 'regrant' && lock === 'right')
+      checkHistory(scenario(waitMs).history).filter(
+        ({ check, lock }) => check === 'regrant' && lock === 'right',
+      )
     expect(late()).toEqual([])
     expect(late(60)).toEqual([])
     expect(late(2_500)).toHaveLength(1)
   })
 
   const asked = (waitMs: number | null, abortMs?: number) =>
-    chronicle().call(0, '1.1#1', { is: 'invoke', lock: LOCK, waitMs, abortMs })
+    newScenario().call(0, '1.1#1', { is: 'invoke', lock: LOCK, waitMs, abortMs })
   const refused = { is: 'refused', why: 'busy' } as const
 
   test('reports a call that settles long after its timeout, its abort or the limit for unlimited waits', () => {
-    expect(asked(100).call(5_500, '1.1#1', refused).foundAtEnd).toEqual([])
-    expect(asked(100).call(6_000, '1.1#1', refused).foundAtEnd).toEqual(['waiting'])
-    expect(asked(null, 100).call(6_000, '1.1#1', refused).foundAtEnd).toEqual(['waiting'])
-    expect(asked(null).call(39_000, '1.1#1', refused).foundAtEnd).toEqual([])
-    expect(asked(null).call(41_000, '1.1#1', refused).foundAtEnd).toEqual(['waiting'])
+    expect(asked(100).call(5_500, '1.1#1', refused).failedChecksAtEnd).toEqual([])
+    expect(asked(100).call(6_000, '1.1#1', refused).failedChecksAtEnd).toEqual(['waiting'])
+    expect(asked(null, 100).call(6_000, '1.1#1', refused).failedChecksAtEnd).toEqual(['waiting'])
+    expect(asked(null).call(39_000, '1.1#1', refused).failedChecksAtEnd).toEqual([])
+    expect(asked(null).call(41_000, '1.1#1', refused).failedChecksAtEnd).toEqual(['waiting'])
   })
 
   test('does not count the time in which the process could not run', () => {
     const stalled = asked(100).process(5_000, '1.1', { is: 'stall', from: 100 })
-    expect(stalled.call(6_000, '1.1#1', refused).foundAtEnd).toEqual([])
+    expect(stalled.call(6_000, '1.1#1', refused).failedChecksAtEnd).toEqual([])
   })
 
   test('subtracts fault time only from unlimited waits', () => {
     const unlimited = asked(null).fault(1_000, 9_000).grant(44_000, '2.1#1', B).release(44_010, '2.1#1')
-    expect(unlimited.call(45_000, '1.1#1', refused).foundAtEnd).not.toContain('waiting')
+    expect(unlimited.call(45_000, '1.1#1', refused).failedChecksAtEnd).not.toContain('waiting')
     const limited = asked(100).fault(0, 9_000).call(8_000, '1.1#1', refused)
-    expect(limited.foundAtEnd).toContain('waiting')
+    expect(limited.failedChecksAtEnd).toContain('waiting')
   })
 
   test('reports an unsettled call if its process exited normally, but not if it was killed', () => {
     const gone = (killed: boolean) =>
       asked(null)
         .process(10, '1.1', { is: 'ended', left: 0 })
-        .world(11, { is: 'gone', who: '1.1', killed, how: 'exit 0' })
-    expect(gone(false).foundAtEnd).toEqual(['waiting'])
-    expect(gone(true).foundAtEnd).toEqual([])
+        .coordinator(11, { is: 'gone', who: '1.1', killed, how: 'exit 0' })
+    expect(gone(false).failedChecksAtEnd).toEqual(['waiting'])
+    expect(gone(true).failedChecksAtEnd).toEqual([])
   })
 
   test('requires every worker to acquire every lock in the final round', () => {
     const end = () =>
-      chronicle()
-        .world(0, { is: 'drain', who: ['1.1'] })
+      newScenario()
+        .coordinator(0, { is: 'drain', who: ['1.1'] })
         .process(50, '1.1', { is: 'ended', left: 0 })
-        .world(60, { is: 'gone', who: '1.1', killed: false, how: 'exit 0' })
-    const last = (history: Chronicle) =>
-      history
+        .coordinator(60, { is: 'gone', who: '1.1', killed: false, how: 'exit 0' })
+    const last = (scenario: Scenario) =>
+      scenario
         .call(9, '1.1#1', { is: 'invoke', lock: LOCK, waitMs: 15_000, final: true })
         .call(10, '1.1#1', { is: 'granted', owner: A, until: 998, ttlMs: TTL })
         .release(20, '1.1#1')
-    expect(end().foundAtEnd).toEqual(['final'])
-    expect(last(end()).foundAtEnd).toEqual([])
+    expect(end().failedChecksAtEnd).toEqual(['final'])
+    expect(last(end()).failedChecksAtEnd).toEqual([])
   })
 })
 
@@ -400,7 +402,7 @@ describe('checking for leftovers', () => {
 
   /** A call of A's process gives up at 100, and the server shows its owner until `shownUntil`. */
   const gaveUp = (shownUntil: number) =>
-    chronicle()
+    newScenario()
       .grant(10, '1.1#1', A)
       .release(20, '1.1#1')
       .call(50, '1.1#2', { is: 'invoke', lock: LOCK, waitMs: 0 })
@@ -409,62 +411,62 @@ describe('checking for leftovers', () => {
       .seen(shownUntil, GHOST)
 
   test('reports an owner that stays more than 2.5 s after its call gave up', () => {
-    expect(gaveUp(2_500).found).toEqual([])
-    expect(gaveUp(2_700).found).toEqual(['ghost'])
+    expect(gaveUp(2_500).failedChecks).toEqual([])
+    expect(gaveUp(2_700).failedChecks).toEqual(['ghost'])
   })
 
   test('excuses an owner whose worker was disconnected or killed', () => {
-    expect(gaveUp(2_700).fault(90, 500, '1.1').found).toEqual([])
-    expect(gaveUp(2_700).fault(90, 500, '2.1').found).toEqual(['ghost'])
+    expect(gaveUp(2_700).fault(90, 500, '1.1').failedChecks).toEqual([])
+    expect(gaveUp(2_700).fault(90, 500, '2.1').failedChecks).toEqual(['ghost'])
     const killed = { is: 'gone', who: '1.1', killed: true, how: 'signal SIGKILL' } as const
-    expect(gaveUp(2_700).world(110, killed).found).toEqual([])
+    expect(gaveUp(2_700).coordinator(110, killed).failedChecks).toEqual([])
   })
 
   test('reports an owner that stays after its release, unless it had a minimum hold', () => {
     const back = (keeps?: true) =>
-      chronicle()
+      newScenario()
         .call(9, '1.1#1', { is: 'invoke', lock: LOCK, waitMs: 0, keeps })
         .call(10, '1.1#1', { is: 'granted', owner: A, until: 990, ttlMs: TTL })
         .release(20, '1.1#1')
         .seen(30, A)
-    expect(back().found).toEqual(['ghost'])
-    expect(back(true).found).toEqual([])
+    expect(back().failedChecks).toEqual(['ghost'])
+    expect(back(true).failedChecks).toEqual([])
   })
 
   test('reports an owner that stays too long after a release with an unknown outcome', () => {
-    const history = (shownUntil: number) =>
-      chronicle().grant(10, '1.1#1', A).release(20, '1.1#1', 'unknown').seen(shownUntil, A)
-    expect(history(2_000).found).toEqual([])
-    expect(history(3_000).found).toEqual(['ghost'])
+    const scenario = (shownUntil: number) =>
+      newScenario().grant(10, '1.1#1', A).release(20, '1.1#1', 'unknown').seen(shownUntil, A)
+    expect(scenario(2_000).failedChecks).toEqual([])
+    expect(scenario(3_000).failedChecks).toEqual(['ghost'])
   })
 
   test('ignores the field of an expired reader', () => {
-    const history = (count: number) =>
-      chronicle().grant(10, '1.1#1', A).release(20, '1.1#1', 'unknown').seen(3_000, A, count)
-    expect(history(1).found).toEqual(['ghost'])
-    expect(history(0).found).toEqual([])
+    const scenario = (count: number) =>
+      newScenario().grant(10, '1.1#1', A).release(20, '1.1#1', 'unknown').seen(3_000, A, count)
+    expect(scenario(1).failedChecks).toEqual(['ghost'])
+    expect(scenario(0).failedChecks).toEqual([])
   })
 
   test("reports a hold count above the worker's nesting depth, except after a fault", () => {
     const nested = () =>
-      chronicle()
+      newScenario()
         .grant(10, '1.1#1', A)
         .call(20, '1.1#2', { is: 'invoke', lock: LOCK, waitMs: null, parent: '1.1#1' })
         .call(25, '1.1#2', { is: 'granted', owner: A, until: 998, ttlMs: TTL })
         .release(40, '1.1#2', 'still-held')
         .release(60, '1.1#1')
-    expect(nested().seen(22, A, 2).found).toEqual([])
-    expect(nested().seen(30, A, 3).found).toEqual(['count'])
-    expect(nested().seen(50, A, 2).found).toEqual(['count'])
-    expect(nested().fault(38, 45).seen(50, A, 2).found).toEqual([])
+    expect(nested().seen(22, A, 2).failedChecks).toEqual([])
+    expect(nested().seen(30, A, 3).failedChecks).toEqual(['count'])
+    expect(nested().seen(50, A, 2).failedChecks).toEqual(['count'])
+    expect(nested().fault(38, 45).seen(50, A, 2).failedChecks).toEqual([])
   })
 
   describe('a hold count left by a nested command that timed out', () => {
     /** A nested hold takes `enterMs` to acquire and `leaveMs` to release. Its owner keeps the lock until 2,000. */
     const nested = (client: string, { enterMs = 5, leaveMs = 1 }) =>
-      chronicle()
+      newScenario()
         .process(0, '1.1', { is: 'began', client })
-        .take(900, '1.1#1', { owner: A, until: 5_000 })
+        .grantWith(900, '1.1#1', { owner: A, until: 5_000 })
         .call(1_000, '1.1#2', { is: 'invoke', lock: LOCK, waitMs: null, parent: '1.1#1' })
         .call(1_000 + enterMs, '1.1#2', { is: 'granted', owner: A, until: 5_000, ttlMs: TTL })
         .call(1_900 - leaveMs, '1.1#2', { is: 'release' })
@@ -473,53 +475,57 @@ describe('checking for leftovers', () => {
 
     test('may stay on the server until the last release', () => {
       for (const slow of [{ enterMs: 252 }, { leaveMs: 252 }]) {
-        expect(nested('valkey-glide', slow).seen(1_950, A, 2).found).toEqual([])
+        expect(nested('valkey-glide', slow).seen(1_950, A, 2).failedChecks).toEqual([])
         // The other clients have no timeout of their own, so they received the reply.
-        expect(nested('ioredis', slow).seen(1_950, A, 2).found).toEqual(['count'])
+        expect(nested('ioredis', slow).seen(1_950, A, 2).failedChecks).toEqual(['count'])
       }
-      expect(nested('ioredis', { enterMs: 801 }).seen(1_950, A, 2).found).toEqual([])
+      expect(nested('ioredis', { enterMs: 801 }).seen(1_950, A, 2).failedChecks).toEqual([])
     })
 
     test('is reported if it exceeds the deepest nesting', () => {
-      expect(nested('valkey-glide', { enterMs: 252 }).seen(1_950, A, 3).found).toEqual(['count'])
+      expect(nested('valkey-glide', { enterMs: 252 }).seen(1_950, A, 3).failedChecks).toEqual(['count'])
     })
 
     test('is not excused by a timely reply, by the wait for the lock, or by a later timeout', () => {
-      expect(nested('valkey-glide', { enterMs: 240 }).seen(1_950, A, 2).found).toEqual(['count'])
-      const waited = chronicle()
+      expect(nested('valkey-glide', { enterMs: 240 }).seen(1_950, A, 2).failedChecks).toEqual(['count'])
+      const waited = newScenario()
         .process(0, '1.1', { is: 'began', client: 'valkey-glide' })
         .call(10, '1.1#1', { is: 'invoke', lock: LOCK, waitMs: null })
         .call(900, '1.1#1', { is: 'granted', owner: A, until: 5_000, ttlMs: TTL })
-        .take(1_000, '1.1#2', { owner: A, until: 5_000, parent: '1.1#1' })
+        .grantWith(1_000, '1.1#2', { owner: A, until: 5_000, parent: '1.1#1' })
         .release(1_100, '1.1#2', 'still-held')
-      expect(waited.seen(1_200, A, 2).found).toEqual(['count'])
+      expect(waited.seen(1_200, A, 2).failedChecks).toEqual(['count'])
       const later = waited
         .call(1_300, '1.1#3', { is: 'invoke', lock: LOCK, waitMs: null, parent: '1.1#1' })
         .call(1_600, '1.1#3', { is: 'granted', owner: A, until: 5_000, ttlMs: TTL })
-      expect(later.found).toEqual(['count'])
+      expect(later.failedChecks).toEqual(['count'])
     })
   })
 
   test('reports a worker that exits with pending work, crashes or has to be killed', () => {
     const ends = (left: number, how = 'exit 0', killed = false) =>
-      chronicle().process(10, '1.1', { is: 'ended', left }).world(20, { is: 'gone', who: '1.1', killed, how })
-    expect(ends(0).foundAtEnd).toEqual([])
-    expect(ends(1).foundAtEnd).toEqual(['exit'])
-    expect(ends(0, 'exit 1: TypeError').foundAtEnd).toEqual(['exit'])
-    const stays = chronicle()
-      .world(0, { is: 'drain', who: ['1.1'] })
-      .world(20, { is: 'gone', who: '1.1', killed: true, how: 'signal SIGKILL' })
-    expect(stays.foundAtEnd).toContain('exit')
+      newScenario()
+        .process(10, '1.1', { is: 'ended', left })
+        .coordinator(20, { is: 'gone', who: '1.1', killed, how })
+    expect(ends(0).failedChecksAtEnd).toEqual([])
+    expect(ends(1).failedChecksAtEnd).toEqual(['exit'])
+    expect(ends(0, 'exit 1: TypeError').failedChecksAtEnd).toEqual(['exit'])
+    const stays = newScenario()
+      .coordinator(0, { is: 'drain', who: ['1.1'] })
+      .coordinator(20, { is: 'gone', who: '1.1', killed: true, how: 'signal SIGKILL' })
+    expect(stays.failedChecksAtEnd).toContain('exit')
   })
 
   test('allows expiring tombstones to remain, but not lock keys or subscriptions', () => {
     const tombstone = `redisson_unlock_latch:{${LOCK}}:${A}`
     const remains = (key: string, ttlMs: number, channels: string[] = []) =>
-      chronicle().world(10, { is: 'remains', keys: [{ key, ttlMs }], channels }).foundAtEnd
+      newScenario().coordinator(10, { is: 'remains', keys: [{ key, ttlMs }], channels }).failedChecksAtEnd
     expect(remains(tombstone, 50_000)).toEqual([])
     const ofMutex = { key: `holdfast_mutex_tombstone:{${LOCK}}:${A}`, ttlMs: 50_000 }
-    const mutex = new Chronicle([{ kind: 'mutex', name: LOCK }])
-    expect(mutex.world(10, { is: 'remains', keys: [ofMutex], channels: [] }).foundAtEnd).toEqual([])
+    const mutex = new Scenario([{ kind: 'mutex', name: LOCK }])
+    expect(mutex.coordinator(10, { is: 'remains', keys: [ofMutex], channels: [] }).failedChecksAtEnd).toEqual(
+      [],
+    )
     expect(remains(ofMutex.key, 50_000)).toEqual(['remains'])
     expect(remains(tombstone, -1)).toEqual(['remains'])
     expect(remains(LOCK, 900)).toEqual(['remains'])
@@ -528,7 +534,7 @@ describe('checking for leftovers', () => {
 })
 
 test('the coverage check reports every workload of an empty history', () => {
-  expect(judge(chronicle().story).map(({ what }) => what)).toEqual([
+  expect(checkHistory(newScenario().history).map(({ message: what }) => what)).toEqual([
     'the lock was held only 0 times',
     'a latch was counted down only 0 times',
     'an unleased semaphore completed a round only 0 times',
@@ -539,7 +545,7 @@ test('the coverage check reports every workload of an empty history', () => {
 })
 
 test("`excerpt` shows the finding's calls and the changes to the lock, without repeated events", () => {
-  const history = chronicle()
+  const scenario = newScenario()
     .call(5, '2.1#1', { is: 'invoke', lock: LOCK, waitMs: 0 })
     .grant(10, '1.1#1', A)
     .call(15, '1.1#1', { is: 'until', until: 998 })
@@ -548,9 +554,9 @@ test("`excerpt` shows the finding's calls and the changes to the lock, without r
     .seen(30, A)
     .seen(40, null)
     .release(900, '1.1#1')
-  const [finding] = judgeSoFar(history.story)
+  const [finding] = checkPartialHistory(scenario.history)
   if (finding === undefined) throw new Error('the history has no finding')
-  const shown = excerpt(history.story, finding).map(({ is, t }) => `${is} ${String(t)}`)
+  const shown = excerpt(scenario.history, finding).map(({ is, t }) => `${is} ${String(t)}`)
   expect(shown).toEqual([
     ...['invoke 9', 'granted 10', 'until 16', 'seen 20.5'],
     ...['seen 40.5', 'release 900', 'released 901'],
@@ -558,13 +564,13 @@ test("`excerpt` shows the finding's calls and the changes to the lock, without r
 })
 
 test('`measures` groups sections, overlaps and idle time by fault', () => {
-  const history = chronicle()
+  const scenario = newScenario()
     .fault(0, 10)
     .grant(40, '1.1#1', A)
     .grant(50, '2.1#1', B)
     .release(60, '1.1#1')
     .release(70, '2.1#1')
-  const [row] = measures(history.story)
+  const [row] = measures(scenario.history)
   expect(row).toMatchObject({
     fault: 'connections cut',
     lock: 'all',
@@ -634,6 +640,6 @@ test('`parseArguments` accepts valid options and throws a TypeError for invalid 
 test.for(MUTANTS.map(({ name }) => name))('the mutant %s applies to the current source', (name) => {
   const mutant = MUTANTS.find((candidate) => candidate.name === name)
   if (mutant === undefined) throw new Error(`there is no mutant ${name}`)
-  using copy = new BrokenCopy(mutant)
+  using copy = new MutatedSource(mutant)
   expect(readdirSync(new URL('.', copy.source))).toContain('index.ts')
 })

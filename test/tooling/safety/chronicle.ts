@@ -1,10 +1,17 @@
 /** A builder for synthetic histories, which runs the safety checks on them. */
-import { judge, judgeSoFar } from '../../../safety/checker.js'
+import { checkHistory, checkPartialHistory } from '../../../safety/checker.js'
 import type { Check } from '../../../safety/findings.js'
-import type { CallEvent, Entry, Holder, ProcessEvent, Terms, WorldEvent } from '../../../safety/history.js'
+import type {
+  CallEvent,
+  Entry,
+  Holder,
+  ProcessEvent,
+  RunConfig,
+  CoordinatorEvent,
+} from '../../../safety/history.js'
 import { overlapsOf } from '../../../safety/overlaps.js'
-import { Story } from '../../../safety/story.js'
-import { judgedOf, type Thing } from '../../../safety/things.js'
+import { History } from '../../../safety/story.js'
+import { withMembers, type LockSpec } from '../../../safety/things.js'
 
 export const LOCK = 'stock'
 export const TTL = 1_000
@@ -15,16 +22,16 @@ type Granted = Extract<CallEvent, { readonly is: 'granted' }>
 type Invoked = Extract<CallEvent, { readonly is: 'invoke' }>
 
 /** Builds a history event by event. Times are milliseconds from its start. */
-export class Chronicle {
+export class Scenario {
   readonly entries: Entry[] = []
-  readonly #things: readonly Thing[]
-  readonly #replicated: Pick<Terms, 'acks' | 'replicas' | 'redirects'>
+  readonly #specs: readonly LockSpec[]
+  readonly #replicated: Pick<RunConfig, 'acks' | 'replicas' | 'redirects'>
 
   constructor(
-    things: readonly Thing[] = [{ kind: 'lock', name: LOCK }],
-    replicated: Pick<Terms, 'acks' | 'replicas' | 'redirects'> = {},
+    specs: readonly LockSpec[] = [{ kind: 'lock', name: LOCK }],
+    replicated: Pick<RunConfig, 'acks' | 'replicas' | 'redirects'> = {},
   ) {
-    this.#things = things
+    this.#specs = specs
     this.#replicated = replicated
   }
 
@@ -38,21 +45,21 @@ export class Chronicle {
     return this
   }
 
-  world(t: number, event: WorldEvent): this {
+  coordinator(t: number, event: CoordinatorEvent): this {
     this.entries.push({ t, process: 'world', ...event })
     return this
   }
 
   /** Adds a call that is granted at `t`, with the local deadline `until`. */
   grant(t: number, call: string, owner: string, until: number = t + TTL - 12): this {
-    return this.take(t, call, { owner, until })
+    return this.grantWith(t, call, { owner, until })
   }
 
   /** Like `grant`, with any fields of the `invoke` and `granted` events. */
-  take(
+  grantWith(
     t: number,
     call: string,
-    { owner, until = t + TTL - 12, ttlMs = TTL, token, ids, ...asked }: Taking,
+    { owner, until = t + TTL - 12, ttlMs = TTL, token, ids, ...asked }: GrantOptions,
   ): this {
     this.call(t - 1, call, { is: 'invoke', lock: LOCK, waitMs: null, ...asked })
     return this.call(t, call, { is: 'granted', owner, until, ttlMs, token, ids })
@@ -63,27 +70,27 @@ export class Chronicle {
   }
 
   seen(t: number, owner: string | null, count = 1): this {
-    return this.shows(t, owner === null ? [] : [{ field: owner, count }])
+    return this.snapshot(t, owner === null ? [] : [{ field: owner, count }])
   }
 
   /** Adds a primary's report to the first worker of how many replicas are in sync. */
-  counts(t: number, inStep: number): this {
-    return this.world(t, { is: 'replicas', seat: 1, way: 0, inStep })
+  replicaCount(t: number, inStep: number): this {
+    return this.coordinator(t, { is: 'replicas', seat: 1, way: 0, inStep })
   }
 
   /** Adds the WAIT reply that follows an owner's grant. `acks` is null for an error. */
   waited(t: number, owner: string, [acks, asked]: readonly [number | null, number]): this {
-    return this.world(t, { is: 'waited', seat: 1, way: 0, owners: [owner], asked, acks })
+    return this.coordinator(t, { is: 'waited', seat: 1, way: 0, owners: [owner], asked, acks })
   }
 
   /** Adds a server snapshot with these holders and this queue. */
-  shows(t: number, holders: readonly Holder[], queue?: readonly string[]): this {
-    return this.world(t + 0.5, { is: 'seen', from: t, lock: LOCK, holders, queue })
+  snapshot(t: number, holders: readonly Holder[], queue?: readonly string[]): this {
+    return this.coordinator(t + 0.5, { is: 'seen', from: t, lock: LOCK, holders, queue })
   }
 
   fault(from: number, to: number, on: string | null = null, fault = 'connections cut'): this {
     const id = this.entries.length
-    return this.world(from, { is: 'fault', id, fault, on }).world(to, { is: 'heal', id })
+    return this.coordinator(from, { is: 'fault', id, fault, on }).coordinator(to, { is: 'heal', id })
   }
 
   wrote(t: number, call: string, saw: string, answered: number = t + 1): this {
@@ -92,38 +99,38 @@ export class Chronicle {
       .call(answered, call, { is: 'wrote' })
   }
 
-  get story(): Story {
-    const locks = judgedOf(this.#things)
-    const terms = {
+  get history(): History {
+    const locks = withMembers(this.#specs)
+    const config = {
       locks,
       longestTtlMs: 5_000,
       commandTimeoutMs: 800,
       renewalReplyMs: 150,
       ...this.#replicated,
     }
-    return new Story(
+    return new History(
       [...this.entries].sort((a, b) => a.t - b.t),
-      terms,
+      config,
     )
   }
 
   /** The overlaps in the history. `why` is undefined for an unexplained overlap. */
   get overlaps(): { from: number; to: number; why: string | undefined }[] {
-    return overlapsOf(this.story).map(({ from, to, cause }) => ({ from, to, why: cause?.why }))
+    return overlapsOf(this.history).map(({ from, to, cause }) => ({ from, to, why: cause?.why }))
   }
 
   /** The names of the checks that fail if the history is treated as incomplete. */
-  get found(): Check[] {
-    return [...new Set(judgeSoFar(this.story).map(({ check }) => check))]
+  get failedChecks(): Check[] {
+    return [...new Set(checkPartialHistory(this.history).map(({ check }) => check))]
   }
 
   /** The names of the checks that fail if the history is treated as complete, except `coverage`. */
-  get foundAtEnd(): Check[] {
-    const checks = judge(this.story).map(({ check }) => check)
+  get failedChecksAtEnd(): Check[] {
+    const checks = checkHistory(this.history).map(({ check }) => check)
     return [...new Set(checks)].filter((check) => check !== 'coverage')
   }
 }
 
-type Taking = Partial<Omit<Invoked, 'is'>> &
+type GrantOptions = Partial<Omit<Invoked, 'is'>> &
   Pick<Granted, 'owner'> &
   Partial<Pick<Granted, 'until' | 'ttlMs' | 'token' | 'ids'>>

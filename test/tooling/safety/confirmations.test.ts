@@ -1,14 +1,14 @@
 /** Tests which grants the checker treats as acknowledged, and which overlaps a failover explains. */
 import { describe, expect, test } from 'vitest'
-import { settingsOf, titleOf, type Acks } from '../../../safety/acks.js'
+import { deploymentsOf, titleOf, type Acks } from '../../../safety/acks.js'
 import type { Reply } from '../../support/proxy.js'
-import type { WorldEvent } from '../../../safety/history.js'
-import { Witness } from '../../../safety/witness.js'
-import { A, B, Chronicle } from './chronicle.js'
+import type { CoordinatorEvent } from '../../../safety/history.js'
+import { ReplicationObserver } from '../../../safety/witness.js'
+import { A, B, Scenario } from './chronicle.js'
 
 /** A history with two replicas, in which the first worker learns the replica count at the start. */
-const replicated = (acks: Acks, inStep = 2): Chronicle =>
-  new Chronicle(undefined, { acks, replicas: 2 }).counts(1, inStep)
+const replicated = (acks: Acks, inStep = 2): Scenario =>
+  new Scenario(undefined, { acks, replicas: 2 }).replicaCount(1, inStep)
 
 describe('the replica acknowledgement check', () => {
   test.each([
@@ -23,119 +23,129 @@ describe('the replica acknowledgement check', () => {
   ] as const)(
     'with `acks` %s and a WAIT reply of %j (acknowledged, requested) reports %j',
     (acks, answer, found) => {
-      const history = replicated(acks).waited(9, A, answer).grant(10, '1.1#1', A).release(20, '1.1#1')
-      expect(history.found).toEqual(found)
+      const scenario = replicated(acks).waited(9, A, answer).grant(10, '1.1#1', A).release(20, '1.1#1')
+      expect(scenario.failedChecks).toEqual(found)
     },
   )
 
   test('accepts a grant without WAIT only if no replica was in sync and `acks` is not a number', () => {
-    const alone = (acks: Acks, inStep: number): Chronicle =>
+    const alone = (acks: Acks, inStep: number): Scenario =>
       replicated(acks, inStep).grant(10, '1.1#1', A).release(20, '1.1#1')
-    expect(alone('any', 0).found).toEqual([])
-    expect(alone('any', 1).found).toEqual(['confirmed'])
-    expect(alone('all', 0).found).toEqual([])
-    expect(alone(2, 0).found).toEqual(['confirmed'])
+    expect(alone('any', 0).failedChecks).toEqual([])
+    expect(alone('any', 1).failedChecks).toEqual(['confirmed'])
+    expect(alone('all', 0).failedChecks).toEqual([])
+    expect(alone(2, 0).failedChecks).toEqual(['confirmed'])
   })
 
   test('accepts an unacknowledged grant if the worker has since learned that there are no replicas', () => {
-    const again = (inStep: number): Chronicle =>
-      replicated('any').counts(5, inStep).waited(9, A, [0, 1]).grant(10, '1.1#1', A).release(20, '1.1#1')
-    expect(again(0).found).toEqual([])
-    expect(again(2).found).toEqual(['confirmed'])
+    const again = (inStep: number): Scenario =>
+      replicated('any')
+        .replicaCount(5, inStep)
+        .waited(9, A, [0, 1])
+        .grant(10, '1.1#1', A)
+        .release(20, '1.1#1')
+    expect(again(0).failedChecks).toEqual([])
+    expect(again(2).failedChecks).toEqual(['confirmed'])
   })
 
   test('accepts a grant without a recorded WAIT if servers redirect clients', () => {
-    const terms = { acks: 'any', replicas: 1, redirects: true } as const
-    const history = new Chronicle(undefined, terms).counts(1, 1).grant(10, '1.1#1', A).release(20, '1.1#1')
-    expect(history.found).toEqual([])
+    const config = { acks: 'any', replicas: 1, redirects: true } as const
+    const scenario = new Scenario(undefined, config)
+      .replicaCount(1, 1)
+      .grant(10, '1.1#1', A)
+      .release(20, '1.1#1')
+    expect(scenario.failedChecks).toEqual([])
   })
 
   test('uses the lowest replica count that the worker may still have cached', () => {
-    const after = (first: number): Chronicle =>
+    const after = (first: number): Scenario =>
       replicated('all', 1)
-        .counts(first, 1)
-        .counts(18_500, 2)
+        .replicaCount(first, 1)
+        .replicaCount(18_500, 2)
         .waited(19_999, A, [1, 1])
         .grant(20_000, '1.1#1', A)
-    expect(after(17_000).release(20_010, '1.1#1').found).toEqual([])
-    expect(after(5_000).release(20_010, '1.1#1').found).toEqual(['confirmed'])
+    expect(after(17_000).release(20_010, '1.1#1').failedChecks).toEqual([])
+    expect(after(5_000).release(20_010, '1.1#1').failedChecks).toEqual(['confirmed'])
   })
 })
 
 describe('two holders after a failover', () => {
   /** A is granted at 10, a replica that lacks this grant takes over at 200, and B is granted at 300. */
-  const met = (history: Chronicle): Chronicle =>
-    history
+  const withFailover = (scenario: Scenario): Scenario =>
+    scenario
       .grant(10, '1.1#1', A)
-      .world(200, { is: 'rolled-back', from: 5, why: 'other' })
+      .coordinator(200, { is: 'rolled-back', from: 5, why: 'other' })
       .waited(299, B, [1, 1])
       .grant(300, '1.2#1', B)
       .release(400, '1.1#1', 'stolen')
       .release(500, '1.2#1')
 
   test('are explained if another replica had confirmed the first grant', () => {
-    const history = met(replicated('any').waited(9, A, [1, 1]))
-    expect(history.found).toEqual([])
-    expect(history.overlaps).toEqual([{ from: 300, to: 400, why: 'other' }])
+    const scenario = withFailover(replicated('any').waited(9, A, [1, 1]))
+    expect(scenario.failedChecks).toEqual([])
+    expect(scenario.overlaps).toEqual([{ from: 300, to: 400, why: 'other' }])
   })
 
   test('are explained if there was no replica', () => {
-    expect(met(replicated('any', 0)).found).toEqual([])
+    expect(withFailover(replicated('any', 0)).failedChecks).toEqual([])
   })
 
   test('are explained if the worker still had a cached replica count of zero', () => {
-    const history = replicated('any', 0)
+    const scenario = replicated('any', 0)
       .grant(110, '1.1#1', A)
-      .world(200, { is: 'rolled-back', from: 200, why: 'renewals' })
+      .coordinator(200, { is: 'rolled-back', from: 200, why: 'renewals' })
       .waited(299, B, [1, 1])
       .grant(300, '1.2#1', B)
       .release(400, '1.1#1', 'stolen')
-    expect(history.release(500, '1.2#1').found).toEqual([])
-    expect(history.overlaps).toEqual([{ from: 300, to: 400, why: 'uncounted' }])
+    expect(scenario.release(500, '1.2#1').failedChecks).toEqual([])
+    expect(scenario.overlaps).toEqual([{ from: 300, to: 400, why: 'uncounted' }])
   })
 
   test('are reported if all replicas had acknowledged the first grant', () => {
-    expect(met(replicated('any').waited(9, A, [2, 1])).found).toEqual(['overlap', 'theft'])
+    expect(withFailover(replicated('any').waited(9, A, [2, 1])).failedChecks).toEqual(['overlap', 'theft'])
   })
 
   test("are reported if the demotion made the first grant's WAIT fail", () => {
-    const history = met(replicated('any').waited(9, A, [null, 1]))
-    expect(history.found).toEqual(['overlap', 'confirmed', 'theft'])
+    const scenario = withFailover(replicated('any').waited(9, A, [null, 1]))
+    expect(scenario.failedChecks).toEqual(['overlap', 'confirmed', 'theft'])
   })
 
   test('are reported if the first grant was sent after the old primary had gone', () => {
-    const history = replicated('any')
-      .world(5, { is: 'rolled-back', from: 2, why: 'other' })
+    const scenario = replicated('any')
+      .coordinator(5, { is: 'rolled-back', from: 2, why: 'other' })
       .waited(9, A, [1, 1])
-      .take(10, '1.1#1', { owner: A, until: 1_012 })
+      .grantWith(10, '1.1#1', { owner: A, until: 1_012 })
       .waited(299, B, [1, 1])
       .grant(300, '1.2#1', B)
       .release(400, '1.1#1')
       .release(500, '1.2#1')
-    expect(history.found).toEqual(['overlap'])
+    expect(scenario.failedChecks).toEqual(['overlap'])
   })
 })
 
 test('`ReplicationObserver` records the granted owners, WAIT replies and replica counts of each connection', () => {
-  const told: WorldEvent[] = []
-  const witness = new Witness({ seat: 1, way: 0 }, (event) => told.push(event))
+  const recorded: CoordinatorEvent[] = []
+  const observer = new ReplicationObserver({ seat: 1, way: 0 }, (event) => recorded.push(event))
   const [first, second] = [1, 2].map((n) => `78b6ac03-0048-4fce-8428-bd40e0fef08f:${String(n)}`)
-  const hear = (line: string, value: Reply['value'], connection = 1): void => {
+  const reply = (line: string, value: Reply['value'], connection = 1): void => {
     const words = line.split(' ')
     const request = { connection, name: words[0] ?? '', words, bytes: Buffer.of() }
-    witness.hear({ connection, request, value, bytes: Buffer.of() })
+    observer.observe({ connection, request, value, bytes: Buffer.of() })
   }
-  hear(`EVALSHA sha 1 lock ${String(first)} 1`, new Error('NOSCRIPT'))
-  hear('WAIT 1 1000', 1)
-  hear(`EVAL text 1 lock ${String(first)} 1`, [0, 300, 'holder'])
-  hear('WAIT 1 1000', 0)
-  hear(`EVAL text 1 lock ${String(first)} 1`, 1)
-  hear(`EVAL text 1 lock ${String(second)} 1`, 1, 2)
-  hear('WAIT 1 1000', new Error('UNBLOCKED'))
-  hear('WAIT 2 1000', 2, 2)
-  hear('INFO replication', 'role:slave\r\nconnected_slaves:0\r\n')
-  hear('INFO replication', 'role:master\r\nslave0:ip=a,state=online,lag=0\r\nslave1:ip=b,state=send_bulk\r\n')
-  expect(told).toEqual([
+  reply(`EVALSHA sha 1 lock ${String(first)} 1`, new Error('NOSCRIPT'))
+  reply('WAIT 1 1000', 1)
+  reply(`EVAL text 1 lock ${String(first)} 1`, [0, 300, 'holder'])
+  reply('WAIT 1 1000', 0)
+  reply(`EVAL text 1 lock ${String(first)} 1`, 1)
+  reply(`EVAL text 1 lock ${String(second)} 1`, 1, 2)
+  reply('WAIT 1 1000', new Error('UNBLOCKED'))
+  reply('WAIT 2 1000', 2, 2)
+  reply('INFO replication', 'role:slave\r\nconnected_slaves:0\r\n')
+  reply(
+    'INFO replication',
+    'role:master\r\nslave0:ip=a,state=online,lag=0\r\nslave1:ip=b,state=send_bulk\r\n',
+  )
+  expect(recorded).toEqual([
     { is: 'waited', seat: 1, way: 0, owners: [first], asked: 1, acks: null },
     { is: 'waited', seat: 1, way: 0, owners: [second], asked: 2, acks: 2 },
     { is: 'replicas', seat: 1, way: 0, inStep: 1 },
@@ -143,6 +153,8 @@ test('`ReplicationObserver` records the granted owners, WAIT replies and replica
 })
 
 test('`deploymentsOf` combines only topologies that have replicas with each `acks` value', () => {
-  const titles = settingsOf(['single', 'replicas'], ['all', 'any']).map((setting) => titleOf(setting))
+  const titles = deploymentsOf(['single', 'replicas'], ['all', 'any']).map((deployment) =>
+    titleOf(deployment),
+  )
   expect(titles).toEqual(['single', "replicas, `acks: 'all'`", 'replicas, by default'])
 })

@@ -1,53 +1,53 @@
 import { expect, test } from 'vitest'
-import { Control } from '../../../safety/control.js'
+import { RedisAdmin } from '../../../safety/control.js'
 import { startRedis } from '../../support/server.js'
 
 test('`RedisAdmin` retries until a paused server resumes', async () => {
   await using server = await startRedis()
-  const control = new Control(server.port, 100)
+  const admin = new RedisAdmin(server.port, 100)
   server.pause()
-  await expect(control.send('PING')).rejects.toThrow('the link was closed')
-  const flushed = control.flushScripts()
-  const listed = control.keys([])
+  await expect(admin.send('PING')).rejects.toThrow('the link was closed')
+  const flushed = admin.flushScripts()
+  const listed = admin.keys([])
   setTimeout(() => {
     server.resume()
   }, 400)
   await flushed
   expect(await listed).toEqual([])
-  control.close()
+  admin.close()
 })
 
 test('`RedisAdmin.keys` may take longer than the command timeout without reconnecting', async () => {
   await using server = await startRedis()
-  const control = new Control(server.port, 100)
-  await control.send('SET', 'stock', 1)
+  const admin = new RedisAdmin(server.port, 100)
+  await admin.send('SET', 'stock', 1)
   const before = await server.send('INFO', 'stats')
   server.pause()
-  const listed = control.keys([])
+  const listed = admin.keys([])
   setTimeout(() => {
     server.resume()
   }, 400)
   expect(await listed).toEqual([{ key: 'stock', ttlMs: -1, value: undefined }])
   // The existing connection was reused: the only new one is that of this INFO command.
-  expect(linksIn(await server.send('INFO', 'stats'))).toBe(linksIn(before) + 1)
-  control.close()
+  expect(connectionCount(await server.send('INFO', 'stats'))).toBe(connectionCount(before) + 1)
+  admin.close()
 })
 
-function linksIn(stats: unknown): number {
+function connectionCount(stats: unknown): number {
   return Number(/^total_connections_received:(\d+)/m.exec(String(stats))?.[1])
 }
 
 test('`RedisAdmin` does not time out a reply that arrived while the event loop was blocked', async () => {
   await using server = await startRedis()
-  const control = new Control(server.port, 50)
-  await control.send('PING')
-  const answers = [control.send('PING'), control.send('PING')]
+  const admin = new RedisAdmin(server.port, 50)
+  await admin.send('PING')
+  const replies = [admin.send('PING'), admin.send('PING')]
   // Let the commands be sent, but block before their replies are read.
   await new Promise((resolve) => {
     process.nextTick(resolve)
   })
   const endAt = performance.now() + 150
   while (performance.now() < endAt);
-  expect(await Promise.all(answers)).toEqual(['PONG', 'PONG'])
-  control.close()
+  expect(await Promise.all(replies)).toEqual(['PONG', 'PONG'])
+  admin.close()
 })

@@ -2,161 +2,161 @@
 import { describe, expect, test } from 'vitest'
 import { slotOf } from '../../../src/stores/redis/clients/slot.js'
 import type { Votes } from '../../../safety/history.js'
-import type { Why } from '../../../safety/reasons.js'
-import { A, B, Chronicle, LOCK } from './chronicle.js'
+import type { RollbackCause } from '../../../safety/reasons.js'
+import { A, B, Scenario, LOCK } from './chronicle.js'
 
 const C = 'client-c:1'
 
 describe('a renewal lost in a failover', () => {
   /** Both replicas confirm A's grant until 5100. A renews at 600, and the primary is replaced at 650. */
-  const renewed = (why: Why = 'renewals', acks = 2): Chronicle =>
-    new Chronicle(undefined, { acks: acks === 2 ? 'all' : 'any', replicas: 2 })
-      .counts(1, 2)
+  const renewed = (why: RollbackCause = 'renewals', acks = 2): Scenario =>
+    new Scenario(undefined, { acks: acks === 2 ? 'all' : 'any', replicas: 2 })
+      .replicaCount(1, 2)
       .waited(99, A, [acks, acks])
-      .take(100, '1.1#1', { owner: A, until: 5_100, ttlMs: 5_000 })
+      .grantWith(100, '1.1#1', { owner: A, until: 5_100, ttlMs: 5_000 })
       .call(600, '1.1#1', { is: 'until', until: 5_600 })
-      .world(650, { is: 'rolled-back', from: why === 'renewals' ? 650 : 550, why })
-  const enter = (history: Chronicle, t: number): Chronicle =>
-    history.waited(t - 1, B, [2, 2]).take(t, '1.2#1', { owner: B, until: t + 4_900, ttlMs: 5_000 })
+      .coordinator(650, { is: 'rolled-back', from: why === 'renewals' ? 650 : 550, why })
+  const enter = (scenario: Scenario, t: number): Scenario =>
+    scenario.waited(t - 1, B, [2, 2]).grantWith(t, '1.2#1', { owner: B, until: t + 4_900, ttlMs: 5_000 })
 
   test.each(['renewals', 'split', 'alone', 'other'] as const)(
     'excuses no second holder before the deadline of a confirmed grant (%s)',
     (why) => {
-      expect(enter(renewed(why), 800).release(4_900, '1.1#1').found).toEqual(['overlap'])
+      expect(enter(renewed(why), 800).release(4_900, '1.1#1').failedChecks).toEqual(['overlap'])
     },
   )
 
   test('excuses a second holder from that deadline on', () => {
-    const history = enter(renewed(), 5_000)
-    expect(history.overlaps).toEqual([
+    const scenario = enter(renewed(), 5_000)
+    expect(scenario.overlaps).toEqual([
       { from: 5_000, to: 5_100, why: undefined },
       { from: 5_100, to: 5_600, why: 'renewals' },
     ])
-    expect(enter(renewed(), 5_101).found).toEqual([])
+    expect(enter(renewed(), 5_101).failedChecks).toEqual([])
   })
 
   test('falls back to the last renewal before the failover, not to the grant', () => {
-    const history = renewed().call(400, '1.1#1', { is: 'until', until: 5_400 })
-    expect(enter(history, 5_200).found).toEqual(['overlap'])
+    const scenario = renewed().call(400, '1.1#1', { is: 'until', until: 5_400 })
+    expect(enter(scenario, 5_200).failedChecks).toEqual(['overlap'])
   })
 
   test('excuses nothing once the new primary has renewed the lease', () => {
-    const history = renewed().call(900, '1.1#1', { is: 'until', until: 5_900 })
-    expect(enter(history, 5_200).release(5_300, '1.2#1').found).toEqual(['overlap'])
+    const scenario = renewed().call(900, '1.1#1', { is: 'until', until: 5_900 })
+    expect(enter(scenario, 5_200).release(5_300, '1.2#1').failedChecks).toEqual(['overlap'])
   })
 
   test('explains neither a missing key nor `stolen` before the deadline', () => {
-    expect(renewed().seen(800, null).found).toEqual(['server'])
-    expect(renewed().call(800, '1.1#1', { is: 'lost', reason: 'stolen' }).found).toEqual(['theft'])
-    expect(renewed().call(5_200, '1.1#1', { is: 'lost', reason: 'stolen' }).found).toEqual([])
+    expect(renewed().seen(800, null).failedChecks).toEqual(['server'])
+    expect(renewed().call(800, '1.1#1', { is: 'lost', reason: 'stolen' }).failedChecks).toEqual(['theft'])
+    expect(renewed().call(5_200, '1.1#1', { is: 'lost', reason: 'stolen' }).failedChecks).toEqual([])
   })
 
   test('includes a lost nested entry, which does not make the outer grant lost', () => {
-    const history = renewed('split', 1).take(610, '1.1#2', { owner: A, parent: '1.1#1', until: 5_600 })
-    expect(enter(history, 800).found).toEqual(['overlap'])
+    const scenario = renewed('split', 1).grantWith(610, '1.1#2', { owner: A, parent: '1.1#1', until: 5_600 })
+    expect(enter(scenario, 800).failedChecks).toEqual(['overlap'])
   })
 
   test('leaves the canary and update checks on until the deadline', () => {
-    const history = enter(renewed(), 800)
+    const scenario = enter(renewed(), 800)
       .call(102, '1.1#1', { is: 'entered', from: 101, found: null })
       .call(802, '1.2#1', { is: 'entered', from: 801, found: '1.1#1' })
       .wrote(810, '1.1#1', 'first')
       .wrote(820, '1.2#1', 'first')
-    expect(history.found).toEqual(['overlap', 'canary', 'update'])
+    expect(scenario.failedChecks).toEqual(['overlap', 'canary', 'update'])
   })
 })
 
 describe('a grant lost in a failover', () => {
   /** The primary has no replicas from 5 on and is killed at 900. */
-  const isolated = (kind: 'lock' | 'fenced' = 'lock'): Chronicle =>
-    new Chronicle([{ kind, name: LOCK }])
-      .take(10, '1.1#1', { owner: A, token: 7 })
-      .world(900, { is: 'rolled-back', from: 5, why: 'alone' })
+  const isolated = (kind: 'lock' | 'fenced' = 'lock'): Scenario =>
+    new Scenario([{ kind, name: LOCK }])
+      .grantWith(10, '1.1#1', { owner: A, token: 7 })
+      .coordinator(900, { is: 'rolled-back', from: 5, why: 'alone' })
 
   test('excuses no second holder before another primary can exist', () => {
-    expect(isolated().grant(300, '2.1#1', B).release(400, '2.1#1').found).toEqual(['overlap'])
-    expect(isolated().seen(300, null).found).toEqual(['server'])
-    expect(isolated().grant(910, '2.1#1', B).found).toEqual([])
+    expect(isolated().grant(300, '2.1#1', B).release(400, '2.1#1').failedChecks).toEqual(['overlap'])
+    expect(isolated().seen(300, null).failedChecks).toEqual(['server'])
+    expect(isolated().grant(910, '2.1#1', B).failedChecks).toEqual([])
   })
 
   test('excuses a second holder from the promotion on if the old primary still runs', () => {
-    const promoted = (takeoverAt: number): Chronicle =>
-      new Chronicle()
+    const promoted = (takeoverAt: number): Scenario =>
+      new Scenario()
         .grant(10, '1.1#1', A)
         .grant(300, '2.1#1', B)
-        .world(900, { is: 'rolled-back', from: 5, why: 'other', takeoverAt })
-    expect(promoted(290).found).toEqual([])
-    expect(promoted(310).found).toEqual(['overlap'])
+        .coordinator(900, { is: 'rolled-back', from: 5, why: 'other', takeoverAt })
+    expect(promoted(290).failedChecks).toEqual([])
+    expect(promoted(310).failedChecks).toEqual(['overlap'])
   })
 
   test('lets only the next primary repeat its token', () => {
-    const repeated = (t: number): Chronicle =>
-      isolated('fenced').release(20, '1.1#1').take(t, '2.1#1', { owner: B, token: 7 })
-    expect(repeated(300).found).toEqual(['token'])
-    expect(repeated(950).found).toEqual([])
+    const repeated = (t: number): Scenario =>
+      isolated('fenced').release(20, '1.1#1').grantWith(t, '2.1#1', { owner: B, token: 7 })
+    expect(repeated(300).failedChecks).toEqual(['token'])
+    expect(repeated(950).failedChecks).toEqual([])
   })
 
   test('is no excuse if the new primary renewed the lease', () => {
-    const history = new Chronicle([{ kind: 'fenced', name: LOCK }])
-      .take(10, '1.1#1', { owner: A, token: 7 })
-      .world(200, { is: 'rolled-back', from: 5, why: 'other' })
+    const scenario = new Scenario([{ kind: 'fenced', name: LOCK }])
+      .grantWith(10, '1.1#1', { owner: A, token: 7 })
+      .coordinator(200, { is: 'rolled-back', from: 5, why: 'other' })
       .call(400, '1.1#1', { is: 'until', until: 1_388 })
-      .take(500, '2.1#1', { owner: B, token: 7 })
-    expect(history.found).toEqual(['overlap', 'token'])
+      .grantWith(500, '2.1#1', { owner: B, token: 7 })
+    expect(scenario.failedChecks).toEqual(['overlap', 'token'])
   })
 })
 
 test('a failover in a cluster excuses only keys in the slots of that primary', () => {
-  const failover = (slot: number): Chronicle =>
-    new Chronicle()
+  const failover = (slot: number): Scenario =>
+    new Scenario()
       .grant(10, '1.1#1', A)
-      .world(200, { is: 'rolled-back', from: 5, why: 'alone', slots: [{ from: slot, to: slot }] })
+      .coordinator(200, { is: 'rolled-back', from: 5, why: 'alone', slots: [{ from: slot, to: slot }] })
       .grant(300, '2.1#1', B)
-  expect(failover(slotOf(LOCK)).found).toEqual([])
-  expect(failover(slotOf(LOCK) + 1).found).toEqual(['overlap'])
+  expect(failover(slotOf(LOCK)).failedChecks).toEqual([])
+  expect(failover(slotOf(LOCK) + 1).failedChecks).toEqual(['overlap'])
 })
 
 describe('a forced release', () => {
   /** A's key is removed at 100 and B enters. A believes in the lock until `noticedAt`. */
-  const robbed = (noticedAt: number, leased?: true): Chronicle =>
-    new Chronicle()
-      .take(10, '1.1#1', { owner: A, leased })
+  const forced = (noticedAt: number, leased?: true): Scenario =>
+    new Scenario()
+      .grantWith(10, '1.1#1', { owner: A, leased })
       .fault(90, 400, null, 'locks released by force')
-      .world(100, { is: 'forced', from: 99, lock: LOCK, fields: [A] })
+      .coordinator(100, { is: 'forced', from: 99, lock: LOCK, fields: [A] })
       .grant(110, '2.1#1', B)
       .release(noticedAt, '1.1#1', 'stolen')
 
   test('excuses a renewed lease for a third of its TTL and the time for the reply', () => {
-    expect(robbed(580).found).toEqual([])
-    expect(robbed(590).found).toEqual(['overlap'])
+    expect(forced(580).failedChecks).toEqual([])
+    expect(forced(590).failedChecks).toEqual(['overlap'])
   })
 
   test('excuses a lease without a watchdog until its deadline', () => {
-    expect(robbed(990, true).found).toEqual([])
+    expect(forced(990, true).failedChecks).toEqual([])
   })
 
   test('allows for stalls of the holder after the renewal is due', () => {
     const stall = { is: 'stall', from: 450 } as const
-    expect(robbed(780).process(650, '1.1', stall).found).toEqual([])
-    expect(robbed(790).process(650, '1.1', stall).found).toEqual(['overlap'])
-    expect(robbed(780).process(650, '2.1', stall).found).toEqual(['overlap'])
-    expect(robbed(780).process(400, '1.1', { ...stall, from: 200 }).found).toEqual(['overlap'])
+    expect(forced(780).process(650, '1.1', stall).failedChecks).toEqual([])
+    expect(forced(790).process(650, '1.1', stall).failedChecks).toEqual(['overlap'])
+    expect(forced(780).process(650, '2.1', stall).failedChecks).toEqual(['overlap'])
+    expect(forced(780).process(400, '1.1', { ...stall, from: 200 }).failedChecks).toEqual(['overlap'])
   })
 
   test('allows for the time by which a poll of the server was slow', () => {
     const poll = { is: 'seen', from: 450, lock: LOCK, holders: [{ field: B, count: 1 }] } as const
-    expect(robbed(610).world(500, poll).found).toEqual([])
-    expect(robbed(620).world(500, poll).found).toEqual(['overlap'])
+    expect(forced(610).coordinator(500, poll).failedChecks).toEqual([])
+    expect(forced(620).coordinator(500, poll).failedChecks).toEqual(['overlap'])
   })
 
   test('excuses a holder until its deadline if its renewals cannot get through', () => {
-    expect(robbed(990).call(670, '1.1#1', { is: 'renewal-failed' }).found).toEqual([])
-    expect(robbed(990).fault(410, 900, '1.1').found).toEqual([])
-    expect(robbed(990).fault(410, 900, '2.1').found).toEqual(['overlap'])
+    expect(forced(990).call(670, '1.1#1', { is: 'renewal-failed' }).failedChecks).toEqual([])
+    expect(forced(990).fault(410, 900, '1.1').failedChecks).toEqual([])
+    expect(forced(990).fault(410, 900, '2.1').failedChecks).toEqual(['overlap'])
   })
 
   test('excuses nothing that happened before it', () => {
-    const history = new Chronicle()
+    const scenario = new Scenario()
       .grant(10, '1.1#1', A)
       .call(12, '1.1#1', { is: 'entered', from: 11, found: null })
       .grant(20, '2.1#1', B)
@@ -164,69 +164,71 @@ describe('a forced release', () => {
       .wrote(30, '1.1#1', 'first')
       .wrote(40, '2.1#1', 'first')
       .call(50, '1.1#1', { is: 'lost', reason: 'stolen' })
-      .world(100, { is: 'forced', from: 99, lock: LOCK, fields: [A] })
-    expect(history.found).toEqual(['overlap', 'theft', 'canary', 'update'])
+      .coordinator(100, { is: 'forced', from: 99, lock: LOCK, fields: [A] })
+    expect(scenario.failedChecks).toEqual(['overlap', 'theft', 'canary', 'update'])
   })
 
   test('does not explain the expiry of a lease that it did not remove', () => {
-    const history = new Chronicle()
+    const scenario = new Scenario()
       .grant(10, '1.1#1', A)
       .fault(90, 400, null, 'locks released by force')
       .call(998, '1.1#1', { is: 'lost', reason: 'expired' })
-    expect(history.found).toEqual(['kept'])
+    expect(scenario.failedChecks).toEqual(['kept'])
   })
 })
 
 describe('fencing tokens', () => {
-  const fenced = (): Chronicle =>
-    new Chronicle([{ kind: 'fenced', name: LOCK }])
-      .take(5, '3.1#1', { owner: C, token: 5 })
+  const fenced = (): Scenario =>
+    new Scenario([{ kind: 'fenced', name: LOCK }])
+      .grantWith(5, '3.1#1', { owner: C, token: 5 })
       .release(8, '3.1#1')
   const force = { is: 'forced', from: 99, lock: LOCK, fields: [A] } as const
 
   test('must grow after force', () => {
-    const next = (token: number): Chronicle =>
+    const next = (token: number): Scenario =>
       fenced()
-        .take(10, '1.1#1', { owner: A, token: 7 })
-        .world(100, force)
-        .take(110, '2.1#1', { owner: B, token })
+        .grantWith(10, '1.1#1', { owner: A, token: 7 })
+        .coordinator(100, force)
+        .grantWith(110, '2.1#1', { owner: B, token })
         .release(200, '1.1#1', 'stolen')
-    expect(next(8).found).toEqual([])
-    expect(next(7).found).toEqual(['token'])
+    expect(next(8).failedChecks).toEqual([])
+    expect(next(7).failedChecks).toEqual(['token'])
   })
 
   test('must grow after a lost renewal', () => {
-    const history = fenced()
-      .take(10, '1.1#1', { owner: A, token: 7 })
+    const scenario = fenced()
+      .grantWith(10, '1.1#1', { owner: A, token: 7 })
       .call(340, '1.1#1', { is: 'until', until: 1_328 })
-      .world(350, { is: 'rolled-back', from: 350, why: 'renewals' })
-      .take(1_020, '2.1#1', { owner: B, token: 7 })
-    expect(history.found).toEqual(['token'])
+      .coordinator(350, { is: 'rolled-back', from: 350, why: 'renewals' })
+      .grantWith(1_020, '2.1#1', { owner: B, token: 7 })
+    expect(scenario.failedChecks).toEqual(['token'])
   })
 
   test('may arrive out of order if the grant was removed before its reply, but may not repeat', () => {
-    const late = (token: number): Chronicle =>
+    const late = (token: number): Scenario =>
       fenced()
-        .world(100, force)
-        .take(110, '2.1#1', { owner: B, token: 8 })
-        .take(120, '1.1#1', { owner: A, token })
+        .coordinator(100, force)
+        .grantWith(110, '2.1#1', { owner: B, token: 8 })
+        .grantWith(120, '1.1#1', { owner: A, token })
         .release(200, '1.1#1', 'stolen')
-    expect(late(7).found).toEqual([])
-    expect(late(8).found).toEqual(['token'])
-    expect(late(4).found).toEqual(['token'])
+    expect(late(7).failedChecks).toEqual([])
+    expect(late(8).failedChecks).toEqual(['token'])
+    expect(late(4).failedChecks).toEqual(['token'])
   })
 })
 
 describe('excuses for leased permits', () => {
   /** All three permits are out, one is removed at 100, and then `more` further ones are granted. */
-  const granted = (more: number): Chronicle => {
-    const history = new Chronicle([{ kind: 'permits', name: LOCK, permits: 3 }])
-      .take(10, '1.1#1', { owner: A, permits: 2, ids: ['a', 'b'] })
-      .take(20, '2.1#1', { owner: B, ids: ['c'] })
-      .world(100, { is: 'forced', from: 99, lock: LOCK, fields: ['a'] })
+  const granted = (more: number): Scenario => {
+    const scenario = new Scenario([{ kind: 'permits', name: LOCK, permits: 3 }])
+      .grantWith(10, '1.1#1', { owner: A, permits: 2, ids: ['a', 'b'] })
+      .grantWith(20, '2.1#1', { owner: B, ids: ['c'] })
+      .coordinator(100, { is: 'forced', from: 99, lock: LOCK, fields: ['a'] })
     for (let i = 0; i < more; i++)
-      history.take(110 + i, `3.1#${i}`, { owner: `client-c:${i}`, ids: [`d${i}`] }).release(200, `3.1#${i}`)
-    return history
+      scenario
+        .grantWith(110 + i, `3.1#${i}`, { owner: `client-c:${i}`, ids: [`d${i}`] })
+        .release(200, `3.1#${i}`)
+    return scenario
   }
 
   test.each([
@@ -234,7 +236,7 @@ describe('excuses for leased permits', () => {
     [2, ['overlap']],
     [4, ['overlap']],
   ])('one removed permit excuses only one excess permit (%i extra grants)', (more, found) => {
-    expect(granted(more).found).toEqual(found)
+    expect(granted(more).failedChecks).toEqual(found)
   })
 })
 
@@ -243,22 +245,22 @@ describe('a red lock over five servers that loses one vote', () => {
     members: 5,
     others: expiries.map((until) => ({ field: A, until })),
   })
-  const lost = (remaining: Votes | undefined): Chronicle =>
-    new Chronicle([{ kind: 'red', name: LOCK }])
+  const lost = (remaining: Votes | undefined): Scenario =>
+    new Scenario([{ kind: 'red', name: LOCK }])
       .grant(10, '1.1#1', A)
-      .world(100, { is: 'forced', from: 99, lock: LOCK, fields: [A], votes: remaining })
+      .coordinator(100, { is: 'forced', from: 99, lock: LOCK, fields: [A], votes: remaining })
       .grant(200, '2.1#1', B)
       .release(300, '2.1#1')
 
   test('is not excused while three votes remain, or if they were not counted', () => {
-    expect(lost(votes(1_010, 1_010, 1_010)).found).toEqual(['overlap'])
-    expect(lost(undefined).found).toEqual(['overlap'])
+    expect(lost(votes(1_010, 1_010, 1_010)).failedChecks).toEqual(['overlap'])
+    expect(lost(undefined).failedChecks).toEqual(['overlap'])
   })
 
   test('is excused once a majority is free', () => {
-    expect(lost(votes(1_010, 1_010)).found).toEqual([])
-    expect(lost(votes(150, 1_010, 1_010)).found).toEqual([])
-    expect(lost(votes(250, 1_010, 1_010)).found).toEqual(['overlap'])
+    expect(lost(votes(1_010, 1_010)).failedChecks).toEqual([])
+    expect(lost(votes(150, 1_010, 1_010)).failedChecks).toEqual([])
+    expect(lost(votes(250, 1_010, 1_010)).failedChecks).toEqual(['overlap'])
   })
 })
 
@@ -268,14 +270,14 @@ describe('excuses for latches, unleased permits and wake-ups', () => {
   const unrelatedForce = (from: number) => ({ is: 'forced', from, lock: LOCK, fields: [] }) as const
 
   /** The semaphore of three permits is first used at 5. From 3,000 on, `workers` have two permits each. */
-  const shared = (workers: number): Chronicle => {
-    const history = new Chronicle()
-    history.process(20, '1.1', { is: 'used', semaphore, permits: 1, invokedAt: 5, from: 10, to: 20 })
+  const shared = (workers: number): Scenario => {
+    const scenario = new Scenario()
+    scenario.process(20, '1.1', { is: 'used', semaphore, permits: 1, invokedAt: 5, from: 10, to: 20 })
     for (let worker = 1; worker <= workers; worker++) {
       const use = { semaphore, permits: 2, invokedAt: 2_990, from: 3_000, to: 3_015 }
-      history.process(3_016, `${worker}.1`, { is: 'used', ...use })
+      scenario.process(3_016, `${worker}.1`, { is: 'used', ...use })
     }
-    return history.process(3_900, '1.1', {
+    return scenario.process(3_900, '1.1', {
       is: 'used',
       semaphore,
       permits: 1,
@@ -284,51 +286,59 @@ describe('excuses for latches, unleased permits and wake-ups', () => {
       to: 3_820,
     })
   }
-  const early = (): Chronicle =>
-    new Chronicle().process(80, '1.1', { is: 'latch', latch, from: 10, lastAt: 50, openedAt: 30 })
+  const early = (): Scenario =>
+    new Scenario().process(80, '1.1', { is: 'latch', latch, from: 10, lastAt: 50, openedAt: 30 })
 
   test('10 of 3 permits are not excused by force on an unrelated lock', () => {
-    expect(shared(5).world(101, unrelatedForce(100)).found).toEqual(['bare'])
+    expect(shared(5).coordinator(101, unrelatedForce(100)).failedChecks).toEqual(['bare'])
   })
 
   test('a loss explains only the permits that were in use during it', () => {
     const duringUse = { is: 'wiped', from: 12 } as const
-    expect(shared(2).world(13, duringUse).found).toEqual([])
-    expect(shared(3).world(13, duringUse).found).toEqual(['bare'])
-    expect(shared(2).world(101, { is: 'wiped', from: 100 }).found).toEqual(['bare'])
+    expect(shared(2).coordinator(13, duringUse).failedChecks).toEqual([])
+    expect(shared(3).coordinator(13, duringUse).failedChecks).toEqual(['bare'])
+    expect(shared(2).coordinator(101, { is: 'wiped', from: 100 }).failedChecks).toEqual(['bare'])
   })
 
   test('three evictions do not explain 10 of 3 permits', () => {
-    const history = shared(5)
-    for (const from of [12, 200, 400]) history.world(from + 1, { is: 'wiped', from })
-    expect(history.found).toEqual(['bare'])
+    const scenario = shared(5)
+    for (const from of [12, 200, 400]) scenario.coordinator(from + 1, { is: 'wiped', from })
+    expect(scenario.failedChecks).toEqual(['bare'])
   })
 
   test('permits whose command had an unknown outcome may come back after a later loss', () => {
     const unsettled = { is: 'unsettled', semaphore, permits: 1, invokedAt: 30 } as const
-    expect(shared(2).process(50, '2.1', unsettled).world(101, { is: 'wiped', from: 100 }).found).toEqual([])
+    expect(
+      shared(2).process(50, '2.1', unsettled).coordinator(101, { is: 'wiped', from: 100 }).failedChecks,
+    ).toEqual([])
   })
 
   test('too many permits are not excused by a later loss', () => {
-    expect(shared(2).world(3_501, { is: 'wiped', from: 3_500 }).found).toEqual(['bare'])
-    expect(shared(2).world(3_500, { is: 'rolled-back', from: 3_400, why: 'alone' }).found).toEqual(['bare'])
+    expect(shared(2).coordinator(3_501, { is: 'wiped', from: 3_500 }).failedChecks).toEqual(['bare'])
+    expect(
+      shared(2).coordinator(3_500, { is: 'rolled-back', from: 3_400, why: 'alone' }).failedChecks,
+    ).toEqual(['bare'])
     const round = { is: 'semaphore', semaphore, from: 10, most: 4, overAt: 20, overMs: 5, left: 3 } as const
-    expect(new Chronicle().process(80, '1.1', round).world(51, { is: 'wiped', from: 50 }).found).toEqual([
-      'bare',
-    ])
+    expect(
+      new Scenario().process(80, '1.1', round).coordinator(51, { is: 'wiped', from: 50 }).failedChecks,
+    ).toEqual(['bare'])
   })
 
   test('a latch that opened early is not excused by force, a later flush or a flush of another server', () => {
-    expect(early().world(61, unrelatedForce(60)).found).toEqual(['latch'])
-    expect(early().world(61, { is: 'wiped', from: 60 }).found).toEqual(['latch'])
-    expect(early().world(21, { is: 'wiped', from: 20, slots: [] }).found).toEqual(['latch'])
-    expect(early().world(21, { is: 'wiped', from: 20 }).found).toEqual([])
+    expect(early().coordinator(61, unrelatedForce(60)).failedChecks).toEqual(['latch'])
+    expect(early().coordinator(61, { is: 'wiped', from: 60 }).failedChecks).toEqual(['latch'])
+    expect(early().coordinator(21, { is: 'wiped', from: 20, slots: [] }).failedChecks).toEqual(['latch'])
+    expect(early().coordinator(21, { is: 'wiped', from: 20 }).failedChecks).toEqual([])
   })
 
   test('a latch that opened early is not excused by a failover that was still to come', () => {
-    expect(early().world(120, { is: 'rolled-back', from: 120, why: 'renewals' }).found).toEqual(['latch'])
-    expect(early().world(900, { is: 'rolled-back', from: 5, why: 'alone' }).found).toEqual(['latch'])
-    expect(early().world(25, { is: 'rolled-back', from: 5, why: 'alone' }).found).toEqual([])
+    expect(early().coordinator(120, { is: 'rolled-back', from: 120, why: 'renewals' }).failedChecks).toEqual([
+      'latch',
+    ])
+    expect(early().coordinator(900, { is: 'rolled-back', from: 5, why: 'alone' }).failedChecks).toEqual([
+      'latch',
+    ])
+    expect(early().coordinator(25, { is: 'rolled-back', from: 5, why: 'alone' }).failedChecks).toEqual([])
   })
 
   test('a lost wake-up is not excused by force, or by a flush after the waiter was overdue', () => {
@@ -339,8 +349,8 @@ describe('excuses for latches, unleased permits and wake-ups', () => {
       releasedAt: 1_000,
       grantedAt: 4_000,
     } as const
-    const waited = (): Chronicle => new Chronicle().process(4_000, '1.1', handed)
-    expect(waited().world(951, unrelatedForce(950)).found).toEqual(['wakeup'])
-    expect(waited().world(3_501, { is: 'wiped', from: 3_500 }).found).toEqual(['wakeup'])
+    const waited = (): Scenario => new Scenario().process(4_000, '1.1', handed)
+    expect(waited().coordinator(951, unrelatedForce(950)).failedChecks).toEqual(['wakeup'])
+    expect(waited().coordinator(3_501, { is: 'wiped', from: 3_500 }).failedChecks).toEqual(['wakeup'])
   })
 })

@@ -1,42 +1,42 @@
 /** Tests the wake-up check on synthetic histories. */
 import { expect, test } from 'vitest'
-import { handOverTimes, MESSAGES_LOST } from '../../../safety/hand-overs.js'
-import { Chronicle } from './chronicle.js'
+import { handOverTimes, NOTIFICATIONS_LOST } from '../../../safety/hand-overs.js'
+import { Scenario } from './chronicle.js'
 
 const lock = 'handed on by 1.1: lock'
 
 /** A lock is released at 1,000. The event is recorded at the waiter's grant, or 5 s later if there is none. */
-const handed = (grantedAt: number | null): Chronicle =>
-  new Chronicle().process(grantedAt ?? 6_000, '1.1', {
+const handed = (grantedAt: number | null): Scenario =>
+  new Scenario().process(grantedAt ?? 6_000, '1.1', {
     ...{ is: 'handed', lock, from: 900, releasedAt: 1_000, grantedAt },
   })
 
 test('the wake-up check accepts a waiter that is granted at once', () => {
-  expect(handed(1_002).found).toEqual([])
-  expect(handOverTimes(handed(1_002).story)).toEqual({ count: 1, p50: 2, p99: 2, max: 2 })
+  expect(handed(1_002).failedChecks).toEqual([])
+  expect(handOverTimes(handed(1_002).history)).toEqual({ count: 1, p50: 2, p99: 2, max: 2 })
 })
 
 test.each([
   ['gets the lock only at its next poll', 4_000],
   ['never gets the lock', null],
 ])('the wake-up check reports a waiter that %s', (_when, at) => {
-  expect(handed(at).found).toEqual(['wakeup'])
+  expect(handed(at).failedChecks).toEqual(['wakeup'])
 })
 
 test('a current or recent fault or stall of the waiter excuses a late wake-up', () => {
-  expect(handed(4_000).fault(500, 2_500).found).toEqual([])
-  expect(handed(4_000).fault(500, 2_500, '2.1').found).toEqual(['wakeup'])
-  expect(handed(null).fault(500, 1_500).found).toEqual(['wakeup'])
-  expect(handed(4_000).process(3_900, '1.1', { is: 'stall', from: 1_001 }).found).toEqual([])
-  expect(handOverTimes(handed(4_000).fault(500, 2_500).story)).toBeUndefined()
+  expect(handed(4_000).fault(500, 2_500).failedChecks).toEqual([])
+  expect(handed(4_000).fault(500, 2_500, '2.1').failedChecks).toEqual(['wakeup'])
+  expect(handed(null).fault(500, 1_500).failedChecks).toEqual(['wakeup'])
+  expect(handed(4_000).process(3_900, '1.1', { is: 'stall', from: 1_001 }).failedChecks).toEqual([])
+  expect(handOverTimes(handed(4_000).fault(500, 2_500).history)).toBeUndefined()
 })
 
 test('dropped notifications excuse a late wake-up only if the release happened during that fault', () => {
-  expect(handed(null).fault(500, 1_500, null, MESSAGES_LOST).found).toEqual([])
-  expect(handed(null).fault(1_100, 1_500, null, MESSAGES_LOST).found).toEqual(['wakeup'])
+  expect(handed(null).fault(500, 1_500, null, NOTIFICATIONS_LOST).failedChecks).toEqual([])
+  expect(handed(null).fault(1_100, 1_500, null, NOTIFICATIONS_LOST).failedChecks).toEqual(['wakeup'])
 })
 
 test('data loss on the server excuses a late wake-up', () => {
-  const lost = handed(4_000).world(950, { is: 'wiped', from: 940 })
-  expect(lost.found).toEqual([])
+  const lost = handed(4_000).coordinator(950, { is: 'wiped', from: 940 })
+  expect(lost.failedChecks).toEqual([])
 })

@@ -1,16 +1,16 @@
 /** Tests that the data-loss faults record exactly the holders that they removed. */
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest'
-import type { WorldEvent } from '../../../safety/history.js'
+import type { CoordinatorEvent } from '../../../safety/history.js'
 import { now } from '../../../safety/journal.js'
 import { evictSome, flushAll } from '../../../safety/losses.js'
-import type { Thing } from '../../../safety/things.js'
+import type { LockSpec } from '../../../safety/things.js'
 import { startRedis, type RedisServer } from '../../support/server.js'
 
-const LOCKS: readonly Thing[] = Array.from({ length: 40 }, (_, i) => ({
+const LOCKS: readonly LockSpec[] = Array.from({ length: 40 }, (_, i) => ({
   kind: 'lock',
   name: `lock ${String(i)}`,
 }))
-const THINGS: readonly Thing[] = [
+const SPECS: readonly LockSpec[] = [
   ...LOCKS,
   { kind: 'fenced', name: 'fenced' },
   { kind: 'permits', name: 'permits', permits: 3 },
@@ -18,18 +18,18 @@ const THINGS: readonly Thing[] = [
 const COUNTER = 'redisson_lock_token:{fenced}'
 
 let server: RedisServer
-let told: Map<string, readonly string[]>
-const tell = (event: WorldEvent): void => {
-  if (event.is === 'forced') told.set(event.lock, event.fields)
+let recorded: Map<string, readonly string[]>
+const record = (event: CoordinatorEvent): void => {
+  if (event.is === 'forced') recorded.set(event.lock, event.fields)
 }
-const scene = { things: THINGS, members: [], tell }
+const context = { specs: SPECS, members: [], record }
 
 beforeAll(async () => {
   server = await startRedis()
 })
 afterAll(() => server.stop())
 beforeEach(async () => {
-  told = new Map()
+  recorded = new Map()
   await server.send('FLUSHALL')
   for (const { name } of LOCKS) await server.send('HSET', name, `owner of ${name}`, 1)
   await server.send('SET', COUNTER, 7)
@@ -43,25 +43,25 @@ async function held(): Promise<readonly string[]> {
 }
 
 test('`flushAll` removes everything except fencing counters, and records the holders', async () => {
-  await flushAll(server.port, scene)
+  await flushAll(server.port, context)
   expect(await server.send('KEYS', '*')).toEqual([COUNTER])
   expect(await server.send('GET', COUNTER)).toBe('7')
-  for (const { name } of LOCKS) expect(told.get(name)).toEqual([`owner of ${name}`])
-  expect(told.get('permits')).toEqual(['6964'])
+  for (const { name } of LOCKS) expect(recorded.get(name)).toEqual([`owner of ${name}`])
+  expect(recorded.get('permits')).toEqual(['6964'])
 })
 
 test('a flush of one member of a red lock records the votes on the others', async () => {
   const other = await startRedis()
-  const events: WorldEvent[] = []
+  const events: CoordinatorEvent[] = []
   try {
     for (const member of [server, other]) await member.send('HSET', 'red', 'owner', 1)
     await other.send('PEXPIRE', 'red', 60_000)
     const before = now()
-    const things: Thing[] = [{ kind: 'red', name: 'red' }]
+    const specs: LockSpec[] = [{ kind: 'red', name: 'red' }]
     await flushAll(server.port, {
-      things,
+      specs,
       members: [server.port, other.port],
-      tell: (one) => events.push(one),
+      record: (one) => events.push(one),
     })
     const until = expect.toSatisfy((at: number) => at > before && at <= now() + 60_000) as number
     expect(events).toMatchObject([
@@ -74,18 +74,18 @@ test('a flush of one member of a red lock records the votes on the others', asyn
 })
 
 test('`evictSome` records exactly the locks that were evicted', async () => {
-  await evictSome(server.port, scene)
+  await evictSome(server.port, context)
   const left = await held()
-  const robbed = LOCKS.filter(({ name }) => (told.get(name) ?? []).length > 0).map(({ name }) => name)
-  expect([...left, ...robbed].sort()).toEqual(LOCKS.map(({ name }) => name).sort())
-  expect(robbed.length).toBeGreaterThan(0)
+  const forced = LOCKS.filter(({ name }) => (recorded.get(name) ?? []).length > 0).map(({ name }) => name)
+  expect([...left, ...forced].sort()).toEqual(LOCKS.map(({ name }) => name).sort())
+  expect(forced.length).toBeGreaterThan(0)
   expect(await server.send('KEYS', 'filler*')).toEqual([])
   expect(await server.send('CONFIG', 'GET', 'maxmemory')).toEqual(['maxmemory', '0'])
 })
 
 test('`evictSome` never lowers a fencing counter, and keeps semaphores consistent', async () => {
   for (let times = 0; times < 5; times++) {
-    await evictSome(server.port, scene)
+    await evictSome(server.port, context)
     expect(Number(await server.send('GET', COUNTER)) % 1_000).toBe(7)
     const number = await server.send('GET', 'permits')
     const out = Number(await server.send('ZCARD', '{permits}:timeout'))

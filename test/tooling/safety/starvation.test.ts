@@ -1,18 +1,18 @@
 import { describe, expect, test } from 'vitest'
 import type { CallEvent } from '../../../safety/history.js'
 import { checkStarvation, DISTANT_WORKER } from '../../../safety/starvation.js'
-import type { Thing } from '../../../safety/things.js'
+import type { LockSpec } from '../../../safety/things.js'
 import { mayRemain } from '../../../safety/tidiness.js'
-import { B, Chronicle, LOCK } from './chronicle.js'
+import { B, Scenario, LOCK } from './chronicle.js'
 
 type Invoked = Partial<Omit<Extract<CallEvent, { is: 'invoke' }>, 'is'>>
 
 const WAITER = '1.1#1'
-const READ_WRITE: Thing = { kind: 'read-write', name: LOCK }
-const PERMITS: Thing = { kind: 'permits', name: LOCK, permits: 3 }
+const READ_WRITE: LockSpec = { kind: 'read-write', name: LOCK }
+const PERMITS: LockSpec = { kind: 'permits', name: LOCK, permits: 3 }
 
 interface Overtaking {
-  readonly thing?: Thing
+  readonly spec?: LockSpec
   readonly waiter?: Invoked
   readonly others?: Invoked
   /** When the last later call is granted. */
@@ -20,19 +20,19 @@ interface Overtaking {
 }
 
 /** A call waits from 0 on. From 1,100 on, another process gets the lock every 100 ms. */
-function overtaken({ thing = { kind: 'lock', name: LOCK }, waiter, others, until = 6_000 }: Overtaking = {}) {
-  const history = new Chronicle([thing]).call(0, WAITER, {
+function overtaken({ spec = { kind: 'lock', name: LOCK }, waiter, others, until = 6_000 }: Overtaking = {}) {
+  const scenario = new Scenario([spec]).call(0, WAITER, {
     is: 'invoke',
     lock: LOCK,
     waitMs: null,
     ...waiter,
   })
   for (let t = 1_100; t <= until; t += 100)
-    history.take(t, `2.1#${t}`, { owner: `${B}${t}`, ...others }).release(t + 50, `2.1#${t}`)
-  return history.call(until + 100, WAITER, { is: 'refused', why: 'busy' })
+    scenario.grantWith(t, `2.1#${t}`, { owner: `${B}${t}`, ...others }).release(t + 50, `2.1#${t}`)
+  return scenario.call(until + 100, WAITER, { is: 'refused', why: 'busy' })
 }
 
-const starved = ({ story }: Chronicle) => checkStarvation(story).map(({ calls: [waiter] }) => waiter)
+const starved = ({ history }: Scenario) => checkStarvation(history).map(({ calls: [waiter] }) => waiter)
 
 describe('the starvation check', () => {
   test('reports the fourth grant after the grace period', () => {
@@ -41,36 +41,36 @@ describe('the starvation check', () => {
   })
 
   test('runs during and after a safety run', () => {
-    expect(overtaken().found).toEqual(['starvation'])
-    expect(overtaken().foundAtEnd).toEqual(['starvation'])
+    expect(overtaken().failedChecks).toEqual(['starvation'])
+    expect(overtaken().failedChecksAtEnd).toEqual(['starvation'])
   })
 
   test('reports a writer behind readers, a reader behind writers and a large request behind small ones', () => {
     const [read, write] = [{ side: 'read' }, { side: 'write' }] as const
-    expect(starved(overtaken({ thing: READ_WRITE, waiter: write, others: read }))).toEqual([WAITER])
-    expect(starved(overtaken({ thing: READ_WRITE, waiter: read, others: write }))).toEqual([WAITER])
-    expect(starved(overtaken({ thing: PERMITS, waiter: { permits: 2 } }))).toEqual([WAITER])
+    expect(starved(overtaken({ spec: READ_WRITE, waiter: write, others: read }))).toEqual([WAITER])
+    expect(starved(overtaken({ spec: READ_WRITE, waiter: read, others: write }))).toEqual([WAITER])
+    expect(starved(overtaken({ spec: PERMITS, waiter: { permits: 2 } }))).toEqual([WAITER])
   })
 
   test('ignores single attempts, re-entry and readers that pass a reader', () => {
     expect(starved(overtaken({ others: { waitMs: 0 } }))).toEqual([])
     expect(starved(overtaken({ others: { parent: '2.1#0' } }))).toEqual([])
     const read = { side: 'read' } as const
-    expect(starved(overtaken({ thing: READ_WRITE, waiter: read, others: read }))).toEqual([])
+    expect(starved(overtaken({ spec: READ_WRITE, waiter: read, others: read }))).toEqual([])
   })
 
   test('leaves out red locks, multi-locks and their members', () => {
-    const members = (name: string): Thing[] => [{ kind: 'lock', name }]
-    expect(starved(overtaken({ thing: { kind: 'red', name: LOCK } }))).toEqual([])
-    expect(starved(overtaken({ thing: { kind: 'multi', name: LOCK, members: members('a') } }))).toEqual([])
-    expect(starved(overtaken({ thing: { kind: 'multi', name: 'a', members: members(LOCK) } }))).toEqual([])
+    const members = (name: string): LockSpec[] => [{ kind: 'lock', name }]
+    expect(starved(overtaken({ spec: { kind: 'red', name: LOCK } }))).toEqual([])
+    expect(starved(overtaken({ spec: { kind: 'multi', name: LOCK, members: members('a') } }))).toEqual([])
+    expect(starved(overtaken({ spec: { kind: 'multi', name: 'a', members: members(LOCK) } }))).toEqual([])
   })
 
   test('judges a waiter only after longer waiters have left', () => {
     const behind = (leftAt: number) =>
       overtaken()
         .call(-10, '3.1#1', { is: 'invoke', lock: LOCK, waitMs: null })
-        .world(leftAt, { is: 'gone', who: '3.1', killed: true, how: 'signal SIGKILL' })
+        .coordinator(leftAt, { is: 'gone', who: '3.1', killed: true, how: 'signal SIGKILL' })
     expect(starved(behind(3_000))).toEqual([WAITER])
     expect(starved(behind(4_000))).not.toContain(WAITER)
   })
@@ -91,8 +91,8 @@ describe('the starvation check', () => {
 
   test('lets only writers and large requests give way to a holder that stays', () => {
     const beside = (waiter: Invoked, releasedAt: number) =>
-      overtaken({ thing: PERMITS, waiter })
-        .take(-10, '3.1#1', { owner: 'client-c:1', until: 9_000 })
+      overtaken({ spec: PERMITS, waiter })
+        .grantWith(-10, '3.1#1', { owner: 'client-c:1', until: 9_000 })
         .release(releasedAt, '3.1#1')
     expect(starved(beside({ permits: 3 }, 2_500))).toEqual([])
     expect(starved(beside({ permits: 3 }, 1_500))).toEqual([WAITER])
