@@ -3,17 +3,17 @@
  * analyses the recorded history. See `--help`. The last line of output counts the passed and failed checks.
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
-import { deploymentsOf, type Deployment } from './acks.js'
-import { HELP, parseArguments, type RunOptions } from './arguments.js'
-import { renderFigures } from './figures-page.js'
-import { runJob } from './jobs.js'
-import { MUTANTS, type Mutant } from './mutants.js'
-import { renderReport, type Unfinished } from './report-page.js'
-import { speaksRedis } from './shape.js'
-import { renderKnownLimits, type LimitResult } from '../test/faults/limits/page.js'
-import { KNOWN_LIMITS } from '../test/faults/limits/shown.js'
-import type { Verdict } from '../test/faults/limits/stage.js'
-import { clientsOf, crashHandler, type Counts, type Outcome } from './trials.js'
+import { deploymentsOf, type Deployment } from './runner/deployments.js'
+import { HELP, parseArguments, type RunOptions } from './runner/arguments.js'
+import { renderFigures } from './report/figures-page.js'
+import { runJob } from './runner/jobs.js'
+import { MUTANTS, type Mutant } from './mutants/mutants.js'
+import { renderReport, type Unfinished } from './report/report-page.js'
+import { speaksRedis } from './topologies/topology.js'
+import { renderKnownLimits, type LimitResult } from '../test/faults/limits/report-section.js'
+import { KNOWN_LIMITS } from '../test/faults/limits/known-limits.js'
+import type { Verdict } from '../test/faults/limits/fixture.js'
+import { clientsOf, crashHandler, type Counts, type Outcome } from './runner/trials.js'
 
 /**
  * The mutants that `--short` runs: one each for locks, read/write locks, permits, notifications, starvation,

@@ -1,10 +1,10 @@
 /** Tests which grants the checker treats as acknowledged, and which overlaps a failover explains. */
 import { describe, expect, test } from 'vitest'
-import { deploymentsOf, titleOf, type Acks } from '../../../safety/acks.js'
+import { deploymentsOf, titleOf, type Acks } from '../../../safety/runner/deployments.js'
 import type { Reply } from '../../support/proxy.js'
-import type { CoordinatorEvent } from '../../../safety/history.js'
-import { ReplicationObserver } from '../../../safety/witness.js'
-import { A, B, Scenario } from './chronicle.js'
+import type { CoordinatorEvent } from '../../../safety/history/events.js'
+import { ReplicationObserver } from '../../../safety/runner/replication-observer.js'
+import { A, B, Scenario } from './scenario.js'
 
 /** A history with two replicas, in which the first worker learns the replica count at the start. */
 const replicated = (acks: Acks, inStep = 2): Scenario =>

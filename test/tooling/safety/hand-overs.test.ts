@@ -1,7 +1,7 @@
 /** Tests the wake-up check on synthetic histories. */
 import { expect, test } from 'vitest'
-import { handOverTimes, NOTIFICATIONS_LOST } from '../../../safety/hand-overs.js'
-import { Scenario } from './chronicle.js'
+import { handOverTimes, NOTIFICATIONS_LOST } from '../../../safety/workloads/hand-overs.js'
+import { Scenario } from './scenario.js'
 
 const lock = 'handed on by 1.1: lock'
 

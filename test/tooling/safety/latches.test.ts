@@ -1,7 +1,7 @@
 /** Tests the latch check on synthetic histories. */
 import { expect, test } from 'vitest'
-import { mayRemain } from '../../../safety/tidiness.js'
-import { Scenario } from './chronicle.js'
+import { mayRemain } from '../../../safety/checks/leftovers.js'
+import { Scenario } from './scenario.js'
 
 const latch = 'latch of 1.1#1'
 

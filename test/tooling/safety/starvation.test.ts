@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest'
-import type { CallEvent } from '../../../safety/history.js'
-import { checkStarvation, DISTANT_WORKER } from '../../../safety/starvation.js'
-import type { LockSpec } from '../../../safety/things.js'
-import { mayRemain } from '../../../safety/tidiness.js'
-import { B, Scenario, LOCK } from './chronicle.js'
+import type { CallEvent } from '../../../safety/history/events.js'
+import { checkStarvation, DISTANT_WORKER } from '../../../safety/checks/starvation.js'
+import type { LockSpec } from '../../../safety/workloads/lock-specs.js'
+import { mayRemain } from '../../../safety/checks/leftovers.js'
+import { B, Scenario, LOCK } from './scenario.js'
 
 type Invoked = Partial<Omit<Extract<CallEvent, { is: 'invoke' }>, 'is'>>
 

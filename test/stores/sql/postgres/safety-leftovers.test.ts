@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { newDelivery } from '../../../../src/engine/engine.js'
 import { openScene, POSTGRES } from '../../../faults/databases/scene.js'
-import { openSqlAdmin } from '../../../../safety/shape-database.js'
+import { openSqlAdmin } from '../../../../safety/topologies/database.js'
 
 test('the safety run finds what is left in rows that nobody holds, including reservations', async () => {
   await using context = await openScene(POSTGRES)

@@ -1,0 +1,194 @@
+/** The checker: pure functions from a recorded history to findings. */
+import { checkUnleasedPermits } from '../workloads/unleased-permits.js'
+import { checkCanary, checkUpdates } from './canary.js'
+import { checkConfirmations } from './confirmations.js'
+import type { Check, Finding } from './findings.js'
+import { checkFence, checkTokens } from './fencing.js'
+import { checkSharedLatches, checkSharedSemaphores } from '../workloads/shared-objects.js'
+import { checkHandOvers } from '../workloads/hand-overs.js'
+import type { Entry, Holder, RunConfig } from '../history/events.js'
+import { checkLatches } from '../workloads/latches.js'
+import { checkWatchdogExpiry, checkLossSignalTiming } from './expiry.js'
+import { checkFinalRound, checkRegrant, checkWaiting } from './liveness.js'
+import { checkOverlap, checkRevival, checkServerState, checkStolenLeases } from './mutual-exclusion.js'
+import { checkFairOrder } from './fair-order.js'
+import { checkStarvation } from './starvation.js'
+import type { History } from '../history/history.js'
+import { starvationBoundedLocks, pollableLocks, type LockKind } from '../workloads/lock-specs.js'
+import { checkHoldCounts, checkExits, checkOrphanedOwners, checkRemainingKeys } from './leftovers.js'
+
+/** The minimum number of operations for each workload. A run with fewer proves nothing. */
+const MIN_SECTIONS = 20
+/** How much of the history is printed around a finding. */
+const BEFORE_MS = 1_500
+const AFTER_MS = 100
+const MAX_EXCERPT_LOCK_EVENTS = 40
+
+/** The checks that are valid on an incomplete history. */
+const PARTIAL_HISTORY_CHECKS: Readonly<Partial<Record<Check, (history: History) => Finding[]>>> = {
+  overlap: checkOverlap,
+  server: checkServerState,
+  confirmed: checkConfirmations,
+  theft: checkStolenLeases,
+  revival: checkRevival,
+  canary: checkCanary,
+  update: checkUpdates,
+  token: checkTokens,
+  fence: checkFence,
+  order: checkFairOrder,
+  starvation: checkStarvation,
+  latch: (history) => [...checkLatches(history), ...checkSharedLatches(history)],
+  bare: (history) => [...checkUnleasedPermits(history), ...checkSharedSemaphores(history)],
+  wakeup: checkHandOvers,
+  kept: checkWatchdogExpiry,
+  regrant: checkRegrant,
+  ghost: checkOrphanedOwners,
+  count: checkHoldCounts,
+}
+
+const ALL_CHECKS: Readonly<Record<Check, (history: History) => Finding[]>> = {
+  overlap: checkOverlap,
+  server: checkServerState,
+  confirmed: checkConfirmations,
+  theft: checkStolenLeases,
+  revival: checkRevival,
+  canary: checkCanary,
+  update: checkUpdates,
+  token: checkTokens,
+  fence: checkFence,
+  order: checkFairOrder,
+  starvation: checkStarvation,
+  latch: (history) => [...checkLatches(history), ...checkSharedLatches(history)],
+  bare: (history) => [...checkUnleasedPermits(history), ...checkSharedSemaphores(history)],
+  wakeup: checkHandOvers,
+  lateness: checkLossSignalTiming,
+  kept: checkWatchdogExpiry,
+  regrant: checkRegrant,
+  waiting: checkWaiting,
+  final: checkFinalRound,
+  ghost: checkOrphanedOwners,
+  count: checkHoldCounts,
+  exit: checkExits,
+  remains: checkRemainingKeys,
+  coverage: checkCoverage,
+}
+
+/** Returns the findings in a history that is still being recorded. */
+export function checkPartialHistory(history: History): Finding[] {
+  return Object.values(PARTIAL_HISTORY_CHECKS).flatMap((check) => check(history))
+}
+
+/** Returns the findings in a complete history. */
+export function checkHistory(history: History): Finding[] {
+  return Object.values(ALL_CHECKS).flatMap((check) => check(history))
+}
+
+/** Returns the checks that do not apply to a run with this configuration. */
+export function inapplicableChecks({ locks, acks, bare = true, counts = true }: RunConfig): Check[] {
+  const has = (kind: LockKind): boolean => locks.some((lock) => lock.kind === kind)
+  const polled = pollableLocks(locks).length > 0
+  const applies: Partial<Record<Check, boolean>> = {
+    server: polled,
+    confirmed: acks !== undefined,
+    token: has('fenced'),
+    fence: has('fenced'),
+    order: has('fair'),
+    starvation: starvationBoundedLocks(locks).length > 0,
+    bare,
+    ghost: polled,
+    count: polled && counts,
+  }
+  return (Object.keys(applies) as Check[]).filter((check) => applies[check] === false)
+}
+
+/** Reports workloads that ran too rarely for the other checks to be meaningful. */
+export function checkCoverage(history: History): Finding[] {
+  const tooFew = (count: number, what: string, lock?: string): Finding[] =>
+    count < MIN_SECTIONS
+      ? [
+          {
+            check: 'coverage',
+            lock,
+            at: history.end,
+            calls: [],
+            message: `${what} only ${String(count)} times`,
+          },
+        ]
+      : []
+  const { bare = true } = history.config
+  return [
+    ...history.config.locks.flatMap(({ name }) =>
+      tooFew(history.holdsOf(name).length, 'the lock was held', name),
+    ),
+    ...tooFew(history.latches.length, 'a latch was counted down'),
+    ...(bare ? tooFew(history.semaphores.length, 'an unleased semaphore completed a round') : []),
+    ...tooFew(history.handOvers.length, 'a lock was handed over'),
+    ...(bare ? tooFew(sizeOf(history.uses), 'a shared semaphore was used') : []),
+    ...tooFew(sizeOf(history.counted), 'a shared latch was counted down'),
+  ]
+}
+
+function sizeOf(lists: ReadonlyMap<string, readonly unknown[]>): number {
+  return [...lists.values()].reduce((sum, { length }) => sum + length, 0)
+}
+
+/** Fault and process events, which every excerpt includes. */
+const FAULT_EVENTS: ReadonlySet<Entry['is']> = new Set([
+  'fault',
+  'heal',
+  'gone',
+  'forced',
+  'wiped',
+  'rolled-back',
+])
+const LOCK_EVENTS: ReadonlySet<Entry['is']> = new Set(['granted', 'lost', 'release', 'released', 'seen'])
+
+/** Returns the events of a finding's calls and the surrounding events, without repeated snapshots and deadlines. */
+export function excerpt(history: History, { lock, at, calls }: Finding): Entry[] {
+  const changes = history.entries.filter(changesOnlyFilter())
+  const own = changes.filter((entry) => 'call' in entry && calls.includes(entry.call))
+  const from = Math.min(own[0]?.t ?? at, at - BEFORE_MS)
+  const enclosing = changes.filter(({ t }) => t >= from && t <= at + AFTER_MS)
+  const moves = enclosing.filter(
+    (entry) => LOCK_EVENTS.has(entry.is) && [lock, undefined].includes(lockOf(history, entry)),
+  )
+  const shown = new Set([
+    ...own,
+    ...enclosing.filter(({ is }) => FAULT_EVENTS.has(is)),
+    ...moves.slice(-MAX_EXCERPT_LOCK_EVENTS),
+  ])
+  return changes.filter((entry) => shown.has(entry))
+}
+
+/** Returns a filter that drops snapshots and deadlines that have not changed since the previous one. */
+function changesOnlyFilter(): (entry: Entry) => boolean {
+  const shown = new Map<string, string>()
+  const deadlines = new Map<string, number>()
+  return (entry) => {
+    if (entry.is === 'seen') {
+      const before = shown.get(entry.lock)
+      const after = fieldsOf(entry)
+      shown.set(entry.lock, after)
+      return before !== after
+    }
+    if (entry.is !== 'until' && entry.is !== 'granted') return true
+    const before = deadlines.get(entry.call) ?? 0
+    deadlines.set(entry.call, Math.max(before, entry.until))
+    return entry.until - before > 1
+  }
+}
+
+function fieldsOf({
+  holders,
+  queue = [],
+}: {
+  readonly holders: readonly Holder[]
+  readonly queue?: readonly string[] | undefined
+}): string {
+  return [...holders.map(({ field }) => field), ...queue].join(' ')
+}
+
+function lockOf(history: History, entry: Entry): string | undefined {
+  if ('lock' in entry) return entry.lock
+  return 'call' in entry ? history.attempts.get(entry.call)?.lock : undefined
+}

@@ -1,0 +1,73 @@
+/**
+ * Checks expired leases: whether a fault explains the expiry, and whether the holder was notified before
+ * another caller could be granted the lock.
+ */
+import { removalsOf } from './excuses.js'
+import type { Finding } from './findings.js'
+import { isLongStall, lengthInside } from '../history/intervals.js'
+import type { Hold, History } from '../history/history.js'
+
+/**
+ * The timing of one expiry signal, relative to the earliest possible grant to another caller. Negative values
+ * are in time.
+ */
+export interface Lateness {
+  readonly hold: Hold
+  readonly at: number
+  /** The measured delay. */
+  readonly ms: number
+  /** The delay excluding stalls of the holder's process. */
+  readonly runningMs: number
+}
+
+/**
+ * Returns the drift allowance that a holder subtracts from a TTL. The server frees the lock at least this long
+ * after the local deadline.
+ */
+function driftAllowanceMs(ttlMs: number): number {
+  return Math.min(ttlMs * 0.01 + 2, ttlMs / 2)
+}
+
+export function latenesses(history: History): Lateness[] {
+  return history.holds.flatMap((hold) => {
+    if (hold.lost?.reason !== 'expired') return []
+    const { at } = hold.lost
+    const earliestGrant = hold.ownership.until + Math.min(...hold.ownership.ttls.map(driftAllowanceMs))
+    const ms = at - earliestGrant
+    const stalledMs = lengthInside({ from: hold.ownership.until, to: at }, history.stalls(hold.process))
+    return [{ hold, at, ms, runningMs: ms - stalledMs }]
+  })
+}
+
+/** The longest stall that a worker's stall detector can miss. */
+const UNDETECTED_STALL_MS = 8
+
+export function checkLossSignalTiming(history: History): Finding[] {
+  return latenesses(history)
+    .filter(({ runningMs }) => runningMs > UNDETECTED_STALL_MS)
+    .map(({ hold, at, runningMs }) => ({
+      check: 'lateness',
+      lock: hold.lock,
+      at,
+      ms: runningMs,
+      calls: [hold.call],
+      message: `call ${hold.call} was notified of its loss ${runningMs.toFixed(3)} ms too late, not counting stalls`,
+    }))
+}
+
+/** Connections and renewals recover within this time after a fault. */
+const RECOVERY_MS = 1_000
+
+/** Reports leases that expired under the watchdog although nothing kept their renewals from the server. */
+export function checkWatchdogExpiry(history: History): Finding[] {
+  return history.holds.flatMap((hold) => {
+    const { lost, ownership, process, lock, call } = hold
+    if (lost?.reason !== 'expired' || !ownership.watched) return []
+    const from = lost.at - Math.max(...ownership.ttls) - RECOVERY_MS
+    const stalls = [...history.stalls(process), ...history.stalls('world')].filter(isLongStall)
+    const disruptions = [...history.outages(process), ...stalls, ...removalsOf(history, hold)]
+    if (disruptions.some((span) => span.to >= from && span.from <= lost.at)) return []
+    const message = `the lease of call ${call} expired although no fault was active`
+    return [{ check: 'kept' as const, lock, at: lost.at, message, calls: [call] }]
+  })
+}

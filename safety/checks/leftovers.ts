@@ -1,0 +1,385 @@
+/** Checks for leftovers: owners without a lease, excess hold counts, unclean worker exits and remaining keys. */
+import type { Finding } from './findings.js'
+import type { RemainingKey } from '../history/events.js'
+import { UNLEASED_PREFIX } from '../workloads/unleased-permits.js'
+import { HAND_OVER_PREFIX } from '../workloads/hand-overs.js'
+import { LATCH_PREFIX } from '../workloads/latches.js'
+import { SpanIndex, isLongStall, intersects, type Span } from '../history/intervals.js'
+import { wasRestored } from './restored-queue-entries.js'
+import { GLIDE_TIMEOUT_MS } from '../worker/protocol.js'
+import { REPLICATION_LAG_MS } from './causes.js'
+import type { Attempt, Hold, Snapshot, History } from '../history/history.js'
+import type { LockSpec } from '../workloads/lock-specs.js'
+
+/** An owner must be gone from the server this long after its call gave up and the last fault ended. */
+const RELEASE_WITHIN_MS = 2_500
+/** Commands may fail for this long after a fault, until the client has reconnected. */
+const RECOVERY_MS = 1_000
+/** A timer may fire this much early. */
+const TIMER_TOLERANCE_MS = 1
+/** An orphaned permit is attributed to the calls that were running at most this long before it was first seen. */
+const PERMIT_LOOKBACK_MS = 6_000
+
+/** The span in which snapshots showed an owner or permit in a lock or its queue. */
+interface Sighting extends Span {
+  readonly field: string
+  readonly lock: string
+  readonly queued: boolean
+}
+
+function queueEntryOf({ lock, field: owner }: Sighting, { from, to }: Span) {
+  return { lock, owner, from, to }
+}
+
+/** The process and calls that a sighting is attributed to. */
+interface Attribution {
+  readonly process: string
+  /** The latest time at which the server may still show the owner. */
+  readonly limit: number
+  readonly state: string
+  readonly calls: readonly Attempt[]
+}
+
+/** Reports owners that stayed on the server too long although none of their calls held a lease. */
+export function checkOrphanedOwners(history: History): Finding[] {
+  const attribute = createAttributor(history)
+  return sightings(history.snapshots).flatMap((sighting) => {
+    const attribution = attribute(sighting)
+    if (attribution === undefined) return []
+    const { process, limit, state, calls } = attribution
+    const overMs = sighting.to - limit
+    if (overMs <= 0) return []
+    const where = sighting.queued ? 'in the queue ' : ''
+    const message = `${sighting.field} of worker ${process} ${state}, but the server showed it ${where}${overMs.toFixed(0)} ms too long`
+    const lock = sighting.lock
+    return [
+      {
+        check: 'ghost' as const,
+        lock,
+        at: sighting.to,
+        message,
+        ms: overMs,
+        calls: calls.map(({ call }) => call),
+      },
+    ]
+  })
+}
+
+/**
+ * Returns the span from the first to the last snapshot that showed each owner. It ignores the placeholder of a
+ * minimum hold, and expired readers, whose field has the count 0 and is removed with the last reader.
+ */
+function sightings(snapshots: readonly Snapshot[]): Sighting[] {
+  const found = new Map<string, Sighting>()
+  for (const { holders, queue, lock, from, to } of snapshots) {
+    const shown = [
+      ...holders.filter(({ count }) => count > 0).map(({ field }) => ({ field, queued: false })),
+      ...queue.map((field) => ({ field, queued: true })),
+    ]
+    for (const { field, queued } of shown) {
+      if (/:00?$/.test(field)) continue
+      const key = `${lock} ${field} ${String(queued)}`
+      found.set(key, { field, queued, lock, from: found.get(key)?.from ?? to, to: from })
+    }
+  }
+  return [...found.values()]
+}
+
+function createAttributor(history: History): (sighting: Sighting) => Attribution | undefined {
+  const processes = new Map(history.holds.map(({ owner, process }) => [clientOf(owner), process]))
+  const tenures = callsByOwner(history)
+  const attempts = attemptsOf(history)
+  return (sighting) => {
+    const own = attempts.get(sighting.lock) ?? new SpanIndex<Attempt>([], spanOf, 0)
+    const tenure = tenures.get(`${sighting.lock} ${sighting.field}`)
+    if (tenure !== undefined) {
+      const { process, calls } = tenure
+      const granted = Math.max(...calls.map(({ hold }) => hold?.grantedAt ?? 0))
+      // The first grant took the owner out of the queue. Nested calls and local hand-overs do not touch the queue.
+      const dequeued = calls[0]?.hold?.ownership.grants[0] ?? { from: granted, to: granted }
+      if (sighting.queued && wasRestored(history, queueEntryOf(sighting, dequeued))) return undefined
+      return sighting.queued
+        ? {
+            process,
+            calls,
+            state: 'was granted',
+            limit: releaseDeadline(history, sighting, { process, endedAt: granted }),
+          }
+        : {
+            process,
+            calls,
+            state: 'had released the lock',
+            limit: deadlineAfterRelease(history, own, { sighting, tenure }),
+          }
+    }
+    // A permit ID does not identify its owner.
+    const isPermit = !sighting.field.includes(':')
+    const process = isPermit ? undefined : processes.get(clientOf(sighting.field))
+    const state = 'never had a lease'
+    if (sighting.queued && wasRestored(history, queueEntryOf(sighting, sighting))) return undefined
+    if (process !== undefined)
+      return { process, calls: [], state, limit: deadlineAfterCall(history, own, { sighting, process }) }
+    return isPermit ? attributePermit(history, own, sighting) : undefined
+  }
+}
+
+function attributePermit(
+  history: History,
+  attempts: SpanIndex<Attempt>,
+  sighting: Sighting,
+): Attribution | undefined {
+  const { from } = sighting
+  const callers = attempts.during({ from: from - PERMIT_LOOKBACK_MS, to: from })
+  const limits = [...new Set(callers.map(({ process }) => process))].map((process) =>
+    deadlineAfterCall(history, attempts, { sighting, process }),
+  )
+  if (limits.length === 0) return undefined
+  return { process: 'unknown', calls: [], state: 'never had a lease', limit: Math.max(...limits) }
+}
+
+/** Indexes the calls by lock. A multi-lock's call is also listed under each member. */
+function attemptsOf(history: History): Map<string, SpanIndex<Attempt>> {
+  const found = new Map<string, Attempt[]>()
+  for (const attempt of history.attempts.values()) {
+    const members = history.spec(attempt.lock)?.members ?? []
+    for (const lock of [attempt.lock, ...members.map(({ name }) => name)]) {
+      const others = found.get(lock)
+      if (others === undefined) found.set(lock, [attempt])
+      else others.push(attempt)
+    }
+  }
+  return new Map([...found].map(([lock, list]) => [lock, new SpanIndex(list, spanOf, history.end)]))
+}
+
+function spanOf({ invokedAt, endedAt = Infinity }: Attempt): Span {
+  return { from: invokedAt, to: endedAt }
+}
+
+/** Returns the latest time at which a call that got no lease may still have an owner on the server. */
+function deadlineAfterCall(
+  history: History,
+  attempts: SpanIndex<Attempt>,
+  { sighting, process }: { readonly sighting: Sighting; readonly process: string },
+): number {
+  const ends = attempts
+    .during({ from: sighting.from, to: sighting.from })
+    .filter((attempt) => attempt.process === process)
+    .map(({ endedAt = Infinity }) => endedAt)
+  return releaseDeadline(history, sighting, { process, endedAt: Math.max(sighting.from, ...ends) })
+}
+
+/** Returns the latest time at which an owner may still be on the server after its last release. */
+function deadlineAfterRelease(
+  history: History,
+  attempts: SpanIndex<Attempt>,
+  { sighting, tenure }: { readonly sighting: Sighting; readonly tenure: OwnerCalls },
+): number {
+  const { process, calls } = tenure
+  const ends = calls.map((call) => callSpan(call).to)
+  const endedAt = Math.max(...ends)
+  const last = calls[ends.indexOf(endedAt)]
+  if (endedAt === Infinity || calls.some(({ keeps }) => keeps)) return Infinity
+  const rolledBack = [...history.rollbacksOf(sighting.lock), ...history.undoneReleases].some(
+    ({ from, to }) => from - REPLICATION_LAG_MS <= endedAt && endedAt <= to + RECOVERY_MS,
+  )
+  const hold = last?.hold
+  if (hold?.released?.outcome === 'released' && !rolledBack && !mayBeHandedOn(attempts, hold)) return endedAt
+  return releaseDeadline(history, sighting, { process, endedAt })
+}
+
+/**
+ * Whether the lock may have been handed to a local waiter that gave up at that moment, and so releases it
+ * later.
+ */
+function mayBeHandedOn(attempts: SpanIndex<Attempt>, { process, lock, releaseAt, released }: Hold): boolean {
+  if (releaseAt === undefined || released === undefined) return false
+  return attempts
+    .during({ from: releaseAt, to: released.at })
+    .some((other) => other.process === process && other.lock === lock && other.hold === undefined)
+}
+
+function releaseDeadline(
+  history: History,
+  sighting: Sighting,
+  { process, endedAt }: { readonly process: string; readonly endedAt: number },
+): number {
+  const exit = history.exits.get(process)
+  // A dead process cannot release, so its owner stays until the TTL expires.
+  if (exit !== undefined && exit.at <= sighting.to) return Infinity
+  const disruptions = history
+    .disruptions(process)
+    .filter(({ from }) => from <= sighting.to)
+    .map(({ to }) => to + RECOVERY_MS)
+  // If the release was rolled back, the owner stays until the TTL expires. The next snapshot may come long
+  // after the rollback.
+  const sinceMs = Math.min(sighting.from, endedAt)
+  const rollbacks = [...history.rollbacksOf(sighting.lock), ...history.undoneReleases]
+    .filter(({ from, to }) => from <= sighting.to && to >= sinceMs)
+    .map(({ to }) => to + history.config.longestTtlMs)
+  return Math.max(Math.max(endedAt, ...disruptions) + RELEASE_WITHIN_MS, ...rollbacks)
+}
+
+/** Returns the client ID, the prefix that all owners of one process share. */
+function clientOf(owner: string): string {
+  return owner.slice(0, Math.max(0, owner.indexOf(':')))
+}
+
+/** Checks the server's re-entry counts against the nested calls that the worker recorded. */
+export function checkHoldCounts(history: History): Finding[] {
+  const tenures = callsByOwner(history)
+  return history.snapshots.flatMap((snapshot) =>
+    snapshot.holders.flatMap(({ field, count }) => {
+      const tenure = count <= 1 ? undefined : tenures.get(`${snapshot.lock} ${field}`)
+      if (tenure === undefined || count <= maxHoldCount(history, tenure, snapshot)) return []
+      const message = `the server counts ${String(count)} holds of ${field}, more than its worker recorded`
+      const calls = tenure.calls.map(({ call }) => call)
+      return [{ check: 'count' as const, lock: snapshot.lock, at: snapshot.from, message, calls }]
+    }),
+  )
+}
+
+/** The calls of one owner. */
+interface OwnerCalls {
+  readonly process: string
+  readonly calls: readonly Attempt[]
+}
+
+function callsByOwner(history: History): Map<string, OwnerCalls> {
+  const calls = new Map<string, Attempt[]>()
+  for (const attempt of history.attempts.values()) {
+    for (const field of fieldsOf(history, attempt)) {
+      const key = `${attempt.lock} ${field}`
+      const others = calls.get(key)
+      if (others === undefined) calls.set(key, [attempt])
+      else others.push(attempt)
+    }
+  }
+  const entries = [...calls].map(([owner, list]) => [owner, { process: list[0]?.process ?? '', calls: list }])
+  return new Map(entries as [string, OwnerCalls][])
+}
+
+/**
+ * Returns the holder fields that a call may have written. A failed nested call may have re-entered its parent's
+ * owner.
+ */
+function fieldsOf(history: History, { hold, parent, lock, side }: Attempt): readonly string[] {
+  if (hold !== undefined) return hold.fields
+  const enclosing = parent === undefined ? undefined : history.attempts.get(parent)
+  return enclosing?.lock === lock && enclosing.side === side ? (enclosing.hold?.fields ?? []) : []
+}
+
+/**
+ * Returns the highest count that the server may show. A nested command with an unknown outcome leaves the count
+ * as it is until the last release, so after a fault or a timeout the limit is the deepest nesting so far.
+ */
+function maxHoldCount(history: History, tenure: OwnerCalls, snapshot: Snapshot): number {
+  const { process, calls } = tenure
+  const begun = Math.min(...calls.map(({ invokedAt }) => invokedAt))
+  const disruptions = [...history.faultsOn(process), ...history.stalls(process).filter(isLongStall)]
+  const disrupted =
+    disruptions.some(({ from, to }) => from <= snapshot.to && to + RECOVERY_MS >= begun) ||
+    timedOutCommands(history, tenure).some(({ from }) => from <= snapshot.to)
+  const at = (moment: Span): number => calls.filter((call) => intersects(callSpan(call), moment)).length
+  if (!disrupted) return at(snapshot)
+  return Math.max(...calls.map(({ invokedAt }) => at({ from: invokedAt, to: invokedAt })))
+}
+
+/**
+ * Returns the nested commands that reached their client's timeout, which can happen on a busy machine without a
+ * fault. The outermost call is excluded, since it mostly waits for other holders.
+ */
+function timedOutCommands(history: History, { process, calls }: OwnerCalls): Span[] {
+  const isGlide = history.clientByProcess.get(process) === 'valkey-glide'
+  const timeoutMs = isGlide ? GLIDE_TIMEOUT_MS : history.config.commandTimeoutMs
+  return calls
+    .filter(({ parent }) => calls.some(({ call }) => call === parent))
+    .flatMap(({ invokedAt, endedAt = history.end, hold }) => [
+      { from: invokedAt, to: endedAt },
+      { from: hold?.releaseAt ?? Infinity, to: hold?.released?.at ?? history.end },
+    ])
+    .filter(({ from, to }) => to - from >= timeoutMs - TIMER_TOLERANCE_MS)
+}
+
+/** Returns the span from the call until it failed or its release completed. */
+function callSpan({ invokedAt, endedAt, hold }: Attempt): Span {
+  return { from: invokedAt, to: (hold === undefined ? endedAt : overAt(hold)) ?? Infinity }
+}
+
+function overAt({ released }: Hold): number | undefined {
+  return released?.at
+}
+
+export function checkExits(history: History): Finding[] {
+  const died = [...history.exits]
+    .filter(([, { killed }]) => !killed)
+    .flatMap(([process, { at, how }]) => {
+      const left = history.pendingAtExit.get(process)
+      if (how === 'exit 0' && left === 0) return []
+      const message =
+        left === undefined || left === 0
+          ? `worker ${process} terminated with ${how}`
+          : `worker ${process} exited with ${String(left)} holds, waiters or commands pending`
+      return [{ check: 'exit' as const, lock: undefined, at, message, calls: [] }]
+    })
+  const stayed = (history.drain?.who ?? []).filter((process) => history.exits.get(process)?.killed !== false)
+  return [
+    ...died,
+    ...stayed.map((process) => ({
+      check: 'exit' as const,
+      lock: undefined,
+      at: history.end,
+      calls: [],
+      message: `worker ${process} did not exit by itself`,
+    })),
+  ]
+}
+
+export function checkRemainingKeys(history: History): Finding[] {
+  const { remains, config } = history
+  if (remains === undefined) return []
+  const finding = (message: string): Finding => ({
+    check: 'remains',
+    lock: undefined,
+    at: remains.t,
+    message,
+    calls: [],
+  })
+  return [
+    ...remains.keys
+      .filter((left) => !mayRemain(config.locks, left))
+      .map((left) => finding(describeKey(left))),
+    ...remains.channels.map((channel) => finding(`a subscription to ${channel}`)),
+  ]
+}
+
+function describeKey({ key, ttlMs, value }: RemainingKey): string {
+  const details = [ttlMs < 0 ? 'without a TTL' : '', value === undefined ? '' : `with the value ${value}`]
+  return ['key', key, ...details.filter((detail) => detail !== '')].join(' ')
+}
+
+/**
+ * Whether a key may remain after the run: an expiring tombstone, a token counter, or a semaphore with all its
+ * permits.
+ */
+export function mayRemain(locks: readonly LockSpec[], { key, ttlMs, value }: RemainingKey): boolean {
+  // A reservation is named like a tombstone or an idempotency record, but must expire within seconds of its
+  // waiter.
+  if (key.endsWith(':reservation')) return false
+  // A killed worker can leave a latch behind. Idempotency records and unleased semaphores must have a TTL.
+  if (key.startsWith(LATCH_PREFIX)) return true
+  if (
+    [LATCH_PREFIX, UNLEASED_PREFIX].some((begin) => key.startsWith(begin) || key.includes(`{${begin}`)) &&
+    ttlMs >= 0
+  )
+    return true
+  // A killed worker's presence record must have a TTL.
+  if (key.startsWith('holdfast_process:')) return ttlMs >= 0
+  // Hand-over locks include token and permit counters, which never expire.
+  if (key.startsWith(HAND_OVER_PREFIX) || key.includes(`{${HAND_OVER_PREFIX}`)) return true
+  return locks.some(({ name, kind, permits }) => {
+    if (kind === 'permits' && key === name) return ttlMs < 0 && value === String(permits)
+    if (kind === 'fenced' && key === `redisson_lock_token:{${name}}`) return ttlMs < 0
+    const tombstone = kind === 'mutex' ? 'holdfast_mutex_tombstone' : 'redisson_unlock_latch'
+    return key.startsWith(`${tombstone}:{${name}}:`) && ttlMs >= 0
+  })
+}

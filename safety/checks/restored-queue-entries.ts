@@ -1,0 +1,56 @@
+/**
+ * Finds fair-lock queue entries that a rollback restored. Their waiters are gone, but each entry stays until it
+ * times out, and delays the waiters behind it.
+ */
+import type { Span } from '../history/intervals.js'
+import { REPLICATION_LAG_MS } from './causes.js'
+import type { Snapshot, Rollback, History } from '../history/history.js'
+
+interface RestoredQueue {
+  readonly rollback: Rollback
+  /** The queued owners in the first snapshot after the rollback. */
+  readonly owners: readonly string[]
+  readonly snapshots: readonly Snapshot[]
+}
+
+/** A queue entry, and the span in which its owner left the queue, as far as the history shows. */
+interface QueueEntry extends Span {
+  readonly lock: string
+  readonly owner: string
+}
+
+/** Whether the entry was in the queue after a rollback that may have lost its removal. */
+export function wasRestored(history: History, { lock, owner, from, to }: QueueEntry): boolean {
+  return queuesAfter(history, lock).some(
+    ({ rollback, owners }) =>
+      owners.includes(owner) && to >= rollback.from - REPLICATION_LAG_MS && from <= rollback.to,
+  )
+}
+
+/** Returns the spans in which an entry from before a rollback was at the head of the queue. */
+export function blockedByRestoredEntries(history: History, lock: string): Span[] {
+  return queuesAfter(history, lock).flatMap(({ rollback, owners, snapshots }) => {
+    const inFront = snapshots.filter(({ queue: [head] }) => head !== undefined && owners.includes(head))
+    return inFront.slice(-1).map(({ to }) => ({ from: rollback.to, to }))
+  })
+}
+
+const known = new WeakMap<History, Map<string, readonly RestoredQueue[]>>()
+
+/** Returns the queue after each rollback. The result is cached, because it is requested for every owner. */
+function queuesAfter(history: History, lock: string): readonly RestoredQueue[] {
+  const queues = known.get(history) ?? new Map<string, readonly RestoredQueue[]>()
+  known.set(history, queues)
+  const found = queues.get(lock) ?? findQueues(history, lock)
+  queues.set(lock, found)
+  return found
+}
+
+function findQueues(history: History, lock: string): readonly RestoredQueue[] {
+  if (history.spec(lock)?.kind !== 'fair') return []
+  const own = history.snapshots.filter((snapshot) => snapshot.lock === lock)
+  return history.rollbacksOf(lock).map((rollback) => {
+    const snapshots = own.filter(({ from }) => from >= rollback.to)
+    return { rollback, owners: snapshots[0]?.queue ?? [], snapshots }
+  })
+}

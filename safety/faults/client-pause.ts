@@ -1,0 +1,21 @@
+/** The `CLIENT PAUSE` fault for Redis topologies. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { redisAdmins } from '../topologies/admin/redis.js'
+import { topologyFault, faultDurationMs, type Fault, type FaultContext } from './fault.js'
+import type { TopologyName } from '../topologies/topology.js'
+import type { AnyTopology } from '../topologies/plans.js'
+
+/** Returns a fault that pauses all clients, or only writes. The fault is not healed until `after` has resolved. */
+export function pauseClients<N extends TopologyName>(
+  topology: N,
+  whom: 'ALL' | 'WRITE',
+  after?: (topology: Extract<AnyTopology, { readonly name: N }>, context: FaultContext) => Promise<void>,
+): Fault {
+  return topologyFault(topology, `CLIENT PAUSE ${whom}`, async (own, context) => {
+    const ms = faultDurationMs(context)
+    const admins = redisAdmins(await own.primaries())
+    await Promise.all(admins.map((admin) => admin.sendWithRetry('CLIENT', 'PAUSE', ms, whom)))
+    await sleep(ms)
+    await after?.(own, context)
+  })
+}

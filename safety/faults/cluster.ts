@@ -1,0 +1,174 @@
+/** Faults for Redis Cluster nodes and slots. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { slotOf } from '../../src/stores/redis/clients/slot.js'
+import type { Migration } from '../../test/support/migration.js'
+import { restoreFullSyncSpeed, slowDownFullSync } from './full-sync.js'
+import { now } from '../history/journal.js'
+import { pauseClients } from './client-pause.js'
+import { restartWithData } from './clean-restart.js'
+import {
+  topologyFault,
+  recordPrimaryFailure,
+  topologyFaultWithRecovery,
+  killIsolatedPrimary,
+  type FaultContext,
+} from './fault.js'
+
+/** How many locks have their slots migrated at once. */
+const HALF_MIGRATED_LOCKS = 4
+/** How long to wait after a failover before killing the new primary. Its replica may not be electable sooner. */
+const ELECTION_MS = 6_000
+
+const killPrimary = topologyFault('cluster', 'primary killed, restarted later', async (topology, context) => {
+  const { servers } = topology
+  const slot = randomLockSlot(context)
+  const dead = await servers.primaryOf(slot)
+  await sleep((topology.tookOverAt.get(dead) ?? -Infinity) + ELECTION_MS - now())
+  const slots = await topology.slotsOf(dead)
+  await dead.kill()
+  recordPrimaryFailure(context, slots)
+  await servers.replaced(slot, dead)
+  await dead.start()
+  await servers.inStep(slot)
+})
+
+const cutReplica = topologyFault(
+  'cluster',
+  'replica cut off, primary killed, the replica takes over',
+  async (topology, context) => {
+    const { servers } = topology
+    const slot = randomLockSlot(context)
+    const dead = await servers.primaryOf(slot)
+    await sleep((topology.tookOverAt.get(dead) ?? -Infinity) + ELECTION_MS - now())
+    await servers.inStep(slot)
+    const isolation = { slots: await topology.slotsOf(dead), from: now(), replication: topology.replication }
+    await servers.loseLatest(slot, () => killIsolatedPrimary(context, dead, isolation))
+    await dead.start()
+    await servers.inStep(slot)
+  },
+)
+
+/** When it resumes, the old primary executes buffered commands before it learns of the failover. */
+const stopPrimary = topologyFault(
+  'cluster',
+  'primary stopped until its replica has taken over',
+  async (topology, context) => {
+    const { servers } = topology
+    const slot = randomLockSlot(context)
+    const silent = await servers.primaryOf(slot)
+    await sleep((topology.tookOverAt.get(silent) ?? -Infinity) + ELECTION_MS - now())
+    await servers.inStep(slot)
+    const slots = await topology.slotsOf(silent)
+    silent.pause()
+    recordPrimaryFailure(context, slots)
+    try {
+      await servers.replaced(slot, silent)
+    } finally {
+      silent.resume()
+    }
+    const from = now()
+    await servers.replaced(slot, silent)
+    context.record({ is: 'rolled-back', from, why: 'split', slots })
+    await servers.inStep(slot)
+  },
+)
+
+const handOver = topologyFault(
+  'cluster',
+  'planned failover (CLUSTER FAILOVER)',
+  async (topology, context) => {
+    topology.tookOverAt.set(await topology.servers.failover(randomLockSlot(context)), now())
+  },
+)
+
+/** Pauses between the stages of the migration, so that the lock is used during each stage. */
+const moveSlot = topologyFault(
+  'cluster',
+  'slot migrated to another primary',
+  async ({ servers }, context) => {
+    const slot = randomLockSlot(context)
+    const migration = await servers.migrate(slot)
+    await sleep(context.random.between(0, 500))
+    await migration.moveKeys()
+    await sleep(context.random.between(0, 500))
+    await migration.end()
+    // If a replica that has not learned of the migration took over, no node would own the slot.
+    await servers.replaced(slot, migration.from)
+  },
+)
+
+/** Moves only each lock's main key, so that no node has all keys of the lock until the migration ends. */
+const halfMigrateSlots = topologyFault(
+  'cluster',
+  'slots half migrated, keys on both nodes',
+  async ({ servers }, context) => {
+    const { random, specs, watchdogMs } = context
+    const names = random.shuffled(specs.map(({ name }) => name)).slice(0, HALF_MIGRATED_LOCKS)
+    const moves = new Map<number, Migration>()
+    for (const name of names) {
+      const slot = slotOf(name)
+      const move = moves.get(slot) ?? (await servers.migrate(slot))
+      moves.set(slot, move)
+      await move.moveKeys([name])
+    }
+    await sleep(random.between(0, watchdogMs))
+    for (const [slot, move] of moves) {
+      await move.end()
+      await servers.replaced(slot, move.from)
+    }
+  },
+)
+
+/** A rolling restart: for each shard, restart the replica, fail over to it, then restart the old primary. */
+const rollingRestart = topologyFault(
+  'cluster',
+  'rolling restart of all servers, with their data',
+  async ({ servers, tookOverAt }) => {
+    const slots = new Map((await servers.ranges()).map(({ primary, from }) => [primary, from]))
+    for (const [primary, slot] of slots) {
+      for (const replica of await servers.replicasOf(slot)) await restartWithData(replica)
+      tookOverAt.set(await servers.failover(slot), now())
+      await restartWithData(primary)
+      await servers.inStep(slot)
+    }
+  },
+)
+
+/** Each primary has one replica, so grants need no acknowledgement until its full sync has finished. */
+const emptyReplica = topologyFaultWithRecovery(
+  'cluster',
+  'replica restarted without its data, then a full sync',
+  {
+    inject: async ({ servers }, context) => {
+      const slot = randomLockSlot(context)
+      const [replica] = await servers.replicasOf(slot)
+      await slowDownFullSync(await servers.primaryOf(slot))
+      await replica?.kill()
+      await replica?.start()
+    },
+    settle: async ({ servers }) => {
+      for (const { from: slot, primary } of await servers.ranges()) {
+        await servers.inStep(slot)
+        await restoreFullSyncSpeed(primary)
+      }
+    },
+  },
+)
+
+function randomLockSlot({ random, specs }: FaultContext): number {
+  return slotOf(random.pick(specs).name)
+}
+
+/** The faults that are specific to Redis Cluster. */
+export const CLUSTER_FAULTS = {
+  killPrimary,
+  cutReplica,
+  stopPrimary,
+  handOver,
+  moveSlot,
+  halfMigrateSlots,
+  emptyReplica,
+  rollingRestart,
+  pauseAll: pauseClients('cluster', 'ALL'),
+  pauseWrites: pauseClients('cluster', 'WRITE'),
+} as const

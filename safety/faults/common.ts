@@ -1,0 +1,284 @@
+/**
+ * Faults that apply to several topologies: on worker processes, on their connections, and through admin
+ * commands.
+ */
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Request } from '../../test/support/proxy.js'
+import { UNLEASED_PREFIX } from '../workloads/unleased-permits.js'
+import { redisAdmins } from '../topologies/admin/redis.js'
+import { LATCH_PREFIX } from '../workloads/latches.js'
+import { REMOVAL_FAULT_NAMES } from '../checks/causes.js'
+import { longFaultDurationMs, faultDurationMs, type Fault, type FaultContext } from './fault.js'
+import { DISTANT_WORKER } from '../checks/starvation.js'
+
+const stopWorker: Fault = {
+  name: 'worker stopped (STOP, CONT)',
+  on: 'worker',
+  inject: async (context, victim) => {
+    victim.stop()
+    await sleep(longFaultDurationMs(context))
+    victim.resume()
+  },
+}
+
+const killWorker: Fault = {
+  name: 'worker killed (kill -9)',
+  on: 'worker',
+  inject: async ({ random }, victim) => {
+    await victim.kill()
+    await sleep(random.between(0, 300))
+    await victim.start()
+  },
+}
+
+const blockWorker: Fault = {
+  name: 'event loop of a worker blocked',
+  on: 'worker',
+  inject: async (context, victim) => {
+    const ms = longFaultDurationMs(context)
+    victim.send({ do: 'block', ms })
+    await sleep(ms)
+  },
+}
+
+const cutConnections: Fault = {
+  name: 'connections cut',
+  on: 'all',
+  inject: async ({ workers }) => {
+    for (const { network } of workers) network.cutAll()
+  },
+}
+
+const refuseConnections: Fault = {
+  name: 'connections of a worker cut and refused',
+  on: 'worker',
+  inject: async (context, { network }) => {
+    network.refuse()
+    network.cutAll()
+    await sleep(faultDurationMs(context))
+    await network.pass()
+  },
+}
+
+const blackHole: Fault = {
+  name: 'connections of a worker black-holed, data lost',
+  on: 'worker',
+  inject: async (context, { network }) => {
+    network.blackHole()
+    await sleep(longFaultDurationMs(context))
+    network.cutAll()
+    await network.pass()
+  },
+}
+
+const partition: Fault = {
+  name: 'connections of a worker partitioned, data delayed',
+  on: 'worker',
+  inject: async (context, { network }) => {
+    network.holdRequests()
+    network.holdReplies()
+    await sleep(longFaultDurationMs(context))
+    await network.pass()
+  },
+}
+
+/**
+ * Returns a fault that delivers the last requests of closed connections after the requests of their
+ * replacements.
+ */
+export function lateRequests(minMs: number, maxMs: number): Fault {
+  return {
+    name: 'connections cut, their last requests delivered late',
+    on: 'all',
+    inject: async (context) => {
+      for (const { network } of context.workers) network.holdRequestsOnOpenConnections()
+      await sleep(context.random.between(minMs, maxMs))
+      for (const { network } of context.workers) network.cutClients()
+      await sleep(longFaultDurationMs(context))
+      await Promise.all(context.workers.map(({ network }) => network.pass()))
+    },
+  }
+}
+
+const heldReplies: Fault = {
+  name: 'replies to a worker withheld',
+  on: 'worker',
+  inject: async (context, { network }) => {
+    network.holdReplies()
+    await sleep(faultDurationMs(context))
+    await network.pass()
+  },
+}
+
+const heldRepliesToAll: Fault = {
+  name: 'replies to all workers withheld',
+  on: 'all',
+  inject: async (context) => {
+    for (const { network } of context.workers) network.holdReplies()
+    await sleep(longFaultDurationMs(context))
+    await Promise.all(context.workers.map(({ network }) => network.pass()))
+  },
+}
+
+const slowReplies: Fault = {
+  name: 'slow replies to a worker',
+  on: 'worker',
+  inject: async (context, { network }) => {
+    network.delayReplies(context.random.between(100, 700))
+    await sleep(longFaultDurationMs(context))
+    await network.pass()
+  },
+}
+
+const slowRequests: Fault = {
+  name: 'slow requests of a worker',
+  on: 'worker',
+  inject: async (context, { network }) => {
+    network.delayRequests(context.random.between(100, 700))
+    await sleep(longFaultDurationMs(context))
+    await network.pass()
+  },
+}
+
+/** Long enough for the starvation check to see a waiter being overtaken past its grace period. */
+const COMPETITION_MS = 6_000
+
+const distantWorker: Fault = {
+  name: DISTANT_WORKER,
+  // Every worker gets extra load, which can saturate a database.
+  on: 'all',
+  inject: async ({ workers }, victim) => {
+    victim.network.delayRequests(20)
+    for (const worker of workers) worker.send({ do: 'compete', ms: COMPETITION_MS, large: worker === victim })
+    await sleep(COMPETITION_MS)
+    await victim.network.pass()
+  },
+}
+
+const lostReplies: Fault = {
+  name: 'script applied, connection cut before the reply',
+  on: 'all',
+  inject: async (context) => {
+    for (const { network } of context.workers) network.dropReply(/^EVAL/, context.random.between(1, 3))
+    await sleep(context.watchdogMs / 2)
+    await Promise.all(context.workers.map(({ network }) => network.pass()))
+  },
+}
+
+const lostAcquireReplies: Fault = {
+  name: 'acquire applied, connection cut before the reply',
+  on: 'all',
+  inject: async (context) => {
+    for (const { network } of context.workers)
+      network.dropReply(({ request }) => request !== undefined && isAcquire(request), 2)
+    await sleep(context.watchdogMs / 2)
+    await Promise.all(context.workers.map(({ network }) => network.pass()))
+  },
+}
+
+const lostLatchReplies: Fault = {
+  name: 'latch count-down applied, connection cut before the reply',
+  on: 'all',
+  inject: async (context) => {
+    await loseReplies(context, LATCH_PREFIX)
+  },
+}
+
+const lostPermitReplies: Fault = {
+  name: 'unleased permit change applied, connection cut before the reply',
+  on: 'all',
+  inject: async (context) => {
+    await loseReplies(context, UNLEASED_PREFIX)
+  },
+}
+
+/** Drops the replies to scripts whose first key starts with `prefix`. */
+async function loseReplies({ workers, watchdogMs }: FaultContext, prefix: string): Promise<void> {
+  const isAbout = ({ words }: Request): boolean =>
+    /^EVAL/i.test(words[0] ?? '') && words[3]?.startsWith(prefix) === true
+  for (const { network } of workers)
+    network.dropReply(({ request }) => request !== undefined && isAbout(request), 3)
+  await sleep(watchdogMs / 2)
+  await Promise.all(workers.map(({ network }) => network.pass()))
+}
+
+/**
+ * Recognises an acquire script by its arguments: three keys, then at most owner, count, lease time and time
+ * waited.
+ */
+function isAcquire({ words }: Request): boolean {
+  return /^EVAL/i.test(words[0] ?? '') && words[2] === '3' && words.length <= 10
+}
+
+const killCommandConnections: Fault = {
+  name: 'CLIENT KILL normal',
+  on: 'all',
+  inject: async ({ topology }) => {
+    await Promise.all((await topology.primaries()).map((admin) => admin.killConnections('normal')))
+  },
+}
+
+const killSubscriberConnections: Fault = {
+  name: 'CLIENT KILL pubsub',
+  on: 'all',
+  inject: async ({ topology }) => {
+    await Promise.all(topology.allAdmins().map((admin) => admin.killConnections('pubsub')))
+  },
+}
+
+const flushScripts: Fault = {
+  name: 'SCRIPT FLUSH',
+  on: 'all',
+  inject: async ({ topology }) => {
+    await Promise.all(redisAdmins(topology.allAdmins()).map((admin) => admin.flushScripts()))
+  },
+}
+
+const force: Fault = {
+  name: REMOVAL_FAULT_NAMES.force,
+  on: 'all',
+  inject: async (context) => {
+    for (let times = 0; times < 3; times++) {
+      await context.forceReleaseAll()
+      await sleep(context.random.between(50, 400))
+    }
+  },
+}
+
+/** Faults on the worker processes. */
+export const WORKER_FAULTS = {
+  stopWorker,
+  killWorker,
+  blockWorker,
+} as const satisfies Readonly<Record<string, Fault>>
+
+/** Network faults between the workers and the servers that work with any protocol. */
+export const NETWORK_FAULTS = {
+  cutConnections,
+  refuseConnections,
+  blackHole,
+  partition,
+  lateRequests: lateRequests(30, 200),
+  heldReplies,
+  heldRepliesToAll,
+  slowReplies,
+  slowRequests,
+  distantWorker,
+} as const satisfies Readonly<Record<string, Fault>>
+
+/** `NETWORK_FAULTS` plus the faults that match Redis commands. */
+export const REDIS_NETWORK_FAULTS = {
+  ...NETWORK_FAULTS,
+  lostReplies,
+  lostAcquireReplies,
+  lostLatchReplies,
+  lostPermitReplies,
+} as const satisfies Readonly<Record<string, Fault>>
+
+/** Faults that the coordinator injects with admin commands. */
+export const COMMAND_FAULTS = {
+  killCommandConnections,
+  killSubscriberConnections,
+  flushScripts,
+  force,
+} as const satisfies Readonly<Record<string, Fault>>

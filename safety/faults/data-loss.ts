@@ -1,0 +1,54 @@
+/** Faults that remove data from running Redis servers. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { redisAdmins } from '../topologies/admin/redis.js'
+import { evictSome, flushAll, memberContext, type RemovalContext } from './key-removal.js'
+import { REMOVAL_FAULT_NAMES } from '../checks/causes.js'
+import type { Fault, FaultContext } from './fault.js'
+
+const flush: Fault = {
+  name: REMOVAL_FAULT_NAMES.flush,
+  on: 'all',
+  inject: async (context) => {
+    for (const { port, removal } of await lossTargets(context)) await flushAll(port, removal)
+  },
+}
+
+const evict: Fault = {
+  name: REMOVAL_FAULT_NAMES.evict,
+  on: 'all',
+  inject: async (context) => {
+    for (let times = 0; times < 3; times++) {
+      for (const { port, removal } of await lossTargets(context)) await evictSome(port, removal)
+      await sleep(context.random.between(50, 400))
+    }
+  },
+}
+
+interface LossTarget {
+  readonly port: number
+  readonly removal: RemovalContext
+}
+
+/**
+ * Returns the servers that lose data, each with the locks stored on it. On `masters`, one random server is
+ * chosen.
+ */
+async function lossTargets(context: FaultContext): Promise<readonly LossTarget[]> {
+  const { topology, specs, random } = context
+  const primaries = redisAdmins(await topology.primaries())
+  if (topology.name === 'masters') {
+    const { port } = random.pick(primaries)
+    return [{ port, removal: memberContext(context, port) }]
+  }
+  const routing = await topology.routing()
+  const found: LossTarget[] = []
+  for (const admin of primaries) {
+    const own = specs.filter(({ name }) => routing?.adminFor(name) === admin)
+    const slots = topology.name === 'cluster' ? await topology.slotsOf(admin) : undefined
+    if (own.length > 0) found.push({ port: admin.port, removal: { ...context, specs: own, slots } })
+  }
+  return found
+}
+
+/** The data-loss faults for all Redis topologies. */
+export const DATA_LOSS_FAULTS = { flush, evict } as const satisfies Readonly<Record<string, Fault>>

@@ -1,0 +1,139 @@
+/** Faults for SQL servers and their replies. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { DatabaseServer } from '../../test/support/databases/server.js'
+import type { Reply } from '../../test/support/proxy.js'
+import { NOTIFICATIONS_LOST } from '../workloads/hand-overs.js'
+import { now } from '../history/journal.js'
+import { longFaultDurationMs, faultDurationMs, type Fault, type FaultContext } from './fault.js'
+import type { ConnectionType } from '../topologies/topology.js'
+
+/**
+ * The maximum age of an asynchronous PostgreSQL commit that has not reached the disk: three `wal_writer_delay`
+ * periods.
+ */
+const UNFLUSHED_MS = 600
+
+const stopServer = onServer('server stopped (STOP, CONT)', async (server, context) => {
+  server.pause()
+  await sleep(faultDurationMs(context))
+  server.resume()
+})
+
+const killServer = onServer(
+  'server killed, restarted with its data',
+  async (server, { topology, random, record }) => {
+    const from = now() - UNFLUSHED_MS
+    await server.kill()
+    if (topology.name.startsWith('postgres')) record({ is: 'rolled-back', from, why: 'releases' })
+    await sleep(random.between(0, 800))
+    await server.start()
+  },
+)
+
+const restartServer = onServer('server restarted cleanly', (server) => server.restart())
+
+function onServer(
+  name: string,
+  inject: (server: DatabaseServer, context: FaultContext) => Promise<void>,
+): Fault {
+  return {
+    name,
+    on: 'all',
+    inject: (context) => {
+      if ('server' in context.topology && context.topology.server instanceof DatabaseServer)
+        return inject(context.topology.server, context)
+      throw new Error(`fault '${name}' requires a SQL topology`)
+    },
+  }
+}
+
+/**
+ * Simulates a firewall or load balancer: the server sees the connection close, and the worker sees only
+ * silence.
+ */
+const cutServerSide: Fault = {
+  name: 'connections of a worker cut on the server side only',
+  on: 'worker',
+  inject: async (context, { network }) => {
+    network.cutServers()
+    await sleep(longFaultDurationMs(context))
+    network.cutAll()
+  },
+}
+
+/** Drops the replies to statements that acquire, renew or release. */
+const lostWriteReplies = dropRepliesFault(
+  'write applied, connection cut before the reply',
+  /INSERT INTO|UPDATE/,
+)
+
+/** Drops the replies to commits, which multi-row operations use. */
+const lostCommits = dropRepliesFault('commit applied, connection cut before the reply', /COMMIT/)
+
+/**
+ * Drops the replies to counter updates. The pattern matches the row's `{"c":` prefix, which is sent to MySQL in
+ * hex.
+ */
+const lostCounts = dropRepliesFault(
+  'permit or latch count applied, connection cut before the reply',
+  /(UPDATE|INSERT)[^]*(\{"c":|7b2263223a)/i,
+)
+
+function dropRepliesFault(name: string, what: RegExp): Fault {
+  return {
+    name,
+    on: 'all',
+    inject: async ({ workers, random, watchdogMs }) => {
+      for (const { network } of workers) network.dropReply(what, random.between(1, 3))
+      await sleep(watchdogMs / 2)
+      await Promise.all(workers.map(({ network }) => network.pass()))
+    },
+  }
+}
+
+/** Drops PostgreSQL notifications silently, leaving the connections open. */
+const lostNotifications: Fault = {
+  name: NOTIFICATIONS_LOST,
+  on: 'all',
+  inject: async (context) => {
+    for (const { network } of context.workers) network.loseReplies(isNotification)
+    await sleep(longFaultDurationMs(context))
+    await Promise.all(context.workers.map(({ network }) => network.pass()))
+  },
+}
+
+/** Whether a chunk holds only PostgreSQL NotificationResponse messages: the byte `A`, a length and a payload. */
+function isNotification({ bytes }: Reply): boolean {
+  let at = 0
+  while (at + 5 <= bytes.length && bytes[at] === 'A'.charCodeAt(0)) at += 1 + bytes.readInt32BE(at + 1)
+  return at > 0 && at === bytes.length
+}
+
+/** Simulates an idle timeout or an administrator who ends sessions. */
+const closedConnections = closeConnectionsFault('connections closed by the server', 'normal')
+const closedListeners = closeConnectionsFault('listening connections closed by the server', 'pubsub')
+
+function closeConnectionsFault(name: string, type: ConnectionType): Fault {
+  return {
+    name,
+    on: 'all',
+    inject: async ({ topology }) => {
+      await Promise.all(topology.allAdmins().map((admin) => admin.killConnections(type)))
+    },
+  }
+}
+
+/** The faults for all SQL databases. */
+export const DATABASE_FAULTS = {
+  stopServer,
+  killServer,
+  restartServer,
+  cutServerSide,
+  lostWriteReplies,
+  lostCommits,
+  lostCounts,
+  closedConnections,
+} as const
+
+/** The faults for PostgreSQL's LISTEN and NOTIFY. */
+export const NOTIFICATION_FAULTS = { lostNotifications, closedListeners } as const

@@ -1,0 +1,107 @@
+/** The `Fault` interface, the context that faults act on, and helpers for defining faults. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { RedisServer } from '../../test/support/server.js'
+import type { Slots } from '../history/events.js'
+import { now } from '../history/journal.js'
+import type { Replication } from '../worker/protocol.js'
+import type { Random } from '../random.js'
+import type { WorkerSlot } from '../runner/worker-slot.js'
+import { requiresAllReplicas, type TopologyName, type RecordEvent } from '../topologies/topology.js'
+import type { AnyTopology } from '../topologies/plans.js'
+import type { LockSpec } from '../workloads/lock-specs.js'
+
+export interface FaultContext {
+  readonly topology: AnyTopology
+  /** The locks that have keys on the servers. */
+  readonly specs: readonly LockSpec[]
+  /** The ports of a red lock's servers, where the run has red locks. */
+  readonly members: readonly number[]
+  readonly workers: readonly WorkerSlot[]
+  readonly random: Random
+  readonly watchdogMs: number
+  /** Force-releases every lock that can be polled, and records the holders that it removed. */
+  forceReleaseAll(): Promise<void>
+  readonly record: RecordEvent
+}
+
+export interface Fault {
+  readonly name: string
+  /** Whether the fault affects one worker (usually a current holder) or all workers. */
+  readonly on: 'worker' | 'all'
+  inject(context: FaultContext, victim: WorkerSlot): Promise<void>
+  /**
+   * Waits for background recovery that continues after the fault has healed, and that must end before the next
+   * fault.
+   */
+  settle?(context: FaultContext): Promise<void>
+}
+
+/** Returns a random fault duration, from a fifth of a lease to more than two leases. */
+export function faultDurationMs({ random, watchdogMs }: FaultContext): number {
+  return watchdogMs * random.pick([0.2, 0.8, 1.3, 1.8, 2.3])
+}
+
+/** Returns a random fault duration that is long enough for a lease to expire. */
+export function longFaultDurationMs({ random, watchdogMs }: FaultContext): number {
+  return watchdogMs * random.pick([1.2, 1.5, 2])
+}
+
+/** Records that a primary has just failed, and that its last unacknowledged writes may be lost. */
+export function recordPrimaryFailure({ record }: FaultContext, slots?: Slots): void {
+  const at = now()
+  record({ is: 'rolled-back', from: at, why: 'renewals', slots }, at)
+}
+
+interface Isolation {
+  /** When the replicas were cut off. */
+  readonly from: number
+  readonly replication: Replication | undefined
+  /** The primary's hash slots, in a cluster. */
+  readonly slots?: Slots
+}
+
+/** Lets a primary without replicas run briefly, kills it, and records its writes since the isolation as lost. */
+export async function killIsolatedPrimary(
+  { random, record }: FaultContext,
+  primary: RedisServer,
+  { from, replication, slots }: Isolation,
+): Promise<void> {
+  await sleep(random.between(300, 900))
+  await primary.kill()
+  record({ is: 'rolled-back', from, why: requiresAllReplicas(replication) ? 'renewals' : 'alone', slots })
+}
+
+type TopologyAction<N extends TopologyName> = (
+  topology: Extract<AnyTopology, { readonly name: N }>,
+  context: FaultContext,
+) => Promise<void>
+
+/** Defines a fault on the servers of one topology. The fault is healed when `inject` resolves. */
+export function topologyFault<N extends TopologyName>(
+  topology: N,
+  name: string,
+  inject: TopologyAction<N>,
+): Fault {
+  return { name, on: 'all', inject: requireTopology(topology, name, inject) }
+}
+
+/** Like `topologyFault`, with a recovery phase; see {@link Fault.settle}. */
+export function topologyFaultWithRecovery<N extends TopologyName>(
+  topology: N,
+  name: string,
+  { inject, settle }: { readonly inject: TopologyAction<N>; readonly settle: TopologyAction<N> },
+): Fault {
+  return { ...topologyFault(topology, name, inject), settle: requireTopology(topology, name, settle) }
+}
+
+function requireTopology<N extends TopologyName>(
+  topology: N,
+  name: string,
+  inject: TopologyAction<N>,
+): (context: FaultContext) => Promise<void> {
+  return (context) => {
+    const own = context.topology
+    if (own.name !== topology) throw new Error(`fault '${name}' requires the ${topology} topology`)
+    return inject(own as Extract<AnyTopology, { readonly name: N }>, context)
+  }
+}

@@ -1,0 +1,51 @@
+/** Forces slow full resynchronisations of Redis replicas, as with a large data set. */
+import { eventually } from '../../test/support/eventually.js'
+import type { RedisServer } from '../../test/support/server.js'
+
+/** Longer than any lease, so a grant that wrongly waits for a syncing replica fails the `regrant` check. */
+const FULL_SYNC_MS = 8_000
+const FULL_SYNC_TIMEOUT_MS = 90_000
+
+/** Forces all replicas into one full sync. Resolves when none of them is online. */
+export async function forceFullSync(primary: RedisServer): Promise<void> {
+  await slowDownFullSync(primary)
+  // A new replication ID rules out a partial sync.
+  await primary.send('DEBUG', 'CHANGE-REPL-ID')
+  await primary.send('CLIENT', 'KILL', 'TYPE', 'replica')
+  const begun = async (): Promise<boolean> => {
+    const info = String(await primary.send('INFO', 'replication'))
+    return /state=(?!online)/.test(info) && !info.includes('state=online')
+  }
+  await eventually(begun, 'the replicas to start a full sync')
+}
+
+/** Waits until `replicas` replicas are online again, then restores the normal sync speed. */
+export async function waitForFullSync(primary: RedisServer, replicas: number): Promise<void> {
+  const inStep = async (): Promise<boolean> =>
+    String(await primary.send('INFO', 'replication')).split('state=online').length > replicas
+  await eventually(inStep, 'the replicas to finish their full sync', FULL_SYNC_TIMEOUT_MS)
+  await restoreFullSyncSpeed(primary)
+}
+
+/** Configures a primary so that each later full sync takes about `FULL_SYNC_MS`. */
+export async function slowDownFullSync(primary: RedisServer): Promise<void> {
+  const keys = Math.max(1, Number(await primary.send('DBSIZE')))
+  await primary.send('CONFIG', 'SET', 'repl-diskless-sync-delay', 1)
+  await primary.send('CONFIG', 'SET', 'rdb-key-save-delay', Math.ceil((FULL_SYNC_MS * 1_000) / keys))
+}
+
+/** Restores the settings, and resolves when the replicas also have what was written during the copy. */
+export async function restoreFullSyncSpeed(primary: RedisServer): Promise<void> {
+  await primary.send('CONFIG', 'SET', 'rdb-key-save-delay', 0)
+  await primary.send('CONFIG', 'SET', 'repl-diskless-sync-delay', 0)
+  await caughtUp(primary)
+}
+
+/** A replica is listed as online as soon as its copy is sent. Promoting it then loses all writes since the snapshot. */
+async function caughtUp(primary: RedisServer): Promise<void> {
+  const info = async (): Promise<string> => String(await primary.send('INFO', 'replication'))
+  const written = Number(/^master_repl_offset:(\d+)/m.exec(await info())?.[1])
+  const confirmed = async (): Promise<boolean> =>
+    [...(await info()).matchAll(/,offset=(\d+)/g)].every(([, offset]) => Number(offset) >= written)
+  await eventually(confirmed, 'the replicas to catch up', FULL_SYNC_TIMEOUT_MS)
+}

@@ -1,0 +1,206 @@
+/**
+ * Removes keys from a Redis server and records them as forced releases. The holders are read in the same
+ * pipeline as the removal, so that no other holder is excused.
+ *
+ * Fencing counters and semaphore counters can only be restored by an operator, so the run restores them
+ * immediately.
+ */
+import { Link } from '../../test/support/link.js'
+import { encode, type Value } from '../../test/support/resp.js'
+import type { RedisServer } from '../../test/support/server.js'
+import { SNAPSHOT_SCRIPT, toStrings, parseSnapshot, snapshotArgs } from '../topologies/admin/redis.js'
+import type { Slots, Votes } from '../history/events.js'
+import { now } from '../history/journal.js'
+import type { FaultContext } from './fault.js'
+import type { LockSpec } from '../workloads/lock-specs.js'
+
+/** The part of a `FaultContext` that a removal needs. `specs` lists the locks that have keys on the server. */
+export interface RemovalContext extends Pick<FaultContext, 'specs' | 'members' | 'record'> {
+  /** The server's hash slots. Undefined means all slots. */
+  readonly slots?: Slots | undefined
+}
+
+/**
+ * Returns the context for one of several independent servers. Only the first server stores objects other than
+ * red locks.
+ */
+export function memberContext(context: FaultContext, port: number): RemovalContext {
+  return { ...context, slots: port === context.members[0] ? undefined : [] }
+}
+
+type Command = readonly (string | number)[]
+
+const PAUSE_MS = 60_000
+const FILLERS = 300
+const FILLER_BYTES = 10_000
+/** An evicted fencing counter is restored this far above its last known value. */
+const SKIPPED_TOKENS = 1_000
+
+/** Flushes all keys except KEYS, the fencing counters. */
+const FLUSH = `
+local kept = {}
+for i, key in ipairs(KEYS) do kept[i] = redis.call('get', key) end
+redis.call('flushall')
+for i, key in ipairs(KEYS) do if kept[i] then redis.call('set', key, kept[i]) end end`
+
+/** Creates filler keys. KEYS: their name prefix. ARGV: the number of keys, and the bytes in each. */
+const FILL = `for i = 1, ARGV[1] do redis.call('set', KEYS[1] .. i, string.rep('x', ARGV[2])) end`
+
+const CLEAR = `for i = 1, ARGV[1] do redis.call('del', KEYS[1] .. i) end`
+
+/** Restores a fencing counter if it is missing. KEYS: the counter. ARGV: its new value. */
+const REPAIR_COUNTER = `redis.call('set', KEYS[1], ARGV[1], 'NX')`
+
+/**
+ * Repairs a semaphore that lost one of its two keys. KEYS: its counter and its permit IDs. ARGV: its total
+ * permits.
+ */
+const REPAIR_PERMITS = `
+if redis.call('exists', KEYS[1]) == 0 then redis.call('del', KEYS[2])
+elseif redis.call('exists', KEYS[2]) == 0 then redis.call('set', KEYS[1], ARGV[1]) end`
+
+/** KEYS: a lock. Returns its remaining TTL, then its owners. */
+const VOTES = `return {redis.call('pttl', KEYS[1]), unpack(redis.call('hkeys', KEYS[1]))}`
+
+/** Flushes the server, except for fencing counters. The commands in `then` are sent in the same pipeline. */
+export async function flushAll(
+  port: number,
+  removal: RemovalContext,
+  then: readonly Command[] = [],
+): Promise<void> {
+  const { specs, record, slots } = removal
+  await using connection = await Link.open(port)
+  const sha = String(await connection.send('SCRIPT', 'LOAD', SNAPSHOT_SCRIPT))
+  const counters = countersOf(specs)
+  const votes = await votesOnOtherMembers(port, removal)
+  const from = now()
+  const snapshots = await sendAll(connection, [
+    ...specs.map((spec) => ['EVALSHA', sha, ...snapshotArgs(spec)]),
+    ['EVAL', FLUSH, counters.length, ...counters],
+    ...then,
+  ])
+  record({ is: 'wiped', from, slots })
+  for (const [i, { name: lock }] of specs.entries())
+    record({ is: 'forced', from, lock, fields: fieldsIn(snapshots[i] ?? null), votes: votes.get(lock) })
+}
+
+/** Flushes and kills a server, so that it restarts without its data. */
+export async function flushAndKill(server: RedisServer, removal: RemovalContext): Promise<void> {
+  // The pause keeps clients from writing between the flush and the kill.
+  await flushAll(server.port, removal, [['CLIENT', 'PAUSE', PAUSE_MS, 'ALL']])
+  await server.kill()
+}
+
+/** Makes the server evict about half of its keys at random. */
+export async function evictSome(port: number, removal: RemovalContext): Promise<void> {
+  const { specs, record, slots } = removal
+  await using connection = await Link.open(port)
+  const sha = String(await connection.send('SCRIPT', 'LOAD', SNAPSHOT_SCRIPT))
+  const snapshots = [
+    ...specs.map((spec) => ['EVALSHA', sha, ...snapshotArgs(spec)]),
+    ['KEYS', '{*:rwlock_timeout:*'],
+  ]
+  const repairs = await repairsOf(connection, specs)
+  await connection.send(
+    'CONFIG',
+    'SET',
+    'maxmemory-policy',
+    'allkeys-random',
+    'maxmemory-eviction-tenacity',
+    100,
+  )
+  // The hash tag puts the filler keys on this server in a cluster.
+  const fillers = `{${specs[0]?.name ?? ''}} filler `
+  await connection.send('EVAL', FILL, 1, fillers, FILLERS, FILLER_BYTES)
+  const used = /^used_memory:(\d+)/m.exec(String(await connection.send('INFO', 'memory')))?.[1]
+  const limit = Number(used) - (FILLERS * FILLER_BYTES) / 2
+  const votes = await votesOnOtherMembers(port, removal)
+  const from = now()
+  // Redis executes commands from one write without interleaving others, and evicts before a command, never
+  // during one.
+  const replies = await sendAll(connection, [
+    ...snapshots,
+    ['CONFIG', 'SET', 'maxmemory', limit],
+    ['PING'],
+    ['CONFIG', 'SET', 'maxmemory', 0],
+    ...repairs,
+    ...snapshots,
+  ])
+  record({ is: 'wiped', from, slots })
+  const [before, after] = [replies.slice(0, snapshots.length), replies.slice(-snapshots.length)]
+  for (const [i, spec] of specs.entries()) {
+    const gone = missing(fieldsIn(before[i] ?? null), fieldsIn(after[i] ?? null))
+    const keys = missing(toStrings(before.at(-1) ?? null), toStrings(after.at(-1) ?? null))
+    const fields = [...gone, ...readersOf(spec, keys)]
+    record({ is: 'forced', from, lock: spec.name, fields, votes: votes.get(spec.name) })
+  }
+  await connection.send('EVAL', CLEAR, 1, fillers, FILLERS)
+}
+
+/** For each red lock, the votes on all its members but the one at `port`. */
+async function votesOnOtherMembers(
+  port: number,
+  { specs, members }: RemovalContext,
+): Promise<ReadonlyMap<string, Votes>> {
+  const votes = new Map<string, Votes>()
+  for (const { name } of specs.filter(({ kind }) => kind === 'red')) {
+    const others = await Promise.all(members.filter((one) => one !== port).map((one) => votesAt(one, name)))
+    votes.set(name, { members: members.length, others: others.flat() })
+  }
+  return votes
+}
+
+async function votesAt(port: number, lock: string): Promise<Votes['others']> {
+  await using connection = await Link.open(port)
+  const sentAt = now()
+  const [ttlMs, ...fields] = toStrings(await connection.send('EVAL', VOTES, 1, lock))
+  return fields.map((field) => ({ field, until: sentAt + Number(ttlMs) }))
+}
+
+/** Sends the commands in one write, so that no other client's command runs between them. */
+function sendAll(connection: Link, commands: readonly Command[]): Promise<readonly Value[]> {
+  const [first, ...others] = commands.map((command) => encode(command.map(String)))
+  if (first === undefined) return Promise.resolve([])
+  // The first call sends all commands. The empty writes only wait for the remaining replies.
+  return Promise.all([
+    connection.sendBytes(Buffer.concat([first, ...others])),
+    ...others.map(() => connection.sendBytes(Buffer.alloc(0))),
+  ])
+}
+
+async function repairsOf(connection: Link, specs: readonly LockSpec[]): Promise<readonly Command[]> {
+  const counters = await Promise.all(
+    countersOf(specs).map(async (key) => ({ key, value: Number(await connection.send('GET', key)) })),
+  )
+  const semaphores = specs.filter(({ kind }) => kind === 'permits')
+  return [
+    ...counters.map(({ key, value }) => ['EVAL', REPAIR_COUNTER, 1, key, value + SKIPPED_TOKENS]),
+    ...semaphores.map(({ name, permits = 1 }) => [
+      ...['EVAL', REPAIR_PERMITS, 2],
+      ...[name, `{${name}}:timeout`, permits],
+    ]),
+  ]
+}
+
+function countersOf(specs: readonly LockSpec[]): string[] {
+  return specs.filter(({ kind }) => kind === 'fenced').map(({ name }) => `redisson_lock_token:{${name}}`)
+}
+
+/** Returns the holder fields in a snapshot reply, without readers whose first hold has expired. */
+function fieldsIn(reply: Value): string[] {
+  return parseSnapshot(reply)
+    .holders.filter(({ count }) => count > 0)
+    .map(({ field }) => field)
+}
+
+function missing(before: readonly string[], after: readonly string[]): string[] {
+  return before.filter((word) => !after.includes(word))
+}
+
+/** Returns the readers that lost at least one hold key, given the removed `keys`. */
+function readersOf({ name, kind }: LockSpec, keys: readonly string[]): string[] {
+  if (kind !== 'read-write') return []
+  const start = `{${name}}:`
+  const own = keys.filter((key) => key.startsWith(start))
+  return own.map((key) => key.slice(start.length).replace(/:rwlock_timeout:\d+$/, ''))
+}

@@ -1,0 +1,126 @@
+/** Faults for the independent servers of a red lock. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { RedisServer } from '../../test/support/server.js'
+import { flushAndKill, memberContext } from './key-removal.js'
+import { pauseClients } from './client-pause.js'
+import type { WorkerNetwork } from '../runner/worker-network.js'
+import { restartWithData } from './clean-restart.js'
+import {
+  topologyFault,
+  longFaultDurationMs,
+  faultDurationMs,
+  type Fault,
+  type FaultContext,
+} from './fault.js'
+
+/**
+ * With two servers stopped a majority remains. With three, no grant is possible and holders lose their leases
+ * at the deadline.
+ */
+const stopTwo = stopSome(2, 'two of five servers stopped (STOP, CONT)')
+const stopThree = stopSome(3, 'three of five servers stopped (STOP, CONT)')
+
+const restartTwo = topologyFault(
+  'masters',
+  'two of five servers killed, restarted with their data',
+  async ({ servers }, context) => {
+    const dead = someOf(servers, 2, context)
+    await Promise.all(dead.map((server) => server.kill()))
+    await sleep(faultDurationMs(context))
+    await Promise.all(dead.map((server) => server.start()))
+  },
+)
+
+/** A rolling restart, during which a majority is always available. */
+const rollingRestart = topologyFault(
+  'masters',
+  'rolling restart of all servers, with their data',
+  async ({ servers }, { random }) => {
+    for (const server of servers) {
+      await restartWithData(server)
+      await sleep(random.between(0, 300))
+    }
+  },
+)
+
+/**
+ * A holder whose minimal majority included this server is no longer exclusive. The remedy is to delay the
+ * restart past the longest lease.
+ */
+const restartEmpty = topologyFault(
+  'masters',
+  'one of five servers restarted without its data',
+  async ({ servers }, context) => {
+    const server = context.random.pick(servers)
+    await flushAndKill(server, memberContext(context, server.port))
+    await sleep(context.random.between(0, 800))
+    await server.start()
+  },
+)
+
+function stopSome(count: number, name: string): Fault {
+  return topologyFault('masters', name, async ({ servers }, context) => {
+    const stopped = someOf(servers, count, context)
+    for (const server of stopped) server.pause()
+    await sleep(faultDurationMs(context))
+    for (const server of stopped) server.resume()
+  })
+}
+
+function someOf(
+  servers: readonly RedisServer[],
+  count: number,
+  { random }: FaultContext,
+): readonly RedisServer[] {
+  return random.shuffled(servers).slice(0, count)
+}
+
+/** The worker must acquire with the remaining three servers. */
+const blackHoleTwo = partialNetworkFault(
+  2,
+  'connections of a worker to two of five servers black-holed',
+  async (network, context) => {
+    network.blackHole()
+    await sleep(longFaultDurationMs(context))
+    network.cutAll()
+  },
+)
+
+/** The servers vote, but their replies may arrive after the votes have expired. */
+const lateThree = partialNetworkFault(
+  3,
+  'votes of three of five servers delayed',
+  async (network, context) => {
+    network.holdReplies()
+    await sleep(faultDurationMs(context))
+  },
+)
+
+function partialNetworkFault(
+  count: number,
+  name: string,
+  inject: (network: WorkerNetwork, context: FaultContext) => Promise<void>,
+): Fault {
+  return {
+    name,
+    on: 'worker',
+    inject: async (context, { network }) => {
+      const indexes = context.random.shuffled(network.ports.map((_, index) => index)).slice(0, count)
+      const some = network.subset(indexes)
+      await inject(some, context)
+      await some.pass()
+    },
+  }
+}
+
+/** The faults that are specific to the `masters` topology. */
+export const MASTERS_FAULTS = {
+  blackHoleTwo,
+  lateThree,
+  stopTwo,
+  stopThree,
+  restartTwo,
+  restartEmpty,
+  rollingRestart,
+  pauseAll: pauseClients('masters', 'ALL'),
+} as const

@@ -1,0 +1,248 @@
+/** Faults for a Redis primary with replicas and no Sentinels. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { eventually } from '../../test/support/eventually.js'
+import { startProxy } from '../../test/support/proxy.js'
+import { followedBy, type Replicas } from '../../test/support/replicas.js'
+import type { RedisServer } from '../../test/support/server.js'
+import { waitForFullSync, forceFullSync } from './full-sync.js'
+import { now } from '../history/journal.js'
+import { restartWithData } from './clean-restart.js'
+import {
+  topologyFault,
+  recordPrimaryFailure,
+  longFaultDurationMs,
+  topologyFaultWithRecovery,
+  faultDurationMs,
+  killIsolatedPrimary,
+  type FaultContext,
+} from './fault.js'
+import type { ReplicasTopology } from '../topologies/replicas.js'
+
+const stopPrimary = topologyFault(
+  'replicas',
+  'primary stopped (STOP, CONT)',
+  async ({ servers }, context) => {
+    servers.primary.pause()
+    await sleep(faultDurationMs(context))
+    servers.primary.resume()
+  },
+)
+
+const stopReplica = topologyFault(
+  'replicas',
+  'replica stopped (STOP, CONT)',
+  async ({ servers }, context) => {
+    const replica = context.random.pick(servers.replicas)
+    replica.pause()
+    await sleep(longFaultDurationMs(context))
+    replica.resume()
+  },
+)
+
+const stopReplicas = topologyFault(
+  'replicas',
+  'all replicas stopped (STOP, CONT)',
+  async ({ servers }, context) => {
+    for (const replica of servers.replicas) replica.pause()
+    await sleep(longFaultDurationMs(context))
+    for (const replica of servers.replicas) replica.resume()
+  },
+)
+
+const promoteReplica = topologyFault(
+  'replicas',
+  'primary killed, a replica promoted',
+  async (topology, context) => {
+    const { servers } = topology
+    const dead = servers.primary
+    await dead.kill()
+    recordPrimaryFailure(context)
+    await sleep(context.random.between(0, 300))
+    await servers.promote(await mostUpToDate(servers.replicas))
+    await completeFailover(topology, context, dead)
+  },
+)
+
+const cutReplicas = topologyFault(
+  'replicas',
+  'replicas cut off, primary killed, a replica promoted',
+  async (topology, context) => {
+    const dead = topology.servers.primary
+    const from = now()
+    for (const replica of topology.servers.replicas) await waitForOffset(replica, await offsetOf(dead))
+    await topology.servers.loseLatest(() =>
+      killIsolatedPrimary(context, dead, { from, replication: topology.replication }),
+    )
+    await completeFailover(topology, context, dead)
+  },
+)
+
+/** Promotes a replica that was cut off while the other replica acknowledged the grants. */
+const promoteLaggingReplica = topologyFault(
+  'replicas',
+  'primary killed, the lagging replica promoted',
+  async (topology, context) => {
+    const { servers } = topology
+    const { random, record } = context
+    const dead = servers.primary
+    const chosen = random.pick(servers.replicas)
+    using partition = await partitionReplicas(servers, [chosen])
+    await sleep(random.between(300, 900))
+    await dead.kill()
+    record({ is: 'rolled-back', from: partition.from, why: 'other' })
+    await servers.promote(chosen)
+    await completeFailover(topology, context, dead)
+  },
+)
+
+/** A pending WAIT fails with an error at the demotion, so its caller must not get the lock. */
+const demotePrimary = topologyFault(
+  'replicas',
+  'primary demoted while grants wait for replicas',
+  async (topology, context) => {
+    const { servers } = topology
+    const { random, workers, record } = context
+    const old = servers.primary
+    using partition = await partitionReplicas(servers, servers.replicas)
+    await sleep(random.between(100, 700))
+    const chosen = (await mostUpToDate(servers.replicas)) ?? old
+    const takeoverAt = now()
+    const leave = async (): Promise<void> => {
+      await eventually(
+        async () => (await infoOf(old)).includes('role:slave'),
+        'the old primary to be demoted',
+      )
+      record({ is: 'rolled-back', from: partition.from, why: 'renewals', takeoverAt })
+      await sleep(random.between(0, 200))
+      redirectWorkers(workers, chosen)
+    }
+    // Redirect the workers without waiting for `promote`, which takes longer than a lease.
+    await Promise.all([servers.promote(chosen), leave()])
+  },
+)
+
+/**
+ * No replica is in sync during this fault, and locks must still be granted. The next fault waits for the sync
+ * to end.
+ */
+const fullSync = topologyFaultWithRecovery('replicas', 'all replicas forced into a full sync', {
+  inject: ({ servers }) => forceFullSync(servers.primary),
+  settle: ({ servers }) => waitForFullSync(servers.primary, servers.replicas.length),
+})
+
+/** A rolling restart: restart the replicas, fail over to one of them, then restart the old primary. */
+const rollingRestart = topologyFault(
+  'replicas',
+  'rolling restart of all servers, with their data',
+  async ({ servers }, { random, workers, record }) => {
+    for (const replica of servers.replicas) {
+      await restartWithData(replica)
+      await follow(servers, replica, servers.portOf(servers.primary))
+      await sleep(random.between(0, 300))
+    }
+    const old = servers.primary
+    const from = now()
+    const chosen = await switchTo(servers, random.pick(servers.replicas))
+    record({ is: 'rolled-back', from, why: 'renewals', takeoverAt: from })
+    redirectWorkers(workers, chosen)
+    await restartWithData(old)
+    await follow(servers, old, servers.portOf(chosen))
+  },
+)
+
+/** Fails over without data loss: the primary pauses writes until the chosen replica has caught up. */
+async function switchTo(servers: Replicas, chosen: RedisServer): Promise<RedisServer> {
+  const old = servers.primary
+  await old.send('CLIENT', 'PAUSE', PAUSE_MS, 'WRITE')
+  await waitForOffset(chosen, await offsetOf(old))
+  await servers.promote(chosen)
+  await old.send('CLIENT', 'UNPAUSE')
+  return chosen
+}
+
+const PAUSE_MS = 60_000
+
+/** A partition in which replicas receive nothing, although their connections to the primary stay open. */
+interface ReplicaPartition extends Disposable {
+  /** The replicas have every write made before this time. */
+  readonly from: number
+}
+
+async function partitionReplicas(
+  servers: Replicas,
+  replicas: readonly RedisServer[],
+): Promise<ReplicaPartition> {
+  const proxy = await startProxy({ port: servers.portOf(servers.primary) })
+  for (const replica of replicas) await follow(servers, replica, proxy.port)
+  const from = now()
+  for (const replica of replicas) await waitForOffset(replica, await offsetOf(servers.primary))
+  proxy.blackHole()
+  return {
+    from,
+    [Symbol.dispose]: () => {
+      proxy.close()
+    },
+  }
+}
+
+async function waitForOffset(replica: RedisServer, offset: number): Promise<void> {
+  await eventually(async () => (await offsetOf(replica)) >= offset, 'the replica to catch up')
+}
+
+/** Points a replica at `port`, and resolves when both the replica and the primary report the connection. */
+async function follow(servers: Replicas, replica: RedisServer, port: number): Promise<void> {
+  await replica.send('REPLICAOF', '127.0.0.1', port)
+  const follows = async (): Promise<boolean> => (await infoOf(replica)).includes('master_link_status:up')
+  await eventually(follows, 'the replica to connect to its primary')
+  await followedBy(servers.primary, servers.replicas.length)
+}
+
+function redirectWorkers(workers: FaultContext['workers'], { port }: RedisServer): void {
+  for (const { network } of workers) {
+    network.retarget(port)
+    network.cutAll()
+  }
+}
+
+/** Redirects the workers to the new primary, and restarts the old primary as an empty replica. */
+async function completeFailover(
+  { servers }: ReplicasTopology,
+  { workers }: FaultContext,
+  dead: RedisServer,
+): Promise<void> {
+  const { primary } = servers
+  redirectWorkers(workers, primary)
+  await dead.start()
+  await servers.promote(primary)
+}
+
+async function mostUpToDate(replicas: readonly RedisServer[]): Promise<RedisServer | undefined> {
+  const offsets = await Promise.all(
+    replicas.map(async (replica) => ({ replica, offset: await offsetOf(replica) })),
+  )
+  return offsets.sort((a, b) => b.offset - a.offset)[0]?.replica
+}
+
+/** Returns the replication offset of a replica or primary. */
+async function offsetOf(server: RedisServer): Promise<number> {
+  const info = await infoOf(server)
+  const [, offset] = /^slave_repl_offset:(\d+)/m.exec(info) ?? /^master_repl_offset:(\d+)/m.exec(info) ?? []
+  return Number(offset ?? 0)
+}
+
+async function infoOf(server: RedisServer): Promise<string> {
+  return String(await server.send('INFO', 'replication'))
+}
+
+/** The faults that are specific to the `replicas` topology. */
+export const REPLICAS_FAULTS = {
+  stopPrimary,
+  stopReplica,
+  stopReplicas,
+  promoteReplica,
+  cutReplicas,
+  promoteLaggingReplica,
+  demotePrimary,
+  fullSync,
+  rollingRestart,
+} as const

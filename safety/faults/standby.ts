@@ -1,0 +1,97 @@
+/**
+ * Faults of PostgreSQL's synchronous standby. None of them excuses a second holder or a repeated token: a failover may
+ * only bring back what was released without waiting for the standby.
+ */
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Interruption } from '../../test/support/databases/replicated.js'
+import { now } from '../history/journal.js'
+import { REPLICATION_LAG_MS } from '../checks/causes.js'
+import {
+  topologyFault,
+  longFaultDurationMs,
+  faultDurationMs,
+  type Fault,
+  type FaultContext,
+} from './fault.js'
+import type { StandbyTopology } from '../topologies/standby.js'
+
+/** PostgreSQL sends an asynchronous commit to the standby once it is flushed: within three `wal_writer_delay`. */
+const UNSENT_MS = 600 + REPLICATION_LAG_MS
+
+function onStandby(
+  name: string,
+  inject: (topology: StandbyTopology, context: FaultContext) => Promise<void>,
+): Fault {
+  return topologyFault('postgres-standby', name, inject)
+}
+
+const cutOff = onStandby('standby cut off', async ({ database }, context) => {
+  database.cut()
+  await sleep(faultDurationMs(context))
+  await database.heal()
+})
+
+const cancelledWaits = onStandby(
+  'standby cut off, waiting commits cancelled',
+  async ({ database }, context) => {
+    database.cut()
+    await database.interruptDuring('cancel', sleep(longFaultDurationMs(context)))
+    await database.heal()
+  },
+)
+
+const failover = onStandby('primary killed, standby promoted', (topology, context) =>
+  replacePrimary(topology, context, now()),
+)
+
+/**
+ * Returns a fault that interrupts waiting commits before a failover, so the primary exposes commits that the
+ * standby never gets.
+ */
+function failoverAfter(how: Interruption, name: string): Fault {
+  return onStandby(name, async (topology, context) => {
+    const cutAt = now()
+    topology.database.cut()
+    await topology.database.interruptDuring(how, sleep(faultDurationMs(context)))
+    await replacePrimary(topology, context, cutAt)
+  })
+}
+
+async function replacePrimary(
+  topology: StandbyTopology,
+  { workers, record }: FaultContext,
+  cutAt: number,
+): Promise<void> {
+  await topology.server.stop()
+  await topology.promote()
+  record({ is: 'rolled-back', from: cutAt - UNSENT_MS, why: 'releases' })
+  for (const { network } of workers) network.retarget(topology.server.port)
+}
+
+/** One worker moves to the new primary at once. The others stay with the old one, which goes on committing locally. */
+const splitBrain = onStandby('standby promoted while the primary still runs', async (topology, context) => {
+  const { database, server: old } = topology
+  const { workers, random, record } = context
+  const cutAt = now()
+  const split = async (): Promise<void> => {
+    await topology.promote()
+    const { network } = random.pick(workers)
+    network.retarget(topology.server.port)
+    network.cutAll()
+    await sleep(longFaultDurationMs(context))
+  }
+  database.cut()
+  await database.interruptDuring('cancel', split())
+  await old.stop()
+  record({ is: 'rolled-back', from: cutAt - UNSENT_MS, why: 'releases' })
+  for (const { network } of workers) network.retarget(topology.server.port)
+})
+
+export const STANDBY_FAULTS = {
+  cutOff,
+  cancelledWaits,
+  failover,
+  cancelledFailover: failoverAfter('cancel', 'waiting commits cancelled, standby promoted'),
+  terminatedFailover: failoverAfter('terminate', 'waiting sessions terminated, standby promoted'),
+  splitBrain,
+} as const

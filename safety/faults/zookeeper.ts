@@ -1,0 +1,95 @@
+/** Faults for the servers of a ZooKeeper ensemble and their replies. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { DatabaseServer } from '../../test/support/databases/server.js'
+import type { Ensemble } from '../../test/support/zookeeper/ensemble.js'
+import {
+  topologyFault,
+  longFaultDurationMs,
+  faultDurationMs,
+  type Fault,
+  type FaultContext,
+} from './fault.js'
+
+const killLeader = topologyFault(
+  'zookeeper',
+  'leader killed, restarted later',
+  async ({ ensemble }, { random }) => {
+    await killFor(await ensemble.leader(), random.between(0, 1_500))
+  },
+)
+
+const killFollower = topologyFault(
+  'zookeeper',
+  'follower killed, restarted later',
+  async ({ ensemble }, context) => {
+    await killFor(await followerOf(ensemble, context), context.random.between(0, 1_500))
+  },
+)
+
+async function killFor(server: DatabaseServer, ms: number): Promise<void> {
+  await server.kill()
+  await sleep(ms)
+  await server.start()
+}
+
+const killAll = topologyFault(
+  'zookeeper',
+  'all servers killed, restarted with their data',
+  async ({ ensemble }) => {
+    await Promise.all(ensemble.servers.map((server) => server.kill()))
+    await Promise.all(ensemble.servers.map((server) => server.start()))
+  },
+)
+
+/** The followers elect a new leader, and the old leader finds out when it resumes. */
+const stopLeader = topologyFault(
+  'zookeeper',
+  'leader stopped (STOP, CONT)',
+  async ({ ensemble }, context) => {
+    const leader = await ensemble.leader()
+    leader.pause()
+    await sleep(longFaultDurationMs(context))
+    leader.resume()
+  },
+)
+
+/** The isolated follower keeps answering pings and reads for a while. */
+const cutOffFollower = topologyFault(
+  'zookeeper',
+  'follower cut off from the leader',
+  async ({ ensemble }, context) => {
+    const follower = await followerOf(ensemble, context)
+    await ensemble.cutOff(follower)
+    await sleep(longFaultDurationMs(context))
+    ensemble.rejoin(follower)
+  },
+)
+
+async function followerOf(ensemble: Ensemble, { random }: FaultContext): Promise<DatabaseServer> {
+  const leader = await ensemble.leader()
+  return random.pick(ensemble.servers.filter((server) => server !== leader))
+}
+
+/**
+ * Drops the replies to requests that create, delete or confirm a queue node. All of them contain the node's
+ * `_c_` prefix.
+ */
+const lostWriteReplies: Fault = {
+  name: 'queue node created or deleted, connection cut before the reply',
+  on: 'all',
+  inject: async (context) => {
+    for (const { network } of context.workers) network.dropReply(/\/_c_/, context.random.between(1, 3))
+    await sleep(faultDurationMs(context))
+    await Promise.all(context.workers.map(({ network }) => network.pass()))
+  },
+}
+
+/** The faults that are specific to ZooKeeper. */
+export const ZOOKEEPER_FAULTS = {
+  killLeader,
+  killFollower,
+  killAll,
+  stopLeader,
+  cutOffFollower,
+  lostWriteReplies,
+} as const

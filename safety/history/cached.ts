@@ -1,0 +1,11 @@
+import type { History } from './history.js'
+
+/** Computes a figure once for each history. The report is rewritten after every deployment, with all earlier ones. */
+export function cached<T>(compute: (history: History) => T): (history: History) => T {
+  const results = new WeakMap<History, T>()
+  return (history) => {
+    const result = results.get(history) ?? compute(history)
+    results.set(history, result)
+    return result
+  }
+}

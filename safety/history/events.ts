@@ -1,0 +1,279 @@
+/**
+ * The events that the processes of a safety run record. They are the checker's only input, and `--histories`
+ * saves them in this format.
+ *
+ * All times are milliseconds on the machine's monotonic clock, which every process shares.
+ */
+
+import type { Acks } from '../runner/deployments.js'
+import type { RollbackCause } from '../checks/causes.js'
+import type { LockSpec } from '../workloads/lock-specs.js'
+
+/** An event that a worker records about one `acquire`, `tryAcquire` or `using` call and its lease. */
+export type CallEvent =
+  /**
+   * The call is about to start. `waitMs` is null for an unlimited wait. `parent` is the call whose lease
+   * encloses this call. `whole` marks the record of one member of a multi-lock, and names the multi-lock's
+   * call.
+   */
+  | {
+      readonly is: 'invoke'
+      readonly lock: string
+      readonly waitMs: number | null
+      readonly abortMs?: number | undefined
+      readonly parent?: string | undefined
+      readonly whole?: string | undefined
+      /** The requested side of a read/write lock. */
+      readonly side?: 'read' | 'write' | undefined
+      /** The number of permits requested from a semaphore; 1 if undefined. */
+      readonly permits?: number | undefined
+      /** The call has a fixed lease time, so the watchdog does not renew it. */
+      readonly leased?: true | undefined
+      /** The call has a minimum hold, so the lock may stay taken after the release. */
+      readonly keeps?: true | undefined
+      /** The call belongs to the final round, in which every worker acquires every lock. */
+      readonly final?: true | undefined
+    }
+  /** The call got a lease. `until` is the local deadline, and `ttlMs` is the TTL requested from the server. */
+  | {
+      readonly is: 'granted'
+      readonly owner: string
+      readonly until: number
+      readonly ttlMs: number
+      /** The fencing token, for a fenced lock. */
+      readonly token?: number | undefined
+      /** The permit IDs, for a semaphore. */
+      readonly ids?: readonly string[] | undefined
+    }
+  /** The call got no lease. `why` is `busy`, or the code or name of the error. */
+  | { readonly is: 'refused'; readonly why: string }
+  /** The lease is still held, and `until` is its current local deadline. */
+  | { readonly is: 'until'; readonly until: number }
+  /** `extend` is about to be called. */
+  | { readonly is: 'extend'; readonly ttlMs: number }
+  /** A renewal failed, or got no reply in time. */
+  | { readonly is: 'renewal-failed' }
+  /** The lease's abort signal fired. */
+  | { readonly is: 'lost'; readonly reason: string }
+  /** The release is about to be sent. From here on the worker does not rely on the lease. */
+  | { readonly is: 'release' }
+  | { readonly is: 'released'; readonly outcome: string }
+  /** The canary was set between `from` and the time of the event. `found` is the call whose canary it replaced. */
+  | { readonly is: 'entered'; readonly from: number; readonly found: string | null }
+  /** The call tried to remove its canary. `intact` says whether the canary was still its own. */
+  | { readonly is: 'left'; readonly from: number; readonly intact: boolean }
+  /** The protected value was read. `saw` is the call that wrote it. */
+  | { readonly is: 'read'; readonly saw: string }
+  /** The write is about to be sent. Unless it goes through a fence, `assertHeld` has passed. */
+  | { readonly is: 'write'; readonly fenced?: true | undefined }
+  /** The fence rejected the write or the preceding read. */
+  | { readonly is: 'stale' }
+  /** The write was acknowledged. */
+  | { readonly is: 'wrote' }
+
+/** A completed latch round. `lastAt` is the time just before the last count-down was sent. */
+export interface LatchEvent {
+  readonly is: 'latch'
+  readonly latch: string
+  readonly from: number
+  readonly lastAt: number
+  /** When the waiter resumed, or null if it never did. */
+  readonly openedAt: number | null
+}
+
+/** A completed round on a semaphore without leases. */
+export interface SemaphoreEvent {
+  readonly is: 'semaphore'
+  readonly semaphore: string
+  readonly from: number
+  /** The highest number of permits in use at once. */
+  readonly most: number
+  /** When the limit was first exceeded, or undefined if it never was. */
+  readonly overAt?: number | undefined
+  /** How long the limit was exceeded in total. */
+  readonly overMs: number
+  /** The permits available at the end of the round. */
+  readonly left: number
+}
+
+/** A lock was released while another caller waited for it. */
+export interface HandOverEvent {
+  readonly is: 'handed'
+  readonly lock: string
+  readonly from: number
+  /** When the release was about to be sent. */
+  readonly releasedAt: number
+  /** When the waiter got the lock, or null if it timed out. */
+  readonly grantedAt: number | null
+}
+
+/** An event on a semaphore or latch that all workers share. */
+export type SharedObjectEvent =
+  /** Permits were held from `from` to `to`. `invokedAt` is the time of the first command. */
+  | {
+      readonly is: 'used'
+      readonly semaphore: string
+      readonly permits: number
+      readonly invokedAt: number
+      readonly from: number
+      readonly to: number
+    }
+  /** An acquire or release had an unknown outcome, so these permits may be returned at any later time. */
+  | {
+      readonly is: 'unsettled'
+      readonly semaphore: string
+      readonly permits: number
+      readonly invokedAt: number
+    }
+  /** A latch is about to be counted down. */
+  | { readonly is: 'counted'; readonly latch: string }
+  /** A waiter passed the latch at `at`. `from` is when it first read the latch. */
+  | { readonly is: 'opened'; readonly latch: string; readonly from: number; readonly at: number }
+
+/** A worker event that does not belong to a call. */
+export type ProcessEvent =
+  | SharedObjectEvent
+  | LatchEvent
+  | SemaphoreEvent
+  | HandOverEvent
+  | { readonly is: 'began'; readonly client: string }
+  /** The event loop stalled from `from` until the event: the process was blocked, stopped or starved of CPU. */
+  | { readonly is: 'stall'; readonly from: number }
+  /**
+   * The worker has shut down. `left` counts its remaining holds, waiters, queues and pending commands, and
+   * should be 0.
+   */
+  | { readonly is: 'ended'; readonly left: number }
+
+/** An event that the coordinator records. */
+export type CoordinatorEvent =
+  /** A fault begins. `on` is the affected process, or null for all processes. */
+  | { readonly is: 'fault'; readonly id: number; readonly fault: string; readonly on: string | null }
+  /** The fault with this ID has ended. */
+  | { readonly is: 'heal'; readonly id: number }
+  /**
+   * A snapshot of a lock on the server, taken between `from` and the time of the event. `queue` lists a fair
+   * lock's waiters.
+   */
+  | {
+      readonly is: 'seen'
+      readonly from: number
+      readonly lock: string
+      readonly holders: readonly Holder[]
+      readonly queue?: readonly string[] | undefined
+    }
+  /** A key was removed by force, between `from` and the time of the event. */
+  | {
+      readonly is: 'forced'
+      readonly from: number
+      readonly lock: string
+      readonly fields: readonly string[]
+      /** Set for a red lock, which lost its key on only one member. */
+      readonly votes?: Votes | undefined
+    }
+  /** A server lost all keys, or a random part of them, between `from` and the time of the event. */
+  | { readonly is: 'wiped'; readonly from: number; readonly slots?: Slots | undefined }
+  /**
+   * The writes that a server accepted between `from` and the time of the event may have been lost, for the
+   * reason `why`.
+   */
+  | {
+      readonly is: 'rolled-back'
+      readonly from: number
+      readonly why: RollbackCause
+      /**
+       * The earliest time at which another primary can exist. Defaults to `from` for a split, otherwise to the
+       * time of the event.
+       */
+      readonly takeoverAt?: number | undefined
+      readonly slots?: Slots | undefined
+    }
+  /**
+   * A reply to WAIT that followed grants to these owners or permit IDs. `acks` is null for an error. `seat` is
+   * the worker's number, and `way` is the index of its proxy.
+   */
+  | {
+      readonly is: 'waited'
+      readonly seat: number
+      readonly way: number
+      readonly owners: readonly string[]
+      readonly asked: number
+      readonly acks: number | null
+    }
+  /** A primary reported to a worker that `inStep` replicas are in sync. */
+  | { readonly is: 'replicas'; readonly seat: number; readonly way: number; readonly inStep: number }
+  /** A worker process exited. `killed` says whether the coordinator killed it. */
+  | {
+      readonly is: 'gone'
+      readonly who: string
+      readonly killed: boolean
+      readonly how: string
+    }
+  /** Fault injection has ended. The listed workers finish their calls, run the final round and exit. */
+  | { readonly is: 'drain'; readonly who: readonly string[] }
+  /** The keys and subscriptions that remained on the servers at the end. */
+  | { readonly is: 'remains'; readonly keys: readonly RemainingKey[]; readonly channels: readonly string[] }
+
+/** The hash slots of the server that a loss hit. Where an event has none, the server has every key. */
+export type Slots = readonly { readonly from: number; readonly to: number }[]
+
+/** The votes that a red lock's other members had just before one member lost its key. */
+export interface Votes {
+  /** The total number of members. */
+  readonly members: number
+  /** `until`: when the vote expires unless it is renewed. */
+  readonly others: readonly { readonly field: string; readonly until: number }[]
+}
+
+/** A holder of a lock, as recorded on the server. */
+export interface Holder {
+  /** The owner ID, `<owner>:write` for a writer, or a permit ID for a semaphore. */
+  readonly field: string
+  /** The re-entry count. */
+  readonly count: number
+}
+
+/** A key that remained at the end of the run. */
+export interface RemainingKey {
+  readonly key: string
+  /** The available permits, if the key is a semaphore's counter. */
+  readonly value?: string | undefined
+  /** The remaining TTL, or -1 if the key has none. */
+  readonly ttlMs: number
+}
+
+/**
+ * The time and source of an event. `process` is `world` for the coordinator, and
+ * `<worker number>.<incarnation>` for a worker.
+ */
+interface EventStamp {
+  readonly t: number
+  readonly process: string
+}
+
+/** One event of a history, with its time and source. */
+export type Entry = EventStamp & ((CallEvent & { readonly call: string }) | ProcessEvent | CoordinatorEvent)
+
+/** An event as stored in a journal, where the file name identifies the process. */
+export type JournalLine = Entry extends infer E ? (E extends Entry ? Omit<E, 'process'> : never) : never
+
+/** The parameters of a run that the checks need. */
+export interface RunConfig {
+  /** How many replicas must acknowledge a grant. Undefined if the topology has no Redis replicas. */
+  readonly acks?: Acks | undefined
+  /** How many replicas each healthy primary has. */
+  readonly replicas?: number | undefined
+  /** Servers redirect workers to addresses that bypass the proxies, so some WAIT replies are not recorded. */
+  readonly redirects?: boolean | undefined
+  /** Whether the store supports semaphores without leases. @defaultValue true */
+  readonly bare?: boolean | undefined
+  /** Whether the server counts nested holds. @defaultValue true */
+  readonly counts?: boolean | undefined
+  /** All locks of the run, including the members of multi-locks. */
+  readonly locks: readonly LockSpec[]
+  /** The longest TTL that any lease may have. */
+  readonly longestTtlMs: number
+  readonly commandTimeoutMs: number
+  /** How long the reply to a renewal may take while no process stalls and no fault delays it. */
+  readonly renewalReplyMs: number
+}

@@ -1,0 +1,545 @@
+/** Indexes the events of a run into calls, holds, faults and server snapshots for the checks. */
+import { slotOf } from '../../src/stores/redis/clients/slot.js'
+import { CAUSES, REMOVAL_FAULT_NAMES, type RollbackCause } from '../checks/causes.js'
+import type {
+  Entry,
+  SharedObjectEvent,
+  HandOverEvent,
+  Holder,
+  LatchEvent,
+  SemaphoreEvent,
+  Slots,
+  RunConfig,
+  Votes,
+} from './events.js'
+import { isLongStall, type Span } from './intervals.js'
+import type { LockSpec } from '../workloads/lock-specs.js'
+
+/** One acquire call and its outcome. */
+export interface Attempt {
+  readonly call: string
+  readonly process: string
+  readonly lock: string
+  readonly parent: string | undefined
+  /** The multi-lock call that this member record belongs to. */
+  readonly whole: string | undefined
+  readonly side: 'read' | 'write' | undefined
+  readonly permits: number
+  readonly invokedAt: number
+  /** The longest that the call may wait, until its timeout or abort. */
+  readonly waitMs: number
+  readonly final: boolean
+  /** The call has a fixed lease time, so the watchdog does not renew it. */
+  readonly leased: boolean
+  /** The call has a minimum hold, so the lock may stay taken after the release. */
+  readonly keeps: boolean
+  /** When it was granted or refused. */
+  endedAt: number | undefined
+  refusal: string | undefined
+  hold: Hold | undefined
+}
+
+/** A grant. The server executed it at some time in the span. */
+export interface Grant extends Span {
+  readonly attempt: Attempt
+  /** The key lasts at least until then without any renewal. */
+  readonly until: number
+}
+
+/** The state shared by all leases of one owner, including nested leases and local hand-overs. */
+export interface Ownership {
+  /** The TTLs requested from the server. */
+  readonly ttls: number[]
+  /** The latest local deadline that the worker recorded. */
+  until: number
+  /** The grant that created the owner on the server, then those of nested calls. */
+  readonly grants: [Grant, ...Grant[]]
+  /** When the worker recorded a nested entry or a later deadline than before, and that deadline. */
+  readonly renewals: { readonly at: number; readonly until: number }[]
+  /** When renewals failed. */
+  readonly failedRenewals: number[]
+  /** Whether only the watchdog sets the TTL, with no fixed lease time and no `extend` call. */
+  watched: boolean
+}
+
+/** One lease and what its holder did during it. */
+export interface Hold {
+  readonly call: string
+  readonly process: string
+  readonly lock: string
+  readonly owner: string
+  /** The holder fields that represent the lease on the server: one owner field, or its permit IDs. */
+  readonly fields: readonly string[]
+  readonly attempt: Attempt
+  readonly grantedAt: number
+  readonly token: number | undefined
+  readonly ownership: Ownership
+  lost: { readonly at: number; readonly reason: string } | undefined
+  releaseAt: number | undefined
+  released: { readonly at: number; readonly outcome: string } | undefined
+  entered: (Span & { readonly found: string | null }) | undefined
+  left: (Span & { readonly intact: boolean }) | undefined
+  saw: string | undefined
+  writeAt: number | undefined
+  wroteAt: number | undefined
+  /** The write went through a fence. */
+  fenced: boolean
+  /** The fence rejected the holder's token. */
+  stale: boolean
+}
+
+export interface FaultSpan extends Span {
+  readonly id: number
+  readonly fault: string
+  readonly on: string | null
+  readonly healed: boolean
+}
+
+/** The holders and queue of a lock, read from the server at some time in the span. */
+export interface Snapshot extends Span {
+  readonly lock: string
+  readonly holders: readonly Holder[]
+  readonly queue: readonly string[]
+}
+
+/** A fault removed these holder fields at some time in the span. */
+export interface Removal extends Span {
+  readonly lock: string
+  readonly fields: readonly string[]
+  readonly votes: Votes | undefined
+}
+
+/** A loss that can hit any key of one server. */
+export interface ServerLoss extends Span {
+  readonly slots: Slots | undefined
+}
+
+/** The writes that a server accepted in this span may be lost. */
+export interface Rollback extends ServerLoss {
+  /** Before this time the old primary is the only one, and still has everything. */
+  readonly takeoverAt: number
+  readonly why: RollbackCause
+}
+
+/** The exit of a worker process. */
+export interface ProcessExit {
+  readonly at: number
+  readonly killed: boolean
+  readonly how: string
+}
+
+/** A reply to WAIT. */
+export interface WaitReply {
+  readonly at: number
+  readonly asked: number
+  /** The number of acknowledgements, or undefined if WAIT failed. */
+  readonly acks: number | undefined
+}
+
+/** The number of replicas in sync that a primary reported through the proxy with index `way`. */
+export interface ReplicaCount {
+  readonly at: number
+  readonly way: number
+  readonly inStep: number
+}
+
+type SharedEvent<I extends SharedObjectEvent['is']> = Extract<SharedObjectEvent, { readonly is: I }>
+
+type Remains = Extract<Entry, { readonly is: 'remains' }>
+
+/** A poll that takes longer shows that the server, or the coordinator, was not running. */
+const SLOW_POLL_MS = 20
+
+/** The events of a run, indexed for the checks. */
+export class History {
+  readonly config: RunConfig
+  readonly entries: readonly Entry[]
+  readonly attempts = new Map<string, Attempt>()
+  readonly holds: Hold[] = []
+  readonly faults: FaultSpan[] = []
+  readonly snapshots: Snapshot[] = []
+  /** The parts of polls that exceeded `SLOW_POLL_MS`. */
+  readonly slowPolls: Span[] = []
+  readonly removals: Removal[] = []
+  readonly #wipes: ServerLoss[] = []
+  readonly rollbacks: Rollback[] = []
+  /** Rollbacks that can only undo releases, and so excuse no second holder. */
+  readonly undoneReleases: Rollback[] = []
+  /** The replies to WAIT, keyed by the owner or permit ID of the grant. */
+  readonly waitReplies = new Map<string, WaitReply[]>()
+  /** The reported replica counts, keyed by worker number. */
+  readonly replicaCounts = new Map<string, ReplicaCount[]>()
+  readonly latches: (LatchEvent & { readonly t: number })[] = []
+  readonly semaphores: (SemaphoreEvent & { readonly t: number })[] = []
+  readonly handOvers: (HandOverEvent & { readonly t: number; readonly process: string })[] = []
+  /** The uses of each shared semaphore. */
+  readonly uses = new Map<string, (SharedEvent<'used'> & { readonly t: number })[]>()
+  readonly unsettled: SharedEvent<'unsettled'>[] = []
+  /** The count-down times of each shared latch. */
+  readonly counted = new Map<string, number[]>()
+  readonly opened: SharedEvent<'opened'>[] = []
+  readonly exits = new Map<string, ProcessExit>()
+  /** The number of items still pending in each worker that shut down normally. */
+  readonly pendingAtExit = new Map<string, number>()
+  /** The client library that each process used. */
+  readonly clientByProcess = new Map<string, string>()
+  drain: { readonly at: number; readonly who: readonly string[] } | undefined
+  remains: Remains | undefined
+  /** The leases that a worker recorded as held after it had recorded their loss. */
+  readonly revived: { readonly hold: Hold; readonly at: number }[] = []
+  readonly #ownerships = new Map<string, Ownership>()
+  readonly #stalls = new Map<string, Span[]>()
+  readonly #disruptions = new Map<string, readonly Span[]>()
+  readonly #holdsByLock = new Map<string, Hold[]>()
+  readonly #activeFaults = new Map<number, Extract<Entry, { readonly is: 'fault' }>>()
+
+  constructor(entries: readonly Entry[], config: RunConfig) {
+    this.entries = entries
+    this.config = config
+    for (const entry of entries) this.#read(entry)
+    for (const fault of this.#activeFaults.values()) this.#fault(fault, Infinity)
+    this.faults.sort((a, b) => a.from - b.from)
+  }
+
+  /** Returns the spans in which the process could not run. */
+  stalls(process: string): readonly Span[] {
+    return this.#stalls.get(process) ?? []
+  }
+
+  /**
+   * Returns the spans in which replies may not have reached a process: faults, and long stalls of it or the
+   * coordinator.
+   */
+  disruptions(process: string): readonly Span[] {
+    const known = this.#disruptions.get(process)
+    if (known !== undefined) return known
+    const stalls = [...this.stalls(process), ...this.stalls('world')].filter(isLongStall)
+    const found = [...this.faultsOn(process), ...stalls]
+    this.#disruptions.set(process, found)
+    return found
+  }
+
+  /** Returns the faults that may affect a process. */
+  faultsOn(process: string): readonly FaultSpan[] {
+    return this.faults.filter(({ on }) => on === null || on === process)
+  }
+
+  /** The faults that may delay the commands of a process: all but those that only remove keys. */
+  outages(process: string): readonly FaultSpan[] {
+    const removals: readonly string[] = Object.values(REMOVAL_FAULT_NAMES)
+    return this.faultsOn(process).filter(({ fault }) => !removals.includes(fault))
+  }
+
+  /** The rollbacks on the server that has this key. */
+  rollbacksOf(key: string): readonly Rollback[] {
+    return this.rollbacks.filter((rollback) => hits(rollback, key))
+  }
+
+  /** The flushes and evictions on the server that has this key. */
+  wipesOf(key: string): readonly ServerLoss[] {
+    return this.#wipes.filter((wipe) => hits(wipe, key))
+  }
+
+  /** Returns the outermost call that encloses `attempt`. */
+  root(attempt: Attempt): Attempt {
+    const enclosing = attempt.parent === undefined ? undefined : this.attempts.get(attempt.parent)
+    return enclosing === undefined ? attempt : this.root(enclosing)
+  }
+
+  /** Returns the holds of a lock in grant order. */
+  holdsOf(lock: string): readonly Hold[] {
+    return this.#holdsByLock.get(lock) ?? []
+  }
+
+  /** Returns the specification of the lock with this name. */
+  spec(lock: string): LockSpec | undefined {
+    return this.config.locks.find(({ name }) => name === lock)
+  }
+
+  /** The names of all locks except multi-locks, which are checked through their members. */
+  get simpleLockNames(): readonly string[] {
+    return this.config.locks.filter(({ members }) => members === undefined).map(({ name }) => name)
+  }
+
+  /** The time of the last event. */
+  get end(): number {
+    return this.entries.at(-1)?.t ?? 0
+  }
+
+  #read(entry: Entry): void {
+    if ('call' in entry) this.#readCall(entry)
+    else this.#readOther(entry)
+  }
+
+  #readCall(entry: Extract<Entry, { readonly call: string }>): void {
+    const attempt = this.attempts.get(entry.call)
+    if (entry.is === 'invoke') this.attempts.set(entry.call, attemptOf(entry))
+    else if (attempt === undefined) throw new Error(`call ${entry.call} was never invoked`)
+    else if (entry.is === 'granted' || entry.is === 'refused') this.#readOutcome(attempt, entry)
+    else if (attempt.hold === undefined) throw new Error(`call ${entry.call} was never granted`)
+    else this.#readHold(attempt.hold, entry)
+  }
+
+  #readOutcome(attempt: Attempt, entry: Extract<Entry, { readonly is: 'granted' | 'refused' }>): void {
+    attempt.endedAt = entry.t
+    if (entry.is === 'refused') attempt.refusal = entry.why
+    else {
+      attempt.hold = holdOf(attempt, entry, this.#ownershipFor(attempt, entry))
+      this.holds.push(attempt.hold)
+      append(this.#holdsByLock, attempt.lock, attempt.hold)
+    }
+  }
+
+  #ownershipFor(
+    attempt: Attempt,
+    { t, owner, until, ttlMs }: Extract<Entry, { readonly is: 'granted' }>,
+  ): Ownership {
+    const key = `${attempt.lock} ${owner} ${attempt.side ?? ''}`
+    const before = this.#ownerships.get(key)
+    // A multi-lock renews its members while it waits for the rest, so their first deadline may stem from a renewal.
+    const whole = this.attempts.get(attempt.whole ?? '')
+    const own = whole === undefined ? until : until - (t - whole.invokedAt)
+    const grant = { attempt, from: Math.min(t, until - ttlMs), to: t, until: own }
+    const ownership: Ownership = before ?? {
+      ttls: [],
+      until,
+      grants: [grant],
+      renewals: [],
+      failedRenewals: [],
+      watched: true,
+    }
+    this.#ownerships.set(key, ownership)
+    // A nested entry renews the key. A local hand-over sends no command.
+    const enters = before !== undefined && this.#isInside(attempt, attempt.lock, owner)
+    if (enters) ownership.grants.push({ ...grant, from: attempt.invokedAt })
+    if (enters || until > ownership.until + 1) ownership.renewals.push({ at: t, until })
+    ownership.until = Math.max(ownership.until, until)
+    ownership.ttls.push(ttlMs)
+    if (attempt.leased) ownership.watched = false
+    return ownership
+  }
+
+  /** Whether a call is nested in a lease of this owner. */
+  #isInside({ parent = '' }: Attempt, lock: string, owner: string): boolean {
+    const enclosing = this.attempts.get(parent)
+    if (enclosing === undefined) return false
+    return (
+      (enclosing.lock === lock && enclosing.hold?.owner === owner) || this.#isInside(enclosing, lock, owner)
+    )
+  }
+
+  #readHold(hold: Hold, entry: Extract<Entry, { readonly call: string }>): void {
+    const { t } = entry
+    switch (entry.is) {
+      case 'until':
+        if (hold.lost !== undefined) this.revived.push({ hold, at: t })
+        // Workers record the same deadline repeatedly with sub-millisecond jitter, which is not a renewal.
+        if (entry.until > hold.ownership.until + 1)
+          hold.ownership.renewals.push({ at: t, until: entry.until })
+        hold.ownership.until = Math.max(hold.ownership.until, entry.until)
+        break
+      case 'renewal-failed':
+        hold.ownership.failedRenewals.push(t)
+        break
+      case 'extend':
+        hold.ownership.ttls.push(entry.ttlMs)
+        hold.ownership.watched = false
+        break
+      case 'lost':
+        hold.lost ??= { at: t, reason: entry.reason }
+        break
+      case 'release':
+        hold.releaseAt = t
+        break
+      case 'released':
+        hold.released = { at: t, outcome: entry.outcome }
+        break
+      case 'entered':
+        hold.entered = { from: entry.from, to: t, found: entry.found }
+        break
+      case 'left':
+        hold.left = { from: entry.from, to: t, intact: entry.intact }
+        break
+      case 'read':
+        hold.saw = entry.saw
+        break
+      case 'write':
+        hold.writeAt = t
+        hold.fenced = entry.fenced === true
+        break
+      case 'stale':
+        hold.stale = true
+        break
+      case 'wrote':
+        hold.wroteAt = t
+        break
+      default:
+      // `#readCall` handles the remaining call events.
+    }
+  }
+
+  #readOther(entry: Exclude<Entry, { readonly call: string }>): void {
+    const { t } = entry
+    switch (entry.is) {
+      case 'began':
+        this.clientByProcess.set(entry.process, entry.client)
+        break
+      case 'stall':
+        append(this.#stalls, entry.process, { from: entry.from, to: t })
+        break
+      case 'latch':
+        this.latches.push(entry)
+        break
+      case 'semaphore':
+        this.semaphores.push(entry)
+        break
+      case 'handed':
+        this.handOvers.push(entry)
+        break
+      case 'used':
+        append(this.uses, entry.semaphore, entry)
+        break
+      case 'unsettled':
+        this.unsettled.push(entry)
+        break
+      case 'counted':
+        append(this.counted, entry.latch, t)
+        break
+      case 'opened':
+        this.opened.push(entry)
+        break
+      case 'ended':
+        this.pendingAtExit.set(entry.process, entry.left)
+        break
+      case 'fault':
+        this.#activeFaults.set(entry.id, entry)
+        break
+      case 'heal': {
+        const fault = this.#activeFaults.get(entry.id)
+        if (fault !== undefined) this.#fault(fault, t)
+        this.#activeFaults.delete(entry.id)
+        break
+      }
+      case 'seen':
+        this.snapshots.push({
+          ...{ from: entry.from, to: t, lock: entry.lock },
+          ...{ holders: entry.holders, queue: entry.queue ?? [] },
+        })
+        if (t - entry.from > SLOW_POLL_MS) this.slowPolls.push({ from: entry.from + SLOW_POLL_MS, to: t })
+        break
+      case 'forced':
+        this.removals.push({
+          from: entry.from,
+          to: t,
+          lock: entry.lock,
+          fields: entry.fields,
+          votes: entry.votes,
+        })
+        break
+      case 'wiped':
+        this.#wipes.push({ from: entry.from, to: t, slots: entry.slots })
+        break
+      case 'rolled-back':
+        this.#rolledBack(entry)
+        break
+      case 'waited':
+        for (const owner of entry.owners)
+          append(this.waitReplies, owner, { at: t, asked: entry.asked, acks: entry.acks ?? undefined })
+        break
+      case 'replicas':
+        append(this.replicaCounts, String(entry.seat), { at: t, way: entry.way, inStep: entry.inStep })
+        break
+      case 'gone':
+        this.exits.set(entry.who, { at: t, killed: entry.killed, how: entry.how })
+        break
+      case 'drain':
+        this.drain = { at: t, who: entry.who }
+        break
+      case 'remains':
+        this.remains = entry
+    }
+  }
+
+  #rolledBack({ from, t: to, why, slots, takeoverAt }: Extract<Entry, { readonly is: 'rolled-back' }>): void {
+    const rollback = { from, to, why, slots, takeoverAt: takeoverAt ?? (why === 'split' ? from : to) }
+    const isReturn = 'onlyUndoesReleases' in CAUSES[rollback.why]
+    ;(isReturn ? this.undoneReleases : this.rollbacks).push(rollback)
+  }
+
+  #fault({ id, fault, on, t }: Extract<Entry, { readonly is: 'fault' }>, to: number): void {
+    this.faults.push({ id, fault, on, from: t, to, healed: to !== Infinity })
+  }
+}
+
+function hits({ slots }: ServerLoss, key: string): boolean {
+  if (slots === undefined) return true
+  const slot = slotOf(key)
+  return slots.some(({ from, to }) => from <= slot && slot <= to)
+}
+
+function append<T>(lists: Map<string, T[]>, key: string, item: T): void {
+  const list = lists.get(key)
+  if (list === undefined) lists.set(key, [item])
+  else list.push(item)
+}
+
+function attemptOf(entry: Extract<Entry, { readonly is: 'invoke' }>): Attempt {
+  const {
+    call,
+    process,
+    lock,
+    parent,
+    whole,
+    side,
+    permits = 1,
+    t,
+    waitMs,
+    abortMs,
+    final,
+    keeps,
+    leased,
+  } = entry
+  return {
+    ...{ call, process, lock, parent, whole, side, permits },
+    invokedAt: t,
+    waitMs: Math.min(waitMs ?? Infinity, abortMs ?? Infinity),
+    final: final === true,
+    leased: leased === true,
+    keeps: keeps === true,
+    endedAt: undefined,
+    refusal: undefined,
+    hold: undefined,
+  }
+}
+
+function holdOf(
+  attempt: Attempt,
+  entry: Extract<Entry, { readonly is: 'granted' }>,
+  ownership: Ownership,
+): Hold {
+  const { call, process, lock } = attempt
+  const { owner, t: grantedAt, token, ids } = entry
+  return {
+    ...{ call, process, lock, owner, attempt, grantedAt, token, ownership },
+    fields: ids ?? [attempt.side === 'write' ? `${owner}:write` : owner],
+    lost: undefined,
+    releaseAt: undefined,
+    released: undefined,
+    entered: undefined,
+    left: undefined,
+    saw: undefined,
+    writeAt: undefined,
+    wroteAt: undefined,
+    fenced: false,
+    stale: false,
+  }
+}
+
+/**
+ * Returns the span in which the worker believed that it held the lock: from the grant to the release call, loss
+ * signal or local deadline, whichever came first.
+ */
+export function believedSpan(hold: Hold): Span {
+  const { grantedAt, ownership, lost, releaseAt } = hold
+  return { from: grantedAt, to: Math.min(ownership.until, lost?.at ?? Infinity, releaseAt ?? Infinity) }
+}

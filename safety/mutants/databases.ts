@@ -1,0 +1,88 @@
+/** Mutants of the SQL store. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { DATABASE_FAULTS } from '../faults/databases.js'
+import { STANDBY_FAULTS } from '../faults/standby.js'
+import type { WorkloadProfile } from '../worker/protocol.js'
+import type { Mutant } from './mutants.js'
+import type { Fault } from '../faults/fault.js'
+
+const MIXED: WorkloadProfile = {
+  longHoldRate: 0.15,
+  singleAttemptRate: 0.2,
+  fixedLeaseRate: 0.4,
+  pauseMs: 60,
+}
+
+/** Slows all workers for several turns. The usual fault slows only the holder, and mostly ends before its next turn. */
+const slowGrants: Fault = {
+  name: 'slow replies to all workers',
+  on: 'all',
+  inject: async ({ workers }) => {
+    for (const { network } of workers) network.delayReplies(200)
+    await sleep(5_000)
+    await Promise.all(workers.map(({ network }) => network.pass()))
+  },
+}
+
+export const DATABASE_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'row-overwritten',
+    description: 'a row is written although another client changed it after it was read',
+    kind: 'read-write',
+    topology: 'postgres',
+    edits: [
+      {
+        file: 'stores/sql/dialects/postgres.ts',
+        from: `lockedIf(table, 'version = v.expected')`,
+        to: `lockedIf(table, 'true')`,
+      },
+    ],
+    faults: [],
+    profile: MIXED,
+    detectedBy: ['overlap', 'server'],
+  },
+  {
+    name: 'rows-unlogged',
+    description: 'the lock table is unlogged, so PostgreSQL empties it after a crash',
+    kind: 'fenced',
+    topology: 'postgres',
+    edits: [{ file: 'stores/sql/dialects/postgres.ts', from: `CREATE TABLE`, to: `CREATE UNLOGGED TABLE` }],
+    faults: [DATABASE_FAULTS.killServer],
+    profile: MIXED,
+    // Most leases are over before the server is back, but tokens outlive them.
+    detectedBy: ['token'],
+  },
+  {
+    name: 'cancel-believed',
+    description: 'a commit counts as replicated although its wait for the standby was cancelled',
+    kind: 'fenced',
+    topology: 'postgres-standby',
+    edits: [
+      {
+        file: 'stores/sql/clients/postgres-session.ts',
+        from: `this.#warning = notice`,
+        to: `this.#warning = undefined`,
+      },
+    ],
+    faults: [STANDBY_FAULTS.splitBrain],
+    profile: MIXED,
+    detectedBy: ['overlap', 'token'],
+  },
+  {
+    name: 'look-forgotten',
+    description:
+      "the local deadline counts from the write, while the row's expiry counts from the earlier read",
+    kind: 'fair',
+    topology: 'mariadb',
+    edits: [
+      {
+        file: 'stores/sql/rows/send-tracker.ts',
+        from: `if (this.#role !== 'write') for`,
+        to: `for`,
+      },
+    ],
+    faults: [slowGrants],
+    profile: { longHoldRate: 0.8, singleAttemptRate: 0, fixedLeaseRate: 1, pauseMs: 60 },
+    detectedBy: ['overlap', 'server'],
+  },
+]

@@ -1,0 +1,133 @@
+/** Mutants that show only on several Redis servers: with replicas, in a cluster, or in a red lock. */
+import { MASTERS_FAULTS } from '../faults/masters.js'
+import { REPLICAS_FAULTS } from '../faults/replicas.js'
+import { SENTINEL_FAULTS } from '../faults/sentinel.js'
+import { LONG_HOLDS, RENEWED_HOLDS, MIXED } from './profiles.js'
+import type { Mutant } from './mutants.js'
+import { REPLICAS } from '../topologies/topology.js'
+
+export const DEPLOYMENT_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'no-wait',
+    description: 'grants wait for no replica',
+    kind: 'lock',
+    topology: 'replicas',
+    acks: REPLICAS,
+    edits: [
+      {
+        file: 'stores/redis/replication.ts',
+        from: `return acks === 0 ? undefined :`,
+        to: `return acks >= 0 ? undefined :`,
+      },
+    ],
+    faults: [REPLICAS_FAULTS.cutReplicas],
+    profile: { ...LONG_HOLDS, fixedLeaseRate: 1 },
+    detectedBy: ['overlap', 'server'],
+  },
+  {
+    name: 'renewal-shortens',
+    description:
+      'a renewal keeps the key only until the next one, so a failover that loses that one ends a confirmed grant',
+    kind: 'lock',
+    topology: 'replicas',
+    acks: REPLICAS,
+    // The deadline is long after the failover, and every holder renews during it.
+    watchdogMs: 4_000,
+    edits: [
+      { file: 'lease/hold/watchdog.ts', from: `this.#periodMs = timeoutMs / 3`, to: `this.#periodMs = 250` },
+      {
+        file: 'stores/redis/lua/lock/renew.lua',
+        from: `redis.call('pexpire', lock, ARGV[1])`,
+        to: `redis.call('pexpire', lock, 500)`,
+      },
+    ],
+    // Without a pause, each fault would begin right after a grant, before its first renewal.
+    faults: [undefined, REPLICAS_FAULTS.cutReplicas],
+    profile: RENEWED_HOLDS,
+    detectedBy: ['overlap', 'server', 'theft'],
+  },
+  {
+    name: 'wait-for-one',
+    description: 'grants wait for one replica, whatever `acks` requires',
+    kind: 'lock',
+    topology: 'sentinel',
+    acks: REPLICAS,
+    edits: [
+      {
+        file: 'stores/redis/replication.ts',
+        from: `undefined : { acks, timeoutMs,`,
+        to: `undefined : { acks: Math.min(acks, 1), timeoutMs,`,
+      },
+    ],
+    faults: [SENTINEL_FAULTS.plannedFailover],
+    profile: { ...LONG_HOLDS, fixedLeaseRate: 1 },
+    detectedBy: ['overlap', 'server'],
+  },
+  {
+    name: 'demotion-confirms',
+    description: 'a WAIT that fails because the primary was demoted is treated as if there were no replicas',
+    kind: 'lock',
+    topology: 'replicas',
+    acks: 'any',
+    edits: [
+      {
+        file: 'stores/redis/clients/errors.ts',
+        from: `kind !== 'refused' ||`,
+        to: `kind.length > 0 ||`,
+      },
+    ],
+    faults: [REPLICAS_FAULTS.demotePrimary],
+    profile: { ...LONG_HOLDS, fixedLeaseRate: 1 },
+    detectedBy: ['overlap', 'confirmed'],
+  },
+  {
+    name: 'copies-counted',
+    description: 'grants wait for replicas that are in a full sync and cannot acknowledge',
+    kind: 'lock',
+    topology: 'replicas',
+    edits: [
+      {
+        file: 'engine/replicas.ts',
+        from: `const online = lines.filter(([, line]) => /\\bstate=online\\b/.test(line))`,
+        to: `const online = lines`,
+      },
+    ],
+    faults: [REPLICAS_FAULTS.fullSync],
+    profile: MIXED,
+    detectedBy: ['regrant'],
+  },
+  {
+    name: 'slots-mixed',
+    description: 'renewals for several hash slots are sent in one script',
+    kind: 'multi',
+    topology: 'cluster',
+    edits: [
+      {
+        file: 'lease/hold/watchdog.ts',
+        from: `this.#commands.engine.batchKey(name)`,
+        to: `''`,
+      },
+      // Renew all holds together, whenever each of them was acquired.
+      { file: 'lease/hold/watchdog.ts', from: `const AHEAD = 0.1`, to: `const AHEAD = 1` },
+    ],
+    faults: [],
+    profile: { longHoldRate: 1, singleAttemptRate: 0, fixedLeaseRate: 0, pauseMs: 10 },
+    detectedBy: ['kept'],
+  },
+  {
+    name: 'red-minority',
+    description: 'two of five servers are enough for a red lock',
+    kind: 'red',
+    topology: 'masters',
+    edits: [
+      {
+        file: 'locks/red-lock.ts',
+        from: `quorum: Math.floor(members.length / 2) + 1,`,
+        to: `quorum: Math.floor(members.length / 2),`,
+      },
+    ],
+    faults: [MASTERS_FAULTS.stopTwo],
+    profile: MIXED,
+    detectedBy: ['overlap'],
+  },
+]

@@ -1,0 +1,85 @@
+/** Renders the detailed per-object figures that `--figures` writes. */
+import { titleOf } from '../runner/deployments.js'
+import { handOverTimes } from '../workloads/hand-overs.js'
+import { measuresByFaultAndLock, faultOf, lossSignalTimes, totals, type Measures } from './measures.js'
+import { overlapsOf } from '../checks/overlaps.js'
+import { formatNumber, formatMs, table, type DeploymentResult } from './report-page.js'
+
+const COLUMNS = `- **sections**: critical sections that began between this fault and the next.
+- **overlap**: unexplained time with two holders, or with too many permits in use.
+- **by force**: overlap after the holder's key was removed, including by \`FLUSHALL\` and eviction. The holder finds out at its next renewal or its deadline.
+- **expected**: overlap with another of the causes that the safety report lists.
+- **late writes**: writes sent while the lease was held, and acknowledged after it ended.
+- **lost updates**: updates overwritten by a holder that had not read them.
+- **signal**: the latest loss signal, before (−) or after (+) the earliest time at which another caller could be granted the lock. It is positive only if the process stalled, or by up to 8 ms, because shorter stalls are not detected.
+- **idle**: the longest time for which the lock was unheld between the end of the fault and the next grant.
+- **left-overs**: holds and queue entries that stayed on the server too long after their calls had ended.
+
+An explained overlap counts under the fault that caused it.
+
+The last five rows of each table have no loss signals or writes, and all workers share the objects of the last two. In these rows, **sections** counts rounds, and **overlap** is the time for which a latch was open early or too many permits were in use. **idle** is the longest time from the last count-down or the release until the waiter continued, including time under faults. **left-overs** counts latches that did not open and permits that did not come back.`
+
+/** Returns the figures page as Markdown. */
+export function renderFigures(results: readonly DeploymentResult[]): string {
+  const sections = results.flatMap((one) => [
+    `## ${titleOf(one)}`,
+    '',
+    ...overlapList(one),
+    ...tables(measuresByFaultAndLock(one.history)),
+  ])
+  return `${['# Figures of a safety run', '', totalsTable(results), '', COLUMNS, '', ...sections].join('\n').trimEnd()}\n`
+}
+
+/** Returns the table of totals, with one row for each deployment. */
+function totalsTable(results: readonly DeploymentResult[]): string {
+  const heads = [
+    ...['deployment', 'sections', 'nested', 'faults', 'not granted', 'writes', 'late', 'refused by a fence'],
+    ...['hand-over time, ms: p50, p99, max', 'loss signals, ms: p50, p99, max'],
+  ]
+  return table(heads, results.map(totalsRow))
+}
+
+function totalsRow(results: DeploymentResult): readonly string[] {
+  const { sections, nested, faults, refusals, writes } = totals(results.history)
+  const refused = [...refusals.values()].reduce((sum, count) => sum + count, 0)
+  const counts = [sections, nested, faults, refused, writes.inTime, writes.late, writes.refused]
+  return [
+    titleOf(results),
+    ...counts.map((count) => count.toLocaleString('en')),
+    ...[handOverTimes(results.history), lossSignalTimes(results.history)].map((times) =>
+      times === undefined ? '' : [times.p50, times.p99, times.max].map(formatNumber).join(', '),
+    ),
+  ]
+}
+
+/** Every overlap, with what is needed to find it in the history. */
+function overlapList({ history }: DeploymentResult): string[] {
+  const lines = overlapsOf(history).map((overlap) => {
+    const { key, from, to, calls, cause } = overlap
+    const holders = calls.length === 0 ? '' : ` (${calls.join(', ')})`
+    const why = cause === undefined ? '**unexplained**' : `${cause.why} at ${cause.lostAt.toFixed(0)}`
+    return `- At ${from.toFixed(0)}, ${formatMs(to - from)} on ${key}${holders}: ${why}; ${faultOf(history, overlap)}`
+  })
+  return lines.length === 0 ? [] : ['### Overlaps', '', ...lines, '']
+}
+
+function tables(rows: readonly Measures[]): string[] {
+  return [...new Set(rows.map(({ fault }) => fault))].flatMap((fault) => {
+    const own = rows.filter((row) => row.fault === fault)
+    return [
+      `### ${fault} (${String(own[0]?.times ?? 0)} times)`,
+      '',
+      '| object | sections | overlap | by force | expected | late writes | lost updates | losses | signal | idle | left-overs |',
+      '| --- | --: | --: | --: | --: | --: | --: | --: | --: | --: | --: |',
+      ...own.map(
+        (row) =>
+          `| ${[row.lock, row.sections, formatMs(row.overlapMs), formatMs(row.forcedMs), formatMs(row.expectedMs), row.lateWrites, row.lostUpdates, row.losses, optionalMs(row.latestSignalMs), optionalMs(row.idleMs), row.leftOvers].join(' | ')} |`,
+      ),
+      '',
+    ]
+  })
+}
+
+function optionalMs(value: number | undefined): string {
+  return value === undefined ? '' : formatMs(value)
+}

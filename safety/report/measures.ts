@@ -1,0 +1,229 @@
+/**
+ * Computes a run's figures for each fault. A fault's period lasts from its start to the start of the next
+ * fault.
+ */
+import { cached } from '../history/cached.js'
+import { lostUpdates, writesOf } from '../checks/canary.js'
+import type { Finding } from '../checks/findings.js'
+import { percentile, type Span } from '../history/intervals.js'
+import { latenesses, type Lateness } from '../checks/expiry.js'
+import { regrants } from '../checks/liveness.js'
+import { attributionTime, overlapsOf, totalMs, type ReportedOverlap } from '../checks/overlaps.js'
+import { roundsOf, type Round } from './rounds.js'
+import type { Hold, History } from '../history/history.js'
+import { checkOrphanedOwners } from '../checks/leftovers.js'
+
+/** One row of the figures table. */
+export interface Measures {
+  readonly fault: string
+  /** The name of a lock, or `all`. */
+  readonly lock: string
+  readonly times: number
+  readonly sections: number
+  readonly overlapMs: number
+  /** Overlap time that a removed key explains. */
+  readonly forcedMs: number
+  /** Overlap time that a failover explains. */
+  readonly expectedMs: number
+  readonly lateWrites: number
+  /** Updates overwritten by a write that had not read them. */
+  readonly lostUpdates: number
+  readonly losses: number
+  /** The latest loss signal, before (negative) or after the earliest possible grant to another. */
+  readonly latestSignalMs: number | undefined
+  /** The longest time for which the lock was unheld after the fault ended. */
+  readonly idleMs: number | undefined
+  /** Holds and queue entries that stayed on the server too long after their calls had ended. */
+  readonly leftOvers: number
+}
+
+interface Period extends Span {
+  readonly fault: string
+}
+
+/** Returns one row for each fault over all locks, then one row for each lock over all faults. */
+export function measures(history: History): Measures[] {
+  const periods = periodsOf(history)
+  const analysis = analyse(history)
+  const faults = [...new Set(periods.map(({ fault }) => fault))]
+  const all = history.config.locks.map(({ name }) => name)
+  const rows = [...all, ...analysis.rounds.keys()]
+  return [
+    ...faults.map((fault) => {
+      const own = periods.filter((period) => period.fault === fault)
+      return row(history, analysis, { fault, lock: 'all', locks: rows, periods: own })
+    }),
+    ...all.map((lock) => row(history, analysis, { fault: 'all', lock, locks: [lock], periods })),
+    ...[...analysis.rounds.keys()].map((lock) => rowOf(analysis, { fault: 'all', lock, periods })),
+  ]
+}
+
+/** Returns one row for each combination of fault and lock. */
+export const measuresByFaultAndLock = cached((history): readonly Measures[] => {
+  const periods = periodsOf(history)
+  const analysis = analyse(history)
+  return [...new Set(periods.map(({ fault }) => fault))].sort().flatMap((fault) => {
+    const own = periods.filter((period) => period.fault === fault)
+    return [
+      ...history.config.locks.map(({ name }) =>
+        row(history, analysis, { fault, lock: name, locks: [name], periods: own }),
+      ),
+      ...[...analysis.rounds.keys()].map((lock) => rowOf(analysis, { fault, lock, periods: own })),
+    ]
+  })
+})
+
+interface Analysis {
+  readonly overlaps: readonly ReportedOverlap[]
+  readonly latenesses: readonly Lateness[]
+  readonly regrants: ReturnType<typeof regrants>
+  readonly lost: readonly Hold[]
+  readonly orphans: readonly Finding[]
+  readonly rounds: ReadonlyMap<string, readonly Round[]>
+}
+
+function analyse(history: History): Analysis {
+  return {
+    overlaps: overlapsOf(history),
+    latenesses: latenesses(history),
+    regrants: regrants(history),
+    lost: lostUpdates(history.holds),
+    orphans: checkOrphanedOwners(history),
+    rounds: roundsOf(history),
+  }
+}
+
+interface Cell {
+  readonly fault: string
+  readonly lock: string
+  readonly locks: readonly string[]
+  readonly periods: readonly Period[]
+}
+
+function isInside(periods: readonly Period[], at: number): boolean {
+  return periods.some(({ from, to }) => from <= at && at < to)
+}
+
+/** Returns the row of a round-based workload, which has no loss signals or writes. */
+function rowOf(analysis: Analysis, { fault, lock, periods }: Omit<Cell, 'locks'>): Measures {
+  const own = (analysis.rounds.get(lock) ?? []).filter(({ from }) => isInside(periods, from))
+  return {
+    ...{ fault, lock, times: periods.length, sections: own.length },
+    ...{ lateWrites: 0, lostUpdates: 0, losses: 0, latestSignalMs: undefined },
+    ...overlapTimes(analysis, [lock], periods),
+    idleMs: largest(own.flatMap(({ idleMs }) => idleMs ?? [])),
+    leftOvers: sum(own.map(({ leftOvers = 0 }) => leftOvers)),
+  }
+}
+
+function row(history: History, analysis: Analysis, { fault, lock, locks, periods }: Cell): Measures {
+  const named = new Set(periods.map((period) => period.fault))
+  const inside = (at: number): boolean => isInside(periods, at)
+  const holds = locks.flatMap((name) => history.holdsOf(name)).filter(({ grantedAt }) => inside(grantedAt))
+  const late = analysis.latenesses.filter(({ hold, at }) => locks.includes(hold.lock) && inside(at))
+  const again = analysis.regrants.filter(
+    (regrant) => locks.includes(regrant.lock) && named.has(regrant.fault.fault),
+  )
+  return {
+    fault,
+    lock,
+    times: periods.length,
+    sections: holds.filter(({ attempt }) => attempt.parent === undefined).length,
+    ...overlapTimes(analysis, locks, periods),
+    lateWrites: writesOf(history, holds).late,
+    lostUpdates: analysis.lost.filter((hold) => holds.includes(hold)).length,
+    losses: late.length,
+    latestSignalMs: largest(late.map(({ ms }) => ms)),
+    idleMs: largest(again.map(({ idleMs }) => idleMs)),
+    leftOvers: analysis.orphans.filter(({ lock: on = '', at }) => locks.includes(on) && inside(at)).length,
+  }
+}
+
+function overlapTimes(
+  { overlaps }: Analysis,
+  rows: readonly string[],
+  periods: readonly Period[],
+): Pick<Measures, 'overlapMs' | 'forcedMs' | 'expectedMs'> {
+  const own = overlaps.filter(
+    (overlap) => rows.includes(overlap.row) && isInside(periods, attributionTime(overlap)),
+  )
+  return {
+    overlapMs: totalMs(own.filter(({ cause }) => cause === undefined)),
+    forcedMs: totalMs(own.filter(({ cause }) => cause?.why === 'removed')),
+    expectedMs: totalMs(own.filter(({ cause }) => cause !== undefined && cause.why !== 'removed')),
+  }
+}
+
+/** The fault that caused an overlap; for an unexplained one, the last fault before it. */
+export function faultOf({ faults }: History, overlap: ReportedOverlap): string {
+  return (
+    faults.filter(({ from }) => from <= attributionTime(overlap)).at(-1)?.fault ?? 'before the first fault'
+  )
+}
+
+function periodsOf({ faults, end }: History): Period[] {
+  return faults.map(({ fault, from }, i) => ({ fault, from, to: faults[i + 1]?.from ?? end }))
+}
+
+/** Percentiles of the timing of expiry signals, in ms after the earliest possible grant to another caller. */
+export interface LossSignalTimes {
+  readonly count: number
+  readonly p50: number
+  readonly p99: number
+  readonly max: number
+  /** The maximum excluding stalls of the holder's process. */
+  readonly runningMax: number
+}
+
+export function lossSignalTimes(history: History): LossSignalTimes | undefined {
+  const all = latenesses(history)
+  if (all.length === 0) return undefined
+  const values = all.map(({ ms }) => ms)
+  return {
+    count: all.length,
+    p50: percentile(values, 0.5),
+    p99: percentile(values, 0.99),
+    max: Math.max(...values),
+    runningMax: Math.max(...all.map(({ runningMs }) => runningMs)),
+  }
+}
+
+/** The totals of a whole run. */
+export interface Totals {
+  readonly sections: number
+  readonly nested: number
+  readonly faults: number
+  readonly processes: number
+  readonly refusals: ReadonlyMap<string, number>
+  readonly losses: ReadonlyMap<string, number>
+  readonly writes: ReturnType<typeof writesOf>
+}
+
+export function totals(history: History): Totals {
+  const attempts = [...history.attempts.values()]
+  const whole = history.holds.filter(({ attempt }) => attempt.whole === undefined)
+  const sections = whole.filter(({ attempt }) => attempt.parent === undefined).length
+  return {
+    sections,
+    nested: whole.length - sections,
+    faults: history.faults.length,
+    processes: history.clientByProcess.size,
+    refusals: tally(attempts.map(({ refusal }) => refusal)),
+    losses: tally(history.holds.map(({ lost }: Hold) => lost?.reason)),
+    writes: writesOf(history, history.holds),
+  }
+}
+
+function tally(words: readonly (string | undefined)[]): Map<string, number> {
+  const counts = new Map<string, number>()
+  for (const word of words) if (word !== undefined) counts.set(word, (counts.get(word) ?? 0) + 1)
+  return counts
+}
+
+function sum(values: readonly number[]): number {
+  return values.reduce((a, b) => a + b, 0)
+}
+
+function largest(values: readonly number[]): number | undefined {
+  return values.length === 0 ? undefined : Math.max(...values)
+}

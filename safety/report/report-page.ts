@@ -1,0 +1,237 @@
+/** Renders the Markdown report of a run, which is kept in `safety/report.md`. */
+import { titleOf, type Deployment } from '../runner/deployments.js'
+import { inapplicableChecks } from '../checks/checker.js'
+import { summariseCauses } from './cause-summary.js'
+import { CHECKS, type Check, type Finding } from '../checks/findings.js'
+import { measuresByFaultAndLock, faultOf, totals } from './measures.js'
+import { overlapsOf, totalMs, type Overlap } from '../checks/overlaps.js'
+import { CAUSES } from '../checks/causes.js'
+import { LONGEST_TTL_MS } from '../worker/plan.js'
+import type { TopologyName } from '../topologies/topology.js'
+import type { History } from '../history/history.js'
+
+/** The inputs of the report other than the deployments' results. */
+export interface ReportInputs {
+  readonly command: string
+  /** The date of the run, such as `2026-01-31`. */
+  readonly date: string
+  /** The rendered results of the known-limit demonstrations. */
+  readonly knownLimits: string
+  readonly mutants: readonly {
+    readonly name: string
+    readonly description: string
+    readonly topology?: TopologyName | undefined
+    readonly detected: boolean
+  }[]
+  /** The deployments that crashed, were cut short or had not finished when the page was written. */
+  readonly unfinished?: readonly Unfinished[] | undefined
+  /** The previous contents of the report file. */
+  readonly before?: string | undefined
+}
+
+/** A deployment without a complete run. */
+export interface Unfinished extends Deployment {
+  /** A short description of why it did not finish. */
+  readonly reason: string
+}
+
+/** The history and findings of one deployment. */
+export interface DeploymentResult extends Deployment {
+  readonly description: string
+  readonly server: string
+  readonly history: History
+  readonly findings: readonly Finding[]
+}
+
+const INTRODUCTION = `Worker processes compete for every kind of lock while faults are injected.
+[The README](README.md) explains the method and how to get detailed figures.`
+
+const MATRIX_LEGEND = `Each cell shows the longest time, in milliseconds, that an object stayed unheld after the fault ended, including
+time under later faults. No TTL in the run exceeds ${String(LONGEST_TTL_MS / 1_000)} s. An empty cell means that the fault was not injected there.
+
+"two" gives the total time of the overlaps that the fault caused, and [their cause](#causes-of-overlaps).
+Unexplained overlaps are bold, and count under the last fault before them.
+A column combines all \`acks\` settings, or all databases.`
+
+const OVERLAP_DEFINITION = `An overlap is a span with two holders, too many permits or a
+latch that opened early. It is explained if an injected fault had removed that key or lost a write to it, within
+[the documented limits](../docs/guarantees.md#what-happens-when-something-goes-wrong). Explained overlaps fail no
+check, so the table can have two-holder cells (marked "two") even if every check passes.`
+
+/** Returns the report as Markdown. */
+export function renderReport(results: readonly DeploymentResult[], inputs: ReportInputs): string {
+  const servers = [...new Set(results.map(({ server }) => server))]
+  const blocks = [
+    '# Safety report',
+    INTRODUCTION,
+    `\`${inputs.command}\` wrote this page on ${inputs.date}, with ${new Intl.ListFormat('en-GB').format([...servers, `Node ${process.versions.node}`])}.`,
+    `**Overlaps: ${overlapCounts(results.flatMap(({ history }) => overlapsOf(history)))}.** ${OVERLAP_DEFINITION}`,
+    unfinished(inputs),
+    checks(results, inputs),
+    '## Results by fault',
+    renderDeployments(results),
+    MATRIX_LEGEND,
+    matrix(results),
+    '## Causes of overlaps',
+    renderCauses(results),
+    mutantsSection(inputs),
+    LIMITS_HEADING,
+    inputs.knownLimits,
+  ]
+  return `${blocks.filter((block) => block !== '').join('\n\n')}\n`
+}
+
+const MUTANTS_HEADING = '## Mutants'
+const LIMITS_HEADING = '## Known limits'
+
+/** Renders the mutant results. A run without mutants keeps this section from the previous report. */
+function mutantsSection({ mutants, command, date, before = '' }: ReportInputs): string {
+  const [, kept = ''] = before.split(`${MUTANTS_HEADING}\n`)
+  const [old = ''] = kept.split(LIMITS_HEADING)
+  if (mutants.length === 0 && old !== '') return `${MUTANTS_HEADING}\n${old.trimEnd()}`
+  if (mutants.length === 0) return `${MUTANTS_HEADING}\n\nNo mutants were run.`
+  const missed = mutants.filter(({ detected }) => !detected)
+  const found = `${String(mutants.length - missed.length)} of ${String(mutants.length)}`
+  return [
+    MUTANTS_HEADING,
+    `\`${command}\` detected ${found} [deliberately broken locks](mutants/mutants.ts) on ${date}.`,
+    ...missed.map(
+      ({ name, description, topology = 'single' }) =>
+        `**Not detected** on ${topology}: ${name} (${description}).`,
+    ),
+  ].join('\n\n')
+}
+
+const DATABASES: readonly TopologyName[] = ['postgres', 'mariadb', 'mysql']
+
+/**
+ * Groups the results by table column. The SQL databases share an engine and their faults, so they share a
+ * column.
+ */
+function byDeployment(
+  results: readonly DeploymentResult[],
+): ReadonlyMap<string, readonly DeploymentResult[]> {
+  const nameOf = ({ topology }: DeploymentResult): string =>
+    DATABASES.includes(topology) ? 'databases' : topology
+  return new Map(results.map(nameOf).map((name) => [name, results.filter((one) => nameOf(one) === name)]))
+}
+
+function renderDeployments(results: readonly DeploymentResult[]): string {
+  const lines = [...byDeployment(results)].map(([name, deployments]) => {
+    const counts = deployments.map(({ history }) => totals(history))
+    const holds = counts.reduce((sum, { sections, nested }) => sum + sections + nested, 0)
+    return `- **${name}** (${holds.toLocaleString('en')} holds): ${deployments[0]?.description ?? ''}${notChecked(deployments)}`
+  })
+  return lines.join('\n')
+}
+
+function notChecked([first]: readonly DeploymentResult[]): string {
+  const empty = first === undefined ? [] : inapplicableChecks(first.history.config)
+  return empty.length === 0
+    ? ''
+    : `. Checks that do not apply: ${empty.map((name) => `\`${name}\``).join(', ')}`
+}
+
+/** Renders the table of faults by topology. Each cell shows the worst idle time among the column's deployments. */
+function matrix(results: readonly DeploymentResult[]): string {
+  if (results.length === 0) return ''
+  const topologies = byDeployment(results)
+  const columns = [...topologies.values()].map(cellsOf)
+  const faults = [...new Set(columns.flatMap((cells) => [...cells.keys()]))].sort()
+  const rows = faults.map((fault) => [fault, ...columns.map((cells) => cells.get(fault) ?? '')])
+  return table(['fault', ...topologies.keys()], rows)
+}
+
+/** The cells of one column, by fault. */
+function cellsOf(deployments: readonly DeploymentResult[]): ReadonlyMap<string, string> {
+  const rows = deployments.flatMap(({ history }) => measuresByFaultAndLock(history))
+  const overlaps = deployments.flatMap(({ history }) =>
+    overlapsOf(history).map((overlap) => ({ ...overlap, fault: faultOf(history, overlap) })),
+  )
+  const cellOf = (fault: string): string => {
+    const idle = rows.filter((row) => row.fault === fault).flatMap(({ idleMs }) => idleMs ?? [])
+    const longest = idle.length === 0 ? [] : [formatNumber(Math.max(...idle))]
+    return [...longest, ...byCause(overlaps.filter((overlap) => overlap.fault === fault))].join('; ')
+  }
+  const faults = new Set([...rows, ...overlaps].map(({ fault }) => fault))
+  return new Map([...faults].map((fault) => [fault, cellOf(fault)]))
+}
+
+function byCause(overlaps: readonly Overlap[]): string[] {
+  return [...new Set(overlaps.map(({ cause }) => cause?.why))].map((why) => {
+    const two = `two ${formatNumber(totalMs(overlaps.filter(({ cause }) => cause?.why === why)))}`
+    return why === undefined ? `**${two} (unexplained)**` : `${two} (${why})`
+  })
+}
+
+/** Lists each cause that occurred, with the overlaps that it explains in each deployment. */
+function renderCauses(results: readonly DeploymentResult[]): string {
+  const summaries = results.flatMap((one) =>
+    summariseCauses(one.history).map((summary) => ({ title: titleOf(one), ...summary })),
+  )
+  if (summaries.length === 0) return 'None were seen.'
+  return [...new Set(summaries.map(({ why }) => why))]
+    .map((why) => {
+      const { description, why: reason, remedy } = CAUSES[why]
+      const where = summaries
+        .filter((one) => one.why === why && one.overlaps > 0)
+        .map(
+          ({ title, overlaps, ms: length }) =>
+            `${title}: ${pluralise(overlaps, 'overlap')}, ${formatMs(length)}`,
+        )
+      return `- **${why}**: ${description}; ${reason}. Remedy: ${remedy}. (${where.join('; ') || 'No overlap'})`
+    })
+    .join('\n')
+}
+
+/** How many overlaps were unexplained and how many explained, each with their total time. */
+export function overlapCounts(overlaps: readonly Overlap[]): string {
+  const count = (some: readonly Overlap[], word: string): string =>
+    `${String(some.length)} ${word}${some.length === 0 ? '' : ` (${formatMs(totalMs(some))} in all)`}`
+  const unexplained = overlaps.filter(({ cause }) => cause === undefined)
+  const explained = overlaps.filter(({ cause }) => cause !== undefined)
+  return `${count(unexplained, 'unexplained')}, ${count(explained, 'explained')}`
+}
+
+function unfinished({ unfinished: deployments = [] }: ReportInputs): string {
+  if (deployments.length === 0) return 'Every deployment finished.'
+  const lines = deployments.map((deployment) => `- ${titleOf(deployment)}: ${deployment.reason}`)
+  return `**These deployments did not finish:**\n\n${lines.join('\n')}`
+}
+
+/** Summarises the checks, naming only those that failed. */
+function checks(results: readonly DeploymentResult[], { unfinished: others = [] }: ReportInputs): string {
+  if (results.length === 0) return ''
+  const all = Object.keys(CHECKS) as Check[]
+  const failed = all.flatMap((check) => {
+    const where = results.flatMap((one) => {
+      const count = one.findings.filter((finding) => finding.check === check).length
+      return count === 0 ? [] : `${titleOf(one)}: ${pluralise(count, 'time')}`
+    })
+    return where.length === 0 ? [] : `- ${CHECKS[check]} (${where.join('; ')})`
+  })
+  const link = `[${String(all.length)} checks](checks/findings.ts)`
+  const where = others.length === 0 ? 'on every deployment' : 'as far as the run got'
+  if (failed.length === 0) return `Of ${link}, all that apply passed ${where}.`
+  return `**Of ${link}, these failed:**\n\n${failed.join('\n')}`
+}
+
+function pluralise(count: number, noun: string): string {
+  return `${String(count)} ${noun}${count === 1 ? '' : 's'}`
+}
+
+/** Renders a Markdown table whose first column is left-aligned and whose other columns are right-aligned. */
+export function table(heads: readonly string[], rows: readonly (readonly string[])[]): string {
+  const rule = heads.map((_, column) => (column === 0 ? '---' : '--:'))
+  return [heads, rule, ...rows].map((cells) => `| ${cells.join(' | ')} |`).join('\n')
+}
+
+/** Formats milliseconds with the unit, using one decimal below 100 ms. */
+export function formatMs(value: number): string {
+  return `${formatNumber(value)} ms`
+}
+
+/** Milliseconds, rounded for display, without the unit. */
+export function formatNumber(value: number): string {
+  return value.toFixed(value === 0 || Math.abs(value) >= 100 ? 0 : 1)
+}

@@ -1,0 +1,41 @@
+/** Converts the rounds of the latch, unleased-permit and hand-over workloads into the figures that locks have. */
+import { TOTAL_PERMITS } from '../workloads/unleased-permits.js'
+import { lossesOf } from '../checks/data-loss.js'
+import type { Span } from '../history/intervals.js'
+import { ROWS } from '../checks/overlaps.js'
+import type { History } from '../history/history.js'
+
+/** The figures of one round of a workload. */
+export interface Round {
+  readonly from: number
+  /** The time from the last count-down or the release until the waiter continued. */
+  readonly idleMs?: number | undefined
+  /** Permits that did not come back, and latches that did not open, although their server had lost no data. */
+  readonly leftOvers?: number | undefined
+}
+
+/** Returns all rounds, keyed by their row in the report tables. */
+export function roundsOf(history: History): ReadonlyMap<string, readonly Round[]> {
+  const unexplained = (count: number, key: string, span: Span): number =>
+    count > 0 && lossesOf(history, key, span).length === 0 ? count : 0
+  const latches = history.latches.map(({ latch, from, t, lastAt, openedAt }) => ({
+    from,
+    idleMs: openedAt === null ? undefined : openedAt - lastAt,
+    leftOvers: unexplained(openedAt === null ? 1 : 0, latch, { from, to: t }),
+  }))
+  const semaphores = history.semaphores.map(({ semaphore, from, t, left }) => ({
+    from,
+    leftOvers: unexplained(Math.abs(TOTAL_PERMITS - left), semaphore, { from, to: t }),
+  }))
+  const handOvers = history.handOvers.map(({ from, releasedAt, grantedAt }) => ({
+    from,
+    idleMs: grantedAt === null ? undefined : grantedAt - releasedAt,
+  }))
+  return new Map<string, readonly Round[]>([
+    [ROWS.latches, latches],
+    [ROWS.semaphores, semaphores],
+    [ROWS.handOvers, handOvers],
+    [ROWS.sharedLatches, history.opened],
+    [ROWS.sharedSemaphores, [...history.uses.values()].flat()],
+  ])
+}

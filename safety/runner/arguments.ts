@@ -1,0 +1,135 @@
+/** The parsed command line of the safety run. */
+import { parseArgs } from 'node:util'
+import { MUTANTS } from '../mutants/mutants.js'
+import { ACKS, type Acks } from './deployments.js'
+import { CLIENTS, OWN_CLIENT, SQL_CLIENTS, type ClientName } from '../worker/protocol.js'
+import { TOPOLOGIES, type TopologyName } from '../topologies/topology.js'
+import { LOCK_KINDS, type LockKind } from '../workloads/lock-specs.js'
+
+export interface RunOptions {
+  readonly short: boolean
+  /** The topologies to test, in order. */
+  readonly topologies: readonly TopologyName[]
+  /** How long faults are injected in each deployment. Undefined with `--short`, which injects each fault once. */
+  readonly seconds: number | undefined
+  readonly seed: string
+  /** How many deployments or mutants run in parallel. */
+  readonly concurrency: number
+  /** The number of worker processes. Undefined means the topology's default. */
+  readonly workerCount: number | undefined
+  readonly objects: readonly LockKind[]
+  /** The `acks` settings to test on each topology that has Redis replicas. */
+  readonly acks: readonly Acks[]
+  readonly client: ClientName | undefined
+  /** Selects the faults whose names contain one of these strings. An empty list selects all faults. */
+  readonly faults: readonly string[]
+  readonly mutant: string | undefined
+  /** The file to write the Markdown report to. */
+  readonly report: string | undefined
+  /** The file to write the per-object figures to. */
+  readonly figures: string | undefined
+  /** A folder in which to keep the history of each deployment. */
+  readonly histories: string | undefined
+}
+
+const DEFAULT_SECONDS = 300
+const SHORT_TOPOLOGIES: readonly TopologyName[] = ['single', 'replicas']
+const DEFAULT_ACKS: readonly Acks[] = ['all', 'any']
+const SHORT_ACKS: readonly Acks[] = ['any']
+const SHORT_SEED = 'holdfast'
+const ALL_CLIENTS = [...CLIENTS, ...SQL_CLIENTS, OWN_CLIENT] as const
+
+export const HELP = `usage: npm run test:safety -- [options]
+
+  --short              inject each fault once on single and on replicas (default acks, slow faults skipped), and run
+                       a few mutants; takes about 3.5 minutes, or 1 to 2 minutes with --shape postgres,
+                       postgres-standby, mariadb or zookeeper
+  --shape NAME         topology to test (repeatable): ${TOPOLOGIES.join(', ')}
+  --seconds N          how long to inject faults for each topology and --acks value (default: ${String(DEFAULT_SECONDS)})
+  --at-once N          run N deployments or mutants in parallel; needs a larger machine (default: 1)
+  --seed S             random seed; the same seed selects the same faults and plans (default: random, printed)
+  --workers N          number of worker processes (default: 5, or 3 on SQL databases and ZooKeeper)
+  --object NAME        test only this kind of lock: ${LOCK_KINDS.join(', ')}
+  --client NAME        use only this client: ${ALL_CLIENTS.join(', ')}
+                       (default: workers take the topology's clients in rotation; valkey-glide is not used
+                       on sentinel or cluster; own is Holdfast's built-in ZooKeeper client)
+  --acks ${ACKS.join('|')}     replicas that must acknowledge a grant (repeatable): all connected ones, any one if there
+                       is one, or that number whether connected or not (default: both all and any)
+  --fault WORDS        inject only faults whose names contain WORDS (repeatable)
+  --mutant NAME        run only this mutant (a deliberately broken lock), which the checker must detect:
+                       ${MUTANTS.map(({ name }) => name).join(', ')};
+                       none skips the mutants
+  --report FILE        write the report as Markdown; its links assume safety/report.md
+  --figures FILE       write every overlap and the figures for each object and fault (about 3,000 lines)
+  --histories FOLDER   keep the recorded histories, in one subfolder for each deployment`
+
+/**
+ * Parses the command line. Returns undefined for `--help`.
+ *
+ * @throws TypeError if an argument is invalid
+ */
+export function parseArguments(args: readonly string[]): RunOptions | undefined {
+  const { values } = parseArgs({
+    args: [...args],
+    options: {
+      help: { type: 'boolean', short: 'h' },
+      short: { type: 'boolean' },
+      shape: { type: 'string', multiple: true },
+      seconds: { type: 'string' },
+      'at-once': { type: 'string' },
+      seed: { type: 'string' },
+      workers: { type: 'string' },
+      object: { type: 'string' },
+      client: { type: 'string' },
+      acks: { type: 'string', multiple: true },
+      fault: { type: 'string', multiple: true },
+      mutant: { type: 'string' },
+      report: { type: 'string' },
+      figures: { type: 'string' },
+      histories: { type: 'string' },
+    },
+  })
+  if (values.help === true) return undefined
+  const short = values.short === true
+  const object = oneOf('object', values.object, LOCK_KINDS)
+  const topologies = values.shape?.flatMap((topology) => oneOf('shape', topology, TOPOLOGIES) ?? [])
+  return {
+    short,
+    topologies: topologies ?? (short ? SHORT_TOPOLOGIES : TOPOLOGIES),
+    seconds: parseCount('seconds', values.seconds, 1) ?? (short ? undefined : DEFAULT_SECONDS),
+    concurrency: parseCount('at-once', values['at-once'], 1) ?? 1,
+    seed: values.seed ?? (short ? SHORT_SEED : String(Math.floor(Math.random() * 2 ** 32))),
+    workerCount: parseCount('workers', values.workers, 2),
+    objects: object === undefined ? LOCK_KINDS : [object],
+    client: oneOf('client', values.client, ALL_CLIENTS),
+    acks: values.acks?.flatMap(parseAcks) ?? (short ? SHORT_ACKS : DEFAULT_ACKS),
+    faults: values.fault ?? [],
+    report: values.report,
+    figures: values.figures,
+    histories: values.histories,
+    mutant: oneOf('mutant', values.mutant, [...MUTANTS.map(({ name }) => name), 'none']),
+  }
+}
+
+function parseAcks(word: string): readonly Acks[] {
+  const name = oneOf('acks', word, ACKS.map(String))
+  return ACKS.filter((one) => String(one) === name)
+}
+
+function parseCount(option: string, value: string | undefined, min: number): number | undefined {
+  if (value === undefined) return undefined
+  const number = Number(value)
+  if (Number.isInteger(number) && number >= min) return number
+  throw new TypeError(`--${option} must be an integer of at least ${String(min)}, got '${value}'`)
+}
+
+function oneOf<T extends string>(
+  option: string,
+  value: string | undefined,
+  allowed: readonly T[],
+): T | undefined {
+  if (value === undefined) return undefined
+  const found = allowed.find((name) => name === value)
+  if (found !== undefined) return found
+  throw new TypeError(`--${option} must be one of ${allowed.join(', ')}, got '${value}'`)
+}

@@ -1,0 +1,394 @@
+/**
+ * The coordinator of one deployment: it starts the servers and workers, injects faults, polls the servers and
+ * collects the history.
+ */
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Reply } from '../../test/support/proxy.js'
+import { startRedis, type RedisServer } from '../../test/support/server.js'
+import { replicationOf, type Acks } from './deployments.js'
+import { TempFolder } from './temp-folder.js'
+import type { ProcessEvent, RemainingKey, RunConfig, CoordinatorEvent } from '../history/events.js'
+import { Journal, now, readJournals } from '../history/journal.js'
+import { WorkerNetwork } from './worker-network.js'
+import type { ClientName, WorkloadProfile } from '../worker/protocol.js'
+import { LONGEST_TTL_MS } from '../worker/plan.js'
+import { Random } from '../random.js'
+import type { Fault, FaultContext } from '../faults/fault.js'
+import { WorkerSlot } from './worker-slot.js'
+import { speaksRedis, type TopologyName, type Routing } from '../topologies/topology.js'
+import { TOPOLOGY_PLANS, type AnyTopology, type TopologyPlan } from '../topologies/plans.js'
+import { History } from '../history/history.js'
+import { mayRemain } from '../checks/leftovers.js'
+import { withMembers, locksWithKeys, pollableLocks, type LockSpec } from '../workloads/lock-specs.js'
+import { ReplicationObserver } from './replication-observer.js'
+
+export interface CoordinatorOptions {
+  readonly topology: TopologyName
+  readonly seed: string
+  readonly workerCount: number
+  /** How many replicas must acknowledge a grant, on topologies with Redis replicas. */
+  readonly acks: Acks | undefined
+  readonly specs: readonly LockSpec[]
+  /** The clients, which are assigned to workers in rotation. */
+  readonly clients: readonly ClientName[]
+  readonly profile: WorkloadProfile
+  /** The watchdog's TTL. Defaults to that of the topology. */
+  readonly watchdogMs?: number | undefined
+  /** The file to load Holdfast from. */
+  readonly source: string
+}
+
+interface Resources {
+  readonly folder: TempFolder
+  readonly topology: AnyTopology
+  readonly store: RedisServer
+}
+
+/** A short lifetime for fair-lock queue entries, so that a dead waiter does not block the queue for long. */
+const QUEUE_ENTRY_TTL_MS = 2_000
+const CALLERS_PER_LOCK = 2
+const STALL_TICK_MS = 10
+const STALL_TOLERANCE_MS = 10
+/** A holder that has been seen for this long is probably in a long critical section. */
+const SETTLED_MS = 60
+const HOLDER_WITHIN_MS = 1_500
+const GRANT_WITHIN_MS = LONGEST_TTL_MS + 7_000
+const END_WITHIN_MS = 45_000
+const CLEANUP_WITHIN_MS = LONGEST_TTL_MS + 3_000
+
+export class Coordinator implements AsyncDisposable {
+  /** The folder that contains the journals. */
+  readonly folder: TempFolder
+  readonly #options: CoordinatorOptions
+  readonly #random: Random
+  readonly #journal: Journal
+  readonly #topology: AnyTopology
+  /** The server of the protected resource, which no fault affects. */
+  readonly #store: RedisServer
+  readonly #workers: WorkerSlot[] = []
+  /** For each lock, the holders in its last snapshot and when each was first seen. */
+  readonly #holders = new Map<string, ReadonlyMap<string, number>>()
+  readonly #stallTimer: NodeJS.Timeout
+  /** Describes the first worker that exited without being killed or told to finish. */
+  crash: string | undefined
+  #kept = false
+  readonly #reap = (): void => {
+    for (const worker of this.#workers) worker.reap()
+  }
+  #polling: Promise<void> = Promise.resolve()
+  #open = true
+  #draining = false
+  #faults = 0
+
+  private constructor(options: CoordinatorOptions, journal: Journal, { folder, topology, store }: Resources) {
+    this.folder = folder
+    this.#options = options
+    this.#random = new Random(options.seed)
+    this.#topology = topology
+    this.#store = store
+    this.#journal = journal
+    this.#stallTimer = this.#startStallDetector()
+    process.on('exit', this.#reap)
+  }
+
+  /** Starts the servers and workers, and resolves when all workers have connected. */
+  static async open(options: CoordinatorOptions): Promise<Coordinator> {
+    const folder = new TempFolder('holdfast-safety-')
+    const journal = new Journal(folder.path, 'world')
+    const topology = await TOPOLOGY_PLANS[options.topology].open(
+      replicationOf(options.acks),
+      (event, t = now()) => {
+        journal.write({ t, ...event })
+      },
+    )
+    const coordinator = new Coordinator(options, journal, { folder, topology, store: await startRedis() })
+    try {
+      for (let workerNumber = 1; workerNumber <= options.workerCount; workerNumber++)
+        await coordinator.#addWorker(workerNumber)
+      await Promise.all(coordinator.#workers.map((worker) => worker.start()))
+      coordinator.#polling = coordinator.#poll()
+      return coordinator
+    } catch (error) {
+      await coordinator[Symbol.asyncDispose]()
+      throw error
+    }
+  }
+
+  get config(): RunConfig {
+    const { bare, tuning } = this.#plan
+    return {
+      locks: withMembers(this.#options.specs),
+      longestTtlMs: LONGEST_TTL_MS,
+      commandTimeoutMs: tuning.commandTimeoutMs,
+      renewalReplyMs: tuning.renewalReplyMs,
+      bare,
+      counts: this.#options.topology !== 'zookeeper',
+      acks: this.#options.acks,
+      replicas: this.#plan.replicas,
+      redirects: this.#options.topology === 'cluster',
+    }
+  }
+
+  get #plan(): TopologyPlan {
+    return TOPOLOGY_PLANS[this.#options.topology]
+  }
+
+  /** The servers' name and version. */
+  async version(): Promise<string> {
+    const [admin] = await this.#topology.primaries()
+    return (await admin?.version()) ?? ''
+  }
+
+  /** Reads the history that has been recorded so far. */
+  history(): History {
+    return new History(readJournals(this.folder.path), this.config)
+  }
+
+  /**
+   * Injects and heals a fault, then waits until every lock has been granted again and the servers have
+   * recovered.
+   */
+  async inject(fault: Fault): Promise<void> {
+    const victim = await this.#pickVictim()
+    const id = (this.#faults += 1)
+    this.#record({ is: 'fault', id, fault: fault.name, on: fault.on === 'all' ? null : victim.process })
+    await fault.inject(this.#faultContext(), victim)
+    this.#record({ is: 'heal', id })
+    for (const { network } of this.#workers) network.clearRequestLogs()
+    await this.#waitForRegrants()
+    await fault.settle?.(this.#faultContext())
+  }
+
+  /** Lets the workers run without faults for a random time from `low` to `high` ms. */
+  async runWithoutFaults(low: number, high: number): Promise<void> {
+    await sleep(this.#random.between(low, high))
+  }
+
+  /** Tells the workers to finish, records what remains on the servers, and returns the complete history. */
+  async finish(): Promise<History> {
+    this.#draining = true
+    this.#record({ is: 'drain', who: this.#workers.map(({ process }) => process) })
+    for (const worker of this.#workers) worker.send({ do: 'finish' })
+    await until(() => !this.#workers.some(({ alive }) => alive), END_WITHIN_MS)
+    await Promise.all(this.#workers.map((worker) => worker.kill()))
+    await this.#recordRemains()
+    return this.history()
+  }
+
+  /** Stops all workers and servers, and removes the journals unless `keep` was called. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#open = false
+    clearInterval(this.#stallTimer)
+    process.off('exit', this.#reap)
+    await Promise.all(this.#workers.map((worker) => worker.kill()))
+    for (const { network } of this.#workers) network[Symbol.dispose]()
+    // Stopping the servers also ends any pending snapshot.
+    await Promise.all([this.#topology[Symbol.asyncDispose](), this.#store.stop()])
+    await this.#polling
+    if (!this.#kept) this.folder[Symbol.dispose]()
+  }
+
+  /** Keeps the journals for inspection, and returns their folder. */
+  keep(): string {
+    this.#kept = true
+    this.folder.keep()
+    return this.folder.path
+  }
+
+  #record(event: CoordinatorEvent | ProcessEvent, t = now()): void {
+    this.#journal.write({ t, ...event })
+  }
+
+  async #addWorker(workerNumber: number): Promise<void> {
+    const { source, seed, specs, profile, clients } = this.#options
+    const config = {
+      ...{ source, seed, specs, profile, folder: this.folder.path, resourcePort: this.#store.port },
+      ...{ replication: this.#topology.replication },
+      ...{
+        callersPerLock: CALLERS_PER_LOCK,
+        bare: this.#plan.bare ?? true,
+        watchdogMs: this.#options.watchdogMs ?? this.#plan.tuning.watchdogMs,
+        commandTimeoutMs: this.config.commandTimeoutMs,
+        queueEntryTtlMs: QUEUE_ENTRY_TTL_MS,
+      },
+    }
+    const worker = new WorkerSlot(workerNumber, await this.#openNetwork(workerNumber), {
+      config,
+      endpoint: (ports) => this.#topology.endpoint(ports),
+      otherMemberPorts: (ports) => this.#topology.otherMemberPorts(ports),
+      client: clients[(workerNumber - 1) % clients.length] ?? 'ioredis',
+      onGone: (who, { at, killed, how }) => {
+        this.#record({ is: 'gone', who, killed, how }, at)
+        if (!killed && !this.#draining) this.crash ??= `worker ${who}: ${how}`
+      },
+    })
+    this.#workers.push(worker)
+  }
+
+  /** Starts a worker's proxies. With Redis replicas, they also record WAIT replies and replica counts. */
+  #openNetwork(worker: number): Promise<WorkerNetwork> {
+    const { targets, name } = this.#topology
+    if (this.#options.acks === undefined) return WorkerNetwork.open(targets, { foreign: !speaksRedis(name) })
+    const listen = (way: number) => {
+      const observer = new ReplicationObserver({ seat: worker, way }, (event) => {
+        this.#record(event)
+      })
+      return (reply: Reply) => {
+        observer.observe(reply)
+      }
+    }
+    return WorkerNetwork.open(targets, { listen })
+  }
+
+  /** Takes snapshots of all locks repeatedly until the coordinator is disposed. */
+  async #poll(): Promise<void> {
+    const { pollIntervalMs } = this.#plan.tuning
+    while (this.#open) {
+      // An unreachable server simply yields no snapshot.
+      await this.#snapshotAll().catch(() => undefined)
+      await sleep(pollIntervalMs)
+    }
+  }
+
+  /** Takes one snapshot of each lock, and records them only if the routing stayed valid. */
+  async #snapshotAll(): Promise<void> {
+    const routing = await this.#topology.routing()
+    if (routing === undefined) return
+    const seen: TimedSnapshot[] = []
+    for (const spec of pollableLocks(this.#options.specs)) {
+      const found = await takeSnapshot(routing, spec)
+      if (found !== undefined) seen.push(found)
+    }
+    if (await routing.isStillValid()) for (const found of seen) this.#recordSnapshot(found)
+  }
+
+  #recordSnapshot({ event, to }: TimedSnapshot): void {
+    const { from, lock, holders } = event
+    this.#record(event, to)
+    const before = this.#holders.get(lock)
+    this.#holders.set(lock, new Map(holders.map(({ field }) => [field, before?.get(field) ?? from])))
+  }
+
+  #startStallDetector(): NodeJS.Timeout {
+    let last = now()
+    return setInterval(() => {
+      const t = now()
+      if (t - last > STALL_TICK_MS + STALL_TOLERANCE_MS) this.#record({ is: 'stall', from: last }, t)
+      last = t
+    }, STALL_TICK_MS)
+  }
+
+  /** Picks the worker for a fault, preferring one that has held a lock for a while and probably still does. */
+  async #pickVictim(): Promise<WorkerSlot> {
+    if (this.#random.chance(0.2)) return this.#random.pick(this.#workers)
+    let holder: WorkerSlot | undefined
+    await until(() => {
+      const since = now() - SETTLED_MS
+      const settled = [...this.#holders.values()].flatMap((fields) =>
+        [...fields].filter(([, from]) => from < since).map(([field]) => field),
+      )
+      const workers = this.#workers.filter(
+        ({ clientId: id }) => id !== undefined && settled.some((field) => field.startsWith(id)),
+      )
+      if (workers.length > 0) holder = this.#random.pick(workers)
+      return holder !== undefined
+    }, HOLDER_WITHIN_MS)
+    return holder ?? this.#random.pick(this.#workers)
+  }
+
+  #faultContext(): FaultContext {
+    const { targets } = this.#topology
+    return {
+      topology: this.#topology,
+      specs: locksWithKeys(this.#options.specs),
+      members: [...new Set([...targets, ...this.#topology.otherMemberPorts(targets)])],
+      workers: this.#workers,
+      random: this.#random,
+      watchdogMs: this.#plan.tuning.watchdogMs,
+      forceReleaseAll: () => this.#forceReleaseAll(),
+      record: (event, t) => {
+        this.#record(event, t)
+      },
+    }
+  }
+
+  async #forceReleaseAll(): Promise<void> {
+    // Release every lock, so that each kind is tested under this fault.
+    const routing = await this.#topology.routing()
+    for (const spec of pollableLocks(this.#options.specs)) {
+      const from = now()
+      const fields = await routing?.adminFor(spec.name)?.forceRelease(spec)
+      if (fields !== undefined) this.#record({ is: 'forced', from, lock: spec.name, fields })
+    }
+  }
+
+  /**
+   * Waits until each lock has been seen with a new holder. On timeout it resolves anyway, and the checker
+   * reports the delay.
+   */
+  async #waitForRegrants(): Promise<void> {
+    const before = new Map(this.#holders)
+    const missing = new Set(pollableLocks(this.#options.specs).map(({ name }) => name))
+    // If no lock can be polled, wait a fixed time instead.
+    const { watchdogMs } = this.#plan.tuning
+    if (missing.size === 0) await this.runWithoutFaults(watchdogMs, 2 * watchdogMs)
+    await until(() => {
+      for (const name of missing) {
+        const fields = [...(this.#holders.get(name)?.keys() ?? [])]
+        if (fields.some((field) => before.get(name)?.has(field) !== true)) missing.delete(name)
+      }
+      return missing.size === 0
+    }, GRANT_WITHIN_MS)
+  }
+
+  async #recordRemains(): Promise<void> {
+    const isClean = async (): Promise<boolean> => {
+      const channels = await this.#channels()
+      return (
+        channels.length === 0 &&
+        (await this.#remainingKeys()).every((key) => mayRemain(this.config.locks, key))
+      )
+    }
+    for (const admin of this.#topology.allAdmins()) await admin.dropStaleConnection()
+    await until(isClean, CLEANUP_WITHIN_MS)
+    this.#record({ is: 'remains', keys: await this.#remainingKeys(), channels: await this.#channels() })
+  }
+
+  async #remainingKeys(): Promise<RemainingKey[]> {
+    const primaries = await this.#topology.primaries()
+    return (await Promise.all(primaries.map((admin) => admin.keys(this.config.locks)))).flat()
+  }
+
+  async #channels(): Promise<string[]> {
+    const all = await Promise.all(this.#topology.allAdmins().map((admin) => admin.channels()))
+    return [...new Set(all.flat())]
+  }
+}
+
+type SeenEvent = Extract<CoordinatorEvent, { readonly is: 'seen' }>
+
+/** A snapshot event and the time at which its reply arrived. */
+interface TimedSnapshot {
+  readonly event: SeenEvent
+  readonly to: number
+}
+
+/** Takes a snapshot of one lock. Returns undefined if the server is down or does not own the keys. */
+async function takeSnapshot(routing: Routing, spec: LockSpec): Promise<TimedSnapshot | undefined> {
+  const { name: lock, kind } = spec
+  const from = now()
+  try {
+    const view = await routing.adminFor(lock)?.snapshot(spec)
+    if (view === undefined) return undefined
+    const queue = kind === 'fair' ? view.queue : undefined
+    return { event: { is: 'seen', from, lock, holders: view.holders, queue }, to: now() }
+  } catch {
+    return undefined
+  }
+}
+
+/** Polls until the condition holds or `ms` have passed. */
+async function until(condition: () => boolean | Promise<boolean>, ms: number): Promise<void> {
+  const endAt = now() + ms
+  while (!(await condition()) && now() < endAt) await sleep(20)
+}

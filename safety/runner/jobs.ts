@@ -1,0 +1,45 @@
+/**
+ * Runs one deployment or mutant. Jobs that run side by side each get a process: a coordinator's event loop carries its
+ * proxies, and judging one history would block those of the other jobs for seconds.
+ */
+import { fork } from 'node:child_process'
+import { once } from 'node:events'
+import type { Deployment } from './deployments.js'
+import type { RunOptions } from './arguments.js'
+import { MUTANTS } from '../mutants/mutants.js'
+import { History } from '../history/history.js'
+import { runMutant, runDeployment, type Outcome } from './trials.js'
+
+export type Job = { readonly options: RunOptions } & (
+  { readonly deployment: Deployment } | { readonly mutant: string }
+)
+
+/** The reply of a job's child process. Serialisation strips the methods of its `History`. */
+export type JobReply = { readonly outcome: Outcome | undefined } | { readonly error: unknown }
+
+/** Runs a job, in a child process if jobs run in parallel. Resolves to undefined if there was nothing to run. */
+export function runJob(job: Job): Promise<Outcome | undefined> {
+  return job.options.concurrency === 1 ? runInProcess(job) : runInChild(job)
+}
+
+export async function runInProcess(job: Job): Promise<Outcome | undefined> {
+  if ('deployment' in job) return runDeployment(job.deployment, job.options)
+  const mutant = MUTANTS.find(({ name }) => name === job.mutant)
+  return mutant === undefined ? undefined : runMutant(mutant, job.options)
+}
+
+async function runInChild(job: Job): Promise<Outcome | undefined> {
+  const child = fork(new URL('job-process.ts', import.meta.url), { serialization: 'advanced' })
+  const replies: JobReply[] = []
+  child.on('message', (reply) => replies.push(reply as JobReply))
+  child.send(job)
+  const [code, signal] = (await once(child, 'close')) as [number | null, string | null]
+  const [reply] = replies
+  if (reply === undefined)
+    throw new Error(`the job's process exited without a result (${String(signal ?? code)})`)
+  if ('error' in reply) throw reply.error
+  const { outcome } = reply
+  if (outcome?.result === undefined) return outcome
+  const { entries, config } = outcome.result.history
+  return { ...outcome, result: { ...outcome.result, history: new History(entries, config) } }
+}

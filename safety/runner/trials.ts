@@ -1,0 +1,257 @@
+/**
+ * The parts of a safety run that start workers: one deployment under its faults, or one mutant until it is
+ * detected.
+ */
+import { cpSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { deploymentsOf, titleOf, type Deployment } from './deployments.js'
+import type { RunOptions } from './arguments.js'
+import { checkCoverage, checkHistory, checkPartialHistory } from '../checks/checker.js'
+import { now } from '../history/journal.js'
+import type { ClientName, WorkloadProfile } from '../worker/protocol.js'
+import { MutatedSource, type Mutant } from '../mutants/mutants.js'
+import { Random } from '../random.js'
+import type { DeploymentResult } from '../report/report-page.js'
+import { printChecks, printCauses, printTable, printTotals } from '../report/console.js'
+import type { Fault } from '../faults/fault.js'
+import type { TopologyName } from '../topologies/topology.js'
+import { TOPOLOGY_PLANS } from '../topologies/plans.js'
+import { lockSpecsFor } from '../workloads/lock-specs.js'
+import { Coordinator } from './coordinator.js'
+
+const SOURCE = new URL('../../src/index.ts', import.meta.url).href
+const DEFAULT_PROFILE = {
+  longHoldRate: 0.08,
+  singleAttemptRate: 0.05,
+  fixedLeaseRate: 0.4,
+} as const satisfies Partial<WorkloadProfile>
+const PROGRESS_EVERY_MS = 20_000
+const DETECTION_TIMEOUT_MS = 120_000
+const COVERAGE_TIMEOUT_MS = 20_000
+
+export interface Counts {
+  passed: number
+  failed: number
+}
+
+/** The check counts and results of one deployment. */
+export interface Outcome extends Counts {
+  /** Undefined if the deployment produced no history. */
+  readonly result?: DeploymentResult | undefined
+  /** Why the deployment did not finish. */
+  readonly failure?: string | undefined
+}
+
+/**
+ * Tests the unmodified library under a topology's faults. Returns undefined if none of the selected locks or
+ * clients applies there.
+ */
+export async function runDeployment(
+  deployment: Deployment,
+  options: RunOptions,
+): Promise<Outcome | undefined> {
+  const { topology, acks } = deployment
+  const { seed } = options
+  const { excludedKinds, description, tuning } = TOPOLOGY_PLANS[topology]
+  const { pauseMs } = tuning
+  const workerCount = options.workerCount ?? tuning.workerCount
+  const kinds = options.objects.filter((kind) => !excludedKinds.includes(kind))
+  const clients = clientsOf(topology, options)
+  if (kinds.length === 0 || clients.length === 0) return undefined
+  const specs = lockSpecsFor(kinds, {
+    spread: topology === 'cluster',
+    mutexes: !excludedKinds.includes('mutex'),
+  })
+  console.log(
+    `\n${titleOf(deployment)}: ${description}\n  ${kinds.join(', ')}; ${String(workerCount)} workers with ${clients.join(', ')}; seed ${seed}`,
+  )
+  const parts = {
+    topology,
+    acks,
+    seed,
+    workerCount,
+    specs,
+    clients,
+    profile: { ...DEFAULT_PROFILE, pauseMs },
+    source: SOURCE,
+  }
+  await using coordinator = await Coordinator.open(parts)
+  const server = await coordinator.version()
+  await injectFaults(coordinator, topology, options)
+  await runUntilCovered(coordinator)
+  const history = await coordinator.finish()
+  keepHistory(coordinator, deployment, options)
+  if (options.concurrency > 1) console.log(`\nresults of ${titleOf(deployment)}`)
+  printTotals(history)
+  if (!options.short) printTable(history)
+  const findings = checkHistory(history)
+  const counts = printChecks(history, findings)
+  printCauses(history)
+  if (counts.failed > 0) console.log(`the histories are in ${coordinator.keep()}`)
+  const failure = coordinator.crash === undefined ? undefined : `cut short by ${firstLine(coordinator.crash)}`
+  return { ...counts, failure, result: { topology, acks, description, history, findings, server } }
+}
+
+function keepHistory(
+  { folder, config }: Coordinator,
+  { topology, acks }: Deployment,
+  { histories }: RunOptions,
+): void {
+  if (histories === undefined) return
+  const target = join(histories, acks === undefined ? topology : `${topology}-${String(acks)}`)
+  rmSync(target, { recursive: true, force: true })
+  cpSync(folder.path, target, { recursive: true })
+  writeFileSync(join(target, 'terms.json'), JSON.stringify(config))
+}
+
+function firstLine(text: string): string {
+  return text.split('\n')[0] ?? ''
+}
+
+export function clientsOf(topology: TopologyName, { client }: RunOptions): readonly ClientName[] {
+  return TOPOLOGY_PLANS[topology].clients.filter((name) => client === undefined || name === client)
+}
+
+/**
+ * Returns an error handler that fails one deployment, for example if its servers do not recover, and lets the
+ * run continue.
+ */
+export function crashHandler(deployment: Deployment): (error: unknown) => Outcome {
+  return (error) => {
+    if (error instanceof TypeError) throw error
+    console.log(`FAILED  ${titleOf(deployment)} could not be finished:`, error)
+    return { passed: 0, failed: 1, failure: `crashed (${firstLine(String(error))})` }
+  }
+}
+
+/**
+ * Returns the faults to inject. With `--short`, topologies other than `single` use their `short` list, or else
+ * only their own faults.
+ */
+function faultsOf(topology: TopologyName, { short, faults: words }: RunOptions): Fault[] {
+  const {
+    own,
+    shared,
+    short: few = topology === 'single' ? undefined : withoutRecovery(Object.values(own)),
+  } = TOPOLOGY_PLANS[topology]
+  const all = (short ? few : undefined) ?? Object.values({ ...own, ...shared })
+  const chosen = all.filter(({ name }) => words.length === 0 || words.some((word) => name.includes(word)))
+  if (chosen.length > 0) return chosen
+  throw new TypeError(`--fault matches no fault of ${topology}; choose from: ${all.map(nameOf).join('; ')}`)
+}
+
+/** Drops the faults that have a recovery phase, which take several times as long as the others. */
+function withoutRecovery(faults: readonly Fault[]): Fault[] {
+  return faults.filter((fault) => fault.settle === undefined)
+}
+
+function nameOf({ name }: Fault): string {
+  return name
+}
+
+/**
+ * Injects every fault once, however long that takes, then repeats them in new random orders until the time is
+ * up.
+ */
+async function injectFaults(
+  coordinator: Coordinator,
+  topology: TopologyName,
+  options: RunOptions,
+): Promise<void> {
+  const { seed, seconds } = options
+  const random = new Random(`faults ${seed}`)
+  const logProgress = progress(topology)
+  const endAt = seconds === undefined ? 0 : now() + seconds * 1_000
+  for (let pass = 1; pass === 1 || now() < endAt; pass++)
+    for (const fault of random.shuffled(faultsOf(topology, options))) {
+      if (coordinator.crash !== undefined || (pass > 1 && now() >= endAt)) return
+      await coordinator.runWithoutFaults(50, 300)
+      await coordinator.inject(fault)
+      logProgress()
+    }
+}
+
+/**
+ * Keeps the workers running until the coverage check passes, since a few faults may end before every lock was
+ * held often enough.
+ */
+async function runUntilCovered(coordinator: Coordinator): Promise<void> {
+  const endAt = now() + COVERAGE_TIMEOUT_MS
+  while (coordinator.crash === undefined && now() < endAt) {
+    const startedAt = now()
+    if (checkCoverage(coordinator.history()).length === 0) return
+    // Reading the history blocks the proxies, so the workers get more time than that took.
+    const pauseMs = Math.max(500, 2 * (now() - startedAt))
+    await coordinator.runWithoutFaults(pauseMs, pauseMs + 500)
+  }
+}
+
+function progress(topology: TopologyName): () => void {
+  const startedAt = now()
+  let faults = 0
+  let next = PROGRESS_EVERY_MS
+  return () => {
+    faults += 1
+    const ms = now() - startedAt
+    if (ms < next) return
+    next += PROGRESS_EVERY_MS
+    console.log(`  ${topology}, ${(ms / 1_000).toFixed(0)} s: ${String(faults)} faults injected and healed`)
+  }
+}
+
+/** Runs a mutant until a check detects it or the time is up. */
+export async function runMutant(mutant: Mutant, options: RunOptions): Promise<Counts> {
+  using copy = new MutatedSource(mutant)
+  const { source } = copy
+  const { profile, topology = 'single' } = mutant
+  const { excludedKinds } = TOPOLOGY_PLANS[topology]
+  const specs = lockSpecsFor([mutant.kind], {
+    spread: topology === 'cluster',
+    mutexes: !excludedKinds.includes('mutex'),
+  })
+  const { seed } = options
+  const workerCount = options.workerCount ?? TOPOLOGY_PLANS[topology].tuning.workerCount
+  const clients = clientsOf(topology, options)
+  const [deployment] = deploymentsOf([topology], [mutant.acks ?? 'all'])
+  await using coordinator = await Coordinator.open({
+    topology,
+    acks: deployment?.acks,
+    seed,
+    workerCount,
+    specs,
+    clients,
+    profile,
+    watchdogMs: mutant.watchdogMs,
+    source,
+  })
+  const startedAt = now()
+  for (let turn = 0; coordinator.crash === undefined && now() - startedAt < DETECTION_TIMEOUT_MS; turn++) {
+    const fault = mutant.faults[turn % mutant.faults.length]
+    // Checking takes longer as the history grows, and losses during a coordinator stall are excused, so
+    // lengthen the pauses.
+    if (fault === undefined)
+      await coordinator.runWithoutFaults(900 * Math.min(turn + 1, 6), 1_100 * Math.min(turn + 1, 6))
+    else await coordinator.inject(fault)
+    if (isDetected(coordinator, mutant, startedAt)) return { passed: 1, failed: 0 }
+  }
+  console.log(`FAILED  not detected: ${mutant.name} (${mutant.description})`)
+  if (coordinator.crash !== undefined) console.log(`        ${coordinator.crash}`)
+  return { passed: 0, failed: 1 }
+}
+
+function isDetected(
+  coordinator: Coordinator,
+  { name, description, detectedBy }: Mutant,
+  startedAt: number,
+): boolean {
+  const readAt = now()
+  // A running hold counts until its deadline, although its holder may yet release it or notice a loss.
+  const finding = checkPartialHistory(coordinator.history())
+    .filter(({ check, at }) => check !== 'overlap' || at <= readAt)
+    .find(({ check }) => detectedBy.includes(check))
+  if (finding === undefined) return false
+  const seconds = ((now() - startedAt) / 1_000).toFixed(1)
+  console.log(`  ok    detected after ${seconds} s: ${name} (${description})`)
+  console.log(`        ${finding.message}`)
+  return true
+}

@@ -1,0 +1,148 @@
+/** Manages one worker process and its proxies. A killed process is replaced by a new one in the same slot. */
+import { spawn, type ChildProcess } from 'node:child_process'
+import { once } from 'node:events'
+import { existsSync } from 'node:fs'
+import { fileURLToPath } from 'node:url'
+import { removeGlideSocket } from '../../test/support/glide-socket.js'
+import { now } from '../history/journal.js'
+import type { WorkerNetwork } from './worker-network.js'
+import type { Endpoint, WorkerCommand, WorkerMessage, WorkerConfig } from '../worker/protocol.js'
+import type { ProcessExit } from '../history/history.js'
+
+const WORKER = fileURLToPath(new URL('../worker/main.ts', import.meta.url))
+const ROOT = fileURLToPath(new URL('../..', import.meta.url))
+const MAX_STDERR_CHARS = 2_000
+const READY_WITHIN_MS = 120_000
+// `setpriv` makes the kernel kill a worker when the coordinator dies, even if the worker is stopped.
+const SETPRIV = ['/usr/bin/setpriv', '/bin/setpriv'].find((path) => existsSync(path))
+
+/** What a worker slot needs from the coordinator. */
+export interface WorkerSlotDependencies {
+  /** The configuration that all processes of this slot share. */
+  readonly config: Omit<WorkerConfig, 'process' | 'endpoint' | 'otherPorts' | 'client'>
+  /** Returns the endpoint for a worker whose proxies have these ports. */
+  endpoint(ports: readonly number[]): Endpoint
+  otherMemberPorts(ports: readonly number[]): readonly number[]
+  onGone(process: string, exit: ProcessExit): void
+}
+
+export class WorkerSlot {
+  readonly workerNumber: number
+  readonly network: WorkerNetwork
+  /** The prefix of the current process's owner IDs. Undefined until its first lease. */
+  clientId: string | undefined
+  readonly #client: WorkerConfig['client']
+  readonly #dependencies: WorkerSlotDependencies
+  #incarnation = 0
+  #child: ChildProcess | undefined
+  #killed = false
+  #errors = ''
+
+  constructor(
+    workerNumber: number,
+    network: WorkerNetwork,
+    dependencies: WorkerSlotDependencies & { readonly client: WorkerConfig['client'] },
+  ) {
+    this.workerNumber = workerNumber
+    this.network = network
+    this.#client = dependencies.client
+    this.#dependencies = dependencies
+  }
+
+  /** The name of the current process: `<worker number>.<incarnation>`. */
+  get process(): string {
+    return `${this.workerNumber}.${this.#incarnation}`
+  }
+
+  get alive(): boolean {
+    return this.#child !== undefined
+  }
+
+  /** Starts the next process, and resolves when it has connected. */
+  async start(): Promise<void> {
+    this.#incarnation += 1
+    this.#killed = false
+    this.clientId = undefined
+    this.#errors = ''
+    const child = this.#spawn()
+    this.#child = child
+    await new Promise<void>((resolve, reject) => {
+      const timer = setTimeout(() => {
+        reject(new Error(`worker ${this.process} did not connect in time:\n${this.#errors}`))
+      }, READY_WITHIN_MS)
+      child.on('message', (message) => {
+        const report = message as WorkerMessage
+        if (report.report === 'client') this.clientId = report.id
+        else {
+          clearTimeout(timer)
+          resolve()
+        }
+      })
+      // Unlike 'exit', 'close' fires only after all of the child's output has been read.
+      child.once('close', (code, signal) => {
+        clearTimeout(timer)
+        if (child.pid !== undefined) removeGlideSocket(child.pid)
+        this.#gone(child, code === null ? `signal ${String(signal)}` : `exit ${String(code)}`)
+        reject(new Error(`the worker exited before it connected:\n${this.#errors}`))
+      })
+    })
+  }
+
+  send(command: WorkerCommand): void {
+    if (this.#child?.connected === true) this.#child.send(command, () => undefined)
+  }
+
+  /** Suspends the process with SIGSTOP. */
+  stop(): void {
+    this.#child?.kill('SIGSTOP')
+  }
+
+  /** Resumes the process with SIGCONT. */
+  resume(): void {
+    this.#child?.kill('SIGCONT')
+  }
+
+  /** Kills the process with SIGKILL, and resolves when it has exited. */
+  async kill(): Promise<void> {
+    const child = this.#child
+    if (child === undefined) return
+    this.#killed = true
+    const gone = once(child, 'close')
+    child.kill('SIGKILL')
+    await gone
+  }
+
+  /** Kills the process without waiting, for use in an exit handler. */
+  reap(): void {
+    this.#child?.kill('SIGKILL')
+  }
+
+  #spawn(): ChildProcess {
+    const config: WorkerConfig = {
+      ...this.#dependencies.config,
+      process: this.process,
+      endpoint: this.#dependencies.endpoint(this.network.ports),
+      otherPorts: this.#dependencies.otherMemberPorts(this.network.ports),
+      client: this.#client,
+    }
+    const words = [process.execPath, '--import', 'tsx', WORKER, JSON.stringify(config)]
+    const [command = '', ...args] =
+      SETPRIV === undefined ? words : [SETPRIV, '--pdeathsig', 'KILL', '--', ...words]
+    const child = spawn(command, args, { cwd: ROOT, stdio: ['ignore', 'ignore', 'pipe', 'ipc'] })
+    child.stderr?.setEncoding('utf8').on('data', (text: string) => {
+      this.#errors = (this.#errors + text).slice(-MAX_STDERR_CHARS)
+    })
+    return child
+  }
+
+  #gone(child: ChildProcess, how: string): void {
+    if (this.#child !== child) return
+    this.#child = undefined
+    const crashed = !this.#killed && how !== 'exit 0'
+    this.#dependencies.onGone(this.process, {
+      at: now(),
+      killed: this.#killed,
+      how: crashed ? `${how}: ${this.#errors.trim()}` : how,
+    })
+  }
+}

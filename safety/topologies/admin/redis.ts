@@ -1,0 +1,244 @@
+/** The coordinator's admin client for a Redis server. It bypasses the proxies and reconnects after a restart. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { Link } from '../../../test/support/link.js'
+import type { Value } from '../../../test/support/resp.js'
+import type { Holder, RemainingKey } from '../../history/events.js'
+import { now } from '../../history/journal.js'
+import type { ConnectionType, AdminClient } from '../topology.js'
+import type { LockSpec } from '../../workloads/lock-specs.js'
+
+/** A Lua function that returns the unexpired permit IDs, both hex-encoded and raw. */
+const PERMIT_IDS_LUA = `
+local function ids()
+  local time = redis.call('time')
+  local now = time[1] * 1000 + math.floor(time[2] / 1000)
+  local found = redis.call('zrangebyscore', KEYS[2], '(' .. string.format('%.0f', now), '+inf')
+  local hex = {}
+  for i, id in ipairs(found) do
+    hex[i] = string.gsub(id, '.', function(byte) return string.format('%02x', string.byte(byte)) end)
+  end
+  return hex, found
+end`
+
+/** A script that removes a lock of any kind, or returns a semaphore's permits, and replies with the holders. */
+const FORCE_RELEASE_SCRIPT = `${PERMIT_IDS_LUA}
+local kind = redis.call('type', KEYS[1]).ok
+local fields = {}
+if ARGV[1] == 'permits' then
+  local hex, raw = ids()
+  for _, id in ipairs(raw) do
+    redis.call('zrem', KEYS[2], id)
+    redis.call('incr', KEYS[1])
+  end
+  return hex
+elseif kind == 'hash' then fields = redis.call('hkeys', KEYS[1])
+elseif kind == 'string' then fields = {redis.call('get', KEYS[1])} end
+redis.call('del', KEYS[1])
+return fields`
+
+/**
+ * A script that replies with field and count pairs, then for a fair lock an empty string and the queue. A
+ * reader whose first hold has expired gets the count 0.
+ */
+export const SNAPSHOT_SCRIPT = `${PERMIT_IDS_LUA}
+local kind = redis.call('type', KEYS[1]).ok
+local told = {}
+if ARGV[1] == 'permits' then
+  for _, id in ipairs((ids())) do told[#told + 1] = id; told[#told + 1] = '1' end
+elseif kind == 'hash' then
+  local fields = redis.call('hgetall', KEYS[1])
+  for i = 1, #fields, 2 do
+    local field, count = fields[i], fields[i + 1]
+    local reads = ARGV[1] == 'read-write' and not string.find(field, ':write$')
+    if reads and redis.call('exists', ARGV[2] .. ':' .. field .. ':rwlock_timeout:1') == 0 then count = '0' end
+    if field ~= 'mode' then told[#told + 1] = field; told[#told + 1] = count end
+  end
+elseif kind == 'string' then told = {redis.call('get', KEYS[1]), '1'} end
+if ARGV[1] == 'fair' then
+  told[#told + 1] = ''
+  for _, owner in ipairs(redis.call('lrange', KEYS[3], 0, -1)) do told[#told + 1] = owner end
+end
+return told`
+
+const LIST_KEYS_SCRIPT = `
+local semaphores, told = {}, {}
+for _, name in ipairs(ARGV) do semaphores[name] = true end
+for _, key in ipairs(redis.call('keys', '*')) do
+  local value = semaphores[key] and redis.call('get', key)
+  for _, word in ipairs({key, tostring(redis.call('pttl', key)), value or ''}) do told[#told + 1] = word end
+end
+return told`
+
+const RETRY_FOR_MS = 10_000
+const RETRY_DELAY_MS = 50
+
+type Command = readonly (string | number)[]
+
+/** The holders and queued waiters of a lock, as stored on the server. */
+export interface LockState {
+  readonly holders: readonly Holder[]
+  readonly queue: readonly string[]
+}
+
+export class RedisAdmin implements AdminClient {
+  readonly port: number
+  readonly #timeoutMs: number | undefined
+  #connection: Promise<Link> | undefined
+
+  /** `timeoutMs` limits the wait for each reply. Undefined means no limit. */
+  constructor(port: number, timeoutMs?: number) {
+    this.port = port
+    this.#timeoutMs = timeoutMs
+  }
+
+  /** Sends a command. Rejects if the server is down or times out; the next command reconnects. */
+  send(...command: Command): Promise<Value> {
+    return this.#request(command, this.#timeoutMs)
+  }
+
+  async #request(command: Command, timeoutMs: number | undefined): Promise<Value> {
+    const opening = (this.#connection ??= Link.open(this.port))
+    let late: NodeJS.Immediate | undefined
+    // A reply may have arrived while this process was busy, so let pending I/O run before timing out.
+    const onTimeout = (): void => {
+      late = setImmediate(() => {
+        this.#drop(opening)
+      })
+    }
+    const timer = timeoutMs === undefined ? undefined : setTimeout(onTimeout, timeoutMs)
+    try {
+      return await (await opening).send(...command)
+    } catch (error) {
+      this.#drop(opening)
+      throw error
+    } finally {
+      clearTimeout(timer)
+      clearImmediate(late)
+    }
+  }
+
+  /**
+   * Retries an idempotent command until it gets a reply. Sentinels close all connections of a server that they
+   * demote.
+   */
+  sendWithRetry(...command: Command): Promise<Value> {
+    return this.#retry(command, this.#timeoutMs)
+  }
+
+  async #retry(command: Command, timeoutMs: number | undefined): Promise<Value> {
+    const endAt = now() + RETRY_FOR_MS
+    for (;;) {
+      try {
+        return await this.#request(command, timeoutMs)
+      } catch (error) {
+        if (now() >= endAt) {
+          const what = `${String(this.port)} did not reply to ${String(command[0])} (${String(error)})`
+          throw new Error(`the server on port ${what}`, { cause: error })
+        }
+        await sleep(RETRY_DELAY_MS)
+      }
+    }
+  }
+
+  async version(): Promise<string> {
+    const info = String(await this.sendWithRetry('INFO', 'server'))
+    const valkey = /^valkey_version:(\S+)/m.exec(info)?.[1]
+    return valkey === undefined
+      ? `Redis ${/^redis_version:(\S+)/m.exec(info)?.[1] ?? ''}`
+      : `Valkey ${valkey}`
+  }
+
+  async dropStaleConnection(): Promise<void> {
+    await this.send('PING').catch(() => undefined)
+  }
+
+  async flushScripts(): Promise<void> {
+    await this.dropStaleConnection()
+    await this.sendWithRetry('SCRIPT', 'FLUSH')
+  }
+
+  async snapshot(spec: LockSpec): Promise<LockState> {
+    return parseSnapshot(await this.send('EVAL', SNAPSHOT_SCRIPT, ...snapshotArgs(spec)))
+  }
+
+  async forceRelease(spec: LockSpec): Promise<readonly string[]> {
+    await this.dropStaleConnection()
+    const { holders } = parseSnapshot(
+      await this.sendWithRetry('EVAL', SNAPSHOT_SCRIPT, ...snapshotArgs(spec)),
+    )
+    const words = ['EVAL', FORCE_RELEASE_SCRIPT, ...snapshotArgs(spec)]
+    try {
+      return toStrings(await this.send(...words))
+    } catch {
+      // The script may have run, so also report the holders that were seen before it.
+      return [...holders.map(({ field }) => field), ...toStrings(await this.sendWithRetry(...words))]
+    }
+  }
+
+  async killConnections(type: ConnectionType): Promise<void> {
+    await this.dropStaleConnection()
+    const own = String(await this.sendWithRetry('CLIENT', 'ID'))
+    const lines = String(await this.sendWithRetry('CLIENT', 'LIST', 'TYPE', type)).split('\n')
+    for (const line of lines) {
+      const id = /\bid=(\d+)/.exec(line)?.[1]
+      if (id === undefined || id === own) continue
+      await this.sendWithRetry('CLIENT', 'KILL', 'ID', id)
+    }
+  }
+
+  /** Lists all keys. There can be tens of thousands, so this uses a longer timeout. */
+  async keys(locks: readonly LockSpec[]): Promise<RemainingKey[]> {
+    const semaphores = locks.filter(({ kind }) => kind === 'permits').map(({ name }) => name)
+    const words = toStrings(await this.#retry(['EVAL', LIST_KEYS_SCRIPT, 0, ...semaphores], RETRY_FOR_MS))
+    return words.flatMap((key, i) =>
+      i % 3 === 0 ? [{ key, ttlMs: Number(words[i + 1]), value: words[i + 2] || undefined }] : [],
+    )
+  }
+
+  /** Lists the subscribed channels, except those of the Sentinels. */
+  async channels(): Promise<readonly string[]> {
+    const plain = toStrings(await this.sendWithRetry('PUBSUB', 'CHANNELS'))
+    const sharded = toStrings(await this.sendWithRetry('PUBSUB', 'SHARDCHANNELS'))
+    return [...plain, ...sharded].filter((channel) => !channel.startsWith('__sentinel__'))
+  }
+
+  close(): void {
+    if (this.#connection !== undefined) this.#drop(this.#connection)
+  }
+
+  #drop(opening: Promise<Link>): void {
+    if (this.#connection === opening) this.#connection = undefined
+    opening.then(
+      (connection) => {
+        connection.close()
+      },
+      () => undefined,
+    )
+  }
+}
+
+/** Returns the admin clients that are connected to Redis servers. */
+export function redisAdmins(admins: readonly AdminClient[]): readonly RedisAdmin[] {
+  return admins.filter((admin) => admin instanceof RedisAdmin)
+}
+
+/** Parses the reply of `SNAPSHOT_SCRIPT`. */
+export function parseSnapshot(reply: Value): LockState {
+  const words = toStrings(reply)
+  const end = words.indexOf('')
+  const pairs = end < 0 ? words : words.slice(0, end)
+  return {
+    holders: pairs.flatMap((field, i) => (i % 2 === 0 ? [{ field, count: Number(words[i + 1]) }] : [])),
+    queue: end < 0 ? [] : words.slice(end + 1),
+  }
+}
+
+/** Returns the key count, keys and arguments for `SNAPSHOT_SCRIPT`. */
+export function snapshotArgs({ name, kind }: LockSpec): (string | number)[] {
+  return [3, name, `{${name}}:timeout`, `redisson_lock_queue:{${name}}`, kind, `{${name}}`]
+}
+
+/** Converts an array reply to strings. Any other reply gives an empty list. */
+export function toStrings(value: Value): string[] {
+  return Array.isArray(value) ? value.map(String) : []
+}

@@ -1,0 +1,19 @@
+import { setTimeout as sleep } from 'node:timers/promises'
+import { now } from '../../history/journal.js'
+
+const RETRY_DELAY_MS = 50
+
+/** Returns a function that retries idempotent work for up to `timeoutMs`, to outlast a server outage. */
+export function retryFor(timeoutMs: number): <T>(work: () => Promise<T>) => Promise<T> {
+  return async (work) => {
+    const endAt = now() + timeoutMs
+    for (;;) {
+      try {
+        return await work()
+      } catch (error) {
+        if (now() >= endAt) throw error
+        await sleep(RETRY_DELAY_MS)
+      }
+    }
+  }
+}

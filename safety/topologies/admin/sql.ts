@@ -1,0 +1,212 @@
+/** The coordinator's admin client for a SQL database. It has its own connection and bypasses the proxies. */
+import { systemClock } from '../../../src/util/clock.js'
+import { newDelivery } from '../../../src/engine/engine.js'
+import { withoutExpired, withoutValue, ttlOf, type KeyState } from '../../../src/engine/model/state.js'
+import type { SqlDriver } from '../../../src/stores/sql/connections/driver.js'
+import { decode, encode } from '../../../src/stores/sql/rows/codec.js'
+import { Connections } from '../../../src/stores/sql/connections/connections.js'
+import type { Dialect, Query, RowId } from '../../../src/stores/sql/dialects/dialect.js'
+import { mysqlDialect } from '../../../src/stores/sql/dialects/mysql.js'
+import {
+  unescapeName,
+  newVersion,
+  reservationIdOf,
+  rowIdOf,
+  escapeName,
+} from '../../../src/stores/sql/dialects/names.js'
+import { postgresDialect } from '../../../src/stores/sql/dialects/postgres.js'
+import { Table } from '../../../src/stores/sql/table.js'
+import { writeRow } from '../../../test/support/databases/write-row.js'
+import type { LockState } from './redis.js'
+import type { Holder, RemainingKey } from '../../history/events.js'
+import { retryFor } from './retry.js'
+import type { ConnectionType, AdminClient } from '../topology.js'
+import type { LockSpec } from '../../workloads/lock-specs.js'
+
+const retry = retryFor(10_000)
+const SNAPSHOT_TIMEOUT_MS = 1_000
+const ALL_NAMES = 'SELECT name FROM holdfast_locks'
+
+/** SQL that ends all other connections of one type. Listening connections run nothing but LISTEN and UNLISTEN. */
+const KILL_CONNECTIONS_SQL = {
+  postgres: {
+    normal: `SELECT pg_terminate_backend(pid) FROM pg_stat_activity
+      WHERE backend_type = 'client backend' AND pid <> pg_backend_pid() AND query !~ 'LISTEN'`,
+    pubsub: `SELECT pg_terminate_backend(pid) FROM pg_stat_activity
+      WHERE backend_type = 'client backend' AND pid <> pg_backend_pid() AND query ~ '^(UN)?LISTEN'`,
+  },
+  mysql: {
+    normal: `SELECT CONCAT('KILL ', id) FROM information_schema.processlist
+      WHERE id <> CONNECTION_ID() AND user = SUBSTRING_INDEX(CURRENT_USER(), '@', 1)`,
+    pubsub: undefined,
+  },
+} as const
+
+/** The decoded state of a lock's row at the database time `nowMs`. */
+interface LockRow {
+  readonly state: KeyState
+  readonly reservation: KeyState['reservation']
+  readonly version: number | undefined
+  readonly nowMs: number
+}
+
+export class SqlAdmin implements AdminClient {
+  readonly #connections: Connections
+  readonly #dialect: Dialect
+  readonly #kind: SqlDriver['dialect']
+  readonly #table: Table
+
+  constructor(driver: SqlDriver) {
+    this.#kind = driver.dialect
+    this.#connections = new Connections(driver, {
+      maxConnections: 1,
+      timeoutMs: SNAPSHOT_TIMEOUT_MS,
+      clock: systemClock,
+    })
+    this.#dialect =
+      driver.dialect === 'postgres' ? postgresDialect('"holdfast_locks"') : mysqlDialect('`holdfast_locks`')
+    // The workers create the table.
+    this.#table = new Table(this.#connections, driver, {
+      table: { name: 'holdfast_locks' },
+      createTable: false,
+    })
+  }
+
+  async version(): Promise<string> {
+    const text = this.#kind === 'postgres' ? `SELECT split_part(version(), ' (', 1)` : 'SELECT VERSION()'
+    const { rows } = await retry(() => this.#connections.run({ text, values: [] }))
+    const version = String(rows[0]?.[0])
+    if (this.#kind === 'postgres') return version
+    return version.includes('MariaDB') ? `MariaDB ${version.split('-')[0] ?? ''}` : `MySQL ${version}`
+  }
+
+  /** Does nothing: a connection is opened on demand. */
+  dropStaleConnection(): Promise<void> {
+    return Promise.resolve()
+  }
+
+  async snapshot(spec: LockSpec): Promise<LockState> {
+    const { state, nowMs } = await this.#find(spec.name)
+    return { holders: holdersIn(state, nowMs), queue: state.fair?.owners ?? [] }
+  }
+
+  /** Removes the holders from the row and returns permits to the semaphore. Queues, tokens and tombstones stay. */
+  forceRelease({ name }: LockSpec): Promise<readonly string[]> {
+    // A write without a reply may have succeeded, so collect the holders of all attempts.
+    const fields = new Set<string>()
+    return retry(async () => {
+      for (;;) {
+        const { state, version, nowMs } = await this.#find(name)
+        for (const { field } of holdersIn(state, nowMs)) fields.add(field)
+        if (version === undefined) return [...fields]
+        const row = {
+          id: rowIdOf(name),
+          name: escapeName(name),
+          version: newVersion(),
+          ...encode(withoutHolders(state)),
+        }
+        if (await writeRow(this.#table, row, version)) return [...fields]
+      }
+    })
+  }
+
+  async killConnections(type: ConnectionType): Promise<void> {
+    const text = KILL_CONNECTIONS_SQL[this.#kind][type]
+    if (text === undefined) return
+    const { rows } = await retry(() => this.#connections.run({ text, values: [] }))
+    if (this.#kind === 'postgres') return
+    for (const [kill] of rows)
+      // The connection may have closed in the meantime.
+      await this.#connections.run({ text: String(kill), values: [] }).catch(() => undefined)
+  }
+
+  /**
+   * Lists the unexpired parts of all rows under their Redis key names, so that one leftover check serves all
+   * stores.
+   */
+  async keys(locks: readonly LockSpec[]): Promise<RemainingKey[]> {
+    const kinds = new Map(locks.map(({ name, kind }) => [name, kind]))
+    // The library's own listing leaves out rows that nobody holds, and those can have leftovers too.
+    const { rows } = await retry(() => this.#connections.run({ text: ALL_NAMES, values: [] }))
+    const found: RemainingKey[] = []
+    for (const shown of new Set(rows.map(([name]) => String(name)))) {
+      const name = unescapeName(shown) ?? shown
+      const row = await retry(() => this.#find(name))
+      found.push(...keysOf(name, { ...row, isMutex: kinds.get(name) === 'mutex' }))
+    }
+    return found
+  }
+
+  /** Always empty: subscriptions end with the workers' connections. */
+  channels(): Promise<readonly string[]> {
+    return Promise.resolve([])
+  }
+
+  close(): void {
+    void this.#connections.close()
+    this.#connections.reopen()
+  }
+
+  async #find(name: string): Promise<LockRow> {
+    const id = rowIdOf(name)
+    const { nowMs, rows } = await this.#run(this.#dialect.read([id, reservationIdOf(id)]))
+    const stateOf = (row: RowId): KeyState =>
+      withoutExpired(decode(rows.get(row) ?? { untilMs: 0, doc: '' }), nowMs)
+    const { reservation } = stateOf(reservationIdOf(id))
+    return { nowMs, version: rows.get(id)?.version, state: stateOf(id), reservation }
+  }
+
+  #run<R>(query: Query<R>): Promise<R> {
+    return this.#table.run(() => query, { delivery: newDelivery() })
+  }
+}
+
+/** Returns the holders in a row. A reader whose first hold has expired gets the count 0. */
+function holdersIn({ value, permits, holds }: KeyState, nowMs: number): Holder[] {
+  const out = [...(permits ?? [])].filter(([, endMs]) => endMs > nowMs)
+  if (out.length > 0) return out.map(([field]) => ({ field, count: 1 }))
+  switch (value?.kind) {
+    case 'mutex':
+      return [{ field: value.owner, count: 1 }]
+    case 'lock':
+      return [...value.counts].map(([field, count]) => ({ field, count }))
+    case 'read-write':
+      return [...value.counts].map(([field, count]) => {
+        const isThere = field.endsWith(':write') || holds?.has(`${field}:rwlock_timeout:1`) === true
+        return { field, count: isThere ? count : 0 }
+      })
+    default:
+      return []
+  }
+}
+
+function withoutHolders(state: KeyState): KeyState {
+  const { value, permits } = state
+  if (value?.kind !== 'count') return withoutValue(state)
+  return { ...state, value: { ...value, count: value.count + (permits?.size ?? 0) }, permits: new Map() }
+}
+
+function keysOf(
+  name: string,
+  { state, reservation, nowMs, isMutex }: LockRow & { readonly isMutex: boolean },
+): RemainingKey[] {
+  const { value, tombstones, token, holds, fair, round, permits } = state
+  const ttlUntil = (endMs: number): number => Math.ceil(endMs - nowMs)
+  const tombstone = isMutex ? 'holdfast_mutex_tombstone' : 'redisson_unlock_latch'
+  const count = value?.kind === 'count' ? String(value.count) : undefined
+  return [
+    ...(value === undefined ? [] : [{ key: name, ttlMs: ttlOf(state, nowMs), value: count }]),
+    ...[...tombstones].map(([owner, endMs]) => ({
+      key: `${tombstone}:{${name}}:${owner}`,
+      ttlMs: ttlUntil(endMs),
+    })),
+    ...(reservation === undefined
+      ? []
+      : [{ key: `{${name}}:reservation`, ttlMs: ttlUntil(reservation.endMs) }]),
+    ...(token === undefined ? [] : [{ key: `redisson_lock_token:{${name}}`, ttlMs: -1 }]),
+    ...[...(holds ?? [])].map(([hold, endMs]) => ({ key: `{${name}}:${hold}`, ttlMs: ttlUntil(endMs) })),
+    ...(fair === undefined ? [] : [{ key: `redisson_lock_queue:{${name}}`, ttlMs: -1 }]),
+    ...(round === undefined ? [] : [{ key: `holdfast_round:{${name}}`, ttlMs: ttlUntil(round.endMs) }]),
+    ...((permits?.size ?? 0) === 0 ? [] : [{ key: `{${name}}:timeout`, ttlMs: -1 }]),
+  ]
+}

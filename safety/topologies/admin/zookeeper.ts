@@ -1,0 +1,157 @@
+/** The coordinator's admin client for ZooKeeper. It has its own session and bypasses the proxies. */
+import type { QueueNode } from '../../../src/stores/zookeeper/sequential/adapter.js'
+import { decodeCounter } from '../../../src/stores/zookeeper/sequential/counter-data.js'
+import { holdersAndWaiters } from '../../../src/engine/model/sequence-queue.js'
+import type { Session } from '../../../src/stores/zookeeper/clients/session.js'
+import { ignoreCodes } from '../../../src/stores/zookeeper/znodes/errors.js'
+import { ZnodeSession } from '../../../src/stores/zookeeper/znodes/session.js'
+import { ask } from '../../../test/support/zookeeper/server.js'
+import { openAt } from '../../../test/support/zookeeper/session.js'
+import type { LockState } from './redis.js'
+import type { Holder, RemainingKey } from '../../history/events.js'
+import { retryFor } from './retry.js'
+import type { AdminClient } from '../topology.js'
+import type { LockSpec } from '../../workloads/lock-specs.js'
+
+const retry = retryFor(20_000)
+const SESSION_MS = 30_000
+/** Queue nodes have no TTL. */
+const NO_TTL = -1
+
+interface Server {
+  readonly port: number
+}
+
+interface Opened {
+  readonly session: Session
+  readonly znodes: ZnodeSession
+}
+
+export class ZookeeperAdmin implements AdminClient {
+  readonly #url: string
+  readonly #servers: readonly Server[]
+  #opened: Promise<Opened> | undefined
+
+  constructor(url: string, servers: readonly Server[]) {
+    this.#url = url
+    this.#servers = servers
+  }
+
+  async version(): Promise<string> {
+    const [server] = this.#servers
+    return retry(async () => {
+      const reply = await ask(server?.port ?? 0, 'envi')
+      const version = /^zookeeper\.version=([\d.]+)/m.exec(reply)?.[1]
+      if (version === undefined) throw new Error(`ZooKeeper reports no version: ${reply}`)
+      return `ZooKeeper ${version}`
+    })
+  }
+
+  /** Does nothing: a session is opened on demand. */
+  dropStaleConnection(): Promise<void> {
+    return Promise.resolve()
+  }
+
+  async snapshot(spec: LockSpec): Promise<LockState> {
+    // A resumed leader answers reads and `sync` until it learns of its successor, but cannot commit this
+    // transaction.
+    const { session } = await this.#open()
+    await ignoreCodes('NoNode', session.multi([{ op: 'check', path: '/' }]))
+    const { holding, waiting } = await this.#find(spec)
+    const queue = spec.kind === 'fair' ? await this.#fieldsOf(waiting) : []
+    const fields = spec.kind === 'permits' ? holding.map(({ id }) => id) : await this.#fieldsOf(holding)
+    return { holders: fields.map((field): Holder => ({ field, count: 1 })), queue }
+  }
+
+  forceRelease(spec: LockSpec): Promise<readonly string[]> {
+    // An attempt without a reply may have succeeded, so collect the holders of all attempts.
+    const fields = new Set<string>()
+    return retry(async () => {
+      const { holders } = await this.snapshot(spec)
+      for (const { field } of holders) fields.add(field)
+      const { znodes } = await this.#open()
+      const { holding } = await this.#find(spec)
+      for (const node of holding) {
+        const [field] = spec.kind === 'permits' ? [node.id] : await this.#fieldsOf([node])
+        // Keep the nodes of holders that arrived after the snapshot.
+        if (field !== undefined && fields.has(field)) await znodes.deleteNode(node)
+      }
+      return [...fields]
+    })
+  }
+
+  /** Does nothing: on ZooKeeper the proxies cut connections. */
+  killConnections(): Promise<void> {
+    return Promise.resolve()
+  }
+
+  /** Lists the remaining znodes as if they were Redis keys, so that one leftover check serves all stores. */
+  async keys(): Promise<RemainingKey[]> {
+    return retry(async () => {
+      const { znodes } = await this.#open()
+      const names = (await znodes.listNames()).filter((name) => !name.startsWith('~'))
+      const found: RemainingKey[] = []
+      for (const name of names) {
+        const { nodes } = await znodes.listQueue(name, true)
+        for (const { path } of nodes) found.push({ key: path.slice(1), ttlMs: NO_TTL })
+        for (const { id } of await znodes.permits.list(name))
+          found.push({ key: `permit ${id} of ${name}`, ttlMs: NO_TTL })
+        for (const kind of ['latch', 'permits'] as const) {
+          const { value } = decodeCounter({
+            ...(await znodes.counters.read(name, kind)),
+            hasUnrelatedData: false,
+          })
+          if (value?.kind === 'count') found.push({ key: name, ttlMs: NO_TTL, value: String(value.count) })
+        }
+      }
+      return found
+    })
+  }
+
+  /** Always empty: watches end with their session. */
+  channels(): Promise<readonly string[]> {
+    return Promise.resolve([])
+  }
+
+  async close(): Promise<void> {
+    const opened = await this.#opened?.catch(() => undefined)
+    await opened?.znodes.close()
+  }
+
+  /**
+   * Splits a lock's nodes into holders and waiters. Concurrent permit requests may exceed the limit briefly;
+   * only the first ones count.
+   */
+  async #find({
+    kind,
+    name,
+    permits,
+  }: LockSpec): Promise<{ readonly holding: readonly QueueNode[]; readonly waiting: readonly QueueNode[] }> {
+    const { znodes } = await this.#open()
+    if (kind === 'permits') {
+      const all = [...(await znodes.permits.list(name))].sort((a, b) => (a.sequence - b.sequence) | 0)
+      return { holding: all.slice(0, permits), waiting: all.slice(permits) }
+    }
+    return holdersAndWaiters((await znodes.listQueue(name, true)).nodes)
+  }
+
+  /** Returns the nodes' owners as holder fields, skipping nodes that have been deleted since they were listed. */
+  async #fieldsOf(nodes: readonly QueueNode[]): Promise<readonly string[]> {
+    const { znodes } = await this.#open()
+    const owners = await Promise.all(nodes.map((node) => znodes.readOwner(node)))
+    return owners.flatMap((owner, i) => {
+      if (owner === undefined) return []
+      return nodes[i]?.kind === 'write' ? `${owner}:write` : owner
+    })
+  }
+
+  async #open(): Promise<Opened> {
+    const opened = await this.#opened?.catch(() => undefined)
+    if (opened !== undefined && opened.session.state !== 'ended') return opened
+    this.#opened = openAt(this.#url, { timeoutMs: SESSION_MS }).then((session) => ({
+      session,
+      znodes: new ZnodeSession(session, ''),
+    }))
+    return this.#opened
+  }
+}

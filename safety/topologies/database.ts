@@ -1,0 +1,84 @@
+/** One SQL server with default settings, and two fault-free Redis servers as the other members of red locks. */
+import { createPool } from 'mysql2'
+import pg from 'pg'
+import { ensureDatabase } from '../../tools/servers/databases.mjs'
+import { sqlDriverOf } from '../../src/stores/sql/clients/detect.js'
+import { startMariadb, startMysql } from '../../test/support/databases/mysql.js'
+import { startPostgres } from '../../test/support/databases/postgres.js'
+import type { DatabaseServer } from '../../test/support/databases/server.js'
+import { startRedis, type RedisServer } from '../../test/support/server.js'
+import { SqlAdmin } from './admin/sql.js'
+import type { Endpoint } from '../worker/protocol.js'
+import type { DatabaseName, Topology, Routing } from './topology.js'
+
+const EXTRA_RED_LOCK_SERVERS = 2
+const START = { postgres: startPostgres, mariadb: startMariadb, mysql: startMysql }
+
+export class DatabaseTopology implements Topology {
+  readonly name: DatabaseName
+  readonly replication = undefined
+  readonly server: DatabaseServer
+  readonly admin: SqlAdmin
+  readonly #others: readonly RedisServer[]
+
+  private constructor(name: DatabaseName, server: DatabaseServer, others: readonly RedisServer[]) {
+    this.name = name
+    this.server = server
+    this.#others = others
+    this.admin = openSqlAdmin(name, server)
+  }
+
+  static async open(name: DatabaseName): Promise<DatabaseTopology> {
+    await ensureDatabase(name)
+    const server = await START[name]()
+    return new DatabaseTopology(
+      name,
+      server,
+      await Promise.all(Array.from({ length: EXTRA_RED_LOCK_SERVERS }, () => startRedis())),
+    )
+  }
+
+  get targets(): readonly number[] {
+    return [this.server.port]
+  }
+
+  otherMemberPorts(): readonly number[] {
+    return this.#others.map(({ port }) => port)
+  }
+
+  endpoint([port = 0]: readonly number[]): Endpoint {
+    return proxiedEndpoint(this.server, port)
+  }
+
+  routing(): Promise<Routing> {
+    return Promise.resolve({ adminFor: () => this.admin, isStillValid: () => Promise.resolve(true) })
+  }
+
+  primaries(): Promise<readonly SqlAdmin[]> {
+    return Promise.resolve([this.admin])
+  }
+
+  allAdmins(): readonly SqlAdmin[] {
+    return [this.admin]
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.admin.close()
+    await Promise.all([this.server, ...this.#others].map((server) => server.stop()))
+  }
+}
+
+/** Creates the coordinator's admin client for a SQL server. */
+export function openSqlAdmin(name: DatabaseName, { url }: DatabaseServer): SqlAdmin {
+  // Only the pool's settings are read.
+  const driver = sqlDriverOf(name === 'postgres' ? new pg.Pool({ connectionString: url }) : createPool(url))
+  if (driver === undefined) throw new Error(`Holdfast does not recognise the ${name} connection pool`)
+  return new SqlAdmin(driver)
+}
+
+/** The address of a server behind the proxy on `port`. */
+export function proxiedEndpoint(server: DatabaseServer, port: number): Endpoint {
+  const url = new URL(server.url)
+  url.port = String(port)
+  return { kind: 'database', url: url.href }
+}

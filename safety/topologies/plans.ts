@@ -1,0 +1,224 @@
+/** The test plan for each topology: how to start it, and which faults, clients and locks to use. */
+import { NETWORK_FAULTS, COMMAND_FAULTS, REDIS_NETWORK_FAULTS, WORKER_FAULTS } from '../faults/common.js'
+import { CLUSTER_FAULTS } from '../faults/cluster.js'
+import { DATABASE_FAULTS, NOTIFICATION_FAULTS } from '../faults/databases.js'
+import { DATA_LOSS_FAULTS } from '../faults/data-loss.js'
+import { MASTERS_FAULTS } from '../faults/masters.js'
+import { REPLICAS_FAULTS } from '../faults/replicas.js'
+import { SENTINEL_FAULTS } from '../faults/sentinel.js'
+import { SINGLE_FAULTS } from '../faults/single.js'
+import { STANDBY_FAULTS } from '../faults/standby.js'
+import { ZOOKEEPER_FAULTS } from '../faults/zookeeper.js'
+import { CLIENTS, OWN_CLIENT, type ClientName, type Replication } from '../worker/protocol.js'
+import type { Fault } from '../faults/fault.js'
+import { REPLICAS, type DatabaseName, type TopologyName, type RecordEvent } from './topology.js'
+import { ClusterTopology } from './cluster.js'
+import { DatabaseTopology } from './database.js'
+import { MastersTopology } from './masters.js'
+import { ReplicasTopology } from './replicas.js'
+import { SentinelTopology } from './sentinel.js'
+import { SingleTopology } from './single.js'
+import { StandbyTopology } from './standby.js'
+import { ZookeeperTopology } from './zookeeper.js'
+import { LOCK_KINDS, type LockKind } from '../workloads/lock-specs.js'
+
+export type AnyTopology =
+  | SingleTopology
+  | ReplicasTopology
+  | SentinelTopology
+  | ClusterTopology
+  | MastersTopology
+  | DatabaseTopology
+  | StandbyTopology
+  | ZookeeperTopology
+
+/** The load and timeouts for a topology. */
+export interface Tuning {
+  readonly workerCount: number
+  /** The longest pause between two attempts of a caller. */
+  readonly pauseMs: number
+  /** The coordinator's pause between rounds of snapshots. */
+  readonly pollIntervalMs: number
+  readonly commandTimeoutMs: number
+  /** See `RunConfig.renewalReplyMs`. */
+  readonly renewalReplyMs: number
+  /** The TTL of leases that the watchdog renews. */
+  readonly watchdogMs: number
+}
+
+const REDIS_TUNING: Tuning = {
+  workerCount: 5,
+  pauseMs: 60,
+  pollIntervalMs: 20,
+  commandTimeoutMs: 800,
+  renewalReplyMs: 150,
+  watchdogMs: 1_000,
+}
+/** A lighter load for SQL databases, where each critical section waits for the disk several times. */
+const SQL_TUNING: Tuning = {
+  ...REDIS_TUNING,
+  workerCount: 3,
+  pauseMs: 3_000,
+  pollIntervalMs: 100,
+  commandTimeoutMs: 2_000,
+  renewalReplyMs: 300,
+}
+/**
+ * ZooKeeper needs a longer TTL on a busy machine, because the client abandons a server that is silent for a
+ * sixth of it.
+ */
+const ZOOKEEPER_TUNING: Tuning = { ...SQL_TUNING, pauseMs: 500, watchdogMs: 3_000 }
+
+/** The admin-command faults without `CLIENT KILL normal`, which would also close the Sentinels' connections. */
+const SENTINEL_COMMAND_FAULTS = {
+  killSubscriberConnections: COMMAND_FAULTS.killSubscriberConnections,
+  flushScripts: COMMAND_FAULTS.flushScripts,
+  force: COMMAND_FAULTS.force,
+}
+
+/** The admin-command faults without the forced release, which needs locks that live on one server. */
+const MASTERS_COMMAND_FAULTS = {
+  killCommandConnections: COMMAND_FAULTS.killCommandConnections,
+  killSubscriberConnections: COMMAND_FAULTS.killSubscriberConnections,
+  flushScripts: COMMAND_FAULTS.flushScripts,
+}
+
+/** The clients that can map advertised addresses to the proxies. Other clients would bypass them. */
+const WITH_ADDRESS_MAP: readonly ClientName[] = ['ioredis', 'node-redis']
+
+export interface TopologyPlan {
+  /** A short description for the report. */
+  readonly description: string
+  /** Starts the servers. An undefined `replication` means the library's default. */
+  open(replication: Replication | undefined, record: RecordEvent): Promise<AnyTopology>
+  /** The number of Redis replicas of each primary. */
+  readonly replicas: number
+  /** The faults that are specific to this topology. */
+  readonly own: Readonly<Record<string, Fault>>
+  /** The faults that other topologies also use. */
+  readonly shared: Readonly<Record<string, Fault>>
+  /** The faults for `--short`, if the default selection does not fit. */
+  readonly short?: readonly Fault[]
+  /** The clients, which are assigned to workers in rotation. */
+  readonly clients: readonly ClientName[]
+  readonly tuning: Tuning
+  /** The kinds of lock that are not run on this topology. */
+  readonly excludedKinds: readonly LockKind[]
+  /** Whether the store supports semaphores without leases. @defaultValue true */
+  readonly bare?: boolean
+}
+
+/** The faults that `--short` injects on SQL databases. */
+const SHORT_ON_DATABASES: readonly Fault[] = [
+  ...[WORKER_FAULTS.killWorker, WORKER_FAULTS.stopWorker],
+  ...[NETWORK_FAULTS.cutConnections, NETWORK_FAULTS.slowReplies, DATABASE_FAULTS.cutServerSide],
+  ...[DATABASE_FAULTS.killServer, DATABASE_FAULTS.restartServer, DATABASE_FAULTS.stopServer],
+  DATABASE_FAULTS.lostWriteReplies,
+]
+
+function databasePlan(
+  name: DatabaseName,
+  own: TopologyPlan['own'],
+  clients: readonly ClientName[],
+): TopologyPlan {
+  return {
+    description: 'one SQL server with default settings',
+    open: () => DatabaseTopology.open(name),
+    replicas: 0,
+    own,
+    shared: { ...WORKER_FAULTS, ...NETWORK_FAULTS, force: COMMAND_FAULTS.force },
+    short: [
+      ...SHORT_ON_DATABASES,
+      ...Object.values(own).filter((fault) => fault === NOTIFICATION_FAULTS.lostNotifications),
+    ],
+    clients,
+    tuning: SQL_TUNING,
+    excludedKinds: [],
+  }
+}
+
+/** The faults that `--short` injects on ZooKeeper. */
+const SHORT_ON_ZOOKEEPER: readonly Fault[] = [
+  ...[WORKER_FAULTS.killWorker, NETWORK_FAULTS.cutConnections],
+  ...[ZOOKEEPER_FAULTS.killLeader, ZOOKEEPER_FAULTS.cutOffFollower, ZOOKEEPER_FAULTS.lostWriteReplies],
+]
+
+export const TOPOLOGY_PLANS: Readonly<Record<TopologyName, TopologyPlan>> = {
+  single: {
+    description: 'one server',
+    open: () => SingleTopology.open(),
+    replicas: 0,
+    own: SINGLE_FAULTS,
+    shared: { ...WORKER_FAULTS, ...REDIS_NETWORK_FAULTS, ...DATA_LOSS_FAULTS, ...COMMAND_FAULTS },
+    clients: CLIENTS,
+    tuning: REDIS_TUNING,
+    excludedKinds: [],
+  },
+  replicas: {
+    description: 'a primary and two replicas; workers follow promotions',
+    open: (replication) => ReplicasTopology.open(replication),
+    replicas: REPLICAS,
+    own: REPLICAS_FAULTS,
+    shared: { ...WORKER_FAULTS, ...REDIS_NETWORK_FAULTS, ...DATA_LOSS_FAULTS, ...COMMAND_FAULTS },
+    clients: CLIENTS,
+    tuning: REDIS_TUNING,
+    excludedKinds: ['red'],
+  },
+  sentinel: {
+    description:
+      'three Sentinels, a primary and two replicas with `min-replicas-to-write 1` and `min-replicas-max-lag 2`',
+    open: (replication, record) => SentinelTopology.open(replication, record),
+    replicas: REPLICAS,
+    own: SENTINEL_FAULTS,
+    shared: { ...WORKER_FAULTS, ...REDIS_NETWORK_FAULTS, ...DATA_LOSS_FAULTS, ...SENTINEL_COMMAND_FAULTS },
+    clients: WITH_ADDRESS_MAP,
+    tuning: REDIS_TUNING,
+    excludedKinds: ['red'],
+  },
+  cluster: {
+    description: 'a cluster of three primaries with a replica each',
+    open: (replication) => ClusterTopology.open(replication),
+    replicas: 1,
+    own: CLUSTER_FAULTS,
+    shared: { ...WORKER_FAULTS, ...REDIS_NETWORK_FAULTS, ...DATA_LOSS_FAULTS, ...COMMAND_FAULTS },
+    clients: WITH_ADDRESS_MAP,
+    tuning: REDIS_TUNING,
+    excludedKinds: ['red'],
+  },
+  masters: {
+    description: 'five independent servers',
+    open: () => MastersTopology.open(),
+    replicas: 0,
+    own: MASTERS_FAULTS,
+    shared: { ...WORKER_FAULTS, ...REDIS_NETWORK_FAULTS, ...DATA_LOSS_FAULTS, ...MASTERS_COMMAND_FAULTS },
+    clients: CLIENTS,
+    tuning: REDIS_TUNING,
+    excludedKinds: LOCK_KINDS.filter((kind) => kind !== 'red'),
+  },
+  postgres: databasePlan('postgres', { ...DATABASE_FAULTS, ...NOTIFICATION_FAULTS }, ['pg', 'postgres.js']),
+  mariadb: databasePlan('mariadb', DATABASE_FAULTS, ['mysql2']),
+  mysql: databasePlan('mysql', DATABASE_FAULTS, ['mysql2']),
+  'postgres-standby': {
+    description: 'a PostgreSQL primary and a synchronous standby; workers follow promotions',
+    open: () => StandbyTopology.open(),
+    replicas: 0,
+    own: STANDBY_FAULTS,
+    shared: { ...WORKER_FAULTS, ...NETWORK_FAULTS, ...DATABASE_FAULTS, force: COMMAND_FAULTS.force },
+    short: [STANDBY_FAULTS.cancelledWaits, STANDBY_FAULTS.terminatedFailover, STANDBY_FAULTS.splitBrain],
+    clients: ['pg', 'postgres.js'],
+    tuning: { ...SQL_TUNING, pauseMs: 1_000 },
+    excludedKinds: ['red'],
+  },
+  zookeeper: {
+    description: 'a ZooKeeper ensemble of three servers',
+    open: () => ZookeeperTopology.open(),
+    replicas: 0,
+    own: ZOOKEEPER_FAULTS,
+    shared: { ...WORKER_FAULTS, ...NETWORK_FAULTS, force: COMMAND_FAULTS.force },
+    short: SHORT_ON_ZOOKEEPER,
+    clients: [OWN_CLIENT],
+    tuning: ZOOKEEPER_TUNING,
+    excludedKinds: ['mutex', 'spin', 'red'],
+    bare: false,
+  },
+}

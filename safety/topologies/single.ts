@@ -1,0 +1,59 @@
+/** One Redis server, and two fault-free servers that give red locks a permanent majority. */
+import { startRedis, type RedisServer } from '../../test/support/server.js'
+import { RedisAdmin } from './admin/redis.js'
+import type { Endpoint } from '../worker/protocol.js'
+import type { Topology, Routing } from './topology.js'
+
+const EXTRA_RED_LOCK_SERVERS = 2
+
+export class SingleTopology implements Topology {
+  readonly name = 'single'
+  readonly replication = undefined
+  readonly server: RedisServer
+  readonly admin: RedisAdmin
+  readonly #others: readonly RedisServer[]
+
+  private constructor(server: RedisServer, others: readonly RedisServer[]) {
+    this.server = server
+    this.admin = new RedisAdmin(server.port)
+    this.#others = others
+  }
+
+  static async open(): Promise<SingleTopology> {
+    // The AOF is written before each reply, so acknowledged writes survive kill -9 even without fsync.
+    const server = await startRedis({ args: ['--appendonly', 'yes', '--appendfsync', 'no'] })
+    return new SingleTopology(
+      server,
+      await Promise.all(Array.from({ length: EXTRA_RED_LOCK_SERVERS }, () => startRedis())),
+    )
+  }
+
+  get targets(): readonly number[] {
+    return [this.server.port]
+  }
+
+  otherMemberPorts(): readonly number[] {
+    return this.#others.map(({ port }) => port)
+  }
+
+  endpoint([port = 0]: readonly number[]): Endpoint {
+    return { kind: 'server', port }
+  }
+
+  routing(): Promise<Routing> {
+    return Promise.resolve({ adminFor: () => this.admin, isStillValid: () => Promise.resolve(true) })
+  }
+
+  primaries(): Promise<readonly RedisAdmin[]> {
+    return Promise.resolve([this.admin])
+  }
+
+  allAdmins(): readonly RedisAdmin[] {
+    return [this.admin]
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.admin.close()
+    await Promise.all([this.server, ...this.#others].map((server) => server.stop()))
+  }
+}

@@ -1,0 +1,73 @@
+/** PostgreSQL with a synchronous standby. The run promotes the standby itself, and redirects the workers. */
+import { ensureDatabase } from '../../tools/servers/databases.mjs'
+import { postgresReplication } from '../../test/support/databases/postgres-replication.js'
+import { ReplicatedDatabase } from '../../test/support/databases/replicated.js'
+import type { DatabaseServer } from '../../test/support/databases/server.js'
+import type { SqlAdmin } from './admin/sql.js'
+import type { Endpoint } from '../worker/protocol.js'
+import type { Topology, Routing } from './topology.js'
+import { openSqlAdmin, proxiedEndpoint } from './database.js'
+
+export class StandbyTopology implements Topology {
+  readonly name = 'postgres-standby'
+  readonly replication = undefined
+  readonly database: ReplicatedDatabase
+  /** Undefined during a promotion, when neither server shows what holders may rely on. */
+  #admin: SqlAdmin | undefined
+
+  private constructor(database: ReplicatedDatabase) {
+    this.database = database
+    this.#admin = openSqlAdmin('postgres', database.primary)
+  }
+
+  static async open(): Promise<StandbyTopology> {
+    await ensureDatabase('postgres')
+    return new StandbyTopology(await ReplicatedDatabase.start(postgresReplication()))
+  }
+
+  /** The current primary. */
+  get server(): DatabaseServer {
+    return this.database.primary
+  }
+
+  get targets(): readonly number[] {
+    return [this.server.port]
+  }
+
+  /** Resolves when the promoted standby has a standby of its own. The old primary is left as it is. */
+  async promote(): Promise<void> {
+    this.#admin?.close()
+    this.#admin = undefined
+    await this.database.promote()
+    this.#admin = openSqlAdmin('postgres', this.server)
+  }
+
+  otherMemberPorts(): readonly number[] {
+    return []
+  }
+
+  endpoint([port = 0]: readonly number[]): Endpoint {
+    return proxiedEndpoint(this.server, port)
+  }
+
+  routing(): Promise<Routing> {
+    const admin = this.#admin
+    return Promise.resolve({
+      adminFor: () => admin,
+      isStillValid: () => Promise.resolve(this.#admin === admin),
+    })
+  }
+
+  primaries(): Promise<readonly SqlAdmin[]> {
+    return Promise.resolve(this.allAdmins())
+  }
+
+  allAdmins(): readonly SqlAdmin[] {
+    return this.#admin === undefined ? [] : [this.#admin]
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#admin?.close()
+    await this.database[Symbol.asyncDispose]()
+  }
+}

@@ -1,0 +1,99 @@
+/**
+ * The interfaces of a topology: its servers, the endpoints that workers use, and the coordinator's admin
+ * clients.
+ */
+import type { LockState } from './admin/redis.js'
+import type { RemainingKey, CoordinatorEvent } from '../history/events.js'
+import type { AddressMap, Endpoint, Replication } from '../worker/protocol.js'
+import type { LockSpec } from '../workloads/lock-specs.js'
+
+export const DATABASES = ['postgres', 'mariadb', 'mysql'] as const
+
+export const TOPOLOGIES = [
+  'single',
+  'replicas',
+  'sentinel',
+  'cluster',
+  'masters',
+  ...DATABASES,
+  'postgres-standby',
+  'zookeeper',
+] as const
+
+/** The number of replicas in the `replicas` and `sentinel` topologies. */
+export const REPLICAS = 2
+
+export type TopologyName = (typeof TOPOLOGIES)[number]
+
+export type DatabaseName = (typeof DATABASES)[number]
+
+/** Whether the topology's servers speak the Redis protocol. */
+export function speaksRedis(name: TopologyName): boolean {
+  return ![...DATABASES, 'postgres-standby', 'zookeeper'].includes(name)
+}
+
+/** The type of a client connection: for commands or for notifications. */
+export type ConnectionType = 'normal' | 'pubsub'
+
+/** The coordinator's direct connection to a server, which bypasses the proxies. */
+export interface AdminClient {
+  /** The server's name and version. */
+  version(): Promise<string>
+  /** Discards a connection that predates the server's last restart. */
+  dropStaleConnection(): Promise<void>
+  /** Reads a lock's holders and queue. Rejects if the server is down. */
+  snapshot(spec: LockSpec): Promise<LockState>
+  /** Removes a lock's holders and returns their fields. The waiters of a fair lock stay queued. */
+  forceRelease(spec: LockSpec): Promise<readonly string[]>
+  /** Closes all other client connections of this type. */
+  killConnections(type: ConnectionType): Promise<void>
+  /** Lists all keys, with the counter values of the semaphores in `locks`. */
+  keys(locks: readonly LockSpec[]): Promise<RemainingKey[]>
+  /** Lists the channels that have subscribers. */
+  channels(): Promise<readonly string[]>
+}
+
+/** Maps locks to servers for one round of snapshots. */
+export interface Routing {
+  /** Returns the admin client of the server that has the lock's keys, or undefined if that is unknown. */
+  adminFor(spec: string): AdminClient | undefined
+  /** Called after the snapshots: whether this mapping was correct throughout. */
+  isStillValid(): Promise<boolean>
+}
+
+/** The members that all topologies share. Each implementation also exposes its servers to its own faults. */
+export interface Topology extends AsyncDisposable {
+  readonly name: TopologyName
+  /** The ports of the servers that each worker reaches through its own proxies. */
+  readonly targets: readonly number[]
+  /**
+   * Returns the ports of the other members of red locks, given a worker's proxy ports in the order of
+   * `targets`.
+   */
+  otherMemberPorts(ports: readonly number[]): readonly number[]
+  /** The workers' `replication` option. Undefined means the library's default. */
+  readonly replication: Replication | undefined
+  /** Returns a worker's endpoint, given its proxy ports in the order of `targets`. */
+  endpoint(ports: readonly number[]): Endpoint
+  /** Returns the current mapping of locks to servers, or undefined if no valid snapshot is possible now. */
+  routing(): Promise<Routing | undefined>
+  /** Returns the admin clients of the current primaries. */
+  primaries(): Promise<readonly AdminClient[]>
+  /** Returns the admin clients of all servers that clients may subscribe to. */
+  allAdmins(): readonly AdminClient[]
+}
+
+/** Maps the addresses that servers advertise to a worker's proxies. */
+export function proxyAddressMap(targets: readonly number[], ports: readonly number[]): AddressMap {
+  const at = (port: number | undefined) => ({ host: '127.0.0.1', port: port ?? 0 })
+  return Object.fromEntries(targets.map((target, i) => [`127.0.0.1:${String(target)}`, at(ports[i])]))
+}
+
+/** Whether a grant needs an acknowledgement from every replica, connected or not. */
+export function requiresAllReplicas(replication: Replication | undefined): boolean {
+  const acks = replication?.acks
+  return typeof acks === 'number' && acks >= REPLICAS
+}
+
+/** Records a coordinator event in the history at time `t`, which defaults to now. */
+export type RecordEvent = (event: CoordinatorEvent, t?: number) => void

@@ -1,0 +1,179 @@
+/** The ways to acquire each kind of lock, such as for reading, for writing or with two permits. */
+import type {
+  AcquireOptions,
+  Holdfast,
+  Lease,
+  MultiLease,
+  PermitLease,
+  PermitOptions,
+} from '../../src/index.js'
+import type { LockKind, LockSpec } from '../workloads/lock-specs.js'
+
+/** The acquire methods that all locks and semaphores share. */
+export interface Acquirer {
+  acquire(options: AcquireOptions): Promise<Lease>
+  tryAcquire(options: AcquireOptions): Promise<Lease | null>
+  using(options: AcquireOptions, callback: (lease: Lease) => Promise<void>): Promise<unknown>
+}
+
+/** One way to acquire a lock. */
+export interface AccessMode {
+  /** The name of the lock in the history. */
+  readonly name: string
+  readonly kind: LockKind
+  readonly acquirer: Acquirer
+  readonly side?: 'read' | 'write'
+  readonly permits?: number
+  /** Whether this mode excludes all other callers, so that the holder may use the protected resource. */
+  readonly exclusive: boolean
+  /** The acquisitions that may be nested inside this one. */
+  readonly inner: readonly NestedAcquisition[]
+}
+
+export interface NestedAcquisition {
+  readonly mode: AccessMode
+  /** Undefined means an unlimited wait, which is used only where the lock order rules out a deadlock. */
+  readonly waitMs: number | undefined
+}
+
+const NESTED_WAIT_MS = 1_000
+
+/** Returns the access modes of a lock. `others` are the instances on the other servers of a red lock. */
+export function accessModesOf(
+  holdfast: Holdfast,
+  spec: LockSpec,
+  others: readonly Holdfast[],
+): readonly AccessMode[] {
+  const { kind, name, permits = 1, members = [] } = spec
+  switch (kind) {
+    case 'read-write':
+      return readWriteModes(holdfast, name)
+    case 'permits':
+      return permits > 1
+        ? [permitsMode(holdfast, spec, 1), permitsMode(holdfast, spec, 2)]
+        : [permitsMode(holdfast, spec, 1)]
+    case 'multi':
+      return [...multiLockModes(holdfast, spec), ...members.flatMap((_, i) => memberModes(holdfast, spec, i))]
+    case 'red':
+      return [
+        reentrant({ kind, name, acquirer: holdfast.redLock(name, [holdfast, ...others]), exclusive: true }),
+      ]
+    case 'mutex':
+      return [{ kind, name, acquirer: simpleLock(holdfast, spec), exclusive: true, inner: [] }]
+    default:
+      return [reentrant({ kind, name, acquirer: simpleLock(holdfast, spec), exclusive: true })]
+  }
+}
+
+/** Adds re-entry of the same lock as the nested acquisition. */
+function reentrant(mode: Omit<AccessMode, 'inner'>): AccessMode {
+  return { ...mode, inner: [{ mode: { ...mode, inner: [] }, waitMs: NESTED_WAIT_MS }] }
+}
+
+function simpleLock(holdfast: Holdfast, { kind, name }: LockSpec) {
+  switch (kind) {
+    case 'mutex':
+      return holdfast.mutex(name)
+    case 'fair':
+      return holdfast.fairLock(name)
+    case 'fenced':
+      return holdfast.fencedLock(name)
+    case 'spin':
+      return holdfast.spinLock(name)
+    default:
+      return holdfast.lock(name)
+  }
+}
+
+/**
+ * Returns the modes of a read/write lock, with reading twice as likely as writing. A writer may also nest a
+ * read.
+ */
+function readWriteModes(holdfast: Holdfast, name: string): readonly AccessMode[] {
+  const { read, write } = holdfast.readWriteLock(name)
+  const kind = 'read-write'
+  const reading = reentrant({ kind, name, acquirer: read, side: 'read', exclusive: false })
+  const writing = reentrant({ kind, name, acquirer: write, side: 'write', exclusive: true })
+  const inside = { mode: { ...reading, inner: [] }, waitMs: NESTED_WAIT_MS }
+  return [reading, reading, { ...writing, inner: [...writing.inner, inside] }]
+}
+
+/** Returns a mode that takes `permits` permits. Semaphores support neither a minimum hold nor re-entry. */
+function permitsMode(
+  holdfast: Holdfast,
+  { name, permits: total = 1 }: LockSpec,
+  permits: number,
+): AccessMode {
+  const semaphore = holdfast.permitSemaphore(name, { permits: total })
+  const only = ({ waitTime, leaseTime, signal }: AcquireOptions): PermitOptions => ({
+    ...{ waitTime, leaseTime, signal },
+  })
+  const acquirer: Acquirer = {
+    acquire: (options) => semaphore.acquire(permits, only(options)),
+    tryAcquire: (options) => semaphore.tryAcquire(permits, only(options)),
+    using: (options, callback) => semaphore.using(permits, only(options), callback),
+  }
+  return { kind: 'permits', name, acquirer, permits, exclusive: total === 1, inner: [] }
+}
+
+/** Returns multi-locks over overlapping sets of members, listed in different orders. */
+function multiLockModes(holdfast: Holdfast, spec: LockSpec): readonly AccessMode[] {
+  const sets = [
+    [0, 1, 2],
+    [1, 0],
+    [2, 1],
+    [0, 2],
+  ]
+  return sets.map((indexes) => multiLockMode(holdfast, spec, indexes))
+}
+
+function multiLockMode(
+  holdfast: Holdfast,
+  { kind, name, members = [] }: LockSpec,
+  indexes: readonly number[],
+): AccessMode {
+  const locks = indexes.flatMap((index) => {
+    const member = members[index]
+    return member === undefined ? [] : [simpleLock(holdfast, member)]
+  })
+  return { kind, name, acquirer: holdfast.multiLock(locks), exclusive: true, inner: [] }
+}
+
+/**
+ * Returns a mode that takes one member alone. It may nest later members with an unlimited wait, and earlier
+ * ones with a timeout.
+ */
+function memberModes(holdfast: Holdfast, spec: LockSpec, index: number): readonly AccessMode[] {
+  const { members = [] } = spec
+  const inner = members.flatMap((other, i): NestedAcquisition[] => {
+    if (i === index) return []
+    const mode = { ...exclusiveMemberMode(holdfast, other), inner: [] }
+    return [{ mode, waitMs: i > index ? undefined : NESTED_WAIT_MS }]
+  })
+  if (index === 0) inner.push({ mode: multiLockMode(holdfast, spec, [1, 2]), waitMs: undefined })
+  if (index === 2) inner.push({ mode: multiLockMode(holdfast, spec, [0, 1]), waitMs: NESTED_WAIT_MS })
+  const member = members[index]
+  return member === undefined ? [] : [{ ...exclusiveMemberMode(holdfast, member), inner }]
+}
+
+function exclusiveMemberMode(holdfast: Holdfast, member: LockSpec): Omit<AccessMode, 'inner'> {
+  return { kind: member.kind, name: member.name, acquirer: simpleLock(holdfast, member), exclusive: true }
+}
+
+/** The leases of the members of a multi-lock, or none. */
+export function membersIn(lease: Lease): readonly Lease[] {
+  return isMulti(lease) ? lease.leases : []
+}
+
+function isMulti(lease: Lease): lease is MultiLease {
+  return 'leases' in lease
+}
+
+/** Returns the permit IDs, or undefined if the lease is not from a semaphore. */
+export function idsOf(lease: Lease): readonly string[] | undefined {
+  return isOfPermits(lease) ? lease.ids : undefined
+}
+
+function isOfPermits(lease: Lease): lease is PermitLease {
+  return 'ids' in lease
+}

@@ -1,0 +1,220 @@
+/** A worker process: it runs the workloads and records their events until the coordinator tells it to finish. */
+import type * as Library from '../../src/index.js'
+import { subscribe } from 'node:diagnostics_channel'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { Redis } from 'ioredis'
+import type { Holdfast, RenewFailedEvent, RenewOkEvent } from '../../src/index.js'
+import { UNLEASED_PREFIX, semaphoreRound } from '../workloads/unleased-permits.js'
+import {
+  runSharedLatches,
+  runSharedSemaphores,
+  type SharedWorkloadContext,
+} from '../workloads/shared-objects.js'
+import { handOverRound } from '../workloads/hand-overs.js'
+import type { CallEvent, JournalLine } from '../history/events.js'
+import { Journal, now } from '../history/journal.js'
+import { openInstances } from './instances.js'
+import { LATCH_PREFIX, latchRound } from '../workloads/latches.js'
+import type { WorkerCommand, WorkerMessage, WorkerConfig } from './protocol.js'
+import { briefPlan, drawPlan } from './plan.js'
+import { Random } from '../random.js'
+import { ResourceStore } from './resource-store.js'
+import { starvationBoundedLocks, withMembers, type LockSpec } from '../workloads/lock-specs.js'
+import { HeldLeases, runOperation, recordDeadline, type CallerContext } from './operation.js'
+import { accessModesOf, type AccessMode } from './access-modes.js'
+
+const STALL_TICK_MS = 5
+/** A timer tick that is later than this is recorded as a stall. */
+const STALL_TOLERANCE_MS = 3
+const FINAL_WAIT_MS = 15_000
+const END_WITHIN_MS = 2_000
+const COMPETING_HOLD_MS = 50
+
+const config = JSON.parse(process.argv[2] ?? '') as WorkerConfig
+const library = (await import(config.source)) as typeof Library
+const journal = new Journal(config.folder, config.process)
+const random = new Random(`${config.seed} ${config.process}`)
+const leases = new HeldLeases()
+/** The running `compete` loops, keyed by lock name. */
+const competitors = new Map<string, Promise<void>>()
+let calls = 0
+let finishing = false
+let clientIdReported = false
+
+function write(line: JournalLine): void {
+  journal.write(line)
+}
+
+function recordCall(call: string, event: CallEvent, t = now()): void {
+  write({ t, call, ...event })
+  if (event.is === 'granted' && !clientIdReported) {
+    clientIdReported = true
+    report({ report: 'client', id: event.owner.slice(0, event.owner.lastIndexOf(':')) })
+  }
+}
+
+function report(message: WorkerMessage): void {
+  process.send?.(message)
+}
+
+/** Starts recording event-loop stalls, and returns a function that stops it. */
+function startStallDetector(): () => void {
+  let last = now()
+  const timer = setInterval(() => {
+    const t = now()
+    if (t - last > STALL_TICK_MS + STALL_TOLERANCE_MS) write({ t, is: 'stall', from: last })
+    last = t
+  }, STALL_TICK_MS)
+  return () => {
+    clearInterval(timer)
+  }
+}
+
+/** Runs one caller, which acquires one lock repeatedly in random access modes. */
+async function runCaller(caller: CallerContext, modes: readonly AccessMode[]): Promise<void> {
+  while (!finishing) {
+    await sleep(random.between(0, config.profile.pauseMs))
+    const mode = random.pick(modes)
+    // Pause during a competition, where this caller's long holds would leave too few grants to check.
+    await competitors.get(mode.name)
+    await runOperation(caller, mode, drawPlan(random, mode, config.profile, config.watchdogMs))
+  }
+}
+
+/** Runs a caller that acquires again right after each release, and so overtakes slower processes. */
+async function compete(
+  spec: LockSpec,
+  { ms, large }: Extract<WorkerCommand, { do: 'compete' }>,
+): Promise<void> {
+  const mode = accessModesOf(holdfast, spec, others).at(large ? -1 : 0)
+  for (const endAt = now() + ms; mode !== undefined && now() < endAt;)
+    await runOperation(caller, mode, briefPlan('acquire', Math.ceil(endAt - now()), COMPETING_HOLD_MS))
+}
+
+/** Runs latch rounds until the worker is told to finish. */
+async function latches(holdfast: Holdfast): Promise<void> {
+  for (let round = 1; !finishing; round++) {
+    const event = await latchRound(holdfast, `${LATCH_PREFIX}${config.process}#${String(round)}`)
+    if (event !== undefined) write({ t: now(), ...event })
+    await sleep(random.between(0, config.profile.pauseMs))
+  }
+}
+
+/** Runs unleased-permit rounds until the worker is told to finish. */
+async function semaphores(holdfast: Holdfast): Promise<void> {
+  for (let round = 1; !finishing; round++) {
+    const event = await semaphoreRound(
+      holdfast,
+      `${UNLEASED_PREFIX}${config.process}#${String(round)}`,
+      random,
+    )
+    if (event !== undefined) write({ t: now(), ...event })
+    await sleep(random.between(0, config.profile.pauseMs))
+  }
+}
+
+/** Runs hand-over rounds until the worker is told to finish. */
+async function handOvers(holder: Holdfast, waiter: Holdfast): Promise<void> {
+  for (let round = 1; !finishing; round++) {
+    const event = await handOverRound({ holder, waiter, workerName: config.process, round, polls }, random)
+    if (event !== undefined) write({ t: now(), ...event })
+    await sleep(random.between(0, config.profile.pauseMs))
+  }
+}
+
+/** Acquires every lock once more after all faults have healed. */
+async function finalRound(
+  caller: CallerContext,
+  holdfast: Holdfast,
+  others: readonly Holdfast[],
+): Promise<void> {
+  for (const spec of withMembers(config.specs)) {
+    const modes = accessModesOf(holdfast, spec, others)
+    const mode = modes.find(({ exclusive }) => exclusive) ?? modes[0]
+    if (mode !== undefined)
+      await runOperation(caller, mode, { ...briefPlan('acquire', FINAL_WAIT_MS, 0), final: true })
+  }
+}
+
+function listen(): void {
+  subscribe('holdfast:renew:ok', (message) => {
+    for (const [call, lease] of leases.of(message as RenewOkEvent)) recordDeadline(caller, call, lease)
+  })
+  subscribe('holdfast:renew:failed', (message) => {
+    for (const [call] of leases.of(message as RenewFailedEvent)) recordCall(call, { is: 'renewal-failed' })
+  })
+  process.on('message', (message) => {
+    const order = message as WorkerCommand
+    if (order.do === 'finish') finishing = true
+    else if (order.do === 'block') block(order.ms)
+    else
+      for (const spec of starvationBoundedLocks(config.specs))
+        competitors.set(spec.name, compete(spec, order))
+  })
+  // Without the coordinator, nothing would ever stop this worker.
+  process.on('disconnect', () => process.exit(1))
+  // The IPC channel must not keep this process alive.
+  process.channel?.unref()
+}
+
+function block(ms: number): void {
+  const endAt = now() + ms
+  while (now() < endAt);
+}
+
+const fences = new Redis({ port: config.resourcePort, host: '127.0.0.1' })
+fences.on('error', () => undefined)
+const guard = new library.RedisGuard(fences)
+const caller: CallerContext = {
+  random,
+  leases,
+  store: new ResourceStore(config.resourcePort),
+  guarded: (name) => guard.value(`fence:${name}`),
+  watchdogMs: config.watchdogMs,
+  newCall: () => `${config.process}#${String((calls += 1))}`,
+  record: recordCall,
+}
+
+/** MySQL and MariaDB have no notifications. */
+const polls = config.client === 'mysql2'
+const { holdfast, second, others, close } = await openInstances(library, config)
+const stopStallDetector = startStallDetector()
+listen()
+write({ t: now(), is: 'began', client: config.client })
+report({ report: 'ready' })
+
+const callers = config.specs.flatMap((spec) =>
+  Array.from({ length: config.callersPerLock }, () =>
+    runCaller(caller, accessModesOf(holdfast, spec, others)),
+  ),
+)
+const workload: SharedWorkloadContext = {
+  ...{ holdfast, random, isOver: () => finishing, pauseMs: config.profile.pauseMs / 3 },
+  record: (event) => {
+    write({ t: now(), ...event })
+  },
+}
+await Promise.all([
+  ...callers,
+  ...[latches(holdfast), handOvers(holdfast, second)],
+  ...(config.bare ? [semaphores(holdfast), runSharedSemaphores(workload)] : []),
+  runSharedLatches(workload, config.process.startsWith('1.')),
+])
+await Promise.all(competitors.values())
+await finalRound(caller, holdfast, others)
+const all = [holdfast, second, ...others]
+const leftOver = (): number =>
+  all.reduce((sum, one) => {
+    const { held, waiting, contests, pending } = one.stats()
+    return sum + held + waiting + contests + pending
+  }, 0)
+// A red lock's release resolves once a majority has replied, so allow time for the remaining replies.
+for (const endAt = now() + END_WITHIN_MS; leftOver() > 0 && now() < endAt;) await sleep(10)
+const left = leftOver()
+await Promise.all(all.map((one) => one.close()))
+await guard.close()
+close()
+fences.disconnect()
+caller.store.close()
+stopStallDetector()
+write({ t: now(), is: 'ended', left })

@@ -1,0 +1,311 @@
+/** Runs and records one operation of a caller: acquire, use the protected resource, release. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { AcquireOptions, GuardedValue, Lease } from '../../src/index.js'
+import type { CallEvent } from '../history/events.js'
+import { now } from '../history/journal.js'
+import { briefPlan, type Plan } from './plan.js'
+import type { Random } from '../random.js'
+import type { ResourceStore } from './resource-store.js'
+import { codeOf, tokenOf, ResourceAccess } from './resource-access.js'
+import { idsOf, membersIn, type AccessMode } from './access-modes.js'
+
+/** The dependencies that all callers of a worker share. */
+export interface CallerContext {
+  readonly random: Random
+  readonly store: ResourceStore
+  /** Returns the fence-protected value of a fenced lock. */
+  guarded(name: string): GuardedValue
+  readonly watchdogMs: number
+  readonly leases: HeldLeases
+  newCall(): string
+  record(call: string, event: CallEvent, t?: number): void
+}
+
+/** The lease that encloses a nested operation. */
+interface EnclosingLease {
+  readonly call: string
+  readonly lease: Lease
+  readonly mode: AccessMode
+  /** Whether the nested code runs inside the lease's `using` callback. */
+  readonly scoped: boolean
+}
+
+const STEP_MS = 15
+
+/** The currently held leases by owner, for diagnostics events that name only an owner. */
+export class HeldLeases {
+  readonly #held = new Map<string, Map<string, Lease>>()
+
+  add(call: string, lease: Lease): void {
+    const calls = this.#held.get(lease.owner) ?? new Map<string, Lease>()
+    this.#held.set(lease.owner, calls.set(call, lease))
+  }
+
+  remove(call: string, { owner }: Lease): void {
+    const calls = this.#held.get(owner)
+    calls?.delete(call)
+    if (calls?.size === 0) this.#held.delete(owner)
+  }
+
+  of({ owner }: { readonly owner: string }): readonly [string, Lease][] {
+    return [...(this.#held.get(owner) ?? [])]
+  }
+}
+
+/** Returns the local deadline if the lease is held. The clock is read first, so the result is never too late. */
+function deadlineOf(lease: Lease): number | undefined {
+  const at = now()
+  const { remaining } = lease
+  return remaining > 0 ? at + remaining : undefined
+}
+
+/** Records the lease's current deadline if it is still held, and returns whether it is. */
+export function recordDeadline(caller: CallerContext, call: string, lease: Lease): boolean {
+  const until = deadlineOf(lease)
+  if (until !== undefined) caller.record(call, { is: 'until', until })
+  return until !== undefined
+}
+
+/** Runs one operation according to `plan`. Errors are recorded, so the promise never rejects. */
+export async function runOperation(
+  caller: CallerContext,
+  mode: AccessMode,
+  plan: Plan,
+  enclosing?: EnclosingLease,
+): Promise<void> {
+  const call = caller.newCall()
+  const operation = new Operation(caller, { call, mode, plan, enclosing })
+  caller.record(call, {
+    is: 'invoke',
+    lock: mode.name,
+    waitMs: waitOf(plan) ?? null,
+    abortMs: plan.abortMs,
+    parent: enclosing?.call,
+    side: mode.side,
+    permits: mode.permits,
+    ...flagsOf(plan),
+    final: plan.final,
+  })
+  try {
+    await operation.take(optionsOf(mode, plan, enclosing))
+  } catch (error) {
+    operation.failed(error)
+  }
+}
+
+function waitOf({ how, waitMs }: Plan): number | undefined {
+  return how === 'try' ? (waitMs ?? 0) : waitMs
+}
+
+function flagsOf({ minHoldMs, leaseMs }: Plan): { keeps: true | undefined; leased: true | undefined } {
+  return {
+    keeps: minHoldMs === undefined ? undefined : true,
+    leased: leaseMs === undefined ? undefined : true,
+  }
+}
+
+function optionsOf(
+  mode: AccessMode,
+  { waitMs, leaseMs, minHoldMs, abortMs }: Plan,
+  enclosing: EnclosingLease | undefined,
+): AcquireOptions {
+  return {
+    waitTime: waitMs,
+    leaseTime: leaseMs,
+    minHold: minHoldMs,
+    signal: abortMs === undefined ? undefined : AbortSignal.timeout(abortMs),
+    within:
+      enclosing === undefined || enclosing.scoped || enclosing.mode.name !== mode.name
+        ? undefined
+        : enclosing.lease,
+  }
+}
+
+/** A lease as the history records it. A multi-lock has one for itself and one for each member. */
+interface RecordedLease {
+  readonly call: string
+  /** The name of the lock in the history. */
+  readonly name: string
+  readonly lease: Lease
+}
+
+interface OperationOptions {
+  readonly call: string
+  readonly mode: AccessMode
+  readonly plan: Plan
+  readonly enclosing: EnclosingLease | undefined
+}
+
+class Operation {
+  readonly #caller: CallerContext
+  readonly #options: OperationOptions
+  /** The granted lease, followed by those of its members. Empty before the grant. */
+  #granted: readonly RecordedLease[] = []
+
+  constructor(caller: CallerContext, parts: OperationOptions) {
+    this.#caller = caller
+    this.#options = parts
+  }
+
+  async take(options: AcquireOptions): Promise<void> {
+    const { acquirer } = this.#options.mode
+    switch (this.#options.plan.how) {
+      case 'using':
+        await acquirer.using(options, (lease) => this.#section(lease, true))
+        this.#released('ended')
+        break
+      case 'acquire':
+        await this.#useAndRelease(await acquirer.acquire(options))
+        break
+      case 'try': {
+        const lease = await acquirer.tryAcquire(options)
+        if (lease === null) this.#caller.record(this.#options.call, { is: 'refused', why: 'busy' })
+        else await this.#useAndRelease(lease)
+      }
+    }
+  }
+
+  failed(error: unknown): void {
+    const why = nameOf(error)
+    if (this.#granted.length > 0) this.#released(why)
+    else this.#caller.record(this.#options.call, { is: 'refused', why })
+  }
+
+  async #useAndRelease(lease: Lease): Promise<void> {
+    await this.#section(lease, false)
+    this.#released(await lease.release())
+  }
+
+  #released(outcome: string): void {
+    this.#recordForAll({ is: 'released', outcome })
+  }
+
+  /**
+   * Runs the critical section. It records the `release` event last, because the caller releases right after it
+   * returns.
+   */
+  async #section(lease: Lease, scoped: boolean): Promise<void> {
+    const { enclosing, plan } = this.#options
+    this.#begin(lease)
+    for (const part of this.#granted) this.#caller.leases.add(part.call, part.lease)
+    try {
+      if (enclosing === undefined) await this.#onResources(lease, () => this.#work(lease, scoped))
+      else await this.#hold(lease, plan.holdMs)
+    } finally {
+      for (const part of this.#granted) this.#caller.leases.remove(part.call, part.lease)
+      this.#recordForAll({ is: 'release' })
+    }
+  }
+
+  #begin(lease: Lease): void {
+    const { call, mode, plan, enclosing } = this.#options
+    const members = membersIn(lease).map((member, i) => ({
+      call: `${call}/${String(i + 1)}`,
+      name: member.lock,
+      lease: member,
+    }))
+    this.#granted = [{ call, name: mode.name, lease }, ...members]
+    for (const { call: part, name } of members)
+      this.#caller.record(part, {
+        ...{ is: 'invoke', lock: name, waitMs: waitOf(plan) ?? null, whole: call, parent: enclosing?.call },
+        ...flagsOf(plan),
+      })
+    for (const part of this.#granted) this.#recordGrant(part)
+    const onLost = (): void => {
+      // The members of a lost multi-lock may stay held for a while, but the caller no longer relies on them.
+      for (const part of this.#granted) this.#caller.leases.remove(part.call, part.lease)
+      this.#recordForAll({ is: 'lost', reason: reasonOf(lease.signal) })
+    }
+    if (lease.signal.aborted) onLost()
+    else lease.signal.addEventListener('abort', onLost)
+  }
+
+  #recordGrant({ call, lease }: RecordedLease): void {
+    const { leaseMs: ttlMs = this.#caller.watchdogMs } = this.#options.plan
+    const at = now()
+    const { owner, remaining } = lease
+    this.#caller.record(
+      call,
+      { is: 'granted', owner, until: at + remaining, ttlMs, token: tokenOf(lease), ids: idsOf(lease) },
+      at,
+    )
+  }
+
+  /** Runs `work` while using the lock's protected resource, or those of all members of a multi-lock. */
+  async #onResources(lease: Lease, work: () => Promise<void>): Promise<void> {
+    const accesses = this.#options.mode.exclusive ? this.#accesses(lease) : []
+    for (const access of accesses) await access.enter()
+    await work()
+    for (const access of accesses) await access.leave()
+  }
+
+  #accesses(lease: Lease): ResourceAccess[] {
+    const { kind } = this.#options.mode
+    const own = this.#granted.length > 1 ? this.#granted.slice(1) : this.#granted
+    return own.map(
+      ({ call, name }) =>
+        new ResourceAccess({
+          ...{ call, name, lease, store: this.#caller.store },
+          guarded: kind === 'fenced' ? this.#caller.guarded(name) : undefined,
+          record: (event) => {
+            this.#caller.record(call, event)
+          },
+        }),
+    )
+  }
+
+  async #work(lease: Lease, scoped: boolean): Promise<void> {
+    const { plan, call, mode } = this.#options
+    await this.#hold(lease, plan.holdMs / 2)
+    if (plan.extendMs !== undefined) await this.#extend(lease, plan.extendMs)
+    for (let inner = 0; inner < plan.nested; inner++) {
+      const { mode: next, waitMs } = this.#caller.random.pick(mode.inner)
+      const brief = briefPlan(scoped ? 'using' : 'acquire', waitMs, this.#caller.random.between(0, 30))
+      await runOperation(this.#caller, next, brief, { call, lease, mode, scoped })
+    }
+    await this.#hold(lease, plan.holdMs / 2)
+  }
+
+  /** Holds the lease for `ms` or until it is lost, recording its deadline periodically. */
+  async #hold(lease: Lease, ms: number): Promise<void> {
+    const endAt = now() + ms
+    while (now() < endAt) {
+      await sleep(Math.min(STEP_MS, endAt - now()))
+      if (!this.#recordDeadlines()) return
+    }
+  }
+
+  async #extend(lease: Lease, ttlMs: number): Promise<void> {
+    this.#recordForAll({ is: 'extend', ttlMs })
+    try {
+      await lease.extend(ttlMs)
+    } catch {
+      // The lease's own state shows whether it is still held.
+    }
+    this.#recordDeadlines()
+  }
+
+  #recordDeadlines(): boolean {
+    const [whole, ...members] = this.#granted
+    if (whole === undefined || !recordDeadline(this.#caller, whole.call, whole.lease)) return false
+    for (const { call, lease } of members) {
+      // Losing one member ends the whole multi-lock, although other members may last a moment longer.
+      if (whole.lease.signal.aborted) return false
+      recordDeadline(this.#caller, call, lease)
+    }
+    return true
+  }
+
+  #recordForAll(event: CallEvent): void {
+    for (const { call } of this.#granted) this.#caller.record(call, event)
+  }
+}
+
+function nameOf(error: unknown): string {
+  return codeOf(error) ?? (error instanceof Error ? error.name : String(error))
+}
+
+function reasonOf({ reason }: AbortSignal): string {
+  const why: unknown = reason
+  return typeof why === 'object' && why !== null && 'reason' in why ? String(why.reason) : nameOf(why)
+}

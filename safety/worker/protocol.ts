@@ -1,0 +1,88 @@
+/** The configuration that the coordinator passes to a worker, and the IPC messages between them. */
+import type { LockSpec } from '../workloads/lock-specs.js'
+
+export const CLIENTS = ['ioredis', 'node-redis', 'valkey-glide'] as const
+
+/** The client libraries for SQL databases. */
+export const SQL_CLIENTS = ['pg', 'postgres.js', 'mysql2'] as const
+
+/** Stands for Holdfast's built-in ZooKeeper client. */
+export const OWN_CLIENT = 'own'
+
+export type ClientName = (typeof CLIENTS)[number] | (typeof SQL_CLIENTS)[number] | typeof OWN_CLIENT
+
+/** The default request timeout of valkey-glide. The other clients rely on Holdfast's `commandTimeout`. */
+export const GLIDE_TIMEOUT_MS = 250
+
+/** Maps a server's `host:port` to the address of its proxy. */
+export type AddressMap = Readonly<Record<string, { readonly host: string; readonly port: number }>>
+
+/** The addresses that a client needs for its first connection. */
+export type Endpoint =
+  | { readonly kind: 'server'; readonly port: number }
+  | {
+      readonly kind: 'sentinel'
+      readonly ports: readonly number[]
+      readonly name: string
+      readonly map: AddressMap
+    }
+  | { readonly kind: 'cluster'; readonly ports: readonly number[]; readonly map: AddressMap }
+  | { readonly kind: 'database'; readonly url: string }
+  /** A URL for `Holdfast.connect`. */
+  | { readonly kind: 'address'; readonly url: string }
+
+/** Holdfast's `replication` option. */
+export interface Replication {
+  readonly acks: number | 'any' | 'majority' | 'all'
+  readonly timeout?: number | undefined
+}
+
+/** The mix of operations that workers generate. */
+export interface WorkloadProfile {
+  /** The fraction of critical sections that last until the lease is lost, or for more than two renewals. */
+  readonly longHoldRate: number
+  /** The fraction of calls that make a single attempt with a long lease time. */
+  readonly singleAttemptRate: number
+  /** The fraction of the remaining calls that use a fixed lease time instead of the watchdog. */
+  readonly fixedLeaseRate: number
+  /** The longest pause between two attempts. */
+  readonly pauseMs: number
+}
+
+/** The configuration of one worker process. */
+export interface WorkerConfig {
+  readonly process: string
+  /** The file to load Holdfast from. */
+  readonly source: string
+  readonly folder: string
+  /** The proxied endpoint of the servers under test. */
+  readonly endpoint: Endpoint
+  /** Undefined means the library's default. */
+  readonly replication?: Replication | undefined
+  /** The port of the server that stores the protected resource. No fault affects it. */
+  readonly resourcePort: number
+  /** The ports of the other member servers of red locks. */
+  readonly otherPorts: readonly number[]
+  readonly client: ClientName
+  readonly seed: string
+  readonly specs: readonly LockSpec[]
+  /** Whether the store supports semaphores without leases. */
+  readonly bare: boolean
+  /** The number of concurrent callers for each lock. */
+  readonly callersPerLock: number
+  readonly watchdogMs: number
+  readonly commandTimeoutMs: number
+  /** How long a fair lock keeps the queue entry of a waiter that has no wait time (`fairLockWaitTimeout`). */
+  readonly queueEntryTtlMs: number
+  readonly profile: WorkloadProfile
+}
+
+/** A command from the coordinator to a worker. */
+export type WorkerCommand =
+  | { readonly do: 'block'; readonly ms: number }
+  /** Acquires repeatedly without pausing for `ms`. With `large`, requests the write lock or the most permits. */
+  | { readonly do: 'compete'; readonly ms: number; readonly large: boolean }
+  | { readonly do: 'finish' }
+
+/** A message from a worker to the coordinator. */
+export type WorkerMessage = { readonly report: 'ready' } | { readonly report: 'client'; readonly id: string }

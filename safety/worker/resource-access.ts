@@ -1,0 +1,99 @@
+/**
+ * The accesses of one critical section to the protected resource: set the canary and read, then write and
+ * remove the canary.
+ */
+import type { GuardedValue, Lease } from '../../src/index.js'
+import type { CallEvent } from '../history/events.js'
+import { now } from '../history/journal.js'
+import type { ResourceStore } from './resource-store.js'
+
+/** The dependencies of a `ResourceAccess`. */
+export interface ResourceAccessDependencies {
+  readonly call: string
+  readonly name: string
+  /** The lease that is checked before an unfenced write. */
+  readonly lease: Lease
+  readonly store: ResourceStore
+  /** The fence-protected value, which is written whether or not the lease is still held. */
+  readonly guarded: GuardedValue | undefined
+  readonly record: (event: CallEvent) => void
+}
+
+/** Accesses the protected resource. If the resource is unreachable, the critical section continues without it. */
+export class ResourceAccess {
+  readonly #dependencies: ResourceAccessDependencies
+  #entered = false
+
+  constructor(dependencies: ResourceAccessDependencies) {
+    this.#dependencies = dependencies
+  }
+
+  async enter(): Promise<void> {
+    const { call, name, store, record } = this.#dependencies
+    try {
+      const from = now()
+      const found = await store.enter(name, call)
+      record({ is: 'entered', from, found })
+      record({ is: 'read', saw: await this.#read() })
+      this.#entered = true
+    } catch (error) {
+      this.#failed(error)
+    }
+  }
+
+  async leave(): Promise<void> {
+    if (!this.#entered) return
+    const { call, name, store, record } = this.#dependencies
+    try {
+      await this.#write()
+      const from = now()
+      const intact = await store.leave(name, call)
+      record({ is: 'left', from, intact })
+    } catch (error) {
+      // A failed write has no `wrote` event, so the checker treats it as unacknowledged.
+      this.#failed(error)
+    }
+  }
+
+  async #read(): Promise<string> {
+    const { name, lease, store, guarded } = this.#dependencies
+    return guarded === undefined ? store.read(name) : ((await guarded.read(tokenOf(lease) ?? 0)) ?? '')
+  }
+
+  async #write(): Promise<void> {
+    const { call, name, lease, store, guarded, record } = this.#dependencies
+    if (guarded !== undefined) {
+      const token = tokenOf(lease) ?? 0
+      record({ is: 'write', fenced: true })
+      await guarded.write(token, call)
+    } else if (isHeld(lease)) {
+      record({ is: 'write' })
+      await store.write(name, call)
+    } else return
+    record({ is: 'wrote' })
+  }
+
+  #failed(error: unknown): void {
+    if (codeOf(error) === 'HOLDFAST_STALE_TOKEN') this.#dependencies.record({ is: 'stale' })
+  }
+}
+
+/** Returns the fencing token, or undefined if the lease has none. */
+export function tokenOf(lease: Lease): number | undefined {
+  return 'token' in lease && typeof lease.token === 'number' ? lease.token : undefined
+}
+
+function isHeld(lease: Lease): boolean {
+  try {
+    lease.assertHeld()
+    return true
+  } catch {
+    return false
+  }
+}
+
+/** Returns an error's code. `instanceof` would not work, because a mutant is a separate copy of the library. */
+export function codeOf(error: unknown): string | undefined {
+  if (typeof error !== 'object' || error === null || !('code' in error)) return undefined
+  return typeof error.code === 'string' ? error.code : undefined
+}

@@ -1,0 +1,63 @@
+/** The resource that the locks protect. It lives on a separate Redis server that no fault affects. */
+import { Link } from '../../test/support/link.js'
+import type { Value } from '../../test/support/resp.js'
+
+const REMOVE_CANARY_SCRIPT = `if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) end return 0`
+
+/**
+ * Stores a canary and a value for each lock. After a connection failure, pending commands reject and the next
+ * one reconnects.
+ */
+export class ResourceStore {
+  readonly #port: number
+  #connection: Promise<Link> | undefined
+
+  constructor(port: number) {
+    this.#port = port
+  }
+
+  /** Sets the canary, and returns the call whose canary it replaced, if any. */
+  async enter(lock: string, call: string): Promise<string | null> {
+    return text(await this.#send('SET', `canary:${lock}`, call, 'GET'))
+  }
+
+  /** Removes the canary if it still belongs to this call, and returns whether it did. */
+  async leave(lock: string, call: string): Promise<boolean> {
+    return (await this.#send('EVAL', REMOVE_CANARY_SCRIPT, 1, `canary:${lock}`, call)) === 1
+  }
+
+  /** Returns the ID of the call that wrote last. */
+  async read(lock: string): Promise<string> {
+    return text(await this.#send('GET', `last:${lock}`)) ?? ''
+  }
+
+  async write(lock: string, call: string): Promise<void> {
+    await this.#send('SET', `last:${lock}`, call)
+  }
+
+  close(): void {
+    this.#connection?.then(
+      (connection) => {
+        connection.close()
+      },
+      () => undefined,
+    )
+  }
+
+  async #send(...command: readonly (string | number)[]): Promise<Value> {
+    const opening = (this.#connection ??= Link.open(this.#port))
+    try {
+      return await (await opening).send(...command)
+    } catch (error) {
+      if (this.#connection === opening) {
+        this.close()
+        this.#connection = undefined
+      }
+      throw error
+    }
+  }
+}
+
+function text(value: Value): string | null {
+  return typeof value === 'string' ? value : null
+}

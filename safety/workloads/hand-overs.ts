@@ -1,0 +1,146 @@
+/**
+ * Workload and checker for wake-up notifications. Two callers on separate instances share a private lock, so
+ * only the release notification can wake the waiter. On a contended lock, other callers would hide a lost
+ * notification.
+ */
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Holdfast } from '../../src/index.js'
+import { lossesOf } from '../checks/data-loss.js'
+import type { Finding } from '../checks/findings.js'
+import type { HandOverEvent } from '../history/events.js'
+import { lengthOutside, intersects, percentile, type Span } from '../history/intervals.js'
+import { now } from '../history/journal.js'
+import type { Random } from '../random.js'
+import type { History } from '../history/history.js'
+import type { LockKind } from './lock-specs.js'
+import { accessModesOf, type AccessMode } from '../worker/access-modes.js'
+
+/** The name prefix of the hand-over locks. */
+export const HAND_OVER_PREFIX = 'handed on by '
+
+/** The kinds of lock whose waiters sleep until they are notified. */
+const NOTIFIED_KINDS: readonly LockKind[] = ['lock', 'fair', 'fenced', 'read-write', 'permits']
+const KINDS_WITH_COUNTERS: ReadonlySet<LockKind> = new Set(['fenced', 'permits'])
+const LEASE_MS = 10_000
+const WAIT_MS = 5_000
+/** Longer than the wait, so that polling cannot hide a lost notification. */
+const POLL_INTERVAL_MS = 20_000
+/**
+ * A random hold of up to this long makes the release race with the waiter's first attempt, subscription and
+ * sleep.
+ */
+const HOLD_MS = 8
+const BOUND_MS = 2_000
+/** The name of the fault that drops release notifications for good, so that waiters find out only by polling. */
+export const NOTIFICATIONS_LOST = 'notifications lost'
+/** Subscriptions are restored within this time after a fault. */
+const RECOVERY_MS = 2_000
+
+/** Two independent instances in one process. `workerName` makes their lock names unique. */
+export interface HandOverPair {
+  readonly holder: Holdfast
+  readonly waiter: Holdfast
+  readonly workerName: string
+  readonly round: number
+  /** The store has no notifications, so the waiter polls at its default interval. */
+  readonly polls: boolean
+}
+
+/** Runs one hand-over. Returns undefined if a call failed or the lease ended before its release. */
+export async function handOverRound(pair: HandOverPair, random: Random): Promise<HandOverEvent | undefined> {
+  const kind = random.pick(NOTIFIED_KINDS)
+  // A reused name may still be subscribed, so use a new one, except for kinds that leave a permanent counter.
+  const round = KINDS_WITH_COUNTERS.has(kind) ? '' : `#${String(pair.round)}`
+  const lock = `${HAND_OVER_PREFIX}${pair.workerName}${round}: ${kind}`
+  const first = exclusiveMode(accessModesOf(pair.holder, { kind, name: lock }, []))
+  const second = random.pick(accessModesOf(pair.waiter, { kind, name: lock }, []))
+  const from = now()
+  const ended = new AbortController()
+  try {
+    const lease = await first.acquirer.acquire({ waitTime: LEASE_MS, leaseTime: LEASE_MS })
+    const taken = waitForGrant(second, pair.polls ? undefined : POLL_INTERVAL_MS, ended.signal)
+    // Avoid an unhandled rejection if the waiter fails while the release is still pending.
+    taken.catch(() => undefined)
+    await sleep(random.between(0, HOLD_MS))
+    const releasedAt = now()
+    const outcome = await lease.release()
+    const grantedAt = await taken
+    return outcome === 'released' ? { is: 'handed', lock, from, releasedAt, grantedAt } : undefined
+  } catch {
+    ended.abort()
+    return undefined
+  }
+}
+
+/** Returns the first access mode that excludes all other callers. */
+function exclusiveMode(modes: readonly AccessMode[]): AccessMode {
+  const mode = modes.find(({ exclusive }) => exclusive)
+  if (mode === undefined) throw new Error('the lock has no exclusive access mode')
+  return mode
+}
+
+/** Waits for the lock and releases it. Returns the time of the grant, or null on timeout. */
+async function waitForGrant(
+  { acquirer }: AccessMode,
+  pollInterval: number | undefined,
+  signal: AbortSignal,
+): Promise<number | null> {
+  const options = { waitTime: WAIT_MS, leaseTime: LEASE_MS, pollInterval, signal }
+  const lease = await acquirer.tryAcquire(options)
+  const at = now()
+  await lease?.release()
+  return lease === null ? null : at
+}
+
+/** Returns how long the waiter waited after the release, excluding faults and the recovery from them. */
+function unexplainedMs(history: History, { process, releasedAt, grantedAt, t }: HandOver): number {
+  const isLost = history
+    .faultsOn(process)
+    .some(({ fault, from, to }) => fault === NOTIFICATIONS_LOST && from <= releasedAt && releasedAt <= to)
+  if (isLost) return 0
+  const span = { from: releasedAt, to: grantedAt ?? t }
+  const disruptions = history.disruptions(process).map(({ from, to }) => ({ from, to: to + RECOVERY_MS }))
+  return lengthOutside(span, disruptions)
+}
+
+type HandOver = History['handOvers'][number]
+
+/** Reports waiters that were not woken promptly by a release. */
+export function checkHandOvers(history: History): Finding[] {
+  return history.handOvers.flatMap((handed) => {
+    const ms = unexplainedMs(history, handed)
+    const { lock, from, t: at } = handed
+    if (ms <= BOUND_MS) return []
+    const span = { from, to: at }
+    const losses = [
+      ...lossesOf(history, lock, span),
+      ...history.undoneReleases.filter((back) => intersects(back, span)),
+    ]
+    // A loss explains nothing if the waiter was overdue before it.
+    if (losses.some((loss) => unexplainedMs(history, { ...handed, grantedAt: loss.from }) <= BOUND_MS))
+      return []
+    const message = `'${lock}' was released, but its waiter was not granted the lock for ${ms.toFixed(0)} ms`
+    return [{ check: 'wakeup', lock: undefined, at, message, calls: [], ms }]
+  })
+}
+
+/** Percentiles of the time in ms from a release to the waiter's grant, outside faults. */
+export interface HandOverTimes {
+  readonly count: number
+  readonly p50: number
+  readonly p99: number
+  readonly max: number
+}
+
+export function handOverTimes(history: History): HandOverTimes | undefined {
+  const quiet = history.handOvers.flatMap((handed) => {
+    const { releasedAt: from, grantedAt: to } = handed
+    if (to === null) return []
+    const span: Span = { from, to }
+    const isQuiet = unexplainedMs(history, handed) === to - from
+    return isQuiet ? [lengthOutside(span, history.stalls(handed.process))] : []
+  })
+  if (quiet.length === 0) return undefined
+  const at = (share: number): number => percentile(quiet, share)
+  return { count: quiet.length, p50: at(0.5), p99: at(0.99), max: Math.max(...quiet) }
+}

@@ -1,0 +1,231 @@
+/** Tests how the checker treats failovers and expiry, on synthetic histories. */
+import { describe, expect, test } from 'vitest'
+import { parseArguments } from '../../../safety/runner/arguments.js'
+import { summariseCauses } from '../../../safety/report/cause-summary.js'
+import { regrants } from '../../../safety/checks/liveness.js'
+import type { RollbackCause } from '../../../safety/checks/causes.js'
+import { renderReport } from '../../../safety/report/report-page.js'
+import { TOPOLOGIES } from '../../../safety/topologies/topology.js'
+import { A, B, Scenario, LOCK, TTL } from './scenario.js'
+
+const newScenario = (): Scenario => new Scenario()
+
+/**
+ * A is granted at 10 with the deadline 998, the writes from `from` to `to` are rolled back, and B is granted at
+ * 300.
+ */
+const grantsAcrossRollback = (from: number, to: number, why: RollbackCause): Scenario =>
+  newScenario().grant(10, '1.1#1', A).coordinator(to, { is: 'rolled-back', from, why }).grant(300, '2.1#1', B)
+
+describe('a rollback in the history', () => {
+  test('explains an overlap with a grant that it lost, and names the cause', () => {
+    const scenario = grantsAcrossRollback(5, 200, 'alone')
+      .release(400, '1.1#1', 'stolen')
+      .release(500, '2.1#1')
+    expect(scenario.failedChecks).toEqual([])
+    expect(scenario.overlaps).toEqual([{ from: 300, to: 400, why: 'alone' }])
+    expect(summariseCauses(scenario.history)).toEqual([{ why: 'alone', overlaps: 1, ms: 100 }])
+  })
+
+  test('does not explain an overlap with a grant made shortly before it', () => {
+    const scenario = grantsAcrossRollback(60, 200, 'alone').release(400, '1.1#1').release(500, '2.1#1')
+    expect(scenario.failedChecks).toEqual(['overlap'])
+    expect(summariseCauses(scenario.history)).toEqual([{ why: 'alone', overlaps: 0, ms: 0 }])
+  })
+
+  test('does not explain a lost grant if it can only have lost renewals', () => {
+    const scenario = grantsAcrossRollback(5, 200, 'renewals').release(400, '1.1#1').release(500, '2.1#1')
+    expect(scenario.failedChecks).toEqual(['overlap'])
+  })
+
+  test.each([
+    ['a renewal', (scenario: Scenario) => scenario.call(160, '1.1#1', { is: 'until', until: 1_148 })],
+    [
+      'a nested entry',
+      (scenario: Scenario) => scenario.grantWith(160, '1.1#2', { owner: A, parent: '1.1#1' }),
+    ],
+  ])('explains an overlap after the old deadline if %s was lost', (_what, renew) => {
+    const scenario = renew(newScenario().grant(10, '1.1#1', A))
+      .coordinator(200, { is: 'rolled-back', from: 150, why: 'renewals' })
+      .grant(1_020, '2.1#1', B)
+    expect(scenario.failedChecks).toEqual([])
+    expect(scenario.overlaps).toEqual([{ from: 1_020, to: 1_148, why: 'renewals' }])
+  })
+
+  test('explains no overlap if the lease was renewed afterwards', () => {
+    const scenario = grantsAcrossRollback(5, 200, 'alone')
+      .call(250, '1.1#1', { is: 'until', until: 2_000 })
+      .call(1_190, '2.1#1', { is: 'until', until: 2_100 })
+      .release(1_900, '1.1#1')
+    expect(scenario.release(1_950, '2.1#1').failedChecks).toEqual(['overlap'])
+    expect(scenario.overlaps).toEqual([{ from: 300, to: 1_900 }])
+  })
+
+  test('explains `stolen` only for a holder whose grant it lost', () => {
+    const recorded = (from: number): Scenario =>
+      newScenario()
+        .grant(10, '1.1#1', A)
+        .coordinator(200, { is: 'rolled-back', from, why: 'alone' })
+        .call(300, '1.1#1', { is: 'lost', reason: 'stolen' })
+        .release(310, '1.1#1', 'stolen')
+    expect(recorded(5).failedChecks).toEqual([])
+    expect(recorded(100).failedChecks).toEqual(['theft'])
+  })
+
+  test.each([
+    ['is excused if the grant was lost and its token repeated', 'alone', 5, []],
+    ['is reported if the grant preceded the rollback', 'alone', 60, ['fence']],
+    ['is reported if the replicas had the grant', 'renewals', 5, ['fence']],
+  ] as const)('a stale write that passes the fence %s', (_what, why, from, found) => {
+    const wrote = (scenario: Scenario, t: number, call: string): Scenario =>
+      scenario
+        .call(t - 1, call, { is: 'read', saw: '9.1#9' })
+        .call(t, call, { is: 'write', fenced: true })
+        .call(t + 1, call, { is: 'wrote' })
+    const scenario = new Scenario([{ kind: 'fenced', name: LOCK }])
+      .grantWith(10, '1.1#1', { owner: A, token: 7 })
+      .coordinator(200, { is: 'rolled-back', from, why })
+      .call(240, '1.1#1', { is: 'lost', reason: 'expired' })
+      .fault(190, 210)
+      .grantWith(300, '2.1#1', { owner: B, token: found.length === 0 ? 7 : 8 })
+    wrote(wrote(scenario, 230, '1.1#1'), 310, '2.1#1').release(400, '2.1#1')
+    expect(scenario.failedChecks.filter((check) => check !== 'update')).toEqual(found)
+  })
+
+  test('lets an owner whose release it lost stay until the TTL expires', () => {
+    const released = (from: number): Scenario =>
+      newScenario()
+        .grant(10, '1.1#1', A)
+        .release(100, '1.1#1')
+        .coordinator(210, { is: 'rolled-back', from, why: 'alone' })
+        .seen(300, A)
+    expect(released(50).failedChecks).toEqual([])
+    expect(released(190).failedChecks).toEqual([])
+    expect(released(205).failedChecks).toEqual(['ghost'])
+    expect(released(50).seen(6_000, A).failedChecks).toEqual(['ghost'])
+  })
+})
+
+test('an unflushed PostgreSQL release excuses a leftover owner, but not a second holder', () => {
+  const released = newScenario().grant(10, '1.1#1', A).release(100, '1.1#1')
+  const forgotten = released.coordinator(210, { is: 'rolled-back', from: 50, why: 'releases' })
+  expect(forgotten.seen(300, A).failedChecks).toEqual([])
+  expect(grantsAcrossRollback(5, 200, 'releases').failedChecks).toContain('overlap')
+})
+
+describe('fair-lock queue entries that appear after a rollback', () => {
+  const [C, D] = ['client-c:1', 'client-d:1']
+  /** A is granted at 100, and appears in the queue again at 300. */
+  const queue = (from: number): Scenario =>
+    new Scenario([{ kind: 'fair', name: LOCK }])
+      .grantWith(100, '1.1#1', { owner: A })
+      .release(110, '1.1#1')
+      .grantWith(150, '3.1#1', { owner: C })
+      .release(160, '3.1#1')
+      .grantWith(170, '4.1#1', { owner: D })
+      .release(180, '4.1#1')
+      .fault(90, 250)
+      .coordinator(210, { is: 'rolled-back', from, why: 'alone' })
+      .snapshot(300, [], [A])
+      .snapshot(20_000, [], [A])
+
+  test('are excused if the rollback lost their removal', () => {
+    expect(queue(90).failedChecks).toEqual([])
+    expect(queue(199).failedChecks).toEqual([])
+    expect(queue(205).failedChecks).toEqual(['ghost'])
+  })
+
+  test('are judged by the grant that dequeued the owner, not by later local hand-overs', () => {
+    const scenario = queue(90).grantWith(215, '1.1#2', { owner: A, until: 1_088 }).release(220, '1.1#2')
+    expect(scenario.failedChecks).toEqual([])
+  })
+
+  test('are reported if they were not in the first snapshot after the rollback', () => {
+    const late = queue(90).snapshot(400, [], [A, D]).snapshot(20_100, [], [A, D])
+    expect(late.failedChecks).toEqual(['ghost'])
+  })
+
+  test('excuse the idle time of the lock while they block the queue', () => {
+    const [again] = regrants(queue(90).grantWith(20_200, '2.1#1', { owner: B }).history)
+    expect(again).toMatchObject({ at: 20_200 })
+    expect(again?.unexplainedMs).toBeLessThan(300)
+    expect(
+      regrants(queue(90).grantWith(40_200, '2.1#1', { owner: B }).history)[0]?.unexplainedMs,
+    ).toBeGreaterThan(20_000)
+  })
+})
+
+describe('the check for expired watchdog leases', () => {
+  const lost = (t = 5_000): Scenario =>
+    newScenario()
+      .grant(t - 2_000, '1.1#1', A)
+      .call(t, '1.1#1', { is: 'lost', reason: 'expired' })
+
+  test('reports an expiry without a fault', () => {
+    expect(lost().failedChecks).toEqual(['kept'])
+  })
+
+  test('excuses an expiry after a recent fault or stall of the holder', () => {
+    expect(lost().fault(3_000, 3_100).failedChecks).toEqual([])
+    expect(lost().fault(2_000, 2_100).failedChecks).toEqual(['kept'])
+    expect(lost().fault(4_000, 4_100, '2.1').failedChecks).toEqual(['kept'])
+    expect(lost().process(4_500, '1.1', { is: 'stall', from: 4_300 }).failedChecks).toEqual([])
+  })
+
+  test('ignores leases with a fixed lease time or an `extend` call', () => {
+    const leased = newScenario()
+      .grantWith(3_000, '1.1#1', { owner: A, leased: true })
+      .call(5_000, '1.1#1', { is: 'lost', reason: 'expired' })
+    expect(leased.failedChecks).toEqual([])
+    expect(lost().call(3_500, '1.1#1', { is: 'extend', ttlMs: TTL }).failedChecks).toEqual([])
+  })
+})
+
+test('a release lost in a failover excuses its owner until the TTL ends, even if the next snapshot comes late', () => {
+  const failedChecks = (lookedAt: number): string[] =>
+    newScenario()
+      .grant(10, '1.1#1', A)
+      .release(20, '1.1#1')
+      .fault(5, 30)
+      .coordinator(900, { is: 'rolled-back', from: 5, why: 'other' })
+      .seen(3_500, A)
+      .seen(lookedAt, A).failedChecks
+  expect(failedChecks(4_500)).toEqual([])
+  expect(failedChecks(6_500)).toContain('ghost')
+})
+
+test('`parseArguments` selects topologies, `acks` values and faults, and rejects unknown topologies and `acks` values', () => {
+  expect(parseArguments([])).toMatchObject({ topologies: TOPOLOGIES, acks: ['all', 'any'] })
+  const others = ['postgres', 'mariadb', 'mysql', 'postgres-standby', 'zookeeper']
+  expect(TOPOLOGIES).toEqual(['single', 'replicas', 'sentinel', 'cluster', 'masters', ...others])
+  expect(parseArguments(['--short'])).toMatchObject({ topologies: ['single', 'replicas'] })
+  const chosen = ['--shape', 'cluster', '--shape', 'sentinel', '--acks', '2', '--fault', 'slot']
+  expect(parseArguments(chosen)).toMatchObject({
+    topologies: ['cluster', 'sentinel'],
+    acks: [2],
+    faults: ['slot'],
+  })
+  for (const wrong of [
+    ['--shape', 'ring'],
+    ['--acks', 'none'],
+  ])
+    expect(() => parseArguments(wrong)).toThrow(TypeError)
+})
+
+test('the report has a column for each topology, and lists each cause of overlaps with its remedy', () => {
+  const failedChecks = grantsAcrossRollback(5, 200, 'alone')
+    .fault(4, 250)
+    .release(400, '1.1#1', 'stolen').history
+  const parts = { server: 'Redis 7', findings: [], history: failedChecks }
+  const page = renderReport(
+    [
+      { topology: 'single', description: 'one server', ...parts },
+      { topology: 'replicas', description: 'a primary and its replicas', ...parts },
+    ],
+    { command: 'npm run test:safety', date: '2026-01-31', mutants: [], knownLimits: '' },
+  )
+  expect(page).toContain('| fault | single | replicas |')
+  expect(page).toContain('(single: 1 overlap, 100 ms; replicas: 1 overlap, 100 ms)')
+  expect(page).toContain('`min-replicas-to-write`')
+  expect(page).toContain('two 100 (alone) |')
+})

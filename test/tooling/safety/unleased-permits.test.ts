@@ -1,0 +1,35 @@
+/** Tests the checker for unleased semaphores on synthetic histories. */
+import { expect, test } from 'vitest'
+import { UNLEASED_PREFIX, TOTAL_PERMITS } from '../../../safety/workloads/unleased-permits.js'
+import { mayRemain } from '../../../safety/checks/leftovers.js'
+import { Scenario } from './scenario.js'
+
+const semaphore = `${UNLEASED_PREFIX}1.1#1`
+
+/** A round from 10 to 80 ms, with at most `most` permits in use and `left` available at the end. */
+const used = (most: number, left: number): Scenario =>
+  new Scenario().process(80, '1.1', { is: 'semaphore', semaphore, from: 10, most, overMs: 0, left })
+
+test('the checker accepts a round that uses all permits and returns them', () => {
+  expect(used(TOTAL_PERMITS, TOTAL_PERMITS).failedChecks).toEqual([])
+})
+
+test.each([
+  ['more permits were in use than exist', TOTAL_PERMITS + 1, TOTAL_PERMITS],
+  ['a permit is missing at the end', TOTAL_PERMITS, TOTAL_PERMITS - 1],
+  ['a permit was returned twice', TOTAL_PERMITS, TOTAL_PERMITS + 1],
+])('the checker reports a round in which %s', (_what, most, left) => {
+  expect(used(most, left).failedChecks).toEqual(['bare'])
+})
+
+test('data loss excuses a missing permit only if it happens during the round', () => {
+  const lost = (from: number, to: number): Scenario =>
+    used(TOTAL_PERMITS, TOTAL_PERMITS - 1).coordinator(to, { is: 'wiped', from })
+  expect(lost(20, 30).failedChecks).toEqual([])
+  expect(lost(1, 9).failedChecks).toEqual(['bare'])
+})
+
+test('an unleased semaphore may remain after the run only if it has a TTL', () => {
+  expect(mayRemain([], { key: semaphore, ttlMs: 90_000 })).toBe(true)
+  expect(mayRemain([], { key: semaphore, ttlMs: -1 })).toBe(false)
+})
