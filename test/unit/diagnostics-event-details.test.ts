@@ -1,4 +1,7 @@
-/** What events tell beside their fields of old: what they are about, which call, and more of grants and losses. */
+/**
+ * The event fields that identify the object type, the engine and the call, and the details of grants and
+ * losses.
+ */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { expect, onTestFinished, test } from 'vitest'
 import {
@@ -10,29 +13,29 @@ import {
 } from '../../src/index.js'
 
 type Channel = keyof HoldfastEvents
-interface Heard {
+interface ReceivedEvent {
   readonly channel: Channel
   readonly event: CallEvent
 }
 
-const BEGIN = 'holdfast:acquire:start'
-const ENDS: readonly Channel[] = [
+const START = 'holdfast:acquire:start'
+const END_CHANNELS: readonly Channel[] = [
   'holdfast:acquire:granted',
   'holdfast:acquire:timeout',
   'holdfast:acquire:aborted',
   'holdfast:acquire:failed',
 ]
 
-function hear(...channels: readonly Channel[]): readonly Heard[] {
-  const heard: Heard[] = []
+function collect(...channels: readonly Channel[]): readonly ReceivedEvent[] {
+  const received: ReceivedEvent[] = []
   for (const channel of channels) {
-    const listener = (event: unknown) => heard.push({ channel, event: event as CallEvent })
+    const listener = (event: unknown) => received.push({ channel, event: event as CallEvent })
     subscribe(channel, listener)
     onTestFinished(() => {
       unsubscribe(channel, listener)
     })
   }
-  return heard
+  return received
 }
 
 async function inMemory(options?: ConstructorParameters<typeof Holdfast>[1]): Promise<Holdfast> {
@@ -41,58 +44,58 @@ async function inMemory(options?: ConstructorParameters<typeof Holdfast>[1]): Pr
   return holdfast
 }
 
-/** Takes an object of each type and gives it back. */
+/** Acquires and releases an object of each type. */
 const USES: Readonly<Record<ObjectType, (holdfast: Holdfast, signal?: AbortSignal) => Promise<unknown>>> = {
-  lock: (holdfast, signal) => holdfast.lock('n').using({ signal }, done),
-  fairLock: (holdfast, signal) => holdfast.fairLock('n').using({ signal }, done),
-  fencedLock: (holdfast, signal) => holdfast.fencedLock('n').using({ signal }, done),
-  leader: (holdfast, signal) => holdfast.leader('n').run({ signal }, done),
-  spinLock: (holdfast, signal) => holdfast.spinLock('n').using({ signal }, done),
-  readLock: (holdfast, signal) => holdfast.readWriteLock('n').read.using({ signal }, done),
-  writeLock: (holdfast, signal) => holdfast.readWriteLock('n').write.using({ signal }, done),
-  mutex: (holdfast, signal) => holdfast.mutex('n').using({ signal }, done),
+  lock: (holdfast, signal) => holdfast.lock('n').using({ signal }, noop),
+  fairLock: (holdfast, signal) => holdfast.fairLock('n').using({ signal }, noop),
+  fencedLock: (holdfast, signal) => holdfast.fencedLock('n').using({ signal }, noop),
+  leader: (holdfast, signal) => holdfast.leader('n').run({ signal }, noop),
+  spinLock: (holdfast, signal) => holdfast.spinLock('n').using({ signal }, noop),
+  readLock: (holdfast, signal) => holdfast.readWriteLock('n').read.using({ signal }, noop),
+  writeLock: (holdfast, signal) => holdfast.readWriteLock('n').write.using({ signal }, noop),
+  mutex: (holdfast, signal) => holdfast.mutex('n').using({ signal }, noop),
   multiLock: (holdfast, signal) =>
-    holdfast.multiLock([holdfast.lock('a'), holdfast.mutex('b')]).using({ signal }, done),
-  redLock: (holdfast, signal) => holdfast.redLock('n', [holdfast]).using({ signal }, done),
-  semaphore: (holdfast, signal) => holdfast.semaphore('n', { permits: 1 }).using({ signal }, done),
+    holdfast.multiLock([holdfast.lock('a'), holdfast.mutex('b')]).using({ signal }, noop),
+  redLock: (holdfast, signal) => holdfast.redLock('n', [holdfast]).using({ signal }, noop),
+  semaphore: (holdfast, signal) => holdfast.semaphore('n', { permits: 1 }).using({ signal }, noop),
   permitSemaphore: (holdfast, signal) =>
-    holdfast.permitSemaphore('n', { permits: 1 }).using({ signal }, done),
+    holdfast.permitSemaphore('n', { permits: 1 }).using({ signal }, noop),
   countDownLatch: (holdfast, signal) => holdfast.countDownLatch('n').wait({ signal }),
 }
 const TYPES = Object.keys(USES) as readonly ObjectType[]
 
-function done(): void {
+function noop(): void {
   // There is nothing to do.
 }
 
-test.each(TYPES)('events about a %s name its type and engine', async (type) => {
-  const heard = hear(BEGIN, 'holdfast:acquire:granted')
+test.each(TYPES)('acquire events of a %s include its type and engine', async (type) => {
+  const received = collect(START, 'holdfast:acquire:granted')
   await USES[type](await inMemory())
-  expect(heard.map(({ event }) => [event.type, event.engine])).toEqual([
+  expect(received.map(({ event }) => [event.type, event.engine])).toEqual([
     [type, 'memory'],
     [type, 'memory'],
   ])
-  expect(heard[0]?.event.call).toBe(heard[1]?.event.call)
-  expect(Object.keys(heard[0]?.event ?? {})).toEqual(['lock', 'waitTime', 'type', 'engine', 'call'])
+  expect(received[0]?.event.call).toBe(received[1]?.event.call)
+  expect(Object.keys(received[0]?.event ?? {})).toEqual(['lock', 'waitTime', 'type', 'engine', 'call'])
 })
 
-test('so do events about its release', async () => {
-  const heard = hear('holdfast:release')
+test('release events include the object type', async () => {
+  const received = collect('holdfast:release')
   const holdfast = await inMemory()
-  await holdfast.readWriteLock('n').read.using(done)
-  await holdfast.semaphore('n', { permits: 1 }).using(done)
-  await holdfast.multiLock([holdfast.lock('a'), holdfast.mutex('b')]).using(done)
-  const types = heard.map(({ event }) => event.type)
+  await holdfast.readWriteLock('n').read.using(noop)
+  await holdfast.semaphore('n', { permits: 1 }).using(noop)
+  await holdfast.multiLock([holdfast.lock('a'), holdfast.mutex('b')]).using(noop)
+  const types = received.map(({ event }) => event.type)
   expect(types.slice(0, 2)).toEqual(['readLock', 'semaphore'])
-  // Each part tells for itself, too.
+  // Each member of the multi-lock also publishes its own event.
   expect(types.slice(2).sort()).toEqual(['lock', 'multiLock', 'mutex'])
 })
 
-test('a grant tells its fencing token, and a loss how long the lock was held', async () => {
+test('a grant event includes the fencing token, and a loss event the time held', async () => {
   const clock = new ManualClock()
   const holdfast = await inMemory({ clock })
-  const grants = hear('holdfast:acquire:granted')
-  const losses = hear('holdfast:lost')
+  const grants = collect('holdfast:acquire:granted')
+  const losses = collect('holdfast:lost')
   const lease = await holdfast.fencedLock('n').acquire({ leaseTime: 1_000 })
   await holdfast.lock('other').acquire({ leaseTime: 5_000 })
   expect(lease.token).toBe(1)
@@ -107,44 +110,47 @@ test('a grant tells its fencing token, and a loss how long the lock was held', a
   expect(loss?.held).toBeLessThanOrEqual(1_000)
 })
 
-/** So many turns of the queue of microtasks are more than any of these calls takes. */
-const TURNS = 60
+/** More microtask ticks than any of these calls needs. */
+const MAX_TICKS = 60
 
-test.each(TYPES)('a call for a %s that was told of ends once, whenever it is aborted', async (type) => {
-  const holdfast = await inMemory()
-  const heard = hear(BEGIN, 'holdfast:acquire:wait', ...ENDS)
-  for (let turns = 0; turns < TURNS; turns++) {
-    const controller = new AbortController()
-    const calling = USES[type](holdfast, controller.signal).catch(done)
-    for (let turn = 0; turn < turns; turn++) await Promise.resolve()
-    controller.abort()
-    await calling
-  }
-  const begun = heard.filter(({ channel }) => channel === BEGIN)
-  const ended = heard.filter(({ channel }) => ENDS.includes(channel))
-  expect(begun).toHaveLength(TURNS)
-  expect(ended.map(({ event }) => event.call)).toEqual(begun.map(({ event }) => event.call))
-})
+test.each(TYPES)(
+  'a %s call publishes exactly one end event per start event, whenever it is aborted',
+  async (type) => {
+    const holdfast = await inMemory()
+    const received = collect(START, 'holdfast:acquire:wait', ...END_CHANNELS)
+    for (let ticks = 0; ticks < MAX_TICKS; ticks++) {
+      const controller = new AbortController()
+      const calling = USES[type](holdfast, controller.signal).catch(noop)
+      for (let tick = 0; tick < ticks; tick++) await Promise.resolve()
+      controller.abort()
+      await calling
+    }
+    const started = received.filter(({ channel }) => channel === START)
+    const ended = received.filter(({ channel }) => END_CHANNELS.includes(channel))
+    expect(started).toHaveLength(MAX_TICKS)
+    expect(ended.map(({ event }) => event.call)).toEqual(started.map(({ event }) => event.call))
+  },
+)
 
-test('who has left while a latch was looked at is not told of as waiting', async () => {
+test('a latch waiter that aborts during a poll publishes no wait event after its end event', async () => {
   const holdfast = await inMemory()
   const latch = holdfast.countDownLatch('n')
-  const heard = hear('holdfast:acquire:wait', ...ENDS)
-  for (let turns = 0; turns < TURNS; turns++) {
+  const received = collect('holdfast:acquire:wait', ...END_CHANNELS)
+  for (let ticks = 0; ticks < MAX_TICKS; ticks++) {
     await latch.trySetCount(1)
     const controller = new AbortController()
     const others = latch.wait()
-    const leaving = latch.wait({ signal: controller.signal }).catch(done)
-    for (let turn = 0; turn < turns; turn++) await Promise.resolve()
+    const leaving = latch.wait({ signal: controller.signal }).catch(noop)
+    for (let tick = 0; tick < ticks; tick++) await Promise.resolve()
     controller.abort()
     await leaving
     await latch.countDown()
     await others
   }
   const ended = new Set<object>()
-  for (const { channel, event } of heard) {
-    if (ENDS.includes(channel)) ended.add(event.call)
+  for (const { channel, event } of received) {
+    if (END_CHANNELS.includes(channel)) ended.add(event.call)
     else expect(ended.has(event.call)).toBe(false)
   }
-  expect(ended.size).toBe(2 * TURNS)
+  expect(ended.size).toBe(2 * MAX_TICKS)
 })

@@ -24,7 +24,7 @@ async function inMemory(): Promise<Holdfast> {
   return holdfast
 }
 
-test('a grant has its token, type and engine, and an id that links it to its start', async () => {
+test('a serialised grant event has its token, type and engine, and the call id of its start event', async () => {
   const [starts, grants] = [collect('holdfast:acquire:start'), collect('holdfast:acquire:granted')]
   const holdfast = await inMemory()
   const { owner } = await holdfast.fencedLock('job').acquire()
@@ -63,7 +63,7 @@ test.each([
   expect(logged(events)).toMatchObject([{ lock: 'job', type: 'lock', reason: expected }])
 })
 
-test('failures on a real server have a message and cause, but no command arguments', async () => {
+test('serialised failure events from a real server have a message and cause, but no command arguments', async () => {
   const [failures, renewals] = [collect('holdfast:acquire:failed'), collect('holdfast:renew:failed')]
   const server = await startRedis()
   const client = new Redis({ host: '127.0.0.1', port: server.port })
@@ -93,7 +93,7 @@ test('the holdfast/otel of an earlier release still receives events on its chann
   expect(events).toMatchObject([{ lock: 'job', type: 'lock', engine: 'memory' }])
 })
 
-test('leases have their token and members, and a semaphore grant has its name', async () => {
+test('a serialised lease has its token and members, and a serialised semaphore grant has its name', async () => {
   const holdfast = await inMemory()
   const multi = await holdfast.multiLock([holdfast.fencedLock('a'), holdfast.mutex('b')]).acquire()
   const [a, b] = multi.leases

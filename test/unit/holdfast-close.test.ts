@@ -1,9 +1,9 @@
-/** Closing, as it looks from the work that goes on meanwhile. */
+/** How `close()` affects work that is still running. */
 import { once } from 'node:events'
 import { expect, it, vi } from 'vitest'
 import { Holdfast, ManualClock } from '../../src/index.js'
 
-it('permits of work that ends because its lease does are given back when closing is over', async () => {
+it('close() releases the permits of a callback that stops when its signal aborts', async () => {
   const holdfast = await Holdfast.connect('memory:closing permits')
   await using other = await Holdfast.connect('memory:closing permits')
   const work = holdfast.permitSemaphore('seats', { permits: 2 }).using(async ({ signal }) => {
@@ -17,7 +17,7 @@ it('permits of work that ends because its lease does are given back when closing
   await rejected
 })
 
-it('on a clock that stands still it does not wait for ever for work that ignores its signal', async () => {
+it('close() on a manual clock stops waiting for a callback that ignores its signal', async () => {
   const clock = new ManualClock()
   const holdfast = await Holdfast.connect('memory:', { clock })
   const signals: AbortSignal[] = []
@@ -32,20 +32,20 @@ it('on a clock that stands still it does not wait for ever for work that ignores
   expect(signals[0]?.aborted).toBe(true)
 })
 
-it('whoever closes once more because he is told of it waits for the same end', async () => {
+it('close() called from a `closing` listener waits for the same shutdown as the first call', async () => {
   const holdfast = await Holdfast.connect('memory:')
   const lease = await holdfast.lock('a').acquire()
-  const ends: string[] = []
-  const told = once(holdfast.closing, 'abort').then(() => undefined)
+  const resolved: string[] = []
+  const closingAborted = once(holdfast.closing, 'abort').then(() => undefined)
   holdfast.closing.addEventListener('abort', () => {
-    void holdfast.close().then(() => ends.push('told'))
+    void holdfast.close().then(() => resolved.push('listener'))
   })
-  const closed = holdfast.close().then(() => ends.push('first'))
-  await told
-  expect(ends).toEqual([])
+  const closed = holdfast.close().then(() => resolved.push('first'))
+  await closingAborted
+  expect(resolved).toEqual([])
   await expect(holdfast.lock('b').acquire({ signal: holdfast.closing })).rejects.toBe(holdfast.closing.reason)
   await lease.release()
   await closed
   await holdfast.close()
-  expect(ends.sort()).toEqual(['first', 'told'])
+  expect(resolved.sort()).toEqual(['first', 'listener'])
 })

@@ -64,7 +64,7 @@ test('releasing ten times the permits by id costs ten times the work', async () 
   expect((await stepsOfRelease(1_000)) / (await stepsOfRelease(100))).toBeLessThan(12)
 })
 
-test('refuses more than 1,000 permit ids', async () => {
+test('releaseAll() refuses more than 1,000 permit ids', async () => {
   const { holdfast } = await open()
   const ids = Array.from({ length: 1_001 }, (_, index) => index.toString(16).padStart(32, '0'))
   await expect(holdfast.permitSemaphore('pool').releaseAll(ids)).rejects.toThrow(

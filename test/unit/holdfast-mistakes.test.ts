@@ -1,8 +1,8 @@
-/** What is said to whoever has most likely meant something else. */
+/** Error messages that point out likely mistakes. */
 import { expect, it } from 'vitest'
 import { Holdfast, ManualClock } from '../../src/index.js'
 
-it('a call that close() cuts off may lack its await', async () => {
+it('a call interrupted by close() rejects with a hint about a missing await', async () => {
   const holdfast = await Holdfast.connect('memory:')
   const holder = await holdfast.lock('x').acquire()
   const forgotten = holdfast.lock('x').using(() => undefined)
@@ -15,7 +15,7 @@ it('a call that close() cuts off may lack its await', async () => {
   )
 })
 
-it('who waits for a few milliseconds may have meant seconds', async () => {
+it('a timeout after a very short waitTime points out that times are in milliseconds', async () => {
   const clock = new ManualClock()
   const holdfast = await Holdfast.connect('memory:', { clock })
   await holdfast.lock('x').acquire()
@@ -29,7 +29,7 @@ it('who waits for a few milliseconds may have meant seconds', async () => {
   await holdfast.close({ drain: 0 })
 })
 
-it('a string in place of a callback is named', async () => {
+it('using() rejects a callback that is not a function, and names the value', async () => {
   const holdfast = await Holdfast.connect('memory:')
   await expect(holdfast.lock('x').using('work' as never)).rejects.toThrow(
     'The callback must be a function, but is the string "work"',

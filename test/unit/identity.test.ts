@@ -1,4 +1,4 @@
-/** What a process tells of itself: how it is said, written and read. */
+/** The identity of a process: its option, its presence record and its display form. */
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { MAX_IDENTITY_LENGTHS, formatIdentity, identityOption, type Identity } from '../../src/identity.js'
@@ -19,8 +19,8 @@ const ME: Identity = {
   since: 1,
 }
 
-describe('the option', () => {
-  it('tells machine and process by default, and nothing where it is false', () => {
+describe('the identity option', () => {
+  it('defaults to this process, accepts overrides, and is disabled by false', () => {
     expect(identityOption(undefined)).toMatchObject({ pid: process.pid, name: undefined })
     expect(identityOption({ name: 'billing', version: '1.2', host: 'a' })).toEqual({
       host: 'a',
@@ -44,7 +44,7 @@ describe('the option', () => {
   })
 })
 
-describe('the card', () => {
+describe('a presence record', () => {
   const entry: fc.Arbitrary<PresenceEntry> = fc.record(
     {
       type: fc.constantFrom('lock', 'readLock'),
@@ -56,7 +56,7 @@ describe('the card', () => {
     { requiredKeys: ['type', 'name', 'owner', 'since'] },
   )
 
-  it('is read as it was written, whatever the locks are called', () => {
+  it('round-trips with any lock names', () => {
     fc.assert(
       fc.property(fc.array(entry), fc.array(entry), (holding, waiting) => {
         const text = serializePresence({ identity: ME, at: 2, holding, waiting })
@@ -66,7 +66,7 @@ describe('the card', () => {
     )
   })
 
-  it('stays small, and says how much it leaves out', () => {
+  it('is truncated to a bounded size, and counts the omitted entries', () => {
     const holding = Array.from({ length: 150 }, (_, i) => ({
       type: 'lock',
       name: `job:${String(i)}`,
@@ -75,21 +75,21 @@ describe('the card', () => {
     const waiting = Array.from({ length: 20 }, () => ({ type: 'lock', name: 'x'.repeat(1_000), since: 1 }))
     const text = serializePresence({ identity: ME, at: 2, holding, waiting })
     expect(text.length).toBeLessThan(30_000)
-    const card = parsePresence(CLIENT, text)
-    expect([card?.holding.length, card?.waiting.length, card?.more]).toEqual([100, 8, 62])
+    const record = parsePresence(CLIENT, text)
+    expect([record?.holding.length, record?.waiting.length, record?.more]).toEqual([100, 8, 62])
   })
 
-  it('is none if it was not written by us, and never throws', () => {
-    const card = JSON.parse(serializePresence({ identity: ME, at: 2, holding: [], waiting: [] })) as Record<
+  it('parses as undefined, without throwing, if it is malformed', () => {
+    const record = JSON.parse(serializePresence({ identity: ME, at: 2, holding: [], waiting: [] })) as Record<
       string,
       unknown
     >
-    expect(parsePresence(CLIENT, JSON.stringify(card))).toBeDefined()
+    expect(parsePresence(CLIENT, JSON.stringify(record))).toBeDefined()
     const wrong = { host: 'a\x1b[2J', pid: -1, name: 'x'.repeat(MAX_IDENTITY_LENGTHS.name + 1), version: 5 }
     const others = { since: '1', holding: [{}], waiting: 'none', more: null }
     const counted = { waiting: [{ type: 'lock', name: 'a', since: 1, count: 1.5 }] }
     for (const [key, value] of Object.entries({ ...wrong, ...others, ...counted }))
-      expect(parsePresence(CLIENT, JSON.stringify({ ...card, [key]: value })), key).toBeUndefined()
+      expect(parsePresence(CLIENT, JSON.stringify({ ...record, [key]: value })), key).toBeUndefined()
     fc.assert(
       fc.property(fc.oneof(fc.string(), fc.json()), (text) => {
         parsePresence(CLIENT, text)
@@ -100,7 +100,7 @@ describe('the card', () => {
   })
 })
 
-it('is said in words', () => {
+it('formatIdentity prints the name, host and pid', () => {
   expect(formatIdentity(ME)).toBe('billing@host-3, pid 412')
   expect(formatIdentity({ ...ME, name: undefined })).toBe('host-3, pid 412')
 })

@@ -1,7 +1,7 @@
 /** What others see of locks: lists, the people behind them, and metrics. */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { Holdfast, type HoldfastOptions, type LockInUse } from '../../../src/index.js'
-import { Collected } from '../../unit/otel/collected.js'
+import { MetricsCollector } from '../../unit/otel/metrics-collector.js'
 import type { DatabaseServer } from '../../support/databases/server.js'
 import { startZookeeper } from '../../support/zookeeper/server.js'
 
@@ -74,7 +74,7 @@ test('the time of a lock is known to a process only if nobody else holds it, too
 })
 
 test('metrics tell of waits, holds and wake-ups, with the name of the engine', async () => {
-  const collected = new Collected()
+  const collected = new MetricsCollector()
   const [holder, next] = [await connect('metrics'), await connect('metrics')]
   const lease = await holder.lock('busy').acquire()
   const waiting = next.lock('busy').acquire()

@@ -7,14 +7,14 @@ const answering =
   () =>
     Promise.resolve({ rows })
 
-test.for(['5', 5, 5n])('a floor may come as %o, as drivers have it', async (token) => {
+test.for(['5', 5, 5n])('SqlGuard accepts a stored token that the driver returns as %o', async (token) => {
   const guard = new SqlGuard()
   await guard.check(answering({ token }), 'x', 5)
   await guard.seal(answering({ token }), 'x', 5)
   await expect(guard.check(answering({ token }), 'x', 4)).rejects.toMatchObject({ token: 4, floor: 5 })
 })
 
-test('a driver may give the rows by themselves', async () => {
+test('SqlGuard accepts a query result that is a plain array of rows', async () => {
   const guard = new SqlGuard()
   const query = () => Promise.resolve([{ token: '5' }])
   await guard.seal(query, 'x', 5)
@@ -28,7 +28,7 @@ test.for([
   [{ token: null }],
   [null],
   [{ token: '9007199254740993' }],
-])('an answer without a token is a TypeError: %j', async (rows) => {
+])('SqlGuard throws a TypeError for rows without a valid token: %j', async (rows) => {
   for (const method of ['seal', 'check'] as const)
     await expect(new SqlGuard()[method](answering(...rows), 'x', 5)).rejects.toThrow(TypeError)
 })
@@ -37,12 +37,15 @@ test.for([
   ['Drizzle', new Error('Failed query', { cause: { code: '25P01' } })],
   ['Sequelize', Object.assign(new Error('failed'), { parent: { code: '25P01' } })],
   ['Prisma', Object.assign(new Error('Raw query failed. Code: `25P01`. Message: …'), { code: 'P2010' })],
-] as const)('check reports a missing transaction from an error that %s has wrapped', async ([, error]) => {
-  const checking = new SqlGuard().check(() => Promise.reject(error), 'x', 1)
-  await expect(checking).rejects.toThrow(/no transaction is open/)
-})
+] as const)(
+  'SqlGuard.check() reports a missing transaction from an error that %s has wrapped',
+  async ([, error]) => {
+    const checking = new SqlGuard().check(() => Promise.reject(error), 'x', 1)
+    await expect(checking).rejects.toThrow(/no transaction is open/)
+  },
+)
 
-test('the token is found in any nesting of arrays and single-field objects', async () => {
+test('SqlGuard finds the token in any nesting of arrays and single-field objects', async () => {
   const nesting = fc.array(fc.option(fc.string()), { maxLength: 3 })
   const property = fc.asyncProperty(fc.integer({ min: 2 }), nesting, async (floor, keys) => {
     const row = keys.reduce<unknown>((inner, key) => (key === null ? [inner] : { [key]: inner }), floor)
@@ -51,13 +54,13 @@ test('the token is found in any nesting of arrays and single-field objects', asy
   await fc.assert(property, { seed: 34 })
 })
 
-test('what the query rejects with is passed on', async () => {
+test("SqlGuard propagates the query's rejection", async () => {
   const failing = () => Promise.reject(new Error('no such table'))
   await expect(new SqlGuard().seal(failing, 'x', 1)).rejects.toThrow('no such table')
   await expect(new SqlGuard().check(failing, 'x', 1)).rejects.toThrow('no such table')
 })
 
-test('bad arguments are refused before any query', async () => {
+test('SqlGuard refuses invalid arguments before it sends a query', async () => {
   const never = () => {
     throw new Error('asked')
   }

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { HoldfastError, StaleTokenError, TokenFloor } from '../../../src/index.js'
 
-test('a floor lets higher and equal tokens pass, and rises with them', () => {
+test('TokenFloor accepts equal and higher tokens, and rises to them', () => {
   const floor = new TokenFloor('the report')
   expect(floor.floor).toBe(0)
   for (const token of [1, 1, 4, 4, 9]) {
@@ -10,7 +10,7 @@ test('a floor lets higher and equal tokens pass, and rises with them', () => {
   }
 })
 
-test('a floor refuses what is lower, and says who was there', () => {
+test('TokenFloor rejects a lower token with a StaleTokenError that names both tokens', () => {
   const floor = new TokenFloor('the report')
   floor.pass(5)
   const attempt = () => floor.pass(4)
@@ -31,8 +31,11 @@ test('a floor refuses what is lower, and says who was there', () => {
   expect(floor.floor).toBe(5)
 })
 
-test.for([undefined, '5', NaN, 0, -3, 1.5, Infinity, 2 ** 53])('%s is no token', (token) => {
-  const floor = new TokenFloor('the report')
-  expect(() => floor.pass(token as number)).toThrow(/A token must be/)
-  expect(floor.floor).toBe(0)
-})
+test.for([undefined, '5', NaN, 0, -3, 1.5, Infinity, 2 ** 53])(
+  'TokenFloor rejects %s as an invalid token',
+  (token) => {
+    const floor = new TokenFloor('the report')
+    expect(() => floor.pass(token as number)).toThrow(/A token must be/)
+    expect(floor.floor).toBe(0)
+  },
+)

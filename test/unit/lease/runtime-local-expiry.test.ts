@@ -1,4 +1,4 @@
-/** What a holder believes, against what the engine says: the belief must end first. */
+/** A holder must consider its lease expired before the engine does. */
 import { describe, expect, test } from 'vitest'
 import { Holdfast, ManualClock } from '../../../src/index.js'
 import { stage } from '../../support/staged-engine.js'
@@ -6,15 +6,15 @@ import { stage } from '../../support/staged-engine.js'
 const open = async (options: { lockWatchdogTimeout?: number } = {}) => {
   const clock = new ManualClock()
   const address = `memory:${crypto.randomUUID()}`
-  // What a process tells of itself is told every few seconds, also in a test of eleven days.
+  // Presence records are refreshed every few seconds, which would slow a test that simulates eleven days.
   const holdfast = await Holdfast.connect(address, { clock, identity: false, ...options })
   const other = await Holdfast.connect(address, { clock, identity: false })
   return { clock, holdfast, lock: holdfast.lock('orders'), others: other.lock('orders') }
 }
 
-describe('the belief in a lease ends before the lease does', () => {
-  test.each([1, 2, 5, 10, 100, 1_000, 60_000, 10 ** 9])('a lease of %d ms', async (leaseTime) => {
-    const { clock, lock, others } = await open()
+describe('a lease expires locally before it expires in the engine', () => {
+  test.each([1, 2, 5, 10, 100, 1_000, 60_000, 10 ** 9])('with a leaseTime of %d ms', async (leaseTime) => {
+    const { clock, lock, others: otherLock } = await open()
     const lease = await lock.acquire({ leaseTime })
     const { remaining } = lease
     expect(remaining).toBeGreaterThan(0)
@@ -25,14 +25,14 @@ describe('the belief in a lease ends before the lease does', () => {
     await clock.advance(remaining / 2)
     expect(lease.held).toBe(false)
     expect(signal.aborted).toBe(true)
-    // The engine still has it: nobody else can be inside already.
-    expect(await others.tryAcquire()).toBeNull()
+    // The engine still holds the lock, so no other holder can have entered.
+    expect(await otherLock.tryAcquire()).toBeNull()
     await clock.advance(leaseTime - remaining)
-    expect(await others.tryAcquire()).not.toBeNull()
+    expect(await otherLock.tryAcquire()).not.toBeNull()
   })
 
-  test('when the event loop was blocked the signal fires before anything else, and nothing is renewed', async () => {
-    const { clock, lock, others } = await open({ lockWatchdogTimeout: 3_000 })
+  test('after a blocked event loop, the signal aborts before other timers fire and nothing is renewed', async () => {
+    const { clock, lock, others: otherLock } = await open({ lockWatchdogTimeout: 3_000 })
     const lease = await lock.acquire()
     const order: string[] = []
     lease.signal.addEventListener('abort', () => order.push('the signal'))
@@ -41,22 +41,22 @@ describe('the belief in a lease ends before the lease does', () => {
     expect(lease.held).toBe(false)
     await clock.advance(0)
     expect(order).toEqual(['the signal', 'a timer of the work'])
-    expect(await others.tryAcquire()).not.toBeNull()
+    expect(await otherLock.tryAcquire()).not.toBeNull()
     expect(await lease.release()).toBe('expired')
-    expect(await others.isLocked()).toBe(true)
+    expect(await otherLock.isLocked()).toBe(true)
   })
 
-  test('a late tick before the deadline renews', async () => {
-    const { clock, lock, others } = await open({ lockWatchdogTimeout: 3_000 })
+  test('a late watchdog tick still renews if the deadline has not passed', async () => {
+    const { clock, lock, others: otherLock } = await open({ lockWatchdogTimeout: 3_000 })
     const lease = await lock.acquire()
     clock.block(2_900)
     await clock.advance(0)
     await clock.advance(2_000)
     expect(lease.held).toBe(true)
-    expect(await others.tryAcquire()).toBeNull()
+    expect(await otherLock.tryAcquire()).toBeNull()
   })
 
-  test('a machine that slept is not believed until the engine has confirmed', async () => {
+  test('after a machine suspension, `held` is false until the engine confirms the lease', async () => {
     const { clock, lock } = await open()
     const lease = await lock.acquire({ leaseTime: 60_000 })
     clock.sleepMachine(30_000)
@@ -67,23 +67,23 @@ describe('the belief in a lease ends before the lease does', () => {
     await lease.release()
   })
 
-  test('an extension after a sleep promises no more than the engine was asked for', async () => {
-    const { clock, lock, others } = await open()
+  test('extend() after a suspension reports no more remaining time than the engine has', async () => {
+    const { clock, lock, others: otherLock } = await open()
     const lease = await lock.acquire({ leaseTime: 60_000 })
     clock.sleepMachine(30_000)
     await lease.extend(1)
     expect(lease.held).toBe(true)
-    expect(lease.remaining).toBeLessThanOrEqual(await others.remainingTime())
+    expect(lease.remaining).toBeLessThanOrEqual(await otherLock.remainingTime())
     expect(lease.remaining).toBeGreaterThan(58_000)
   })
 
-  test('a sleep that only the uptime tells puts every lease in doubt at the next tick', async () => {
+  test('a suspension that only the uptime reveals makes the next watchdog tick confirm every lease', async () => {
     const { clock, lock, engine } = stage()
     clock.wall = () => 1_000_000 + clock.now()
     await lock('watched').acquire()
-    const bare = await lock('bare').acquire({ leaseTime: 60_000 })
+    const timedLease = await lock('bare').acquire({ leaseTime: 60_000 })
     clock.sleepMachine(30_000)
-    expect(bare.held).toBe(true)
+    expect(timedLease.held).toBe(true)
     await clock.advance(10_000)
     const renewed = engine.asked.flatMap((operation) =>
       operation.op === 'lock.renew' ? operation.holds.map(({ name }) => name) : [],
@@ -92,18 +92,18 @@ describe('the belief in a lease ends before the lease does', () => {
   })
 })
 
-test('a lease that is released after its belief has ended is freed at once, without waiting for the engine', async () => {
-  const { clock, lock, others } = await open()
+test('releasing a locally expired lease frees the lock before it expires in the engine', async () => {
+  const { clock, lock, others: otherLock } = await open()
   const lease = await lock.acquire({ leaseTime: 60_000 })
   await clock.advance(lease.remaining)
-  expect(await others.tryAcquire()).toBeNull()
+  expect(await otherLock.tryAcquire()).toBeNull()
   expect(await lease.release()).toBe('expired')
   await clock.advance(0)
-  expect(await others.tryAcquire()).not.toBeNull()
+  expect(await otherLock.tryAcquire()).not.toBeNull()
 })
 
 describe('the watchdog', () => {
-  test('renews many in few commands, at most 100 in one', async () => {
+  test('renews leases in batches of at most 100', async () => {
     const { clock, lock, engine } = stage()
     for (let i = 0; i < 250; i++) await lock(`lock ${i}`).acquire()
     await clock.advance(10_000)
@@ -111,20 +111,20 @@ describe('the watchdog', () => {
     expect(sizes).toEqual([100, 100, 50])
   })
 
-  test('renews every third of its time-out', async () => {
-    const { clock, lock, others } = await open()
+  test('renews every third of lockWatchdogTimeout', async () => {
+    const { clock, lock, others: otherLock } = await open()
     await lock.acquire()
     const seen: number[] = []
     for (let i = 0; i < 4; i++) {
       await clock.advance(9_999)
-      seen.push(await others.remainingTime())
+      seen.push(await otherLock.remainingTime())
       await clock.advance(1)
-      seen.push(await others.remainingTime())
+      seen.push(await otherLock.remainingTime())
     }
     expect(seen).toEqual(Array.from({ length: 4 }, () => [20_001, 30_000]).flat())
   })
 
-  test('renews for ever, and stops with the release', async () => {
+  test('renews indefinitely, and stops after the release', async () => {
     const { clock, lock, holdfast } = await open()
     const lease = await lock.acquire()
     await clock.advance(3_600_000)

@@ -1,4 +1,4 @@
-/** Work that a callback gives back and that has not begun: it would run after the release. */
+/** Callbacks that return work which has not started yet, and would therefore run after the release. */
 import { createReadStream } from 'node:fs'
 import { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
@@ -26,18 +26,18 @@ async function open(options: HoldfastOptions = {}): Promise<Holdfast> {
   return holdfast
 }
 
-/** All that runs a callback. */
+/** Objects whose `using()` runs a callback. */
 const OBJECTS: Record<string, (holdfast: Holdfast) => { using<T>(work: () => T): Promise<Awaited<T>> }> = {
   'a lock': (holdfast) => holdfast.lock('route'),
   'a mutex': (holdfast) => holdfast.mutex('route'),
   'a read lock': (holdfast) => holdfast.readWriteLock('route').read,
   'a multi-lock': (holdfast) => holdfast.multiLock([holdfast.lock('a'), holdfast.lock('route')]),
-  'permits that are leased': (holdfast) => holdfast.permitSemaphore('route', { permits: 2 }),
-  'bare permits': (holdfast) => holdfast.semaphore('route', { permits: 2 }),
+  'a permit semaphore': (holdfast) => holdfast.permitSemaphore('route', { permits: 2 }),
+  'a semaphore': (holdfast) => holdfast.semaphore('route', { permits: 2 }),
 }
 
-describe.each(Object.entries(OBJECTS))('under %s', (_, make) => {
-  test('an Observable is an error, if wanted: nothing runs without the lock', async () => {
+describe.each(Object.entries(OBJECTS))('using() on %s', (_, make) => {
+  test("rejects a returned Observable without running it if lazyResults is 'error'", async () => {
     const holdfast = await open({ lazyResults: 'error' })
     let ran = false
     const next = () =>
@@ -56,7 +56,7 @@ describe.each(Object.entries(OBJECTS))('under %s', (_, make) => {
   })
 })
 
-test('by default a warning tells of it, once for each callback, and the result is given back', async () => {
+test('by default, a lazy result is returned and causes one warning per callback', async () => {
   const lock = (await open()).lock('route')
   const once = () => lock.using(() => defer(() => Promise.resolve('an answer')))
   for (let i = 0; i < 3; i++) expect(await lastValueFrom(await once())).toBe('an answer')
@@ -65,62 +65,69 @@ test('by default a warning tells of it, once for each callback, and the result i
   expect(warned).toHaveLength(2)
 })
 
-/** Two places of a program of its own for each object, since every place is told of once. */
-const TWO_PLACES = `({
+/**
+ * Two call sites with identical callbacks. Each test compiles its own copy, because a call site warns only
+ * once.
+ */
+const TWO_CALL_SITES = `({
   pay: async (object, next) => await object.using(() => next.handle()),
   ship: async (object, next) => await object.using(() => next.handle()),
 })`
 
-test.each(Object.entries(OBJECTS))('under %s, two places with the same words are two', async (name, make) => {
-  const holdfast = await open()
-  const next = { handle: () => defer(() => Promise.resolve('an answer')) }
-  const filename = `/program/${encodeURIComponent(name)}.js`
-  const places = runInThisContext(TWO_PLACES, { filename }) as Record<
-    'pay' | 'ship',
-    (object: unknown, given: typeof next) => Promise<unknown>
-  >
-  for (const place of ['pay', 'ship', 'pay', 'ship'] as const) await places[place](make(holdfast), next)
-  expect(warned.map((text) => text.slice(text.indexOf('The callback:')))).toEqual([
-    expect.stringMatching(/^The callback: \(\) => next\.handle\(\), at .*pay .*program.*:2:/) as string,
-    expect.stringMatching(/^The callback: \(\) => next\.handle\(\), at .*ship .*program.*:3:/) as string,
-  ])
-})
+test.each(Object.entries(OBJECTS))(
+  'using() on %s warns about a lazy result at each of two call sites with identical callbacks',
+  async (name, make) => {
+    const holdfast = await open()
+    const next = { handle: () => defer(() => Promise.resolve('an answer')) }
+    const filename = `/program/${encodeURIComponent(name)}.js`
+    const callSites = runInThisContext(TWO_CALL_SITES, { filename }) as Record<
+      'pay' | 'ship',
+      (object: unknown, given: typeof next) => Promise<unknown>
+    >
+    for (const callSite of ['pay', 'ship', 'pay', 'ship'] as const)
+      await callSites[callSite](make(holdfast), next)
+    expect(warned.map((text) => text.slice(text.indexOf('The callback:')))).toEqual([
+      expect.stringMatching(/^The callback: \(\) => next\.handle\(\), at .*pay .*program.*:2:/) as string,
+      expect.stringMatching(/^The callback: \(\) => next\.handle\(\), at .*ship .*program.*:3:/) as string,
+    ])
+  },
+)
 
-test('on a busy path, where not every place is noted, once for each callback', async () => {
+test('a lazy result causes one warning per callback on a hot path, where call sites are only sampled', async () => {
   const lock = (await open()).lock('route')
   for (let i = 0; i < 100; i++) await lock.using(() => defer(() => Promise.resolve('busy')))
   expect(warned).toHaveLength(1)
 })
 
-const later = async function* (): AsyncGenerator<number> {
+const asyncGenerator = async function* (): AsyncGenerator<number> {
   yield await Promise.resolve(1)
 }
-const sooner = function* (): Generator<number> {
+const syncGenerator = function* (): Generator<number> {
   yield 1
 }
 const file = () => createReadStream(new URL(import.meta.url))
 
 test.each<[string, () => unknown]>([
-  ['an async iterator', () => later()],
-  ['a generator', () => sooner()],
+  ['an async iterator', () => asyncGenerator()],
+  ['a generator', () => syncGenerator()],
   ['a stream', () => file()],
   ['an async iterator', () => new Blob(['text']).stream()],
-])('%s has not begun', async (kind, work) => {
+])('using() rejects %s as a lazy result', async (kind, work) => {
   const lock = (await open({ lazyResults: 'error' })).lock('route')
   let given: unknown
-  const seen = lock.using(() => (given = work()))
-  await expect(seen).rejects.toThrow(`returned ${kind}, whose work starts only when it is consumed`)
+  const call = lock.using(() => (given = work()))
+  await expect(call).rejects.toThrow(`returned ${kind}, whose work starts only when it is consumed`)
   if (given instanceof Readable) given.destroy()
 })
 
 test.each<[string, () => unknown]>([
   ['a number', () => 5],
   ['null', () => null],
-  ['an array and its values', () => [1, 2].values()],
-  ['an object that knows no other names', () => expect(5)],
+  ['an array iterator', () => [1, 2].values()],
+  ['an object that throws on unknown properties', () => expect(5)],
   ['a map', () => new Map([[1, 2]])],
-  ['a function', () => later],
-  ['a subject, which may be told things at any time', () => new Subject()],
+  ['a function', () => asyncGenerator],
+  ['an RxJS Subject', () => new Subject()],
   [
     'a stream that was read',
     async () => {
@@ -130,14 +137,14 @@ test.each<[string, () => unknown]>([
     },
   ],
   ['a stream that is being read', () => file().on('data', () => undefined)],
-])('%s may be given back', async (_, work) => {
+])('using() does not treat %s as a lazy result', async (_, work) => {
   const lock = (await open({ lazyResults: 'error' })).lock('route')
   const result = await lock.using(() => work())
   expect(await lock.using(() => result)).toBe(result)
   expect(warned).toEqual([])
 })
 
-test('the option takes two words', async () => {
+test("lazyResults accepts only 'warn' or 'error'", async () => {
   await expect(open({ lazyResults: true as never })).rejects.toThrow(
     "lazyResults must be 'warn' or 'error', but is true",
   )

@@ -1,4 +1,4 @@
-/** Who leads, when terms are lost and servers are away. */
+/** Leader election when terms are lost or the server is unavailable. */
 import { expect, it } from 'vitest'
 import { EngineError } from '../../../src/engine/engine.js'
 import { MemoryEngine } from '../../../src/stores/memory/engine.js'
@@ -10,8 +10,8 @@ import { stage, unavailable, watched } from '../../support/staged-engine.js'
 const TARGET = { type: 'leader', name: 'x', displayName: 'x' } as const
 
 function election(options?: HoldfastOptions) {
-  const scene = stage(options)
-  const { clock, store } = scene
+  const fixture = stage(options)
+  const { clock, store } = fixture
   const operator = new LeaderElection(
     new Runtime(new MemoryEngine(store), resolveHoldfastOptions({ clock })),
     TARGET,
@@ -20,27 +20,30 @@ function election(options?: HoldfastOptions) {
     new Promise((resolve) => {
       clock.setTimer(resolve, ms)
     })
-  return { ...scene, pause, operator, leader: new LeaderElection(scene.runtime, TARGET) }
+  return { ...fixture, pause, operator, leader: new LeaderElection(fixture.runtime, TARGET) }
 }
 
-it.each(['returns', 'throws'])('work that %s before its loss is noticed is begun again', async (how) => {
-  const { clock, pause, operator, leader } = election()
-  let runs = 0
-  const leading = watched(
-    leader.run(async () => {
-      runs += 1
-      await pause(2_000)
-      if (runs === 1 && how === 'throws') throw new Error('refused by the guard')
-      return runs
-    }),
-  )
-  await clock.advance(500)
-  await operator.forceRelease()
-  await clock.advance(20_000)
-  expect(leading).toEqual({ settled: true, value: 2 })
-})
+it.each(['returns', 'throws'])(
+  'leader.run() restarts a callback that %s before the loss of its term is detected',
+  async (how) => {
+    const { clock, pause, operator, leader } = election()
+    let runs = 0
+    const leading = watched(
+      leader.run(async () => {
+        runs += 1
+        await pause(2_000)
+        if (runs === 1 && how === 'throws') throw new Error('refused by the guard')
+        return runs
+      }),
+    )
+    await clock.advance(500)
+    await operator.forceRelease()
+    await clock.advance(20_000)
+    expect(leading).toEqual({ settled: true, value: 2 })
+  },
+)
 
-it('the next term is campaigned for while replicas are away', async () => {
+it('leader.run() keeps campaigning for the next term while replicas are unavailable', async () => {
   const { clock, engine, pause, operator, leader } = election()
   let runs = 0
   const leading = watched(
@@ -63,40 +66,40 @@ it('the next term is campaigned for while replicas are away', async () => {
   expect(leading).toEqual({ settled: true, value: 2 })
 })
 
-it('a server that is away is not asked without a pause', async () => {
+it('leader.run() backs off between campaigns while the server is unavailable', async () => {
   const { clock, engine, pause, operator, leader } = election()
   void leader.run({ waitTime: 0 }, async ({ signal }) => {
     while (!signal.aborted) await pause(100)
   })
   await clock.advance(500)
-  let asked = 0
+  let attempts = 0
   engine.direction = ({ op }, run) => {
     if (!op.endsWith('.acquire')) return run()
-    asked += 1
-    // So that the test ends if there is none.
-    return asked > 1_000 ? run() : unavailable('not-applied')
+    attempts += 1
+    // Ends the test if there is no backoff.
+    return attempts > 1_000 ? run() : unavailable('not-applied')
   }
   await operator.forceRelease()
   await clock.advance(20_000)
-  expect(asked).toBeGreaterThan(2)
-  expect(asked).toBeLessThan(40)
+  expect(attempts).toBeGreaterThan(2)
+  expect(attempts).toBeLessThan(40)
 })
 
-it('a term has no end, whatever maxHold locks have', async () => {
+it("the maxHold option does not limit a leader's term", async () => {
   const { clock, leader } = election({ maxHold: 60_000 })
   const term = await leader.campaign()
   await clock.advance(120_000)
   expect(term.held).toBe(true)
 })
 
-it('who leaves the changes does not wait for the next one', async () => {
+it('returning from the leader.observe() iterator ends a pending next() and stops polling', async () => {
   const { clock, leader, engine } = election()
   const changes = leader.observe()
   await changes.next()
   const next = watched(changes.next())
-  const left = watched(Promise.resolve(changes.return?.()))
+  const returned = watched(Promise.resolve(changes.return?.()))
   await clock.advance(0)
-  expect([next.value, left.value]).toEqual([
+  expect([next.value, returned.value]).toEqual([
     { done: true, value: undefined },
     { done: true, value: undefined },
   ])
@@ -105,11 +108,11 @@ it('who leaves the changes does not wait for the next one', async () => {
   expect(engine.asked).toHaveLength(before)
 })
 
-it.each(['its signal', 'closing'])('%s ends the pause between two campaigns at once', async (how) => {
+it.each(['abort', 'close()'])('leader.run() stops backing off immediately on %s', async (how) => {
   const { clock, engine, runtime, pause, operator, leader } = election()
-  const ending = new AbortController()
+  const controller = new AbortController()
   const leading = watched(
-    leader.run({ waitTime: 0, signal: ending.signal }, async ({ signal }) => {
+    leader.run({ waitTime: 0, signal: controller.signal }, async ({ signal }) => {
       while (!signal.aborted) await pause(100)
     }),
   )
@@ -118,8 +121,8 @@ it.each(['its signal', 'closing'])('%s ends the pause between two campaigns at o
   await operator.forceRelease()
   await clock.advance(20_000)
   expect(leading.settled).toBe(false)
-  if (how === 'closing') void runtime.close()
-  else ending.abort()
+  if (how === 'close()') void runtime.close()
+  else controller.abort()
   await clock.advance(0)
-  expect(leading).toMatchObject({ error: { name: how === 'closing' ? 'ClosedError' : 'AbortError' } })
+  expect(leading).toMatchObject({ error: { name: how === 'close()' ? 'ClosedError' : 'AbortError' } })
 })

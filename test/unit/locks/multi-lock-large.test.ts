@@ -12,7 +12,7 @@ async function open(size: number, kind: 'lock' | 'fencedLock' = 'lock') {
   return { holdfast, locks, multi: holdfast.multiLock(locks) }
 }
 
-test('runs a callback under 5,000 locks, and re-enters any of them without a warning', async () => {
+test('a multi-lock of 5,000 locks runs a callback that re-enters members without a warning', async () => {
   const warn = vi.spyOn(process, 'emitWarning')
   onTestFinished(() => warn.mockRestore())
   const { holdfast, locks, multi } = await open(5_000)
@@ -25,7 +25,7 @@ test('runs a callback under 5,000 locks, and re-enters any of them without a war
 })
 
 /** Counts how often `work` reads a lock's name or a lease's state. */
-async function readsBy(size: number, work: (multi: MultiLock, holdfast: Holdfast) => Promise<unknown>) {
+async function countReads(size: number, work: (multi: MultiLock, holdfast: Holdfast) => Promise<unknown>) {
   const { holdfast, locks } = await open(size)
   let reads = 0
   for (const lock of locks) {
@@ -42,8 +42,8 @@ async function readsBy(size: number, work: (multi: MultiLock, holdfast: Holdfast
   }
 }
 
-test.each<[string, Parameters<typeof readsBy>[1]]>([
-  ['taking', (multi) => multi.using(() => undefined)],
+test.each<[string, Parameters<typeof countReads>[1]]>([
+  ['acquiring', (multi) => multi.using(() => undefined)],
   [
     're-entering',
     (multi) =>
@@ -51,13 +51,13 @@ test.each<[string, Parameters<typeof readsBy>[1]]>([
         await multi.using(() => undefined)
       }),
   ],
-  ['re-entering by within', async (multi) => multi.acquire({ within: await multi.acquire() })],
+  ['re-entering (with `within`)', async (multi) => multi.acquire({ within: await multi.acquire() })],
   ['losing', async (multi, holdfast) => multi.acquire().then(() => holdfast.close({ drain: 0 }))],
-])('%s ten times the locks costs ten times the work', async (_title, work) => {
-  expect((await readsBy(400, work)) / (await readsBy(40, work))).toBeLessThan(11)
+])('%s a multi-lock of ten times the size costs ten times the work', async (_title, work) => {
+  expect((await countReads(400, work)) / (await countReads(40, work))).toBeLessThan(11)
 })
 
-test('abbreviates its name in error messages, and keeps it whole in the field `lock`', async () => {
+test('a large multi-lock abbreviates its name in error messages, and keeps it whole in the field `lock`', async () => {
   const { multi } = await open(2_000)
   const lease = await multi.acquire()
   await lease.release()
@@ -67,7 +67,7 @@ test('abbreviates its name in error messages, and keeps it whole in the field `l
   expect(String(error).length).toBeLessThan(1_000)
 })
 
-test('has at most 100 commands in flight for its members', async () => {
+test('a large multi-lock has at most 100 commands in flight for its members', async () => {
   const { multi } = await open(250, 'fencedLock')
   let [inFlight, peak] = [0, 0]
   const execute = Reflect.get<MemoryEngine, 'execute'>(MemoryEngine.prototype, 'execute')
@@ -88,17 +88,17 @@ test('has at most 100 commands in flight for its members', async () => {
 test.each([
   ['rejects', () => Promise.reject(new Error('down'))],
   ['resolves to a failure', () => Promise.resolve('unknown')],
-])('starts all waiting commands once one %s', async (_title, fail) => {
-  const pacer = new ConcurrencyLimiter()
+])('ConcurrencyLimiter starts all waiting commands once one %s', async (_title, fail) => {
+  const limiter = new ConcurrencyLimiter()
   const hang = vi.fn(() => new Promise(() => undefined))
-  const first = pacer.run<string>(fail, 1, (outcome) => outcome === 'unknown')
-  for (let i = 0; i < 300; i++) void pacer.run(hang)
+  const first = limiter.run<string>(fail, 1, (outcome) => outcome === 'unknown')
+  for (let i = 0; i < 300; i++) void limiter.run(hang)
   expect(hang).toHaveBeenCalledTimes(99)
   await first.catch(() => undefined)
   expect(hang).toHaveBeenCalledTimes(300)
 })
 
-test('runs a callback under a red lock of 51 members inside a multi-lock', async () => {
+test('a callback can re-enter a red lock of 51 members inside a multi-lock', async () => {
   const members = await Promise.all(Array.from({ length: 51 }, async () => (await open(1)).holdfast))
   const { holdfast, multi } = await open(2)
   const red = holdfast.redLock('red', members)

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import { formatTableName, resolveDatabase } from '../../../src/options/database-options.js'
 import { Holdfast } from '../../../src/index.js'
 
-test('the option table accepts every name that Holdfast prints', () => {
+test('the `table` option accepts every table name that Holdfast prints', () => {
   const part = fc.string({ minLength: 1, unit: fc.constantFrom(...'aZ0_-. "`\'?$é'.split('')) })
   fc.assert(
     fc.property(fc.record({ schema: part, name: part }, { requiredKeys: ['name'] }), (table) => {
@@ -14,7 +14,7 @@ test('the option table accepts every name that Holdfast prints', () => {
 })
 
 test.each(['', 'a.b.c', 'my-app.locks', '"a', '""', '"a"b"', '"a\0"', 'locks\n', '.a'])(
-  'refuses the table %j',
+  'the `table` option refuses %j',
   (table) => {
     expect(() => resolveDatabase({ table })).toThrow(/^table must be a name or schema\.name/)
   },

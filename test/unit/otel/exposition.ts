@@ -1,20 +1,20 @@
-/** What a Prometheus exporter gives, and which of it a query asks for. */
+/** Parses Prometheus exporter output and PromQL selectors, and matches one against the other. */
 
-/** One line: a metric, its labels, its value. */
+/** One line of exporter output. */
 export interface Sample {
   readonly name: string
   readonly labels: Readonly<Record<string, string>>
   readonly value: number
 }
 
-/** What a query asks for: labels, and the name of the metric as one of them. */
+/** The label matchers of a PromQL selector. The metric name is the label `__name__`. */
 export type Selector = readonly {
   readonly label: string
   readonly operator: string
   readonly value: string
 }[]
 
-/** Reads the text format; `added`: the labels that Prometheus adds to what it scrapes. */
+/** Parses the text exposition format. `added` holds the labels that Prometheus adds when it scrapes. */
 export function samplesOf(text: string, added: Readonly<Record<string, string>>): readonly Sample[] {
   const lines = text.split('\n').filter((line) => line !== '' && !line.startsWith('#'))
   return lines.map((line) => {
@@ -29,7 +29,7 @@ export function samplesOf(text: string, added: Readonly<Record<string, string>>)
   })
 }
 
-/** All selectors of a query in PromQL for metrics of locks. */
+/** Returns the selectors for lock metrics in a PromQL query. */
 export function selectorsIn(query: string): readonly Selector[] {
   const found = query.matchAll(/(holdfast_lock_(?:held|waiting|\w+_total))?(?:\{([^{}]*)\})?/g)
   return [...found]
@@ -42,8 +42,8 @@ export function selectorsIn(query: string): readonly Selector[] {
     ])
 }
 
-/** Whether the query asks for this. */
-export function isAskedFor(sample: Sample, selector: Selector): boolean {
+/** Whether the sample satisfies every matcher of the selector. */
+export function matchesSelector(sample: Sample, selector: Selector): boolean {
   return selector.every(({ label, operator, value }) => {
     const actual = label === '__name__' ? sample.name : (sample.labels[label] ?? '')
     const equal = operator.includes('~') ? new RegExp(`^(?:${value})$`).test(actual) : actual === value

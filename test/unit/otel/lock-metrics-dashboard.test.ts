@@ -1,4 +1,6 @@
-/** The board and the alerts ask for what a Prometheus exporter gives while real locks are at work on a real server. */
+/**
+ * Checks the dashboard and alert queries against what a Prometheus exporter serves for locks on a real server.
+ */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { readFileSync } from 'node:fs'
 import { PrometheusExporter } from '@opentelemetry/exporter-prometheus'
@@ -11,9 +13,9 @@ import { observeLocks } from '../../../src/otel/index.js'
 import { eventually } from '../../support/eventually.js'
 import { freePort } from '../../support/ports.js'
 import { startRedis, type RedisServer } from '../../support/server.js'
-import { isAskedFor, samplesOf, selectorsIn, type Sample } from './exposition.js'
+import { matchesSelector, samplesOf, selectorsIn, type Sample } from './exposition.js'
 
-interface Board {
+interface Dashboard {
   readonly templating: { readonly list: readonly { readonly definition?: string }[] }
   readonly panels: readonly {
     readonly title: string
@@ -33,14 +35,14 @@ interface Rules {
 }
 
 const read = (file: string): string => readFileSync(new URL(`../../../${file}`, import.meta.url), 'utf8')
-const board = JSON.parse(read('observability/grafana-board.json')) as Board
+const dashboard = JSON.parse(read('observability/grafana-board.json')) as Dashboard
 const rules = (parse(read('observability/prometheus-alerts.yaml')) as Rules).groups.flatMap(
   (group) => group.rules,
 )
 
 const queries = [
-  ...board.panels.flatMap(({ title, targets }) => targets.map(({ expr }) => [title, expr] as const)),
-  ...board.templating.list.flatMap(({ definition }) =>
+  ...dashboard.panels.flatMap(({ title, targets }) => targets.map(({ expr }) => [title, expr] as const)),
+  ...dashboard.templating.list.flatMap(({ definition }) =>
     definition === undefined ? [] : [['a variable', definition] as const],
   ),
   ...rules.map(({ alert, expr }) => [alert, expr] as const),
@@ -49,7 +51,7 @@ const queries = [
 let samples: readonly Sample[] = []
 
 /** Resolves with the next event of a channel. */
-function heard(channel: keyof HoldfastEvents): Promise<unknown> {
+function nextEvent(channel: keyof HoldfastEvents): Promise<unknown> {
   return new Promise((resolve) => {
     const listener = (event: unknown): void => {
       unsubscribe(channel, listener)
@@ -59,8 +61,8 @@ function heard(channel: keyof HoldfastEvents): Promise<unknown> {
   })
 }
 
-/** Everything that the metrics tell of happens at least once. */
-async function load(server: RedisServer): Promise<void> {
+/** Causes every event that the metrics count at least once. */
+async function generateLoad(server: RedisServer): Promise<void> {
   const redis = new Redis(server.url)
   const settings = { lockWatchdogTimeout: 3_000, commandTimeout: 200 }
   const [one, other] = [new Holdfast(redis, settings), new Holdfast(redis, settings)]
@@ -76,11 +78,11 @@ async function load(server: RedisServer): Promise<void> {
       .acquire()
       .catch(() => undefined)
     await redis.del('stolen')
-    await eventually(() => stolen.signal.aborted, 'the loss is found')
-    const renewed = heard('holdfast:renew:ok')
+    await eventually(() => stolen.signal.aborted, 'the loss is detected')
+    const renewed = nextEvent('holdfast:renew:ok')
     const held = await one.mutex('held').acquire()
     await renewed
-    const failed = heard('holdfast:renew:failed')
+    const failed = nextEvent('holdfast:renew:failed')
     server.pause()
     await failed
     server.resume()
@@ -99,7 +101,7 @@ beforeAll(async () => {
   const stop = observeLocks({ meter: provider.getMeter('holdfast'), tracer: false, names: true })
   try {
     await exporter.startServer()
-    await load(server)
+    await generateLoad(server)
     const response = await fetch(`http://127.0.0.1:${port}/metrics`)
     samples = samplesOf(await response.text(), { job: 'test', instance: `127.0.0.1:${port}` })
   } finally {
@@ -112,52 +114,56 @@ afterAll(() => {
   samples = []
 })
 
-test.each(queries)('%s asks for what is there: %s', (_title, query) => {
+test.each(queries)('the query of %s matches exported samples: %s', (_title, query) => {
   const selectors = selectorsIn(query)
   expect(selectors).not.toEqual([])
   for (const selector of selectors) {
-    const found = samples.filter((sample) => isAskedFor(sample, selector))
+    const found = samples.filter((sample) => matchesSelector(sample, selector))
     expect(found, JSON.stringify(selector)).not.toEqual([])
     expect(found.filter(({ value }) => !Number.isFinite(value))).toEqual([])
   }
 })
 
-test('what is counted has happened, and what it is grouped by and called after is there', () => {
+test('every counter is above 0, and every label in groupings, legends and alerts is exported', () => {
   for (const name of ['contentions', 'losses', 'renewals', 'wakeups'])
     expect(
       samples.some((sample) => sample.name === `holdfast_lock_${name}_total` && sample.value > 0),
       name,
     ).toBe(true)
   const labels = new Set(samples.flatMap((sample) => Object.keys(sample.labels)))
-  const texts = [
+  const usedLabels = [
     ...queries.flatMap(([, query]) => /by \(([^)]*)\)/.exec(query)?.[1]?.split(', ') ?? []),
-    ...board.panels.flatMap(({ targets }) => targets.flatMap(({ legendFormat }) => wordsIn(legendFormat))),
-    ...rules.flatMap(({ annotations }) => Object.values(annotations).flatMap(wordsIn)),
+    ...dashboard.panels.flatMap(({ targets }) =>
+      targets.flatMap(({ legendFormat }) => labelsIn(legendFormat)),
+    ),
+    ...rules.flatMap(({ annotations }) => Object.values(annotations).flatMap(labelsIn)),
   ]
-  expect(texts.length).toBeGreaterThan(10)
-  expect(texts.filter((label) => !labels.has(label))).toEqual([])
+  expect(usedLabels.length).toBeGreaterThan(10)
+  expect(usedLabels.filter((label) => !labels.has(label))).toEqual([])
 })
 
-/** The labels that a template shows. */
-function wordsIn(template: string): readonly string[] {
+/** Returns the label names that a template refers to. */
+function labelsIn(template: string): readonly string[] {
   return [...template.matchAll(/\{\{ ?(?:\$labels\.)?([a-z_]+) ?\}\}/g)].map(([, label = '']) => label)
 }
 
-test('no two panels of the board lie on each other', () => {
-  const cells = board.panels.flatMap(({ gridPos: { x, y, w, h } }) =>
+test('no two dashboard panels overlap', () => {
+  const cells = dashboard.panels.flatMap(({ gridPos: { x, y, w, h } }) =>
     Array.from({ length: w * h }, (_, i) => `${x + (i % w)}:${y + Math.floor(i / w)}`),
   )
   expect(new Set(cells).size).toBe(cells.length)
 })
 
-test('docs/metrics.md has every metric that is exported, every attribute, and every alert', () => {
+test('docs/metrics.md documents every exported metric, attribute and alert', () => {
   const page = read('docs/metrics.md')
   const metrics = samples.map(({ name }) => name.replace(/_(total|bucket|sum|count)$/, ''))
-  const wanted = new Set([...metrics, ...samples.flatMap(({ labels }) => Object.keys(labels))])
-  // As Prometheus writes them: with underscores for dots.
-  const told = new Set([...page.matchAll(/`([a-z_.]+)`/g)].map(([, name = '']) => name.replaceAll('.', '_')))
-  const ours = [...wanted].filter((name) => name.startsWith('holdfast_') || name === 'error_type')
-  expect(ours.filter((name) => !told.has(name))).toEqual([])
+  const exported = new Set([...metrics, ...samples.flatMap(({ labels }) => Object.keys(labels))])
+  // Prometheus replaces the dots in names with underscores.
+  const documented = new Set(
+    [...page.matchAll(/`([a-z_.]+)`/g)].map(([, name = '']) => name.replaceAll('.', '_')),
+  )
+  const ours = [...exported].filter((name) => name.startsWith('holdfast_') || name === 'error_type')
+  expect(ours.filter((name) => !documented.has(name))).toEqual([])
   const alerts = [...page.matchAll(/^- `(Holdfast\w+)`/gm)].map(([, name]) => name)
   expect(alerts).toEqual(rules.map(({ alert }) => alert))
 })

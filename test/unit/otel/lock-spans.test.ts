@@ -1,4 +1,4 @@
-/** What locks do, as spans of the SDK of OpenTelemetry. */
+/** Lock spans, as the OpenTelemetry SDK exports them. */
 import { context, SpanStatusCode, trace, type Tracer } from '@opentelemetry/api'
 import {
   InMemorySpanExporter,
@@ -9,13 +9,13 @@ import {
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest'
 import { ManualClock } from '../../../src/index.js'
 import { observeLocks, type ObserveOptions } from '../../../src/otel/index.js'
-import { inMemory } from './collected.js'
+import { inMemory } from './metrics-collector.js'
 
 const exporter = new InMemorySpanExporter()
 const provider = new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] })
 
 beforeAll(() => {
-  // With it comes what knows, along the async call tree, which span the caller is in.
+  // Also installs the context manager, which tracks the active span across async calls.
   provider.register()
 })
 beforeEach(() => {
@@ -32,12 +32,12 @@ function observe(options: ObserveOptions = {}): () => void {
   return stop
 }
 
-/** The ended spans of this name. */
+/** Returns the finished spans with this name. */
 function spans(name: string): readonly ReadableSpan[] {
   return exporter.getFinishedSpans().filter((span) => span.name === name)
 }
 
-test('the hold stands beside the call, and links to it', async () => {
+test('the hold span is a sibling of the acquire span, and links to it', async () => {
   observe()
   const holdfast = await inMemory()
   const tracer = provider.getTracer('test')
@@ -60,7 +60,7 @@ test('the hold stands beside the call, and links to it', async () => {
   expect(hold?.attributes).toEqual({ ...attributes, 'holdfast.outcome': 'released' })
 })
 
-test('a call that waits tells for whom, and what woke it', async () => {
+test('the acquire span of a blocked call has a wait event with the holder, and a wakeup event', async () => {
   observe({ names: true })
   const clock = new ManualClock()
   const holdfast = await inMemory({ clock })
@@ -72,12 +72,12 @@ test('a call that waits tells for whom, and what woke it', async () => {
   await (await next).release()
   const [, call] = spans('holdfast.acquire')
   expect(call?.attributes['holdfast.lock.name']).toBe('n')
-  const told = call?.events.map(({ name, attributes }) => ({ name, ...attributes })) ?? []
-  expect(told[0]).toEqual({ name: 'wait', 'holdfast.holder': lease.owner })
-  expect(told.at(-1)?.name).toBe('wakeup')
+  const recorded = call?.events.map(({ name, attributes }) => ({ name, ...attributes })) ?? []
+  expect(recorded[0]).toEqual({ name: 'wait', 'holdfast.holder': lease.owner })
+  expect(recorded.at(-1)?.name).toBe('wakeup')
 })
 
-test('failures and losses are errors, without the words that may have names in them', async () => {
+test('spans of failures and losses have error status, and omit messages that may contain lock names', async () => {
   observe()
   const clock = new ManualClock()
   const holdfast = await inMemory({ clock })
@@ -98,13 +98,13 @@ test('failures and losses are errors, without the words that may have names in t
   expect(failed?.attributes['error.type']).toBe('HOLDFAST_NOT_INITIALISED')
   expect(lost?.attributes).toMatchObject({ 'holdfast.outcome': 'lost', 'holdfast.reason': 'expired' })
   expect(free?.status).toEqual({ code: SpanStatusCode.UNSET })
-  const told = exporter
+  const recorded = exporter
     .getFinishedSpans()
     .map(({ attributes, events, status }) => [attributes, events, status])
-  expect(JSON.stringify(told)).not.toContain('secret')
+  expect(JSON.stringify(recorded)).not.toContain('secret')
 })
 
-test('what is open when the observing ends is ended, too', async () => {
+test('stopping observeLocks() ends all open spans', async () => {
   const stop = observe()
   const holdfast = await inMemory()
   await holdfast.lock('n').acquire()
@@ -119,7 +119,7 @@ test('what is open when the observing ends is ended, too', async () => {
   expect(exporter.getFinishedSpans()).toHaveLength(3)
 })
 
-test('a tracer that throws disturbs no lock', async () => {
+test('a tracer that throws does not affect the lock', async () => {
   const tracer = {
     startSpan: () => {
       throw new Error('broken')

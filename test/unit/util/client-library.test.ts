@@ -24,11 +24,14 @@ it("recognises ncc's substitute for a missing package in an ESM bundle, but not 
   expect(missingAfter('require("node:events")')).toBe(false)
 })
 
-it('takes the empty module that Vite 7 substitutes for a missing package', () => {
+it('treats the empty module that Vite 7 substitutes as a missing package', () => {
   expect(undefinedIfStub({ default: {} })).toBeUndefined()
 })
 
-it.for(['ioredis', 'redis', 'pg', 'mysql2', 'postgres', 'mariadb'])('accepts the real %s', (name) => {
-  const library: unknown = createRequire(import.meta.url)(name)
-  expect(undefinedIfStub(library)).toBe(library)
-})
+it.for(['ioredis', 'redis', 'pg', 'mysql2', 'postgres', 'mariadb'])(
+  'accepts the real %s package as a client library',
+  (name) => {
+    const library: unknown = createRequire(import.meta.url)(name)
+    expect(undefinedIfStub(library)).toBe(library)
+  },
+)

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
 import { ManualClock, systemClock } from '../../../src/util/clock.js'
 
-describe('timers of the machine', () => {
+describe('systemClock timers', () => {
   beforeEach(() => {
     vi.useFakeTimers()
   })
@@ -12,7 +12,7 @@ describe('timers of the machine', () => {
 
   const YEAR_MS = 365 * 24 * 3_600_000
 
-  test('may be longer than Node takes: they are armed again in steps', () => {
+  test('support delays above the setTimeout limit by rearming', () => {
     const fired = vi.fn()
     systemClock.setTimer(fired, YEAR_MS, true)
     vi.advanceTimersByTime(YEAR_MS - 1)
@@ -22,7 +22,7 @@ describe('timers of the machine', () => {
     expect(vi.getTimerCount()).toBe(0)
   })
 
-  test.each([0, YEAR_MS / 2])('a long one can be withdrawn (after %d ms)', (afterMs) => {
+  test.each([0, YEAR_MS / 2])('with a long delay can be cancelled after %d ms', (afterMs) => {
     const fired = vi.fn()
     const timer = systemClock.setTimer(fired, YEAR_MS, true)
     vi.advanceTimersByTime(afterMs)
@@ -32,7 +32,7 @@ describe('timers of the machine', () => {
     expect(fired).not.toHaveBeenCalled()
   })
 
-  test('a longest one never fires at once', () => {
+  test('do not fire immediately with a delay of MAX_SAFE_INTEGER', () => {
     const fired = vi.fn()
     systemClock.setTimer(fired, Number.MAX_SAFE_INTEGER, true)
     vi.advanceTimersByTime(1_000)
@@ -40,7 +40,7 @@ describe('timers of the machine', () => {
     expect(vi.getTimerCount()).toBe(1)
   })
 
-  test('never fire early: fractions are rounded up', () => {
+  test('round fractional delays up, so they never fire early', () => {
     const fired = vi.fn()
     systemClock.setTimer(fired, 10.2, true)
     vi.advanceTimersByTime(10)
@@ -49,7 +49,7 @@ describe('timers of the machine', () => {
     expect(fired).toHaveBeenCalledOnce()
   })
 
-  test('keep the process alive or not, also after they were armed again', () => {
+  test('keep their keepAlive setting when they are rearmed', () => {
     const spy = vi.spyOn(globalThis, 'setTimeout')
     const handles = () => spy.mock.results.map(({ value }) => (value as NodeJS.Timeout).hasRef())
     const timer = systemClock.setTimer(() => undefined, YEAR_MS, false)
@@ -65,7 +65,7 @@ describe('timers of the machine', () => {
     timer.cancel()
   })
 
-  test('may be withdrawn when they have fired', () => {
+  test('accept cancel() and keepAlive() after they have fired', () => {
     const timer = systemClock.setTimer(() => undefined, 5, true)
     vi.advanceTimersByTime(5)
     timer.cancel()
@@ -74,7 +74,7 @@ describe('timers of the machine', () => {
   })
 })
 
-test('the clocks of the machine go forward in milliseconds', () => {
+test('systemClock.now(), wall() and uptime() are in milliseconds and do not go backwards', () => {
   const before = [systemClock.now(), systemClock.wall(), systemClock.uptime()]
   expect(systemClock.wall()).toBeGreaterThan(Date.UTC(2020, 0))
   expect(systemClock.uptime()).toBeGreaterThan(1_000)
@@ -84,22 +84,22 @@ test('the clocks of the machine go forward in milliseconds', () => {
   })
 })
 
-describe('a manual clock', () => {
-  test('fires what is due in order of time, then of registration, at its time', async () => {
+describe('ManualClock', () => {
+  test('fires each due timer at its time, ordered by time and then by registration', async () => {
     const clock = new ManualClock()
     const fired: string[] = []
-    const note = (words: string) => () => fired.push(`${words} at ${clock.now()}`)
-    clock.setTimer(note('late'), 30)
-    clock.setTimer(note('one'), 10)
-    clock.setTimer(note('two'), 10)
-    clock.setTimer(note('never'), 41)
+    const record = (label: string) => () => fired.push(`${label} at ${clock.now()}`)
+    clock.setTimer(record('late'), 30)
+    clock.setTimer(record('one'), 10)
+    clock.setTimer(record('two'), 10)
+    clock.setTimer(record('never'), 41)
     await clock.advance(40)
     expect(fired).toEqual(['one at 10', 'two at 10', 'late at 30'])
     expect(clock.now()).toBe(40)
     expect(clock.pendingTimers).toBe(1)
   })
 
-  test('fires timers that timers set, and those that promises set in between', async () => {
+  test('fires timers that are set from promise callbacks during advance()', async () => {
     const clock = new ManualClock()
     const fired: number[] = []
     const tick = () => {
@@ -113,7 +113,7 @@ describe('a manual clock', () => {
     expect(fired).toEqual([10, 20, 30])
   })
 
-  test('does not fire what was withdrawn, also by another timer', async () => {
+  test('does not fire a timer that another timer has cancelled', async () => {
     const clock = new ManualClock()
     const fired: string[] = []
     const second = clock.setTimer(() => fired.push('second'), 20)
@@ -127,7 +127,7 @@ describe('a manual clock', () => {
     expect(clock.pendingTimers).toBe(0)
   })
 
-  test('fires a negative delay at the next step, without going back', async () => {
+  test('fires a timer with a negative delay on the next advance(), without going back in time', async () => {
     const clock = new ManualClock()
     await clock.advance(50)
     const fired: number[] = []
@@ -137,7 +137,7 @@ describe('a manual clock', () => {
     expect(fired).toEqual([50])
   })
 
-  test('that is blocked fires late, all at once', async () => {
+  test('fires overdue timers together after block()', async () => {
     const clock = new ManualClock()
     const fired: number[] = []
     clock.setTimer(() => fired.push(clock.now()), 10)
@@ -148,7 +148,7 @@ describe('a manual clock', () => {
     expect(fired).toEqual([100, 100])
   })
 
-  test('that sleeps stands still while the world goes on', async () => {
+  test('advances wall() and uptime(), but not now(), in sleepMachine()', async () => {
     const clock = new ManualClock(5_000)
     await clock.advance(10)
     clock.sleepMachine(1_000)

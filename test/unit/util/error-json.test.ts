@@ -7,7 +7,7 @@ const logged = (value: unknown) => JSON.parse(JSON.stringify(value)) as Record<s
 const causedBy = (cause: unknown) => new UnavailableError('No answer', 'job', { outcome: 'unknown', cause })
 const loggedValue = (value: unknown) => logged(new LeaseLostError('job', 'stolen', value))['value']
 
-describe('an error in JSON', () => {
+describe('a Holdfast error serialised as JSON', () => {
   test('has its name, code, message and own fields, but no stack', () => {
     const error = new WaitTimeoutError('job', 100, { holder: 'a:1', ttlMs: 5 })
     expect(logged(error)).toEqual({

@@ -4,12 +4,12 @@ import { expect, test } from 'vitest'
 import { toReadableError } from '../../../src/stores/sql/connections/errors.js'
 import { loadFailure } from '../../../src/util/client-library.js'
 
-const foreign = runInNewContext("new Error('connect ECONNREFUSED')") as Error
+const crossRealmError = runInNewContext("new Error('connect ECONNREFUSED')") as Error
 
 test("a database connection's error from another realm keeps its reason", () => {
-  expect(toReadableError(foreign)).toBe(foreign)
+  expect(toReadableError(crossRealmError)).toBe(crossRealmError)
 })
 
 test("a client's load error from another realm keeps its message", () => {
-  expect(loadFailure('pg', foreign).message).toMatch(/cannot load it: connect ECONNREFUSED$/)
+  expect(loadFailure('pg', crossRealmError).message).toMatch(/cannot load it: connect ECONNREFUSED$/)
 })

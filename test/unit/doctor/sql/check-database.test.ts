@@ -1,24 +1,26 @@
-/** The judgement of databases, without servers: what cannot be brought about on one of the tests, or not soon. */
+/**
+ * Evaluates database facts without a server, for conditions that are hard or slow to reproduce on a real one.
+ */
 import { describe, expect, it, test } from 'vitest'
 import type { Finding, FindingCode, FindingSeverity } from 'holdfast'
 import { checkDatabase, type DatabaseCheckOptions } from '../../../../src/doctor/sql/check-database.js'
 import { toMemberFacts, checkMembers } from '../../../../src/doctor/check-members.js'
 import type { DatabaseFacts, TableFacts, TableStorage } from '../../../../src/engine/facts.js'
 
-/** What a test says of the database otherwise. */
-interface Otherwise extends Partial<Omit<DatabaseFacts, 'settings' | 'table'>> {
+/** The facts in which a test differs from a healthy database. */
+interface FactOverrides extends Partial<Omit<DatabaseFacts, 'settings' | 'table'>> {
   readonly settings?: Readonly<Record<string, string>>
   readonly table?: Partial<TableFacts>
   readonly storage?: Partial<TableStorage>
 }
 
-/** A PostgreSQL with a replica that each commit waits for. */
+/** The settings of PostgreSQL with a synchronous replica. */
 const POSTGRES = {
   pg_is_in_recovery: 'false',
   fsync: 'on',
   synchronous_standby_names: '*',
 }
-/** A MySQL with a replica that each commit waits for. */
+/** The settings of MySQL with a semi-synchronous replica. */
 const MYSQL = {
   read_only: 'OFF',
   innodb_flush_log_at_trx_commit: '1',
@@ -27,9 +29,9 @@ const MYSQL = {
   rpl_semi_sync_source_status: 'ON',
 }
 
-function factsOf({ settings = {}, table = {}, storage = {}, ...others }: Otherwise = {}): DatabaseFacts {
+function factsOf({ settings = {}, table = {}, storage = {}, ...others }: FactOverrides = {}): DatabaseFacts {
   const { dialect = 'postgres' } = others
-  const usual = dialect === 'postgres' ? POSTGRES : MYSQL
+  const defaults = dialect === 'postgres' ? POSTGRES : MYSQL
   const kind = dialect === 'postgres' ? 'logged' : 'InnoDB'
   return {
     address: 'db:1',
@@ -39,7 +41,7 @@ function factsOf({ settings = {}, table = {}, storage = {}, ...others }: Otherwi
     user: 'me',
     identity: { value: { server: 'a1', data: 'a' } },
     clock: { value: { offsetMs: 3, uncertaintyMs: 1 } },
-    settings: { value: new Map(Object.entries({ ...usual, ...settings })) },
+    settings: { value: new Map(Object.entries({ ...defaults, ...settings })) },
     replicaOf: { value: '' },
     replicas: { value: { count: 1, synchronous: 1 } },
     table: {
@@ -64,17 +66,17 @@ function factsOf({ settings = {}, table = {}, storage = {}, ...others }: Otherwi
   }
 }
 
-const STANDARD = { clockToleranceMs: 1_000, subscriberOff: false }
+const DEFAULT_OPTIONS = { clockToleranceMs: 1_000, subscriberOff: false }
 
-/** What is found but for the table's name. */
-function judged(otherwise?: Otherwise, standard?: Partial<DatabaseCheckOptions>): readonly Finding[] {
-  const findings = checkDatabase(factsOf(otherwise), { ...STANDARD, ...standard })
+/** Returns all findings except the one that only names the table. */
+function findingsFor(overrides?: FactOverrides, options?: Partial<DatabaseCheckOptions>): readonly Finding[] {
+  const findings = checkDatabase(factsOf(overrides), { ...DEFAULT_OPTIONS, ...options })
   return findings.filter(({ code }) => code !== 'database-table')
 }
 
-test('nothing is found of a database in good order', () => {
-  expect(judged()).toEqual([])
-  expect(judged({ dialect: 'mysql' })).toEqual([])
+test('the doctor reports nothing for a healthy database', () => {
+  expect(findingsFor()).toEqual([])
+  expect(findingsFor({ dialect: 'mysql' })).toEqual([])
 })
 
 const mysql = { dialect: 'mysql' } as const
@@ -82,8 +84,8 @@ const galera = { wsrep_on: 'ON', wsrep_cluster_size: '3', innodb_flush_log_at_tr
 const group = { group_replication_group_name: 'g', group_replication_single_primary_mode: 'OFF' }
 const HOUR_MS = 3_600_000
 
-/** What is otherwise than on a database in good order, and what is found then and nothing else. */
-const BAD: readonly (readonly [FindingCode, FindingSeverity, Otherwise, RegExp])[] = [
+/** Each case differs from a healthy database in one way, and must cause exactly this finding. */
+const PROBLEMS: readonly (readonly [FindingCode, FindingSeverity, FactOverrides, RegExp])[] = [
   [
     'clock-offset',
     'warning',
@@ -146,32 +148,32 @@ const BAD: readonly (readonly [FindingCode, FindingSeverity, Otherwise, RegExp])
   ],
 ]
 
-describe.each(BAD)('%s (%s)', (code, severity, otherwise, what) => {
-  it('is found, and nothing else', () => {
-    const findings = judged(otherwise)
+describe.each(PROBLEMS)('the database finding %s (%s)', (code, severity, overrides, what) => {
+  it('is the only one reported for its condition', () => {
+    const findings = findingsFor(overrides)
     expect(findings.map((finding) => [finding.code, finding.severity])).toEqual([[code, severity]])
     expect(findings[0]?.what).toMatch(what)
     expect(findings[0]?.subject).toBe('db:1')
   })
 })
 
-test('what is the best that there is, is not held against it', () => {
-  // Without a binary log nothing has to be on the disk twice.
-  expect(judged({ ...mysql, settings: { log_bin: 'OFF', sync_binlog: '0' } })).toEqual([])
-  // The other nodes have what one forgets.
-  const careless = judged({ ...mysql, settings: { ...galera, innodb_flush_log_at_trx_commit: '0' } })
-  expect(careless.map(({ severity }) => severity)).toEqual(['note', 'note'])
-  expect(judged({ storage: { bytes: 2 ** 28, rows: 1_000_000 } })).toEqual([])
-  expect(judged({ clock: { value: { offsetMs: 1_400, uncertaintyMs: 500 } } })).toEqual([])
+test('the doctor does not warn about database settings that are harmless in context', () => {
+  // Without a binary log, sync_binlog has no effect.
+  expect(findingsFor({ ...mysql, settings: { log_bin: 'OFF', sync_binlog: '0' } })).toEqual([])
+  // The other Galera nodes keep the commits that one node loses in a crash.
+  const unflushed = findingsFor({ ...mysql, settings: { ...galera, innodb_flush_log_at_trx_commit: '0' } })
+  expect(unflushed.map(({ severity }) => severity)).toEqual(['note', 'note'])
+  expect(findingsFor({ storage: { bytes: 2 ** 28, rows: 1_000_000 } })).toEqual([])
+  expect(findingsFor({ clock: { value: { offsetMs: 1_400, uncertaintyMs: 500 } } })).toEqual([])
 })
 
-test('databases are compared as members of a red lock', () => {
-  const member = (otherwise: Otherwise) => toMemberFacts({ database: factsOf(otherwise) })
-  const codes = (...members: Otherwise[]) => checkMembers(members.map(member)).map(({ code }) => code)
+test('the doctor detects red lock member databases that share a server, data or host', () => {
+  const member = (overrides: FactOverrides) => toMemberFacts({ database: factsOf(overrides) })
+  const codes = (...members: FactOverrides[]) => checkMembers(members.map(member)).map(({ code }) => code)
   const [one, two, three] = ['one', 'two', 'three'].map((host) => ({
     address: `mysql://${host}:3306/app`,
     identity: { value: { server: host, data: '' } },
-  })) as [Otherwise, Otherwise, Otherwise]
+  })) as [FactOverrides, FactOverrides, FactOverrides]
   expect(codes(one, two, three)).toEqual([])
   expect(codes(one, two, one)).toEqual(['member-same-server'])
   expect(codes(one, two, { ...three, replicaOf: { value: 'one:3306' } })).toEqual(['member-same-data'])

@@ -5,31 +5,31 @@ import type { FairAbandon, FairAcquire, ReleaseRequest } from '../../../../src/e
 
 const [A, B, C] = ['client:1', 'client:2', 'client:3'] as const
 const name = 'orders'
-/** Where the client's clock stands when the model's store begins. */
-const WALL = 1_000_000
+/** The client's wall clock at time 0 of the model. */
+const WALL_START_MS = 1_000_000
 
-/** One state, and what owners do to it one after the other. */
+/** Applies a sequence of fair lock operations to one state, and records the wake-ups. */
 class History {
   state: KeyState = FREE
   readonly wakes: unknown[] = []
 
-  acquire(owner: string, atMs: number, terms: Partial<FairAcquire> = {}): unknown {
-    const usual = { leaseMs: 30_000, waitMs: 300_000, join: true, wasQueued: false, pollMs: 10_000 }
-    const operation = { op: 'fair.acquire', name, owner, ...usual, ...terms } as const
+  acquire(owner: string, atMs: number, overrides: Partial<FairAcquire> = {}): unknown {
+    const defaults = { leaseMs: 30_000, waitMs: 300_000, join: true, wasQueued: false, pollMs: 10_000 }
+    const operation = { op: 'fair.acquire', name, owner, ...defaults, ...overrides } as const
     return this.#step(fair.acquire(this.state, operation, clocks(atMs)))
   }
 
-  abandon(owner: string, atMs: number, terms: Partial<FairAbandon> = {}): unknown {
-    const usual = { waitMs: 300_000, tombstoneMs: 60_000, pollMs: 10_000 }
+  abandon(owner: string, atMs: number, overrides: Partial<FairAbandon> = {}): unknown {
+    const defaults = { waitMs: 300_000, tombstoneMs: 60_000, pollMs: 10_000 }
     return this.#step(
-      fair.abandon(this.state, { op: 'fair.abandon', name, owner, ...usual, ...terms }, clocks(atMs)),
+      fair.abandon(this.state, { op: 'fair.abandon', name, owner, ...defaults, ...overrides }, clocks(atMs)),
     )
   }
 
-  release(owner: string, atMs: number, terms: Partial<ReleaseRequest<'fair.release'>> = {}): unknown {
-    const usual = { keepMs: 0, tombstoneMs: 0 }
+  release(owner: string, atMs: number, overrides: Partial<ReleaseRequest<'fair.release'>> = {}): unknown {
+    const defaults = { keepMs: 0, tombstoneMs: 0 }
     return this.#step(
-      fair.release(this.state, { op: 'fair.release', name, owner, ...usual, ...terms }, clocks(atMs)),
+      fair.release(this.state, { op: 'fair.release', name, owner, ...defaults, ...overrides }, clocks(atMs)),
     )
   }
 
@@ -46,14 +46,14 @@ class History {
 }
 
 function clocks(atMs: number): fair.FairClocks {
-  return { nowMs: atMs, wallMs: WALL + atMs, serverMs: WALL + atMs }
+  return { nowMs: atMs, wallMs: WALL_START_MS + atMs, serverMs: WALL_START_MS + atMs }
 }
 
-describe('the table of the wire', () => {
-  test('deadlines add up, and the wait of whoever is through is taken out again', () => {
+describe('the queue deadlines of a fair lock', () => {
+  test('accumulate wait times, and drop the wait time of a waiter that is served', () => {
     const history = new History()
     expect(history.acquire(A, 0)).toEqual({ outcome: 'granted' })
-    // The first TTL is still whole when the second one comes.
+    // Gives the first holder a full TTL at the time the second caller arrives.
     history.state = { ...history.state, expiresAtMs: 30_010 }
     expect(history.acquire(B, 10)).toMatchObject({ outcome: 'queued', untilMs: 30_000, holder: A, head: B })
     expect(history.acquire(C, 20)).toMatchObject({
@@ -74,56 +74,56 @@ describe('the table of the wire', () => {
     expect(history.queue).toEqual([[C, 1_330_010]])
   })
 
-  test('whoever gives up takes its wait out of the deadlines behind it, once', () => {
+  test('shrink once by the wait time of an earlier waiter that abandons the queue', () => {
     const history = new History()
     for (const owner of [A, B, C]) history.acquire(owner, 0)
     expect(history.abandon(B, 0)).toEqual({ outcome: 'left' })
-    expect(history.queue).toEqual([[C, WALL + 330_000]])
+    expect(history.queue).toEqual([[C, WALL_START_MS + 330_000]])
     expect(history.abandon(B, 0)).toEqual({ outcome: 'none' })
-    expect(history.queue).toEqual([[C, WALL + 330_000]])
+    expect(history.queue).toEqual([[C, WALL_START_MS + 330_000]])
     expect(history.acquire(B, 0)).toEqual({ outcome: 'dead' })
   })
 })
 
-describe('the living and the dead', () => {
-  test('only the head moves its deadline on, and takes those behind it along', () => {
+describe('the queue of a fair lock', () => {
+  test('extends all deadlines when the head polls, but not when another waiter polls', () => {
     const history = new History()
     history.acquire(A, 0, { leaseMs: 1_000_000 })
     history.acquire(B, 0, { waitMs: 1_000 })
     history.acquire(C, 0, { waitMs: 2_000 })
     history.state = { ...history.state, expiresAtMs: 1_500_000 }
     history.acquire(C, 500, { waitMs: 2_000 })
-    expect(history.queue.map(([, ms]) => ms)).toEqual([WALL + 1_001_000, WALL + 1_003_000])
+    expect(history.queue.map(([, ms]) => ms)).toEqual([WALL_START_MS + 1_001_000, WALL_START_MS + 1_003_000])
     history.acquire(B, 500, { waitMs: 1_000 })
-    expect(history.queue.map(([, ms]) => ms)).toEqual([WALL + 1_501_000, WALL + 1_503_000])
+    expect(history.queue.map(([, ms]) => ms)).toEqual([WALL_START_MS + 1_501_000, WALL_START_MS + 1_503_000])
   })
 
-  test('behind a head that leaves, deadlines count from the end of the TTL that is known now', () => {
+  test("recomputes deadlines from the holder's current TTL when the head leaves", () => {
     const history = new History()
     for (const owner of [A, B]) history.acquire(owner, 0)
     history.acquire(C, 0, { waitMs: 20_000 })
     history.state = { ...history.state, expiresAtMs: 130_000 }
-    // Since it came, the head has not looked.
+    // The head has not polled since it joined.
     history.abandon(B, 100_000)
-    expect(history.queue).toEqual([[C, WALL + 150_000]])
+    expect(history.queue).toEqual([[C, WALL_START_MS + 150_000]])
     history.release(A, 120_000)
     expect(history.acquire(C, 120_000, { waitMs: 20_000 })).toEqual({ outcome: 'granted' })
   })
 
-  test('behind a head that is served, deadlines count from the end of its lease', () => {
+  test('recomputes deadlines from the new lease when the head is served', () => {
     const history = new History()
     for (const owner of [A, B, C]) history.acquire(owner, 0)
     history.release(A, 20_000)
     history.acquire(B, 20_000, { leaseMs: 40_000 })
-    expect(history.queue).toEqual([[C, WALL + 360_000]])
+    expect(history.queue).toEqual([[C, WALL_START_MS + 360_000]])
   })
 
-  test('heads are dropped in the millisecond in which their deadline is over, by the earlier of two clocks', () => {
+  test('drops the head exactly at its deadline, measured by the slower of the client and server clocks', () => {
     const history = new History()
     history.acquire(A, 0, { leaseMs: 100 })
     history.acquire(B, 0, { waitMs: 100 })
-    const look = (wallMs: number, serverMs: number) => {
-      const terms = {
+    const tryAcquireAt = (wallMs: number, serverMs: number) => {
+      const request = {
         op: 'fair.acquire',
         name,
         owner: C,
@@ -133,18 +133,18 @@ describe('the living and the dead', () => {
         wasQueued: false,
         pollMs: 0,
       } as const
-      return fair.acquire(history.state, terms, {
+      return fair.acquire(history.state, request, {
         nowMs: 200,
-        wallMs: WALL + wallMs,
-        serverMs: WALL + serverMs,
+        wallMs: WALL_START_MS + wallMs,
+        serverMs: WALL_START_MS + serverMs,
       })
     }
-    expect(look(199, 1_000_000).reply).toMatchObject({ outcome: 'busy' })
-    expect(look(1_000_000, 199).reply).toMatchObject({ outcome: 'busy' })
-    expect(look(200, 200).reply).toEqual({ outcome: 'granted' })
+    expect(tryAcquireAt(199, 1_000_000).reply).toMatchObject({ outcome: 'busy' })
+    expect(tryAcquireAt(1_000_000, 199).reply).toMatchObject({ outcome: 'busy' })
+    expect(tryAcquireAt(200, 200).reply).toEqual({ outcome: 'granted' })
   })
 
-  test('a new head is told by whoever drops the one before it', () => {
+  test('wakes the new head when an expired head is dropped', () => {
     const history = new History()
     for (const owner of [A, B, C]) history.acquire(owner, 0)
     history.release(A, 0)
@@ -153,7 +153,7 @@ describe('the living and the dead', () => {
     expect(history.wakes.at(-1)).toEqual({ hint: 'one', owner: C })
   })
 
-  test('an empty queue is no state', () => {
+  test('leaves no state behind once it is empty', () => {
     const history = new History()
     for (const owner of [A, B]) history.acquire(owner, 0)
     history.abandon(B, 0, { tombstoneMs: 0 })

@@ -15,12 +15,16 @@ const held = (owner: string, token?: number, expiresAtMs = 5_000): KeyState => (
   tombstones: new Map(),
   ...(token !== undefined && { token }),
 })
-const acquire = (state: KeyState, terms: Partial<FencedAcquire> = {}, nowMs = 0) =>
-  fenced.acquire(state, { op: 'fenced.acquire', name, owner: A, count: 1, leaseMs: 5_000, ...terms }, nowMs)
+const acquire = (state: KeyState, overrides: Partial<FencedAcquire> = {}, nowMs = 0) =>
+  fenced.acquire(
+    state,
+    { op: 'fenced.acquire', name, owner: A, count: 1, leaseMs: 5_000, ...overrides },
+    nowMs,
+  )
 const token = (state: KeyState, nowMs = 0) => fenced.token(state, { op: 'fenced.token', name }, nowMs).reply
 
-describe('the fenced lock', () => {
-  test('gives the next token with every grant: the first, a nested one, a repeated one', () => {
+describe('the fenced lock model', () => {
+  test('issues the next token on every grant: first, nested or repeated', () => {
     const first = acquire(FREE)
     expect(first).toEqual({ state: held(A, 1), reply: { outcome: 'granted', token: 1 }, wake: false })
     const nested = acquire(first.state, { count: 2 })
@@ -30,7 +34,7 @@ describe('the fenced lock', () => {
     expect(repeated.state.value).toEqual(nested.state.value)
   })
 
-  test('spends none on those whom it refuses', () => {
+  test('does not consume a token when it refuses a caller', () => {
     const state = held(B, 7)
     expect(acquire(state)).toMatchObject({ state, reply: { outcome: 'busy', holder: B } })
     expect(acquire(state, { count: 2 })).toMatchObject({ state, reply: { outcome: 'lost' } })
@@ -38,7 +42,7 @@ describe('the fenced lock', () => {
     expect(acquire(dead)).toMatchObject({ state: dead, reply: { outcome: 'dead' } })
   })
 
-  test('keeps the token over expiry, release and force', () => {
+  test('keeps the token across expiry, release and forced release', () => {
     const ends = [
       withoutExpired(held(A, 7), 5_000),
       lock.release(held(A, 7), { op: '', name, owner: A, keepMs: 0, tombstoneMs: 0 }, 0).state,
@@ -52,24 +56,31 @@ describe('the fenced lock', () => {
     }
   })
 
-  test.each(['foreign', Number.MAX_SAFE_INTEGER] as const)('gives none after %s', (last) => {
-    const free: KeyState = { ...FREE, token: last }
-    expect(acquire(free)).toEqual({ state: free, reply: { outcome: 'badToken' }, wake: false })
-    const mine: KeyState = { ...held(A), token: last }
-    expect(acquire(mine, { count: 2 })).toEqual({ state: mine, reply: { outcome: 'badToken' }, wake: false })
-    expect(token(free)).toEqual(
-      last === 'foreign' ? { outcome: 'badToken' } : { outcome: 'known', token: last },
-    )
-  })
+  test.each(['foreign', Number.MAX_SAFE_INTEGER] as const)(
+    'refuses with badToken if the stored token is %s',
+    (last) => {
+      const free: KeyState = { ...FREE, token: last }
+      expect(acquire(free)).toEqual({ state: free, reply: { outcome: 'badToken' }, wake: false })
+      const mine: KeyState = { ...held(A), token: last }
+      expect(acquire(mine, { count: 2 })).toEqual({
+        state: mine,
+        reply: { outcome: 'badToken' },
+        wake: false,
+      })
+      expect(token(free)).toEqual(
+        last === 'foreign' ? { outcome: 'badToken' } : { outcome: 'known', token: last },
+      )
+    },
+  )
 
-  test('knows 0 before the first', () => {
+  test('reports token 0 before the first grant', () => {
     expect(token(FREE)).toEqual({ outcome: 'known', token: 0 })
     expect(token(held(B))).toEqual({ outcome: 'known', token: 0 })
   })
 })
 
-describe('the spin lock', () => {
-  test('ends as a lock does, and tells nobody', () => {
+describe('the spin lock model', () => {
+  test('releases like a lock, but wakes no waiter', () => {
     const end = { op: '', name, owner: A, keepMs: 0, tombstoneMs: 0 }
     expect(spin.release(held(A), end, 0)).toEqual({ ...lock.release(held(A), end, 0), wake: false })
     const force = { op: '', name, owners: [A] }

@@ -11,31 +11,31 @@ const held = (owner: string, expiresAtMs = 10_000): KeyState => ({
   expiresAtMs,
   tombstones: new Map(),
 })
-const dead: KeyState = { ...FREE, tombstones: new Map([[A, 60_000]]) }
-const data: KeyState = { ...FREE, value: { kind: 'foreign', hash: true } }
-const list: KeyState = { ...FREE, value: { kind: 'foreign', hash: false } }
+const tombstoned: KeyState = { ...FREE, tombstones: new Map([[A, 60_000]]) }
+const unrelatedHash: KeyState = { ...FREE, value: { kind: 'foreign', hash: true } }
+const unrelatedList: KeyState = { ...FREE, value: { kind: 'foreign', hash: false } }
 
 const acquire = (states: readonly KeyState[], nowMs = 0) =>
   multi.acquire(states, { op: 'multi.acquire', names, owner: A, leaseMs: 5_000 }, nowMs)
 const release = (states: readonly KeyState[], tombstoneMs = 0) =>
   multi.release(states, { op: 'multi.release', names, owner: A, tombstoneMs }, 0)
 
-describe('acquire', () => {
-  test('takes all that are free, or expire at this millisecond', () => {
+describe('multi.acquire', () => {
+  test('grants all locks if each is free or expires in this millisecond', () => {
     const { states, reply, wakes } = acquire([FREE, held(B), FREE], 10_000)
     expect(states).toEqual([held(A, 15_000), held(A, 15_000), held(A, 15_000)])
     expect(reply).toEqual({ outcome: 'granted' })
     expect(wakes).toEqual([false, false, false])
   })
 
-  test('takes none when one is held, and says which', () => {
+  test('grants none if one lock is held, and reports its index', () => {
     const before = [FREE, held(B, 9_000), held(B)]
     const { states, reply } = acquire(before)
     expect(states).toEqual(before)
     expect(reply).toEqual({ outcome: 'busy', index: 1, ttlMs: 9_000, holder: B })
   })
 
-  test('may be repeated, and never shortens', () => {
+  test('is idempotent, and never shortens a TTL', () => {
     expect(acquire([held(A, 5_000), held(A, 90_000), FREE]).states).toEqual([
       held(A, 5_000),
       held(A, 90_000),
@@ -43,29 +43,29 @@ describe('acquire', () => {
     ])
   })
 
-  test('is refused beside a tombstone, and where other data is', () => {
-    expect(acquire([FREE, dead, FREE]).reply).toEqual({ outcome: 'dead', index: 1 })
-    expect(acquire([FREE, FREE, data]).reply).toEqual({ outcome: 'foreign', index: 2 })
-    expect(acquire([list, FREE, FREE]).reply).toEqual({ outcome: 'foreign', index: 0 })
-    expect(acquire([list, FREE, FREE]).states).toEqual([list, FREE, FREE])
+  test('is refused if any name has a tombstone or unrelated data', () => {
+    expect(acquire([FREE, tombstoned, FREE]).reply).toEqual({ outcome: 'dead', index: 1 })
+    expect(acquire([FREE, FREE, unrelatedHash]).reply).toEqual({ outcome: 'foreign', index: 2 })
+    expect(acquire([unrelatedList, FREE, FREE]).reply).toEqual({ outcome: 'foreign', index: 0 })
+    expect(acquire([unrelatedList, FREE, FREE]).states).toEqual([unrelatedList, FREE, FREE])
   })
 })
 
-describe('release', () => {
-  test('ends what is there, and tells each of those', () => {
+describe('multi.release', () => {
+  test("releases the owner's locks, and wakes waiters only for those", () => {
     const { states, reply, wakes } = release([held(A), FREE, held(B)])
     expect(states).toEqual([FREE, FREE, held(B)])
     expect(reply).toEqual({ results: ['released', 'gone', 'taken'] })
     expect(wakes).toEqual([true, false, false])
   })
 
-  test('leaves a tombstone beside each, also where nothing was', () => {
+  test('writes a tombstone for every name, held or not', () => {
     const { states } = release([held(A), FREE, held(B)], 60_000)
     expect(states.map(({ tombstones }) => tombstones.get(A))).toEqual([60_000, 60_000, 60_000])
   })
 
-  test('goes on behind other data', () => {
-    const { states, reply } = release([list, held(A), FREE])
+  test('continues past a name that holds unrelated data', () => {
+    const { states, reply } = release([unrelatedList, held(A), FREE])
     expect(states[1]).toEqual(FREE)
     expect(reply).toEqual({ results: ['foreign', 'released', 'gone'] })
   })

@@ -12,47 +12,59 @@ const held = (owner: string, expiresAtMs = 10_000): KeyState => ({
   expiresAtMs,
   tombstones: new Map(),
 })
-const data: KeyState = { value: { kind: 'foreign', hash: true }, expiresAtMs: 500, tombstones: new Map() }
-const acquire = (state: KeyState, terms: Partial<MutexAcquire> = {}, nowMs = 0) =>
-  mutex.acquire(state, { op: 'mutex.acquire', name, owner: A, leaseMs: 5_000, ...terms }, nowMs)
-const release = (state: KeyState, terms: Partial<ReleaseRequest<'mutex.release'>> = {}, nowMs = 0) =>
-  mutex.release(state, { op: 'mutex.release', name, owner: A, keepMs: 0, tombstoneMs: 0, ...terms }, nowMs)
+const unrelatedData: KeyState = {
+  value: { kind: 'foreign', hash: true },
+  expiresAtMs: 500,
+  tombstones: new Map(),
+}
+const acquire = (state: KeyState, overrides: Partial<MutexAcquire> = {}, nowMs = 0) =>
+  mutex.acquire(state, { op: 'mutex.acquire', name, owner: A, leaseMs: 5_000, ...overrides }, nowMs)
+const release = (state: KeyState, overrides: Partial<ReleaseRequest<'mutex.release'>> = {}, nowMs = 0) =>
+  mutex.release(
+    state,
+    { op: 'mutex.release', name, owner: A, keepMs: 0, tombstoneMs: 0, ...overrides },
+    nowMs,
+  )
 
-describe('acquire', () => {
-  test('takes a free mutex, or one at the millisecond in which it expires', () => {
+describe('mutex.acquire', () => {
+  test('grants a free mutex, or a held one in the millisecond it expires', () => {
     expect(acquire(FREE)).toEqual({ state: held(A, 5_000), reply: { outcome: 'granted' }, wake: false })
     expect(acquire(held(B), {}, 9_999).reply).toEqual({ outcome: 'busy', ttlMs: 1, holder: B })
     expect(acquire(held(B), {}, 10_000).state).toEqual(held(A, 15_000))
   })
 
-  test('may be repeated and never shortens', () => {
+  test('is idempotent, and never shortens a finite TTL', () => {
     expect(acquire(held(A, 90_000)).state).toEqual(held(A, 90_000))
     expect(acquire(held(A, 1_000)).state).toEqual(held(A, 5_000))
     expect(acquire(held(A, Infinity)).state).toEqual(held(A, 5_000))
   })
 
-  test('is refused to a token that was ended, but not to one that holds', () => {
+  test('refuses an owner with a tombstone, unless that owner holds the mutex', () => {
     const tombstones = new Map([[A, 60_000]])
     expect(acquire({ ...FREE, tombstones }).reply).toEqual({ outcome: 'dead' })
     expect(acquire({ ...held(A), tombstones }).reply).toEqual({ outcome: 'granted' })
     expect(acquire({ ...FREE, tombstones }, {}, 60_000).reply).toEqual({ outcome: 'granted' })
   })
 
-  test('leaves data of another type alone', () => {
-    expect(acquire(data)).toEqual({ state: data, reply: { outcome: 'foreign' }, wake: false })
-    expect(acquire(data, {}, 500).reply).toEqual({ outcome: 'granted' })
+  test('leaves data of another type unchanged', () => {
+    expect(acquire(unrelatedData)).toEqual({
+      state: unrelatedData,
+      reply: { outcome: 'foreign' },
+      wake: false,
+    })
+    expect(acquire(unrelatedData, {}, 500).reply).toEqual({ outcome: 'granted' })
   })
 })
 
-describe('release', () => {
-  test('compares and deletes', () => {
+describe('mutex.release', () => {
+  test('deletes the key only if the owner matches', () => {
     expect(release(held(A))).toEqual({ state: FREE, reply: { outcome: 'released' }, wake: true })
     expect(release(held(B))).toEqual({ state: held(B), reply: { outcome: 'taken' }, wake: false })
     expect(release(held(A), {}, 10_000)).toEqual({ state: FREE, reply: { outcome: 'gone' }, wake: false })
-    expect(release(data).reply).toEqual({ outcome: 'foreign' })
+    expect(release(unrelatedData).reply).toEqual({ outcome: 'foreign' })
   })
 
-  test('keeps the key for the minimum hold only if it is ours', () => {
+  test('keeps the key for the minimum hold only if the owner matches', () => {
     expect(release(held(A, 90_000), { keepMs: 700 }, 100)).toEqual({
       state: held(`${A}:0`, 800),
       reply: { outcome: 'released' },
@@ -61,33 +73,37 @@ describe('release', () => {
     expect(release(held(B), { keepMs: 700 }).state).toEqual(held(B))
   })
 
-  test('leaves a tombstone whoever holds', () => {
+  test('writes a tombstone regardless of the current holder', () => {
     for (const state of [FREE, held(A), held(B)])
       expect(release(state, { tombstoneMs: 60_000 }, 5).state.tombstones).toEqual(new Map([[A, 60_005]]))
-    expect(release(data, { tombstoneMs: 60_000 }).state).toBe(data)
+    expect(release(unrelatedData, { tombstoneMs: 60_000 }).state).toBe(unrelatedData)
   })
 })
 
-test('renew raises for its token only', () => {
+test('mutex.renew extends the TTL only for the owner, and never shortens it', () => {
   const renew = (state: KeyState, nowMs = 0) => mutex.renew(state, { owner: A, ttlMs: 20_000 }, nowMs)
   expect(renew(held(A)).state).toEqual(held(A, 20_000))
   expect(renew(held(A, 90_000)).state).toEqual(held(A, 90_000))
   expect(renew(held(B))).toEqual({ state: held(B), reply: 'taken', wake: false })
-  expect(renew(data).reply).toBe('taken')
+  expect(renew(unrelatedData).reply).toBe('taken')
   expect(renew(held(A), 10_000).reply).toBe('gone')
 })
 
-test('inspect tells the holder', () => {
+test('mutex.inspect reports the holder and the TTL', () => {
   const inspect = (state: KeyState) => mutex.inspect(state, { op: 'mutex.inspect', name }, 0).reply
   expect(inspect(held(B))).toEqual({ outcome: 'held', ttlMs: 10_000, holders: new Map([[B, 1]]) })
   expect(inspect(FREE)).toEqual({ outcome: 'free' })
-  expect(inspect(data)).toEqual({ outcome: 'foreign' })
+  expect(inspect(unrelatedData)).toEqual({ outcome: 'foreign' })
 })
 
-test('force takes the mutex only from the token that was seen', () => {
+test('mutex.force frees the mutex only if its holder is listed', () => {
   const force = (state: KeyState, owners: string[]) =>
     mutex.force(state, { op: 'mutex.force', name, owners }, 0)
   expect(force(held(B), [B])).toEqual({ state: FREE, reply: { outcome: 'freed' }, wake: true })
   expect(force(held(B), [A])).toEqual({ state: held(B), reply: { outcome: 'none' }, wake: false })
-  expect(force(data, [B])).toEqual({ state: data, reply: { outcome: 'foreign' }, wake: false })
+  expect(force(unrelatedData, [B])).toEqual({
+    state: unrelatedData,
+    reply: { outcome: 'foreign' },
+    wake: false,
+  })
 })

@@ -6,26 +6,26 @@ import type { PermitsAcquire } from '../../../../src/engine/operations.js'
 const name = 'downloads'
 const [A, B, C] = ['a', 'b', 'c'].map((letter) => letter.repeat(32)) as [string, string, string]
 
-/** Client and server agree. */
+/** Returns clocks on which the client and the server agree. */
 const at = (ms: number): model.PermitClocks => ({ nowMs: ms, clientMs: ms, serverMs: ms })
-const holding = (available: number, out: Readonly<Record<string, number>> = {}): KeyState => ({
+const holding = (available: number, outstanding: Readonly<Record<string, number>> = {}): KeyState => ({
   ...FREE,
   value: { kind: 'count', count: available },
-  permits: new Map(Object.entries(out)),
+  permits: new Map(Object.entries(outstanding)),
 })
-const acquire = (state: KeyState, terms: Partial<PermitsAcquire> = {}, moment = at(0)) =>
+const acquire = (state: KeyState, overrides: Partial<PermitsAcquire> = {}, clocks = at(0)) =>
   model.acquire(
     state,
-    { op: 'permits.acquire', name, owner: A, total: undefined, leaseMs: 5_000, ...terms },
-    moment,
+    { op: 'permits.acquire', name, owner: A, total: undefined, leaseMs: 5_000, ...overrides },
+    clocks,
   )
-const release = (state: KeyState, owner = A, tombstoneMs = 0, moment = at(0)) =>
-  model.release(state, { op: 'permits.release', name, owner, keepMs: 0, tombstoneMs }, moment)
-const give = (state: KeyState, ids: readonly string[], all = true, moment = at(0)) =>
-  model.releaseByIds(state, { op: 'permits.releaseByIds', name, ids, all }, moment)
+const release = (state: KeyState, owner = A, tombstoneMs = 0, clocks = at(0)) =>
+  model.release(state, { op: 'permits.release', name, owner, keepMs: 0, tombstoneMs }, clocks)
+const releaseByIds = (state: KeyState, ids: readonly string[], all = true, clocks = at(0)) =>
+  model.releaseByIds(state, { op: 'permits.releaseByIds', name, ids, all }, clocks)
 
-describe('acquire', () => {
-  test('takes what is there, all or none', () => {
+describe('permits.acquire', () => {
+  test('grants all requested permits or none', () => {
     const both = acquire(holding(3), { owner: `${A},${B}` })
     expect(both).toEqual({
       state: holding(1, { [A]: 5_000, [B]: 5_000 }),
@@ -40,7 +40,7 @@ describe('acquire', () => {
     expect(acquire(holding(1)).reply).toEqual({ outcome: 'granted', left: 0, total: 1, ttlMs: 5_000 })
   })
 
-  test('tells a loser when the next one expires, unless it never does', () => {
+  test('reports to a refused caller when the next permit expires', () => {
     expect(acquire(holding(0, { [B]: 4_000, [C]: 2_500 }), {}, at(1_000)).reply).toEqual({
       outcome: 'busy',
       available: 0,
@@ -53,14 +53,14 @@ describe('acquire', () => {
     })
   })
 
-  test('takes back as many expired ones as it wants, the oldest first, and says so', () => {
+  test('reclaims only as many expired permits as it needs, oldest first, and wakes a waiter', () => {
     const { state, reply, wake } = acquire(holding(0, { [B]: 1_000, [C]: 999 }), {}, at(1_000))
     expect(state).toEqual(holding(0, { [A]: 6_000, [B]: 1_000 }))
     expect(reply).toMatchObject({ outcome: 'granted' })
     expect(wake).toEqual({ hint: 'one', payload: '1' })
   })
 
-  test('begins a number once, and counts what is out', () => {
+  test('initialises a missing counter to the total minus the outstanding permits', () => {
     expect(acquire(FREE).reply).toEqual({ outcome: 'uninitialised' })
     expect(acquire(FREE, { total: 3 })).toMatchObject({
       state: holding(2, { [A]: 5_000 }),
@@ -70,38 +70,38 @@ describe('acquire', () => {
     expect(acquire(orphans, { total: 3 }).state).toEqual(holding(1, { [A]: 5_000, [B]: 9_000 }))
   })
 
-  test('may be repeated and never brings an expiry forward', () => {
+  test('is idempotent, and never shortens an expiry', () => {
     const { state } = acquire(holding(1))
     expect(acquire(state, { leaseMs: 1_000 }).state).toEqual(state)
     expect(acquire(state, { leaseMs: 9_000 }).state).toEqual(holding(0, { [A]: 9_000 }))
   })
 
-  test('is refused to an owner that was ended', () => {
+  test('refuses an owner with a tombstone until the tombstone expires', () => {
     const { state } = release(holding(0, { [A]: 5_000, [B]: 5_000 }), `${A},${B}`, 60_000)
     expect(acquire(state, { owner: `${A},${B}` }).reply).toEqual({ outcome: 'dead' })
     expect(acquire(state, { owner: `${A},${B}` }, at(60_000)).reply).toMatchObject({ outcome: 'granted' })
   })
 
-  test('an expiry counts from the clock that is ahead and comes by the one that is behind', () => {
+  test('sets expiries by the faster of the client and server clocks, and checks them by the slower', () => {
     const slow: model.PermitClocks = { nowMs: 0, clientMs: 0, serverMs: 60_000 }
     const fast: model.PermitClocks = { nowMs: 0, clientMs: 60_000, serverMs: 0 }
-    for (const wrong of [slow, fast]) {
-      expect(acquire(holding(1), {}, wrong).state).toEqual(holding(0, { [A]: 65_000 }))
-      expect(acquire(holding(0, { [B]: 30_000 }), {}, wrong).reply).toMatchObject({
+    for (const skewed of [slow, fast]) {
+      expect(acquire(holding(1), {}, skewed).state).toEqual(holding(0, { [A]: 65_000 }))
+      expect(acquire(holding(0, { [B]: 30_000 }), {}, skewed).reply).toMatchObject({
         outcome: 'busy',
         ttlMs: 30_000,
       })
     }
   })
 
-  test("somebody's data is left alone", () => {
+  test('leaves unrelated data unchanged', () => {
     const data: KeyState = { ...FREE, value: { kind: 'foreign', hash: false } }
     expect(acquire(data, { total: 3 })).toEqual({ state: data, reply: { outcome: 'foreign' }, wake: false })
   })
 })
 
-describe('giving back', () => {
-  test('counts each permit once', () => {
+describe('releasing leased permits', () => {
+  test('returns each permit only once', () => {
     const first = release(holding(1, { [A]: 5_000, [B]: 5_000 }), `${A},${B}`)
     expect(first).toEqual({
       state: holding(3),
@@ -115,27 +115,31 @@ describe('giving back', () => {
     })
   })
 
-  test('of one tells what is available, but nothing negative', () => {
+  test('publishes the available count for a single permit, but never a negative count', () => {
     expect(release(holding(4, { [A]: 5_000 })).wake).toEqual({ hint: 'one', payload: '5' })
     expect(release(holding(-4, { [A]: 5_000 })).wake).toEqual({ hint: 'one', payload: '0' })
   })
 
-  test('by ids is all or nothing, or what is out; an expired one is not', () => {
+  test('by id is all-or-nothing or partial as requested, and skips expired permits', () => {
     const state = holding(0, { [A]: 5_000, [B]: 1_000 })
-    expect(give(state, [A, B], true, at(1_000))).toEqual({ state, reply: { outcome: 'none' }, wake: false })
-    expect(give(state, [A, B], false, at(1_000))).toMatchObject({
+    expect(releaseByIds(state, [A, B], true, at(1_000))).toEqual({
+      state,
+      reply: { outcome: 'none' },
+      wake: false,
+    })
+    expect(releaseByIds(state, [A, B], false, at(1_000))).toMatchObject({
       reply: { outcome: 'released', number: 1 },
       wake: { payload: '1' },
     })
-    expect(give(state, [C], false).reply).toEqual({ outcome: 'none' })
+    expect(releaseByIds(state, [C], false).reply).toEqual({ outcome: 'none' })
   })
 })
 
-describe('looking after permits', () => {
-  const renew = (state: KeyState, owner: string, ttlMs: number, moment = at(0)) =>
-    model.renew(state, { owner, ttlMs }, moment)
+describe('maintaining leased permits', () => {
+  const renew = (state: KeyState, owner: string, ttlMs: number, clocks = at(0)) =>
+    model.renew(state, { owner, ttlMs }, clocks)
 
-  test('a renewal raises all of an owner or nothing', () => {
+  test("a renewal extends all of an owner's permits or none", () => {
     const state = holding(0, { [A]: 5_000, [B]: 40_000 })
     expect(renew(state, `${A},${B}`, 30_000)).toMatchObject({
       reply: 'renewed',
@@ -145,7 +149,7 @@ describe('looking after permits', () => {
     expect(renew(state, A, 30_000, at(5_000))).toMatchObject({ reply: 'gone', state })
   })
 
-  test('an update goes both ways; the rest is told', () => {
+  test('an update shortens or extends a lease, and permits.ttl reports the remaining time', () => {
     const state = holding(0, { [A]: 5_000 })
     const update = (leaseMs: number, before = state, request = 'r') =>
       model.update(before, { op: 'permits.update', name, id: A, leaseMs, request }, at(1_000))
@@ -153,19 +157,19 @@ describe('looking after permits', () => {
     expect(soon.permits).toEqual(new Map([[A, 2_000]]))
     const later = update(9_000, soon, 'another')
     expect(later.state.permits).toEqual(new Map([[A, 10_000]]))
-    // A late copy changes nothing.
+    // A late duplicate changes nothing.
     expect(update(1_000, later.state)).toEqual({
       state: later.state,
       reply: { outcome: 'updated' },
       wake: false,
     })
-    const rest = (id: string, ms: number) => model.ttl(state, { op: 'permits.ttl', name, id }, at(ms)).reply
-    expect(rest(A, 1_000)).toEqual({ outcome: 'held', ttlMs: 4_000 })
-    expect(rest(A, 5_000)).toEqual({ outcome: 'gone' })
-    expect(rest(B, 0)).toEqual({ outcome: 'gone' })
+    const ttlOf = (id: string, ms: number) => model.ttl(state, { op: 'permits.ttl', name, id }, at(ms)).reply
+    expect(ttlOf(A, 1_000)).toEqual({ outcome: 'held', ttlMs: 4_000 })
+    expect(ttlOf(A, 5_000)).toEqual({ outcome: 'gone' })
+    expect(ttlOf(B, 0)).toEqual({ outcome: 'gone' })
   })
 
-  test('counting takes back what has expired', () => {
+  test('counting reclaims expired permits', () => {
     const count = (state: KeyState) => model.count(state, { op: 'permits.count', name }, at(1_000))
     expect(count(holding(1, { [A]: 1_000, [B]: 1_001 }))).toEqual({
       state: holding(2, { [B]: 1_001 }),
@@ -176,7 +180,7 @@ describe('looking after permits', () => {
   })
 })
 
-describe('the number', () => {
+describe('the permit counter', () => {
   const set = (state: KeyState, permits: number, request = 'r') =>
     model.set(state, { op: 'permits.set', name, permits, request }, at(0))
   const add = (state: KeyState, permits: number, request = 'r') =>
@@ -184,7 +188,7 @@ describe('the number', () => {
   const trySet = (state: KeyState, permits: number, request = 'r') =>
     model.trySet(state, { op: 'permits.try-set', name, permits, request }, at(0))
 
-  test('is the total, whatever is out', () => {
+  test('is set as a total that includes outstanding permits', () => {
     expect(set(holding(1, { [A]: 5_000 }), 7)).toMatchObject({
       state: { value: { count: 6 } },
       wake: { payload: '7' },
@@ -196,12 +200,12 @@ describe('the number', () => {
     expect(add(holding(1), -3)).toMatchObject({ state: { value: { count: -2 } }, wake: false })
   })
 
-  test('is changed once by each request', () => {
+  test('is changed only once by a repeated request', () => {
     const once = add(holding(1), 2).state
     expect(add(once, 2)).toEqual({ state: once, reply: { outcome: 'set' }, wake: false })
     expect(set(once, 9)).toEqual({ state: once, reply: { outcome: 'set' }, wake: false })
-    const begun = trySet(FREE, 3).state
-    expect(trySet(begun, 3).reply).toEqual({ outcome: 'set' })
+    const initialised = trySet(FREE, 3).state
+    expect(trySet(initialised, 3).reply).toEqual({ outcome: 'set' })
     const same = set(holding(3), 3).state
     expect(set({ ...same, value: { kind: 'count', count: 8 } }, 3).state.value).toEqual({
       kind: 'count',
@@ -211,12 +215,12 @@ describe('the number', () => {
     expect(trySet({ ...refused, value: undefined }, 3).reply).toEqual({ outcome: 'exists' })
   })
 
-  test('stays within what is counted exactly, with what is out', () => {
-    const most = Number.MAX_SAFE_INTEGER
+  test('refuses to leave the safe integer range, counting outstanding permits', () => {
+    const max = Number.MAX_SAFE_INTEGER
     for (const [state, change] of [
-      [holding(most), 1],
-      [holding(most - 1, { [A]: 5_000 }), 1],
-      [holding(-most), -1],
+      [holding(max), 1],
+      [holding(max - 1, { [A]: 5_000 }), 1],
+      [holding(-max), -1],
     ] as const) {
       const { state: after, reply, wake } = add(state, change)
       expect([after.value, reply, wake]).toEqual([state.value, { outcome: 'overflow' }, false])
@@ -224,12 +228,12 @@ describe('the number', () => {
         outcome: 'overflow',
       })
     }
-    expect(add(holding(most - 2, { [A]: 5_000 }), 1).reply).toEqual({ outcome: 'set' })
-    expect(release(holding(most, { [A]: 5_000 })).state).toEqual(holding(most))
+    expect(add(holding(max - 2, { [A]: 5_000 }), 1).reply).toEqual({ outcome: 'set' })
+    expect(release(holding(max, { [A]: 5_000 })).state).toEqual(holding(max))
     expect(acquire(holding(2 ** 53)).reply).toEqual({ outcome: 'foreign' })
   })
 
-  test('is nothing when it is gone, with nothing out', () => {
+  test('leaves an empty state only if no permits are outstanding', () => {
     expect(isEmpty({ ...FREE, permits: new Map() })).toBe(true)
     expect(isEmpty({ ...FREE, permits: new Map([[A, 1]]) })).toBe(false)
   })

@@ -1,4 +1,4 @@
-/** The notes of requests: a value, whatever their number, at a price that hardly grows with it. */
+/** Idempotency records are immutable, and the cost of an update barely grows with their number. */
 import fc from 'fast-check'
 import { afterEach, describe, expect, test } from 'vitest'
 import { ManualClock } from '../../../../src/util/clock.js'
@@ -8,33 +8,33 @@ import { MemoryStore } from '../../../../src/stores/memory/store.js'
 import { RequestRecords } from '../../../../src/engine/model/request-records.js'
 import type { Operation } from '../../../../src/engine/operations.js'
 
-const HALF_MS = 30_000
+const HALF_MINUTE_MS = 30_000
 
-describe('are like a map that is copied with each change', () => {
+describe('RequestRecords', () => {
   const change = fc.record({
     request: fc.nat(7).map(String),
     ms: fc.integer({ min: 1, max: 9 }),
-    pass: fc.nat(3),
+    elapsedMs: fc.nat(3),
   })
 
-  test('in any history, old ones included', () => {
+  test('behaves like a copy-on-write map, and earlier versions stay unchanged', () => {
     fc.assert(
       fc.property(fc.array(change, { maxLength: 60, size: 'max' }), (changes) => {
-        const made: (readonly [RequestRecords, Readonly<Record<string, string>>])[] = []
-        let [notes, map, nowMs] = [
+        const versions: (readonly [RequestRecords, Readonly<Record<string, string>>])[] = []
+        let [records, map, nowMs] = [
           new RequestRecords(),
           new Map<string, { note: string; endMs: number }>(),
           0,
         ]
-        for (const [i, { request, ms, pass }] of changes.entries()) {
-          nowMs += pass
+        for (const [i, { request, ms, elapsedMs }] of changes.entries()) {
+          nowMs += elapsedMs
           map = new Map([...map].filter(([, { endMs }]) => endMs > nowMs))
           const note = { note: String(i), endMs: nowMs + ms }
-          notes = notes.at(nowMs).with(request, note)
+          records = records.at(nowMs).with(request, note)
           map.set(request, note)
-          made.push([notes, Object.fromEntries([...map].map(([key, value]) => [key, value.note]))])
+          versions.push([records, Object.fromEntries([...map].map(([key, value]) => [key, value.note]))])
         }
-        for (const [old, expected] of made) {
+        for (const [old, expected] of versions) {
           expect(Object.fromEntries([...old].map(([key, { note }]) => [key, note]))).toEqual(expected)
           for (const request of '01234567') expect(old.get(request)).toBe(expected[request])
         }
@@ -42,14 +42,14 @@ describe('are like a map that is copied with each change', () => {
     )
   })
 
-  test('empty when the last one is due', () => {
-    let notes = new RequestRecords()
-    for (let i = 0; i < 100; i++) notes = notes.at(i).with(String(i), { note: 'x', endMs: i + 10 })
-    expect([notes.at(108).empty, notes.at(109).empty]).toEqual([false, true])
+  test('is empty once the last record has expired', () => {
+    let records = new RequestRecords()
+    for (let i = 0; i < 100; i++) records = records.at(i).with(String(i), { note: 'x', endMs: i + 10 })
+    expect([records.at(108).empty, records.at(109).empty]).toEqual([false, true])
   })
 })
 
-describe('the memory engine takes no more for an operation the more there were before', () => {
+describe('the cost of a memory engine operation does not grow with earlier operations', () => {
   const prototype = Map.prototype
   const native = Object.getOwnPropertyDescriptors(prototype)
   let steps = 0
@@ -58,26 +58,26 @@ describe('the memory engine takes no more for an operation the more there were b
     Object.defineProperties(prototype, native)
   })
 
-  type Whole = Map<unknown, unknown>
-  type Read = (this: Whole) => MapIterator<unknown>
+  type AnyMap = Map<unknown, unknown>
+  type Read = (this: AnyMap) => MapIterator<unknown>
 
   function replace(name: keyof typeof native, value: unknown): void {
     Object.defineProperty(prototype, name, { ...native[name], value })
   }
 
-  /** Counts all that is put into maps and read out of them one by one: what the time goes to, but the same each time. */
-  function count(): void {
+  /** Counts map insertions and iteration steps, as a deterministic measure of time. */
+  function countMapSteps(): void {
     for (const name of ['entries', 'values', Symbol.iterator] as const) {
       const read = native[name].value as Read
-      replace(name, function* (this: Whole) {
+      replace(name, function* (this: AnyMap) {
         for (const item of read.call(this)) {
           steps += 1
           yield item
         }
       })
     }
-    const set = native.set.value as (this: Whole, key: unknown, value: unknown) => Whole
-    replace('set', function (this: Whole, key: unknown, value: unknown) {
+    const set = native.set.value as (this: AnyMap, key: unknown, value: unknown) => AnyMap
+    replace('set', function (this: AnyMap, key: unknown, value: unknown) {
       steps += 1
       return set.call(this, key, value)
     })
@@ -85,61 +85,68 @@ describe('the memory engine takes no more for an operation the more there were b
 
   async function stepsOf(
     operations: (i: number) => readonly Operation[] | Promise<readonly Operation[]>,
-    { clock, parts }: { readonly clock: ManualClock; readonly parts: readonly number[] },
+    { clock, batchSizes }: { readonly clock: ManualClock; readonly batchSizes: readonly number[] },
   ): Promise<readonly number[]> {
     const engine = new MemoryEngine(new MemoryStore(clock))
-    const taken: number[] = []
-    count()
-    for (const [i, part] of parts.entries()) {
+    const stepCounts: number[] = []
+    countMapSteps()
+    for (const [i, batch] of batchSizes.entries()) {
       steps = 0
-      // What grows with each operation would take minutes.
-      for (let j = 0; j < part && steps < 500 * part; j++)
-        for (const operation of await operations(i * part + j)) await engine.execute(operation, newDelivery())
-      taken.push(steps)
+      // Stops early, because a cost that grows with each operation would take minutes.
+      for (let j = 0; j < batch && steps < 500 * batch; j++)
+        for (const operation of await operations(i * batch + j))
+          await engine.execute(operation, newDelivery())
+      stepCounts.push(steps)
     }
-    return taken
+    return stepCounts
   }
 
-  const on = (i: number) => ({ name: 'x', request: `c:${String(i)}`, requestMs: 60_000 })
+  const requestFields = (i: number) => ({ name: 'x', request: `c:${String(i)}`, requestMs: 60_000 })
   const KINDS = {
     'a semaphore': (i: number): Operation[] => [
-      { op: 'semaphore.acquire', ...on(i), permits: 1, initial: 5 },
-      { op: 'semaphore.end', ...on(i), permits: 1 },
+      { op: 'semaphore.acquire', ...requestFields(i), permits: 1, initial: 5 },
+      { op: 'semaphore.end', ...requestFields(i), permits: 1 },
     ],
     'a latch': (i: number): Operation[] => [
       i === 0
-        ? { op: 'latch.set', ...on(-1), count: 1_000_000, ttlMs: 0 }
+        ? { op: 'latch.set', ...requestFields(-1), count: 1_000_000, ttlMs: 0 }
         : { op: 'latch.inspect', name: 'x' },
-      { op: 'latch.countDown', ...on(i) },
+      { op: 'latch.countDown', ...requestFields(i) },
     ],
   }
 
-  test.each(Object.entries(KINDS))('%s, of whose notes none is due', async (_, operations) => {
-    const taken = await stepsOf(operations, {
-      clock: new ManualClock(),
-      parts: Array(5).fill(20_000) as number[],
-    })
-    const [first = NaN, second = NaN, , , last = NaN] = taken
-    expect(first).toBeGreaterThan(20_000)
-    expect(first).toBeLessThan(100 * 20_000)
-    expect(second / first).toBeLessThan(1.5)
-    expect(last / first).toBeLessThan(1.5)
-  })
+  test.each(Object.entries(KINDS))(
+    'for %s whose idempotency records have not expired',
+    async (_, operations) => {
+      const stepCounts = await stepsOf(operations, {
+        clock: new ManualClock(),
+        batchSizes: Array(5).fill(20_000) as number[],
+      })
+      const [first = NaN, second = NaN, , , last = NaN] = stepCounts
+      expect(first).toBeGreaterThan(20_000)
+      expect(first).toBeLessThan(100 * 20_000)
+      expect(second / first).toBeLessThan(1.5)
+      expect(last / first).toBeLessThan(1.5)
+    },
+  )
 
-  test.each(Object.entries(KINDS))('%s, whose notes go while others come', async (_, operations) => {
-    const clock = new ManualClock()
-    const passing = async (i: number): Promise<readonly Operation[]> => {
-      // A note for each ten milliseconds: after a minute six thousand of them are there, and no more.
-      if (i % 100 === 0) await clock.advance(1_000)
-      return operations(i)
-    }
-    const taken = await stepsOf(passing, { clock, parts: Array(5).fill(6_000) as number[] })
-    const [first = NaN] = taken
-    for (const part of taken) expect(part / first).toBeLessThan(2)
-  })
+  test.each(Object.entries(KINDS))(
+    'for %s whose idempotency records expire as new ones are added',
+    async (_, operations) => {
+      const clock = new ManualClock()
+      const passing = async (i: number): Promise<readonly Operation[]> => {
+        // One record every 10 ms, so the number levels off at 6,000 after a minute.
+        if (i % 100 === 0) await clock.advance(1_000)
+        return operations(i)
+      }
+      const stepCounts = await stepsOf(passing, { clock, batchSizes: Array(5).fill(6_000) as number[] })
+      const [first = NaN] = stepCounts
+      for (const batch of stepCounts) expect(batch / first).toBeLessThan(2)
+    },
+  )
 })
 
-test('a store whose notes are all due has nothing left', async () => {
+test('a memory store is empty once all its idempotency records have expired', async () => {
   const clock = new ManualClock()
   const store = new MemoryStore(clock)
   const engine = new MemoryEngine(store)
@@ -149,6 +156,6 @@ test('a store whose notes are all due has nothing left', async () => {
       newDelivery(),
     )
   expect(store.size).toBe(1)
-  for (let passed = 0; passed < 90_000; passed += HALF_MS) await clock.advance(HALF_MS)
+  for (let elapsed = 0; elapsed < 90_000; elapsed += HALF_MINUTE_MS) await clock.advance(HALF_MINUTE_MS)
   expect(store.size).toBe(0)
 })

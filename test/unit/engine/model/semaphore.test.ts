@@ -9,16 +9,16 @@ const free = (count: number, expiresAtMs = Infinity): KeyState => ({
   expiresAtMs,
   tombstones: new Map(),
 })
-const acquire = (state: KeyState, terms: Partial<SemaphoreAcquire> = {}, nowMs = 0) =>
-  semaphore.acquire(state, { op: 'semaphore.acquire', ...base, permits: 1, initial: -1, ...terms }, nowMs)
+const acquire = (state: KeyState, overrides: Partial<SemaphoreAcquire> = {}, nowMs = 0) =>
+  semaphore.acquire(state, { op: 'semaphore.acquire', ...base, permits: 1, initial: -1, ...overrides }, nowMs)
 const end = (state: KeyState, permits: number, nowMs = 0) =>
   semaphore.end(state, { op: 'semaphore.end', ...base, permits }, nowMs)
-const add = (state: KeyState, terms: Partial<SemaphoreAdd> = {}, nowMs = 0) =>
-  semaphore.add(state, { op: 'semaphore.add', ...base, permits: 1, initial: 0, ...terms }, nowMs)
+const add = (state: KeyState, overrides: Partial<SemaphoreAdd> = {}, nowMs = 0) =>
+  semaphore.add(state, { op: 'semaphore.add', ...base, permits: 1, initial: 0, ...overrides }, nowMs)
 const countOf = ({ value }: KeyState) => (value?.kind === 'count' ? value.count : undefined)
 
-describe('acquire', () => {
-  test('takes all or nothing', () => {
+describe('semaphore.acquire', () => {
+  test('grants all requested permits or none', () => {
     expect(acquire(free(3), { permits: 3 })).toMatchObject({
       reply: { outcome: 'granted', left: 0 },
       wake: false,
@@ -28,7 +28,7 @@ describe('acquire', () => {
     expect(state).toEqual(free(3))
   })
 
-  test('is granted once however often it comes, as long as its note lasts', () => {
+  test('grants a repeated request only once while its idempotency record lasts', () => {
     const { state } = acquire(free(3), { permits: 2 })
     const again = acquire(state, { permits: 2 }, 59_999)
     expect(again.reply).toEqual({ outcome: 'granted', left: 1 })
@@ -36,7 +36,7 @@ describe('acquire', () => {
     expect(acquire(state, { permits: 1 }, 60_000).reply).toEqual({ outcome: 'granted', left: 0 })
   })
 
-  test('begins a number that is missing, and tells of the rest', () => {
+  test('initialises a missing counter, and publishes the remainder', () => {
     expect(acquire(FREE).reply).toEqual({ outcome: 'uninitialised' })
     const { state, wake } = acquire(FREE, { initial: 5, permits: 2 })
     expect([countOf(state), state.expiresAtMs]).toEqual([3, Infinity])
@@ -44,48 +44,48 @@ describe('acquire', () => {
     expect(acquire(FREE, { initial: 2, permits: 2 }).wake).toBe(false)
   })
 
-  test('begins anew what has expired', () => {
+  test('reinitialises an expired counter', () => {
     expect(countOf(acquire(free(0, 100), { initial: 5 }, 100).state)).toBe(4)
     expect(acquire(free(0, 100), { initial: 5 }, 99).reply).toEqual({ outcome: 'busy', available: 0 })
   })
 })
 
-describe('end', () => {
-  test('gives back once, and refuses what comes later', () => {
+describe('semaphore.end', () => {
+  test('returns the permits once, and refuses a late duplicate of the acquisition', () => {
     const { state, reply, wake } = end(acquire(free(3), { permits: 2 }).state, 2)
     expect([countOf(state), reply, wake]).toEqual([3, { outcome: 'released' }, { hint: 'one', payload: '3' }])
     expect(countOf(end(state, 2).state)).toBe(3)
     expect(acquire(state, { permits: 2 }).reply).toEqual({ outcome: 'dead' })
   })
 
-  test('undoes what was done, whatever it was, and nothing that was not', () => {
+  test("undoes the request's acquire or add, and changes no count for an unknown request", () => {
     expect(countOf(end(acquire(free(3), { permits: 2 }).state, 0).state)).toBe(3)
     expect(countOf(end(add(free(3), { permits: -7 }).state, 0).state)).toBe(3)
     const { state, reply } = end(free(3), 0)
     expect([countOf(state), reply]).toEqual([3, { outcome: 'marked' }])
   })
 
-  test('makes no number where there is none', () => {
+  test('does not create a missing counter', () => {
     const { state, reply } = end(FREE, 2)
     expect([countOf(state), reply]).toEqual([undefined, { outcome: 'gone' }])
   })
 })
 
-describe('add', () => {
-  test('keeps the TTL, and never tells of less than nothing', () => {
+describe('semaphore.add', () => {
+  test('keeps the TTL, and never publishes a negative count', () => {
     const { state, wake } = add(free(1, 500), { permits: -3 })
     expect([countOf(state), state.expiresAtMs, wake]).toEqual([-2, 500, { hint: 'one', payload: '0' }])
     expect(add(free(0)).wake).toEqual({ hint: 'all', payload: '1' })
   })
 
-  test('does not leave the whole numbers', () => {
+  test('refuses to exceed MAX_SAFE_INTEGER', () => {
     const full = free(Number.MAX_SAFE_INTEGER)
     expect(add(full).reply).toEqual({ outcome: 'overflow' })
     expect(countOf(add(full).state)).toBe(Number.MAX_SAFE_INTEGER)
   })
 })
 
-test('drain takes what is free, and lets a debt be', () => {
+test('semaphore.drain takes all available permits, and leaves a negative count unchanged', () => {
   const drain = (state: KeyState) => semaphore.drain(state, { op: 'semaphore.drain', ...base, initial: 0 }, 0)
   expect(drain(free(4)).reply).toEqual({ outcome: 'drained', permits: 4 })
   expect(countOf(drain(free(4)).state)).toBe(0)
@@ -94,7 +94,7 @@ test('drain takes what is free, and lets a debt be', () => {
   expect(drain(drain(free(4)).state).reply).toEqual({ outcome: 'drained', permits: 4 })
 })
 
-test('notes of requests go with time, and the name with them', () => {
+test('a semaphore state is empty once its idempotency records have expired', () => {
   const { state } = end(FREE, 0)
   expect(isEmpty(state)).toBe(false)
   expect(isEmpty(semaphore.inspect(state, {}, 60_000).state)).toBe(true)

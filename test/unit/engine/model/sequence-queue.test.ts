@@ -13,94 +13,98 @@ import {
 const LOWEST = -(2 ** 31)
 const HIGHEST = 2 ** 31 - 1
 
-function line(...kinds: readonly QueueEntryKind[]): QueueEntry[] {
+function queueOf(...kinds: readonly QueueEntryKind[]): QueueEntry[] {
   return kinds.map((kind, i) => ({ id: String(i), kind, sequence: i }))
 }
 
-/** Whom the place waits for; undefined: nobody. */
-function behind(standing: EntryStatus<QueueEntry>): string | undefined {
-  return typeof standing === 'object' ? standing.behind.id : undefined
+/** Returns the id of the entry that blocks this one, or undefined if none does. */
+function blockerId(status: EntryStatus<QueueEntry>): string | undefined {
+  return typeof status === 'object' ? status.behind.id : undefined
 }
 
-describe('a place in a line', () => {
+describe('an entry in a sequence queue', () => {
   test.for<[string, readonly QueueEntryKind[], readonly (string | undefined)[]]>([
-    ['of a lock waits for the one before it', ['lock', 'lock', 'lock'], [undefined, '0', '1']],
+    ['waits for its predecessor if it is a lock', ['lock', 'lock', 'lock'], [undefined, '0', '1']],
     [
-      'of a reader waits for the nearest writer',
+      'waits for the nearest earlier writer if it is a reader',
       ['read', 'write', 'read', 'read'],
       [undefined, '0', '1', '1'],
     ],
     [
-      'of a writer waits for whoever is before it',
+      'waits for its predecessor of any kind if it is a writer',
       ['read', 'read', 'write', 'write'],
       [undefined, undefined, '1', '2'],
     ],
   ])('%s', ([, kinds, expected]) => {
-    const places = line(...kinds)
-    expect(places.map(({ id }) => behind(entryStatus(places, id)))).toEqual(expected)
+    const entries = queueOf(...kinds)
+    expect(entries.map(({ id }) => blockerId(entryStatus(entries, id)))).toEqual(expected)
   })
 
-  test('that is not there is gone', () => {
-    expect(entryStatus(line('lock'), 'x')).toBe('gone')
+  test("is reported as 'gone' if it is not in the queue", () => {
+    expect(entryStatus(queueOf('lock'), 'x')).toBe('gone')
   })
 
-  test('keeps its order where the numbers begin at the lowest again', () => {
+  test('keeps its order when sequence numbers wrap around', () => {
     const numbers = [HIGHEST - 1, HIGHEST, LOWEST, LOWEST + 1]
-    const places = numbers.map((number, i): QueueEntry => ({ id: String(i), kind: 'lock', sequence: number }))
-    expect(places.map(({ id }) => behind(entryStatus(places, id)))).toEqual([undefined, '0', '1', '2'])
+    const entries = numbers.map((number, i): QueueEntry => ({
+      id: String(i),
+      kind: 'lock',
+      sequence: number,
+    }))
+    expect(entries.map(({ id }) => blockerId(entryStatus(entries, id)))).toEqual([undefined, '0', '1', '2'])
     expect(isBefore(HIGHEST, LOWEST)).toBe(true)
-    expect(holdersAndWaiters([...places].reverse()).holding).toEqual([places[0]])
-    expect(firstEntry([...places].reverse())).toBe(places[0])
+    expect(holdersAndWaiters([...entries].reverse()).holding).toEqual([entries[0]])
+    expect(firstEntry([...entries].reverse())).toBe(entries[0])
   })
 
-  test('of a writer that goes on as a reader has its number, and lets no other writer in', () => {
-    const places: QueueEntry[] = [
+  test("shares a downgrading writer's sequence number, which keeps the next writer out", () => {
+    const entries: QueueEntry[] = [
       { id: 'writer', kind: 'write', sequence: 4 },
       { id: 'reader', kind: 'read', sequence: 4 },
       { id: 'next', kind: 'write', sequence: 5 },
     ]
-    expect(entryStatus(places, 'reader')).toBe('first')
-    expect(firstEntry([...places].reverse())).toBe(places[0])
-    expect(behind(entryStatus(places.slice(1), 'next'))).toBe('reader')
-    expect(holdersAndWaiters([...places].reverse()).holding).toEqual(places.slice(0, 2))
+    expect(entryStatus(entries, 'reader')).toBe('first')
+    expect(firstEntry([...entries].reverse())).toBe(entries[0])
+    expect(blockerId(entryStatus(entries.slice(1), 'next'))).toBe('reader')
+    expect(holdersAndWaiters([...entries].reverse()).holding).toEqual(entries.slice(0, 2))
   })
 })
 
-/** Processes that come, work and leave, of which each looks only when it comes and when the place that it watches has ended. */
-class Crowd {
-  readonly places: QueueEntry[] = []
+/** Simulates clients that read the queue only when they join and when the entry that they watch is removed. */
+class Simulation {
+  readonly entries: QueueEntry[] = []
   readonly #watching = new Map<string, string>()
-  readonly inside = new Set<QueueEntry>()
-  #number: number
+  readonly holders = new Set<QueueEntry>()
+  #nextSequence: number
 
   constructor(firstNumber: number) {
-    this.#number = firstNumber
+    this.#nextSequence = firstNumber
   }
 
-  come(kind: QueueEntryKind): void {
-    const place = { id: String(this.#number), kind, sequence: this.#number }
-    this.#number = (this.#number + 1) | 0
-    this.places.push(place)
-    this.#look(place)
+  join(kind: QueueEntryKind): void {
+    const entry = { id: String(this.#nextSequence), kind, sequence: this.#nextSequence }
+    this.#nextSequence = (this.#nextSequence + 1) | 0
+    this.entries.push(entry)
+    this.#check(entry)
   }
 
-  /** Ends a place, whoever has it; gives how many were woken. */
-  leave(which: number): number {
-    const [place] = this.places.splice(which % this.places.length, 1)
-    if (place === undefined) return 0
-    this.inside.delete(place)
-    this.#watching.delete(place.id)
-    const woken = this.places.filter(({ id }) => this.#watching.get(id) === place.id)
-    for (const next of woken) this.#look(next)
+  /** Removes one entry, holding or waiting, and returns the number of exclusive waiters that were woken. */
+  leave(index: number): number {
+    const [entry] = this.entries.splice(index % this.entries.length, 1)
+    if (entry === undefined) return 0
+    this.holders.delete(entry)
+    this.#watching.delete(entry.id)
+    const woken = this.entries.filter(({ id }) => this.#watching.get(id) === entry.id)
+    for (const next of woken) this.#check(next)
     return woken.filter(({ kind }) => kind !== 'read').length
   }
 
-  #look(place: QueueEntry): void {
-    const standing = entryStatus(this.places, place.id)
-    if (typeof standing === 'object') this.#watching.set(place.id, standing.behind.id)
+  #check(entry: QueueEntry): void {
+    const status = entryStatus(this.entries, entry.id)
+    if (typeof status === 'object') this.#watching.set(entry.id, status.behind.id)
     else {
-      this.#watching.delete(place.id)
-      this.inside.add(place)
+      this.#watching.delete(entry.id)
+      this.holders.add(entry)
     }
   }
 }
@@ -108,17 +112,17 @@ class Crowd {
 const kinds = fc.constantFrom<QueueEntryKind>('lock', 'read', 'write')
 const steps = fc.array(fc.oneof(kinds, fc.nat(20)), { maxLength: 60 })
 
-test('whoever comes and goes: nobody is in the way inside, somebody always is, and an end wakes one that waits alone', () => {
+test('a sequence queue keeps mutual exclusion, always has a holder, and wakes at most one exclusive waiter', () => {
   fc.assert(
     fc.property(steps, fc.constantFrom(0, HIGHEST - 5), (history, first) => {
-      const crowd = new Crowd(first)
+      const simulation = new Simulation(first)
       for (const step of history) {
-        const woken = typeof step === 'number' ? crowd.leave(step) : (crowd.come(step), 0)
+        const woken = typeof step === 'number' ? simulation.leave(step) : (simulation.join(step), 0)
         expect(woken).toBeLessThanOrEqual(1)
-        const inside = [...crowd.inside]
-        expect(inside.length === 1 || inside.every(({ kind }) => kind === 'read')).toBe(true)
-        expect(inside.length > 0).toBe(crowd.places.length > 0)
-        expect(new Set(holdersAndWaiters(crowd.places).holding)).toEqual(crowd.inside)
+        const holders = [...simulation.holders]
+        expect(holders.length === 1 || holders.every(({ kind }) => kind === 'read')).toBe(true)
+        expect(holders.length > 0).toBe(simulation.entries.length > 0)
+        expect(new Set(holdersAndWaiters(simulation.entries).holding)).toEqual(simulation.holders)
       }
     }),
     { numRuns: 300 },

@@ -1,10 +1,10 @@
-/** Connections that nobody uses are closed, and who uses them regularly keeps them. */
+/** Idle connections are closed, but regularly used ones stay open. */
 import { expect, it } from 'vitest'
 import { ManualClock } from '../../../../src/util/clock.js'
 import { IdleTimer } from '../../../../src/engine/subscriptions/idle-timer.js'
 
-/** Something that can be opened, and how often it was. */
-class Door {
+/** A fake connection that counts how often it was opened. */
+class FakeConnection {
   readonly clock = new ManualClock()
   inUse = false
   isOpen = false
@@ -26,36 +26,36 @@ class Door {
   }
 }
 
-it('closes what was not used for two seconds', async () => {
-  const door = new Door()
-  door.use()
-  await door.clock.advance(1_500)
-  door.use()
-  await door.clock.advance(1_500)
-  expect(door.isOpen).toBe(true)
-  await door.clock.advance(600)
-  expect(door.isOpen).toBe(false)
+it('IdleTimer closes a connection that was unused for two seconds', async () => {
+  const connection = new FakeConnection()
+  connection.use()
+  await connection.clock.advance(1_500)
+  connection.use()
+  await connection.clock.advance(1_500)
+  expect(connection.isOpen).toBe(true)
+  await connection.clock.advance(600)
+  expect(connection.isOpen).toBe(false)
 })
 
-it('closes nothing that is in use', async () => {
-  const door = new Door()
-  door.use()
-  door.inUse = true
-  await door.clock.advance(600_000)
-  expect(door.isOpen).toBe(true)
-  door.inUse = false
-  await door.clock.advance(5_000)
-  expect(door.isOpen).toBe(false)
+it('IdleTimer does not close a connection that is in use', async () => {
+  const connection = new FakeConnection()
+  connection.use()
+  connection.inUse = true
+  await connection.clock.advance(600_000)
+  expect(connection.isOpen).toBe(true)
+  connection.inUse = false
+  await connection.clock.advance(5_000)
+  expect(connection.isOpen).toBe(false)
 })
 
-it('keeps longer what is opened again and again', async () => {
-  const door = new Door()
+it('IdleTimer extends its timeout for a connection that is reopened repeatedly', async () => {
+  const connection = new FakeConnection()
   for (let times = 0; times < 100; times++) {
-    door.use()
-    await door.clock.advance(10_000)
+    connection.use()
+    await connection.clock.advance(10_000)
   }
-  expect(door.openings).toBe(3)
-  // Nobody comes any more.
-  await door.clock.advance(60_000)
-  expect(door.isOpen).toBe(false)
+  expect(connection.openings).toBe(3)
+  // The connection is not used again.
+  await connection.clock.advance(60_000)
+  expect(connection.isOpen).toBe(false)
 })

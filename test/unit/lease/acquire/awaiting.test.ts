@@ -1,28 +1,33 @@
-/** Whether a holder awaits a call is read from stack traces, whatever the program has made of these. */
+/** Stack traces show whether a holder awaits a call, even if the application has customised them. */
 import { setFlagsFromString } from 'node:v8'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { isAwaitedByHolder, type AwaitStatus } from '../../../../src/lease/acquire/awaiting.js'
 import { returnFrame, takeFrame } from '../../../../src/lease/hold/holder-frame.js'
 import { eventLoopTurns } from '../../../contract/concurrency.js'
 
-type Ask = () => Promise<AwaitStatus>
+type Check = () => Promise<AwaitStatus>
 
-/** Runs the work in a holder's frame; it gets what asks from there. */
-async function held<T>(work: (ask: Ask) => T | PromiseLike<T>, shows = true): Promise<T> {
+/**
+ * Runs `work` in a holder's frame, and passes it a function that checks whether that holder awaits the caller.
+ */
+async function inHolderFrame<T>(
+  work: (check: Check) => T | PromiseLike<T>,
+  callbackIsAsync = true,
+): Promise<T> {
   const frame = takeFrame()
-  const ask = async (): Promise<AwaitStatus> => await isAwaitedByHolder({ frame, isAsync: shows })
+  const check = async (): Promise<AwaitStatus> => await isAwaitedByHolder({ frame, isAsync: callbackIsAsync })
   return frame.wait(
-    () => work(ask),
+    () => work(check),
     () => {
       returnFrame(frame)
     },
   )
 }
 
-const notAwaited = async (ask: Ask): Promise<AwaitStatus> => {
-  const asked: Promise<AwaitStatus>[] = [ask()]
+const notAwaited = async (check: Check): Promise<AwaitStatus> => {
+  const results: Promise<AwaitStatus>[] = [check()]
   await eventLoopTurns()
-  return (await Promise.all(asked))[0] ?? 'unseen'
+  return (await Promise.all(results))[0] ?? 'unseen'
 }
 
 const prepareStackTrace: unknown = Reflect.get(Error, 'prepareStackTrace')
@@ -36,50 +41,50 @@ afterEach(() => {
   Object.assign(Error, { prepareStackTrace, stackTraceLimit })
 })
 
-it('tells a call that is awaited from one that is not', async () => {
-  expect(await held(async (ask) => await ask())).toBe('yes')
-  expect(await held(notAwaited)).toBe('no')
+it('isAwaitedByHolder distinguishes an awaited call from one that is not awaited', async () => {
+  expect(await inHolderFrame(async (check) => await check())).toBe('yes')
+  expect(await inHolderFrame(notAwaited)).toBe('no')
 })
 
-it('tells one holder from another, and from those before it', async () => {
-  const asks: Ask[] = []
-  await held((ask) => asks.push(ask))
-  const later = held(async () => await (asks[0]?.() ?? 'unseen'))
-  // The frame is in use again: whoever asks for the holder before it must not be taken for this one's.
+it('isAwaitedByHolder finds an outer holder through an inner one, and matches a reused frame', async () => {
+  const checks: Check[] = []
+  await inHolderFrame((check) => checks.push(check))
+  const later = inHolderFrame(async () => await (checks[0]?.() ?? 'unseen'))
+  // The later holder reuses the finished holder's frame, so the earlier check finds that frame.
   expect(await later).toBe('yes')
-  expect(await held((ask) => held(async () => await ask()))).toBe('yes')
-  expect(await held((ask) => held(() => notAwaited(ask)))).toBe('no')
+  expect(await inHolderFrame((check) => inHolderFrame(async () => await check()))).toBe('yes')
+  expect(await inHolderFrame((check) => inHolderFrame(() => notAwaited(check)))).toBe('no')
 })
 
-it('sees by the functions that await the call that the program is not compiled to something older than those', async () => {
-  const pay = async (ask: Ask): Promise<AwaitStatus> => await ask()
-  expect(await held((ask) => notAwaited(() => pay(ask)), false)).toBe('no')
+it("isAwaitedByHolder answers 'no' for a non-async callback if async callers show that stack traces work", async () => {
+  const pay = async (check: Check): Promise<AwaitStatus> => await check()
+  expect(await inHolderFrame((check) => notAwaited(() => pay(check)), false)).toBe('no')
 })
 
-it('does not see anything with --no-async-stack-traces', async () => {
+it("isAwaitedByHolder answers 'unseen' under --no-async-stack-traces", async () => {
   setFlagsFromString('--no-async-stack-traces')
   try {
-    expect(await held(async (ask) => await ask())).toBe('unseen')
+    expect(await inHolderFrame(async (check) => await check())).toBe('unseen')
   } finally {
     setFlagsFromString('--async-stack-traces')
   }
 })
 
-it('neither minds a formatter and a limit of the program, nor changes them', async () => {
+it("isAwaitedByHolder neither uses nor changes the application's prepareStackTrace and stackTraceLimit", async () => {
   const formatter = vi.fn(() => 'nothing')
   const answers = []
   for (const limit of [0, 1, Infinity]) {
     Object.assign(Error, { prepareStackTrace: formatter, stackTraceLimit: limit })
-    answers.push(await held(async (ask) => await ask()), await held(notAwaited))
+    answers.push(await inHolderFrame(async (check) => await check()), await inHolderFrame(notAwaited))
     expect([Reflect.get(Error, 'prepareStackTrace'), Error.stackTraceLimit]).toEqual([formatter, limit])
   }
   expect(answers).toEqual(['yes', 'no', 'yes', 'no', 'yes', 'no'])
   expect(formatter).not.toHaveBeenCalled()
 })
 
-it('does not see it where the formatter of the program is frozen', async () => {
-  const defineProperty = vi.spyOn(Reflect, 'set').mockReturnValue(false)
+it("isAwaitedByHolder answers 'unseen' if Error.prepareStackTrace cannot be replaced", async () => {
+  const reflectSet = vi.spyOn(Reflect, 'set').mockReturnValue(false)
   Error.prepareStackTrace = () => 'frozen'
-  expect(await held(async (ask) => await ask())).toBe('unseen')
-  defineProperty.mockRestore()
+  expect(await inHolderFrame(async (check) => await check())).toBe('unseen')
+  reflectSet.mockRestore()
 })

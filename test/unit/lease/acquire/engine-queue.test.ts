@@ -1,23 +1,23 @@
-/** Callers of one process that stand in line for a lock. */
+/** Callers in one process that queue for a lock. */
 import { expect, it } from 'vitest'
 import type { WakeHint, Subscription, Topic } from '../../../../src/engine/engine.js'
 import { elsewhere, silence, stage, watched } from '../../../support/staged-engine.js'
 
-it('somebody looks as often as any of them wants, when no message comes', async () => {
-  const scene = stage()
-  const { clock, engine, lock } = scene
+it('a lock queue polls at the shortest pollInterval of its waiters when messages are lost', async () => {
+  const fixture = stage()
+  const { clock, engine, lock } = fixture
   const subscribe = engine.subscribe.bind(engine)
-  let deaf = false
+  let dropsMessages = false
   engine.subscribe = (topic: Topic, listener: (hint: WakeHint) => void): Subscription =>
     subscribe(topic, (hint) => {
-      if (!deaf) listener(hint)
+      if (!dropsMessages) listener(hint)
     })
-  const held = await elsewhere(scene).acquire()
+  const held = await elsewhere(fixture).acquire()
   const first = watched(lock().acquire())
   await clock.advance(1)
   const second = watched(lock().tryAcquire({ waitTime: 3_000, pollInterval: 100 }))
   await clock.advance(100)
-  deaf = true
+  dropsMessages = true
   await held.release()
   await clock.advance(200)
   await (first.value as { release(): Promise<unknown> } | undefined)?.release()
@@ -25,7 +25,7 @@ it('somebody looks as often as any of them wants, when no message comes', async 
   expect(second.value).toMatchObject({ held: true })
 })
 
-it('a silent server is tried for unavailableAfter, and one commandTimeout longer at most', async () => {
+it('acquire() on a silent server fails within unavailableAfter plus one commandTimeout', async () => {
   for (let times = 0; times < 20; times++) {
     const { clock, engine, lock } = stage({ commandTimeout: 500, unavailableAfter: 10_000 })
     engine.direction = silence

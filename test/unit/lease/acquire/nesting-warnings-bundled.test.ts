@@ -1,4 +1,7 @@
-/** A program in one file with the library, where file names do not tell the one from the other. */
+/**
+ * Nesting warnings in a single-file bundle, where file names do not distinguish the application from the
+ * library.
+ */
 import { spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -12,8 +15,11 @@ afterAll(() => {
   rmSync(folder, { recursive: true, force: true })
 })
 
-/** Three jobs that come from a queue into the context of a holder whose callback is no async function. */
-const CARRIED = `
+/**
+ * A program whose three jobs inherit the async context of a holder. The holder's callback is not an async
+ * function.
+ */
+const PROGRAM = `
   import { Holdfast } from './src/index.js'
   process.emitWarning = (message, { code }) => console.log(code, / at (\\S+)/.exec(message)[1])
   const holdfast = await Holdfast.connect('memory:')
@@ -35,16 +41,16 @@ const CARRIED = `
   main().then(() => holdfast.close())
 `
 
-interface Bundling {
+interface BundleOptions {
   readonly minify?: boolean
-  /** What the program, but not the library, is compiled to. */
+  /** The compilation target of the program. The library is not transpiled. */
   readonly target?: string
 }
 
-async function run({ minify = false, target = 'node20' }: Bundling): Promise<string[]> {
+async function run({ minify = false, target = 'node20' }: BundleOptions): Promise<string[]> {
   const outfile = join(folder, `${String(minify)}-${target}.mjs`)
-  // `await` at the top is no part of an async function.
-  const [imports = '', program = ''] = CARRIED.split('const turn')
+  // Only the code after the import is transpiled. It avoids top-level `await`, which older targets lack.
+  const [imports = '', program = ''] = PROGRAM.split('const turn')
   const { code } = await transform(`const turn${program}`, { target })
   await build({
     stdin: { contents: imports + code, resolveDir: root },
@@ -61,13 +67,13 @@ async function run({ minify = false, target = 'node20' }: Bundling): Promise<str
   return stdout.trim().split('\n')
 }
 
-test('each place of using is told of once, and that acquire does not show it', async () => {
-  const told = ['HOLDFAST_NOT_AWAITED one', 'HOLDFAST_NOT_AWAITED two', 'HOLDFAST_AWAITS_UNSEEN three']
-  expect(await run({})).toEqual(told)
+test('a bundled program gets one nesting warning per call site, also when minified', async () => {
+  const expected = ['HOLDFAST_NOT_AWAITED one', 'HOLDFAST_NOT_AWAITED two', 'HOLDFAST_AWAITS_UNSEEN three']
+  expect(await run({})).toEqual(expected)
   const minified = await run({ minify: true })
-  expect(minified.map((line) => line.split(' ')[0])).toEqual(told.map((line) => line.split(' ')[0]))
+  expect(minified.map((line) => line.split(' ')[0])).toEqual(expected.map((line) => line.split(' ')[0]))
 })
 
-test('once for all where the program is compiled to something older than async functions', async () => {
+test('a bundled program gets one nesting warning in total if its async functions are transpiled', async () => {
   expect(await run({ target: 'es2016' })).toEqual([expect.stringMatching(/^HOLDFAST_AWAITS_UNSEEN /)])
 })

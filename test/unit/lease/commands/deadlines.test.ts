@@ -18,7 +18,7 @@ class Command implements PendingCommand {
 }
 
 /** A manual clock that remembers which of its timers keep the process alive. */
-class WatchedClock extends ManualClock {
+class KeepAliveTrackingClock extends ManualClock {
   readonly alive = new Set<Timer>()
 
   override setTimer(callback: () => void, delayMs: number, keepAlive = true): Timer {
@@ -55,8 +55,8 @@ const make = (clock: Clock) => {
   return { deadlines, ended, add }
 }
 
-test('those that are not answered end at their deadline, those that are answered do not', async () => {
-  // Each is sent some time after the one before, has 100 ms, and is answered after some time or too late.
+test('Deadlines times out unanswered commands at their deadline, and never answered ones', async () => {
+  // Each pair is the pause before a command is sent and the delay of its reply. The timeout is 100 ms.
   const histories = fc.array(fc.tuple(fc.nat(50), fc.nat(200)), { maxLength: 30 })
   await fc.assert(
     fc.asyncProperty(histories, async (history) => {
@@ -80,19 +80,19 @@ test('those that are not answered end at their deadline, those that are answered
   )
 })
 
-test('keeps the process alive exactly while one of them does', async () => {
-  const clock = new WatchedClock()
+test('Deadlines keeps the process alive only while a keepAlive command is pending', async () => {
+  const clock = new KeepAliveTrackingClock()
   const { deadlines, add } = make(clock)
-  const quiet = add(100)
+  const background = add(100)
   expect(clock.alive.size).toBe(0)
-  const loud = add(110, true)
+  const foreground = add(110, true)
   expect(clock.alive.size).toBe(1)
   const other = add(120, true)
-  deadlines.remove(loud)
+  deadlines.remove(foreground)
   expect(clock.alive.size).toBe(1)
   deadlines.remove(other)
   expect(clock.alive.size).toBe(0)
-  deadlines.remove(quiet)
+  deadlines.remove(background)
   await clock.advance(200)
   const again = add(300, true)
   expect(clock.alive.size).toBe(1)
@@ -100,7 +100,7 @@ test('keeps the process alive exactly while one of them does', async () => {
   expect(clock.alive.size).toBe(0)
 })
 
-test('takes only what is in order', () => {
+test('Deadlines.canAppend() refuses a deadline earlier than the last pending one', () => {
   const { deadlines, add } = make(new ManualClock())
   expect(deadlines.canAppend(5)).toBe(true)
   const first = add(100)
@@ -113,7 +113,7 @@ test('takes only what is in order', () => {
   expect(deadlines.canAppend(5)).toBe(true)
 })
 
-test('after a blocked event loop all that are due get time for their replies, once and together', async () => {
+test('Deadlines gives overdue commands one shared grace period after a blocked event loop', async () => {
   const clock = new ManualClock()
   const { deadlines, ended, add } = make(clock)
   const commands = [10, 20, 30, 200].map((deadlineMs) => add(deadlineMs))
@@ -130,7 +130,7 @@ test('after a blocked event loop all that are due get time for their replies, on
   expect(ended).toEqual([90, 90, 200])
 })
 
-test('however long the event loop was blocked, nobody waits much longer for it', async () => {
+test('Deadlines limits the grace period after a blocked event loop to 100 ms', async () => {
   const clock = new ManualClock()
   const { ended, add } = make(clock)
   add(10)
@@ -139,7 +139,7 @@ test('however long the event loop was blocked, nobody waits much longer for it',
   expect(ended).toEqual([60_100])
 })
 
-test('one that does not take itself out ends once', async () => {
+test('Deadlines times out a command only once, even if the command does not remove itself', async () => {
   const clock = new ManualClock()
   const deadlines = new Deadlines(clock)
   let ended = 0

@@ -1,36 +1,36 @@
 import { expect, test } from 'vitest'
 import { Interrupt } from '../../../../src/lease/commands/interrupt.js'
 
-const listening = (interrupt: Interrupt) => {
-  const heard: unknown[] = []
-  interrupt.listen((reason) => heard.push(reason))
-  return heard
+const collectReasons = (interrupt: Interrupt) => {
+  const received: unknown[] = []
+  interrupt.listen((reason) => received.push(reason))
+  return received
 }
 
-test('tells its listener once, the first reason only', () => {
+test('Interrupt calls a listener once, with the first reason', () => {
   const interrupt = new Interrupt()
-  const heard = listening(interrupt)
+  const received = collectReasons(interrupt)
   expect(interrupt.fired).toBe(false)
   interrupt.fire('one')
   interrupt.fire('two')
-  expect(heard).toEqual(['one'])
+  expect(received).toEqual(['one'])
   expect(interrupt).toMatchObject({ fired: true, reason: 'one' })
 })
 
-test('a listener that comes too late is told at once', () => {
+test('Interrupt immediately calls a listener that is added after it has fired', () => {
   const interrupt = new Interrupt()
   interrupt.fire(undefined)
-  expect(listening(interrupt)).toEqual([undefined])
+  expect(collectReasons(interrupt)).toEqual([undefined])
   expect(interrupt.fired).toBe(true)
 })
 
-test('all listeners are told, in their order, but none that was taken away', () => {
+test('Interrupt calls listeners in order, and skips removed ones', () => {
   const interrupt = new Interrupt()
-  const heard: string[] = []
-  const listeners = ['first', 'second', 'third', 'fourth'].map((name) => () => heard.push(name))
+  const received: string[] = []
+  const listeners = ['first', 'second', 'third', 'fourth'].map((name) => () => received.push(name))
   for (const listener of listeners) interrupt.listen(listener)
   for (const listener of [listeners[0], listeners[2]])
     if (listener !== undefined) interrupt.unlisten(listener)
   interrupt.fire('reason')
-  expect(heard).toEqual(['second', 'fourth'])
+  expect(received).toEqual(['second', 'fourth'])
 })

@@ -3,15 +3,15 @@ import { expect, test } from 'vitest'
 import { ManualClock, type Timer } from '../../../../src/util/clock.js'
 import { Holdfast } from '../../../../src/index.js'
 
-/** Timers come a part of a millisecond too early, as those of Node may. */
-class HastyClock extends ManualClock {
+/** A clock whose timers fire half a millisecond early, as Node.js timers can. */
+class EarlyTimerClock extends ManualClock {
   override setTimer(callback: () => void, delayMs: number): Timer {
     return super.setTimer(callback, delayMs > 1 ? delayMs - 0.5 : delayMs)
   }
 }
 
-test('maxHold of several locks ends their renewal, also by a timer that is early', async () => {
-  const clock = new HastyClock()
+test('maxHold stops the renewal of a multi-lock, even if its timer fires early', async () => {
+  const clock = new EarlyTimerClock()
   const holdfast = await Holdfast.connect('memory:', { clock, lockWatchdogTimeout: 1_000 })
   const lease = await holdfast.multiLock([holdfast.lock('a'), holdfast.lock('b')]).acquire({ maxHold: 100 })
   const { signal } = lease
@@ -23,13 +23,13 @@ test('maxHold of several locks ends their renewal, also by a timer that is early
   await lease.release()
 })
 
-test('who listens to grants does not look at the lease: a loss that nobody sees is a warning', async () => {
+test('an unobserved loss of a group lease emits a warning, even with a subscriber to grant events', async () => {
   const clock = new ManualClock()
   const holdfast = await Holdfast.connect('memory:', { clock })
   const warnings: string[] = []
-  const heard: unknown[] = []
+  const grants: unknown[] = []
   const warned = ({ message }: Error) => warnings.push(message)
-  const granted = (event: unknown) => heard.push(event)
+  const granted = (event: unknown) => grants.push(event)
   process.on('warning', warned)
   subscribe('holdfast:acquire:granted', granted)
   try {
@@ -40,12 +40,12 @@ test('who listens to grants does not look at the lease: a loss that nobody sees 
     unsubscribe('holdfast:acquire:granted', granted)
     process.off('warning', warned)
   }
-  expect(heard).toMatchObject([{ holdCount: 1 }, { holdCount: 1 }])
+  expect(grants).toMatchObject([{ holdCount: 1 }, { holdCount: 1 }])
   for (const name of ['seats', 'votes'])
     expect(warnings).toContainEqual(expect.stringContaining(`The lease of '${name}' was lost`))
 })
 
-test('after maxHold nothing inside enters several locks any more', async () => {
+test('a nested call cannot re-enter a multi-lock after maxHold', async () => {
   const clock = new ManualClock()
   const holdfast = await Holdfast.connect('memory:', { clock })
   const both = holdfast.multiLock([holdfast.lock('a'), holdfast.lock('b')])

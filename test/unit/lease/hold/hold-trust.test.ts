@@ -4,7 +4,7 @@ import { Hold, wallOffset } from '../../../../src/lease/hold/hold.js'
 
 const target = { type: 'read', name: 'catalogue', displayName: 'catalogue' } as const
 
-/** A hold whose server's word is good for 10 s only. */
+/** Creates a hold that trusts each acknowledgement for at most 10 s. */
 function grant(ttlMs: number) {
   const clock = new ManualClock()
   const hold = new Hold({
@@ -24,13 +24,13 @@ function grant(ttlMs: number) {
   return { clock, hold, confirm }
 }
 
-describe('a word of the server that is good for a time only', () => {
-  test('does not matter for shorter leases: nothing has to be asked again', () => {
+describe('a hold that trusts an acknowledgement only for trustMs', () => {
+  test('needs no renewal if its lease is shorter than trustMs', () => {
     const { hold } = grant(5_000)
     expect([hold.deadlineMs, hold.renewable]).toEqual([4_998, false])
   })
 
-  test('cuts the belief in longer ones, which have to be confirmed again and again', () => {
+  test('caps the deadline of a longer lease, and advances it with each acknowledgement', () => {
     const { clock, hold, confirm } = grant(60_000)
     expect([hold.deadlineMs, hold.renewable]).toEqual([9_998, true])
     for (let at = 5_000; at < 50_000; at += 5_000) {
@@ -40,7 +40,7 @@ describe('a word of the server that is good for a time only', () => {
     }
   })
 
-  test('asks for what is left of the lease, and ends with it', () => {
+  test('requests only the remaining lease time, and expires with the lease', () => {
     const { clock, hold, confirm } = grant(18_000)
     clock.block(5_000)
     expect(hold.ttlToRequest(1)).toBe(12_998)
@@ -55,7 +55,7 @@ describe('a word of the server that is good for a time only', () => {
     expect(hold.held).toBe(false)
   })
 
-  test('is never moved back by an answer to an older question', () => {
+  test('keeps its deadline when an older request is acknowledged late', () => {
     const { clock, hold, confirm } = grant(60_000)
     clock.block(6_000)
     confirm(50_000)
@@ -63,7 +63,7 @@ describe('a word of the server that is good for a time only', () => {
     expect(hold.deadlineMs).toBe(15_998)
   })
 
-  test('ends the belief when nothing is heard', () => {
+  test('expires after trustMs without an acknowledgement', () => {
     const { clock, hold } = grant(60_000)
     clock.block(9_998)
     expect(hold.held).toBe(false)

@@ -16,7 +16,7 @@ const grant = (ttlMs = 10_000, clock = new ManualClock()) => {
     clock,
     drift: 0.01,
     acknowledgement: { sentAtMs: clock.now(), wallOffsetMs: wallOffset(clock), ttlMs },
-    onEnd: (over) => ended.push(over),
+    onEnd: (endedHold) => ended.push(endedHold),
   })
   const confirm = (ms: number) => {
     hold.acknowledge({ sentAtMs: clock.now(), wallOffsetMs: wallOffset(clock), ttlMs: ms })
@@ -24,13 +24,13 @@ const grant = (ttlMs = 10_000, clock = new ManualClock()) => {
   return { clock, hold, ended, confirm }
 }
 
-const member = (maxHoldAtMs = Infinity): HoldLease & { readonly told: LossReason[] } => {
-  const told: LossReason[] = []
-  return { maxHoldAtMs, watched: false, told, onLost: (reason) => told.push(reason) }
+const member = (maxHoldAtMs = Infinity): HoldLease & { readonly lossReasons: LossReason[] } => {
+  const lossReasons: LossReason[] = []
+  return { maxHoldAtMs, watched: false, lossReasons, onLost: (reason) => lossReasons.push(reason) }
 }
 
-describe('the deadline', () => {
-  test('is before the end of the TTL, counted from before the sending', () => {
+describe('the deadline of a hold', () => {
+  test('is the send time plus the TTL, minus the drift allowance', () => {
     const clock = new ManualClock()
     clock.block(1_000)
     const hold = new Hold({
@@ -46,7 +46,7 @@ describe('the deadline', () => {
     expect(hold.deadlineMs).toBe(300 + 10_000 - 102)
   })
 
-  test('ends the hold by itself when it is looked at', () => {
+  test('marks the hold as expired when `held` is read, without a timer', () => {
     const { clock, hold, ended } = grant()
     clock.block(9_897)
     expect([hold.held, hold.remainingMs]).toEqual([true, 1])
@@ -56,7 +56,7 @@ describe('the deadline', () => {
     expect(ended).toEqual([hold])
   })
 
-  test('moves on with a confirmation, and never back', () => {
+  test('moves forward with an acknowledgement, and never backward', () => {
     const { clock, hold, confirm } = grant()
     clock.block(5_000)
     confirm(10_000)
@@ -66,14 +66,14 @@ describe('the deadline', () => {
     expect(hold.held).toBe(true)
   })
 
-  test('is not brought back by a confirmation that comes past it', () => {
+  test('is not revived by an acknowledgement that arrives after it', () => {
     const { clock, hold, confirm } = grant(1_000)
     clock.block(1_000)
     confirm(10_000)
     expect(hold).toMatchObject({ state: 'lost', lossReason: 'expired' })
   })
 
-  test('leaves an allowance that is never more than half of the TTL', () => {
+  test('has a drift allowance of at most half the TTL', () => {
     fc.assert(
       fc.property(
         fc.integer({ min: 1, max: 10 ** 9 }),
@@ -88,8 +88,8 @@ describe('the deadline', () => {
   })
 })
 
-describe('a machine that slept', () => {
-  test('puts the hold in doubt until it is confirmed, and may have slept for all that the clocks differ by', () => {
+describe('a hold after the machine was suspended', () => {
+  test('is in doubt until acknowledged, and deducts the whole suspension from its remaining time', () => {
     const { clock, hold, confirm } = grant()
     clock.sleepMachine(102)
     expect([hold.held, hold.doubtful]).toEqual([true, false])
@@ -103,7 +103,7 @@ describe('a machine that slept', () => {
     expect([hold.held, hold.doubtful]).toEqual([true, false])
   })
 
-  test('makes the deadline from before meaningless: only what the server confirmed counts', () => {
+  test('replaces its earlier deadline with the newly acknowledged one', () => {
     const { clock, hold, confirm } = grant(60_000)
     clock.sleepMachine(30_000)
     confirm(10_000)
@@ -111,14 +111,14 @@ describe('a machine that slept', () => {
     expect(hold.remainingMs).toBe(10_000 - 102)
   })
 
-  test('a short confirmation without sleep does not narrow what is allowed for clocks', () => {
+  test('keeps the drift allowance of its long TTL despite an earlier short acknowledgement', () => {
     const { clock, hold, confirm } = grant(60_000)
     confirm(1)
     clock.sleepMachine(500)
     expect([hold.held, hold.doubtful]).toEqual([true, false])
   })
 
-  test('is also known from elsewhere', () => {
+  test('is not held after markDoubtful() until the next acknowledgement', () => {
     const { hold, confirm } = grant()
     hold.markDoubtful()
     expect(hold.held).toBe(false)
@@ -128,7 +128,7 @@ describe('a machine that slept', () => {
   })
 })
 
-test('asks for a TTL that reaches at least to its own deadline', () => {
+test('a hold requests a TTL that reaches at least its current deadline', () => {
   const { clock, hold } = grant(60_000)
   expect(hold.ttlToRequest(90_000)).toBe(90_000)
   expect(hold.ttlToRequest(1)).toBe(60_000 - 602)
@@ -136,8 +136,8 @@ test('asks for a TTL that reaches at least to its own deadline', () => {
   expect(hold.ttlToRequest(0)).toBe(0)
 })
 
-describe('the end', () => {
-  test('by loss is told to every member, once, also to those that leave meanwhile', () => {
+describe('a hold that ends', () => {
+  test('by loss notifies each lease once, with the first reason', () => {
     const { hold, ended } = grant()
     const [one, two] = [member(), member()]
     hold.join(one)
@@ -145,12 +145,12 @@ describe('the end', () => {
     hold.lose('stolen')
     hold.lose('expired')
     hold.end()
-    expect([one.told, two.told]).toEqual([['stolen'], ['stolen']])
+    expect([one.lossReasons, two.lossReasons]).toEqual([['stolen'], ['stolen']])
     expect(hold).toMatchObject({ state: 'lost', lossReason: 'stolen' })
     expect(ended).toHaveLength(1)
   })
 
-  test('by release is not a loss any more', () => {
+  test('by release is not reported as lost later', () => {
     const { clock, hold, ended } = grant()
     const one = member()
     hold.join(one)
@@ -158,13 +158,13 @@ describe('the end', () => {
     hold.lose('stolen')
     clock.block(20_000)
     expect(hold.held).toBe(false)
-    expect(one.told).toEqual([])
+    expect(one.lossReasons).toEqual([])
     expect(hold).toMatchObject({ state: 'ended', lossReason: undefined })
     expect(ended).toHaveLength(1)
   })
 })
 
-test('the shortest maxHold of its members counts', () => {
+test('a hold uses the earliest maxHold of its leases', () => {
   const { hold } = grant()
   const [short, long, none] = [member(50), member(80), member()]
   for (const one of [none, short, long]) hold.join(one)
@@ -177,8 +177,8 @@ test('the shortest maxHold of its members counts', () => {
   expect(hold.remove(none)).toBe(true)
 })
 
-describe('commands of one owner', () => {
-  test('go out one after the other, also behind one that fails, and the last one last', async () => {
+describe('the commands of a hold', () => {
+  test('are sent one at a time and in order, even after one fails', async () => {
     const { hold } = grant()
     const order: string[] = []
     const command =
@@ -200,7 +200,7 @@ describe('commands of one owner', () => {
     expect(order).toEqual(['a', 'b', 'c', 'last'].flatMap((name) => [`${name} out`, `${name} in`]))
   })
 
-  test('go out at once when nothing is under way', async () => {
+  test('are sent synchronously if no other command is in flight', async () => {
     const { hold } = grant()
     let sent = 0
     const send = () => {

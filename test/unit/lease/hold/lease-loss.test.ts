@@ -1,4 +1,4 @@
-/** How a lease tells of its end: by its signal, its errors, and to tools that look for what is left open. */
+/** How a lease reports its end: through its signal, in errors, and to tools that detect open handles. */
 import { createHook } from 'node:async_hooks'
 import { afterEach, expect, it } from 'vitest'
 import { Holdfast, ManualClock, type ExclusiveLock } from '../../../../src/index.js'
@@ -19,7 +19,7 @@ const locks: readonly (readonly [string, (holdfast: Holdfast) => ExclusiveLock])
   ['a red lock', (holdfast) => holdfast.redLock('x', [holdfast])],
 ]
 
-it.each(locks)('%s: its signal may have many listeners', async (_name, make) => {
+it.each(locks)('%s: its signal accepts many listeners without a warning', async (_name, make) => {
   const holdfast = await Holdfast.connect('memory:')
   await make(holdfast).using(async ({ signal }) => {
     for (let i = 0; i < 30; i++) signal.addEventListener('abort', () => undefined)
@@ -29,7 +29,7 @@ it.each(locks)('%s: its signal may have many listeners', async (_name, make) => 
   expect(warnings).toEqual([])
 })
 
-it.each(locks)('%s: a lease that runs out names the time that it had', async (_name, make) => {
+it.each(locks)('%s: the errors and warning for an expired lease state its leaseTime', async (_name, make) => {
   const clock = new ManualClock()
   const holdfast = await Holdfast.connect('memory:', { clock })
   const work = make(holdfast).using({ leaseTime: 40 }, () => clock.advance(100))
@@ -45,13 +45,13 @@ it.each(locks)('%s: a lease that runs out names the time that it had', async (_n
   await clock.advance(100)
   expect(warnings.map(({ message }) => message)).toContainEqual(
     expect.stringMatching(
-      /was lost \(expired after its 30 ms\), and its holder never checked.*It was acquired at .*loss-words\.test\.ts:\d+/,
+      /was lost \(expired after its 30 ms\), and its holder never checked.*It was acquired at .*lease-loss\.test\.ts:\d+/,
     ),
   )
   await holdfast.close({ drain: 0 })
 })
 
-it('after a proper close nothing of it is left open, as Jest would say', async () => {
+it("close() destroys all of Holdfast's async resources, so Jest reports no open handles", async () => {
   const open = new Map<number, string>()
   const hook = createHook({
     init: (id, type) => {

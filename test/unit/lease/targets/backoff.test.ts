@@ -6,56 +6,56 @@ afterEach(() => {
   vi.restoreAllMocks()
 })
 
-/** The first pauses of a fresh sequence, with chance as it is told. */
-function pauses(policy = exponentialBackoff(), random = 0, count = 12): number[] {
+/** Returns the first delays of a new sequence, with `Math.random()` fixed at `random`. */
+function delays(policy = exponentialBackoff(), random = 0, count = 12): number[] {
   vi.spyOn(Math, 'random').mockReturnValue(random)
   const sequence = policy.sequence()
   return Array.from({ length: count }, () => sequence.next())
 }
 
 describe('exponentialBackoff', () => {
-  test('begins with 1 ms, doubles, and stays at 128 ms', () => {
-    expect(pauses()).toEqual([1, 2, 4, 8, 16, 32, 64, 128, 128, 128, 128, 128])
+  test('starts at 1 ms, doubles, and is capped at 128 ms', () => {
+    expect(delays()).toEqual([1, 2, 4, 8, 16, 32, 64, 128, 128, 128, 128, 128])
   })
 
-  test('adds a random number below the count of pauses so far', () => {
+  test('adds random jitter that is less than the number of delays so far', () => {
     // 1; 2 + 0; 4 + 1; 10 + 2; 24 + 3; 54 + 4; …
-    expect(pauses(exponentialBackoff(), 0.999_999)).toEqual([
+    expect(delays(exponentialBackoff(), 0.999_999)).toEqual([
       1, 2, 5, 12, 27, 58, 121, 128, 128, 128, 128, 128,
     ])
   })
 
-  test('always stays between these two', () => {
-    const least = pauses()
-    const most = pauses(exponentialBackoff(), 0.999_999)
+  test('keeps every delay between the minimum-jitter and maximum-jitter sequences', () => {
+    const minimums = delays()
+    const maximums = delays(exponentialBackoff(), 0.999_999)
     vi.restoreAllMocks()
     for (let i = 0; i < 500; i++) {
       const sequence = exponentialBackoff().sequence()
-      const drawn = least.map(() => sequence.next())
+      const drawn = minimums.map(() => sequence.next())
       drawn.forEach((ms, k) => {
-        expect(ms).toBeGreaterThanOrEqual(least[k] ?? NaN)
-        expect(ms).toBeLessThanOrEqual(most[k] ?? NaN)
+        expect(ms).toBeGreaterThanOrEqual(minimums[k] ?? NaN)
+        expect(ms).toBeLessThanOrEqual(maximums[k] ?? NaN)
       })
     }
   })
 
-  test('goes by its options', () => {
-    expect(pauses(exponentialBackoff({ initial: 5, factor: 3, max: 100 }), 0, 5)).toEqual([
+  test('honours `initial`, `factor` and `max`', () => {
+    expect(delays(exponentialBackoff({ initial: 5, factor: 3, max: 100 }), 0, 5)).toEqual([
       5, 15, 45, 100, 100,
     ])
-    expect(pauses(exponentialBackoff({ initial: 10, factor: 1.5, max: 40 }), 0, 5)).toEqual([
+    expect(delays(exponentialBackoff({ initial: 10, factor: 1.5, max: 40 }), 0, 5)).toEqual([
       10, 15, 23, 35, 40,
     ])
-    expect(pauses(exponentialBackoff({ factor: 1, max: 1 }), 0.9, 3)).toEqual([1, 1, 1])
+    expect(delays(exponentialBackoff({ factor: 1, max: 1 }), 0.9, 3)).toEqual([1, 1, 1])
     expect(
-      pauses(exponentialBackoff({ initial: undefined, factor: undefined, max: undefined }), 0, 3),
+      delays(exponentialBackoff({ initial: undefined, factor: undefined, max: undefined }), 0, 3),
     ).toEqual([1, 2, 4])
   })
 
-  test('each sequence begins anew', () => {
+  test('starts each sequence from the initial delay', () => {
     const policy = exponentialBackoff()
-    expect(pauses(policy, 0, 4)).toEqual([1, 2, 4, 8])
-    expect(pauses(policy, 0, 4)).toEqual([1, 2, 4, 8])
+    expect(delays(policy, 0, 4)).toEqual([1, 2, 4, 8])
+    expect(delays(policy, 0, 4)).toEqual([1, 2, 4, 8])
   })
 
   test.for([
@@ -76,9 +76,9 @@ describe('exponentialBackoff', () => {
 })
 
 describe('constantBackoff', () => {
-  test('is 64 ms, or what is asked for', () => {
-    expect(pauses(constantBackoff(), 0.5, 3)).toEqual([64, 64, 64])
-    expect(pauses(constantBackoff(7.2), 0.5, 3)).toEqual([8, 8, 8])
+  test('defaults to 64 ms, and rounds a given delay up', () => {
+    expect(delays(constantBackoff(), 0.5, 3)).toEqual([64, 64, 64])
+    expect(delays(constantBackoff(7.2), 0.5, 3)).toEqual([8, 8, 8])
   })
 
   test.for([0, -1, Infinity, NaN, '5', null])('refuses %s', (ms) => {
@@ -86,16 +86,16 @@ describe('constantBackoff', () => {
   })
 })
 
-describe('the pauses of one call', () => {
-  test('ask for a sequence with the first pause, and once; fractions are rounded up', () => {
+describe('BackoffPauses', () => {
+  test('creates its sequence once, on the first delay, and rounds fractions up', () => {
     const sequence = vi.fn(() => ({ next: () => 1.2 }))
-    const mine = new BackoffPauses({ sequence })
+    const backoff = new BackoffPauses({ sequence })
     expect(sequence).not.toHaveBeenCalled()
-    expect([mine.next(), mine.next()]).toEqual([2, 2])
+    expect([backoff.next(), backoff.next()]).toEqual([2, 2])
     expect(sequence).toHaveBeenCalledOnce()
   })
 
-  test('refuse what is no pause, and what is no sequence', () => {
+  test('rejects an invalid delay or an invalid sequence', () => {
     for (const ms of ['5', undefined, null, NaN])
       expect(() => new BackoffPauses({ sequence: () => ({ next: () => ms as number }) }).next()).toThrow(
         TypeError,

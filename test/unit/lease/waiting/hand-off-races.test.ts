@@ -1,18 +1,20 @@
-/** A lock that is handed on at every possible moment of the next caller's way: it always has somebody, or is free. */
+/**
+ * Releases a lock at every microtask tick of the next caller's acquisition. The lock must end up owned or free.
+ */
 import { expect, test } from 'vitest'
 import { Holdfast, ManualClock, type AcquireOptions } from '../../../../src/index.js'
 
-/** So many turns of the promise queue cover the way from the call to its sleep, with some to spare. */
-const MOMENTS = 60
-/** Less than any waiter's own look. */
+/** More microtask ticks than a caller needs to start waiting. */
+const MAX_TICKS = 60
+/** Shorter than any poll interval. */
 const SOON_MS = 3
 
-interface Takes {
+interface Acquirable {
   acquire(options?: AcquireOptions): Promise<{ release(): Promise<unknown> }>
   isLocked(): Promise<boolean>
 }
 
-const KINDS: Readonly<Record<string, (holdfast: Holdfast) => Takes>> = {
+const KINDS: Readonly<Record<string, (holdfast: Holdfast) => Acquirable>> = {
   lock: (holdfast) => holdfast.lock('a'),
   'spin lock': (holdfast) => holdfast.spinLock('a'),
   mutex: (holdfast) => holdfast.mutex('a'),
@@ -21,15 +23,15 @@ const KINDS: Readonly<Record<string, (holdfast: Holdfast) => Takes>> = {
   'write lock': (holdfast) => holdfast.readWriteLock('a').write,
 }
 
-async function turns(count: number): Promise<void> {
+async function waitTicks(count: number): Promise<void> {
   for (let i = 0; i < count; i++) await null
 }
 
 test.each(Object.keys(KINDS))(
-  'a %s that is released while the next one comes goes to it at once',
+  'a %s released while the next caller arrives goes to that caller promptly',
   async (kind) => {
     const late: number[] = []
-    for (let moment = 0; moment < MOMENTS; moment++) {
+    for (let tick = 0; tick < MAX_TICKS; tick++) {
       const clock = new ManualClock()
       await using holdfast = await Holdfast.connect('memory:', { clock })
       const lock = KINDS[kind]?.(holdfast)
@@ -39,10 +41,10 @@ test.each(Object.keys(KINDS))(
         entered = true
         return lease.release()
       })
-      await turns(moment)
+      await waitTicks(tick)
       void first?.release()
       await clock.advance(kind === 'spin lock' ? 100 : SOON_MS)
-      if (!entered) late.push(moment)
+      if (!entered) late.push(tick)
       await clock.advance(60_000)
       await next
     }
@@ -50,40 +52,39 @@ test.each(Object.keys(KINDS))(
   },
 )
 
-const ENDS: Readonly<Record<string, (abort: AbortController, clock: ManualClock) => unknown>> = {
+const CANCELLATIONS: Readonly<Record<string, (abort: AbortController, clock: ManualClock) => unknown>> = {
   'is aborted': (abort) => {
     abort.abort()
   },
-  'has waited long enough': (_, clock) => {
+  'times out': (_, clock) => {
     clock.block(1_000)
   },
 }
 
-test.each(Object.keys(KINDS).flatMap((kind) => Object.keys(ENDS).map((end) => [kind, end] as const)))(
-  'a %s that is released while the next one %s is held by nobody afterwards',
-  async (kind, end) => {
-    const orphaned: string[] = []
-    for (let before = 0; before < MOMENTS; before++)
-      for (const between of [0, 1, 2, 5]) {
-        const clock = new ManualClock()
-        await using holdfast = await Holdfast.connect('memory:', { clock })
-        const lock = KINDS[kind]?.(holdfast)
-        const first = await lock?.acquire()
-        const abort = new AbortController()
-        const next = lock?.acquire({ signal: abort.signal, waitTime: 1_000 }).then(
-          (lease) => lease.release(),
-          () => undefined,
-        )
-        await turns(before)
-        void first?.release()
-        await turns(between)
-        ENDS[end]?.(abort, clock)
-        await clock.advance(100)
-        await next
-        await clock.advance(100)
-        if ((await lock?.isLocked()) === true || holdfast.stats().held > 0)
-          orphaned.push(`${String(before)}+${String(between)}`)
-      }
-    expect(orphaned).toEqual([])
-  },
-)
+test.each(
+  Object.keys(KINDS).flatMap((kind) => Object.keys(CANCELLATIONS).map((end) => [kind, end] as const)),
+)('a %s released while the next caller %s is not left held', async (kind, end) => {
+  const orphaned: string[] = []
+  for (let before = 0; before < MAX_TICKS; before++)
+    for (const between of [0, 1, 2, 5]) {
+      const clock = new ManualClock()
+      await using holdfast = await Holdfast.connect('memory:', { clock })
+      const lock = KINDS[kind]?.(holdfast)
+      const first = await lock?.acquire()
+      const abort = new AbortController()
+      const next = lock?.acquire({ signal: abort.signal, waitTime: 1_000 }).then(
+        (lease) => lease.release(),
+        () => undefined,
+      )
+      await waitTicks(before)
+      void first?.release()
+      await waitTicks(between)
+      CANCELLATIONS[end]?.(abort, clock)
+      await clock.advance(100)
+      await next
+      await clock.advance(100)
+      if ((await lock?.isLocked()) === true || holdfast.stats().held > 0)
+        orphaned.push(`${String(before)}+${String(between)}`)
+    }
+  expect(orphaned).toEqual([])
+})

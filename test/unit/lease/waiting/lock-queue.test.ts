@@ -1,10 +1,10 @@
 import { expect, it } from 'vitest'
 import { elsewhere, noConnection, stage, watched } from '../../../support/staged-engine.js'
 
-it('a message that comes while an attempt is under way is not lost', async () => {
-  const scene = stage()
-  const { clock, engine, lock } = scene
-  const lease = await elsewhere(scene).acquire()
+it('a lock waiter does not miss a release message that arrives during an attempt', async () => {
+  const fixture = stage()
+  const { clock, engine, lock } = fixture
+  const lease = await elsewhere(fixture).acquire()
   const waiter = watched(lock().acquire())
   await clock.advance(0)
   // The next attempt is executed while the lock is held, but its answer is late.
@@ -23,13 +23,13 @@ it('a message that comes while an attempt is under way is not lost', async () =>
   expect(waiter.value).toMatchObject({ held: true })
 })
 
-it('one look at a time: callers behind the head ask nothing', async () => {
-  const scene = stage()
-  const { clock, engine, lock, runtime } = scene
-  const lease = await elsewhere(scene).acquire()
+it('only the head of a local lock queue polls, however many callers wait', async () => {
+  const fixture = stage()
+  const { clock, engine, lock, runtime } = fixture
+  const lease = await elsewhere(fixture).acquire()
   const waiters = Array.from({ length: 500 }, () => watched(lock().using(() => undefined)))
   await clock.advance(60_000)
-  // An attempt, one more after the subscription, then one each five seconds.
+  // One attempt, another after subscribing, then one every five seconds.
   expect(engine.asked.length).toBeLessThan(20)
   expect(runtime.stats()).toMatchObject({ waiting: 500, contests: 1 })
   await lease.release()
@@ -38,13 +38,13 @@ it('one look at a time: callers behind the head ask nothing', async () => {
   expect(runtime.stats()).toEqual({ held: 0, waiting: 0, contests: 0, pending: 0, compensating: 0 })
 })
 
-it('a holder that outlives its TTL is not asked more and more often', async () => {
-  const scene = stage()
-  const { clock, engine, lock, store } = scene
-  await elsewhere(scene).acquire({ leaseTime: 1_000 })
+it("a waiter backs off if the holder's key keeps outliving its reported TTL", async () => {
+  const fixture = stage()
+  const { clock, engine, lock, store } = fixture
+  await elsewhere(fixture).acquire({ leaseTime: 1_000 })
   const waiter = watched(lock().acquire())
   await clock.advance(990)
-  // As if the server's clock stood still: the key keeps its last milliseconds.
+  // Simulates a stopped server clock: the key always has one millisecond left.
   const frozen = store.read('x')
   engine.direction = (_operation, run) => {
     store.write('x', { ...frozen, expiresAtMs: clock.now() + 1 })
@@ -56,10 +56,10 @@ it('a holder that outlives its TTL is not asked more and more often', async () =
   expect(engine.asked.length).toBeLessThan(40)
 })
 
-it('a head that gives up while it asks leaves the question to the next one', async () => {
-  const scene = stage()
-  const { clock, engine, lock } = scene
-  const holder = await elsewhere(scene).acquire()
+it('the second waiter takes over if the head of the queue aborts during an attempt', async () => {
+  const fixture = stage()
+  const { clock, engine, lock } = fixture
+  const holder = await elsewhere(fixture).acquire()
   const abort = new AbortController()
   const first = watched(lock().acquire({ signal: abort.signal }))
   const second = watched(lock().acquire())

@@ -1,4 +1,4 @@
-/** When a waiter has the link for messages tested: only if one should have come. */
+/** A waiter checks the subscriber connection only if it has missed a message that should have arrived. */
 import { expect, it } from 'vitest'
 import { Runtime } from '../../../../src/lease/runtime.js'
 import { PlainLeaseLock } from '../../../../src/locks/single-lock.js'
@@ -6,84 +6,86 @@ import { MemoryEngine } from '../../../../src/stores/memory/engine.js'
 import { resolveHoldfastOptions } from '../../../../src/options/options.js'
 import { elsewhere, stage, watched, type Stage } from '../../../support/staged-engine.js'
 
-/** Counts how often the link is tested; `deaf`: it is up, and nothing arrives. */
-function listen({ engine }: Stage, deaf: boolean): { tests: number } {
-  const count = { tests: 0 }
+/**
+ * Counts checks of the subscriber connection. With `dropsMessages`, the connection is up but delivers nothing.
+ */
+function countChecks({ engine }: Stage, dropsMessages: boolean): { checks: number } {
+  const count = { checks: 0 }
   const subscribe = engine.subscribe.bind(engine)
   engine.subscribe = (topic, listener) => ({
-    ...subscribe(topic, deaf ? () => undefined : listener),
+    ...subscribe(topic, dropsMessages ? () => undefined : listener),
     check: () => {
-      count.tests += 1
+      count.checks += 1
       return Promise.resolve(true)
     },
   })
   return count
 }
 
-it('a release that no message told of has the link tested', async () => {
-  const scene = stage()
-  const link = listen(scene, true)
-  const lease = await elsewhere(scene).acquire()
-  const waiter = watched(scene.lock().acquire())
-  await scene.clock.advance(6_000)
-  expect(link.tests).toBe(0)
+it('a waiter checks the subscriber connection after a release without a message', async () => {
+  const fixture = stage()
+  const subscriber = countChecks(fixture, true)
+  const lease = await elsewhere(fixture).acquire()
+  const waiter = watched(fixture.lock().acquire())
+  await fixture.clock.advance(6_000)
+  expect(subscriber.checks).toBe(0)
   await lease.release()
-  await scene.clock.advance(5_000)
+  await fixture.clock.advance(5_000)
   expect(waiter.value).toMatchObject({ held: true })
-  expect(link.tests).toBe(1)
+  expect(subscriber.checks).toBe(1)
 })
 
-it('so does another process that has the lock by then', async () => {
-  const scene = stage()
-  const link = listen(scene, true)
-  const lease = await elsewhere(scene).acquire()
-  const waiter = watched(scene.lock().acquire())
-  await scene.clock.advance(1_000)
+it('a waiter checks the subscriber connection once if the holder changes without a message', async () => {
+  const fixture = stage()
+  const subscriber = countChecks(fixture, true)
+  const lease = await elsewhere(fixture).acquire()
+  const waiter = watched(fixture.lock().acquire())
+  await fixture.clock.advance(1_000)
   await lease.release()
-  await elsewhere(scene).acquire()
-  await scene.clock.advance(5_000)
+  await elsewhere(fixture).acquire()
+  await fixture.clock.advance(5_000)
   expect(waiter.settled).toBe(false)
-  expect(link.tests).toBe(1)
-  await scene.clock.advance(20_000)
-  expect(link.tests).toBe(1)
+  expect(subscriber.checks).toBe(1)
+  await fixture.clock.advance(20_000)
+  expect(subscriber.checks).toBe(1)
 })
 
-it('a holder that died is no reason, however long its TTL', async () => {
+it('a waiter does not check the subscriber connection when a lease expires, whatever its TTL', async () => {
   for (const leaseTime of [300, 4_999, 5_000, 5_001, 12_345]) {
-    const scene = stage()
-    const link = listen(scene, true)
-    await elsewhere(scene).acquire({ leaseTime })
-    const waiter = watched(scene.lock().acquire())
-    await scene.clock.advance(leaseTime + 5_000)
+    const fixture = stage()
+    const subscriber = countChecks(fixture, true)
+    await elsewhere(fixture).acquire({ leaseTime })
+    const waiter = watched(fixture.lock().acquire())
+    await fixture.clock.advance(leaseTime + 5_000)
     expect(waiter.value).toMatchObject({ held: true })
-    expect(link.tests).toBe(0)
+    expect(subscriber.checks).toBe(0)
   }
 })
 
-it('releases that are told are none, nor is what happens while nobody listens', async () => {
-  const scene = stage()
-  const link = listen(scene, false)
+it('a waiter does not check the subscriber connection if release messages arrive', async () => {
+  const fixture = stage()
+  const subscriber = countChecks(fixture, false)
   for (const waitsMs of [0, 10, 7_000]) {
-    const lease = await elsewhere(scene).acquire()
-    const waiter = watched(scene.lock().using(() => undefined))
-    await scene.clock.advance(waitsMs)
+    const lease = await elsewhere(fixture).acquire()
+    const waiter = watched(fixture.lock().using(() => undefined))
+    await fixture.clock.advance(waitsMs)
     await lease.release()
-    await scene.clock.advance(5_000)
+    await fixture.clock.advance(5_000)
     expect(waiter.settled).toBe(true)
   }
-  expect(link.tests).toBe(0)
+  expect(subscriber.checks).toBe(0)
 })
 
-it('a mutex may be held by programs that tell nobody', async () => {
-  const scene = stage()
-  const link = listen(scene, true)
+it('a mutex waiter does not check the subscriber connection, because other libraries release silently', async () => {
+  const fixture = stage()
+  const subscriber = countChecks(fixture, true)
   const target = { type: 'mutex', name: 'm', displayName: 'm' } as const
-  const other = new Runtime(new MemoryEngine(scene.store), resolveHoldfastOptions({ clock: scene.clock }))
+  const other = new Runtime(new MemoryEngine(fixture.store), resolveHoldfastOptions({ clock: fixture.clock }))
   const lease = await new PlainLeaseLock(other, target, false).acquire()
-  const waiter = watched(new PlainLeaseLock(scene.runtime, target, false).acquire())
-  await scene.clock.advance(1_000)
+  const waiter = watched(new PlainLeaseLock(fixture.runtime, target, false).acquire())
+  await fixture.clock.advance(1_000)
   await lease.release()
-  await scene.clock.advance(1_000)
+  await fixture.clock.advance(1_000)
   expect(waiter.value).toMatchObject({ held: true })
-  expect(link.tests).toBe(0)
+  expect(subscriber.checks).toBe(0)
 })

@@ -1,4 +1,4 @@
-/** What `close()` says of leases that nobody gives back. */
+/** The warnings of `close()` about leases that were never released. */
 import { afterEach, expect, it } from 'vitest'
 import { Holdfast, ManualClock } from '../../../../src/index.js'
 
@@ -11,7 +11,7 @@ afterEach(() => {
   warnings.length = 0
 })
 
-it('a lease and permits that are left open are named while closing waits for them', async () => {
+it('close() warns once about unreleased leases and permits, with their call sites', async () => {
   const clock = new ManualClock()
   const holdfast = await Holdfast.connect('memory:', { clock })
   const lease = await holdfast.lock('ledger').acquire()
@@ -31,7 +31,7 @@ it('a lease and permits that are left open are named while closing waits for the
   expect(warnings).toHaveLength(1)
 })
 
-it('work in a callback is waited for without a word, and so is what is released in time', async () => {
+it('close() does not warn about a running callback or a lease that is released in time', async () => {
   const clock = new ManualClock()
   const holdfast = await Holdfast.connect('memory:', { clock })
   let end = (): void => undefined
@@ -47,20 +47,20 @@ it('work in a callback is waited for without a word, and so is what is released 
   expect(warnings).toEqual([])
 })
 
-it('a close at any moment on the way to the work is told as one', async () => {
+it('using() resolves or rejects with CLOSED or LEASE_LOST, whichever tick close() is called in', async () => {
   const outcomes = new Set<unknown>()
-  for (let moment = 0; moment < 40; moment++) {
+  for (let ticks = 0; ticks < 40; ticks++) {
     const holdfast = await Holdfast.connect('memory:', { clock: new ManualClock() })
     const work = holdfast.lock('a').using(() => 'done')
-    for (let i = 0; i < moment; i++) await null
+    for (let i = 0; i < ticks; i++) await null
     await holdfast.close({ drain: 0 })
     outcomes.add(await work.catch((error: unknown) => (error as { code: unknown }).code))
   }
-  // The work may have been under way: then its lease was lost.
+  // If the callback had already started, its lease was lost.
   expect([...outcomes].sort()).toEqual(['HOLDFAST_CLOSED', 'HOLDFAST_LEASE_LOST', 'done'])
 })
 
-it('who changes the options of a call that waits changes nothing', async () => {
+it('mutating the options object does not affect a call that is already waiting', async () => {
   const clock = new ManualClock()
   const holdfast = await Holdfast.connect('memory:', { clock })
   const semaphore = holdfast.permitSemaphore('seats', { permits: 1 })
@@ -69,24 +69,24 @@ it('who changes the options of a call that waits changes nothing', async () => {
   const options = { waitTime: 50 }
   const calls = [holdfast.lock('a').acquire(options), semaphore.acquire(options)]
   options.waitTime = NaN
-  const told = Promise.all(calls.map((call) => call.catch((error: unknown) => String(error))))
+  const messages = Promise.all(calls.map((call) => call.catch((error: unknown) => String(error))))
   await clock.advance(200)
-  for (const each of await told) expect(each).toMatch(/^WaitTimeoutError: .* after waiting 50 ms$/)
+  for (const each of await messages) expect(each).toMatch(/^WaitTimeoutError: .* after waiting 50 ms$/)
 })
 
 it.concurrent.for([
   ['a lease', /'stopped' at .*left-open\.test\.ts/],
   ['running work', /running work/],
 ] as const)('close() on a stopped clock says that it waits for %s', async ([what, named], { expect }) => {
-  const heard: string[] = []
-  const listener = ({ message }: Error) => named.test(message) && heard.push(message)
+  const received: string[] = []
+  const listener = ({ message }: Error) => named.test(message) && received.push(message)
   process.on('warning', listener)
   const holdfast = await Holdfast.connect('memory:', { clock: new ManualClock() })
   const lease = await holdfast.lock('stopped').acquire()
   if (what === 'running work') void lease.run(() => new Promise(() => undefined))
   const closing = holdfast.close()
   await expect
-    .poll(() => heard, { timeout: 20_000 })
+    .poll(() => received, { timeout: 20_000 })
     .toEqual([expect.stringMatching(/advance the clock.*drain: 0/)])
   process.off('warning', listener)
   await holdfast.close({ drain: 0 })

@@ -20,7 +20,9 @@ interface ClusterSettings {
   }
 }
 
-/** The arguments with which `open` creates its client. It is stopped there. */
+/**
+ * Returns the arguments that `open` passes to the client constructor, which throws so that nothing connects.
+ */
 function argumentsOf(open: (library: never, address: never) => unknown, text: string): unknown[] {
   let given: unknown[] = []
   function create(...args: unknown[]): never {
@@ -32,7 +34,7 @@ function argumentsOf(open: (library: never, address: never) => unknown, text: st
   return given
 }
 
-describe('pg', () => {
+describe('the pg client', () => {
   function checksOf(query: string, env: NodeJS.ProcessEnv): string {
     const ssl = pgSettings(parseAddress(`postgres://a/d?${query}`, env) as PostgresAddress)['ssl']
     if (typeof ssl !== 'object' || ssl === null) return 'plain text'
@@ -135,7 +137,7 @@ it.each([
   expect(argumentsOf(openNodeRedis, text)).toEqual([options])
 })
 
-it('looks for newly supported Redis clients last, so that an upgrade keeps the client', async () => {
+it('connect() searches for newly supported Redis clients last, so that an upgrade keeps the same client', async () => {
   const searched: string[] = []
   const find = (name: string) => Promise.resolve(void searched.push(name))
   await expect(connectTo('redis://a', 1, find)).rejects.toThrow(/found no Redis client library/)

@@ -8,7 +8,7 @@ import { describeAddress } from '../../../../src/index.js'
 const parse = (text: string) => parseAddress(text, {})
 const at = (host: string, port: number) => ({ host, port })
 
-/** Anything that can be encoded; half a surrogate pair cannot. */
+/** Any string that can be percent-encoded, which excludes lone surrogates. */
 const word = fc.string({ unit: 'binary', minLength: 1 }).filter((text) => text.isWellFormed())
 const server = fc.record({
   host: fc.oneof(fc.domain(), fc.ipV4(), fc.ipV6()),
@@ -18,7 +18,7 @@ const servers = fc.array(server, { minLength: 1, maxLength: 4 })
 const separator = fc.constantFrom(',', ', ', ' , ', ' ')
 const login = (user: string, password: string) => [user, password].map(encodeURIComponent).join(':')
 
-describe('returns the parts that an address was built from', () => {
+describe('parseAddress returns the parts that an address was built from', () => {
   it('for Redis', () => {
     const kind = fc.constantFrom('cluster', 'sentinel')
     const parts = { kind, username: word, password: word, hosts: servers, database: fc.nat(99) }
@@ -89,11 +89,11 @@ it.each([
   ['zookeepers://a/locks/', { servers: [at('a', 2281)], root: '/locks', tls: true }],
   ['zookeeper://a/locks%20', { root: '/locks ' }],
   ['zookeeper://a/locks%2Cb:2181/locks', { root: '/locks,b:2181/locks' }],
-])('reads %j', (text, expected) => {
+])('parses the address %j', (text, expected) => {
   expect(parse(text)).toMatchObject(expected)
 })
 
-it('reads a pasted address like the clean one, but never repairs the root of ZooKeeper', () => {
+it('parses an address with stray quotes or white space like the clean one, but never repairs a ZooKeeper root', () => {
   const clean = fc.constantFrom(
     ...['redis://:pw@a:1/2', 'redis://a', 'rediss+sentinel://a,b/main', 'unix:///r.sock?db=1', 'memory:'],
     ...['postgres://me:pw@a/app', 'postgres://a/app?sslmode=disable', 'mysql://a/app', 'memory:name'],
@@ -161,7 +161,7 @@ it.each([
   ['zookeeper://a:2181/locks, [::1]:2181', /write the path once/],
   ['zookeeper://a/locks /', /ends in white space/],
   ['"zookeeper://a/locks "', /ends in white space/],
-])('refuses %j and names the cause', (text, cause) => {
+])('refuses the address %j and names the cause', (text, cause) => {
   expect(() => parse(text)).toThrow(cause)
   expect(() => parse(text)).toThrow(TypeError)
 })
@@ -182,7 +182,7 @@ it.each<readonly [string, NodeJS.ProcessEnv, RegExp]>([
   ...['/var/locks', './locks', 'C:\\locks', 'locks.db'].map(
     (path) => [`memory:${path}`, {}, /looks like a path/] as const,
   ),
-])('warns about %s with %j', (text, env, warning) => {
+])('warns about the address %s with the environment %j', (text, env, warning) => {
   expect(parseAddress(text, env).warnings).toMatchObject([
     { message: expect.stringMatching(warning) as unknown },
   ])
@@ -205,6 +205,6 @@ it.each([
   ['mariadb://me:pw@%2Ftmp%2Fs/app', 'mysql', 'mysql://%2Ftmp%2Fs/app'],
   ['zookeeper://me:pw@a', 'zookeeper', 'zookeeper://a:2181/holdfast'],
   [' "Memory:x"\r', 'memory', 'memory:x'],
-])('describes %j', (text, store, display) => {
+])('describeAddress returns the store and a display form without secrets for %j', (text, store, display) => {
   expect(describeAddress(text)).toEqual({ store, display })
 })

@@ -11,8 +11,8 @@ const scheme = fc.constantFrom(
   ...['redis://', 'redis+sentinel://', 'rediss+cluster://', 'unix://', 'postgres://', 'jdbc:mysql://'],
   ...['zookeeper://', 'prisma+postgres://', 'https://', '"redis://', 'URL=redis://', ''],
 )
-const sign = fc.constantFrom('', '#', '/', '?', '@', '%', ':', ',', ' ', '[', '&', '=', ';', '"', '\n')
-const secret = fc.tuple(sign, sign).map(([a, b]) => `hidden${a}hidden${b}hidden`)
+const delimiter = fc.constantFrom('', '#', '/', '?', '@', '%', ':', ',', ' ', '[', '&', '=', ';', '"', '\n')
+const secret = fc.tuple(delimiter, delimiter).map(([a, b]) => `hidden${a}hidden${b}hidden`)
 /** `~` stands for the secret. */
 const inLogin = fc.constantFrom('me:~@a/0', ':~@a:1/main/0', 'me:~@a:99999', 'me:~@a,b//x?x=1', 'me:1~@a')
 const inParameter = fc
@@ -40,7 +40,7 @@ function printed(text: string): string {
   }
 }
 
-it('prints no part of a secret, even one with unencoded delimiters', () => {
+it('address errors and warnings print no part of a secret, even one with unencoded delimiters', () => {
   fc.assert(
     fc.property(scheme, fc.oneof(inLogin, inParameter), secret, (start, rest, value) => {
       expect(printed(start + rest.replace('~', value))).not.toContain('hidden')
@@ -58,11 +58,11 @@ it.each([
   expect(() => parseAddress(text, {})).toThrow(/wrong delimiter/)
 })
 
-it('throws only TypeErrors for arbitrary text', () => {
+it('parseAddress throws only TypeErrors for arbitrary text', () => {
   fc.assert(
     fc.property(
       scheme,
-      fc.string({ unit: fc.oneof(sign, fc.string({ unit: 'binary', maxLength: 2 })) }),
+      fc.string({ unit: fc.oneof(delimiter, fc.string({ unit: 'binary', maxLength: 2 })) }),
       (start, rest) => {
         expect(printed(start + rest)).not.toBe('')
       },
@@ -85,7 +85,7 @@ it("removes secrets from a client's error, its fields, its stack and its causes"
   )
 })
 
-it('leaves a message readable if the password is an ordinary word', () => {
+it('removeSecrets leaves a message readable if the password is an ordinary word', () => {
   const error = new Error('password authentication failed')
   removeSecrets(error, 'postgres://me:password@a')
   expect(error.message).toBe('password authentication failed')

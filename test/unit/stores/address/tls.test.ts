@@ -1,4 +1,7 @@
-/** What the spellings of TLS mean. The `address.test.ts` of each store tries them on real servers. */
+/**
+ * How the TLS parameters of an address are interpreted. Each store's `address.test.ts` tries them on real
+ * servers.
+ */
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { parseAddress } from '../../../../src/stores/address/address.js'
@@ -9,7 +12,7 @@ function modeOf(text: string, env = {}) {
   return 'tls' in address && typeof address.tls === 'object' ? address.tls.mode : undefined
 }
 
-it('never reads a request for TLS as plain text, whatever other parameters there are', () => {
+it('an address that requests TLS is never parsed as plain text, whatever its other parameters', () => {
   const base = fc.constantFrom(
     'redis://a',
     'redis+cluster://a',
@@ -68,7 +71,7 @@ it.each([
   ['postgres://a/d', { PGREQUIRESSL: '1' }, 'on'],
   ['postgres://a/d', { PGCHANNELBINDING: 'require' }, 'require'],
   ['postgres://a/d', { PGSSLMODE: '' }, undefined],
-])('reads %s with %j as %s', (text, env, mode) => {
+])('parses the TLS mode of %s with the environment %j as %s', (text, env, mode) => {
   expect(modeOf(text, env)).toBe(mode)
 })
 
@@ -84,7 +87,7 @@ it.each([
   ['rediss://a?channel_binding=require', {}, /channel binding/],
   ['redis://a?tlsVersion=1.3', {}, /parameter tlsVersion, which Holdfast does not support/],
   ['zookeeper://a/locks&ssl=true', {}, /wrong delimiter/],
-])('refuses %s with %j', (text, env, cause) => {
+])('refuses the TLS settings of %s with the environment %j', (text, env, cause) => {
   expect(() => parseAddress(text, env)).toThrow(cause)
 })
 

@@ -24,8 +24,8 @@ const acquire = (name: string, owner = A, leaseMs = 5_000) =>
 const release = (name: string, owner = A, tombstoneMs = 0) =>
   ({ op: 'lock.release', name, owner, keepMs: 0, tombstoneMs }) as const
 
-describe('the store', () => {
-  test('forgets a name when nothing is left under it', async () => {
+describe('MemoryStore', () => {
+  test('removes a name once its state is empty', async () => {
     const { store, run } = make()
     await run(acquire('a'))
     await run(acquire('b'))
@@ -36,7 +36,7 @@ describe('the store', () => {
     expect(store.size).toBe(1)
   })
 
-  test('sweeps out what has expired although nobody looks, tombstones too', async () => {
+  test('sweeps expired locks and tombstones without being read', async () => {
     const { clock, store, run } = make()
     for (let i = 0; i < 100; i++) await run(acquire(`lock ${i}`, A, 1_000))
     await run(release('other', A, 25_000))
@@ -47,7 +47,7 @@ describe('the store', () => {
     expect(clock.pendingTimers).toBe(0)
   })
 
-  test('has no timer while it is empty, one while it is not, and none that keeps the process alive', async () => {
+  test('has no timer while empty, and otherwise one that does not keep the process alive', async () => {
     const timers: boolean[] = []
     const clock: Clock = {
       now: () => 0,
@@ -65,7 +65,7 @@ describe('the store', () => {
     expect(timers).toEqual([false])
   })
 
-  test('is private, or shared by name', async () => {
+  test('is private by default, and shared by name through sharedStore()', async () => {
     const clock = new ManualClock()
     const name = crypto.randomUUID()
     const store = sharedStore(name, clock)
@@ -77,7 +77,7 @@ describe('the store', () => {
     expect(await make().run(acquire('a', B))).toEqual({ outcome: 'granted' })
   })
 
-  test('is the same for two copies of the package in one process', () => {
+  test('is registered globally, so that two copies of the package share it', () => {
     const name = crypto.randomUUID()
     const store = sharedStore(name, undefined)
     const registry = Reflect.get(globalThis, Symbol.for('holdfast.memory-stores')) as ReadonlyMap<
@@ -88,8 +88,8 @@ describe('the store', () => {
   })
 })
 
-describe('operations', () => {
-  test('keys expire by the clock', async () => {
+describe('MemoryEngine operations', () => {
+  test("expire keys according to the store's clock", async () => {
     const { clock, run } = make()
     await run(acquire('a'))
     await clock.advance(4_999)
@@ -98,7 +98,7 @@ describe('operations', () => {
     expect(await run(acquire('a', B))).toEqual({ outcome: 'granted' })
   })
 
-  test('a renewal is about many names at once, in their order', async () => {
+  test('renew many names at once, and return the results in order', async () => {
     const { run, store, clock } = make()
     await run(acquire('a'))
     await run(acquire('b', B))
@@ -110,7 +110,7 @@ describe('operations', () => {
     expect(clock.now()).toBe(0)
   })
 
-  test('both kinds of lock meet on one name and leave each other alone', async () => {
+  test('treat a lock as wrong-type data for a mutex of the same name, and leave it intact', async () => {
     const { run } = make()
     await run(acquire('a'))
     expect(await run({ op: 'mutex.acquire', name: 'a', owner: B, leaseMs: 1 })).toEqual({
@@ -125,7 +125,7 @@ describe('operations', () => {
     expect(await run({ op: 'lock.leave', name: 'a', owner: A, count: 1 })).toEqual({ outcome: 'kept' })
   })
 
-  test('stamp the delivery', async () => {
+  test('record the send count and send times in the delivery', async () => {
     const { engine, clock } = make()
     const delivery = newDelivery()
     clock.block(7)
@@ -137,12 +137,12 @@ describe('operations', () => {
   })
 })
 
-describe('messages', () => {
-  test('reach every listener of that kind and name, after the operation', async () => {
+describe('MemoryEngine messages', () => {
+  test('reach every listener for that lock type and name, asynchronously', async () => {
     const { engine, run } = make()
-    const heard: string[] = []
+    const received: string[] = []
     const listen = (family: 'lock' | 'mutex', name: string) =>
-      engine.subscribe({ family, name }, (hint: WakeHint) => heard.push(`${family} ${name} ${hint}`))
+      engine.subscribe({ family, name }, (hint: WakeHint) => received.push(`${family} ${name} ${hint}`))
     const subscriptions = [
       listen('lock', 'a'),
       listen('lock', 'a'),
@@ -152,15 +152,15 @@ describe('messages', () => {
     expect(await Promise.all(subscriptions.map(({ live }) => live))).toEqual([true, true, true, true])
     await run(acquire('a'))
     const released = run(release('a'))
-    expect(heard).toEqual([])
+    expect(received).toEqual([])
     await released
-    expect(heard).toEqual(['lock a one', 'lock a one'])
+    expect(received).toEqual(['lock a one', 'lock a one'])
   })
 
-  test('do not reach those who have left, and an end may be told twice', async () => {
+  test('do not reach a closed subscription, which may be closed twice', async () => {
     const { engine, run } = make()
-    const heard: WakeHint[] = []
-    const subscription = engine.subscribe({ family: 'lock', name: 'a' }, (hint) => heard.push(hint))
+    const received: WakeHint[] = []
+    const subscription = engine.subscribe({ family: 'lock', name: 'a' }, (hint) => received.push(hint))
     const other = engine.subscribe({ family: 'lock', name: 'a' }, () => undefined)
     subscription.close()
     subscription.close()
@@ -169,23 +169,23 @@ describe('messages', () => {
     other.close()
     await run(acquire('a'))
     await run(release('a'))
-    expect(heard).toEqual([])
+    expect(received).toEqual([])
   })
 
-  test('come with a release, a minimum hold and a forced release, not with an expiry or in vain', async () => {
+  test('are published on release, minimum hold and forced release, but not on expiry or a no-op', async () => {
     const { engine, clock, run } = make()
-    const heard: WakeHint[] = []
-    engine.subscribe({ family: 'lock', name: 'a' }, (hint) => heard.push(hint))
+    const received: WakeHint[] = []
+    engine.subscribe({ family: 'lock', name: 'a' }, (hint) => received.push(hint))
     await run(acquire('a'))
     await run({ ...release('a'), keepMs: 100 })
-    expect(heard.splice(0)).toEqual(['one'])
+    expect(received.splice(0)).toEqual(['one'])
     await clock.advance(100)
     await run(release('a'))
-    expect(heard).toEqual([])
+    expect(received).toEqual([])
     await run(acquire('a'))
     await run({ op: 'lock.force', name: 'a', owners: [B] })
-    expect(heard).toEqual([])
+    expect(received).toEqual([])
     await run({ op: 'lock.force', name: 'a', owners: [A] })
-    expect(heard).toEqual(['one'])
+    expect(received).toEqual(['one'])
   })
 })

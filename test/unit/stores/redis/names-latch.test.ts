@@ -2,11 +2,11 @@ import { expect, test } from 'vitest'
 import { latchChannel, semaphoreChannel, clusterNameProblem } from '../../../../src/stores/redis/names.js'
 import { slotOf } from '../../../../src/stores/redis/clients/slot.js'
 
-test('a latch whose channel would be in another slot of a cluster than its key is refused there', () => {
+test('a cluster refuses a latch name whose channel and key are in different slots', () => {
   for (const name of ['n', 'orders:42', '{a}b', 'a{b}c{d}']) {
     const same = slotOf(latchChannel(name)) === slotOf(name)
     expect(clusterNameProblem(name, 'latch') === undefined, name).toBe(same)
-    // Other objects may have such names.
+    // The same names are valid for other object types.
     expect(slotOf(semaphoreChannel(name))).toBe(slotOf(name))
     expect(clusterNameProblem(name)).toBeUndefined()
   }

@@ -5,24 +5,24 @@ import { Table } from '../../../../src/stores/sql/table.js'
 import { SqlConflict } from '../../../../src/stores/sql/connections/errors.js'
 import type { Connections } from '../../../../src/stores/sql/connections/connections.js'
 
-test('who may not write is told so, and does not ask again and again which data these are', async () => {
+test('MetadataRows.identify() rejects without retrying if the user may not write', async () => {
   const refusal = new EngineError('permission denied', { kind: 'refused', outcome: 'not-applied' })
-  let looks = 0
+  let reads = 0
   const table = {
     readRows: () => {
-      looks += 1
-      return looks > 3
+      reads += 1
+      return reads > 3
         ? Promise.reject(new Error('asked again'))
         : Promise.resolve({ nowMs: 0, rows: new Map() })
     },
     run: () => Promise.reject(refusal),
   }
-  const processes = new MetadataRows(table as unknown as Table)
-  await expect(processes.identify(newDelivery())).rejects.toBe(refusal)
-  expect(looks).toBe(1)
+  const metadata = new MetadataRows(table as unknown as Table)
+  await expect(metadata.identify(newDelivery())).rejects.toBe(refusal)
+  expect(reads).toBe(1)
 })
 
-test('a row of its own is written although others are quicker at first', async () => {
+test('Table.upsert() retries after write conflicts', async () => {
   let sent = 0
   const connections: Partial<Connections> = {
     run: () =>

@@ -1,4 +1,7 @@
-/** Closing waits a little longer for work that has looked at its lease, since that may end because it is told of the loss. */
+/**
+ * `close()` waits a little longer for work that has observed its lease, because that work may stop when the
+ * signal aborts.
+ */
 import { expect, test } from 'vitest'
 import { ManualClock } from '../../../../../src/util/clock.js'
 import { MemoryStore } from '../../../../../src/stores/memory/store.js'
@@ -9,7 +12,7 @@ import { RedLockImpl, createQuorumLock } from '../../../../../src/locks/red-lock
 import { resolveHoldfastOptions } from '../../../../../src/options/options.js'
 import { StagedEngine } from '../../../../support/staged-engine.js'
 
-test('the members of a lease over several servers are heeded if that one is', async () => {
+test('reading the signal of a red lock lease marks its member leases as observed', async () => {
   const clock = new ManualClock()
   const runtime = new Runtime(new StagedEngine(new MemoryStore(clock)), resolveHoldfastOptions({ clock }))
   const target = { type: 'lock', name: 'x', displayName: 'x' } as const
@@ -19,12 +22,12 @@ test('the members of a lease over several servers are heeded if that one is', as
   ).acquire()
   const work = lease.run(() => new Promise(() => undefined))
   await clock.advance(0)
-  const heeded = () =>
+  const observedFlags = () =>
     runtime.watchdog
       .holds()
-      .flatMap(({ leases }) => leases.map((one) => one instanceof HeldLease && one.observed))
-  expect(heeded()).toEqual([false])
+      .flatMap(({ leases }) => leases.map((member) => member instanceof HeldLease && member.observed))
+  expect(observedFlags()).toEqual([false])
   expect(lease.signal.aborted).toBe(false)
-  expect(heeded()).toEqual([true])
+  expect(observedFlags()).toEqual([true])
   void work
 })

@@ -10,14 +10,14 @@ import { StagedEngine, type Direction } from '../../../../support/staged-engine.
 
 const WATCHDOG_MS = 3_000
 const PERIOD_MS = WATCHDOG_MS / 3
-const SILENT_MS = 500
+const COMMAND_TIMEOUT_MS = 500
 
-/** A red lock that is held on three staged engines. */
-async function held() {
+/** Acquires a red lock on three scripted engines. */
+async function heldRedLock() {
   const clock = new ManualClock()
   const stores = [0, 1, 2].map(() => new MemoryStore(clock))
   const engines = stores.map((store) => new StagedEngine(store))
-  const options = { clock, lockWatchdogTimeout: WATCHDOG_MS, commandTimeout: SILENT_MS }
+  const options = { clock, lockWatchdogTimeout: WATCHDOG_MS, commandTimeout: COMMAND_TIMEOUT_MS }
   const runtimes = engines.map((engine) => new Runtime(engine, resolveHoldfastOptions(options)))
   const [first] = runtimes
   if (first === undefined) throw new Error('there is no engine')
@@ -25,24 +25,24 @@ async function held() {
   const members = runtimes.map((runtime) => ({ runtime, target }))
   const lease: Lease = await new RedLockImpl(first, createQuorumLock('x', members, {})).acquire()
   await clock.advance(0)
-  const lose = (place: number): void => stores[place]?.write('x', FREE)
+  const lose = (index: number): void => stores[index]?.write('x', FREE)
   const taken = () => stores.map((store) => store.read('x').value !== undefined)
-  const direct = (place: number, direction: Direction): void => {
-    const engine = engines[place]
+  const intercept = (index: number, direction: Direction): void => {
+    const engine = engines[index]
     if (engine !== undefined) engine.direction = direction
   }
-  return { clock, lease, lose, taken, direct }
+  return { clock, lease, lose, taken, intercept }
 }
 
 const GONE = [false, false, false]
 
-test('a vote that is being taken when the lease is released is given back', async () => {
-  const { clock, lease, lose, taken, direct } = await held()
+test('a red lock releases a vote whose reacquisition was in flight during release()', async () => {
+  const { clock, lease, lose, taken, intercept } = await heldRedLock()
   let answer = (): void => undefined
   const answered = new Promise<void>((resolve) => {
     answer = resolve
   })
-  direct(1, async ({ op }, run) => {
+  intercept(1, async ({ op }, run) => {
     const reply = await run()
     if (op === 'lock.acquire') await answered
     return reply
@@ -57,26 +57,26 @@ test('a vote that is being taken when the lease is released is given back', asyn
   expect(taken()).toEqual(GONE)
 })
 
-test('a vote that may have been taken without an answer is given back with the others', async () => {
-  const { clock, lease, lose, taken, direct } = await held()
-  direct(1, async ({ op }, run, delivery) => {
+test('a red lock releases a vote whose reacquisition was never answered', async () => {
+  const { clock, lease, lose, taken, intercept } = await heldRedLock()
+  intercept(1, async ({ op }, run, delivery) => {
     delivery.sends += 1
     const reply = await run()
     return op === 'lock.acquire' ? new Promise(() => undefined) : reply
   })
   lose(1)
-  // The command has been given up by then.
-  await clock.advance(PERIOD_MS + SILENT_MS + 100)
+  // The command has timed out by then.
+  await clock.advance(PERIOD_MS + COMMAND_TIMEOUT_MS + 100)
   expect(taken()).toEqual([true, true, true])
   expect(await lease.release()).toBe('released')
   await clock.advance(0)
   expect(taken()).toEqual(GONE)
 })
 
-test('a vote that another attempt has in passing is asked for again soon', async () => {
-  const { clock, lease, lose, taken, direct } = await held()
+test('a red lock soon retries a lost vote that another owner holds briefly', async () => {
+  const { clock, lease, lose, taken, intercept } = await heldRedLock()
   let tries = 0
-  direct(1, ({ op }, run) => {
+  intercept(1, ({ op }, run) => {
     const isFirst = op === 'lock.acquire' && (tries += 1) === 1
     return isFirst ? Promise.resolve({ outcome: 'busy', ttlMs: 60_000, holder: 'other:1' }) : run()
   })
@@ -88,15 +88,15 @@ test('a vote that another attempt has in passing is asked for again soon', async
   expect(await lease.release()).toBe('released')
 })
 
-test('votes that were lost together are a loss, also where it is noticed of one after the other', async () => {
-  const { clock, lease, lose, taken, direct } = await held()
+test('a red lock is lost if a majority of votes vanish together, even if that is detected one by one', async () => {
+  const { clock, lease, lose, taken, intercept } = await heldRedLock()
   const { signal } = lease
   let late = true
-  direct(1, async ({ op }, run) => {
+  intercept(1, async ({ op }, run) => {
     const wasLate = late
     late &&= op !== 'lock.renew'
     const reply = await run()
-    // The first renewal is answered when the other server's vote could be there again.
+    // Delays the first renewal reply until the other server's vote could have been reacquired.
     if (wasLate && !late) await new Promise<void>((resolve) => clock.setTimer(resolve, 500))
     return reply
   })
@@ -109,8 +109,8 @@ test('votes that were lost together are a loss, also where it is noticed of one 
   expect(taken()).toEqual(GONE)
 })
 
-test('a lease with a lease time is not made longer by a vote that is taken again', async () => {
-  const { clock, lease, lose, taken } = await held()
+test('a reacquired red lock vote expires with the lease instead of extending it', async () => {
+  const { clock, lease, lose, taken } = await heldRedLock()
   await lease.extend(10_000)
   lose(2)
   await lease.extend(10_000)

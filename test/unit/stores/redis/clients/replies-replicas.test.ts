@@ -1,4 +1,4 @@
-/** What servers say of their replicas in INFO, as seen on Redis 7.0 and 8.6 and on Valkey 9. */
+/** Parsing the replica lines of INFO, as Redis 7.0, Redis 8.6 and Valkey 9 print them. */
 import { describe, expect, it } from 'vitest'
 import { parseInfoFields } from '../../../../../src/stores/redis/clients/replies.js'
 import { listedReplicas } from '../../../../../src/engine/replicas.js'
@@ -8,8 +8,8 @@ const listed = (...lines: readonly string[]) =>
     parseInfoFields(['# Replication', 'role:master', ...lines, 'repl_backlog_size:1048576'].join('\r\n')),
   )
 
-describe('replicas in INFO', () => {
-  it('are online once they follow', () => {
+describe('listedReplicas', () => {
+  it('counts replicas with state=online as online', () => {
     const line = 'ip=10.0.0.2,port=6379,state=online,offset=740,lag=0'
     expect(listed('connected_slaves:2', `slave0:${line}`, `slave1:${line},type=replica`)).toEqual({
       online: 2,
@@ -18,7 +18,7 @@ describe('replicas in INFO', () => {
   })
 
   it.each(['wait_bgsave', 'send_bulk', 'send_bulk_and_stream', 'bg_transfer'])(
-    'are behind in %s',
+    'lists a replica with state=%s as syncing',
     (state) => {
       expect(listed('connected_slaves:1', `slave0:ip=a,port=1,state=${state},offset=0,lag=0`)).toEqual({
         online: 0,
@@ -27,7 +27,7 @@ describe('replicas in INFO', () => {
     },
   )
 
-  it('are one where Valkey has two lines, and none where only a copy is taken', () => {
+  it("counts Valkey's two sync channels as one replica, and ignores a replica without a line", () => {
     const twice = [
       'wait_bgsave,offset=0,lag=0,type=rdb-channel',
       'bg_transfer,offset=0,lag=0,type=main-channel',

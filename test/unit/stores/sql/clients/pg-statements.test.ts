@@ -3,7 +3,7 @@ import { PreparedStatements } from '../../../../../src/stores/sql/clients/pg-sta
 
 const refusal = (code: string) => Object.assign(new Error('of the server'), { code })
 
-it('one name stands for one statement, in all processes', () => {
+it("a prepared statement's name depends only on its SQL", () => {
   const [one, other] = [new PreparedStatements(), new PreparedStatements()]
   const name = one.nameOf('SELECT 1')
   expect(name).toMatch(/^holdfast_\w{32}$/)
@@ -11,13 +11,13 @@ it('one name stands for one statement, in all processes', () => {
   expect(one.nameOf('SELECT 2')).not.toBe(name)
 })
 
-it('once names were lost, as behind some poolers, there are none', () => {
+it('prepared statements are disabled once the server loses one, as happens behind some poolers', () => {
   const statements = new PreparedStatements()
   for (const error of [refusal('40001'), new Error('cut'), undefined])
     expect(statements.disableIfLost(error)).toBe(false)
   expect(statements.nameOf('SELECT 1')).toBeDefined()
   expect(statements.disableIfLost(refusal('26000'))).toBe(true)
   expect(statements.nameOf('SELECT 1')).toBeUndefined()
-  // Others were under way with a name at that time.
+  // Other named statements were still in flight at that time.
   expect(statements.disableIfLost(refusal('42P05'))).toBe(true)
 })

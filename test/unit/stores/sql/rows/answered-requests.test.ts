@@ -5,39 +5,39 @@ import { AnsweredRequests } from '../../../../../src/stores/sql/rows/answered-re
 
 const NAME = 'permits'
 
-function noted(...requests: readonly string[]): KeyState {
-  const notes = requests.reduce(
+function withRecords(...requests: readonly string[]): KeyState {
+  const records = requests.reduce(
     (all, request) => all.with(request, { note: '-1', endMs: 60_000 }),
     new RequestRecords(),
   )
-  return { ...FREE, value: { kind: 'count', count: 1 }, requests: notes }
+  return { ...FREE, value: { kind: 'count', count: 1 }, requests: records }
 }
 
-function left(requests: AnsweredRequests, state: KeyState): readonly string[] {
+function remainingAfterPrune(requests: AnsweredRequests, state: KeyState): readonly string[] {
   return Array.from(requests.prune(NAME, state).requests ?? [], ([request]) => request).sort()
 }
 
-describe('notes of requests in a row', () => {
-  test('go when the request was sent once and its answer has come, and no others', () => {
+describe('idempotency records in a SQL row', () => {
+  test('are pruned only for requests that were sent once and answered', () => {
     const requests = new AnsweredRequests()
     requests.begin({ name: NAME, request: 'a' }, 0)()
     requests.begin({ name: NAME, request: 'b' }, 0)
-    expect(left(requests, noted('a', 'b', 'of others'))).toEqual(['b', 'of others'])
+    expect(remainingAfterPrune(requests, withRecords('a', 'b', 'of others'))).toEqual(['b', 'of others'])
   })
 
-  test('stay where a copy without an answer may still be on its way', () => {
+  test('are kept while an unanswered duplicate may still be in flight', () => {
     const requests = new AnsweredRequests()
     requests.begin({ name: NAME, request: 'a' }, 0)
     requests.begin({ name: NAME, request: 'a' }, 1_000)()
-    expect(left(requests, noted('a'))).toEqual(['a'])
+    expect(remainingAfterPrune(requests, withRecords('a'))).toEqual(['a'])
   })
 
-  test('stay while what ends the request has no answer', () => {
+  test('are kept until the command that ends the request is answered', () => {
     const requests = new AnsweredRequests()
     requests.begin({ name: NAME, request: 'a' }, 0)()
     const ended = requests.begin({ name: NAME, request: 'a' }, 10)
-    expect(left(requests, noted('a'))).toEqual(['a'])
+    expect(remainingAfterPrune(requests, withRecords('a'))).toEqual(['a'])
     ended()
-    expect(left(requests, noted('a'))).toEqual([])
+    expect(remainingAfterPrune(requests, withRecords('a'))).toEqual([])
   })
 })

@@ -22,7 +22,7 @@ function open(connections = 3) {
   return { clock, waits, start }
 }
 
-test('one row is waited for at a time, and a refused renewal is next', async () => {
+test('LockWaits waits for one row lock at a time, and gives a refused renewal the next slot', async () => {
   const { start } = open()
   const fail = start('a')
   expect(start('renewal', true)).toBeUndefined()
@@ -31,7 +31,7 @@ test('one row is waited for at a time, and a refused renewal is next', async () 
   expect(start('renewal', true)).toBeDefined()
 })
 
-test('a stalled row backs off without delaying other rows, and then yields to them', async () => {
+test('LockWaits backs off from a stalled row without delaying other rows, and then lets them go first', async () => {
   const { clock, start } = open()
   await start('stalled', true)?.(1_000)
   expect(start('stalled', true)).toBeUndefined()
@@ -44,7 +44,7 @@ test('a stalled row backs off without delaying other rows, and then yields to th
   expect(start('b')).toBeDefined()
 })
 
-test('a single connection waits briefly and then rests', async () => {
+test('LockWaits with a single connection waits for 200 ms and then pauses', async () => {
   const { waits, start } = open(1)
   expect(waits.waitMs).toBe(200)
   await start('a')?.(200)

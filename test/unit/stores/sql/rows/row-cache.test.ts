@@ -6,11 +6,11 @@ import { cacheExpiryMs } from '../../../../../src/stores/sql/rows/row-cache.js'
 const HELD: KeyState = { ...FREE, value: { kind: 'lock', counts: new Map([['me', 1]]) }, expiresAtMs: 30_000 }
 
 test.each<[string, KeyState, number]>([
-  ['a lock is known until it ends', HELD, 30_000],
-  ['and so are its tombstones', { ...HELD, tombstones: new Map([['he', 60_000]]) }, 60_000],
-  ['of a fenced lock the token outlives the lease, and is not remembered', { ...HELD, token: 7 }, 30_000],
-  ['nor is the token of a free one', { ...FREE, token: 7 }, 0],
-  ['nor a number of permits', { ...FREE, value: { kind: 'count', count: 2 } }, 0],
-])('%s', (_title, state, untilMs) => {
+  ['keeps a lock until it expires', HELD, 30_000],
+  ['keeps a row until its tombstones expire', { ...HELD, tombstones: new Map([['he', 60_000]]) }, 60_000],
+  ['keeps a fenced lock only for its lease, although the token outlives it', { ...HELD, token: 7 }, 30_000],
+  ['does not keep the token of a free lock', { ...FREE, token: 7 }, 0],
+  ['does not keep a permit counter', { ...FREE, value: { kind: 'count', count: 2 } }, 0],
+])('the SQL row cache %s', (_title, state, untilMs) => {
   expect(cacheExpiryMs(encode(state))).toBe(untilMs)
 })

@@ -11,23 +11,23 @@ const data = Buffer.from('data')
 const nodes = new NodeRequests('/base', 'open')
 const SESSION = { id: 7n, password: Buffer.alloc(16, 1) }
 
-/** What a server says to whoever greets, and to what is asked in {@link askAll}. */
-const greeting = new JuteWriter()
+/** A valid handshake reply, followed by valid replies to the requests in {@link sendAll}. */
+const handshakeReply = new JuteWriter()
   .int(0)
   .int(30_000)
   .long(SESSION.id)
   .buffer(SESSION.password)
   .bool(false)
   .frame()
-const answers = [
-  withStat(answerTo(1).buffer(data)),
-  withStat(answerTo(2).strings(['a', 'b'])),
-  withStat(answerTo(3).int(15).bool(false).int(0).string('/base/c')).int(-1).bool(true).int(-1),
+const replies = [
+  withStat(replyTo(1).buffer(data)),
+  withStat(replyTo(2).strings(['a', 'b'])),
+  withStat(replyTo(3).int(15).bool(false).int(0).string('/base/c')).int(-1).bool(true).int(-1),
   new JuteWriter().int(-1).long(9n).int(0).int(3).int(3).string('/base/a'),
-  answerTo(4),
+  replyTo(4),
 ].map((writer) => writer.frame())
 
-function answerTo(xid: number): JuteWriter {
+function replyTo(xid: number): JuteWriter {
   return new JuteWriter().int(xid).long(9n).int(0)
 }
 
@@ -38,41 +38,48 @@ function withStat(to: JuteWriter): JuteWriter {
 
 let server: Server
 /** What the server does with a new connection. */
-let play: (socket: Socket) => void
+let onConnection: (socket: Socket) => void
 beforeAll(async () => {
   server = createServer((socket) => {
     socket.on('error', () => undefined)
-    play(socket)
-    // One that is not read does not end either.
+    onConnection(socket)
+    // A socket emits 'end' only if it is being read.
     socket.resume()
   })
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
 })
 afterAll(() => new Promise((resolve) => server.close(resolve)))
 
-/** Says one thing to the greeting and the other to what follows, if there is another, and hangs up. */
-function say(first: Buffer, second?: Buffer): void {
-  play = (socket) =>
+/**
+ * Makes the server answer the handshake with `first` and the next request with `second`, if given, and then
+ * close.
+ */
+function serve(first: Buffer, second?: Buffer): void {
+  onConnection = (socket) =>
     socket.once('data', () => {
       if (second === undefined) socket.end(first)
       else socket.once('data', () => socket.end(second)).write(first)
     })
 }
 
-/** `id`: of the session to go on with. */
+/** Opens a connection that resumes the session `id`, or starts a new session if `id` is 0. */
 function open(id = 0n): Connection {
   const { port } = server.address() as AddressInfo
-  const hello = { server: { host: '127.0.0.1', ip: '127.0.0.1', port }, tls: undefined, lastZxid: 0n }
+  const connectOptions = {
+    server: { host: '127.0.0.1', ip: '127.0.0.1', port },
+    tls: undefined,
+    lastZxid: 0n,
+  }
   const credentials = { id, password: Buffer.alloc(16) }
   const events = { onEvent: () => undefined, onLost: () => undefined }
   return new Connection(
-    { ...hello, credentials, sessionTimeoutMs: 30_000, handshakeTimeoutMs: 300 },
+    { ...connectOptions, credentials, sessionTimeoutMs: 30_000, handshakeTimeoutMs: 300 },
     systemClock,
     events,
   )
 }
 
-async function askAll(connection: Connection): Promise<PromiseSettledResult<unknown>[]> {
+async function sendAll(connection: Connection): Promise<PromiseSettledResult<unknown>[]> {
   await connection.handshake
   const requests = [
     nodes.getData('/a', false),
@@ -86,22 +93,22 @@ async function askAll(connection: Connection): Promise<PromiseSettledResult<unkn
 interface Damage {
   readonly at: number
   readonly byte: number
-  readonly cuts: boolean
+  readonly truncates: boolean
 }
 
-function damaged(sound: Buffer, places: readonly Damage[]): Buffer {
-  let bytes = Buffer.from(sound)
-  for (const { at, byte, cuts } of places) {
-    if (cuts) bytes = bytes.subarray(0, at % sound.length)
+function damaged(intact: Buffer, corruptions: readonly Damage[]): Buffer {
+  let bytes = Buffer.from(intact)
+  for (const { at, byte, truncates } of corruptions) {
+    if (truncates) bytes = bytes.subarray(0, at % intact.length)
     else if (bytes.length > 0) bytes[at % bytes.length] = byte
   }
   return bytes
 }
 
-describe('a connection', () => {
-  it('understands what the damaged streams below are made from', async () => {
-    say(greeting, Buffer.concat(answers))
-    const results = await askAll(open())
+describe('a ZooKeeper connection', () => {
+  it('parses the intact stream that the other tests corrupt', async () => {
+    serve(handshakeReply, Buffer.concat(replies))
+    const results = await sendAll(open())
     expect(results).toMatchObject(
       [
         { data, stat: { mzxid: 2, version: 5 } },
@@ -112,15 +119,15 @@ describe('a connection', () => {
     )
   })
 
-  it('answers or rejects everything, however the stream is damaged or cut', async () => {
-    const damage = fc.record({ at: fc.nat(), byte: fc.nat(255), cuts: fc.boolean() })
+  it('settles every request, however the stream is corrupted or truncated', async () => {
+    const damage = fc.record({ at: fc.nat(), byte: fc.nat(255), truncates: fc.boolean() })
     const damages = fc.array(damage, { minLength: 1, maxLength: 3 })
     await fc.assert(
-      fc.asyncProperty(fc.boolean(), damages, async (isEarly, places) => {
-        if (isEarly) say(damaged(greeting, places))
-        else say(greeting, damaged(Buffer.concat(answers), places))
+      fc.asyncProperty(fc.boolean(), damages, async (inHandshake, corruptions) => {
+        if (inHandshake) serve(damaged(handshakeReply, corruptions))
+        else serve(handshakeReply, damaged(Buffer.concat(replies), corruptions))
         const connection = open()
-        const results = await askAll(connection).catch((error: unknown) => {
+        const results = await sendAll(connection).catch((error: unknown) => {
           expect(error).toBeInstanceOf(Error)
           return []
         })
@@ -132,34 +139,34 @@ describe('a connection', () => {
     )
   })
 
-  it('leaves a server that never ends a frame', async () => {
-    play = (socket) =>
+  it('rejects all requests if the server never completes a frame', async () => {
+    onConnection = (socket) =>
       socket.once('data', () => {
         socket.write(new JuteWriter().int(0).int(600).long(7n).buffer(SESSION.password).bool(false).frame())
         socket.write(Buffer.from([0, 255, 255, 255]))
         const drip = setInterval(() => socket.write(Buffer.alloc(1_000)), 5)
         socket.once('close', () => clearInterval(drip))
       })
-    const results = await askAll(open())
+    const results = await sendAll(open())
     expect(results.map(({ status }) => status)).toEqual(Array(4).fill('rejected'))
     expect(
       results.map((result) => result.status === 'rejected' && (result.reason as ZooKeeperError).outcome),
     ).toEqual(['not-applied', 'not-applied', 'unknown', 'unknown'])
   })
 
-  it('leaves a server that takes connections and says nothing', async () => {
-    play = () => undefined
+  it('times out the handshake if the server accepts the connection but stays silent', async () => {
+    onConnection = () => undefined
     await expect(open().handshake).rejects.toThrow(/handshake timed out after 300 ms/)
   })
 
-  it('takes a new session for the end of the old one', async () => {
-    say(greeting)
+  it('reports SessionExpired if the server returns a different session id', async () => {
+    serve(handshakeReply)
     await expect(open(SESSION.id + 1n).handshake).rejects.toMatchObject({ code: 'SessionExpired' })
     await expect(open(SESSION.id).handshake).resolves.toMatchObject(SESSION)
   })
 
-  it('refuses a request that the server would hang up on, and goes on', async () => {
-    say(greeting, Buffer.concat(answers))
+  it('rejects a request above jute.maxbuffer without closing', async () => {
+    serve(handshakeReply, Buffer.concat(replies))
     const connection = open()
     await connection.handshake
     const large = connection.request(nodes.create('/large', Buffer.alloc(2 ** 20), 'persistent'))

@@ -17,12 +17,12 @@ type Write = readonly [readonly MultiOp[], ZooKeeperError | 'applied' | 'in flig
 const created: Write = [[create()], 'applied']
 const remove: MultiOp = { op: 'delete', path: NODE }
 
-async function record(own: EphemeralTracker, [steps, outcome]: Write): Promise<void> {
+async function record(tracker: EphemeralTracker, [steps, outcome]: Write): Promise<void> {
   const reply = new Promise<{ path: string }[]>((resolve, reject) => {
     if (outcome === 'applied') resolve([{ path: NODE }])
     else if (outcome !== 'in flight') reject(outcome)
   })
-  own.track(steps, reply)
+  tracker.track(steps, reply)
   await tick()
 }
 
@@ -47,16 +47,19 @@ it.each<[string, readonly Write[], boolean]>([
     ],
     true,
   ],
-])('judges whether a listed node that %s was restored', async (_case, writes, isRestored) => {
-  const own = new EphemeralTracker()
-  for (const write of writes) await record(own, write)
-  expect(own.audit()([NODE])).toEqual(isRestored ? [NODE] : [])
-})
+])(
+  'EphemeralTracker decides whether a listed node that %s has reappeared',
+  async (_case, writes, isRestored) => {
+    const tracker = new EphemeralTracker()
+    for (const write of writes) await record(tracker, write)
+    expect(tracker.audit()([NODE])).toEqual(isRestored ? [NODE] : [])
+  },
+)
 
-it('adopts the node of a lost create, and recognises it after its deletion', async () => {
-  const own = new EphemeralTracker()
-  await record(own, [[create()], lost])
-  expect([own.audit()([NODE]), own.audit()([NODE])]).toEqual([[], []])
-  await record(own, [[remove], 'applied'])
-  expect(own.audit()([NODE])).toEqual([NODE])
+it('EphemeralTracker adopts the node of an unanswered create, and flags it if it reappears after deletion', async () => {
+  const tracker = new EphemeralTracker()
+  await record(tracker, [[create()], lost])
+  expect([tracker.audit()([NODE]), tracker.audit()([NODE])]).toEqual([[], []])
+  await record(tracker, [[remove], 'applied'])
+  expect(tracker.audit()([NODE])).toEqual([NODE])
 })

@@ -66,21 +66,21 @@ function readBack(frame: Buffer, written: readonly Value[]): unknown[] {
   return written.map(({ type }) => reader[type]())
 }
 
-/** The same bytes in pieces of these lengths, and the rest. */
-function piecesOf(bytes: Buffer, lengths: readonly number[]): Buffer[] {
-  const pieces: Buffer[] = []
+/** Splits the bytes into chunks of the given lengths, followed by the remainder. */
+function chunksOf(bytes: Buffer, lengths: readonly number[]): Buffer[] {
+  const chunks: Buffer[] = []
   let at = 0
-  for (const length of lengths) pieces.push(bytes.subarray(at, (at += length)))
-  return [...pieces, bytes.subarray(at)]
+  for (const length of lengths) chunks.push(bytes.subarray(at, (at += length)))
+  return [...chunks, bytes.subarray(at)]
 }
 
-describe('the values of a frame', () => {
-  it('are read as they were written, however the bytes come', () => {
+describe('Jute values', () => {
+  it('round-trip however the stream is chunked', () => {
     fc.assert(
       fc.property(fc.array(values, { maxLength: 5 }), fc.array(fc.nat(50)), (messages, lengths) => {
         const splitter = new FrameSplitter()
         const bytes = Buffer.concat(messages.map(frameOf))
-        const frames = piecesOf(bytes, lengths).flatMap((piece) => splitter.push(piece))
+        const frames = chunksOf(bytes, lengths).flatMap((chunk) => splitter.push(chunk))
         expect(frames.map((frame, i) => readBack(frame.bytes, messages[i] ?? []))).toEqual(
           messages.map((message) => message.map(({ value }) => value)),
         )
@@ -88,7 +88,7 @@ describe('the values of a frame', () => {
     )
   })
 
-  it('are refused where the frame is too short for them', () => {
+  it('are rejected if the frame is truncated', () => {
     fc.assert(
       fc.property(values, fc.nat(), (written, cut) => {
         const frame = frameOf(written).subarray(4)
@@ -98,14 +98,14 @@ describe('the values of a frame', () => {
     )
   })
 
-  it('are a number as long as that is exact', () => {
+  it('of type long are read exactly as numbers within the safe integer range', () => {
     const numbers = [0, 1, -1, 2 ** 32, 2 ** 53 - 1, -(2 ** 53) + 1]
     const written = numbers.map((value) => ({ type: 'long', value: BigInt(value) }) as const)
     const reader = new JuteReader(frameOf(written).subarray(4))
     expect(numbers.map(() => reader.number())).toEqual(numbers)
   })
 
-  it('do not let a length decide how much memory is taken', () => {
+  it('are rejected before allocation if their length exceeds the frame', () => {
     const many = new JuteWriter()
       .int(2 ** 31 - 1)
       .frame()
@@ -115,7 +115,7 @@ describe('the values of a frame', () => {
   })
 })
 
-it('keeps only the header of an oversized frame, wherever the chunks end', () => {
+it('FrameSplitter keeps only the header of an oversized frame, wherever the chunks end', () => {
   const text = (value: string): Buffer => frameOf([{ type: 'string', value }])
   const oversized = new JuteWriter()
     .int(7)
@@ -128,8 +128,8 @@ it('keeps only the header of an oversized frame, wherever the chunks end', () =>
   fc.assert(
     fc.property(lengths, lengths, (first, last) => {
       const splitter = new FrameSplitter()
-      const pieces = [...piecesOf(bytes.subarray(0, -30), first), ...piecesOf(bytes.subarray(-30), last)]
-      const frames = pieces.flatMap((piece) => splitter.push(piece))
+      const chunks = [...chunksOf(bytes.subarray(0, -30), first), ...chunksOf(bytes.subarray(-30), last)]
+      const frames = chunks.flatMap((chunk) => splitter.push(chunk))
       expect(frames.map((frame) => [frame.size, frame.bytes.toString('hex')])).toEqual([
         [10, text('before').toString('hex', 4)],
         [oversized.length - 4, oversized.toString('hex', 4, 20)],

@@ -15,7 +15,7 @@ async function round(list: ServerList): Promise<string[]> {
 }
 
 it.each([[[A, B, C]], [['all.test']]])(
-  'tries every address of %j, starting at a random one',
+  'ServerList tries every address of %j, starting at a random one',
   async (hosts) => {
     resolveNames({ 'all.test': [A, B, C, A] })
     const rounds = await Promise.all(Array.from({ length: 100 }, () => round(listOf(...hosts))))
@@ -24,7 +24,7 @@ it.each([[[A, B, C]], [['all.test']]])(
   },
 )
 
-it('resolves a name again in each round, and tries IPv4 first', async () => {
+it('ServerList resolves a name again in each round, and tries IPv4 first', async () => {
   const records = { 'all.test': [A] }
   resolveNames(records)
   const list = listOf('all.test')
@@ -34,7 +34,7 @@ it('resolves a name again in each round, and tries IPv4 first', async () => {
   expect(list.size).toBe(2)
 })
 
-it('after a working connection fails, resolves again and tries its address last', async () => {
+it('ServerList resolves again after a working connection fails, and tries that address last', async () => {
   const records = { 'all.test': [A, B] }
   resolveNames(records)
   const list = listOf('all.test')
@@ -45,7 +45,7 @@ it('after a working connection fails, resolves again and tries its address last'
   expect(await round(list)).toEqual([C, ip])
 })
 
-it('moves on when a lookup fails or times out', async () => {
+it('ServerList moves on when a DNS lookup fails or times out', async () => {
   resolveNames({ 'slow.test': 'silent' })
   expect((await round(listOf('slow.test', 'gone.test', A))).sort()).toEqual([
     A,
@@ -54,7 +54,7 @@ it('moves on when a lookup fails or times out', async () => {
   ])
 })
 
-it('backs off after each failed round, longer each time, up to a second', () => {
+it('ServerList backs off after each failed round, longer each time, up to a second', () => {
   const list = listOf(A, B, C)
   const pauses = Array.from({ length: 60 }, () => list.recordFailure())
   expect(pauses.filter((ms) => ms === 0)).toHaveLength(40)

@@ -9,125 +9,162 @@ import {
   type ClockReading,
 } from '../../../../../src/stores/zookeeper/clients/session-validity.js'
 
-const T = 30_000
-const WALL = 1_700_000_000_000
+const SESSION_TIMEOUT_MS = 30_000
+const WALL_START_MS = 1_700_000_000_000
 
-/** A moment of a machine that has not slept. */
+/** Returns a clock reading of a machine that was never suspended. */
 function at(ms: number): ClockReading {
-  return { monotonicMs: ms, wallMs: WALL + ms }
+  return { monotonicMs: ms, wallMs: WALL_START_MS + ms }
 }
 
-/** Pings that were answered after so many milliseconds, one after the other. */
-function pinged(untilMs: number, everyMs = pingIntervalMs(T), answerMs = 5): readonly AnsweredPing[] {
+/** Returns the history of regular pings up to `untilMs`, each answered after `answerMs`. */
+function pingHistory(
+  untilMs: number,
+  everyMs = pingIntervalMs(SESSION_TIMEOUT_MS),
+  answerMs = 5,
+): readonly AnsweredPing[] {
   let pings = pingsAfterHandshake(at(0))
   for (let sentAtMs = everyMs; sentAtMs + answerMs <= untilMs; sentAtMs += everyMs)
-    pings = recordPing(pings, { sent: at(sentAtMs), answeredAtMs: sentAtMs + answerMs }, T)
+    pings = recordPing(pings, { sent: at(sentAtMs), answeredAtMs: sentAtMs + answerMs }, SESSION_TIMEOUT_MS)
   return pings
 }
 
-describe('what a committed write proves', () => {
-  it('is two thirds of the time-out while pings are steady', () => {
+describe('the session validity that a committed ZooKeeper write guarantees', () => {
+  it('is two thirds of the session timeout while pings are regular', () => {
     for (const atMs of [0, 1_000, 10_000, 100_500])
-      expect(validityOfWrite(pinged(atMs), at(atMs), T)).toEqual({ sentAtMs: atMs, durationMs: (T * 2) / 3 })
+      expect(validityOfWrite(pingHistory(atMs), at(atMs), SESSION_TIMEOUT_MS)).toEqual({
+        sentAtMs: atMs,
+        durationMs: (SESSION_TIMEOUT_MS * 2) / 3,
+      })
   })
 
-  it('is less when this process was silent before', () => {
+  it('is shorter if the client sent no pings before the write', () => {
     const atMs = 60_000 + 15_000
-    expect(validityOfWrite(pinged(60_010), at(atMs), T).durationMs).toBe(60_000 + T - atMs)
+    expect(validityOfWrite(pingHistory(60_010), at(atMs), SESSION_TIMEOUT_MS).durationMs).toBe(
+      60_000 + SESSION_TIMEOUT_MS - atMs,
+    )
   })
 
-  it('is less when answers take long', () => {
+  it('is shorter if ping replies are slow', () => {
     const [quick, slow] = [5, 4_000].map((ms) =>
-      validityOfWrite(pinged(60_000, pingIntervalMs(T), ms), at(60_000), T),
+      validityOfWrite(
+        pingHistory(60_000, pingIntervalMs(SESSION_TIMEOUT_MS), ms),
+        at(60_000),
+        SESSION_TIMEOUT_MS,
+      ),
     )
     expect(slow?.durationMs).toBeLessThan(quick?.durationMs ?? 0)
   })
 
-  it('is nothing after a silence that the session may not have outlived', () => {
-    expect(validityOfWrite(pinged(60_010), at(60_000 + T), T).durationMs).toBe(0)
+  it('is zero after a silence that the session may not have survived', () => {
+    expect(
+      validityOfWrite(pingHistory(60_010), at(60_000 + SESSION_TIMEOUT_MS), SESSION_TIMEOUT_MS).durationMs,
+    ).toBe(0)
   })
 
-  it('is less when the machine has slept, though its clock has not noticed', () => {
+  it('is shorter after a machine suspension that the monotonic clock missed', () => {
     const [asleepMs, lastMs] = [15_000, 52_000]
     const woken = { ...at(60_000), wallMs: at(60_000 + asleepMs).wallMs }
-    expect(validityOfWrite(pinged(60_000), woken, T).durationMs).toBe(lastMs + T - (60_000 + asleepMs))
+    expect(validityOfWrite(pingHistory(60_000), woken, SESSION_TIMEOUT_MS).durationMs).toBe(
+      lastMs + SESSION_TIMEOUT_MS - (60_000 + asleepMs),
+    )
   })
 
-  it('is the same when the clock on the wall is set back', () => {
+  it('is unchanged if the wall clock is set back', () => {
     const set = { ...at(60_000), wallMs: 0 }
-    expect(validityOfWrite(pinged(60_000), set, T).durationMs).toBe((T * 2) / 3)
+    expect(validityOfWrite(pingHistory(60_000), set, SESSION_TIMEOUT_MS).durationMs).toBe(
+      (SESSION_TIMEOUT_MS * 2) / 3,
+    )
   })
 
-  it('keeps only pings that may still count', () => {
-    expect(pinged(1_000_000).length).toBeLessThan(7)
+  it('is computed from a bounded number of recent pings', () => {
+    expect(pingHistory(1_000_000).length).toBeLessThan(7)
   })
 })
 
-/** A client, a server that it talks to, and the leader, which ends sessions. */
-interface Story {
-  /** The leader asks the server so often, every half tick; the first time after `phaseMs`. */
-  readonly beatMs: number
+/** The timing of a client, the server that it is connected to, and the leader, which expires sessions. */
+interface Scenario {
+  /** The interval at which the leader polls the server: half a tick. The first poll is at `phaseMs`. */
+  readonly leaderPollMs: number
   readonly phaseMs: number
-  /** The client's pings: after which pause each leaves, how much later a write follows, and how long both are on their way. */
+  /**
+   * For each ping: the pause before it, the delay of the write that follows, and the latency in each direction.
+   */
   readonly pings: readonly {
     readonly pauseMs: number
     readonly writeMs: number
-    readonly thereMs: number
-    readonly backMs: number
+    readonly outboundMs: number
+    readonly inboundMs: number
   }[]
 }
 
-/** Stories of clients that pause so, over links of this kind. */
-function storyWith(pauseMs: fc.Arbitrary<number>, wayMs: fc.Arbitrary<number>): fc.Arbitrary<Story> {
-  const ping = { pauseMs, writeMs: fc.nat(pingIntervalMs(T)), thereMs: wayMs, backMs: wayMs }
+/** Generates scenarios with the given pauses between pings and one-way latencies. */
+function scenarioWith(
+  pauseMs: fc.Arbitrary<number>,
+  latencyMs: fc.Arbitrary<number>,
+): fc.Arbitrary<Scenario> {
+  const ping = {
+    pauseMs,
+    writeMs: fc.nat(pingIntervalMs(SESSION_TIMEOUT_MS)),
+    outboundMs: latencyMs,
+    inboundMs: latencyMs,
+  }
   return fc.record({
-    beatMs: fc.oneof(fc.constant(T / 4), fc.integer({ min: T / 30, max: T / 4 })),
-    phaseMs: fc.nat(T / 4),
+    leaderPollMs: fc.oneof(
+      fc.constant(SESSION_TIMEOUT_MS / 4),
+      fc.integer({ min: SESSION_TIMEOUT_MS / 30, max: SESSION_TIMEOUT_MS / 4 }),
+    ),
+    phaseMs: fc.nat(SESSION_TIMEOUT_MS / 4),
     pings: fc.array(fc.record(ping), { minLength: 1, maxLength: 40 }),
   })
 }
 
-const usually = fc.constant(pingIntervalMs(T))
-const steady = storyWith(usually, fc.nat(T / 24))
-/** Now and then the process stands still, or the link is slow. */
-const troubled = storyWith(
-  fc.oneof({ weight: 15, arbitrary: usually }, fc.integer({ min: T / 15, max: T })),
-  fc.oneof({ weight: 9, arbitrary: fc.nat(50) }, fc.nat(T / 6)),
+const regularPause = fc.constant(pingIntervalMs(SESSION_TIMEOUT_MS))
+const steady = scenarioWith(regularPause, fc.nat(SESSION_TIMEOUT_MS / 24))
+/** Scenarios in which the process sometimes stalls or the network is slow. */
+const unstable = scenarioWith(
+  fc.oneof(
+    { weight: 15, arbitrary: regularPause },
+    fc.integer({ min: SESSION_TIMEOUT_MS / 15, max: SESSION_TIMEOUT_MS }),
+  ),
+  fc.oneof({ weight: 9, arbitrary: fc.nat(50) }, fc.nat(SESSION_TIMEOUT_MS / 6)),
 )
 
-/** What a holder takes for a proof, and for how long. */
+/** How a holder computes the validity of its session. */
 interface Rule {
-  readonly proofAt: typeof validityOfWrite
-  /** `pings`: an answered ping counts as much as a committed write. */
+  readonly validityAt: typeof validityOfWrite
+  /** With `pings`, an answered ping counts as much as a committed write. */
   readonly from: 'writes' | 'pings'
 }
 
-const ours: Rule = { proofAt: validityOfWrite, from: 'writes' }
+const actualRule: Rule = { validityAt: validityOfWrite, from: 'writes' }
 
 /**
- * The time between the end of what is proven and the end of the session, for the worst moment of a cut between server and leader:
- * right after a write was committed. The server goes on to answer pings then.
+ * Returns, for each write, the time from the end of the computed validity to the expiry of the session.
+ * It assumes the worst partition between server and leader: right after a commit, while the server still
+ * answers pings.
  */
-function marginsOf({ pings: sendings, ...beat }: Story, { proofAt, from }: Rule): number[] {
+function marginsOf({ pings: sentPings, ...leaderTiming }: Scenario, { validityAt, from }: Rule): number[] {
   const arrivals = [0]
   let answers: readonly AnsweredPing[] = []
   let pings = pingsAfterHandshake(at(0))
-  let [pingedMs, arrivedMs, answeredAtMs, lastEndMs] = [0, 0, 0, T]
+  let [pingedMs, arrivedMs, answeredAtMs, lastEndMs] = [0, 0, 0, SESSION_TIMEOUT_MS]
   const margins: number[] = []
-  for (const { pauseMs, writeMs, thereMs, backMs } of sendings) {
+  for (const { pauseMs, writeMs, outboundMs, inboundMs } of sentPings) {
     pingedMs += pauseMs
-    // Nothing overtakes on one connection.
-    arrivedMs = Math.max(arrivedMs, pingedMs + thereMs)
-    answeredAtMs = Math.max(answeredAtMs, arrivedMs + backMs)
+    // Messages on one connection stay in order.
+    arrivedMs = Math.max(arrivedMs, pingedMs + outboundMs)
+    answeredAtMs = Math.max(answeredAtMs, arrivedMs + inboundMs)
     answers = [...answers, { sent: at(pingedMs), answeredAtMs }]
     arrivals.push(arrivedMs)
     const nowMs = pingedMs + writeMs
-    for (const ping of answers) if (ping.answeredAtMs <= nowMs) pings = recordPing(pings, ping, T)
+    for (const ping of answers)
+      if (ping.answeredAtMs <= nowMs) pings = recordPing(pings, ping, SESSION_TIMEOUT_MS)
     answers = answers.filter((ping) => ping.answeredAtMs > nowMs)
-    const { sentAtMs, durationMs: lastsMs } = proofAt(pings, at(nowMs), T)
-    arrivedMs = Math.max(arrivedMs, nowMs + thereMs)
-    const endMs = toldAt(arrivals, arrivedMs, beat) + T
-    // Nothing is written in a session that is over.
+    const { sentAtMs, durationMs: lastsMs } = validityAt(pings, at(nowMs), SESSION_TIMEOUT_MS)
+    arrivedMs = Math.max(arrivedMs, nowMs + outboundMs)
+    const endMs = leaderLastUpdatedAt(arrivals, arrivedMs, leaderTiming) + SESSION_TIMEOUT_MS
+    // An expired session cannot commit a write.
     if (arrivedMs >= endMs) break
     margins.push((from === 'writes' ? endMs : lastEndMs) - (sentAtMs + lastsMs))
     lastEndMs = endMs
@@ -135,46 +172,55 @@ function marginsOf({ pings: sendings, ...beat }: Story, { proofAt, from }: Rule)
   return margins
 }
 
-/** When the leader was told of the session last, as it takes a request that has reached the server at `takenMs`. */
-function toldAt(arrivals: readonly number[], takenMs: number, beat: Omit<Story, 'pings'>): number {
-  const { beatMs, phaseMs } = beat
-  const beatBefore = (ms: number): number => Math.floor((ms - phaseMs) / beatMs) * beatMs + phaseMs
-  const told = arrivals.filter((ms) => ms <= beatBefore(takenMs)).at(-1) ?? 0
-  // With the first beat behind the arrival; of the greeting it has heard at once.
-  return told === 0 ? 0 : Math.min(beatBefore(takenMs), beatBefore(told) + beatMs)
+/** Returns when the leader last learned of the session, for a request that reaches the server at `takenMs`. */
+function leaderLastUpdatedAt(
+  arrivals: readonly number[],
+  takenMs: number,
+  leaderTiming: Omit<Scenario, 'pings'>,
+): number {
+  const { leaderPollMs, phaseMs } = leaderTiming
+  const lastPollBefore = (ms: number): number =>
+    Math.floor((ms - phaseMs) / leaderPollMs) * leaderPollMs + phaseMs
+  const reportedMs = arrivals.filter((ms) => ms <= lastPollBefore(takenMs)).at(-1) ?? 0
+  // The leader learns of a request at its next poll, but of the handshake immediately.
+  return reportedMs === 0 ? 0 : Math.min(lastPollBefore(takenMs), lastPollBefore(reportedMs) + leaderPollMs)
 }
 
-/** That in no story a holder believes in its locks when the next one may enter. */
-function inTime(stories: fc.Arbitrary<Story>, rule: Rule): fc.IPropertyWithHooks<[Story]> {
-  return fc.property(stories, (story) => marginsOf(story, rule).every((marginMs) => marginMs >= 0))
+/** The property that a holder's validity always ends before the next holder can acquire its locks. */
+function expiresInTime(scenarios: fc.Arbitrary<Scenario>, rule: Rule): fc.IPropertyWithHooks<[Scenario]> {
+  return fc.property(scenarios, (scenario) => marginsOf(scenario, rule).every((marginMs) => marginMs >= 0))
 }
 
-describe('a holder that counts from committed writes', () => {
+describe('a ZooKeeper holder that times its session from committed writes', () => {
   it.each([
     ['steady', steady],
-    ['troubled', troubled],
-  ])('gives up before the leader ends its session in %s times', (_, stories) => {
-    fc.assert(inTime(stories, ours), { numRuns: 5_000 })
+    ['unstable', unstable],
+  ])('gives up before the leader expires its session under %s conditions', (_, scenarios) => {
+    fc.assert(expiresInTime(scenarios, actualRule), { numRuns: 5_000 })
   })
 
-  it('has nearly two thirds of the time-out in steady times', () => {
-    const proofAt: typeof validityOfWrite = (...known) => {
-      const proof = validityOfWrite(...known)
-      expect(proof.durationMs).toBeGreaterThan(T * 0.58)
-      return proof
+  it('gets nearly two thirds of the session timeout under steady conditions', () => {
+    const validityAt: typeof validityOfWrite = (...known) => {
+      const validity = validityOfWrite(...known)
+      expect(validity.durationMs).toBeGreaterThan(SESSION_TIMEOUT_MS * 0.58)
+      return validity
     }
-    fc.assert(fc.property(steady, (story) => void marginsOf(story, { ...ours, proofAt })))
+    fc.assert(fc.property(steady, (scenario) => void marginsOf(scenario, { ...actualRule, validityAt })))
   })
 
-  const lasting = (lastsMs: number): Rule => ({
-    ...ours,
-    proofAt: (_, { monotonicMs: atMs }) => ({ sentAtMs: atMs, durationMs: lastsMs }),
+  const fixedValidity = (lastsMs: number): Rule => ({
+    ...actualRule,
+    validityAt: (_, { monotonicMs: atMs }) => ({ sentAtMs: atMs, durationMs: lastsMs }),
   })
   it.each([
-    ['from answered pings', steady, { ...ours, from: 'pings' } satisfies Rule],
-    ['the whole time-out', steady, lasting(T)],
-    ['two thirds of it whenever it was silent', troubled, lasting((T * 2) / 3)],
-  ])('would give up too late if it counted %s', (_, stories, rule) => {
-    expect(fc.check(inTime(stories, rule), { numRuns: 5_000 }).failed).toBe(true)
+    ['from answered pings', steady, { ...actualRule, from: 'pings' } satisfies Rule],
+    ['on the whole session timeout', steady, fixedValidity(SESSION_TIMEOUT_MS)],
+    [
+      'on two thirds of the timeout even after a silence',
+      unstable,
+      fixedValidity((SESSION_TIMEOUT_MS * 2) / 3),
+    ],
+  ])('would give up too late if it counted %s', (_, scenarios, rule) => {
+    expect(fc.check(expiresInTime(scenarios, rule), { numRuns: 5_000 }).failed).toBe(true)
   })
 })

@@ -1,4 +1,4 @@
-/** What a process has in the lines of a store that orders and ends places itself. */
+/** The in-process state of a ZooKeeper client: its queue entries and its session. */
 import { expect, it } from 'vitest'
 import { ManualClock } from '../../../../../src/util/clock.js'
 import { EngineError, newDelivery } from '../../../../../src/engine/engine.js'
@@ -12,102 +12,106 @@ import { SessionManager } from '../../../../../src/stores/zookeeper/sequential/s
 import { watched } from '../../../../support/staged-engine.js'
 
 const LOCK = { name: 'x', kind: 'lock', owner: 'a:1' } as const
-const away = (): Promise<never> =>
+const unavailable = (): Promise<never> =>
   Promise.reject(new EngineError('away', { kind: 'unavailable', outcome: 'unknown' }))
 
-/** A session of which only what these tests need is there. */
-function session(leave: () => Promise<boolean> = () => Promise.resolve(true)): SessionAdapter {
-  const part: Partial<SessionAdapter> = { state: 'up', deleteNode: leave, listen: () => () => undefined }
-  return part as SessionAdapter
+/** A stub session with only the members that these tests need. */
+function session(deleteNodeStub: () => Promise<boolean> = () => Promise.resolve(true)): SessionAdapter {
+  const stub: Partial<SessionAdapter> = {
+    state: 'up',
+    deleteNode: deleteNodeStub,
+    listen: () => () => undefined,
+  }
+  return stub as SessionAdapter
 }
 
-function held(
-  claims: LocalEntries,
-  of: SessionAdapter,
-  claimant: Parameters<LocalEntries['getOrCreate']>[0] = LOCK,
+function holdEntry(
+  entries: LocalEntries,
+  entrySession: SessionAdapter,
+  request: Parameters<LocalEntries['getOrCreate']>[0] = LOCK,
 ) {
-  const claim = claims.getOrCreate(claimant, of)
-  const place = { id: claim.id, path: '/x/1', sequence: 1, kind: claimant.kind } as QueueNode
-  claim.markWaiting(place)
-  claims.hold(claim, 10_000)
-  return { claim, place }
+  const entry = entries.getOrCreate(request, entrySession)
+  const node = { id: entry.id, path: '/x/1', sequence: 1, kind: request.kind } as QueueNode
+  entry.markWaiting(node)
+  entries.hold(entry, 10_000)
+  return { entry, node }
 }
 
-it('what is being ended belongs to nobody any more, and is ended once', async () => {
+it('an entry that is being discarded is not reused, and concurrent discards share one retry loop', async () => {
   const clock = new ManualClock()
-  const claims = new LocalEntries(clock, { onReleased: () => undefined, onEmpty: () => undefined })
-  let [left, isAway] = [0, true]
-  const up = session(() => {
-    left += 1
-    return isAway ? away() : Promise.resolve(true)
+  const entries = new LocalEntries(clock, { onReleased: () => undefined, onEmpty: () => undefined })
+  let [deletions, isUnavailable] = [0, true]
+  const liveSession = session(() => {
+    deletions += 1
+    return isUnavailable ? unavailable() : Promise.resolve(true)
   })
-  const { claim } = held(claims, up)
-  const endings = [claims.discard(claim), claims.discard(claim), claims.discard(claim)]
+  const { entry } = holdEntry(entries, liveSession)
+  const discards = [entries.discard(entry), entries.discard(entry), entries.discard(entry)]
   await clock.advance(1_000)
-  expect(left).toBeLessThan(15)
-  const next = claims.getOrCreate(LOCK, up)
-  expect(next).not.toBe(claim)
-  isAway = false
+  expect(deletions).toBeLessThan(15)
+  const next = entries.getOrCreate(LOCK, liveSession)
+  expect(next).not.toBe(entry)
+  isUnavailable = false
   await clock.advance(200)
-  await Promise.all(endings)
-  expect([claim.state, claims.find(LOCK)]).toEqual(['ended', next])
+  await Promise.all(discards)
+  expect([entry.state, entries.find(LOCK)]).toEqual(['ended', next])
 })
 
-it('a renewal that was asked for before does not prolong what its owner has left', () => {
+it('a renewal sent before setExpiry() does not extend the entry, but a later one does', () => {
   const clock = new ManualClock()
-  const claims = new LocalEntries(clock, { onReleased: () => undefined, onEmpty: () => undefined })
-  const { claim } = held(claims, session())
-  claims.setExpiry(claim, 2_000)
-  claims.extend(claim, 30_000, clock.now() - 1)
-  expect(claim.expiresAtMs).toBe(2_000)
-  claims.extend(claim, 30_000, clock.now() + 1)
-  expect(claim.expiresAtMs).toBe(30_000)
+  const entries = new LocalEntries(clock, { onReleased: () => undefined, onEmpty: () => undefined })
+  const { entry } = holdEntry(entries, session())
+  entries.setExpiry(entry, 2_000)
+  entries.extend(entry, 30_000, clock.now() - 1)
+  expect(entry.expiresAtMs).toBe(2_000)
+  entries.extend(entry, 30_000, clock.now() + 1)
+  expect(entry.expiresAtMs).toBe(30_000)
 })
 
-it('backs off while the store refuses a deletion and another lock is held', async () => {
+it('discarding an entry backs off while the store refuses the deletion and another lock is held', async () => {
   const clock = new ManualClock()
-  const claims = new LocalEntries(clock, { onReleased: () => undefined, onEmpty: () => undefined })
+  const entries = new LocalEntries(clock, { onReleased: () => undefined, onEmpty: () => undefined })
   let tries = 0
-  const up = session(() => {
+  const liveSession = session(() => {
     tries += 1
     return Promise.reject(new EngineError('NoAuth', { kind: 'refused', outcome: 'not-applied' }))
   })
-  held(claims, up, { ...LOCK, name: 'other' })
-  void claims.discard(held(claims, up).claim)
+  holdEntry(entries, liveSession, { ...LOCK, name: 'other' })
+  void entries.discard(holdEntry(entries, liveSession).entry)
   await clock.advance(9_000)
   // After 0, 0.1, 0.3, 0.7, 1.5, 3.1, 5.1 and 7.1 s.
   expect(tries).toBe(8)
 })
 
-it('grants nothing on a reply that arrives after the session was closed', () => {
-  const claims = new LocalEntries(new ManualClock(), {
+it('an entry is not granted by a reply that arrives after the session has ended', () => {
+  const entries = new LocalEntries(new ManualClock(), {
     onReleased: () => undefined,
     onEmpty: () => undefined,
   })
-  const claim = claims.getOrCreate(LOCK, { ...session(), state: 'ended' })
+  const entry = entries.getOrCreate(LOCK, { ...session(), state: 'ended' })
   expect(() => {
-    claims.grant(claim, 10_000)
+    entries.grant(entry, 10_000)
   }).toThrow('The ZooKeeper session ended')
-  expect(claim.state).toBe('new')
+  expect(entry.state).toBe('new')
 })
 
-it('a reader whose place is gone takes nobody in', () => {
-  const claims = new LocalEntries(new ManualClock(), {
+it('findActiveReader ignores a reader whose queue node is gone', () => {
+  const entries = new LocalEntries(new ManualClock(), {
     onReleased: () => undefined,
     onEmpty: () => undefined,
   })
-  const { claim, place } = held(claims, session(), { ...LOCK, kind: 'read' })
-  expect(claims.findActiveReader('x', [place])).toBe(claim)
-  expect(claims.findActiveReader('x', [])).toBeUndefined()
+  const { entry, node } = holdEntry(entries, session(), { ...LOCK, kind: 'read' })
+  expect(entries.findActiveReader('x', [node])).toBe(entry)
+  expect(entries.findActiveReader('x', [])).toBeUndefined()
 })
 
-it('an old refusal of a session is no answer to a new question', async () => {
+it('SessionManager.ready() opens a new session instead of repeating an earlier refusal', async () => {
   const clock = new ManualClock()
-  let over = (): void => undefined
+  let endSession = (): void => undefined
   const first: Partial<SessionAdapter> = {
     state: 'ended',
     listen: (listener) => {
-      over = () => {
+      endSession = () => {
         listener.onEnded()
       }
       return () => undefined
@@ -118,12 +122,12 @@ it('an old refusal of a session is no answer to a new question', async () => {
   const store: Partial<StoreAdapter> = {
     open: () => (refuses ? Promise.reject(refusal) : Promise.resolve(session())),
   }
-  const nothing = () => undefined
+  const noop = () => undefined
   const sessions = new SessionManager(
     { store: store as StoreAdapter, first: first as SessionAdapter, clock },
-    { onDown: nothing, onUp: nothing, onEnded: nothing },
+    { onDown: noop, onUp: noop, onEnded: noop },
   )
-  over()
+  endSession()
   await clock.advance(10)
   const refused = watched(sessions.ready(newDelivery()))
   await clock.advance(10)

@@ -1,18 +1,20 @@
 import { expect, it } from 'vitest'
 import { ConnectionGeneration } from '../../../../../../src/stores/redis/clients/shared/connection-generation.js'
 
-it('the number stays while all links stay, and is another one after any change', () => {
-  const census = new ConnectionGeneration((link: { connectionEpoch: number }) => link.connectionEpoch)
+it('ConnectionGeneration is stable while the connections are, and changes when one reconnects or is replaced', () => {
+  const generation = new ConnectionGeneration(
+    (connection: { connectionEpoch: number }) => connection.connectionEpoch,
+  )
   const [one, other] = [{ connectionEpoch: 1 }, { connectionEpoch: 1 }]
-  const first = census.current([one, other])
-  expect(census.current([one, other])).toBe(first)
-  expect(census.current([other, one])).toBe(first)
-  const numbers = [first]
+  const first = generation.current([one, other])
+  expect(generation.current([one, other])).toBe(first)
+  expect(generation.current([other, one])).toBe(first)
+  const generations = [first]
   one.connectionEpoch = 2
-  numbers.push(census.current([one, other]))
-  numbers.push(census.current([one]))
-  numbers.push(census.current([one, { connectionEpoch: 1 }]))
-  numbers.push(census.current([one, { connectionEpoch: 1 }]))
-  numbers.push(census.current([]))
-  expect(new Set(numbers).size).toBe(numbers.length)
+  generations.push(generation.current([one, other]))
+  generations.push(generation.current([one]))
+  generations.push(generation.current([one, { connectionEpoch: 1 }]))
+  generations.push(generation.current([one, { connectionEpoch: 1 }]))
+  generations.push(generation.current([]))
+  expect(new Set(generations).size).toBe(generations.length)
 })

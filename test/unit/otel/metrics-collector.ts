@@ -1,11 +1,11 @@
-/** Metrics of one test, taken in by the real SDK. */
+/** Collects the metrics of one test with the real OpenTelemetry SDK. */
 import type { Attributes } from '@opentelemetry/api'
 import { DataPointType, MeterProvider, MetricReader, type Histogram } from '@opentelemetry/sdk-metrics'
 import { onTestFinished } from 'vitest'
 import { Holdfast, type HoldfastOptions } from '../../../src/index.js'
 import { observeLocks, type ObserveOptions } from '../../../src/otel/index.js'
 
-/** One series: of a histogram the count is its value. */
+/** One metric series. For a histogram, `value` is the count. */
 export interface Series {
   readonly attributes: Attributes
   readonly value: number
@@ -22,8 +22,8 @@ class Reader extends MetricReader {
   }
 }
 
-/** What was measured since the test began. */
-export class Collected {
+/** Observes locks until the test finishes, and gives access to the recorded metrics. */
+export class MetricsCollector {
   readonly stop: () => void
   readonly #reader = new Reader()
   readonly #provider = new MeterProvider({ readers: [this.#reader] })
@@ -36,7 +36,7 @@ export class Collected {
     })
   }
 
-  /** All metrics by the last part of their names, with their units. */
+  /** Returns all metrics, keyed by name without the `holdfast.lock.` prefix. */
   async metrics(): Promise<
     ReadonlyMap<string, { readonly unit: string; readonly series: readonly Series[] }>
   > {
@@ -56,21 +56,21 @@ export class Collected {
     )
   }
 
-  /** The series of one metric that have these attributes; `of` leaves the common beginning of their names out. */
-  async series(name: string, of: Readonly<Record<string, string>> = {}): Promise<readonly Series[]> {
+  /** Returns the series of a metric that match `filter`, whose keys omit the `holdfast.` prefix. */
+  async series(name: string, filter: Readonly<Record<string, string>> = {}): Promise<readonly Series[]> {
     const { series = [] } = (await this.metrics()).get(name) ?? {}
     return series.filter(({ attributes }) =>
-      Object.entries(of).every(([key, value]) => attributes[`holdfast.${key}`] === value),
+      Object.entries(filter).every(([key, value]) => attributes[`holdfast.${key}`] === value),
     )
   }
 
-  /** The sum of their values. */
-  async total(name: string, of: Readonly<Record<string, string>> = {}): Promise<number> {
-    return (await this.series(name, of)).reduce((sum, { value }) => sum + value, 0)
+  /** Returns the sum of the matching series' values. */
+  async total(name: string, filter: Readonly<Record<string, string>> = {}): Promise<number> {
+    return (await this.series(name, filter)).reduce((sum, { value }) => sum + value, 0)
   }
 }
 
-/** A `Holdfast` on memory until the test is finished. */
+/** Opens an in-memory `Holdfast` that is closed when the test finishes. */
 export async function inMemory(options?: HoldfastOptions): Promise<Holdfast> {
   const holdfast = await Holdfast.connect('memory:', options)
   onTestFinished(() => holdfast.close({ drain: 0 }))
