@@ -16,8 +16,8 @@ import {
   UnsupportedAddressError,
   type Handshake,
   type ConnectErrors,
-} from './shared/connect-errors.js'
-import type { PendingClient } from './shared/connect-errors.js'
+  type PendingClient,
+} from './shared/connecting.js'
 import { openGlide } from './glide/connect.js'
 import { openIoredis } from './ioredis/connect.js'
 import { openNodeRedis } from './node-redis/connect.js'

@@ -1,7 +1,6 @@
 import type { RedisAddress } from '../../../address/redis.js'
 import { tlsOptions } from '../../../address/tls-options.js'
-import { UnsupportedAddressError } from '../shared/connect-errors.js'
-import type { PendingClient } from '../shared/connect-errors.js'
+import { UnsupportedAddressError, type PendingClient } from '../shared/connecting.js'
 
 interface ConnectableGlide {
   customCommand(args: readonly string[]): Promise<unknown>

@@ -2,9 +2,13 @@ import { checkServerIdentity, type PeerCertificate } from 'node:tls'
 import type { RedisAddress } from '../../../address/redis.js'
 import type { Host } from '../../../address/syntax.js'
 import { serverNameOf, tlsOptions, type NodeTlsOptions } from '../../../address/tls-options.js'
-import { watchConnectErrors, UnsupportedAddressError, type Handshake } from '../shared/connect-errors.js'
+import {
+  watchConnectErrors,
+  UnsupportedAddressError,
+  type Handshake,
+  type PendingClient,
+} from '../shared/connecting.js'
 import { hostAndPort } from '../replies.js'
-import type { PendingClient } from '../shared/connect-errors.js'
 
 interface ConnectableIoredis {
   connect(): Promise<unknown>

@@ -2,8 +2,7 @@ import type { Credentials, RedisAddress } from '../../../address/redis.js'
 import type { Host } from '../../../address/syntax.js'
 import { serverNameOf, tlsOptions } from '../../../address/tls-options.js'
 import { hostAndPort } from '../replies.js'
-import { watchConnectErrors, type Handshake } from '../shared/connect-errors.js'
-import type { PendingClient } from '../shared/connect-errors.js'
+import { watchConnectErrors, type Handshake, type PendingClient } from '../shared/connecting.js'
 import { defaultsToResp3 } from './client.js'
 
 interface ConnectableNodeRedis {
