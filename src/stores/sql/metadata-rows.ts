@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto'
 import type { Delivery } from '../../engine/engine.js'
-import type { PresenceOperation, ServerIdentifyReply } from '../../engine/operations.js'
+import type { PresenceOperation, ReplyOf, ServerIdentifyReply } from '../../engine/operations.js'
 import { ignoreWriteConflict } from './connections/errors.js'
 import type { RowId } from './dialects/dialect.js'
 import { newVersion, rowIdOf, escapeName } from './dialects/names.js'
@@ -25,7 +25,7 @@ export class MetadataRows {
     return name.slice(PRESENCE_PREFIX.length)
   }
 
-  async execute(operation: PresenceOperation, delivery: Delivery): Promise<unknown> {
+  async execute(operation: PresenceOperation, delivery: Delivery): Promise<ReplyOf<PresenceOperation>> {
     const name = PRESENCE_PREFIX + operation.client
     if (operation.op === 'presence.read') {
       const { nowMs, row } = await this.#table.readRow(rowIdOf(name))

@@ -318,8 +318,8 @@ export class ZooKeeperEngine implements Engine {
         await session.publishPresence(operation.client, operation.record)
         return { outcome: 'written' }
       case 'presence.read': {
-        const card = await session.readPresence(operation.client)
-        return card === undefined ? { outcome: 'unknown' } : { outcome: 'known', record: card }
+        const record = await session.readPresence(operation.client)
+        return record === undefined ? { outcome: 'unknown' } : { outcome: 'known', record }
       }
       case 'presence.delete':
         await session.deletePresence(operation.client)
