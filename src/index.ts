@@ -1,3 +1,7 @@
+/**
+ * Locks, semaphores, latches and leader elections. Start with {@link Holdfast}.
+ * @module holdfast
+ */
 export { describeAddress, type AddressDescription } from './stores/address/address.js'
 export { ManualClock, type Clock, type Timer } from './util/clock.js'
 export type {

@@ -1,1 +1,5 @@
+/**
+ * OpenTelemetry metrics and spans. Start with {@link observeLocks}.
+ * @module holdfast/otel
+ */
 export { observeLocks, type ObserveOptions } from './observe-locks.js'

@@ -1,4 +1,4 @@
-/** README.md lists the options that there are, and the examples of docs/choosing.md run. */
+/** docs/options.md lists every option, and the examples of docs/choosing.md run. */
 import { readFileSync } from 'node:fs'
 import { Redis } from 'ioredis'
 import { expect, test } from 'vitest'
@@ -7,7 +7,7 @@ import { resolveAcquireOptions, resolveHoldfastOptions } from '../../../src/opti
 import { startRedis } from '../../support/server.js'
 
 const read = (file: string): string => readFileSync(new URL(`../../../${file}`, import.meta.url), 'utf8')
-const page = read('README.md')
+const page = read('docs/options.md')
 
 /** The first column of the table behind these words. */
 function listed(words: string): readonly string[] {
