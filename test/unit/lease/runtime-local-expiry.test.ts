@@ -9,12 +9,12 @@ const open = async (options: { lockWatchdogTimeout?: number } = {}) => {
   // Presence records are refreshed every few seconds, which would slow a test that simulates eleven days.
   const holdfast = await Holdfast.connect(address, { clock, identity: false, ...options })
   const other = await Holdfast.connect(address, { clock, identity: false })
-  return { clock, holdfast, lock: holdfast.lock('orders'), others: other.lock('orders') }
+  return { clock, holdfast, lock: holdfast.lock('orders'), otherLock: other.lock('orders') }
 }
 
 describe('a lease expires locally before it expires in the engine', () => {
   test.each([1, 2, 5, 10, 100, 1_000, 60_000, 10 ** 9])('with a leaseTime of %d ms', async (leaseTime) => {
-    const { clock, lock, others: otherLock } = await open()
+    const { clock, lock, otherLock } = await open()
     const lease = await lock.acquire({ leaseTime })
     const { remaining } = lease
     expect(remaining).toBeGreaterThan(0)
@@ -32,7 +32,7 @@ describe('a lease expires locally before it expires in the engine', () => {
   })
 
   test('after a blocked event loop, the signal aborts before other timers fire and nothing is renewed', async () => {
-    const { clock, lock, others: otherLock } = await open({ lockWatchdogTimeout: 3_000 })
+    const { clock, lock, otherLock } = await open({ lockWatchdogTimeout: 3_000 })
     const lease = await lock.acquire()
     const order: string[] = []
     lease.signal.addEventListener('abort', () => order.push('the signal'))
@@ -47,7 +47,7 @@ describe('a lease expires locally before it expires in the engine', () => {
   })
 
   test('a late watchdog tick still renews if the deadline has not passed', async () => {
-    const { clock, lock, others: otherLock } = await open({ lockWatchdogTimeout: 3_000 })
+    const { clock, lock, otherLock } = await open({ lockWatchdogTimeout: 3_000 })
     const lease = await lock.acquire()
     clock.block(2_900)
     await clock.advance(0)
@@ -68,7 +68,7 @@ describe('a lease expires locally before it expires in the engine', () => {
   })
 
   test('extend() after a suspension reports no more remaining time than the engine has', async () => {
-    const { clock, lock, others: otherLock } = await open()
+    const { clock, lock, otherLock } = await open()
     const lease = await lock.acquire({ leaseTime: 60_000 })
     clock.sleepMachine(30_000)
     await lease.extend(1)
@@ -93,7 +93,7 @@ describe('a lease expires locally before it expires in the engine', () => {
 })
 
 test('releasing a locally expired lease frees the lock before it expires in the engine', async () => {
-  const { clock, lock, others: otherLock } = await open()
+  const { clock, lock, otherLock } = await open()
   const lease = await lock.acquire({ leaseTime: 60_000 })
   await clock.advance(lease.remaining)
   expect(await otherLock.tryAcquire()).toBeNull()
@@ -112,7 +112,7 @@ describe('the watchdog', () => {
   })
 
   test('renews every third of lockWatchdogTimeout', async () => {
-    const { clock, lock, others: otherLock } = await open()
+    const { clock, lock, otherLock } = await open()
     await lock.acquire()
     const seen: number[] = []
     for (let i = 0; i < 4; i++) {

@@ -20,12 +20,12 @@ async function heldWithWaiters(
   const next = Array.from({ length: count }, () => watched(fixture.lock().acquire(options)))
   await fixture.clock.advance(5)
   fixture.engine.asked.length = 0
-  return { scene: fixture, lease, next }
+  return { fixture, lease, next }
 }
 
 describe('hand-off to the next local waiter', () => {
   it('reuses the owner id in FIFO order without a command, and only the last holder releases', async () => {
-    const { scene: fixture, lease, next } = await heldWithWaiters(3)
+    const { fixture, lease, next } = await heldWithWaiters(3)
     expect(await lease.release()).toBe('released')
     for (const [i, { owner }] of [lease, lease, lease].entries()) {
       await fixture.clock.advance(0)
@@ -42,7 +42,7 @@ describe('hand-off to the next local waiter', () => {
   })
 
   it('yields a lease that the watchdog renews and that detects a loss', async () => {
-    const { scene: fixture, lease, next } = await heldWithWaiters(1)
+    const { fixture, lease, next } = await heldWithWaiters(1)
     await lease.release()
     await fixture.clock.advance(95_000)
     const nextCaller = next[0]?.value as Lease
@@ -55,7 +55,7 @@ describe('hand-off to the next local waiter', () => {
   })
 
   it('is replaced by a release and an acquire if handOff is false', async () => {
-    const { scene: fixture, lease, next } = await heldWithWaiters(2, { holdfast: { handOff: false } })
+    const { fixture, lease, next } = await heldWithWaiters(2, { holdfast: { handOff: false } })
     await lease.release()
     await fixture.clock.advance(0)
     expect(next[0]?.value).toMatchObject({ held: true })
@@ -66,14 +66,14 @@ describe('hand-off to the next local waiter', () => {
     ['the holder has a minHold', { minHold: 50 }, ['release', 'acquire']],
     ["the waiter's waitTime has elapsed", { waitTime: 5 }, ['release']],
   ])('is skipped when %s', async (_, options, expected) => {
-    const { scene: fixture, lease } = await heldWithWaiters(1, { options })
+    const { fixture, lease } = await heldWithWaiters(1, { options })
     await lease.release()
     await fixture.clock.advance(0)
     expect(commandNames(fixture)).toEqual(expected)
   })
 
   it('is skipped after an unlock message, because the lock may have been force-released', async () => {
-    const { scene: fixture, lease, next } = await heldWithWaiters(1)
+    const { fixture, lease, next } = await heldWithWaiters(1)
     let answer = (): void => undefined
     fixture.engine.direction = async ({ op }, run) => {
       if (op === 'lock.acquire') await new Promise<void>((resolve) => (answer = resolve))
@@ -108,7 +108,7 @@ describe('hand-off between callers with a leaseTime', () => {
   const options = { leaseTime: 2_000 }
 
   it('replaces the owner with one command, and sets the full new leaseTime', async () => {
-    const { scene: fixture, lease, next } = await heldWithWaiters(2, { options })
+    const { fixture, lease, next } = await heldWithWaiters(2, { options })
     await fixture.clock.advance(2)
     expect(await lease.release()).toBe('released')
     await fixture.clock.advance(0)
@@ -125,7 +125,7 @@ describe('hand-off between callers with a leaseTime', () => {
   })
 
   it("reports 'stolen' to a holder that lost the lock, and the waiter still acquires it", async () => {
-    const { scene: fixture, lease, next } = await heldWithWaiters(1, { options })
+    const { fixture, lease, next } = await heldWithWaiters(1, { options })
     fixture.store.write('x', { ...fixture.store.read('x'), value: undefined })
     expect(await lease.release()).toBe('stolen')
     await fixture.clock.advance(1_000)
@@ -136,7 +136,7 @@ describe('hand-off between callers with a leaseTime', () => {
     ['never arrived', false],
     ['was executed', true],
   ])('leaves exactly one holder after an unanswered pass command that %s', async (_, applied) => {
-    const { scene: fixture, lease, next } = await heldWithWaiters(1, { options: { leaseTime: 60_000 } })
+    const { fixture, lease, next } = await heldWithWaiters(1, { options: { leaseTime: 60_000 } })
     fixture.engine.direction = async (operation, run, delivery) => {
       if (operation.op !== 'lock.pass') return run()
       if (applied) await run()
@@ -234,7 +234,7 @@ describe('with hand-off, other processes', () => {
   })
 
   it('acquire the lock within a few milliseconds, however long the local queue is', async () => {
-    const { scene: fixture, lease, next } = await heldWithWaiters(50)
+    const { fixture, lease, next } = await heldWithWaiters(50)
     const otherProcess = watched(elsewhere(fixture).acquire())
     await fixture.clock.advance(0)
     await lease.release()
