@@ -1,6 +1,6 @@
-// A cache of prices that many request handlers read and one rebuild at a time replaces, entry by entry. Readers must
-// never see half of the old prices and half of the new ones, and must not wait for each other. When the rebuild is done,
-// the one that did it goes on reading what it wrote (downgrade), while the others come in again at once.
+// A read/write lock protects a price cache. Request handlers read concurrently, and never see a half-finished
+// rebuild. After writing, the rebuild downgrades to a read lock, which lets the other readers back in while it checks
+// its result.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Redis } from 'ioredis'
 import { Holdfast } from 'holdfast'
@@ -8,23 +8,24 @@ import { Holdfast } from 'holdfast'
 const url = process.env['REDIS_URL'] ?? 'redis://127.0.0.1:6379'
 const ITEMS = Array.from({ length: 20 }, (_, i) => `price:${String(i)}`)
 let rebuilding = true
-let atOnce = 0
-let most = 0
+let activeReaders = 0
+let maxReaders = 0
 
 const redis = new Redis(url)
 const holdfast = new Holdfast(redis)
-// One lock for the readers and the rebuild of a process: so they let each other go first.
+// The readers and the writer of a process share one lock object, so that neither side starves the other.
 const { read, write } = holdfast.readWriteLock('prices')
 
 async function handleRequests(requests: number): Promise<number> {
   const handle = async (): Promise<void> => {
     while (rebuilding) {
       await read.using(async () => {
-        most = Math.max(most, (atOnce += 1))
+        maxReaders = Math.max(maxReaders, (activeReaders += 1))
         const versions = new Set<string | null>()
         for (const item of ITEMS) versions.add(await redis.get(item))
-        atOnce -= 1
-        if (versions.size !== 1) throw new Error(`Prices of several versions: ${[...versions].join(', ')}`)
+        activeReaders -= 1
+        if (versions.size !== 1)
+          throw new Error(`Read prices from different versions: ${[...versions].join(', ')}`)
       })
       served += 1
       await sleep(1)
@@ -37,14 +38,14 @@ async function handleRequests(requests: number): Promise<number> {
 
 async function rebuildPrices(versions: number): Promise<void> {
   for (let version = 1; version <= versions; version++) {
-    await write.using(async (writing) => {
+    await write.using(async (writeLease) => {
       for (const item of ITEMS) {
-        writing.assertHeld()
+        writeLease.assertHeld()
         await redis.set(item, `version ${String(version)}`)
       }
-      // From here on the others may read, too; nobody can write before this read is over.
+      // Downgrade: take the read lock, then release the write lock. No writer can get in between.
       await read.using(async () => {
-        await writing.release()
+        await writeLease.release()
         const written = await redis.get('price:0')
         console.log(`rebuilt and read back: ${String(written)}`)
       })
@@ -56,9 +57,9 @@ async function rebuildPrices(versions: number): Promise<void> {
 
 try {
   const [served] = await Promise.all([handleRequests(8), rebuildPrices(5)])
-  console.log(`${String(served)} requests served, up to ${String(most)} at once`)
+  console.log(`${String(served)} requests served, up to ${String(maxReaders)} at once`)
 } finally {
   await holdfast.close()
   redis.disconnect()
 }
-if (most < 2) throw new Error('The readers did not read together')
+if (maxReaders < 2) throw new Error('The readers never ran concurrently')

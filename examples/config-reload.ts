@@ -1,5 +1,5 @@
-// A service that takes a new configuration while it runs. Each copy reloads when the key changes, goes back to the defaults when
-// it is removed or expires, and exactly one of the copies writes down in a log what was changed.
+// Reloads a service's configuration when its Redis key changes, and restores the defaults when the key is deleted or
+// expires. Every instance reloads, but only one writes the audit log.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Redis } from 'ioredis'
 import { Holdfast } from 'holdfast'
@@ -9,7 +9,7 @@ const KEY = 'config:limits'
 const DEFAULTS = { requestsPerSecond: 10 }
 const log: string[] = []
 
-/** One copy of the service. */
+/** Starts one instance of the service. */
 async function service(name: string) {
   const redis = new Redis(url)
   const holdfast = new Holdfast(redis)
@@ -17,7 +17,7 @@ async function service(name: string) {
 
   const reload = async (): Promise<void> => {
     const text = await redis.get(KEY)
-    // A broken text throws: the old configuration stays, and onError is told.
+    // Invalid JSON throws, which keeps the old configuration and calls onError.
     config = text === null ? DEFAULTS : (JSON.parse(text) as typeof DEFAULTS)
   }
   const watch = holdfast.watch(KEY, {
@@ -29,7 +29,7 @@ async function service(name: string) {
       console.log(`${name}: keeps ${JSON.stringify(config)} (${String(error)})`)
     },
   })
-  // First watch, then read: nothing is missed in between.
+  // Start watching before the first read, so that no change is missed.
   await watch.ready
   await reload()
 
@@ -50,31 +50,31 @@ async function service(name: string) {
   }
 }
 
-const copies = [await service('copy 1'), await service('copy 2')]
+const instances = [await service('instance 1'), await service('instance 2')]
 const admin = new Redis(url)
 
-async function allHave(limit: number, logged: number): Promise<void> {
+async function waitForLimit(limit: number, logged: number): Promise<void> {
   for (let i = 0; i < 500; i += 1) {
-    if (copies.every((copy) => copy.limit() === limit) && log.length === logged) return
+    if (instances.every((instance) => instance.limit() === limit) && log.length === logged) return
     await sleep(20)
   }
   throw new Error(
-    `The copies have ${copies.map((copy) => copy.limit()).join(', ')}; ${String(log.length)} logged`,
+    `The limits are ${instances.map((instance) => instance.limit()).join(', ')}; ${String(log.length)} changes were logged`,
   )
 }
 
 try {
-  await allHave(10, 0)
+  await waitForLimit(10, 0)
   await admin.set(KEY, JSON.stringify({ requestsPerSecond: 50 }))
-  await allHave(50, 1)
+  await waitForLimit(50, 1)
   await admin.set(KEY, '{ broken')
   await sleep(300)
-  await allHave(50, 2)
+  await waitForLimit(50, 2)
   await admin.set(KEY, JSON.stringify({ requestsPerSecond: 80 }), 'PX', 500)
-  await allHave(80, 3)
-  await allHave(10, 4)
+  await waitForLimit(80, 3)
+  await waitForLimit(10, 4)
   console.log(log.join('\n'))
 } finally {
-  await Promise.all(copies.map((copy) => copy.stop()))
+  await Promise.all(instances.map((instance) => instance.stop()))
   admin.disconnect()
 }

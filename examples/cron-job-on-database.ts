@@ -1,5 +1,5 @@
-// A cron job that several hosts start, and that must run once, for those who have a PostgreSQL and no Redis. The lock is a row in
-// a table that Holdfast makes. With an address of MySQL or MariaDB it is the same.
+// Runs a cron job once although several hosts start it, using PostgreSQL instead of Redis. The lock is a row in a
+// table that Holdfast creates. A MySQL or MariaDB address works the same way.
 import { Holdfast } from 'holdfast'
 
 const url = process.env['DATABASE_URL'] ?? 'postgres://postgres@127.0.0.1:5432/postgres'
@@ -8,11 +8,11 @@ let runs = 0
 async function host(name: string): Promise<void> {
   const holdfast = await Holdfast.connect(url)
   try {
-    // The lock stays closed for so long, however short the work is, since the hosts' clocks may be apart.
-    const done = await holdfast.lock('cron:nightly-report').tryUsing({ minHold: 2_000 }, async () => {
+    // `minHold` keeps the lock after the work ends, so a host with a late clock does not run the job again.
+    const result = await holdfast.lock('cron:nightly-report').tryUsing({ minHold: 2_000 }, async () => {
       runs += 1
     })
-    console.log(`${name}: ${done.acquired ? 'ran the job' : 'left it to somebody else'}`)
+    console.log(`${name}: ${result.acquired ? 'ran the job' : 'skipped the job'}`)
   } finally {
     await holdfast.close()
   }

@@ -1,5 +1,5 @@
-// A service that starts looks first whether the Redis it was given is one to keep locks on, and says what is not well.
-// Errors stop it; warnings and notes are for the log. The same report, as JSON, does for a health check.
+// Checks at start-up whether a Redis server is configured safely for locks. A service should stop on errors, and log
+// warnings and notes. The report is also available as JSON, for a health check.
 import { Redis } from 'ioredis'
 import { Holdfast } from 'holdfast'
 
@@ -7,19 +7,20 @@ const redis = new Redis(process.env['REDIS_URL'] ?? 'redis://127.0.0.1:6379')
 const holdfast = new Holdfast(redis)
 
 try {
-  // Somebody uses the same server as a cache.
+  // Simulate a server that is also used as a cache.
   await redis.config('SET', 'maxmemory', '100mb')
   await redis.config('SET', 'maxmemory-policy', 'allkeys-lru')
   const before = await holdfast.doctor({ objects: ['lock', 'mutex'] })
   console.log(before.text())
 
-  // What the report advises.
+  // Apply the fix that the report recommends.
   await redis.config('SET', 'maxmemory-policy', 'noeviction')
   const after = await holdfast.doctor({ objects: ['lock', 'mutex'] })
   const errors = after.findings.filter(({ severity }) => severity === 'error')
-  console.log(`afterwards: ${errors.length === 0 ? 'no error' : after.text()}`)
+  console.log(`after the fix: ${errors.length === 0 ? 'no error' : after.text()}`)
   for (const { code, subject } of after.findings) console.log(JSON.stringify({ code, subject }))
-  if (before.findings[0]?.code !== 'eviction' || errors.length > 0) throw new Error('The doctor was wrong')
+  if (before.findings[0]?.code !== 'eviction' || errors.length > 0)
+    throw new Error('Expected an eviction error before the fix, and no error after it')
 } finally {
   await holdfast.close()
   redis.disconnect()

@@ -1,14 +1,14 @@
-// A report is put together from parts that several workers make; the one who asked waits until all of them are done.
-// Each worker here is a Holdfast of its own, as if it ran in another process.
+// Several workers build the parts of a report, and a coordinator waits on a count-down latch until all are done. Each
+// worker has its own Holdfast instance, as it would in a separate process.
 import { randomUUID } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Redis } from 'ioredis'
 import { Holdfast } from 'holdfast'
 
 const url = process.env['REDIS_URL'] ?? 'redis://127.0.0.1:6379'
-// Another one each time: what a run that died has left does not count in this one.
+// A unique name keeps the leftovers of a crashed run from affecting this one.
 const REPORT = `report:${randomUUID()}`
-const AN_HOUR_MS = 3_600_000
+const HOUR_MS = 3_600_000
 const PARTS = ['sales', 'costs', 'stock', 'staff', 'forecast']
 
 async function worker(): Promise<void> {
@@ -23,9 +23,9 @@ async function worker(): Promise<void> {
     ) {
       await sleep(20)
       await redis.hset(`${REPORT}:parts`, part, part.length * 100)
-      // After the result is there, never before: who waits reads it next.
-      const left = await latch.countDown()
-      console.log(`${part} is done, ${String(left)} to go`)
+      // Count down only after storing the result, because the coordinator reads it as soon as the latch opens.
+      const remaining = await latch.countDown()
+      console.log(`${part} is done, ${String(remaining)} to go`)
     }
   } finally {
     await holdfast.close()
@@ -37,9 +37,9 @@ const redis = new Redis(url)
 const holdfast = new Holdfast(redis)
 const latch = holdfast.countDownLatch(`${REPORT}:open-parts`)
 try {
-  // The count is there before the work is: nobody can be done too early.
-  if (!(await latch.trySetCount(PARTS.length, { ttl: AN_HOUR_MS })))
-    throw new Error('This run has begun already')
+  // Set the count before queueing the work, so that no worker counts down too early.
+  if (!(await latch.trySetCount(PARTS.length, { ttl: HOUR_MS })))
+    throw new Error('This report has already been started')
   try {
     await redis.rpush(`${REPORT}:todo`, ...PARTS)
     const workers = Promise.all([worker(), worker(), worker()])
@@ -48,7 +48,7 @@ try {
     if (Object.keys(parts).length !== PARTS.length) throw new Error('A part is missing')
     console.log(`the report has ${String(Object.keys(parts).length)} parts`)
   } finally {
-    // If it took too long: whoever waits elsewhere is let go, too.
+    // After a timeout, deleting the latch also releases any other waiters.
     await latch.delete()
   }
 } finally {

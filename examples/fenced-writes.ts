@@ -1,6 +1,6 @@
-// Writes that a stalled worker cannot spoil. One worker holds the lock, reads the balance and then stands still for
-// longer than its lease, as by a long garbage collection or a suspended machine. Another one takes over. When the first
-// goes on it believes in what it has read, but the store has seen a higher token and refuses it.
+// Fencing tokens stop a stalled worker from overwriting newer data. Worker A reads a balance and then stalls until
+// its lease has expired, as in a long garbage collection. Worker B takes over. When A resumes, the guard has seen B's
+// higher token and rejects A's write.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Redis } from 'ioredis'
 import { Holdfast, RedisGuard, StaleTokenError } from 'holdfast'
@@ -10,13 +10,13 @@ const redis = new Redis(url)
 const guard = new RedisGuard(redis)
 const account = guard.value('account:42')
 
-/** Adds to the balance under the lock; `stallMs` is where this worker stands still. */
+/** Adds to the balance while holding the lock, and stalls for `stallMs` between the read and the write. */
 async function add(worker: string, amount: number, stallMs: number): Promise<boolean> {
   const holdfast = new Holdfast(redis)
-  // The renewal that a worker at a standstill would miss is left out, so that the lease ends while it stands.
+  // A fixed `leaseTime` is not renewed, which simulates a stalled process missing its renewals.
   const lease = await holdfast.fencedLock('lock:account:42').acquire({ leaseTime: 500 })
   try {
-    // This read tells the store who is the newest now: lower tokens are refused from here on.
+    // The read records this token, so the guard rejects all lower tokens from now on.
     const balance = Number((await account.read(lease.token)) ?? 0)
     console.log(`${worker} (token ${String(lease.token)}) reads ${String(balance)}`)
     await sleep(stallMs)
@@ -38,13 +38,13 @@ try {
   const stalled = add('worker A', 10, 1_500)
   await sleep(100)
   const [a, b] = await Promise.all([stalled, add('worker B', 5, 0)])
-  if (a || !b) throw new Error('Worker A should have been refused, and worker B not')
+  if (a || !b) throw new Error('Worker A should have been refused, and worker B accepted')
 
-  // Worker A has learnt that it was too late, and does it again.
+  // Worker A retries with a new lease.
   await add('worker A', 10, 0)
-  const end = await reader.fencedLock('lock:account:42').using((lease) => account.read(lease.token))
-  console.log(`in the end: ${String(end)}`)
-  if (end !== '15') throw new Error('Something was lost')
+  const finalBalance = await reader.fencedLock('lock:account:42').using((lease) => account.read(lease.token))
+  console.log(`final balance: ${String(finalBalance)}`)
+  if (finalBalance !== '15') throw new Error('An update was lost')
 } finally {
   await reader.close()
   await guard.close()

@@ -1,4 +1,4 @@
-// The first lock in plain JavaScript.
+// Runs a function while holding a lock, in plain JavaScript.
 import { Redis } from 'ioredis'
 import { Holdfast } from 'holdfast'
 

@@ -1,5 +1,5 @@
-// On SIGTERM: no new work, waiting calls end, a leader hands over, running work finishes under its lock, then the process exits
-// by itself.
+// Shuts down gracefully on SIGTERM: new calls are refused, waiting calls reject, the leader steps down, and running
+// work finishes while still holding its lock. The process then exits by itself.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Redis } from 'ioredis'
 import { ClosedError, Holdfast } from 'holdfast'
@@ -13,30 +13,30 @@ process.on('SIGTERM', () => {
   void holdfast.close({ drain: 5_000 })
 })
 
-// Here the program sends itself SIGTERM twice, when both are at work.
-let atWork = 0
-function begun(): void {
-  if (++atWork === 2) for (const ms of [100, 150]) setTimeout(() => process.kill(process.pid, 'SIGTERM'), ms)
+// For this example, the program sends itself SIGTERM twice once the job and the leader have both started.
+let started = 0
+function markStarted(): void {
+  if (++started === 2) for (const ms of [100, 150]) setTimeout(() => process.kill(process.pid, 'SIGTERM'), ms)
 }
 
 const work = holdfast.lock('shutdown:job').using(async (lease) => {
-  begun()
+  markStarted()
   await sleep(400)
   console.log(`the work is finished, its lock was held to the end: ${String(lease.held)}`)
 })
-// Leading has no end of its own: it stops when the lock is lost, and when this process is to go.
+// The leader runs until it loses the lock or the instance starts closing.
 const leader = holdfast.lock('shutdown:leader').using(async (lease) => {
-  begun()
-  const over = AbortSignal.any([lease.signal, holdfast.closing])
-  while (!over.aborted) await sleep(50, undefined, { signal: over }).catch(() => undefined)
-  console.log(`the leader hands over, still in office: ${String(lease.held)}`)
+  markStarted()
+  const stop = AbortSignal.any([lease.signal, holdfast.closing])
+  while (!stop.aborted) await sleep(50, undefined, { signal: stop }).catch(() => undefined)
+  console.log(`the leader steps down, its lock was held to the end: ${String(lease.held)}`)
 })
 const waiter = holdfast
   .lock('shutdown:job')
   .acquire()
   .catch((error: unknown) => {
     if (!(error instanceof ClosedError)) throw error
-    console.log(`a waiting call was told: ${error.message}`)
+    console.log(`a waiting call was rejected: ${error.message}`)
   })
 
 try {

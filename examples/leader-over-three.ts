@@ -1,25 +1,25 @@
-// One of several schedulers leads: whoever has a majority of three independent servers. It goes on leading while one
-// of the servers is away. Give three addresses in REDIS_URLS; without it three stores in this process stand for them.
+// Elects a leader with a majority lock on three independent servers, so that it keeps leading while one server is
+// down. Set REDIS_URLS to three comma-separated addresses; the default is three in-memory stores.
 import { Holdfast } from 'holdfast'
 
 const urls = process.env['REDIS_URLS']?.split(',') ?? ['memory:a', 'memory:b', 'memory:c']
 
-/** As a process of its own would do it. */
+/** Runs one scheduler. In production, each would be a separate process. */
 async function scheduler(name: string, ticks: string[]): Promise<void> {
   const members = await Promise.all(urls.map((url) => Holdfast.connect(url)))
   const [first] = members
-  if (first === undefined) throw new Error('no server was given')
+  if (first === undefined) throw new Error('REDIS_URLS contains no address')
   try {
-    const lead = first.redLock('scheduler:leader', members)
-    const led = await lead.tryUsing({ waitTime: 2_000 }, async (lease) => {
+    const leaderLock = first.redLock('scheduler:leader', members)
+    const led = await leaderLock.tryUsing({ waitTime: 2_000 }, async (lease) => {
       for (let tick = 0; tick < 3; tick++) {
-        // Whoever does not lead any more stops at once.
+        // Throws if this scheduler is no longer the leader.
         lease.assertHeld()
         ticks.push(name)
         await new Promise((resolve) => setTimeout(resolve, 20))
       }
     })
-    console.log(`${name} ${led.acquired ? 'has led' : 'was not needed'}`)
+    console.log(`${name} ${led.acquired ? 'was the leader' : 'was not elected'}`)
   } finally {
     await Promise.all(members.map((member) => member.close()))
   }
@@ -27,6 +27,6 @@ async function scheduler(name: string, ticks: string[]): Promise<void> {
 
 const ticks: string[] = []
 await Promise.all(['north', 'south', 'west'].map((name) => scheduler(name, ticks)))
-const turns = ticks.filter((name, i) => name !== ticks[i - 1]).length
-console.log(`${String(ticks.length)} ticks in ${String(turns)} terms: ${ticks.join(' ')}`)
-if (turns !== new Set(ticks).size) throw new Error('two led at once')
+const terms = ticks.filter((name, i) => name !== ticks[i - 1]).length
+console.log(`${String(ticks.length)} ticks in ${String(terms)} terms: ${ticks.join(' ')}`)
+if (terms !== new Set(ticks).size) throw new Error('Two schedulers led at the same time')

@@ -1,5 +1,5 @@
-// One leader among several schedulers: the others wait, and the next one begins as soon as it goes. Its callback runs for as long as
-// it leads; `signal` tells it to end, when the term is lost and when its process is about to close.
+// Elects one leader among several schedulers. The others wait, and one takes over as soon as the leader stops. The
+// callback runs for one term; its `signal` aborts when the term is lost or the instance starts closing.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Redis } from 'ioredis'
 import { Holdfast } from 'holdfast'
@@ -7,13 +7,13 @@ import { Holdfast } from 'holdfast'
 const redis = new Redis(process.env['REDIS_URL'] ?? 'redis://127.0.0.1:6379')
 const terms: { readonly name: string; readonly token: number }[] = []
 
-/** As a process of its own would do it. */
+/** Runs one scheduler. In production, each would be a separate process. */
 async function scheduler(name: string): Promise<void> {
   const holdfast = new Holdfast(redis, { identity: { name } })
   try {
     await holdfast.leader('schedule').run(async ({ token, signal }) => {
       terms.push({ name, token })
-      // Here the process ends after a moment; a real one would do that at SIGTERM.
+      // This example closes after 100 ms. A real service would close on SIGTERM.
       setTimeout(() => void holdfast.close(), 100)
       while (!signal.aborted) await sleep(10)
     })
@@ -36,4 +36,4 @@ try {
 } finally {
   redis.disconnect()
 }
-if (new Set(terms.map(({ token }) => token)).size !== 3) throw new Error('two terms had one token')
+if (new Set(terms.map(({ token }) => token)).size !== 3) throw new Error('Two terms had the same token')

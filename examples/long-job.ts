@@ -1,5 +1,5 @@
-// A long job that stops when its lock is lost, or when the process shuts down. Here an operator takes the lock away in the
-// middle; an expiry, or a server that cannot be reached, would tell the job in the same way.
+// A long job that stops when its lock is lost or the process shuts down. Here an operator forces the release halfway
+// through; an expired lease or an unreachable server would stop the job in the same way.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Redis } from 'ioredis'
 import { Holdfast, LeaseLostError, type Lease } from 'holdfast'
@@ -10,12 +10,12 @@ const lock = holdfast.lock('migration:orders')
 let steps = 0
 
 async function migrate(lease: Lease): Promise<number> {
-  const over = AbortSignal.any([lease.signal, holdfast.closing])
-  while (steps < 100 && !over.aborted) {
-    // Right before each step that must not happen twice; the signal alone may come a turn later.
+  const stop = AbortSignal.any([lease.signal, holdfast.closing])
+  while (steps < 100 && !stop.aborted) {
+    // Check right before each step that must not run twice: the signal may abort an event loop tick later.
     lease.assertHeld()
     steps += 1
-    await sleep(50, undefined, { signal: over }).catch(() => undefined)
+    await sleep(50, undefined, { signal: stop }).catch(() => undefined)
   }
   return steps
 }
@@ -23,7 +23,7 @@ async function migrate(lease: Lease): Promise<number> {
 setTimeout(() => void lock.forceRelease(), 300)
 try {
   await lock.using(migrate)
-  throw new Error('The loss was expected')
+  throw new Error('Expected the lock to be lost')
 } catch (error) {
   if (!(error instanceof LeaseLostError)) throw error
   console.log(`stopped after ${String(error.value)} of 100 steps: ${error.message}`)

@@ -1,5 +1,5 @@
-// Conversions need between one and four gigabytes, and the machine has eight for all its worker processes together.
-// Each takes as many permits as it needs gigabytes, all or none; each worker here is a Holdfast of its own.
+// A semaphore shares 8 GB of memory among worker processes. Each conversion needs 1 to 4 GB, and acquires one permit
+// per gigabyte, all at once. Each worker has its own Holdfast instance, as it would in a separate process.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Redis } from 'ioredis'
 import { Holdfast } from 'holdfast'
@@ -11,12 +11,12 @@ const files = Array.from({ length: 24 }, (_, i) => ({
   gigabytes: (i % 4) + 1,
 }))
 let inUse = 0
-let most = 0
+let peakInUse = 0
 let converted = 0
 
 async function convert(gigabytes: number): Promise<void> {
   inUse += gigabytes
-  most = Math.max(most, inUse)
+  peakInUse = Math.max(peakInUse, inUse)
   await sleep(10 * gigabytes)
   inUse -= gigabytes
   converted += 1
@@ -39,15 +39,16 @@ async function worker(): Promise<void> {
 
 await Promise.all(Array.from({ length: 6 }, () => worker()))
 
-// What an operator does who gives the machine more memory, or finds that a worker died with some of it.
+// An operator adds permits after installing more memory, or to replace those of a crashed worker.
 const redis = new Redis(url)
 const holdfast = new Holdfast(redis)
 try {
   await holdfast.semaphore('converter:memory').add(4)
-  console.log(`${String(converted)} films, at most ${String(most)} GB at once`)
+  console.log(`${String(converted)} films, at most ${String(peakInUse)} GB at once`)
   console.log(`now ${String(await holdfast.semaphore('converter:memory').available())} GB are free`)
 } finally {
   await holdfast.close()
   redis.disconnect()
 }
-if (converted !== 24 || most > GIGABYTES) throw new Error('The memory did not suffice')
+if (converted !== 24 || peakInUse > GIGABYTES)
+  throw new Error('A conversion is missing, or the memory budget was exceeded')

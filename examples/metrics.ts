@@ -1,4 +1,5 @@
-// What locks do, as metrics: five workers want one lock, and the page that Prometheus reads tells of it.
+// Exports lock metrics to Prometheus through OpenTelemetry. Five workers contend for one lock, and the metrics
+// endpoint reports their acquisitions.
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
@@ -9,13 +10,13 @@ import { Redis } from 'ioredis'
 import { Holdfast } from 'holdfast'
 import { observeLocks } from 'holdfast/otel'
 
-// The program has a server of its own, and the exporter needs none.
+// Serve the metrics from this program's HTTP server instead of starting the exporter's.
 const exporter = new PrometheusExporter({ preventServerStart: true })
 const server = createServer((request, response) => {
   exporter.getMetricsRequestHandler(request, response)
 })
 const provider = new MeterProvider({ readers: [exporter] })
-// `orders:42` counts as `orders`: there are few such labels, however many orders there are.
+// Label `orders:42` as `orders`, to keep the label cardinality low.
 observeLocks({ meter: provider.getMeter('holdfast'), names: (name) => name.split(':')[0] })
 
 const redis = new Redis(process.env['REDIS_URL'] ?? 'redis://127.0.0.1:6379')

@@ -1,6 +1,6 @@
-// A provider and an interceptor for NestJS: one run of a handler at a time, in all processes. The interfaces stand
-// for Nest's own, so that this program runs without Nest; with it, import them from '@nestjs/common' and decorate
-// the class with @Injectable().
+// A NestJS provider and interceptor that run each handler one request at a time across all processes. The two
+// interfaces are stand-ins, so that this program runs without Nest. In a Nest application, import them from
+// '@nestjs/common' and decorate the class with @Injectable().
 import { Redis } from 'ioredis'
 import { defer, from, lastValueFrom, type Observable } from 'rxjs'
 import { Holdfast } from 'holdfast'
@@ -13,7 +13,7 @@ interface CallHandler<T = unknown> {
   handle(): Observable<T>
 }
 
-// --- from here ---
+// --- Copy from here ---
 const redis = new Redis(process.env['REDIS_URL'] ?? 'redis://127.0.0.1:6379')
 
 /** Nest calls the hook from `app.close()`, and on signals after `app.enableShutdownHooks()`. */
@@ -46,14 +46,14 @@ class LockInterceptor {
 
 const holdfast = holdfastProvider.useFactory()
 const interceptor = new LockInterceptor(holdfast)
-let inside = 0
-let most = 0
+let running = 0
+let maxRunning = 0
 const handler: CallHandler<string> = {
   handle: () =>
     defer(async () => {
-      most = Math.max(most, ++inside)
+      maxRunning = Math.max(maxRunning, ++running)
       await new Promise((resolve) => setTimeout(resolve, 20))
-      inside -= 1
+      running -= 1
       return 'done'
     }),
 }
@@ -64,9 +64,9 @@ const contextOf = (controller: string): ExecutionContext => ({
 const request = (controller: string) => lastValueFrom(interceptor.intercept(contextOf(controller), handler))
 try {
   const answers = await Promise.all(['Orders', 'Orders', 'Orders'].map(request))
-  console.log(`three requests answered ${answers.join(', ')}; at most ${String(most)} at a time inside`)
-  if (most !== 1) throw new Error('The handler ran twice at once')
-  if (answers.some((answer) => answer !== 'done')) throw new Error('An answer was lost on the way')
+  console.log(`three requests answered ${answers.join(', ')}; at most ${String(maxRunning)} ran at a time`)
+  if (maxRunning !== 1) throw new Error('The handler ran twice at once')
+  if (answers.some((answer) => answer !== 'done')) throw new Error('The interceptor dropped a result')
   // Rejects after 5 s if the two controllers share a lock.
   await lastValueFrom(interceptor.intercept(contextOf('Orders'), { handle: () => from(request('Users')) }))
 } finally {

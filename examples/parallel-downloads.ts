@@ -1,5 +1,6 @@
-// A partner's server bears three downloads at a time, however many processes of ours want something from it. Each
-// process here is a Holdfast of its own; one of them dies with a permit in its hands, and the permit comes back.
+// A permit semaphore limits downloads from a partner's server to three at a time across all processes. Each process
+// is simulated by its own Holdfast instance. One crashes while holding a permit, which becomes available again when
+// its lease expires.
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -9,12 +10,12 @@ import { Holdfast } from 'holdfast'
 const LIMIT = 3
 const url = process.env['REDIS_URL'] ?? 'redis://127.0.0.1:6379'
 let running = 0
-let most = 0
+let maxRunning = 0
 
-// The partner: it answers slowly, and with 429 to the fourth at a time.
+// The partner's server responds slowly, and with 429 above the limit.
 const partner = createServer((_request, response) => {
   running += 1
-  most = Math.max(most, running)
+  maxRunning = Math.max(maxRunning, running)
   response.statusCode = running > LIMIT ? 429 : 200
   setTimeout(() => {
     running -= 1
@@ -31,7 +32,7 @@ async function downloader(files: number): Promise<number> {
   try {
     const statuses = await Promise.all(
       Array.from({ length: files }, (_, i) =>
-        // The download ends if the permit is lost, so that nobody comes on top of it.
+        // The signal aborts the download if the permit is lost, so that the limit still holds.
         downloads.using({ waitTime: 20_000 }, async ({ signal }) => {
           const response = await fetch(`http://127.0.0.1:${String(port)}/${String(i)}`, { signal })
           await response.text()
@@ -46,7 +47,7 @@ async function downloader(files: number): Promise<number> {
   }
 }
 
-/** Takes a permit for a second and is never heard of again. */
+/** Simulates a crash: acquires a permit with a one-second lease, and disconnects without releasing it. */
 async function crash(): Promise<void> {
   const redis = new Redis(url)
   const lease = await new Holdfast(redis, { lockWatchdogTimeout: 1_000 })
@@ -58,8 +59,10 @@ async function crash(): Promise<void> {
 
 await crash()
 const done = await Promise.all([downloader(8), downloader(8), downloader(8)]).finally(() => partner.close())
-console.log(`${String(done.reduce((sum, files) => sum + files, 0))} files, at most ${String(most)} at a time`)
-if (most > LIMIT) throw new Error('The partner had too much to do')
+console.log(
+  `${String(done.reduce((sum, files) => sum + files, 0))} files, at most ${String(maxRunning)} at a time`,
+)
+if (maxRunning > LIMIT) throw new Error('The download limit was exceeded')
 
 const redis = new Redis(url)
 const holdfast = new Holdfast(redis)

@@ -1,5 +1,5 @@
-// Three front desks share one printer. Jobs are printed in the order of their coming, whatever the desk, each as a whole;
-// a customer who leaves gives the place in the queue up.
+// Three front desks share one printer through a fair lock. Jobs print one at a time, in order of arrival. A job that
+// is aborted while it waits leaves the queue.
 import { subscribe } from 'node:diagnostics_channel'
 import { appendFile, mkdtemp, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -12,7 +12,7 @@ const url = process.env['REDIS_URL'] ?? 'redis://127.0.0.1:6379'
 const folder = await mkdtemp(join(tmpdir(), 'printer-'))
 const paper = join(folder, 'paper.txt')
 
-// In real life each desk is a process of its own.
+// In production, each desk would be a separate process.
 const desks = ['north', 'south', 'east'].map((name) => {
   const client = new Redis(url)
   return { name, client, holdfast: new Holdfast(client) }
@@ -42,25 +42,25 @@ async function print({ desk, title, pages, signal }: Job): Promise<string> {
   }
 }
 
-const impatient = new AbortController()
+const cancellation = new AbortController()
 const jobs: Job[] = [
   { desk: 0, title: 'report', pages: 3 },
   { desk: 1, title: 'invoice', pages: 1 },
-  { desk: 2, title: 'menu', pages: 2, signal: impatient.signal },
+  { desk: 2, title: 'menu', pages: 2, signal: cancellation.signal },
   { desk: 0, title: 'ticket', pages: 1 },
   { desk: 1, title: 'poster', pages: 2 },
 ]
-// So that the order is known here: each job comes when the one before it is served or stands in the queue.
-let came = 0
+// To make the order predictable, submit each job only after the previous one holds the lock or is queued.
+let arrived = 0
 for (const channel of ['holdfast:acquire:granted', 'holdfast:acquire:wait'])
-  subscribe(channel, () => (came += 1))
+  subscribe(channel, () => (arrived += 1))
 try {
   const printing: Promise<string>[] = []
   for (const job of jobs) {
     printing.push(print(job))
-    while (came < printing.length) await sleep(1)
+    while (arrived < printing.length) await sleep(1)
   }
-  impatient.abort('the customer left')
+  cancellation.abort('the customer left')
   for (const line of await Promise.all(printing)) console.log(line)
 
   const printed = (await readFile(paper, 'utf8')).trim().split('\n')

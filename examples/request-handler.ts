@@ -1,5 +1,5 @@
-// A request handler that must not let a customer wait: at most 300 ms for the lock, and no longer than the client
-// stays connected. Each kind of failure gets its own answer.
+// An HTTP handler that waits at most 300 ms for a lock, and stops waiting if the client disconnects. Each kind of
+// failure maps to its own status code.
 import { once } from 'node:events'
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
@@ -8,7 +8,7 @@ import { Redis } from 'ioredis'
 import { Holdfast, HoldfastError } from 'holdfast'
 
 const redis = new Redis(process.env['REDIS_URL'] ?? 'redis://127.0.0.1:6379')
-// No request is taken for a nested call of a holder, whoever has started the server.
+// With `nesting: 'within'`, a request is never mistaken for a nested call of the code that started the server.
 const holdfast = new Holdfast(redis, { nesting: 'within' })
 
 const STATUS: Readonly<Record<string, number>> = { HOLDFAST_WAIT_TIMEOUT: 409, HOLDFAST_UNAVAILABLE: 503 }
@@ -16,13 +16,15 @@ const STATUS: Readonly<Record<string, number>> = { HOLDFAST_WAIT_TIMEOUT: 409, H
 async function pay(request: IncomingMessage, response: ServerResponse): Promise<void> {
   request.resume()
   await once(request, 'end')
-  const gone = new AbortController()
-  // The response's event: the request's comes already when its body has been read.
+  const disconnected = new AbortController()
+  // Listen on the response: the request emits `close` as soon as its body has been read.
   response.on('close', () => {
-    if (!response.writableEnded) gone.abort()
+    if (!response.writableEnded) disconnected.abort()
   })
   try {
-    await holdfast.lock('payment:order-42').using({ waitTime: 300, signal: gone.signal }, () => sleep(500))
+    await holdfast
+      .lock('payment:order-42')
+      .using({ waitTime: 300, signal: disconnected.signal }, () => sleep(500))
     response.writeHead(200).end('paid')
   } catch (error) {
     const status = error instanceof HoldfastError ? STATUS[error.code] : undefined

@@ -1,5 +1,5 @@
-// Many short turns: four services draw tickets of a small stock, a few milliseconds each. A spin lock needs no channel
-// and no subscriber connection, and its waiters are back at the latest after 20 ms.
+// A spin lock suits many short holds: four services sell tickets from a shared stock, taking a few milliseconds each.
+// It needs no Pub/Sub connection, and its waiters retry after at most 20 ms.
 import { Redis } from 'ioredis'
 import { exponentialBackoff, Holdfast } from 'holdfast'
 
@@ -16,14 +16,14 @@ async function service(): Promise<number> {
   const lock = holdfast.spinLock('lock:tickets', { backoff: exponentialBackoff({ max: 20 }) })
   let sold = 0
   try {
-    for (let left = STOCK; left > 0;) {
-      left = await lock.using({ leaseTime: 2_000 }, async () => {
-        // Read and written in two steps: without the lock two services would sell the same ticket.
-        const there = Number(await redis.get('tickets'))
-        if (there === 0) return 0
-        await redis.set('tickets', there - 1)
+    for (let remaining = STOCK; remaining > 0;) {
+      remaining = await lock.using({ leaseTime: 2_000 }, async () => {
+        // The read and the write are separate commands, so without the lock two services could sell the same ticket.
+        const inStock = Number(await redis.get('tickets'))
+        if (inStock === 0) return 0
+        await redis.set('tickets', inStock - 1)
         sold += 1
-        return there - 1
+        return inStock - 1
       })
     }
     return sold
@@ -36,4 +36,4 @@ async function service(): Promise<number> {
 const sold = await Promise.all([service(), service(), service(), service()])
 console.log(`sold by each service: ${sold.join(', ')}`)
 const total = sold.reduce((sum, count) => sum + count, 0)
-if (total !== STOCK) throw new Error(`${String(total)} tickets were sold, but there were ${String(STOCK)}`)
+if (total !== STOCK) throw new Error(`${String(total)} tickets were sold, but the stock was ${String(STOCK)}`)

@@ -1,6 +1,6 @@
-// Money goes from one account to another in PostgreSQL. The first holder of the lock stands still for longer than its lease lasts, as a
-// process does that is paused: it has read the balance, and writes it much too late. `lease.confirm`, the last statement before COMMIT,
-// refuses it, so nothing that the second holder did is lost.
+// Transfers money between two accounts in PostgreSQL. The first holder reads the balances and then pauses until its
+// lease has expired. `lease.confirm`, the last statement before COMMIT, rejects its stale write, so the second
+// holder's transfer is not lost.
 import pg from 'pg'
 import { Holdfast, LeaseLostError } from 'holdfast'
 
@@ -15,7 +15,7 @@ async function transfer(amount: number, pauseMs: number): Promise<'done' | 'refu
     await holdfast.lock('accounts').using({ leaseTime: 1_000 }, async (lease) => {
       const { rows } = await client.query<{ name: string; balance: number }>('SELECT * FROM example_accounts')
       const [anna = 0, bert = 0] = ['anna', 'bert'].map(
-        (who) => rows.find(({ name }) => name === who)?.balance,
+        (account) => rows.find(({ name }) => name === account)?.balance,
       )
       await new Promise((resolve) => setTimeout(resolve, pauseMs))
       await client.query('BEGIN')

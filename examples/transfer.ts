@@ -1,5 +1,5 @@
-// Money goes from one account to another: both are locked as one, so transfers between the same accounts take turns,
-// whichever way they go, and others go on beside them. Nobody deadlocks, although each names its accounts in its own order.
+// Transfers money while holding both accounts' locks as one multi-lock. Transfers that share an account run one at a
+// time, and the others run concurrently. They cannot deadlock, although they list the accounts in different orders.
 import { Redis } from 'ioredis'
 import { Holdfast } from 'holdfast'
 
@@ -11,12 +11,12 @@ const lock = (account: string) => holdfast.lock(`lock:account:${account}`)
 
 async function transfer(from: string, to: string, amount: number): Promise<boolean> {
   return holdfast.multiLock([lock(from), lock(to)]).using({ waitTime: 10_000 }, async (lease) => {
-    const [had = 0, has = 0] = (await redis.mget(balance(from), balance(to))).map(Number)
-    if (had < amount) return false
-    // Read, think, write: what two of them would do to each other without the locks.
+    const [fromBalance = 0, toBalance = 0] = (await redis.mget(balance(from), balance(to))).map(Number)
+    if (fromBalance < amount) return false
+    // Without the locks, this pause between the read and the write would let transfers overwrite each other.
     await new Promise((resolve) => setTimeout(resolve, 5))
     lease.assertHeld()
-    await redis.mset(balance(from), had - amount, balance(to), has + amount)
+    await redis.mset(balance(from), fromBalance - amount, balance(to), toBalance + amount)
     return true
   })
 }
@@ -31,8 +31,8 @@ try {
   const done = (await Promise.all(transfers)).filter(Boolean).length
   const balances = (await redis.mget(accounts.map(balance))).map(Number)
   const total = balances.reduce((sum, one) => sum + one, 0)
-  console.log(`${String(done)} transfers, and still ${String(total)} in all`)
-  if (total !== 300) throw new Error('money was lost, or made')
+  console.log(`${String(done)} transfers; the balances add up to ${String(total)}`)
+  if (total !== 300) throw new Error('The total balance has changed')
 } finally {
   await holdfast.close()
   redis.disconnect()

@@ -1,4 +1,4 @@
-// Testing code that uses locks without a server: the memory engine, with a clock that stands still until it is moved.
+// Tests code that uses locks without a server, with the in-memory store and a manual clock.
 import assert from 'node:assert/strict'
 import { Holdfast, ManualClock } from 'holdfast'
 
@@ -13,8 +13,8 @@ try {
   await clock.advance(1_000)
   assert.equal(lease.held, false)
   assert.equal(await lock.isLocked(), false)
-  console.log('a minute passed in no time, and the lease with it')
+  console.log('the lease expired after one simulated minute')
 } finally {
-  // With a drain, closing would wait on this clock for leases that nobody released.
+  // With a drain period, `close` would wait on the manual clock for unreleased leases.
   await holdfast.close({ drain: 0 })
 }

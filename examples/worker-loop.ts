@@ -1,4 +1,5 @@
-// Several workers take jobs from one list; the jobs of one customer must not overlap, those of others may.
+// Several workers take jobs from one list. A lock per customer keeps that customer's jobs from overlapping, while
+// other customers' jobs run concurrently.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { createClient } from 'redis'
 import { Holdfast } from 'holdfast'
@@ -7,9 +8,9 @@ const client = createClient({ url: process.env['REDIS_URL'] ?? 'redis://127.0.0.
 client.on('error', (error) => {
   console.error(`Redis: ${String(error)}`)
 })
-// Not awaited: without a server it would wait for ever, and Holdfast says what is wrong.
+// Not awaited, because `connect` retries forever if the server is down. Holdfast reports that error instead.
 client.connect().catch(() => undefined)
-// No job is taken for a nested call of a holder, whoever has started the workers.
+// With `nesting: 'within'`, a job is never mistaken for a nested call of the code that started the workers.
 const holdfast = new Holdfast(client, { nesting: 'within' })
 
 const jobs = Array.from({ length: 12 }, (_, i) => ({ id: i + 1, customer: `customer-${String(i % 3)}` }))
