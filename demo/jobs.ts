@@ -52,10 +52,12 @@ async function holdLock(job: HoldJob, { name, holdfast, signal }: WorkerContext)
   const interval = await holdfast.lock('turn_lock').using({ signal }, async (lease) => {
     const startMs = monotonicMs()
     log('acquired')
-    using _renewals = onRenewal(lease.owner, ({ slack }) =>
+    const stopLogging = onRenewal(lease.owner, ({ slack }) =>
       log('renewed', `with ${slack.toFixed(0)} ms left`),
     )
-    await sleep(job.workMs, undefined, { signal: AbortSignal.any([lease.signal, signal]) })
+    await sleep(job.workMs, undefined, { signal: AbortSignal.any([lease.signal, signal]) }).finally(
+      stopLogging,
+    )
     log('finished', `after ${job.workMs} ms of work`)
     return { startMs, endMs: monotonicMs() }
   })
@@ -63,12 +65,13 @@ async function holdLock(job: HoldJob, { name, holdfast, signal }: WorkerContext)
   return interval
 }
 
-function onRenewal(owner: string, listener: (event: RenewOkEvent) => void): Disposable {
+/** Calls `listener` for each renewal of this owner's lease. Returns a function that unsubscribes. */
+function onRenewal(owner: string, listener: (event: RenewOkEvent) => void): () => void {
   const onEvent = (event: unknown): void => {
     if ((event as RenewOkEvent).owner === owner) listener(event as RenewOkEvent)
   }
   subscribe('holdfast:renew:ok', onEvent)
-  return { [Symbol.dispose]: () => void unsubscribe('holdfast:renew:ok', onEvent) }
+  return () => void unsubscribe('holdfast:renew:ok', onEvent)
 }
 
 async function incrementCounter(job: CountJob, { holdfast, signal }: WorkerContext): Promise<WorkInterval> {

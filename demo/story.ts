@@ -1,7 +1,7 @@
 /** Shows three ways in which a plain `SET NX` lock fails, each followed by the same steps with Holdfast. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Redis } from 'ioredis'
-import { Holdfast, type Lease } from '../src/index.js'
+import { Holdfast, LeaseLostError, type Lease } from '../src/index.js'
 import { printHeading, printVerdict } from './output.js'
 import type { StoreConfig } from './store.js'
 
@@ -115,13 +115,15 @@ function holdfastLock(holdfast: Holdfast): StoryLock {
       // A lease with a fixed `leaseTime` is not renewed.
       const lease = await lock.tryAcquire(options?.stalled === true ? { leaseTime: TTL_MS } : {})
       leases.set(actor, lease)
+      lease?.signal.addEventListener('abort', () => {
+        if (lease.signal.reason instanceof LeaseLostError)
+          printAction(actor, 'lease.signal', 'aborted: the lock is lost')
+      })
       printAction(actor, 'lock.tryAcquire()', lease === null ? 'busy' : 'acquired')
       return lease !== null
     },
     async release(actor) {
-      const lease = leases.get(actor)
-      printAction(actor, 'lease.held', String(lease?.held))
-      printAction(actor, 'lease.release()', String(await lease?.release()))
+      printAction(actor, 'lease.release()', String(await leases.get(actor)?.release()))
     },
     async tryUsing(actor, work) {
       const result = await lock.tryUsing(() => {
