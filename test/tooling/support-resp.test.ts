@@ -1,4 +1,4 @@
-/** The tests' own reader of the protocol: what faults are made between client and server rests on it. */
+/** The RESP parser of the test support code. Fault injection between client and server depends on it. */
 import { expect, test } from 'vitest'
 import { Splitter, type Value } from '../support/resp.js'
 
@@ -10,7 +10,7 @@ const VALUES: readonly Value[] = [
   ...[new Error('ERR no'), ['PING']],
 ]
 
-test('whole values come out, however the stream is cut', () => {
+test('Splitter returns complete RESP values regardless of chunk boundaries', () => {
   for (let size = 1; size <= STREAM.length; size += 1) {
     const splitter = new Splitter()
     const frames = []

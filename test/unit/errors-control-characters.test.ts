@@ -1,4 +1,4 @@
-/** Names come from users, too: in messages they stay text, whatever prints these. */
+/** Lock names may be untrusted input, so messages replace their control characters. */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { expect, it, onTestFinished } from 'vitest'
 import {
@@ -14,40 +14,43 @@ import { Callbacks } from '../../src/watch/callbacks.js'
 import { eventLoopTurns } from '../contract/concurrency.js'
 
 const NAME = 'a$&\x1b[2J\nb'
-const CLEAN = 'a$&?[2J?b'
-const FOREIGN = 'first\n  second \x1b[31mred'
+const SANITISED = 'a$&?[2J?b'
+const QUOTED_TEXT = 'first\n  second \x1b[31mred'
 
-function diagnoses(): DiagnosisEvent[] {
-  const told: DiagnosisEvent[] = []
-  const hear = (message: unknown): void => void told.push(message as DiagnosisEvent)
-  subscribe('holdfast:diagnosis', hear)
-  onTestFinished(() => void unsubscribe('holdfast:diagnosis', hear))
-  return told
+function collectDiagnoses(): DiagnosisEvent[] {
+  const received: DiagnosisEvent[] = []
+  const listener = (message: unknown): void => void received.push(message as DiagnosisEvent)
+  subscribe('holdfast:diagnosis', listener)
+  onTestFinished(() => void unsubscribe('holdfast:diagnosis', listener))
+  return received
 }
 
-function warnings(): string[] {
-  const told: string[] = []
-  const hear = ({ message }: Error): void => void told.push(message)
-  process.on('warning', hear)
-  onTestFinished(() => void process.off('warning', hear))
-  return told
+function collectWarnings(): string[] {
+  const received: string[] = []
+  const listener = ({ message }: Error): void => void received.push(message)
+  process.on('warning', listener)
+  onTestFinished(() => void process.off('warning', listener))
+  return received
 }
 
-it('in errors, which keep the name itself and the words of others', () => {
+it('error messages replace control characters in the lock name, but not in `lock` or quoted text', () => {
   const error = new WaitTimeoutError(NAME, 100, undefined)
-  expect(error).toMatchObject({ lock: NAME, message: `Lock '${CLEAN}' is still held after waiting 100 ms` })
+  expect(error).toMatchObject({
+    lock: NAME,
+    message: `Lock '${SANITISED}' is still held after waiting 100 ms`,
+  })
   expect(error.stack).not.toContain(NAME)
-  const why = { outcome: 'unknown' } as const
-  expect(new UnavailableError(`Lock '${NAME}': ${FOREIGN}`, NAME, why).message).toBe(
-    `Lock '${CLEAN}': ${FOREIGN}`,
+  const details = { outcome: 'unknown' } as const
+  expect(new UnavailableError(`Lock '${NAME}': ${QUOTED_TEXT}`, NAME, details).message).toBe(
+    `Lock '${SANITISED}': ${QUOTED_TEXT}`,
   )
-  expect(new UnavailableError(FOREIGN, '', why).message).toBe(FOREIGN)
-  expect(new WrongTypeError('other', NAME, 'a lock').message).toContain(`Key '${CLEAN}' does`)
-  expect(new StaleTokenError(NAME, 1, 2).message).toContain(`'${CLEAN}' has seen 2`)
+  expect(new UnavailableError(QUOTED_TEXT, '', details).message).toBe(QUOTED_TEXT)
+  expect(new WrongTypeError('other', NAME, 'a lock').message).toContain(`Key '${SANITISED}' does`)
+  expect(new StaleTokenError(NAME, 1, 2).message).toContain(`'${SANITISED}' has seen 2`)
 })
 
-it('in warnings and diagnoses, whose field has the name itself', async () => {
-  const [events, texts, clock] = [diagnoses(), warnings(), new ManualClock()]
+it('warnings and diagnoses replace control characters in the lock name, but not in `lock`', async () => {
+  const [events, warnings, clock] = [collectDiagnoses(), collectWarnings(), new ManualClock()]
   const holdfast = await Holdfast.connect('memory:', { clock, longWait: 500 })
   onTestFinished(() => holdfast.close({ drain: 0 }))
   await holdfast.lock(NAME).acquire({ leaseTime: 5_000 })
@@ -56,18 +59,18 @@ it('in warnings and diagnoses, whose field has the name itself', async () => {
   expect(await waiting).toBeNull()
   await clock.advance(5_000)
   await eventLoopTurns()
-  const long = expect.stringContaining(`Waiting for lock '${CLEAN}'`) as string
-  expect(events).toContainEqual({ lock: NAME, kind: 'long-wait', message: long })
-  expect(texts).toContainEqual(long)
-  expect(texts).toContainEqual(expect.stringContaining(`The lease of '${CLEAN}' was lost`))
+  const longWaitMessage = expect.stringContaining(`Waiting for lock '${SANITISED}'`) as string
+  expect(events).toContainEqual({ lock: NAME, kind: 'long-wait', message: longWaitMessage })
+  expect(warnings).toContainEqual(longWaitMessage)
+  expect(warnings).toContainEqual(expect.stringContaining(`The lease of '${SANITISED}' was lost`))
 })
 
-it('beside what a callback says of its failure, which is left as it is', async () => {
-  const [events, texts] = [diagnoses(), warnings()]
+it('the warning for a failed watch callback sanitises the key and quotes the error unchanged', async () => {
+  const [events, warnings] = [collectDiagnoses(), collectWarnings()]
   const change = { key: NAME, event: 'change' } as Parameters<Callbacks['report']>[1]
-  new Callbacks("pattern '*'", 1).report(new Error(FOREIGN), change)
+  new Callbacks("pattern '*'", 1).report(new Error(QUOTED_TEXT), change)
   await eventLoopTurns()
-  const message = `The watch of pattern '*': a callback for '${CLEAN}' failed: ${FOREIGN}`
+  const message = `The watch of pattern '*': a callback for '${SANITISED}' failed: ${QUOTED_TEXT}`
   expect(events.map((event) => event.message)).toEqual([message])
-  expect(texts).toEqual([message])
+  expect(warnings).toEqual([message])
 })

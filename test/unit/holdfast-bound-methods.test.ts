@@ -14,12 +14,12 @@ async function open(): Promise<Holdfast> {
   return holdfast
 }
 
-/** Takes a method off its object, as a program does that passes it on. */
-function off(object: object, name: string): (...given: readonly unknown[]) => unknown {
+/** Returns a method without its receiver, as when it is passed as a callback. */
+function detach(object: object, name: string): (...args: readonly unknown[]) => unknown {
   return Reflect.get(object, name) as () => unknown
 }
 
-it('release() of every lease gives it back', async () => {
+it('release() of every lease type works when detached from its object', async () => {
   const holdfast = await open()
   const leases = [
     await holdfast.lock('a').acquire(),
@@ -30,37 +30,37 @@ it('release() of every lease gives it back', async () => {
     await holdfast.permitSemaphore('g', { permits: 1 }).acquire(),
     await holdfast.semaphore('h', { permits: 1 }).acquire(),
   ]
-  for (const lease of leases) await Promise.resolve('work').finally(off(lease, 'release'))
+  for (const lease of leases) await Promise.resolve('work').finally(detach(lease, 'release'))
   expect(holdfast.stats()).toMatchObject({ held: 0 })
 })
 
-it('countDown(), release() of a semaphore, and close() work, too', async () => {
+it('countDown(), semaphore release() and close() work when detached from their objects', async () => {
   const holdfast = await open()
   const latch = holdfast.countDownLatch('parts')
   await latch.trySetCount(3)
-  await Promise.all([1, 2].map(() => Promise.resolve().finally(off(latch, 'countDown'))))
+  await Promise.all([1, 2].map(() => Promise.resolve().finally(detach(latch, 'countDown'))))
   expect(await latch.getCount()).toBe(1)
   const semaphore = holdfast.semaphore('seats', { permits: 2 })
   await semaphore.drain()
-  await off(semaphore, 'release')()
+  await detach(semaphore, 'release')()
   expect(await semaphore.available()).toBe(1)
   const watch = holdfast.watch('data')
-  await off(watch, 'close')()
+  await detach(watch, 'close')()
   expect(watch.mode).toBe('ended')
-  // As `process.once('SIGTERM', holdfast.close)` calls it.
-  await off(holdfast, 'close')('SIGTERM', 15)
+  // These are the arguments that `process.once('SIGTERM', holdfast.close)` passes.
+  await detach(holdfast, 'close')('SIGTERM', 15)
   expect(holdfast.closing.aborted).toBe(true)
 })
 
-it('a subclass that closes more than that still does', async () => {
-  let told = false
-  class Own extends Holdfast {
+it('a detached close() calls the override of a subclass', async () => {
+  let overrideCalled = false
+  class Subclass extends Holdfast {
     override async close(): Promise<void> {
-      told = true
+      overrideCalled = true
       await super.close()
     }
   }
-  const own = new Own(new Redis({ lazyConnect: true }))
-  await off(own, 'close')()
-  expect([told, own.closing.aborted]).toEqual([true, true])
+  const instance = new Subclass(new Redis({ lazyConnect: true }))
+  await detach(instance, 'close')()
+  expect([overrideCalled, instance.closing.aborted]).toEqual([true, true])
 })

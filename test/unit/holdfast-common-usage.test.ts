@@ -1,4 +1,4 @@
-/** Mistakes and misunderstandings of first-time users, each with an answer. */
+/** Usage patterns and mistakes that are common among first-time users. */
 import { once } from 'node:events'
 import { Redis } from 'ioredis'
 import { expect, it } from 'vitest'
@@ -6,7 +6,7 @@ import { Holdfast, type UnderLease } from '../../src/index.js'
 import { stage, unavailable } from '../support/staged-engine.js'
 import { startRedis } from '../support/server.js'
 
-it('options behind the callback are refused, not dropped', async () => {
+it('using() rejects options passed after the callback', async () => {
   const holdfast = await Holdfast.connect('memory:')
   const lock = holdfast.lock('a')
   const using = lock.using.bind(lock) as (...args: unknown[]) => Promise<unknown>
@@ -15,7 +15,7 @@ it('options behind the callback are refused, not dropped', async () => {
   await holdfast.close()
 })
 
-it('a lease can be logged as JSON', async () => {
+it('a lease serialises to JSON as its lock name and owner', async () => {
   const holdfast = await Holdfast.connect('memory:')
   const lease = await holdfast.lock('a').acquire()
   expect(JSON.parse(JSON.stringify({ lease }))).toEqual({ lease: { lock: 'a', owner: lease.owner } })
@@ -23,7 +23,7 @@ it('a lease can be logged as JSON', async () => {
   await holdfast.close()
 })
 
-it('one signal for many waiting calls warns of no leak', async () => {
+it('sharing one signal among many waiting calls emits no listener leak warning', async () => {
   const warnings: string[] = []
   const listen = ({ name }: Error): number => warnings.push(name)
   process.on('warning', listen)
@@ -41,7 +41,7 @@ it('one signal for many waiting calls warns of no leak', async () => {
   await holdfast.close()
 })
 
-it('the outcome is unknown if any attempt may have been applied, whatever became of the last one', async () => {
+it("acquire() fails with outcome 'unknown' if an earlier attempt may have been applied", async () => {
   const { clock, lock, engine } = stage({ unavailableAfter: 1_000 })
   let attempts = 0
   engine.direction = ({ op }, run, delivery) => {
@@ -58,7 +58,7 @@ it('the outcome is unknown if any attempt may have been applied, whatever became
   expect(attempts).toBeGreaterThan(1)
 })
 
-it("the application's own client is not taken for the subscriber", async () => {
+it('the constructor rejects the command client as `subscriber`', async () => {
   await using server = await startRedis()
   const redis = new Redis(server.url)
   await once(redis, 'ready')
@@ -66,7 +66,7 @@ it("the application's own client is not taken for the subscriber", async () => {
   redis.disconnect()
 })
 
-it('a type of callback is exported for wrappers', async () => {
+it('the exported UnderLease type describes a using() callback', async () => {
   const callback: UnderLease<number> = (lease) => lease.holdCount
   const holdfast = await Holdfast.connect('memory:')
   expect(await holdfast.lock('a').using(callback)).toBe(1)

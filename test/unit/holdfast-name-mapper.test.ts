@@ -1,17 +1,17 @@
-/** A `nameMapper` that does not give a name is to blame, and not the name of the lock. */
+/** When `nameMapper` returns an invalid name, the error names the mapper as the source. */
 import { expect, it } from 'vitest'
 import { Holdfast, type HoldfastOptions } from '../../src/index.js'
 
 it.each<[string, (name: string) => unknown, string]>([
   ['undefined', () => undefined, 'must be a string, but is undefined'],
   ['a promise', (name) => Promise.resolve(name), 'must be a string, but is a promise'],
-  ['nothing', () => '', 'must not be empty'],
-  ['too much', (name) => name.repeat(2_000), 'must not exceed 1024 bytes in UTF-8, but has 4000'],
-  ['half a character', () => '\ud800', 'must be valid Unicode, but "\\ud800" has a lone surrogate'],
-])('%s', async (_what, mapper, message) => {
+  ['an empty string', () => '', 'must not be empty'],
+  ['an overlong name', (name) => name.repeat(2_000), 'must not exceed 1024 bytes in UTF-8, but has 4000'],
+  ['a lone surrogate', () => '\ud800', 'must be valid Unicode, but "\\ud800" has a lone surrogate'],
+])('lock factories throw an error naming nameMapper if it returns %s', async (_label, mapper, message) => {
   const options = { nameMapper: mapper } as unknown as HoldfastOptions
   const holdfast = await Holdfast.connect('memory:', options)
-  const makers = [
+  const factories = [
     () => holdfast.lock('ab'),
     () => holdfast.readWriteLock('ab'),
     () => holdfast.redLock('ab', [holdfast]),
@@ -19,7 +19,7 @@ it.each<[string, (name: string) => unknown, string]>([
     () => holdfast.permitSemaphore('ab'),
     () => holdfast.countDownLatch('ab'),
   ]
-  for (const make of makers)
+  for (const make of factories)
     expect(make).toThrow(`A lock's name ${message} (returned by nameMapper for 'ab')`)
   expect(() => holdfast.lock('')).toThrow("A lock's name must not be empty")
   await holdfast.close()

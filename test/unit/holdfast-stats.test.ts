@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { Holdfast } from '../../src/index.js'
 
-test('stats lists queues and its alias contests, also in JSON', async () => {
+test('stats() returns `queues` and its alias `contests`, also when serialised to JSON', async () => {
   const holdfast = await Holdfast.connect('memory:')
   const lease = await holdfast.lock('x').acquire()
   const waiting = holdfast.lock('x').acquire()

@@ -1,4 +1,4 @@
-/** What engines may do that are not Redis: the runtime needs no change for them. */
+/** The runtime supports engines that behave differently from Redis, without special cases. */
 import { describe, expect, test } from 'vitest'
 import type { Subscription } from '../../../src/engine/engine.js'
 import type { Operation } from '../../../src/engine/operations.js'
@@ -6,8 +6,8 @@ import { MultiLockImpl } from '../../../src/locks/multi-lock.js'
 import { collectEvents } from '../../contract/events.js'
 import { elsewhere, stage, watched, type StagedEngine } from '../../support/staged-engine.js'
 
-describe('an engine that gives less time than it is asked for', () => {
-  test('is believed for that time only, and renews in a third of it', async () => {
+describe('when the engine grants a shorter TTL than requested', () => {
+  test('the lease uses the granted TTL and is renewed after each third of it', async () => {
     const { clock, engine, lock } = stage()
     engine.direction = async (operation, run) => {
       const reply = await run()
@@ -23,24 +23,24 @@ describe('an engine that gives less time than it is asked for', () => {
   })
 
   const LONG = { leaseTime: 60_000 }
-  const limit = (engine: StagedEngine, op: Operation['op']): void => {
+  const capTtl = (engine: StagedEngine, op: Operation['op']): void => {
     engine.direction = async (operation, run) => {
       const reply = (await run()) as object
       return operation.op === op ? { ...reply, grantedTtlMs: 6_000 } : reply
     }
   }
 
-  test('is believed when a lease is entered once more', async () => {
+  test('a re-entered lease uses the granted TTL', async () => {
     const { engine, lock } = stage()
     const outer = await lock().acquire({ leaseTime: 5_000 })
-    limit(engine, 'lock.acquire')
+    capTtl(engine, 'lock.acquire')
     const inner = await outer.run(() => lock().acquire(LONG))
     expect([outer.remaining, inner.remaining].map((ms) => ms > 5_000 && ms < 6_000)).toEqual([true, true])
   })
 
-  test('is believed when a lock is handed on', async () => {
+  test('a lease received by hand-off uses the granted TTL', async () => {
     const { clock, engine, lock } = stage()
-    limit(engine, 'lock.pass')
+    capTtl(engine, 'lock.pass')
     const holder = await lock().acquire(LONG)
     const waiter = watched(lock().acquire(LONG))
     await clock.advance(0)
@@ -50,19 +50,19 @@ describe('an engine that gives less time than it is asked for', () => {
     expect(waiter.value?.remaining).toBeLessThan(6_000)
   })
 
-  test('is believed of several locks', async () => {
+  test('a multi-lock lease uses the granted TTL', async () => {
     const { engine, lock, runtime } = stage()
-    limit(engine, 'multi.acquire')
+    capTtl(engine, 'multi.acquire')
     const lease = await new MultiLockImpl(runtime, [lock('a'), lock('b')]).acquire(LONG)
     expect(lease.remaining).toBeLessThan(6_000)
   })
 })
 
-test('the deadline counts from the write that proves the grant, not from the look before it', async () => {
+test('a lease is timed from the write that grants it, not from the preceding read', async () => {
   const { clock, engine, lock } = stage()
   engine.direction = async (operation, run, delivery) => {
     if (operation.op !== 'lock.acquire') return run()
-    // A look that takes its time, and the write behind it.
+    // Simulate a slow read followed by the write.
     await new Promise<void>((resolve) => clock.setTimer(resolve, 1_000))
     const reply = await run()
     delivery.firstSentAtMs = clock.now()
@@ -73,14 +73,14 @@ test('the deadline counts from the write that proves the grant, not from the loo
   expect(lease.value?.remaining).toBeGreaterThan(4_900)
 })
 
-describe('an engine that has a queue for every lock', () => {
+describe('when the engine queues the waiters of every lock', () => {
   const queued = (head: string) =>
     ({ outcome: 'queued', untilMs: 9_000, ttlMs: 9_000, holder: 'other:1', head, headMs: 0 }) as const
 
-  test('wakes its waiter by a message, as soon as it is its turn', async () => {
-    const scene = stage()
-    const { clock, engine, lock } = scene
-    const holder = await elsewhere(scene).acquire()
+  test('a release message wakes the waiter at once', async () => {
+    const fixture = stage()
+    const { clock, engine, lock } = fixture
+    const holder = await elsewhere(fixture).acquire()
     engine.direction = async (operation, run) => {
       const reply = (await run()) as { outcome: string }
       return operation.op === 'lock.acquire' && reply.outcome === 'busy' ? queued(operation.owner) : reply
@@ -93,7 +93,7 @@ describe('an engine that has a queue for every lock', () => {
     expect(waiter.value).toMatchObject({ held: true })
   })
 
-  test('takes the place back of a call that gives up, and nobody is told of an unknown outcome', async () => {
+  test('a call that times out removes its queue entry and publishes no diagnosis', async () => {
     const { clock, engine, lock } = stage()
     const diagnoses = collectEvents('holdfast:diagnosis', 'x')
     engine.direction = async (operation, run, delivery) => {
@@ -110,33 +110,33 @@ describe('an engine that has a queue for every lock', () => {
   })
 })
 
-test('an engine whose session is over ends all holds at once, and before they would be looked at', async () => {
+test("losing the engine's session aborts all leases synchronously as expired", async () => {
   const { engine, lock } = stage()
-  const lost = new Set<() => void>()
+  const listeners = new Set<() => void>()
   Object.assign(engine, {
     onSessionLost: (listener: () => void) => {
-      lost.add(listener)
-      return () => lost.delete(listener)
+      listeners.add(listener)
+      return () => listeners.delete(listener)
     },
   })
   const leases = await Promise.all(['a', 'b', 'c'].map((name) => lock(name).acquire()))
   const signals = leases.map(({ signal }) => signal)
-  for (const tell of lost) tell()
+  for (const notify of listeners) notify()
   expect(signals.map(({ aborted }) => aborted)).toEqual([true, true, true])
   expect(signals.map(({ reason }) => (reason as { reason: string }).reason)).toEqual(Array(3).fill('expired'))
 })
 
-test('an engine without messages is asked again and again, and that is no trouble', async () => {
-  const scene = stage()
-  const { clock, engine, lock } = scene
+test('a waiter polls an engine that has no notifications, and publishes no diagnosis', async () => {
+  const fixture = stage()
+  const { clock, engine, lock } = fixture
   const diagnoses = collectEvents('holdfast:diagnosis', 'x')
-  const deaf = (): Subscription => ({
+  const silentSubscription = (): Subscription => ({
     live: Promise.resolve(false),
     silent: true,
     close: () => undefined,
   })
-  Object.assign(engine, { subscribe: deaf })
-  const holder = await elsewhere(scene).acquire()
+  Object.assign(engine, { subscribe: silentSubscription })
+  const holder = await elsewhere(fixture).acquire()
   const waiter = watched(lock().acquire())
   await clock.advance(5_000)
   await holder.release()

@@ -5,78 +5,81 @@ import { ClosedError } from '../../../src/errors.js'
 import { elsewhere, silence, stage, watched } from '../../support/staged-engine.js'
 
 it.each([0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12])(
-  'an abort %i turns of the microtask queue after the reply: a lease, or nothing at all',
-  async (turns) => {
-    const scene = stage()
+  'an abort %i microtasks after the grant either returns a lease or leaves the lock free',
+  async (microtasks) => {
+    const fixture = stage()
     const controller = new AbortController()
-    scene.engine.direction = async (_operation, run) => {
+    fixture.engine.direction = async (_operation, run) => {
       const reply = await run()
-      abortLater(controller, turns)
+      abortLater(controller, microtasks)
       return reply
     }
-    const call = watched<Lease>(scene.lock().acquire({ signal: controller.signal, minHold: 20_000 }))
-    await scene.clock.advance(0)
-    scene.engine.direction = (_operation, run) => run()
+    const call = watched<Lease>(fixture.lock().acquire({ signal: controller.signal, minHold: 20_000 }))
+    await fixture.clock.advance(0)
+    fixture.engine.direction = (_operation, run) => run()
     expect(call.value === undefined).toBe(call.error === controller.signal.reason)
-    expect(await elsewhere(scene).isLocked()).toBe(call.value !== undefined)
-    expect(scene.runtime.stats().held).toBe(call.value === undefined ? 0 : 1)
+    expect(await elsewhere(fixture).isLocked()).toBe(call.value !== undefined)
+    expect(fixture.runtime.stats().held).toBe(call.value === undefined ? 0 : 1)
   },
 )
 
-it('minHold leaves the key with the rest, also when the release was not answered at first', async () => {
-  const scene = stage({ commandTimeout: 1_000 })
-  const lease = await scene.lock().acquire({ minHold: 20_000 })
-  scene.engine.direction = silence
+it('a retried release keeps the lock for the remainder of minHold', async () => {
+  const fixture = stage({ commandTimeout: 1_000 })
+  const lease = await fixture.lock().acquire({ minHold: 20_000 })
+  fixture.engine.direction = silence
   const release = watched(lease.release())
-  await scene.clock.advance(10_000)
+  await fixture.clock.advance(10_000)
   expect(release.value).toBe('unknown')
-  scene.engine.direction = (_operation, run) => run()
-  await scene.clock.advance(5_000)
-  expect(scene.runtime.stats().compensating).toBe(0)
-  expect(await elsewhere(scene).isLocked()).toBe(true)
-  await scene.clock.advance(5_000)
-  expect(await elsewhere(scene).isLocked()).toBe(false)
+  fixture.engine.direction = (_operation, run) => run()
+  await fixture.clock.advance(5_000)
+  expect(fixture.runtime.stats().compensating).toBe(0)
+  expect(await elsewhere(fixture).isLocked()).toBe(true)
+  await fixture.clock.advance(5_000)
+  expect(await elsewhere(fixture).isLocked()).toBe(false)
 })
 
-it.each([0, 1_000])('a reply that nobody can read is an UnavailableError (waitTime %i)', async (waitTime) => {
-  const scene = stage()
-  const cause = new Error('a reply that it does not declare')
-  scene.engine.direction = async ({ op }, run) => {
-    const reply = await run()
-    if (op === 'lock.acquire') throw cause
-    return reply
-  }
-  const error: unknown = await scene
-    .lock()
-    .acquire({ waitTime })
-    .catch((reason: unknown) => reason)
-  expect(error).toMatchObject({ code: 'HOLDFAST_UNAVAILABLE', outcome: 'unknown', cause })
-  await scene.clock.advance(0)
-  expect(await elsewhere(scene).isLocked()).toBe(false)
+it.each([0, 1_000])(
+  'acquire() rejects with UnavailableError and frees the lock if the reply is invalid (waitTime %i)',
+  async (waitTime) => {
+    const fixture = stage()
+    const cause = new Error('a reply that it does not declare')
+    fixture.engine.direction = async ({ op }, run) => {
+      const reply = await run()
+      if (op === 'lock.acquire') throw cause
+      return reply
+    }
+    const error: unknown = await fixture
+      .lock()
+      .acquire({ waitTime })
+      .catch((reason: unknown) => reason)
+    expect(error).toMatchObject({ code: 'HOLDFAST_UNAVAILABLE', outcome: 'unknown', cause })
+    await fixture.clock.advance(0)
+    expect(await elsewhere(fixture).isLocked()).toBe(false)
+  },
+)
+
+it('isLocked(), remainingTime() and forceRelease() reject after close()', async () => {
+  const fixture = stage()
+  await fixture.runtime.close(0)
+  await expect(fixture.lock().isLocked()).rejects.toBeInstanceOf(ClosedError)
+  await expect(fixture.lock().remainingTime()).rejects.toBeInstanceOf(ClosedError)
+  await expect(fixture.lock().forceRelease()).rejects.toBeInstanceOf(ClosedError)
 })
 
-it('looks at a lock reject after close', async () => {
-  const scene = stage()
-  await scene.runtime.close(0)
-  await expect(scene.lock().isLocked()).rejects.toBeInstanceOf(ClosedError)
-  await expect(scene.lock().remainingTime()).rejects.toBeInstanceOf(ClosedError)
-  await expect(scene.lock().forceRelease()).rejects.toBeInstanceOf(ClosedError)
-})
-
-function abortLater(controller: AbortController, turns: number): void {
-  if (turns === 0) controller.abort(new Error('enough'))
+function abortLater(controller: AbortController, microtasks: number): void {
+  if (microtasks === 0) controller.abort(new Error('enough'))
   else
     queueMicrotask(() => {
-      abortLater(controller, turns - 1)
+      abortLater(controller, microtasks - 1)
     })
 }
 
-it('a release that is answered by another owner after the deadline tells of expiry, not of theft', async () => {
+it("release() returns 'expired', not 'stolen', if it finds another owner after the lease ran out", async () => {
   const { clock, lock, engine } = stage()
   const lease = await lock().acquire({ leaseTime: 1_000 })
   engine.direction = async ({ op }, run, delivery) => {
     if (op !== 'lock.release') return run()
-    // It was sent in time, and held up on its way.
+    // The release was sent before the deadline and delayed in transit.
     Object.assign(delivery, {
       sends: 1,
       atMostOnce: true,

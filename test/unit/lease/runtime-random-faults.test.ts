@@ -1,6 +1,6 @@
 /**
- * Random histories of three processes on one memory engine that loses, delays and doubles what it is asked: never
- * do two of them believe to hold one lock, every call ends, and nothing is left behind.
+ * Random histories of three processes that share a memory store while commands are lost, delayed and
+ * duplicated. Two owners must never hold a lock at once, every call must settle, and no state may remain.
  */
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { ManualClock } from '../../../src/util/clock.js'
@@ -31,23 +31,26 @@ afterAll(() => {
   process.off('warning', onWarning)
 })
 
-it.each(Array.from({ length: SEEDS }, (_, seed) => seed))('history %i', async (seed) => {
-  const history = new History(seed)
-  const workers = Array.from({ length: 8 }, () => history.work())
-  for (let i = 0; i < 60; i++) await history.step()
-  const ended = history.end(workers)
-  for (let i = 0; i < 300 && !history.over; i++) await history.clock.advance(500)
-  expect(history.over).toBe(true)
-  await ended
-  await history.clock.advance(150_000)
-  expect(history.runtimes.map((runtime) => runtime.stats())).toEqual(history.runtimes.map(() => IDLE))
-  expect(NAMES.map((name) => history.store.read(name).value)).toEqual([undefined, undefined])
-  expect(history.clock.pendingTimers).toBeLessThan(history.runtimes.length * 3)
-  expect(unhandled).toEqual([])
-  expect(history.grants).toBeGreaterThan(5)
-  expect(history.overlaps).toBe(0)
-  await Promise.all(history.runtimes.map((runtime) => runtime.close(0)))
-})
+it.each(Array.from({ length: SEEDS }, (_, seed) => seed))(
+  'locks stay exclusive, calls settle and nothing leaks under random faults (seed %i)',
+  async (seed) => {
+    const history = new History(seed)
+    const workers = Array.from({ length: 8 }, () => history.work())
+    for (let i = 0; i < 60; i++) await history.step()
+    const ended = history.end(workers)
+    for (let i = 0; i < 300 && !history.finished; i++) await history.clock.advance(500)
+    expect(history.finished).toBe(true)
+    await ended
+    await history.clock.advance(150_000)
+    expect(history.runtimes.map((runtime) => runtime.stats())).toEqual(history.runtimes.map(() => IDLE))
+    expect(NAMES.map((name) => history.store.read(name).value)).toEqual([undefined, undefined])
+    expect(history.clock.pendingTimers).toBeLessThan(history.runtimes.length * 3)
+    expect(unhandled).toEqual([])
+    expect(history.grants).toBeGreaterThan(5)
+    expect(history.overlaps).toBe(0)
+    await Promise.all(history.runtimes.map((runtime) => runtime.close(0)))
+  },
+)
 
 class History {
   readonly clock = new ManualClock()
@@ -56,11 +59,11 @@ class History {
   readonly random: () => number
   grants = 0
   overlaps = 0
-  over = false
-  readonly #engines: WildEngine[] = []
+  finished = false
+  readonly #engines: FaultyEngine[] = []
   readonly #open: Runtime[] = []
   readonly #closings: Promise<void>[] = []
-  readonly #inside = new Map<string, Set<Lease>>(NAMES.map((name) => [name, new Set()]))
+  readonly #activeLeases = new Map<string, Set<Lease>>(NAMES.map((name) => [name, new Set()]))
   #stopped = false
 
   constructor(seed: number) {
@@ -68,33 +71,33 @@ class History {
     for (let i = 0; i < 3; i++) this.#start(i)
   }
 
-  /** Half a second in which the engines may be away, the machine may sleep, and a process may be replaced. */
+  /** Simulates half a second in which engines may fail, the machine may sleep and a process may restart. */
   async step(): Promise<void> {
     const { random } = this
-    for (const engine of this.#engines) engine.trouble = random() < 0.2 ? 1 : 0.1
+    for (const engine of this.#engines) engine.faultRate = random() < 0.2 ? 1 : 0.1
     if (random() < 0.1) this.clock.sleepMachine(random() * 5_000)
     if (random() < 0.1) {
-      const place = Math.floor(random() * 3)
-      this.#closings.push(this.#at(place).close(random() * 3_000))
-      this.#start(place)
+      const slot = Math.floor(random() * 3)
+      this.#closings.push(this.#runtimeAt(slot).close(random() * 3_000))
+      this.#start(slot)
     }
     await this.clock.advance(500)
-    this.#look()
+    this.#checkExclusion()
   }
 
-  /** No more trouble; the workers finish what they are at. */
+  /** Stops injecting faults and waits for the workers to finish. */
   async end(workers: readonly Promise<void>[]): Promise<void> {
     this.#stopped = true
-    for (const engine of this.#engines) engine.trouble = 0
+    for (const engine of this.#engines) engine.faultRate = 0
     await Promise.all([...workers, ...this.#closings])
-    this.over = true
+    this.finished = true
   }
 
-  /** One caller, acquiring again and again. */
+  /** Runs one worker that acquires locks until the history ends. */
   async work(): Promise<void> {
     while (!this.#stopped) {
       const type = this.#pick(NAMES)
-      const runtime = this.#at(Math.floor(this.random() * 3))
+      const runtime = this.#runtimeAt(Math.floor(this.random() * 3))
       const lock = new PlainLeaseLock(runtime, { type, name: type, displayName: type }, type === 'lock')
       try {
         await this.#use(lock)
@@ -123,27 +126,27 @@ class History {
     const { random } = this
     const nested = (options: AcquireOptions): Promise<unknown> =>
       lock.using(options, (inner) => this.#hold(lock, inner, depth + 1)).catch(() => undefined)
-    const inside = this.#inside.get(lock.name)
-    inside?.add(lease)
+    const active = this.#activeLeases.get(lock.name)
+    active?.add(lease)
     this.grants += 1
     try {
-      this.#look()
+      this.#checkExclusion()
       await this.#sleep(random() * 800)
       if (random() < 0.3) await lease.extend(100 + random() * 3_000)
       if (depth < 3 && random() < 0.5) await Promise.all([nested({}), nested({ waitTime: 500 })])
       if (depth < 3 && random() < 0.1) void nested({ waitTime: 300 })
       if (random() < 0.1) await lease.release()
       if (random() < 0.05) this.clock.block(random() * 4_000)
-      this.#look()
+      this.#checkExclusion()
     } finally {
-      inside?.delete(lease)
+      active?.delete(lease)
     }
   }
 
   #options(): AcquireOptions {
     const { random } = this
-    const maybe = (chance: number, most: number): number | undefined =>
-      random() < chance ? 200 + random() * most : undefined
+    const maybe = (chance: number, rangeMs: number): number | undefined =>
+      random() < chance ? 200 + random() * rangeMs : undefined
     const leaseTime = maybe(0.4, 4_000)
     const minHold = random() < 0.1 ? random() * (leaseTime ?? 1_000) : undefined
     const abort = new AbortController()
@@ -160,26 +163,26 @@ class History {
     }
   }
 
-  /** How many owners believe, right now, that they hold the same lock. */
-  #look(): void {
-    for (const leases of this.#inside.values()) {
+  /** Counts an overlap for each lock that two owners currently consider held. */
+  #checkExclusion(): void {
+    for (const leases of this.#activeLeases.values()) {
       const owners = new Set([...leases].filter((lease) => lease.held).map((lease) => lease.owner))
       if (owners.size > 1) this.overlaps += 1
     }
   }
 
-  #start(place: number): void {
-    const engine = new WildEngine(this)
+  #start(slot: number): void {
+    const engine = new FaultyEngine(this)
     const times = { lockWatchdogTimeout: 3_000, commandTimeout: 500, unavailableAfter: 2_000 }
     const runtime = new Runtime(engine, resolveHoldfastOptions({ ...times, clock: this.clock }))
     this.#engines.push(engine)
-    this.#open[place] = runtime
+    this.#open[slot] = runtime
     this.runtimes.push(runtime)
   }
 
-  #at(place: number): Runtime {
-    const runtime = this.#open[place]
-    if (runtime === undefined) throw new Error(`no process ${String(place)}`)
+  #runtimeAt(slot: number): Runtime {
+    const runtime = this.#open[slot]
+    if (runtime === undefined) throw new Error(`no process ${String(slot)}`)
     return runtime
   }
 
@@ -192,10 +195,12 @@ class History {
   }
 }
 
-/** Refuses, executes without an answer, answers late, executes twice, or executes when nobody waits any more. */
-class WildEngine extends MemoryEngine {
-  /** The part of all operations that something happens to. */
-  trouble = 0.1
+/**
+ * An engine that randomly fails, drops replies, delays, duplicates, or executes after reporting a failure.
+ */
+class FaultyEngine extends MemoryEngine {
+  /** Scales the probability of a fault; 0 disables faults. */
+  faultRate = 0.1
   readonly #history: History
 
   constructor(history: History) {
@@ -205,42 +210,42 @@ class WildEngine extends MemoryEngine {
 
   override async execute<O extends Operation>(operation: O, delivery: Delivery): Promise<ReplyOf<O>> {
     const { random, clock } = this.#history
-    const fate = random() / this.trouble
+    const roll = random() / this.faultRate
     const run = (): Promise<ReplyOf<O>> => super.execute(operation, newDelivery())
     delivery.sends += 1
     if (delivery.sends === 1) delivery.firstSentAtMs = clock.now()
-    if (fate < 0.1) throw trouble('not-applied')
-    if (fate < 0.2) {
+    if (roll < 0.1) throw unavailableError('not-applied')
+    if (roll < 0.2) {
       await run()
-      throw trouble('unknown')
+      throw unavailableError('unknown')
     }
-    if (fate < 0.3) {
-      void this.#later(8_000).then(run)
-      throw trouble('unknown')
+    if (roll < 0.3) {
+      void this.#randomDelay(8_000).then(run)
+      throw unavailableError('unknown')
     }
-    if (fate < 0.4) {
+    if (roll < 0.4) {
       await run()
       return new Promise(() => undefined)
     }
-    if (fate < 0.5) void this.#later(8_000).then(run)
-    if (fate < 0.7) await this.#later(400)
+    if (roll < 0.5) void this.#randomDelay(8_000).then(run)
+    if (roll < 0.7) await this.#randomDelay(400)
     const reply = await run()
-    delivery.atMostOnce = fate >= 0.5 && delivery.sends === 1
-    if (fate < 0.7) await this.#later(400)
+    delivery.atMostOnce = roll >= 0.5 && delivery.sends === 1
+    if (roll < 0.7) await this.#randomDelay(400)
     return reply
   }
 
-  #later(ms: number): Promise<void> {
+  #randomDelay(ms: number): Promise<void> {
     const { random, clock } = this.#history
     return new Promise((resolve) => clock.setTimer(resolve, random() * ms))
   }
 }
 
-function trouble(outcome: 'unknown' | 'not-applied'): EngineError {
+function unavailableError(outcome: 'unknown' | 'not-applied'): EngineError {
   return new EngineError('away', { kind: 'unavailable', outcome })
 }
 
-/** Mulberry32: small, and the same on every machine. */
+/** Mulberry32, a small seeded generator that gives the same sequence on every machine. */
 function randomFrom(seed: number): () => number {
   let state = seed
   return () => {

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest'
 import { ManualClock } from '../../../src/util/clock.js'
 import { Holdfast, type ExclusiveLock } from '../../../src/index.js'
 
-/** What excludes each other under one name. */
+/** Lock types that exclude each other when they share a name. */
 const LOCKS: Readonly<Record<string, (holdfast: Holdfast) => Pick<ExclusiveLock, 'using'>>> = {
   lock: (holdfast) => holdfast.lock('x'),
   'fair lock': (holdfast) => holdfast.fairLock('x'),
@@ -12,28 +12,28 @@ const LOCKS: Readonly<Record<string, (holdfast: Holdfast) => Pick<ExclusiveLock,
   'multi-lock of several kinds': (holdfast) => holdfast.multiLock([holdfast.lock('x'), holdfast.mutex('z')]),
   'red lock': (holdfast) => holdfast.redLock('x', [holdfast]),
 }
-const SIDES: typeof LOCKS = {
+const READ_WRITE_LOCKS: typeof LOCKS = {
   writer: (holdfast) => holdfast.readWriteLock('x').write,
   reader: (holdfast) => holdfast.readWriteLock('x').read,
-  'writer of several locks': (holdfast) =>
+  'multi-lock with a writer': (holdfast) =>
     holdfast.multiLock([holdfast.readWriteLock('x').write, holdfast.lock('y')]),
 }
 
-const ALL = { ...LOCKS, ...SIDES }
+const ALL = { ...LOCKS, ...READ_WRITE_LOCKS }
 
 const pairsOf = (kinds: typeof LOCKS): [string, string][] =>
-  Object.keys(kinds).flatMap((one) => Object.keys(kinds).map((other): [string, string] => [one, other]))
+  Object.keys(kinds).flatMap((first) => Object.keys(kinds).map((second): [string, string] => [first, second]))
 
-describe('of two who ask for a free lock in one turn the first gets it first', () => {
-  test.each([...pairsOf(LOCKS), ...pairsOf(SIDES)])('%s, then %s', async (one, other) => {
+describe('two acquires of a free lock in the same tick are granted in call order', () => {
+  test.each([...pairsOf(LOCKS), ...pairsOf(READ_WRITE_LOCKS)])('%s, then %s', async (first, second) => {
     const clock = new ManualClock()
     const holdfast = await Holdfast.connect('memory:', { clock })
     const order: string[] = []
-    const calls = [one, other].map((kind, i) =>
+    const calls = [first, second].map((kind, i) =>
       ALL[kind]?.(holdfast).using(() => order.push(`${i + 1}: ${kind}`)),
     )
     await clock.advance(20_000)
     await Promise.all(calls)
-    expect(order).toEqual([`1: ${one}`, `2: ${other}`])
+    expect(order).toEqual([`1: ${first}`, `2: ${second}`])
   })
 })

@@ -1,4 +1,4 @@
-/** Tokens when answers are missing. */
+/** Fencing tokens when replies are lost or the counter is unusable. */
 import { expect, it } from 'vitest'
 import { FencedLockImpl } from '../../../src/locks/fenced-lock.js'
 import {
@@ -10,79 +10,79 @@ import {
   type Stage,
 } from '../../support/staged-engine.js'
 
-function fencedOn({ runtime }: Stage): FencedLockImpl {
+function fencedLock({ runtime }: Stage): FencedLockImpl {
   return new FencedLockImpl(runtime, { type: 'fenced', name: 'x', displayName: 'x' })
 }
 
-/** Executes it, and loses the answer. */
-const applied: Direction = async (operation, run, delivery) => {
+/** Executes the operation and drops its reply. */
+const dropReply: Direction = async (operation, run, delivery) => {
   await run()
   return silence(operation, run, delivery)
 }
-const plain: Direction = (_operation, run) => run()
+const passThrough: Direction = (_operation, run) => run()
 
-it('an acquire whose answer was lost is asked again by the same owner, and has the token of the last answer', async () => {
-  const scene = stage({ commandTimeout: 1_000 })
-  const lock = fencedOn(scene)
-  scene.engine.direction = applied
+it('a fenced acquire is retried after a lost reply, and returns the latest token', async () => {
+  const fixture = stage({ commandTimeout: 1_000 })
+  const lock = fencedLock(fixture)
+  fixture.engine.direction = dropReply
   const call = watched(lock.acquire())
-  await scene.clock.advance(1_000)
-  expect(scene.store.read('x').token).toBe(1)
-  scene.engine.direction = plain
-  await scene.clock.advance(1_000)
+  await fixture.clock.advance(1_000)
+  expect(fixture.store.read('x').token).toBe(1)
+  fixture.engine.direction = passThrough
+  await fixture.clock.advance(1_000)
   expect(call.value?.held).toBe(true)
-  expect(call.value?.token).toBe(scene.store.read('x').token)
+  expect(call.value?.token).toBe(fixture.store.read('x').token)
   expect(call.value?.token).toBeGreaterThan(1)
 })
 
-it('a nested use that gets no answer goes on with the token that its owner has', async () => {
-  const scene = stage({ commandTimeout: 1_000 })
-  const lock = fencedOn(scene)
+it("a nested fenced acquire without a connection reuses the outer lease's token", async () => {
+  const fixture = stage({ commandTimeout: 1_000 })
+  const lock = fencedLock(fixture)
   const outer = await lock.acquire()
-  scene.engine.direction = noConnection
+  fixture.engine.direction = noConnection
   const nested = watched(lock.acquire({ within: outer }))
-  await scene.clock.advance(1_000)
+  await fixture.clock.advance(1_000)
   expect([nested.value?.held, nested.value?.token, outer.token]).toEqual([true, 1, 1])
 })
 
-it('a nested use inside a plain lease needs an answer: without one there is no token to give', async () => {
-  const scene = stage({ commandTimeout: 1_000 })
-  const outer = await scene.lock().acquire()
-  scene.engine.direction = noConnection
-  const nested = watched(fencedOn(scene).acquire({ within: outer }))
-  await scene.clock.advance(1_000)
+it('a fenced acquire nested in a plain lease fails without a connection, because it has no token', async () => {
+  const fixture = stage({ commandTimeout: 1_000 })
+  const outer = await fixture.lock().acquire()
+  fixture.engine.direction = noConnection
+  const nested = watched(fencedLock(fixture).acquire({ within: outer }))
+  await fixture.clock.advance(1_000)
   expect(nested.error).toMatchObject({ code: 'HOLDFAST_UNAVAILABLE', outcome: 'not-applied' })
   expect([outer.held, outer.holdCount]).toEqual([true, 1])
 })
 
-it('and asks even where the count is left alone after a lost answer', async () => {
-  const scene = stage({ commandTimeout: 1_000 })
-  const outer = await scene.lock().acquire()
-  scene.engine.direction = applied
-  const first = watched(fencedOn(scene).acquire({ within: outer }))
-  await scene.clock.advance(1_000)
+it('a fenced acquire nested in a plain lease requests a new token after a lost reply', async () => {
+  const fixture = stage({ commandTimeout: 1_000 })
+  const outer = await fixture.lock().acquire()
+  fixture.engine.direction = dropReply
+  const first = watched(fencedLock(fixture).acquire({ within: outer }))
+  await fixture.clock.advance(1_000)
   expect(first.error).toMatchObject({ code: 'HOLDFAST_UNAVAILABLE', outcome: 'unknown' })
-  scene.engine.direction = plain
-  const second = watched(fencedOn(scene).acquire({ within: outer }))
-  await scene.clock.advance(0)
-  // The lost one took 1.
+  fixture.engine.direction = passThrough
+  const second = watched(fencedLock(fixture).acquire({ within: outer }))
+  await fixture.clock.advance(0)
+  // The request whose reply was lost took token 1.
   expect(second.value?.token).toBe(2)
   await second.value?.release()
   expect(await outer.release()).toBe('released')
-  expect(scene.store.read('x').value).toBeUndefined()
+  expect(fixture.store.read('x').value).toBeUndefined()
 })
 
-it('a token that cannot grow fails the acquire, and leaves no hold', async () => {
-  const scene = stage()
-  scene.store.write('x', { ...scene.store.read('x'), token: Number.MAX_SAFE_INTEGER })
-  const lock = fencedOn(scene)
-  const wrong = { code: 'HOLDFAST_WRONG_TYPE', lock: 'x', key: 'redisson_lock_token:{x}' }
-  await expect(lock.acquire()).rejects.toMatchObject(wrong)
+it('a fenced acquire fails and holds nothing if the token counter is at its maximum', async () => {
+  const fixture = stage()
+  fixture.store.write('x', { ...fixture.store.read('x'), token: Number.MAX_SAFE_INTEGER })
+  const lock = fencedLock(fixture)
+  const wrongType = { code: 'HOLDFAST_WRONG_TYPE', lock: 'x', key: 'redisson_lock_token:{x}' }
+  await expect(lock.acquire()).rejects.toMatchObject(wrongType)
   expect(await lock.isLocked()).toBe(false)
   expect(await lock.token()).toBe(Number.MAX_SAFE_INTEGER)
-  const plainLease = await scene.lock().acquire()
-  await expect(lock.acquire({ within: plainLease })).rejects.toMatchObject(wrong)
+  const plainLease = await fixture.lock().acquire()
+  await expect(lock.acquire({ within: plainLease })).rejects.toMatchObject(wrongType)
   expect([plainLease.held, plainLease.holdCount]).toEqual([true, 1])
-  scene.store.write('x', { ...scene.store.read('x'), token: 'foreign' })
-  await expect(lock.token()).rejects.toMatchObject(wrong)
+  fixture.store.write('x', { ...fixture.store.read('x'), token: 'foreign' })
+  await expect(lock.token()).rejects.toMatchObject(wrongType)
 })

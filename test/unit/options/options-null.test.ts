@@ -1,4 +1,6 @@
-/** Null is a value, and no option has it: only undefined means omitted. Refused by name, before any I/O. */
+/**
+ * Only `undefined` means "omitted". `null` is rejected before any I/O, with an error that names the option.
+ */
 import { Redis } from 'ioredis'
 import { expect, onTestFinished, test } from 'vitest'
 import {
@@ -14,15 +16,15 @@ const NULL = null as never
 const work = (): number => 0
 
 type Call = () => unknown
-type Row = readonly [what: string, names: string, call: Call]
+type Row = readonly [label: string, expectedText: string, call: Call]
 
-const fields = (names: readonly string[], call: (options: never) => unknown): Row[] =>
+const nullOptionRows = (names: readonly string[], call: (options: never) => unknown): Row[] =>
   names.map((name) => [name, name, () => call({ [name]: null } as never)])
 
-const called = (what: string, rows: readonly Row[]): Row[] =>
-  rows.map(([option, names, call]) => [`${what}: ${option}`, names, call])
+const withPrefix = (label: string, rows: readonly Row[]): Row[] =>
+  rows.map(([option, expectedText, call]) => [`${label}: ${option}`, expectedText, call])
 
-const ACQUIRING = [
+const ACQUIRE_OPTIONS = [
   'waitTime',
   'leaseTime',
   'signal',
@@ -32,27 +34,27 @@ const ACQUIRING = [
   'maxHold',
   'pollInterval',
 ]
-const WAITING = ['waitTime', 'signal', 'pollInterval']
+const WAIT_OPTIONS = ['waitTime', 'signal', 'pollInterval']
 
-function ofLock(what: string, lock: ExclusiveLock): Row[] {
-  return called(what, [
+function lockRows(label: string, lock: ExclusiveLock): Row[] {
+  return withPrefix(label, [
     ['acquire(null)', 'acquire options', () => lock.acquire(NULL)],
     ['tryAcquire(null)', 'acquire options', () => lock.tryAcquire(NULL)],
     ['using(null)', 'callback', () => lock.using(NULL)],
     ['using(null, work)', 'acquire options', () => lock.using(NULL, work)],
     ['tryUsing(null, work)', 'acquire options', () => lock.tryUsing(NULL, work)],
     ['using({}, null)', 'callback', () => lock.using({}, NULL)],
-    ...fields(ACQUIRING, (options) => lock.acquire(options)),
-    ...fields(ACQUIRING, (options) => lock.tryUsing(options, work)),
+    ...nullOptionRows(ACQUIRE_OPTIONS, (options) => lock.acquire(options)),
+    ...nullOptionRows(ACQUIRE_OPTIONS, (options) => lock.tryUsing(options, work)),
   ])
 }
 
-function ofCounts(holdfast: Holdfast): Row[] {
+function synchronizerRows(holdfast: Holdfast): Row[] {
   const semaphore = holdfast.semaphore('x', { permits: 3 })
   const permits = holdfast.permitSemaphore('x', { permits: 3 })
   const latch = holdfast.countDownLatch('x')
   return [
-    ...called('semaphore', [
+    ...withPrefix('semaphore', [
       ['acquire(null)', 'permits', () => semaphore.acquire(NULL)],
       ['acquire(1, null)', 'wait options', () => semaphore.acquire(1, NULL)],
       ['acquire({}, null)', 'permits and options', () => semaphore.acquire({} as never, NULL)],
@@ -67,9 +69,9 @@ function ofCounts(holdfast: Holdfast): Row[] {
       ['trySet(null)', 'permits', () => semaphore.trySet(NULL)],
       ['trySet(1, null)', 'trySet options', () => semaphore.trySet(1, NULL)],
       ['ttl', 'ttl', () => semaphore.trySet(1, { ttl: NULL })],
-      ...fields(WAITING, (options) => semaphore.acquire(1, options)),
+      ...nullOptionRows(WAIT_OPTIONS, (options) => semaphore.acquire(1, options)),
     ]),
-    ...called('permit semaphore', [
+    ...withPrefix('permit semaphore', [
       ['acquire(null)', 'permits', () => permits.acquire(NULL)],
       ['acquire(1, null)', 'permit options', () => permits.acquire(1, NULL)],
       ['using(1, null, work)', 'permit options', () => permits.using(1, NULL, work)],
@@ -77,16 +79,16 @@ function ofCounts(holdfast: Holdfast): Row[] {
       ['releaseAll(null)', 'ids', () => permits.releaseAll(NULL)],
       ['updateLeaseTime(id, null)', 'ms', () => permits.updateLeaseTime('0'.repeat(32), NULL)],
       ['set(null)', 'permits', () => permits.set(NULL)],
-      ...fields(['waitTime', 'leaseTime', 'signal', 'maxHold', 'pollInterval'], (options) =>
+      ...nullOptionRows(['waitTime', 'leaseTime', 'signal', 'maxHold', 'pollInterval'], (options) =>
         permits.acquire(1, options),
       ),
     ]),
-    ...called('latch', [
+    ...withPrefix('latch', [
       ['wait(null)', 'wait options', () => latch.wait(NULL)],
       ['tryWait(null)', 'wait options', () => latch.tryWait(NULL)],
       ['trySetCount(null)', 'count', () => latch.trySetCount(NULL)],
-      ...fields(WAITING, (options) => latch.wait(options)),
-      ...fields(WAITING, (options) => latch.tryWait(options)),
+      ...nullOptionRows(WAIT_OPTIONS, (options) => latch.wait(options)),
+      ...nullOptionRows(WAIT_OPTIONS, (options) => latch.tryWait(options)),
     ]),
   ]
 }
@@ -99,8 +101,8 @@ const FACTORIES = [
   ['permitSemaphore', 'permit semaphore options', ['permits']],
 ] as const
 
-function ofMaking(holdfast: Holdfast, client: object): Row[] {
-  const own = [
+function factoryRows(holdfast: Holdfast, client: object): Row[] {
+  const optionNames = [
     'keyPrefix',
     'nameMapper',
     'lockWatchdogTimeout',
@@ -123,9 +125,9 @@ function ofMaking(holdfast: Holdfast, client: object): Row[] {
     ['connect(memory, null)', 'Holdfast options', () => Holdfast.connect('memory:', NULL)],
     ['close(null)', 'close options', () => holdfast.close(NULL)],
     ['drain', 'drain', () => holdfast.close({ drain: NULL })],
-    ...called(
+    ...withPrefix(
       'Holdfast',
-      fields(own, (options) => new Holdfast(client, options)),
+      nullOptionRows(optionNames, (options) => new Holdfast(client, options)),
     ),
     ['defaults.waitTime', 'defaults.waitTime', () => new Holdfast(client, { defaults: { waitTime: NULL } })],
     [
@@ -133,12 +135,12 @@ function ofMaking(holdfast: Holdfast, client: object): Row[] {
       'defaults.leaseTime',
       () => new Holdfast(client, { defaults: { leaseTime: NULL } }),
     ],
-    ...FACTORIES.flatMap(([make, words, options]): Row[] => [
-      [`${make}(null)`, 'name', () => holdfast[make](NULL)],
-      [`${make}(name, null)`, words, () => holdfast[make]('x', NULL)],
-      ...called(
-        make,
-        fields(options, (given) => holdfast[make]('x', given)),
+    ...FACTORIES.flatMap(([factory, optionsLabel, options]): Row[] => [
+      [`${factory}(null)`, 'name', () => holdfast[factory](NULL)],
+      [`${factory}(name, null)`, optionsLabel, () => holdfast[factory]('x', NULL)],
+      ...withPrefix(
+        factory,
+        nullOptionRows(options, (given) => holdfast[factory]('x', given)),
       ),
     ]),
     ['multiLock(null)', 'locks', () => holdfast.multiLock(NULL)],
@@ -150,8 +152,8 @@ function ofMaking(holdfast: Holdfast, client: object): Row[] {
   ]
 }
 
-function ofWatching(holdfast: Holdfast): Row[] {
-  const own = [
+function watchRows(holdfast: Holdfast): Row[] {
+  const optionNames = [
     'onChange',
     'onDelete',
     'onExpire',
@@ -164,36 +166,36 @@ function ofWatching(holdfast: Holdfast): Row[] {
     'keepAlive',
     'under',
   ]
-  return called('watch', [
+  return withPrefix('watch', [
     ['keys', 'watched', () => holdfast.watch(NULL)],
     ['a key', 'key', () => holdfast.watch([NULL])],
     ['a pattern', 'pattern', () => holdfast.watch({ pattern: NULL })],
     ['options', 'watch options', () => holdfast.watch('x', NULL)],
-    ...fields(own, (options) => holdfast.watch('x', options)),
+    ...nullOptionRows(optionNames, (options) => holdfast.watch('x', options)),
     ['a callback of several', 'onChange', () => holdfast.watch('x', { onChange: [work, NULL] })],
   ])
 }
 
-function ofTheRest(client: object): Row[] {
+function guardAndBackoffRows(client: object): Row[] {
   return [
     ['new RedisGuard(null)', 'client', () => new RedisGuard(NULL)],
     ['new RedisGuard(client, null)', 'RedisGuard options', () => new RedisGuard(client, NULL)],
-    ...called(
+    ...withPrefix(
       'RedisGuard',
-      fields(['commandTimeout'], (options) => new RedisGuard(client, options)),
+      nullOptionRows(['commandTimeout'], (options) => new RedisGuard(client, options)),
     ),
     ['new SqlGuard(null)', 'SqlGuard options', () => new SqlGuard(NULL)],
-    ...called(
+    ...withPrefix(
       'SqlGuard',
-      fields(['table'], (options) => new SqlGuard(options)),
+      nullOptionRows(['table'], (options) => new SqlGuard(options)),
     ),
     ['exponentialBackoff(null)', 'back-off options', () => exponentialBackoff(NULL)],
-    ...called('back-off', fields(['initial', 'factor', 'max'], exponentialBackoff)),
+    ...withPrefix('back-off', nullOptionRows(['initial', 'factor', 'max'], exponentialBackoff)),
     ['constantBackoff(null)', 'ms', () => constantBackoff(NULL)],
   ]
 }
 
-test('null is refused wherever an option or an argument can be given', async () => {
+test('every option and argument rejects null with a TypeError that names it', async () => {
   const client = new Redis({ lazyConnect: true })
   const holdfast = new Holdfast(client)
   onTestFinished(async () => {
@@ -201,24 +203,24 @@ test('null is refused wherever an option or an argument can be given', async () 
     client.disconnect()
   })
   const rows = [
-    ...ofLock('lock', holdfast.lock('x')),
-    ...ofLock('mutex', holdfast.mutex('x')),
-    ...ofLock('fenced lock', holdfast.fencedLock('x')),
-    ...ofLock('reader', holdfast.readWriteLock('x').read),
-    ...ofLock('multi-lock', holdfast.multiLock([holdfast.lock('x')])),
-    ...ofLock('red lock', holdfast.redLock('x', [holdfast])),
-    ...ofCounts(holdfast),
-    ...ofMaking(holdfast, client),
-    ...ofWatching(holdfast),
-    ...ofTheRest(client),
+    ...lockRows('lock', holdfast.lock('x')),
+    ...lockRows('mutex', holdfast.mutex('x')),
+    ...lockRows('fenced lock', holdfast.fencedLock('x')),
+    ...lockRows('reader', holdfast.readWriteLock('x').read),
+    ...lockRows('multi-lock', holdfast.multiLock([holdfast.lock('x')])),
+    ...lockRows('red lock', holdfast.redLock('x', [holdfast])),
+    ...synchronizerRows(holdfast),
+    ...factoryRows(holdfast, client),
+    ...watchRows(holdfast),
+    ...guardAndBackoffRows(client),
   ]
-  const wrong: string[] = []
-  for (const [what, names, call] of rows) {
-    const error = await settled(call)
-    const fine = error instanceof TypeError && error.message.includes(names)
-    if (!fine) wrong.push(`${what}: ${error instanceof Error ? error.message : 'taken'}`)
+  const failures: string[] = []
+  for (const [label, expectedText, call] of rows) {
+    const error = await errorOf(call)
+    const isExpected = error instanceof TypeError && error.message.includes(expectedText)
+    if (!isExpected) failures.push(`${label}: ${error instanceof Error ? error.message : 'accepted'}`)
   }
-  expect(wrong).toEqual([])
+  expect(failures).toEqual([])
   expect(client.status).toBe('wait')
   expect(holdfast.stats()).toEqual({
     held: 0,
@@ -230,12 +232,12 @@ test('null is refused wherever an option or an argument can be given', async () 
   })
 })
 
-/** What a call throws or rejects with, or undefined. One that goes on has taken what it was given. */
-async function settled(call: Call): Promise<unknown> {
-  const over = (async () => {
+/** Returns the error of a call, or undefined if it succeeds or is still pending after 50 ms. */
+async function errorOf(call: Call): Promise<unknown> {
+  const result = (async () => {
     await call()
     return undefined
   })().catch((error: unknown) => error)
-  const open = new Promise((resolve) => setTimeout(resolve, 50))
-  return Promise.race([over, open])
+  const timeout = new Promise((resolve) => setTimeout(resolve, 50))
+  return Promise.race([result, timeout])
 }

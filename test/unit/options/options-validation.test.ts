@@ -1,4 +1,4 @@
-/** What is refused before any I/O. */
+/** Validation of options, and cleanup when `Holdfast.connect` fails. */
 import { createServer, type AddressInfo, type Socket } from 'node:net'
 import { Redis } from 'ioredis'
 import { expect, it } from 'vitest'
@@ -8,7 +8,7 @@ import { raw } from '../../support/raw.js'
 import { startRedis } from '../../support/server.js'
 
 it.each([{}, new Map(), Promise.resolve()])(
-  'refuses a subscriber that is not a client (%o)',
+  'the constructor rejects a subscriber that is not a client (%o)',
   (subscriber) => {
     const client = new Redis({ lazyConnect: true })
     expect(() => new Holdfast(client, { subscriber })).toThrow(TypeError)
@@ -34,7 +34,7 @@ it.each([
   { signal: { aborted: false, addEventListener: () => undefined } },
   { within: null },
   { within: {} },
-])('refuses acquire options %o', async (options) => {
+])('every acquire method rejects the options %o', async (options) => {
   const holdfast = await Holdfast.connect('memory:')
   const bad = options as unknown as AcquireOptions
   const attempts = [
@@ -71,36 +71,36 @@ it.each([
   { subscriber: 'on' },
   { nameMapper: 'x' },
   { keyPrefix: '\ud800' },
-])('refuses options %o', async (options) => {
+])('Holdfast.connect rejects the options %o', async (options) => {
   const bad = options as unknown as HoldfastOptions
   await expect(Holdfast.connect('memory:', bad)).rejects.toSatisfy(
     (error) => error instanceof TypeError || error instanceof RangeError,
   )
 })
 
-it('gives up connecting to a server that takes the connection and says nothing', async () => {
-  await using silent = await listen()
+it('Holdfast.connect times out and disconnects if the server accepts but never replies', async () => {
+  await using silent = await startSilentServer()
   const connecting = Holdfast.connect(silent.url, { commandTimeout: 100, unavailableAfter: 200 })
   await expect(connecting).rejects.toMatchObject({ code: 'HOLDFAST_UNAVAILABLE', outcome: 'not-applied' })
   await eventually(() => silent.sockets() === 0, 'the connection is closed')
 })
 
-it('closes its connection when the subscriber is not a client', async () => {
+it('Holdfast.connect closes its connection if the subscriber is not a client', async () => {
   await using server = await startRedis()
   await expect(Holdfast.connect(server.url, { subscriber: {} })).rejects.toThrow(TypeError)
-  await using look = await raw(server.port)
+  await using inspector = await raw(server.port)
   await eventually(async () => {
-    const clients = String(await look.command('CLIENT', 'LIST'))
+    const clients = String(await inspector.command('CLIENT', 'LIST'))
     return clients.trim().split('\n').length === 1
-  }, 'only the look is connected')
+  }, 'only the inspecting client is connected')
 })
 
-interface Listening extends AsyncDisposable {
+interface SilentServer extends AsyncDisposable {
   readonly url: string
   sockets(): number
 }
 
-async function listen(): Promise<Listening> {
+async function startSilentServer(): Promise<SilentServer> {
   const sockets = new Set<Socket>()
   const server = createServer((socket) => {
     sockets.add(socket)
@@ -123,7 +123,7 @@ async function listen(): Promise<Listening> {
   }
 }
 
-it('takes undefined for omitted, everywhere', async () => {
+it('connect, lock, acquire and close treat undefined options as omitted', async () => {
   const holdfast = await Holdfast.connect('memory:', {
     keyPrefix: undefined,
     nameMapper: undefined,

@@ -3,11 +3,11 @@ import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { systemClock } from '../../../src/util/clock.js'
 import { checkDuration, checkName, rejectUnknownKeys } from '../../../src/options/option-checks.js'
-import { describeValue as inWords } from '../../../src/util/errors.js'
+import { describeValue } from '../../../src/util/errors.js'
 import { resolveAcquireOptions, resolveHoldfastOptions } from '../../../src/options/options.js'
 
-describe('the settings of a Holdfast', () => {
-  test('have defaults', () => {
+describe('resolveHoldfastOptions', () => {
+  test('returns frozen defaults when no options are given', () => {
     const settings = resolveHoldfastOptions()
     expect({ ...settings, nameMapper: undefined }).toEqual({
       keyPrefix: '',
@@ -44,15 +44,15 @@ describe('the settings of a Holdfast', () => {
     expect(Object.isFrozen(settings)).toBe(true)
   })
 
-  test('are not those of the object that was given, when it changes later', () => {
+  test('is not affected by later changes to the options object', () => {
     const options = { commandTimeout: 50 }
     const settings = resolveHoldfastOptions(options)
     options.commandTimeout = 70
     expect(settings.commandTimeout).toBe(50)
   })
 
-  test('undefined means omitted', () => {
-    const nothing = {
+  test('treats undefined as omitted', () => {
+    const allUndefined = {
       keyPrefix: undefined,
       nameMapper: undefined,
       lockWatchdogTimeout: undefined,
@@ -65,11 +65,11 @@ describe('the settings of a Holdfast', () => {
       defaults: undefined,
       clock: undefined,
     }
-    expect(resolveHoldfastOptions(nothing)).toEqual(resolveHoldfastOptions())
+    expect(resolveHoldfastOptions(allUndefined)).toEqual(resolveHoldfastOptions())
   })
 
   test.each([100, 100.5, Number.MAX_SAFE_INTEGER])(
-    'a watchdog time-out of %d is taken',
+    'accepts a lockWatchdogTimeout of %d and rounds it up',
     (lockWatchdogTimeout) => {
       expect(resolveHoldfastOptions({ lockWatchdogTimeout }).lockWatchdogTimeout).toBe(
         Math.ceil(lockWatchdogTimeout),
@@ -78,10 +78,10 @@ describe('the settings of a Holdfast', () => {
   )
 })
 
-describe('the options of a call', () => {
+describe('resolveAcquireOptions', () => {
   const settings = resolveHoldfastOptions()
 
-  test('have defaults, others for trying', () => {
+  test('defaults waitTime to Infinity for acquire and to 0 for tryAcquire', () => {
     const rest = {
       leaseMs: undefined,
       signal: undefined,
@@ -96,31 +96,31 @@ describe('the options of a call', () => {
     }
   })
 
-  test('come before the defaults of the Holdfast, and those before ours', () => {
-    const mine = resolveHoldfastOptions({ defaults: { waitTime: 5, leaseTime: 7 }, maxHold: 9 })
-    expect(resolveAcquireOptions(undefined, mine, false)).toMatchObject({
+  test('prefers call options to instance defaults, and those to built-in defaults', () => {
+    const custom = resolveHoldfastOptions({ defaults: { waitTime: 5, leaseTime: 7 }, maxHold: 9 })
+    expect(resolveAcquireOptions(undefined, custom, false)).toMatchObject({
       waitTimeMs: 5,
       leaseMs: 7,
       maxHoldMs: 9,
     })
-    expect(resolveAcquireOptions(undefined, mine, true)).toMatchObject({ waitTimeMs: 0, leaseMs: 7 })
+    expect(resolveAcquireOptions(undefined, custom, true)).toMatchObject({ waitTimeMs: 0, leaseMs: 7 })
     const options = { waitTime: 1, leaseTime: 2, maxHold: 3 }
-    expect(resolveAcquireOptions(options, mine, true)).toMatchObject({
+    expect(resolveAcquireOptions(options, custom, true)).toMatchObject({
       waitTimeMs: 1,
       leaseMs: 2,
       maxHoldMs: 3,
     })
   })
 
-  test('minHold may be as long as the lease, from wherever that comes', () => {
-    const mine = resolveHoldfastOptions({ defaults: { leaseTime: 7 } })
-    expect(resolveAcquireOptions({ minHold: 7 }, mine, false)).toMatchObject({ minHoldMs: 7 })
-    expect(() => resolveAcquireOptions({ minHold: 8 }, mine, false)).toThrow(RangeError)
-    expect(resolveAcquireOptions({ minHold: 8, leaseTime: 8 }, mine, false)).toMatchObject({ leaseMs: 8 })
+  test('limits minHold to leaseTime, whether that comes from the call or the instance', () => {
+    const custom = resolveHoldfastOptions({ defaults: { leaseTime: 7 } })
+    expect(resolveAcquireOptions({ minHold: 7 }, custom, false)).toMatchObject({ minHoldMs: 7 })
+    expect(() => resolveAcquireOptions({ minHold: 8 }, custom, false)).toThrow(RangeError)
+    expect(resolveAcquireOptions({ minHold: 8, leaseTime: 8 }, custom, false)).toMatchObject({ leaseMs: 8 })
     expect(resolveAcquireOptions({ minHold: 8 }, settings, false)).toMatchObject({ leaseMs: undefined })
   })
 
-  test('a signal is known by its shape', () => {
+  test('accepts any object shaped like an AbortSignal', () => {
     const listen = () => undefined
     const shape = { aborted: false, addEventListener: listen, removeEventListener: listen }
     const options = { signal: shape as unknown as AbortSignal }
@@ -128,21 +128,21 @@ describe('the options of a call', () => {
   })
 })
 
-describe('times', () => {
+describe('checkDuration', () => {
   const range = { min: 1, max: Number.MAX_SAFE_INTEGER }
 
-  test('are taken inside their range and rounded up', () => {
+  test('accepts a value in range and rounds it up', () => {
     fc.assert(
       fc.property(fc.double({ min: 1, max: Number.MAX_SAFE_INTEGER, noNaN: true }), (ms) => {
-        const taken = checkDuration(ms, 'ms', range) ?? NaN
-        expect(Number.isInteger(taken)).toBe(true)
-        expect(taken).toBeGreaterThanOrEqual(ms)
-        expect(taken - ms).toBeLessThan(1)
+        const accepted = checkDuration(ms, 'ms', range) ?? NaN
+        expect(Number.isInteger(accepted)).toBe(true)
+        expect(accepted).toBeGreaterThanOrEqual(ms)
+        expect(accepted - ms).toBeLessThan(1)
       }),
     )
   })
 
-  test('are refused outside of it, with option, bound and value', () => {
+  test('rejects a value out of range, naming the option, the bounds and the value', () => {
     const outside = fc.oneof(
       fc.double({ max: 0.999, noNaN: true }),
       fc.constant(Infinity),
@@ -157,7 +157,7 @@ describe('times', () => {
     )
   })
 
-  test('are refused when they are no numbers', () => {
+  test('throws a TypeError for a value that is not a number', () => {
     fc.assert(
       fc.property(
         fc.oneof(fc.string(), fc.boolean(), fc.constant(null), fc.object(), fc.bigInt()),
@@ -169,8 +169,8 @@ describe('times', () => {
   })
 })
 
-describe('names', () => {
-  test('are good when they are text of 1 to 1024 bytes', () => {
+describe('checkName', () => {
+  test('accepts names of 1 to 1024 bytes and rejects longer ones', () => {
     fc.assert(
       fc.property(fc.string({ unit: 'binary', minLength: 1, maxLength: 1_200 }), (name) => {
         if (Buffer.byteLength(name) <= 1_024) expect(checkName(name)).toBe(name)
@@ -179,7 +179,7 @@ describe('names', () => {
     )
   })
 
-  test('with a lone surrogate are not', () => {
+  test('rejects a name with a lone surrogate', () => {
     const text = fc.string({ maxLength: 5 })
     fc.assert(
       fc.property(text, fc.integer({ min: 0xd800, max: 0xdfff }), text, (before, unit, after) => {
@@ -189,7 +189,7 @@ describe('names', () => {
   })
 })
 
-test('unknown keys are refused, those of the prototype are none', () => {
+test('rejectUnknownKeys rejects unknown own keys and non-objects, and ignores inherited keys', () => {
   const known = new Set(['a', 'b'])
   expect(() => rejectUnknownKeys({ a: 1, c: 2 }, known, 'options')).toThrow(
     "Unknown key 'c' in options; known are a, b",
@@ -199,9 +199,9 @@ test('unknown keys are refused, those of the prototype are none', () => {
     expect(() => rejectUnknownKeys(value as object, known, 'options')).toThrow(/options must be an object/)
 })
 
-test('values are described in a few words', () => {
+test('describeValue gives a short description of each type of value', () => {
   const values = [null, undefined, 'a "b"', 5, true, 7n, [], {}, () => 0, Symbol('x')]
-  expect(values.map(inWords)).toEqual([
+  expect(values.map(describeValue)).toEqual([
     'null',
     'undefined',
     String.raw`the string "a \"b\""`,

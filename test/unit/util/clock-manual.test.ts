@@ -1,8 +1,8 @@
-/** The clock that users' tests drive. */
+/** `ManualClock`, which users drive in their own tests. */
 import { expect, it } from 'vitest'
 import { Holdfast, ManualClock } from '../../../src/index.js'
 
-it('never goes back, even when advances overlap or a timer blocks', async () => {
+it('ManualClock never goes back, even when advances overlap or a timer blocks', async () => {
   const clock = new ManualClock()
   await Promise.all([clock.advance(30), clock.advance(10)])
   expect(clock.now()).toBeGreaterThanOrEqual(30)
@@ -14,19 +14,22 @@ it('never goes back, even when advances overlap or a timer blocks', async () => 
   expect(clock.now()).toBe(before + 55)
 })
 
-it.each([-1, Number.NaN, Infinity, '5' as unknown as number])('refuses to move by %s', async (ms) => {
-  const clock = new ManualClock()
-  await expect(clock.advance(ms)).rejects.toThrow(/ms/)
-  expect(() => {
-    clock.block(ms)
-  }).toThrow(/ms/)
-  expect(() => {
-    clock.sleepMachine(ms)
-  }).toThrow(/ms/)
-  expect([clock.now(), clock.uptime()]).toEqual([0, 0])
-})
+it.each([-1, Number.NaN, Infinity, '5' as unknown as number])(
+  'ManualClock rejects a duration of %s',
+  async (ms) => {
+    const clock = new ManualClock()
+    await expect(clock.advance(ms)).rejects.toThrow(/ms/)
+    expect(() => {
+      clock.block(ms)
+    }).toThrow(/ms/)
+    expect(() => {
+      clock.sleepMachine(ms)
+    }).toThrow(/ms/)
+    expect([clock.now(), clock.uptime()]).toEqual([0, 0])
+  },
+)
 
-it('a shared memory store cannot be had with a second clock', async () => {
+it('connecting to a shared memory store with a different clock is rejected', async () => {
   const clock = new ManualClock()
   const first = await Holdfast.connect('memory:clocks', { clock })
   const second = await Holdfast.connect('memory:clocks', { clock })
@@ -36,7 +39,7 @@ it('a shared memory store cannot be had with a second clock', async () => {
   await expect(Holdfast.connect('memory:clocks')).rejects.toThrow(/clock/)
 })
 
-it('a machine that sleeps holds nothing until the server confirms', async () => {
+it('after sleepMachine(), a lease is not `held` until the server confirms it', async () => {
   const clock = new ManualClock()
   const holdfast = await Holdfast.connect('memory:', { clock })
   const lease = await holdfast.lock('x').acquire()

@@ -1,4 +1,4 @@
-/** Callbacks of a watch that end it, fail to end, or come late. */
+/** Watch callbacks that close their own watch or never finish. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, it } from 'vitest'
 import { Holdfast, type WatchCallback } from '../../../src/index.js'
@@ -6,7 +6,7 @@ import { eventually } from '../../support/eventually.js'
 
 const interval = 20
 
-it('a callback may wait for the end of its own watch', async () => {
+it('a watch callback can await close() of its own watch', async () => {
   const holdfast = await Holdfast.connect('memory:watch-end')
   for (const under of [undefined, holdfast.lock('handler')]) {
     let closed = 0
@@ -28,7 +28,7 @@ it('a callback may wait for the end of its own watch', async () => {
   await holdfast.close()
 })
 
-it('a change that came while nobody watched is handled again if its handler has died', async () => {
+it('a change missed while no watch ran is redelivered to the next watch if its callback never finishes', async () => {
   const opened = await Promise.all([1, 2, 3, 4].map(() => Holdfast.connect('memory:watch-dead')))
   const [first, second, third, operator] = opened as [Holdfast, Holdfast, Holdfast, Holdfast]
   const watch = (holdfast: Holdfast, onChange: WatchCallback) =>
@@ -37,18 +37,18 @@ it('a change that came while nobody watched is handled again if its handler has 
   await before.ready
   await before.close()
   await operator.semaphore('data:1').trySet(3)
-  const told: string[] = []
+  const deliveries: string[] = []
   watch(second, ({ key }) => {
-    told.push(`second ${key}`)
+    deliveries.push(`second ${key}`)
     return new Promise(() => undefined)
   })
-  await eventually(() => told.length === 1, 'the second is told')
+  await eventually(() => deliveries.length === 1, 'the second watch receives the change')
   await sleep(5 * interval)
   await operator.lock('handler').forceRelease()
   watch(third, ({ key }) => {
-    told.push(`third ${key}`)
+    deliveries.push(`third ${key}`)
   })
-  await eventually(() => told.length === 2, 'the third is told')
-  expect(told).toEqual(['second data:1', 'third data:1'])
+  await eventually(() => deliveries.length === 2, 'the third watch receives the change')
+  expect(deliveries).toEqual(['second data:1', 'third data:1'])
   await Promise.all(opened.map((holdfast) => holdfast.close({ drain: 0 })))
 })

@@ -7,12 +7,12 @@ import { resolveWatchKeys, resolveWatchOptions } from '../../../src/watch/watch-
 import { Gate } from '../../contract/concurrency.js'
 import { stage, unavailable, type Stage } from '../../support/staged-engine.js'
 
-/** A watch on a directed engine. */
-async function scene(keys: WatchKeys, options: WatchOptions = {}) {
+/** Starts a watch on an engine whose replies the test controls. */
+async function startWatch(keys: WatchKeys, options: WatchOptions = {}) {
   const { runtime, engine, clock, store }: Stage = stage()
-  const lines: string[] = []
+  const changes: string[] = []
   const onAny = ({ event, key, created }: Change): void =>
-    void lines.push(`${created ? 'create' : event} ${key}`)
+    void changes.push(`${created ? 'create' : event} ${key}`)
   const watch = new DataWatch(runtime, {
     keys: resolveWatchKeys(keys),
     options: resolveWatchOptions({ onChange: onAny, onDelete: onAny, onExpire: onAny, ...options }),
@@ -26,109 +26,111 @@ async function scene(keys: WatchKeys, options: WatchOptions = {}) {
   const remove = (key: string) => {
     store.write(key, FREE)
   }
-  const looks = () => engine.asked.filter(({ op }) => op === 'watch.snapshot')
-  return { watch, lines, put, remove, engine, clock, looks, runtime }
+  const snapshotRequests = () => engine.asked.filter(({ op }) => op === 'watch.snapshot')
+  return { watch, changes, put, remove, engine, clock, snapshotRequests, runtime }
 }
 
-const isLook = ({ op }: Operation): boolean => op === 'watch.snapshot'
+const isSnapshot = ({ op }: Operation): boolean => op === 'watch.snapshot'
 
-describe('an observer', () => {
-  test('looks again at what was written while a look was under way', async () => {
-    const { lines, put, engine, clock } = await scene('a')
-    // So that the next look does not keep its distance to the first one.
+describe('a watch', () => {
+  test('rereads a key that was written while a snapshot was in flight', async () => {
+    const { changes, put, engine, clock } = await startWatch('a')
+    // Let the minimum gap after the first snapshot pass.
     await clock.advance(50)
     const door = new Gate()
     engine.direction = async (operation, run) => {
       const reply = await run()
-      if (isLook(operation)) await door.opened
+      if (isSnapshot(operation)) await door.opened
       return reply
     }
     put('a', 'one')
     await clock.advance(0)
     put('a', 'two')
     await clock.advance(0)
-    expect(lines).toEqual([])
+    expect(changes).toEqual([])
     door.open()
     await clock.advance(50)
-    expect(lines).toEqual(['create a', 'change a'])
+    expect(changes).toEqual(['create a', 'change a'])
   })
 
-  test('asks for the rest where an engine stops early', async () => {
+  test('requests the remaining keys if the engine returns a partial snapshot', async () => {
     const keys = ['a', 'b', 'c']
-    const { lines, put, engine, clock } = await scene(keys, { notifications: 'off' })
+    const { changes, put, engine, clock } = await startWatch(keys, { notifications: 'off' })
     engine.direction = async (operation, run) => {
       const reply = await run()
-      return isLook(operation)
+      return isSnapshot(operation)
         ? { snapshots: (reply as { snapshots: unknown[] }).snapshots.slice(0, 2) }
         : reply
     }
     for (const key of keys) put(key, 'one')
     await clock.advance(1_000)
-    expect(lines).toEqual(['create a', 'create b', 'create c'])
+    expect(changes).toEqual(['create a', 'create b', 'create c'])
   })
 
-  test('what was heard before a look that failed still counts', async () => {
+  test('keeps the notifications that it received before a snapshot failed', async () => {
     const errors: unknown[] = []
-    const { lines, put, remove, engine, clock } = await scene('a', { onError: (error) => errors.push(error) })
+    const { changes, put, remove, engine, clock } = await startWatch('a', {
+      onError: (error) => errors.push(error),
+    })
     put('a', 'one')
     await clock.advance(50)
-    engine.direction = (operation, run) => (isLook(operation) ? unavailable('not-applied') : run())
+    engine.direction = (operation, run) => (isSnapshot(operation) ? unavailable('not-applied') : run())
     remove('a')
     put('a', 'one')
     await clock.advance(3_000)
     expect(errors).toHaveLength(1)
     engine.direction = (_operation, run) => run()
     await clock.advance(1_000)
-    expect(lines).toEqual(['create a', 'delete a', 'create a'])
+    expect(changes).toEqual(['create a', 'delete a', 'create a'])
   })
 
-  test('looks when the time of a key is over, and not before', async () => {
-    const { watch, lines, put, clock, looks } = await scene('a', { interval: 3_600_000 })
+  test('rereads a key once, when its TTL runs out', async () => {
+    const { watch, changes, put, clock, snapshotRequests } = await startWatch('a', { interval: 3_600_000 })
     put('a', 'one', 5_000)
     await clock.advance(4_990)
-    expect(lines).toEqual(['create a'])
-    const before = looks().length
+    expect(changes).toEqual(['create a'])
+    const before = snapshotRequests().length
     await clock.advance(20)
-    expect(lines).toEqual(['create a', 'expire a'])
-    expect(looks().length - before).toBe(1)
+    expect(changes).toEqual(['create a', 'expire a'])
+    expect(snapshotRequests().length - before).toBe(1)
     await watch.close()
   })
 
-  test('looks at all keys every interval while polling, every tenth while it is told', async () => {
-    const polling = await scene(['a', 'b'], { interval: 100, notifications: 'off' })
-    const told = await scene(['a', 'b'], { interval: 100 })
-    for (const { clock, looks, count } of [
+  test('polls every interval without notifications, and every tenth interval with them', async () => {
+    const polling = await startWatch(['a', 'b'], { interval: 100, notifications: 'off' })
+    const notified = await startWatch(['a', 'b'], { interval: 100 })
+    for (const { clock, snapshotRequests, count } of [
       { ...polling, count: 20 },
-      { ...told, count: 2 },
+      { ...notified, count: 2 },
     ]) {
-      const before = looks().length
+      const before = snapshotRequests().length
       await clock.advance(2_000)
-      expect(looks().length - before).toBe(count)
+      expect(snapshotRequests().length - before).toBe(count)
     }
   })
 
-  test('polls until the next check when it finds what it was not told', async () => {
-    const { watch, lines, engine, clock, looks } = await scene('a', { interval: 100 })
+  test('falls back to polling for ten intervals after a change that had no notification', async () => {
+    const { watch, changes, engine, clock, snapshotRequests } = await startWatch('a', { interval: 100 })
     engine.direction = async (operation, run) =>
-      isLook(operation)
+      isSnapshot(operation)
         ? { snapshots: [{ type: 'string', fingerprint: 'unheard', exact: true, ttlMs: -1 }] }
         : run()
     await clock.advance(1_000)
-    expect(lines).toEqual(['create a'])
+    expect(changes).toEqual(['create a'])
     expect(watch.mode).toBe('polling')
-    const before = looks().length
+    const before = snapshotRequests().length
     await clock.advance(500)
-    expect(looks().length - before).toBe(5)
+    expect(snapshotRequests().length - before).toBe(5)
     await clock.advance(500)
     expect(watch.mode).toBe('notifications')
   })
 
-  test('leaves nothing behind when it is closed, in whatever state', async () => {
-    for (const direction of ['going', 'stuck', 'failing'] as const) {
-      const { watch, engine, clock, put } = await scene('a', { interval: 100, onError: () => undefined })
+  test('sends no commands after close(), whether the engine is healthy, stuck or failing', async () => {
+    for (const direction of ['healthy', 'stuck', 'failing'] as const) {
+      const { watch, engine, clock, put } = await startWatch('a', { interval: 100, onError: () => undefined })
       put('a', 'one')
       engine.direction = (_operation, run) => {
-        if (direction === 'going') return run()
+        if (direction === 'healthy') return run()
         return direction === 'stuck' ? new Promise(() => undefined) : unavailable('unknown')
       }
       await clock.advance(1_050)
@@ -142,15 +144,15 @@ describe('an observer', () => {
   })
 })
 
-describe('errors', () => {
+describe('errors in watch callbacks', () => {
   const warnings = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined)
   afterEach(() => warnings.mockClear())
   afterAll(() => {
     warnings.mockRestore()
   })
 
-  test('that nobody asks for are one process warning for each watch', async () => {
-    const { put, clock } = await scene('a', {
+  test('cause one process warning per watch if there is no onError', async () => {
+    const { put, clock } = await startWatch('a', {
       onChange: () => {
         throw new Error('no')
       },
@@ -166,9 +168,9 @@ describe('errors', () => {
     )
   })
 
-  test('of onError itself, too, and it does not end the watch', async () => {
+  test('cause one warning if onError also fails, and do not end the watch', async () => {
     let calls = 0
-    const { put, clock } = await scene('a', {
+    const { put, clock } = await startWatch('a', {
       onChange: () => {
         calls += 1
         throw new Error('no')

@@ -1,4 +1,4 @@
-/** Channels over links that come and go. */
+/** Channel subscriptions across connection failures. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, it } from 'vitest'
 import {
@@ -6,8 +6,8 @@ import {
   type SubscriberConnectionHandlers,
 } from '../../../../src/engine/subscriptions/subscriber.js'
 
-it('tells of an outage also where nobody wanted anything while the one before ended', async () => {
-  const news: string[] = []
+it('Subscriber reports a second outage even if the first one ended while no channel was subscribed', async () => {
+  const notifications: string[] = []
   let [up, drop] = [true, (): void => undefined]
   const open = (handlers: SubscriberConnectionHandlers) => {
     drop = () => {
@@ -28,21 +28,21 @@ it('tells of an outage also where nobody wanted anything while the one before en
     open,
     {
       onMessage: () => undefined,
-      onDown: () => news.push('down'),
-      onResync: () => news.push('resync'),
+      onDown: () => notifications.push('down'),
+      onResync: () => notifications.push('resync'),
     },
     { isRefusal: () => false, wrap: () => new Error('refused'), closed: () => new Error('closed') },
   )
   await subscriber.subscribe('a')
   up = false
   drop()
-  // The next link is being opened, in vain.
+  // The reconnection attempt is in progress and will fail.
   await sleep(120)
   await subscriber.unsubscribe('a')
   await sleep(300)
   up = true
   await subscriber.subscribe('b')
   drop()
-  expect(news).toEqual(['down', 'down'])
+  expect(notifications).toEqual(['down', 'down'])
   await subscriber.close()
 })

@@ -1,9 +1,9 @@
-/** The channels of one process on one link. */
+/** The channel subscriptions that one process shares on one connection. */
 import { expect, it } from 'vitest'
 import { ManualClock } from '../../../../src/util/clock.js'
 import { Subscriptions } from '../../../../src/engine/subscriptions/subscriptions.js'
 
-it('a listener that comes after the end does not open the link again', async () => {
+it('adding a listener after Subscriptions.close() does not open a connection', async () => {
   let opened = 0
   const subscriptions = new Subscriptions(() => {
     opened += 1

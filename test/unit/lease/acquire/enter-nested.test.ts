@@ -1,4 +1,4 @@
-/** Nested holds: counts in the engine, turns, and the end of a parent at a bad time. */
+/** Re-entering a lock: the server's hold count, lost replies, and a parent that is released meanwhile. */
 import { expect, it } from 'vitest'
 import { NotHeldError } from '../../../../src/errors.js'
 import type { Operation } from '../../../../src/engine/operations.js'
@@ -14,105 +14,108 @@ import {
   type Stage,
 } from '../../../support/staged-engine.js'
 
-it('a nested hold that was entered without a connection does not count down what it never counted up', async () => {
-  const scene = stage({ commandTimeout: 1_000 })
-  const parent = await scene.lock().acquire()
-  scene.engine.direction = noConnection
-  const entering = scene.lock().acquire({ within: parent })
-  await scene.clock.advance(1_000)
+it("releasing a nested lease that was granted offline does not decrement the server's hold count", async () => {
+  const fixture = stage({ commandTimeout: 1_000 })
+  const parent = await fixture.lock().acquire()
+  fixture.engine.direction = noConnection
+  const entering = fixture.lock().acquire({ within: parent })
+  await fixture.clock.advance(1_000)
   const nested = await entering
-  scene.engine.direction = (_operation, run) => run()
+  fixture.engine.direction = (_operation, run) => run()
   expect(await nested.release()).toBe('still-held')
-  expect(await elsewhere(scene).holdCount()).toBe(1)
+  expect(await elsewhere(fixture).holdCount()).toBe(1)
   expect(await parent.release()).toBe('released')
 })
 
-it('a frozen count never creates the key anew', async () => {
-  const scene = stage({ commandTimeout: 1_000 })
-  const parent = await scene.lock().acquire()
-  scene.engine.direction = silence
-  const entering = scene.lock().acquire({ within: parent })
-  await scene.clock.advance(1_000)
+it('a re-entry after a lost reply does not recreate a lock that was force-released', async () => {
+  const fixture = stage({ commandTimeout: 1_000 })
+  const parent = await fixture.lock().acquire()
+  fixture.engine.direction = silence
+  const entering = fixture.lock().acquire({ within: parent })
+  await fixture.clock.advance(1_000)
   await (await entering).release()
-  scene.engine.direction = (_operation, run) => run()
-  await elsewhere(scene).forceRelease()
-  const again = watched(scene.lock().acquire({ within: parent, leaseTime: 5_000 }))
-  await scene.clock.advance(0)
+  fixture.engine.direction = (_operation, run) => run()
+  await elsewhere(fixture).forceRelease()
+  const again = watched(fixture.lock().acquire({ within: parent, leaseTime: 5_000 }))
+  await fixture.clock.advance(0)
   expect(again.error).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'stolen' })
-  expect(await elsewhere(scene).isLocked()).toBe(false)
+  expect(await elsewhere(fixture).isLocked()).toBe(false)
 })
 
-it('a detached nested acquire whose parent is released under way competes like anyone', async () => {
-  const scene = stage()
-  delayed(scene, 'lock.acquire', 10)
+it('an unawaited nested acquire becomes an ordinary acquire if its parent is released meanwhile', async () => {
+  const fixture = stage()
+  delayReplies(fixture, 'lock.acquire', 10)
   const detached: { call?: ReturnType<typeof watched<Lease>> } = {}
-  const outer = scene.lock().using(() => {
-    detached.call = watched(scene.lock().acquire())
+  const outer = fixture.lock().using(() => {
+    detached.call = watched(fixture.lock().acquire())
   })
-  await scene.clock.advance(100)
+  await fixture.clock.advance(100)
   await outer
   expect(detached.call?.error).toBeUndefined()
   expect(detached.call?.value?.held).toBe(true)
-  expect(await elsewhere(scene).holdCount()).toBe(1)
+  expect(await elsewhere(fixture).holdCount()).toBe(1)
 })
 
-it('a named lease that is released under way is not entered', async () => {
-  const scene = stage()
-  const parent = await scene.lock().acquire()
-  delayed(scene, 'lock.acquire', 10)
-  const call = watched(scene.lock().acquire({ within: parent }))
+it('acquire({ within }) rejects with NotHeldError if that lease is released meanwhile', async () => {
+  const fixture = stage()
+  const parent = await fixture.lock().acquire()
+  delayReplies(fixture, 'lock.acquire', 10)
+  const call = watched(fixture.lock().acquire({ within: parent }))
   const release = parent.release()
-  await scene.clock.advance(100)
+  await fixture.clock.advance(100)
   expect(call.error).toBeInstanceOf(NotHeldError)
   expect(await release).toBe('released')
 })
 
-it('the count in the engine is that of the leases when a parent of several is released under way', async () => {
-  const scene = stage()
-  const parent = await scene.lock().acquire()
-  const child = await scene.lock().acquire({ within: parent })
-  delayed(scene, 'lock.acquire', 10)
-  const grandchild = watched(scene.lock().acquire({ within: child }))
+it("the server's hold count stays correct if a nested lease is released while it is being re-entered", async () => {
+  const fixture = stage()
+  const parent = await fixture.lock().acquire()
+  const child = await fixture.lock().acquire({ within: parent })
+  delayReplies(fixture, 'lock.acquire', 10)
+  const grandchild = watched(fixture.lock().acquire({ within: child }))
   void child.release()
-  await scene.clock.advance(100)
+  await fixture.clock.advance(100)
   expect(grandchild.error).toBeInstanceOf(NotHeldError)
-  expect(await elsewhere(scene).holdCount()).toBe(parent.holdCount)
+  expect(await elsewhere(fixture).holdCount()).toBe(parent.holdCount)
 })
 
-it('a lease of another Holdfast cannot be entered', async () => {
-  const scene = stage()
+it('acquire({ within }) rejects a lease of another Holdfast instance', async () => {
+  const fixture = stage()
   const other = stage()
   const lease = await other.lock().acquire()
-  await expect(scene.lock().acquire({ within: lease })).rejects.toThrow(TypeError)
+  await expect(fixture.lock().acquire({ within: lease })).rejects.toThrow(TypeError)
   expect(lease.held).toBe(true)
 })
 
-it.each(['waitTime', 'signal'])('%s holds for a nested acquire behind a command that hangs', async (how) => {
-  const scene = stage({ commandTimeout: 3_000 })
-  const parent = await scene.lock().acquire()
-  scene.engine.direction = silence
-  const extension = watched(parent.extend(60_000))
-  const controller = new AbortController()
-  const options = how === 'waitTime' ? { waitTime: 200 } : { signal: controller.signal }
-  const call: { value?: Lease | null; error?: unknown; settled: boolean } = watched(
-    scene.lock().tryAcquire({ waitTime: 60_000, within: parent, ...options }),
-  )
-  await scene.clock.advance(200)
-  controller.abort(new Error('enough'))
-  await scene.clock.advance(300)
-  expect(call.settled).toBe(true)
-  expect(call.error).toEqual(how === 'waitTime' ? undefined : new Error('enough'))
-  await scene.clock.advance(3_000)
-  expect(extension.settled).toBe(true)
-  scene.engine.direction = (_operation, run) => run()
-  await call.value?.release()
-  const next = watched(scene.lock().tryAcquire({ within: parent }))
-  await scene.clock.advance(0)
-  expect(next.value).toMatchObject({ held: true })
-})
+it.each(['waitTime', 'signal'])(
+  '%s ends a nested acquire that is queued behind an unanswered command',
+  async (option) => {
+    const fixture = stage({ commandTimeout: 3_000 })
+    const parent = await fixture.lock().acquire()
+    fixture.engine.direction = silence
+    const extension = watched(parent.extend(60_000))
+    const controller = new AbortController()
+    const options = option === 'waitTime' ? { waitTime: 200 } : { signal: controller.signal }
+    const call: { value?: Lease | null; error?: unknown; settled: boolean } = watched(
+      fixture.lock().tryAcquire({ waitTime: 60_000, within: parent, ...options }),
+    )
+    await fixture.clock.advance(200)
+    controller.abort(new Error('enough'))
+    await fixture.clock.advance(300)
+    expect(call.settled).toBe(true)
+    expect(call.error).toEqual(option === 'waitTime' ? undefined : new Error('enough'))
+    await fixture.clock.advance(3_000)
+    expect(extension.settled).toBe(true)
+    fixture.engine.direction = (_operation, run) => run()
+    await call.value?.release()
+    const next = watched(fixture.lock().tryAcquire({ within: parent }))
+    await fixture.clock.advance(0)
+    expect(next.value).toMatchObject({ held: true })
+  },
+)
 
-/** Executes operations of one kind at once, but answers them later. */
-function delayed({ engine, clock }: Stage, op: Operation['op'], ms: number): void {
+/** Executes operations of one kind at once, but delays their replies. */
+function delayReplies({ engine, clock }: Stage, op: Operation['op'], ms: number): void {
   engine.direction = async (operation, run) => {
     const reply = await run()
     if (operation.op === op) await new Promise<void>((resolve) => clock.setTimer(resolve, ms))
@@ -120,7 +123,7 @@ function delayed({ engine, clock }: Stage, op: Operation['op'], ms: number): voi
   }
 }
 
-it('a read inside of a write tries for its own waitTime to reach the server', async () => {
+it('a read lock nested in a write lock retries an unavailable server for its full waitTime', async () => {
   const { clock, engine, runtime } = stage()
   const side = (type: 'read' | 'write') =>
     new PlainLeaseLock(runtime, { type, name: 'x', displayName: 'x' }, true)

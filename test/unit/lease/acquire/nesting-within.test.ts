@@ -1,4 +1,4 @@
-/** `nesting: 'within'`: only `lease.run` and the option `within` enter a lock again. */
+/** With `nesting: 'within'`, only `lease.run` and the `within` option re-enter a lock. */
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { Holdfast, ManualClock, type ExclusiveLock, type HoldfastOptions } from '../../../../src/index.js'
 import { Gate, eventLoopTurns } from '../../../contract/concurrency.js'
@@ -28,8 +28,8 @@ async function open(options: HoldfastOptions = WITHIN): Promise<Holdfast> {
   return holdfast
 }
 
-describe('enters again', () => {
-  it('inside of lease.run, and inside of what enters there, at any depth', async () => {
+describe("with nesting: 'within', a call re-enters the lock", () => {
+  it('inside lease.run, at any depth', async () => {
     const lock = (await open()).lock('x')
     const counts = await lock.using((lease) =>
       lease.run(() =>
@@ -40,7 +40,7 @@ describe('enters again', () => {
     expect(warnings).toEqual([])
   })
 
-  it('inside of what was entered in lease.run, when that lease is released before', async () => {
+  it('inside a nested callback started in lease.run, even after the outer lease is released', async () => {
     const lock = (await open()).lock('x')
     const lease = await lock.acquire()
     const [entered, released] = [new Gate(), new Gate()]
@@ -57,7 +57,7 @@ describe('enters again', () => {
     expect(await child).toEqual({ acquired: true, value: 2 })
   })
 
-  it('a lease that is named, but not what is called under that without a name', async () => {
+  it('if it passes `within`, but calls in its callback that omit `within` do not', async () => {
     const lock = (await open()).lock('x')
     await lock.using(async (lease) => {
       const inner = await lock.tryUsing({ within: lease }, async ({ owner }) => [
@@ -68,7 +68,7 @@ describe('enters again', () => {
     })
   })
 
-  it('in the callbacks of a watch under the lock', async () => {
+  it('in the callback of a watch that has the lock as `under`', async () => {
     const holdfast = await open()
     const lock = holdfast.lock('x')
     const entered = new Promise((resolve) => {
@@ -84,8 +84,8 @@ describe('enters again', () => {
   })
 })
 
-describe('keeps out', () => {
-  it('a nested use by mistake: it is told so after a second, once for each place, and goes on waiting', async () => {
+describe('without lease.run or `within`', () => {
+  it('a nested acquire keeps waiting, and warns after a second, once per call site', async () => {
     const lock = (await open()).lock('x')
     const nest = async (): Promise<unknown> =>
       lock.using(async () => {
@@ -104,7 +104,7 @@ describe('keeps out', () => {
     expect(warnings[0]?.message.match(/nesting-within\.test\.[jt]s:\d+:\d+/g)).toHaveLength(2)
   })
 
-  it('a call that goes on to wait for somebody else without a word', async () => {
+  it('a nested acquire does not warn if the lock passes to another holder within a second', async () => {
     const lock = (await open()).lock('x')
     const [firstLeaves, secondLeaves] = [new Gate(), new Gate()]
     const calls: ReturnType<typeof watched>[] = []
@@ -126,7 +126,7 @@ describe('keeps out', () => {
     expect(warnings).toEqual([])
   })
 
-  it('where a single lock says so, of any kind', async () => {
+  it("a lock of any kind that sets nesting: 'within' is not re-entered", async () => {
     const holdfast = await open({})
     const locks: Record<string, (options?: { nesting: 'within' }) => ExclusiveLock> = {
       lock: (options) => holdfast.lock('lock', options),
@@ -145,7 +145,7 @@ describe('keeps out', () => {
     expect(warnings).toEqual([])
   })
 
-  it('or lets in where a single lock says so', async () => {
+  it("a lock that sets nesting: 'context' is re-entered although the instance sets 'within'", async () => {
     const lock = (await open()).lock('x', { nesting: 'context' })
     expect(await lock.using(() => lock.tryUsing(({ holdCount }) => holdCount))).toEqual({
       acquired: true,
@@ -153,13 +153,13 @@ describe('keeps out', () => {
     })
   })
 
-  it('a read from the own write, but not from the own read', async () => {
+  it('a read lock is refused inside a write lock, but granted inside a read lock', async () => {
     const { read, write } = (await open()).readWriteLock('x')
     expect(await write.using(async () => await read.tryUsing(() => 0))).toEqual({ acquired: false })
     expect(await read.using(async () => await read.tryUsing(() => 0))).toEqual({ acquired: true, value: 0 })
   })
 
-  it('no read inside of a read for the sake of a writer, who waits for both', async () => {
+  it('a read lock inside a read lock is granted although a writer is waiting', async () => {
     const { read, write } = (await open()).readWriteLock('x')
     await read.using(async () => {
       const writing = watched(write.using({ waitTime: 2_000 }, () => 0))
@@ -171,8 +171,8 @@ describe('keeps out', () => {
   })
 })
 
-describe('what can never enter', () => {
-  it('is refused if the holder awaits it', async () => {
+describe('a nested acquire of a non-reentrant lock, or a read-to-write upgrade', () => {
+  it("is rejected with nesting: 'within' if the holder awaits it", async () => {
     const holdfast = await open()
     for (const lock of [holdfast.mutex('m'), holdfast.lock('l', { reentrant: false })]) {
       const held = { code: 'HOLDFAST_SELF_HELD', lock: lock.name }
@@ -189,7 +189,7 @@ describe('what can never enter', () => {
     })
   })
 
-  it('else waits for its turn', async () => {
+  it("waits for the release with nesting: 'within' if the holder does not await it", async () => {
     const holdfast = await open()
     const { read, write } = holdfast.readWriteLock('x')
     const pairs = [
@@ -197,20 +197,20 @@ describe('what can never enter', () => {
       [read, write],
     ] as const
     for (const [outer, inner] of pairs) {
-      const carried: Promise<string>[] = []
+      const detached: Promise<string>[] = []
       const order: string[] = []
       await outer.using(async () => {
-        carried.push(inner.using(() => String(order.push('inner'))))
+        detached.push(inner.using(() => String(order.push('inner'))))
         await eventLoopTurns()
         order.push('outer')
       })
       await clock.advance(1_000)
-      await Promise.all(carried)
+      await Promise.all(detached)
       expect(order).toEqual(['outer', 'inner'])
     }
   })
 
-  it("is refused at once with nesting: 'context', whoever awaits it", async () => {
+  it("is rejected at once with nesting: 'context', even if the holder does not await it", async () => {
     const lock = (await open({})).mutex('m')
     const calls: ReturnType<typeof watched>[] = []
     await lock.using(async () => {
@@ -221,7 +221,7 @@ describe('what can never enter', () => {
   })
 })
 
-it.each(['with', true, null])('nesting: %j is refused', async (nesting) => {
+it.each(['with', true, null])('rejects the invalid option nesting: %j', async (nesting) => {
   const holdfast = await open()
   const options = { nesting } as unknown as typeof WITHIN
   const message = /nesting must be 'context' or 'within', but is/

@@ -1,4 +1,7 @@
-/** Who enters a lock again: the holder's own calls, and those that queues, timers and servers carry into its context. */
+/**
+ * Which calls re-enter a lock: the holder's own nested calls, and unrelated calls that inherit the holder's
+ * async context through a queue, timer or server.
+ */
 import { AsyncResource } from 'node:async_hooks'
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { EventEmitter, once } from 'node:events'
@@ -14,7 +17,7 @@ import { Gate } from '../../../contract/concurrency.js'
 type Using = <T>(lock: ExclusiveLock, callback: (lease: Lease) => T | PromiseLike<T>) => Promise<T>
 type Job = () => Promise<void>
 
-/** What happens, warnings included, in order. */
+/** The steps and warning codes of the current test, in order. */
 const events: string[] = []
 const opened: Holdfast[] = []
 
@@ -36,26 +39,26 @@ async function open(options: HoldfastOptions = {}): Promise<Holdfast> {
   return holdfast
 }
 
-/** Calls `using` at a place of its own, since each place is told of once. */
-function usingAt(place: string): Using {
-  const filename = `/program/${encodeURIComponent(place)}.js`
+/** Returns a `using` wrapper with its own call site, because each call site warns only once. */
+function usingAt(callSite: string): Using {
+  const filename = `/program/${encodeURIComponent(callSite)}.js`
   return runInThisContext('(lock, callback) => lock.using(callback)', { filename }) as Using
 }
 
 /** Resolves when a call has to wait for the lock. */
-function waits(lock: ExclusiveLock): Promise<void> {
+function whenWaiting(lock: ExclusiveLock): Promise<void> {
   return new Promise((resolve) => {
-    const hear = (event: unknown): void => {
+    const listener = (event: unknown): void => {
       if ((event as { lock: string }).lock !== lock.name) return
-      unsubscribe('holdfast:acquire:wait', hear)
+      unsubscribe('holdfast:acquire:wait', listener)
       resolve()
     }
-    subscribe('holdfast:acquire:wait', hear)
+    subscribe('holdfast:acquire:wait', listener)
   })
 }
 
-/** What a compiler makes of an async function for engines without them. */
-function olderAsync<T>(body: () => Generator<PromiseLike<unknown>, T>): Promise<T> {
+/** Runs a generator the way a transpiled async function does. */
+function transpiledAsync<T>(body: () => Generator<PromiseLike<unknown>, T>): Promise<T> {
   return new Promise((resolve, reject) => {
     const generator = body()
     const step = (value: unknown): void => {
@@ -67,12 +70,12 @@ function olderAsync<T>(body: () => Generator<PromiseLike<unknown>, T>): Promise<
   })
 }
 
-const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
+const nextTick = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 
-describe('nested use enters, and shows that it is awaited', () => {
+describe('a nested using() that is visibly awaited re-enters the lock without a warning', () => {
   const forms: Record<string, (enter: () => Promise<string>) => Promise<unknown>> = {
     'after awaits and timers': async (enter) => {
-      await turn()
+      await nextTick()
       return await enter()
     },
     'returned through async functions': async (enter) => {
@@ -85,11 +88,11 @@ describe('nested use enters, and shows that it is awaited', () => {
         depth === 0 ? await enter() : await descend(depth - 1)
       return await descend(400)
     },
-    'Promise.all': async (enter) => (await Promise.all([enter(), turn()]))[0],
+    'Promise.all': async (enter) => (await Promise.all([enter(), nextTick()]))[0],
     'Promise.race': async (enter) => await Promise.race([enter()]),
     'Promise.any': async (enter) => await Promise.any([enter(), Promise.reject(new Error('the other'))]),
     'Promise.allSettled': async (enter) => {
-      const [result] = await Promise.allSettled([enter(), turn()])
+      const [result] = await Promise.allSettled([enter(), nextTick()])
       return result.status === 'fulfilled' ? result.value : undefined
     },
     'a callback in setImmediate that is awaited': (enter) =>
@@ -106,8 +109,8 @@ describe('nested use enters, and shows that it is awaited', () => {
       for await (const step of steps()) return step
       return undefined
     },
-    'a chain of then': (enter) => enter().then((owner) => owner),
-    'a promise made by hand': (enter) =>
+    'a then() chain': (enter) => enter().then((owner) => owner),
+    'a manually constructed promise': (enter) =>
       new Promise((resolve, reject) => {
         enter().then(resolve, reject)
       }),
@@ -125,19 +128,19 @@ describe('nested use enters, and shows that it is awaited', () => {
   })
 })
 
-describe('nested use enters also where it cannot be seen that it is awaited', () => {
+describe('a nested using() that is not visibly awaited re-enters the lock and warns once', () => {
   const forms: Record<string, (enter: () => Promise<string>) => Promise<unknown>> = {
     'awaited after other work': async (enter) => {
       const entering = enter()
-      await turn()
+      await nextTick()
       return await entering
     },
-    'two callers of one promise': async (enter) => {
+    'one promise awaited by two functions': async (enter) => {
       const entering = enter()
       const wait = async (): Promise<string> => await entering
       return (await Promise.all([wait(), wait()]))[0]
     },
-    'a timer that resolves': (enter) =>
+    'a promise resolved from a timer': (enter) =>
       new Promise((resolve) => {
         setImmediate(
           () =>
@@ -148,12 +151,12 @@ describe('nested use enters also where it cannot be seen that it is awaited', ()
               }),
         )
       }),
-    'an event': async (enter) => {
+    'a result delivered by an event': async (enter) => {
       const bus = new EventEmitter()
       setImmediate(() => void enter().then((owner) => bus.emit('done', owner)))
       return ((await once(bus, 'done')) as [string])[0]
     },
-    'a step of a pipeline': async (enter) => {
+    'a stage of a stream pipeline': async (enter) => {
       const owners: string[] = []
       const step = new Transform({
         objectMode: true,
@@ -179,17 +182,17 @@ describe('nested use enters also where it cannot be seen that it is awaited', ()
   })
 })
 
-/** Something that belongs to the whole program, and runs its jobs in the context of whoever started it. */
-interface Carrier {
-  /** What the holder does. */
+/** A process-wide facility that runs its jobs in the async context of the code that started it. */
+interface Dispatcher {
+  /** Called by the lock holder. */
   start(): void | Promise<void>
-  /** What somebody else does. */
+  /** Called by unrelated code. */
   submit(job: Job): Promise<void>
   stop?(): void
 }
 
-/** One job at a time, each started by the end of the one before. */
-function queue(): Carrier {
+/** Runs one job at a time. Each job starts when the previous one ends. */
+function queue(): Dispatcher {
   const jobs: (() => void)[] = []
   let busy = false
   const next = (): void => {
@@ -202,222 +205,227 @@ function queue(): Carrier {
       jobs.push(() => void job().then(resolve, reject).finally(next))
       if (!busy) next()
     })
-  return { submit, start: () => void submit(turn) }
+  return { submit, start: () => void submit(nextTick) }
 }
 
-/** Calls back in the context of whoever started it, as an interval, a server and a subscription do. */
-function hearer(
-  listen: (hear: () => void) => { tell(): void; stop?(): void } | Promise<{ tell(): void; stop?(): void }>,
-): Carrier {
+/** Runs jobs from a listener that keeps its creator's async context, such as an interval or a server. */
+function listenerDispatcher(
+  listen: (
+    listener: () => void,
+  ) => { notify(): void; stop?(): void } | Promise<{ notify(): void; stop?(): void }>,
+): Dispatcher {
   const jobs: (() => void)[] = []
-  let wire: { tell(): void; stop?(): void } | undefined
+  let source: { notify(): void; stop?(): void } | undefined
   return {
     start: async () => {
-      wire = await listen(() => jobs.shift()?.())
+      source = await listen(() => jobs.shift()?.())
     },
     submit: (job) =>
       new Promise((resolve, reject) => {
         jobs.push(() => void job().then(resolve, reject))
-        wire?.tell()
+        source?.notify()
       }),
-    stop: () => wire?.stop?.(),
+    stop: () => source?.stop?.(),
   }
 }
 
-const carriers: Record<string, () => Carrier> = {
+const dispatchers: Record<string, () => Dispatcher> = {
   'a queue': queue,
   'an interval': () =>
-    hearer((hear) => {
-      const timer = setInterval(hear, 1)
+    listenerDispatcher((listener) => {
+      const timer = setInterval(listener, 1)
       return {
-        tell: () => undefined,
+        notify: () => undefined,
         stop: () => {
           clearInterval(timer)
         },
       }
     }),
   'a server': () =>
-    hearer(async (hear) => {
+    listenerDispatcher(async (listener) => {
       const server: Server = createServer((_request, response) => {
-        hear()
+        listener()
         response.end()
       })
       await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
       const { port } = server.address() as AddressInfo
       return {
-        tell: () => get({ port, host: '127.0.0.1', agent: false }, (response) => response.resume()),
+        notify: () => get({ port, host: '127.0.0.1', agent: false }, (response) => response.resume()),
         stop: () => server.close(),
       }
     }),
   'a subscription': () =>
-    hearer((hear) => {
+    listenerDispatcher((listener) => {
       const bus = new EventEmitter()
-      bus.on('message', AsyncResource.bind(hear))
-      return { tell: () => bus.emit('message') }
+      bus.on('message', AsyncResource.bind(listener))
+      return { notify: () => bus.emit('message') }
     }),
   'a batch': () => {
     const jobs: Job[] = []
-    const door = new Gate()
+    const trigger = new Gate()
     let batch: Promise<void> | undefined
     const load = (job: Job): Promise<void> => {
       jobs.push(job)
-      return (batch ??= door.opened.then(async () => {
+      return (batch ??= trigger.opened.then(async () => {
         await Promise.all(jobs.map((each) => each()))
       }))
     }
     return {
-      start: () => void load(turn),
+      start: () => void load(nextTick),
       submit: (job) => {
         const loading = load(job)
-        door.open()
+        trigger.open()
         return loading
       },
     }
   },
 }
 
-/** How the holder does its work under the lease. */
-type Hold = (lease: Lease, work: () => Promise<void>) => Promise<void>
+/** Runs the holder's work, either directly or through `lease.run`. */
+type RunWork = (lease: Lease, work: () => Promise<void>) => Promise<void>
 
-/** Somebody's call comes, by a carrier, into the context of a holder, who is there until it has entered or has to wait. */
-async function carry(
-  carrier: Carrier,
+/**
+ * Submits an unrelated call that inherits the holder's context through `dispatcher`. The holder keeps the
+ * lock until that call has entered or started to wait.
+ */
+async function runUnrelatedCall(
+  dispatcher: Dispatcher,
   lock: ExclusiveLock,
   using: Using,
-  hold: Hold = (_lease, work) => work(),
+  runWork: RunWork = (_lease, work) => work(),
 ): Promise<void> {
-  const [started, seen] = [new Gate(), new Gate()]
-  void waits(lock).then(() => {
-    seen.open()
+  const [started, enteredOrWaiting] = [new Gate(), new Gate()]
+  void whenWaiting(lock).then(() => {
+    enteredOrWaiting.open()
   })
   const work = async (): Promise<void> => {
-    await carrier.start()
+    await dispatcher.start()
     started.open()
-    await seen.opened
-    events.push('the holder leaves')
+    await enteredOrWaiting.opened
+    events.push('the holder releases')
   }
-  const holding = lock.using((lease) => hold(lease, work))
+  const holding = lock.using((lease) => runWork(lease, work))
   await started.opened
-  await carrier.submit(() =>
+  await dispatcher.submit(() =>
     using(lock, () => {
-      events.push('the other is in')
-      seen.open()
+      events.push('the other call enters')
+      enteredOrWaiting.open()
     }),
   )
   await holding
-  carrier.stop?.()
+  dispatcher.stop?.()
 }
 
-describe.each(Object.entries(carriers))(
-  'a call that %s carries into the context of a holder',
+describe.each(Object.entries(dispatchers))(
+  "an unrelated call that inherits the holder's async context through %s",
   (name, make) => {
-    test('is warned of before it enters', async () => {
-      await carry(make(), (await open()).lock('x'), usingAt(name))
-      expect(events).toEqual(['HOLDFAST_NOT_AWAITED', 'the other is in', 'the holder leaves'])
+    test('triggers a warning before it re-enters the lock', async () => {
+      await runUnrelatedCall(make(), (await open()).lock('x'), usingAt(name))
+      expect(events).toEqual(['HOLDFAST_NOT_AWAITED', 'the other call enters', 'the holder releases'])
     })
 
-    test("is kept out with nesting: 'within'", async () => {
-      await carry(make(), (await open({ nesting: 'within' })).lock('x'), usingAt(name))
-      expect(events).toEqual(['the holder leaves', 'the other is in'])
+    test("waits for the release with nesting: 'within'", async () => {
+      await runUnrelatedCall(make(), (await open({ nesting: 'within' })).lock('x'), usingAt(name))
+      expect(events).toEqual(['the holder releases', 'the other call enters'])
     })
 
-    test("is warned of before it enters where the holder is in lease.run, also with nesting: 'within'", async () => {
+    test("triggers a warning and re-enters with nesting: 'within' if the holder uses lease.run", async () => {
       const lock = (await open({ nesting: 'within' })).lock('x')
-      await carry(make(), lock, usingAt(`${name} in run`), (lease, work) => lease.run(work))
-      expect(events).toEqual(['HOLDFAST_NOT_AWAITED', 'the other is in', 'the holder leaves'])
+      await runUnrelatedCall(make(), lock, usingAt(`${name} in run`), (lease, work) => lease.run(work))
+      expect(events).toEqual(['HOLDFAST_NOT_AWAITED', 'the other call enters', 'the holder releases'])
     })
   },
 )
 
-test('a job that is bound to the context of whoever submits it is no call of the holder', async () => {
-  const line = queue()
-  const bound = { ...line, submit: (job: Job) => line.submit(AsyncResource.bind(job)) }
-  await carry(bound, (await open()).lock('x'), usingAt('bound'))
-  expect(events).toEqual(['the holder leaves', 'the other is in'])
+test("a queued job bound to its submitter's async context waits for the holder to release", async () => {
+  const jobQueue = queue()
+  const bound = { ...jobQueue, submit: (job: Job) => jobQueue.submit(AsyncResource.bind(job)) }
+  await runUnrelatedCall(bound, (await open()).lock('x'), usingAt('bound'))
+  expect(events).toEqual(['the holder releases', 'the other call enters'])
 })
 
 describe.each(['a multi-lock', 'a red lock'])(
-  '%s that a queue carries into the context of its holder',
+  "an unrelated call on %s that inherits the holder's async context through a queue",
   (kind) => {
     const make = (holdfast: Holdfast): ExclusiveLock =>
       kind === 'a red lock'
         ? holdfast.redLock('x', [holdfast])
         : holdfast.multiLock([holdfast.lock('x'), holdfast.lock('y')])
 
-    test('is warned of before it enters', async () => {
-      await carry(queue(), make(await open()), usingAt(kind))
-      expect(events).toEqual(['HOLDFAST_NOT_AWAITED', 'the other is in', 'the holder leaves'])
+    test('triggers a warning before it re-enters the lock', async () => {
+      await runUnrelatedCall(queue(), make(await open()), usingAt(kind))
+      expect(events).toEqual(['HOLDFAST_NOT_AWAITED', 'the other call enters', 'the holder releases'])
     })
 
-    test("is kept out with nesting: 'within'", async () => {
-      await carry(queue(), make(await open({ nesting: 'within' })), usingAt(kind))
-      expect(events).toEqual(['the holder leaves', 'the other is in'])
+    test("waits for the release with nesting: 'within'", async () => {
+      await runUnrelatedCall(queue(), make(await open({ nesting: 'within' })), usingAt(kind))
+      expect(events).toEqual(['the holder releases', 'the other call enters'])
     })
   },
 )
 
-describe('a job that the holder starts by the way, as whoever ends the one before it in a queue', () => {
-  const startedBy = async (lock: ExclusiveLock, using: Using): Promise<void> => {
-    const seen = new Gate()
-    void waits(lock).then(() => {
-      seen.open()
+describe('an unrelated job that the holder starts without awaiting it', () => {
+  const startFromHolder = async (lock: ExclusiveLock, using: Using): Promise<void> => {
+    const enteredOrWaiting = new Gate()
+    void whenWaiting(lock).then(() => {
+      enteredOrWaiting.open()
     })
     let ended: Promise<void> | undefined
     const next = (): void => {
       ended = using(lock, () => {
-        events.push('the other is in')
-        seen.open()
+        events.push('the other call enters')
+        enteredOrWaiting.open()
       })
     }
     await lock.using(async () => {
       next()
-      await seen.opened
-      events.push('the holder leaves')
+      await enteredOrWaiting.opened
+      events.push('the holder releases')
     })
     await ended
   }
 
-  test('is warned of before it enters', async () => {
-    await startedBy((await open()).lock('x'), usingAt('done'))
-    expect(events).toEqual(['HOLDFAST_NOT_AWAITED', 'the other is in', 'the holder leaves'])
+  test('triggers a warning before it re-enters the lock', async () => {
+    await startFromHolder((await open()).lock('x'), usingAt('done'))
+    expect(events).toEqual(['HOLDFAST_NOT_AWAITED', 'the other call enters', 'the holder releases'])
   })
 
-  test("is kept out with nesting: 'within'", async () => {
-    await startedBy((await open({ nesting: 'within' })).lock('x'), usingAt('done'))
-    expect(events).toEqual(['the holder leaves', 'the other is in'])
+  test("waits for the release with nesting: 'within'", async () => {
+    await startFromHolder((await open({ nesting: 'within' })).lock('x'), usingAt('done'))
+    expect(events).toEqual(['the holder releases', 'the other call enters'])
   })
 })
 
-it('takes nobody for the holder whose callback has ended, although the next one waits in the same frame', async () => {
+it("a call that outlives its lease.run callback warns, even if another lock's callback awaits it", async () => {
   const holdfast = await open()
-  const [lock, using, door] = [holdfast.lock('x'), usingAt('later'), new Gate()]
-  const left: Promise<unknown>[] = []
+  const [lock, using, trigger] = [holdfast.lock('x'), usingAt('later'), new Gate()]
+  const detached: Promise<unknown>[] = []
   const lease = await lock.acquire()
   await lease.run(async () => {
-    left.push(door.opened.then(() => using(lock, () => 0)))
-    await turn()
+    detached.push(trigger.opened.then(() => using(lock, () => 0)))
+    await nextTick()
   })
   await holdfast.lock('y').using(async () => {
-    door.open()
-    await left[0]
+    trigger.open()
+    await detached[0]
   })
   await lease.release()
   expect(events).toEqual(['HOLDFAST_NOT_AWAITED'])
 })
 
-it('says once for the whole program that code compiled to something older does not show what it awaits', async () => {
-  // A copy of its own, which has not said it yet to any other test of this process.
+it('warns once per process that awaits cannot be detected in transpiled async functions', async () => {
+  // Load a fresh copy of the library: another test in this process may have triggered the warning.
   vi.resetModules()
-  const own = (await import('../../../../src/index.js')) as { readonly Holdfast: typeof Holdfast }
-  const holdfast = await own.Holdfast.connect('memory:')
+  const fresh = (await import('../../../../src/index.js')) as { readonly Holdfast: typeof Holdfast }
+  const holdfast = await fresh.Holdfast.connect('memory:')
   opened.push(holdfast)
   const lock = holdfast.lock('x')
   const nested = (using: Using): Promise<string> =>
-    olderAsync(function* () {
+    transpiledAsync(function* () {
       return (yield using(lock, ({ owner }) => owner)) as string
     })
-  for (const place of ['one place', 'another place']) {
-    const using = usingAt(place)
+  for (const callSite of ['first call site', 'second call site']) {
+    const using = usingAt(callSite)
     const [outer, inner] = await lock.using(({ owner }) => nested(using).then((other) => [owner, other]))
     expect(inner).toBe(outer)
   }

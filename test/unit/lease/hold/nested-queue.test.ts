@@ -3,21 +3,21 @@ import { ManualClock } from '../../../../src/util/clock.js'
 import { Interrupt } from '../../../../src/lease/commands/interrupt.js'
 import { NestedQueue } from '../../../../src/lease/hold/nested-queue.js'
 
-const make = () => {
+const createFixture = () => {
   const clock = new ManualClock()
   const nestedQueue = new NestedQueue(clock, true)
   const order: string[] = []
   const enter = (name: string, waitMs = Infinity) => {
     const interrupt = new Interrupt()
-    const turn = nestedQueue.enter(interrupt, waitMs)
-    void turn.then((outcome) => order.push(`${name} ${outcome}`))
+    const entering = nestedQueue.enter(interrupt, waitMs)
+    void entering.then((outcome) => order.push(`${name} ${outcome}`))
     return interrupt
   }
   return { clock, nestedQueue, order, enter }
 }
 
-test('lets one in at a time, in the order of their coming', async () => {
-  const { clock, nestedQueue, order, enter } = make()
+test('NestedQueue admits one caller at a time, in arrival order', async () => {
+  const { clock, nestedQueue, order, enter } = createFixture()
   expect(nestedQueue.tryEnter()).toBe(true)
   expect(nestedQueue.tryEnter()).toBe(false)
   enter('a')
@@ -35,8 +35,8 @@ test('lets one in at a time, in the order of their coming', async () => {
   expect(nestedQueue.tryEnter()).toBe(true)
 })
 
-test('those who go do not take a turn with them', async () => {
-  const { clock, nestedQueue, order, enter } = make()
+test('NestedQueue skips callers that timed out or were interrupted', async () => {
+  const { clock, nestedQueue, order, enter } = createFixture()
   enter('inside')
   enter('late', 50)
   const gone = enter('gone')
@@ -49,8 +49,8 @@ test('those who go do not take a turn with them', async () => {
   expect(clock.pendingTimers).toBe(0)
 })
 
-test('an interrupt that was there before is told at once', async () => {
-  const { clock, nestedQueue } = make()
+test("NestedQueue.enter returns 'interrupted' at once if the call was already interrupted", async () => {
+  const { clock, nestedQueue } = createFixture()
   nestedQueue.tryEnter()
   const interrupt = new Interrupt()
   interrupt.fire('reason')
@@ -58,8 +58,8 @@ test('an interrupt that was there before is told at once', async () => {
   expect(clock.pendingTimers).toBe(0)
 })
 
-test('a closed one sends everybody away', async () => {
-  const { clock, nestedQueue, order, enter } = make()
+test('a closed NestedQueue refuses waiting and new callers', async () => {
+  const { clock, nestedQueue, order, enter } = createFixture()
   nestedQueue.tryEnter()
   enter('a')
   enter('b', 1_000)

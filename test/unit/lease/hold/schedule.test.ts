@@ -7,14 +7,14 @@ class Item implements Scheduled {
   heapIndex = -1
 }
 
-/** Takes out the first until there is none. */
-function drained(schedule: Schedule<Item>): number[] {
-  const taken: number[] = []
+/** Removes all items in order and returns their due times. */
+function drain(schedule: Schedule<Item>): number[] {
+  const dueTimes: number[] = []
   for (let first = schedule.first; first !== undefined; first = schedule.first) {
-    taken.push(first.dueAtMs)
+    dueTimes.push(first.dueAtMs)
     schedule.remove(first)
   }
-  return taken
+  return dueTimes
 }
 
 type Step = readonly ['put' | 'remove', item: number, dueAtMs: number]
@@ -28,7 +28,7 @@ const steps = fc.array(
   { maxLength: 200, size: 'max' },
 ) as fc.Arbitrary<Step[]>
 
-test('the first is always one that is due first, whatever is added, moved and taken out', () => {
+test('Schedule.first is the earliest item after any sequence of put and remove', () => {
   fc.assert(
     fc.property(steps, (history) => {
       const schedule = new Schedule<Item>()
@@ -48,25 +48,25 @@ test('the first is always one that is due first, whatever is added, moved and ta
         expect(new Set(schedule.entries())).toEqual(new Set(expected.keys()))
         expect(schedule.first?.dueAtMs).toBe(expected.size === 0 ? undefined : Math.min(...expected.values()))
         if (items.some((other) => other.heapIndex >= 0 !== expected.has(other)))
-          throw new Error('a wrong place')
+          throw new Error('heapIndex does not match membership in the schedule')
       }
       expect(new Set(schedule.entries())).toEqual(new Set(expected.keys()))
-      expect(drained(schedule)).toEqual([...expected.values()].sort((a, b) => a - b))
+      expect(drain(schedule)).toEqual([...expected.values()].sort((a, b) => a - b))
     }),
   )
 })
 
-test('takes all out in order', () => {
+test('Schedule yields its items in order of due time', () => {
   fc.assert(
     fc.property(fc.array(fc.nat(1_000), { maxLength: 100 }), (times) => {
       const schedule = new Schedule<Item>()
       for (const time of times) schedule.put(new Item(), time)
-      expect(drained(schedule)).toEqual([...times].sort((a, b) => a - b))
+      expect(drain(schedule)).toEqual([...times].sort((a, b) => a - b))
     }),
   )
 })
 
-test('the list of entries is a copy', () => {
+test('Schedule.entries returns a copy, so items can be removed while iterating', () => {
   const schedule = new Schedule<Item>()
   schedule.put(new Item(), 1)
   for (const item of schedule.entries()) schedule.remove(item)

@@ -22,35 +22,35 @@ it('a lease whose maxHold ends when its renewal is due is renewed early at most 
   expect(lease.signal.reason).toMatchObject({ reason: 'max-hold' })
 })
 
-it('a renewal whose reply is judged past the deadline does not bring the lease back', async () => {
-  const scene = stage({ lockWatchdogTimeout: 3_000 })
-  const answer = withheld(scene, 'lock.renew')
-  const lease = await scene.lock().acquire()
-  await scene.clock.advance(1_000)
-  scene.clock.block(2_200)
+it('a renewal reply processed after the deadline does not revive the lease', async () => {
+  const fixture = stage({ lockWatchdogTimeout: 3_000 })
+  const answer = withholdReplies(fixture, 'lock.renew')
+  const lease = await fixture.lock().acquire()
+  await fixture.clock.advance(1_000)
+  fixture.clock.block(2_200)
   answer()
-  await turn()
+  await nextTick()
   expect(lease.held).toBe(false)
   expect(lease.signal.aborted).toBe(true)
 })
 
-it('an extension whose reply is judged past the deadline does not bring the lease back', async () => {
-  const scene = stage({ lockWatchdogTimeout: 3_000 })
-  const answer = withheld(scene, 'lock.renew')
-  const lease = await scene.lock().acquire()
+it('an extend() reply processed after the deadline does not revive the lease', async () => {
+  const fixture = stage({ lockWatchdogTimeout: 3_000 })
+  const answer = withholdReplies(fixture, 'lock.renew')
+  const lease = await fixture.lock().acquire()
   const extension = watched(lease.extend(60_000))
-  await turn()
-  scene.clock.block(3_000)
+  await nextTick()
+  fixture.clock.block(3_000)
   answer()
-  await turn()
+  await nextTick()
   expect(extension.error).toBeInstanceOf(LeaseLostError)
   expect(lease.held).toBe(false)
   expect(await lease.release()).toBe('expired')
-  expect(await elsewhere(scene).isLocked()).toBe(false)
+  expect(await elsewhere(fixture).isLocked()).toBe(false)
 })
 
 it.each(['not-applied', 'unknown'] as const)(
-  'a nested watchdog lease is renewed before the end of its parent (outcome %s)',
+  "a nested watchdog lease outlives its parent's leaseTime even if its re-entry failed with %s",
   async (outcome) => {
     const { clock, lock, engine } = stage()
     const parent = await lock().acquire({ leaseTime: 4_000 })
@@ -65,24 +65,24 @@ it.each(['not-applied', 'unknown'] as const)(
   },
 )
 
-it('a deadline that was raised for a lease that is released meanwhile does not stop the watchdog', async () => {
-  const scene = stage()
-  const parent = await scene.lock().acquire({ leaseTime: 5_000 })
-  const nested = await scene.lock().acquire({ within: parent, leaseTime: 4_000 })
-  const other = await scene.lock('other').acquire()
-  const answer = withheld(scene, 'lock.renew')
+it('extend() on a nested lease that is released meanwhile does not stop the watchdog', async () => {
+  const fixture = stage()
+  const parent = await fixture.lock().acquire({ leaseTime: 5_000 })
+  const nested = await fixture.lock().acquire({ within: parent, leaseTime: 4_000 })
+  const other = await fixture.lock('other').acquire()
+  const answer = withholdReplies(fixture, 'lock.renew')
   const extension = watched(nested.extend(120_000))
-  await turn()
+  await nextTick()
   void nested.release()
   answer()
-  await turn()
+  await nextTick()
   expect(extension.error).toBeInstanceOf(NotHeldError)
-  scene.engine.direction = (_operation, run) => run()
-  await scene.clock.advance(60_000)
+  fixture.engine.direction = (_operation, run) => run()
+  await fixture.clock.advance(60_000)
   expect([parent.held, other.held]).toEqual([true, true])
 })
 
-it('a renewal that is lost is tried again until the deadline, and the signal fires there', async () => {
+it('an unanswered renewal is retried until the deadline, when the lease signal aborts', async () => {
   const { clock, lock, engine } = stage({ lockWatchdogTimeout: 30_000 })
   const lease = await lock().acquire()
   const { signal } = lease
@@ -94,8 +94,8 @@ it('a renewal that is lost is tried again until the deadline, and the signal fir
   expect(engine.asked.filter(({ op }) => op === 'lock.renew').length).toBeGreaterThan(3)
 })
 
-/** Executes the operations of one kind at once, but keeps their replies back until the function that it gives is called. */
-function withheld({ engine }: Stage, kind: string): () => void {
+/** Executes operations of one kind, but withholds their replies until the returned function is called. */
+function withholdReplies({ engine }: Stage, kind: string): () => void {
   const answers: (() => void)[] = []
   engine.direction = async ({ op }, run) => {
     const reply = await run()
@@ -107,12 +107,12 @@ function withheld({ engine }: Stage, kind: string): () => void {
   }
 }
 
-/** One turn of the event loop, the clock standing still. */
-async function turn(): Promise<void> {
+/** Waits for one turn of the event loop without advancing the clock. */
+async function nextTick(): Promise<void> {
   await new Promise((resolve) => setImmediate(resolve))
 }
 
-it('renewals of many locks that were taken together are spread over the period, and all come in time', async () => {
+it('renewals of 3,000 locks acquired together are staggered, and no lease is lost', async () => {
   const { clock, lock, engine } = stage({ lockWatchdogTimeout: 30_000 })
   const renewals = (): number => engine.asked.filter(({ op }) => op === 'lock.renew').length
   const leases = await Promise.all(
@@ -130,7 +130,7 @@ it('renewals of many locks that were taken together are spread over the period, 
   expect(leases.every(({ held }) => held)).toBe(true)
 })
 
-it('a sleep of the machine while nothing was held says nothing about the next lock', async () => {
+it('a machine suspend while no lock is held does not affect the next lease', async () => {
   const { clock, engine, lock } = stage()
   await (await lock().acquire()).release()
   await clock.advance(60_000)
@@ -144,15 +144,15 @@ it('a sleep of the machine while nothing was held says nothing about the next lo
 })
 
 it.each([30_000, 3_600_000])(
-  'the signal of a lease of %i ms aborts within a second after a longer sleep',
+  'the signal of a %i ms lease aborts about a second after waking from a longer machine suspend',
   async (leaseTime) => {
-    const scene = stage()
-    const lease = await scene.lock().acquire({ leaseTime })
+    const fixture = stage()
+    const lease = await fixture.lock().acquire({ leaseTime })
     const { signal } = lease
-    await scene.clock.advance(5_000)
-    await elsewhere(scene).forceRelease()
-    scene.clock.sleepMachine(2 * leaseTime)
-    await scene.clock.advance(1_100)
+    await fixture.clock.advance(5_000)
+    await elsewhere(fixture).forceRelease()
+    fixture.clock.sleepMachine(2 * leaseTime)
+    await fixture.clock.advance(1_100)
     expect(signal.aborted).toBe(true)
   },
 )

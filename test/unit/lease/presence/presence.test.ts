@@ -1,20 +1,20 @@
-/** What a process that holds thousands of locks tells others of itself. */
+/** The presence record of a process that holds many locks. */
 import { expect, it } from 'vitest'
 import { parsePresence } from '../../../../src/lease/targets/presence-record.js'
 import { stage } from '../../../support/staged-engine.js'
 
-it('a process tells of its hundred oldest locks, and how many more there are', async () => {
+it('a presence record lists the 100 oldest locks and counts the rest', async () => {
   const { clock, engine, lock } = stage({ identity: undefined })
-  // Taken in this order, and kept in another one, since they are renewed at different times.
+  // Mixed lease times make the watchdog's order differ from the order of acquisition.
   const names = Array.from({ length: 130 }, (_, i) => `job:${i}`)
   for (const [i, name] of names.entries()) {
     await lock(name).acquire({ leaseTime: i % 2 === 0 ? undefined : 500_000 - i })
     await clock.advance(7)
   }
   await clock.advance(3_000)
-  const told = engine.asked.flatMap((operation) => (operation.op === 'presence.write' ? [operation] : []))
-  const [last] = told.slice(-1)
-  const card = parsePresence(last?.client ?? '', last?.record ?? '')
-  expect(card?.holding.map(({ name }) => name)).toEqual(names.slice(0, 100))
-  expect(card?.more).toBe(30)
+  const writes = engine.asked.flatMap((operation) => (operation.op === 'presence.write' ? [operation] : []))
+  const [last] = writes.slice(-1)
+  const presence = parsePresence(last?.client ?? '', last?.record ?? '')
+  expect(presence?.holding.map(({ name }) => name)).toEqual(names.slice(0, 100))
+  expect(presence?.more).toBe(30)
 })

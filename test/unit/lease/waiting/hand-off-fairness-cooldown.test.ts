@@ -2,52 +2,52 @@ import { expect, test } from 'vitest'
 import { ManualClock } from '../../../../src/util/clock.js'
 import { HandOffCooldown } from '../../../../src/lease/waiting/hand-off-fairness.js'
 
-const make = (answersAfterMs: number, others = 1) => {
+const createFixture = (replyDelayMs: number, otherSubscribers = 1) => {
   const clock = new ManualClock()
-  const over: number[] = []
-  const yielding = new HandOffCooldown({
+  const endedAtMs: number[] = []
+  const cooldown = new HandOffCooldown({
     clock,
     countOtherSubscribers: () =>
       new Promise((resolve) => {
         clock.setTimer(() => {
-          resolve(others)
-        }, answersAfterMs)
+          resolve(otherSubscribers)
+        }, replyDelayMs)
       }),
-    onEnd: () => over.push(clock.now()),
+    onEnd: () => endedAtMs.push(clock.now()),
   })
-  const begunAt = clock.now()
-  const overAfter = () => over.map((at) => at - begunAt)
-  return { clock, yielding, overAfter }
+  const startMs = clock.now()
+  const endedAfterMs = () => endedAtMs.map((at) => at - startMs)
+  return { clock, cooldown, endedAfterMs }
 }
 
-test('the time of others begins when the server has answered, however long this process paused itself', async () => {
-  const { clock, yielding, overAfter } = make(50)
-  yielding.begin(0.3)
+test("the hand-off cooldown is timed from the server's reply, however late that arrives", async () => {
+  const { clock, cooldown, endedAfterMs } = createFixture(50)
+  cooldown.begin(0.3)
   await clock.advance(51)
-  expect(overAfter()).toEqual([])
+  expect(endedAfterMs()).toEqual([])
   await clock.advance(100)
-  expect(overAfter()).toEqual([52])
+  expect(endedAfterMs()).toEqual([52])
 })
 
-test('a release that is heard before that answer is the own one, the next one is for this process', async () => {
-  const { clock, yielding, overAfter } = make(50)
-  yielding.begin(0.3)
-  expect(yielding.skipsRelease()).toBe(true)
-  expect(yielding.skipsRelease()).toBe(false)
+test("the hand-off cooldown skips this process's own release message, and ends at the next one", async () => {
+  const { clock, cooldown, endedAfterMs } = createFixture(50)
+  cooldown.begin(0.3)
+  expect(cooldown.skipsRelease()).toBe(true)
+  expect(cooldown.skipsRelease()).toBe(false)
   await clock.advance(200)
-  expect(overAfter()).toEqual([])
+  expect(endedAfterMs()).toEqual([])
 })
 
-test('each of the others has a turn, and the wait for a silent one is short', async () => {
-  const { clock, yielding, overAfter } = make(1, 3)
-  yielding.begin(1)
+test('the hand-off cooldown skips one release per other subscriber, and times out if none comes', async () => {
+  const { clock, cooldown, endedAfterMs } = createFixture(1, 3)
+  cooldown.begin(1)
   await clock.advance(10)
-  yielding.begin(1)
-  const heard = [yielding.skipsRelease(), yielding.skipsRelease(), yielding.skipsRelease()]
-  expect(heard).toEqual([true, true, true])
-  expect(yielding.skipsRelease()).toBe(false)
-  yielding.begin(1)
-  expect([yielding.skipsRelease(), yielding.skipsRelease()]).toEqual([true, true])
+  cooldown.begin(1)
+  const skipped = [cooldown.skipsRelease(), cooldown.skipsRelease(), cooldown.skipsRelease()]
+  expect(skipped).toEqual([true, true, true])
+  expect(cooldown.skipsRelease()).toBe(false)
+  cooldown.begin(1)
+  expect([cooldown.skipsRelease(), cooldown.skipsRelease()]).toEqual([true, true])
   await clock.advance(10)
-  expect(overAfter()).toHaveLength(2)
+  expect(endedAfterMs()).toHaveLength(2)
 })

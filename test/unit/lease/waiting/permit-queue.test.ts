@@ -1,4 +1,4 @@
-/** Waiting for permits in one process: who tries when, and what that costs. */
+/** Waiting for semaphore permits in one process: the order of attempts and the number of commands. */
 import { describe, expect, it } from 'vitest'
 import { MemoryEngine } from '../../../../src/stores/memory/engine.js'
 import { Runtime } from '../../../../src/lease/runtime.js'
@@ -16,7 +16,7 @@ import {
 
 const IDLE = { held: 0, waiting: 0, contests: 0, pending: 0, compensating: 0 }
 
-function scene(options: HoldfastOptions = {}) {
+function createFixture(options: HoldfastOptions = {}) {
   const staged = stage(options)
   const semaphore = (permits?: number) =>
     new SemaphoreImpl(staged.runtime, { name: 'x', displayName: 'x' }, { permits })
@@ -36,421 +36,430 @@ function countOf({ store }: Stage): number | undefined {
 
 const acquires = ({ engine }: Stage) => engine.asked.filter(({ op }) => op === 'semaphore.acquire').length
 
-describe('free permits', () => {
-  it('are asked for by all at once, not one after the other', async () => {
-    const s = scene()
-    // No answer comes before all have asked.
+describe('free semaphore permits', () => {
+  it('are requested concurrently by all callers', async () => {
+    const fixture = createFixture()
+    // Delay every reply until all requests have been sent.
     let answer = (): void => undefined
     const all = new Promise<void>((resolve) => (answer = resolve))
-    s.engine.direction = async (operation, run) => {
+    fixture.engine.direction = async (operation, run) => {
       if (operation.op === 'semaphore.acquire') await all
       return run()
     }
-    const calls = Array.from({ length: 10 }, () => watched(s.semaphore(10).acquire()))
-    await s.clock.advance(0)
-    expect(acquires(s)).toBe(10)
+    const calls = Array.from({ length: 10 }, () => watched(fixture.semaphore(10).acquire()))
+    await fixture.clock.advance(0)
+    expect(acquires(fixture)).toBe(10)
     answer()
-    await s.clock.advance(0)
+    await fixture.clock.advance(0)
     expect(calls.every(({ value }) => value !== undefined)).toBe(true)
-    expect(s.count()).toBe(0)
+    expect(fixture.count()).toBe(0)
   })
 
-  it('many that become free at once go out together after one look', async () => {
-    const s = scene()
-    await elsewhere(s).trySet(0)
-    const calls = Array.from({ length: 8 }, () => watched(s.semaphore().acquire()))
-    await s.clock.advance(100)
-    s.engine.asked.length = 0
-    const waves: number[] = []
-    s.engine.direction = async (operation, run) => {
+  it('are requested by all waiters together after one attempt finds enough of them', async () => {
+    const fixture = createFixture()
+    await elsewhere(fixture).trySet(0)
+    const calls = Array.from({ length: 8 }, () => watched(fixture.semaphore().acquire()))
+    await fixture.clock.advance(100)
+    fixture.engine.asked.length = 0
+    const sentAtMs: number[] = []
+    fixture.engine.direction = async (operation, run) => {
       if (operation.op !== 'semaphore.acquire') return run()
-      waves.push(s.clock.now())
-      await new Promise<void>((resolve) => s.clock.setTimer(resolve, 5))
+      sentAtMs.push(fixture.clock.now())
+      await new Promise<void>((resolve) => fixture.clock.setTimer(resolve, 5))
       return run()
     }
-    await elsewhere(s).add(8)
-    await s.clock.advance(20)
+    await elsewhere(fixture).add(8)
+    await fixture.clock.advance(20)
     expect(calls.every(({ value }) => value !== undefined)).toBe(true)
-    // The first one looks; then it is known that the others fit.
-    expect(new Set(waves).size).toBe(2)
-    expect(waves.length).toBe(8)
+    // The first waiter's reply shows that there are enough permits for the others.
+    expect(new Set(sentAtMs).size).toBe(2)
+    expect(sentAtMs.length).toBe(8)
   })
 
-  it('five hundred waiters ask hardly more often than one', async () => {
-    const s = scene()
-    const taken = await elsewhere(s, { permits: 1 }).acquire()
-    const calls = Array.from({ length: 500 }, () => watched(s.semaphore().using(() => undefined)))
-    await s.clock.advance(60_000)
-    // So many at once, before anything is known; then one each five seconds.
-    expect(acquires(s)).toBeLessThan(64 + 20)
-    expect(s.runtime.stats()).toMatchObject({ waiting: 500, contests: 1 })
+  it('are polled for about as often by 500 waiters as by one', async () => {
+    const fixture = createFixture()
+    const taken = await elsewhere(fixture, { permits: 1 }).acquire()
+    const calls = Array.from({ length: 500 }, () => watched(fixture.semaphore().using(() => undefined)))
+    await fixture.clock.advance(60_000)
+    // Up to 64 concurrent attempts before the first reply, then one poll every five seconds.
+    expect(acquires(fixture)).toBeLessThan(64 + 20)
+    expect(fixture.runtime.stats()).toMatchObject({ waiting: 500, contests: 1 })
     await taken.release()
-    await s.clock.advance(0)
+    await fixture.clock.advance(0)
     expect(calls.every(({ settled }) => settled)).toBe(true)
-    expect(s.runtime.stats()).toEqual(IDLE)
-    expect(s.count()).toBe(1)
+    expect(fixture.runtime.stats()).toEqual(IDLE)
+    expect(fixture.count()).toBe(1)
   })
 })
 
-describe('large and small requests', () => {
-  it('a smaller one passes a larger one that does not fit: no cross-deadlock', async () => {
-    const s = scene()
-    const semaphore = s.semaphore(2)
+describe('large and small semaphore requests', () => {
+  it('a small request overtakes a larger one that does not fit, which avoids a deadlock', async () => {
+    const fixture = createFixture()
+    const semaphore = fixture.semaphore(2)
     const held = await semaphore.acquire()
     const large = watched(semaphore.acquire(2))
-    await s.clock.advance(0)
-    // Its caller holds what the large one waits for.
+    await fixture.clock.advance(0)
+    // This caller holds a permit that the large request is waiting for.
     const small = watched(semaphore.acquire())
-    await s.clock.advance(0)
+    await fixture.clock.advance(0)
     expect([large.settled, small.settled]).toEqual([false, true])
     await held.release()
     await small.value?.release()
-    await s.clock.advance(0)
+    await fixture.clock.advance(0)
     expect(large.value).toMatchObject({ permits: 2 })
   })
 
-  it('a release wakes a waiter for several, whether they come at once or in steps', async () => {
-    const s = scene()
-    const [one, two] = await Promise.all([elsewhere(s, { permits: 2 }).acquire(), elsewhere(s).acquire()])
-    const large = watched(s.semaphore().acquire(2))
-    await s.clock.advance(100)
+  it('a request for two permits is granted after they are released one by one', async () => {
+    const fixture = createFixture()
+    const [one, two] = await Promise.all([
+      elsewhere(fixture, { permits: 2 }).acquire(),
+      elsewhere(fixture).acquire(),
+    ])
+    const large = watched(fixture.semaphore().acquire(2))
+    await fixture.clock.advance(100)
     await one.release()
-    await s.clock.advance(0)
+    await fixture.clock.advance(0)
     expect(large.settled).toBe(false)
     await two.release()
-    await s.clock.advance(0)
+    await fixture.clock.advance(0)
     expect(large.value).toMatchObject({ permits: 2 })
   })
 
-  it('a stream of small ones does not starve the large one of the same process', async () => {
-    const s = scene()
-    const semaphore = s.semaphore(3)
+  it('a stream of small requests does not starve a large one in the same process', async () => {
+    const fixture = createFixture()
+    const semaphore = fixture.semaphore(3)
     const large = { at: -1 }
-    let going = true as boolean
-    // One after the other, so that never more than one permit comes free at once.
+    let running = true as boolean
+    // Stagger the loops so that only one permit becomes free at a time.
     const stream = async (i: number): Promise<void> => {
-      await new Promise<void>((resolve) => s.clock.setTimer(resolve, i * 75))
-      while (going)
-        await semaphore.using(() => new Promise<void>((resolve) => s.clock.setTimer(resolve, 300)))
+      await new Promise<void>((resolve) => fixture.clock.setTimer(resolve, i * 75))
+      while (running)
+        await semaphore.using(() => new Promise<void>((resolve) => fixture.clock.setTimer(resolve, 300)))
     }
     const streams = [stream(0), stream(1), stream(2), stream(3)]
-    await s.clock.advance(350)
+    await fixture.clock.advance(350)
     const big = semaphore.using(3, () => {
-      large.at = s.clock.now()
+      large.at = fixture.clock.now()
     })
-    await s.clock.advance(30_000)
-    // While the stream goes on, not after it.
+    await fixture.clock.advance(30_000)
+    // The large request was served while the small ones were still running.
     expect(large.at).toBeGreaterThan(0)
-    going = false
-    await s.clock.advance(1_000)
+    running = false
+    await fixture.clock.advance(1_000)
     await Promise.all([big, ...streams])
-    expect(s.runtime.stats()).toEqual(IDLE)
+    expect(fixture.runtime.stats()).toEqual(IDLE)
   })
 
-  it('small ones go on while a long job holds what a large one waits for', async () => {
-    const s = scene()
-    const semaphore = s.semaphore(8)
+  it('small requests keep being served while a long job blocks a large one', async () => {
+    const fixture = createFixture()
+    const semaphore = fixture.semaphore(8)
     const job = await semaphore.acquire(4)
     const large = watched(semaphore.acquire(5))
     const uses: number[] = []
-    let going = true as boolean
+    let running = true as boolean
     const stream = (async () => {
-      while (going) {
-        uses[Math.floor(s.clock.now() / 1_000)] = (uses[Math.floor(s.clock.now() / 1_000)] ?? 0) + 1
-        await semaphore.using(() => new Promise<void>((resolve) => s.clock.setTimer(resolve, 10)))
+      while (running) {
+        uses[Math.floor(fixture.clock.now() / 1_000)] =
+          (uses[Math.floor(fixture.clock.now() / 1_000)] ?? 0) + 1
+        await semaphore.using(() => new Promise<void>((resolve) => fixture.clock.setTimer(resolve, 10)))
       }
     })()
-    await s.clock.advance(60_000)
-    // In each second, and not only in some.
+    await fixture.clock.advance(60_000)
+    // Check every second, so that a temporary stall fails the test.
     expect(Math.min(...Array.from({ length: 60 }, (_, second) => uses[second] ?? 0))).toBeGreaterThan(50)
     expect(large.settled).toBe(false)
     await job.release()
-    await s.clock.advance(10_000)
+    await fixture.clock.advance(10_000)
     expect(large.settled).toBe(true)
-    going = false
+    running = false
     await large.value?.release()
-    await s.clock.advance(100)
+    await fixture.clock.advance(100)
     await stream
-    expect(s.runtime.stats()).toEqual(IDLE)
+    expect(fixture.runtime.stats()).toEqual(IDLE)
   })
 })
 
-it('a call that may wait for permits which do not exist is told of, but not while others are at work', async () => {
-  const s = scene()
-  await elsewhere(s).trySet(8)
+it('a request for more permits than are free gets a diagnosis, but not while all permits are in use', async () => {
+  const fixture = createFixture()
+  await elsewhere(fixture).trySet(8)
   const diagnoses = collectEvents('holdfast:diagnosis', 'x')
-  const told = () => diagnoses.filter(({ kind }) => kind === 'permits').map(({ message }) => message)
-  const all = await elsewhere(s).acquire(8)
+  const messages = () => diagnoses.filter(({ kind }) => kind === 'permits').map(({ message }) => message)
+  const all = await elsewhere(fixture).acquire(8)
   const abort = new AbortController()
-  const call = watched(s.semaphore(16).acquire(12, { signal: abort.signal }))
-  await s.clock.advance(60_000)
-  expect(told()).toEqual([])
+  const call = watched(fixture.semaphore(16).acquire(12, { signal: abort.signal }))
+  await fixture.clock.advance(60_000)
+  expect(messages()).toEqual([])
   await all.release()
-  await s.clock.advance(60_000)
-  expect(told()).toEqual([expect.stringContaining("waits for 12 permits of semaphore 'x', and 8 are free")])
+  await fixture.clock.advance(60_000)
+  expect(messages()).toEqual([
+    expect.stringContaining("waits for 12 permits of semaphore 'x', and 8 are free"),
+  ])
   abort.abort(new Error('enough'))
-  await s.clock.advance(0)
+  await fixture.clock.advance(0)
   expect(call.settled).toBe(true)
 })
 
-describe('messages', () => {
-  it('one that comes while an attempt is under way is not lost', async () => {
-    const s = scene()
-    const taken = await elsewhere(s, { permits: 1 }).acquire()
-    const waiter = watched(s.semaphore().acquire())
-    await s.clock.advance(0)
+describe('semaphore release messages', () => {
+  it('a message that arrives during an attempt triggers another attempt', async () => {
+    const fixture = createFixture()
+    const taken = await elsewhere(fixture, { permits: 1 }).acquire()
+    const waiter = watched(fixture.semaphore().acquire())
+    await fixture.clock.advance(0)
     let answer = (): void => undefined
-    s.engine.direction = async (operation, run) => {
+    fixture.engine.direction = async (operation, run) => {
       const reply = await run()
       if (operation.op === 'semaphore.acquire') await new Promise<void>((resolve) => (answer = resolve))
       return reply
     }
-    await s.clock.advance(5_000)
+    await fixture.clock.advance(5_000)
     await taken.release()
-    await s.clock.advance(0)
+    await fixture.clock.advance(0)
     expect(waiter.settled).toBe(false)
-    s.engine.direction = (_operation, run) => run()
+    fixture.engine.direction = (_operation, run) => run()
     answer()
-    await s.clock.advance(0)
+    await fixture.clock.advance(0)
     expect(waiter.value).toBeDefined()
   })
 
-  it('one that is lost costs no more than five seconds', async () => {
-    const s = scene()
-    const taken = await elsewhere(s, { permits: 1 }).acquire()
-    const waiter = watched(s.semaphore().acquire())
-    await s.clock.advance(100)
+  it('a lost message delays the waiter by at most five seconds', async () => {
+    const fixture = createFixture()
+    const taken = await elsewhere(fixture, { permits: 1 }).acquire()
+    const waiter = watched(fixture.semaphore().acquire())
+    await fixture.clock.advance(100)
     await taken.release()
-    // As if nobody had been told.
-    const state = s.store.read('x')
-    s.store.write('x', { ...state, value: { kind: 'count', count: 0 } })
-    await s.clock.advance(0)
-    s.store.write('x', { ...state, value: { kind: 'count', count: 1 } })
-    await s.clock.advance(5_000)
+    // Simulate a lost message: hide the permit from the woken waiter, then restore it silently.
+    const state = fixture.store.read('x')
+    fixture.store.write('x', { ...state, value: { kind: 'count', count: 0 } })
+    await fixture.clock.advance(0)
+    fixture.store.write('x', { ...state, value: { kind: 'count', count: 1 } })
+    await fixture.clock.advance(5_000)
     expect(waiter.value).toBeDefined()
   })
 
-  it('the hint of a waiter that leaves meanwhile goes to the next one', async () => {
-    const s = scene()
-    const taken = await elsewhere(s, { permits: 1 }).acquire()
+  it('the wake-up passes to the next waiter if the woken one is aborted', async () => {
+    const fixture = createFixture()
+    const taken = await elsewhere(fixture, { permits: 1 }).acquire()
     const abort = new AbortController()
-    const first = watched(s.semaphore().acquire(1, { signal: abort.signal }))
-    const second = watched(s.semaphore().acquire())
-    await s.clock.advance(100)
-    s.engine.direction = (operation, run, delivery) =>
+    const first = watched(fixture.semaphore().acquire(1, { signal: abort.signal }))
+    const second = watched(fixture.semaphore().acquire())
+    await fixture.clock.advance(100)
+    fixture.engine.direction = (operation, run, delivery) =>
       operation.op === 'semaphore.acquire' ? silence(operation, run, delivery) : run()
     await taken.release()
-    await s.clock.advance(0)
-    s.engine.direction = (_operation, run) => run()
+    await fixture.clock.advance(0)
+    fixture.engine.direction = (_operation, run) => run()
     abort.abort(new Error('enough'))
-    await s.clock.advance(0)
+    await fixture.clock.advance(0)
     expect(first.error).toMatchObject({ message: 'enough' })
     expect(second.value).toBeDefined()
   })
 })
 
-describe('trouble', () => {
-  it('a reply that is lost does not take permits twice', async () => {
-    const s = scene()
+describe('semaphore acquire with an unreliable server', () => {
+  it('does not take permits twice after a lost reply', async () => {
+    const fixture = createFixture()
     let lost = 0
-    s.engine.direction = async (operation, run, delivery) => {
+    fixture.engine.direction = async (operation, run, delivery) => {
       if (operation.op !== 'semaphore.acquire' || lost++ > 0) return run()
       await run()
       delivery.atMostOnce = false
       return unavailable('unknown')
     }
-    const call = watched(s.semaphore(3).acquire(2))
-    await s.clock.advance(200)
+    const call = watched(fixture.semaphore(3).acquire(2))
+    await fixture.clock.advance(200)
     expect(call.value).toMatchObject({ permits: 2 })
-    expect(s.count()).toBe(1)
-    expect(s.runtime.stats().compensating).toBe(0)
+    expect(fixture.count()).toBe(1)
+    expect(fixture.runtime.stats().compensating).toBe(0)
   })
 
-  it('a call that gives up is undone once, and its late copy takes nothing', async () => {
-    const s = scene()
+  it('is undone when it gives up, so a late duplicate takes no permits', async () => {
+    const fixture = createFixture()
     const late: (() => Promise<unknown>)[] = []
-    s.engine.direction = (operation, run, delivery) => {
+    fixture.engine.direction = (operation, run, delivery) => {
       if (operation.op !== 'semaphore.acquire') return run()
       late.push(run)
       return silence(operation, run, delivery)
     }
-    const call = watched(s.semaphore(3).tryAcquire())
-    await s.clock.advance(3_000)
+    const call = watched(fixture.semaphore(3).tryAcquire())
+    await fixture.clock.advance(3_000)
     expect(call.error).toMatchObject({ code: 'HOLDFAST_UNAVAILABLE', outcome: 'unknown' })
-    await s.clock.advance(100)
+    await fixture.clock.advance(100)
     for (const copy of late) expect(await copy()).toEqual({ outcome: 'dead' })
-    expect(s.count()).toBeUndefined()
-    expect(s.runtime.stats()).toEqual(IDLE)
+    expect(fixture.count()).toBeUndefined()
+    expect(fixture.runtime.stats()).toEqual(IDLE)
   })
 
-  it('a copy that arrives behind a busy answer is found by the next look, or undone at the end', async () => {
-    const s = scene()
-    const taken = await elsewhere(s, { permits: 1 }).acquire()
+  it('takes no extra permit if a duplicate arrives after the call was granted or gave up', async () => {
+    const fixture = createFixture()
+    const taken = await elsewhere(fixture, { permits: 1 }).acquire()
     const late: (() => Promise<unknown>)[] = []
-    s.engine.direction = async (operation, run, delivery) => {
+    fixture.engine.direction = async (operation, run, delivery) => {
       const reply = await run()
       if (operation.op !== 'semaphore.acquire') return reply
-      // As over a link that cannot tell how often it has sent.
+      // Simulate a connection that may have sent the command more than once.
       delivery.atMostOnce = false
       late.push(run)
       return reply
     }
-    const [patient, brief] = [watched(s.semaphore().acquire()), watched(s.semaphore().tryAcquire())]
-    await s.clock.advance(0)
-    expect(brief.value).toBeNull()
-    await s.clock.advance(1_000)
-    s.engine.direction = (_operation, run) => run()
+    const [unlimited, limited] = [
+      watched(fixture.semaphore().acquire()),
+      watched(fixture.semaphore().tryAcquire()),
+    ]
+    await fixture.clock.advance(0)
+    expect(limited.value).toBeNull()
+    await fixture.clock.advance(1_000)
+    fixture.engine.direction = (_operation, run) => run()
     await taken.release()
-    await s.clock.advance(0)
-    expect(patient.value).toBeDefined()
+    await fixture.clock.advance(0)
+    expect(unlimited.value).toBeDefined()
     for (const copy of late) await copy()
-    expect(s.count()).toBe(0)
-    await patient.value?.release()
+    expect(fixture.count()).toBe(0)
+    await unlimited.value?.release()
     for (const copy of late) await copy()
-    expect(s.count()).toBe(1)
-    expect(s.runtime.stats()).toEqual(IDLE)
+    expect(fixture.count()).toBe(1)
+    expect(fixture.runtime.stats()).toEqual(IDLE)
   })
 
-  it('is sent again only as long as the note of the first copy surely lasts', async () => {
-    const s = scene({ unavailableAfter: Infinity })
-    await elsewhere(s).trySet(5)
+  it('resends a request only within the lifetime of its idempotency record', async () => {
+    const fixture = createFixture({ unavailableAfter: Infinity })
+    await elsewhere(fixture).trySet(5)
     const sent = new Map<string, number[]>()
-    s.engine.direction = async (operation, run, delivery) => {
+    fixture.engine.direction = async (operation, run, delivery) => {
       if (operation.op !== 'semaphore.acquire') return run()
-      sent.set(operation.request, [...(sent.get(operation.request) ?? []), s.clock.now()])
+      sent.set(operation.request, [...(sent.get(operation.request) ?? []), fixture.clock.now()])
       delivery.sends += 1
-      delivery.firstSentAtMs = s.clock.now()
+      delivery.firstSentAtMs = fixture.clock.now()
       return unavailable('unknown')
     }
-    const call = watched(s.semaphore().acquire())
-    await s.clock.advance(120_000)
+    const call = watched(fixture.semaphore().acquire())
+    await fixture.clock.advance(120_000)
     const times = [...sent.values()].map((all) => (all.at(-1) ?? 0) - (all[0] ?? 0))
     expect(times.length).toBeGreaterThan(3)
     expect(Math.max(...times)).toBeGreaterThan(20_000)
     expect(Math.max(...times)).toBeLessThanOrEqual(30_000)
-    // The call goes on all the same, and nothing is left of the requests before.
-    s.engine.direction = (_operation, run) => run()
-    await s.clock.advance(5_000)
+    // The call continues with a new request, and the earlier requests leave no permits taken.
+    fixture.engine.direction = (_operation, run) => run()
+    await fixture.clock.advance(5_000)
     expect(call.value).toBeDefined()
-    expect(s.count()).toBe(4)
+    expect(fixture.count()).toBe(4)
   })
 
-  it('what a copy takes behind a busy answer is given back, also where its caller is not the first in line', async () => {
-    const s = scene()
-    await elsewhere(s).trySet(1)
-    const held = await elsewhere(s).acquire()
+  it('recovers a permit that a late duplicate took for a waiter that is not first in the queue', async () => {
+    const fixture = createFixture()
+    await elsewhere(fixture).trySet(1)
+    const held = await elsewhere(fixture).acquire()
     let late = (): Promise<unknown> => Promise.resolve()
     let asked = 0
-    s.engine.direction = (operation, run, delivery) => {
+    fixture.engine.direction = (operation, run, delivery) => {
       if (operation.op !== 'semaphore.acquire' || ++asked !== 2) return run()
       late = run
       return silence(operation, run, delivery)
     }
-    const calls = [1, 2].map(() => watched(s.semaphore().acquire({ waitTime: 600_000 })))
-    await s.clock.advance(8_000)
+    const calls = [1, 2].map(() => watched(fixture.semaphore().acquire({ waitTime: 600_000 })))
+    await fixture.clock.advance(8_000)
     const released = held.release()
     void late()
     await released
-    await s.clock.advance(10_000)
+    await fixture.clock.advance(10_000)
     expect(calls.filter(({ value }) => value !== undefined)).toHaveLength(1)
   })
 
-  it('without a connection it waits for one, for unavailableAfter', async () => {
-    const s = scene({ unavailableAfter: 5_000, commandTimeout: 1_000 })
-    s.engine.direction = noConnection
-    const [patient, brief] = [
-      watched(s.semaphore(1).acquire()),
-      watched(s.semaphore(1).acquire(1, { waitTime: 500 })),
+  it('fails after waitTime or unavailableAfter if there is no connection', async () => {
+    const fixture = createFixture({ unavailableAfter: 5_000, commandTimeout: 1_000 })
+    fixture.engine.direction = noConnection
+    const [unlimited, limited] = [
+      watched(fixture.semaphore(1).acquire()),
+      watched(fixture.semaphore(1).acquire(1, { waitTime: 500 })),
     ]
-    await s.clock.advance(700)
-    expect(brief.error).toMatchObject({ code: 'HOLDFAST_UNAVAILABLE', outcome: 'not-applied' })
-    await s.clock.advance(7_000)
-    expect(patient.error).toMatchObject({ code: 'HOLDFAST_UNAVAILABLE', outcome: 'not-applied' })
-    expect(s.runtime.stats()).toEqual(IDLE)
+    await fixture.clock.advance(700)
+    expect(limited.error).toMatchObject({ code: 'HOLDFAST_UNAVAILABLE', outcome: 'not-applied' })
+    await fixture.clock.advance(7_000)
+    expect(unlimited.error).toMatchObject({ code: 'HOLDFAST_UNAVAILABLE', outcome: 'not-applied' })
+    expect(fixture.runtime.stats()).toEqual(IDLE)
   })
 
-  it('an engine that comes back serves those who waited', async () => {
-    const s = scene()
-    s.engine.direction = () => unavailable('not-applied')
-    const calls = Array.from({ length: 20 }, () => watched(s.semaphore(20).acquire()))
-    await s.clock.advance(3_000)
-    s.engine.direction = (_operation, run) => run()
-    await s.clock.advance(2_000)
+  it('serves all waiters when the server recovers', async () => {
+    const fixture = createFixture()
+    fixture.engine.direction = () => unavailable('not-applied')
+    const calls = Array.from({ length: 20 }, () => watched(fixture.semaphore(20).acquire()))
+    await fixture.clock.advance(3_000)
+    fixture.engine.direction = (_operation, run) => run()
+    await fixture.clock.advance(2_000)
     expect(calls.every(({ value }) => value !== undefined)).toBe(true)
-    expect(s.count()).toBe(0)
+    expect(fixture.count()).toBe(0)
   })
 })
 
-describe('giving back', () => {
-  it('is done once however often the handle is asked, and in the background if there is no answer', async () => {
-    const s = scene()
-    const grant = await s.semaphore(3).acquire(2)
+describe('releasing semaphore permits', () => {
+  it('returns the permits once despite repeated release() calls and lost replies', async () => {
+    const fixture = createFixture()
+    const grant = await fixture.semaphore(3).acquire(2)
     let lost = 0
-    s.engine.direction = async (operation, run, delivery) => {
+    fixture.engine.direction = async (operation, run, delivery) => {
       if (operation.op !== 'semaphore.end') return run()
       if (lost++ > 80) return run()
       delivery.sends += 1
-      delivery.firstSentAtMs = s.clock.now()
+      delivery.firstSentAtMs = fixture.clock.now()
       if (lost === 1) await run()
       return unavailable('unknown')
     }
     const ends = [watched(grant.release()), watched(grant.release())]
-    await s.clock.advance(3_000)
+    await fixture.clock.advance(3_000)
     expect(ends.map(({ value }) => value)).toEqual(['unknown', 'unknown'])
     expect(grant.released).toBe(true)
-    await s.clock.advance(60_000)
-    // The note of the first copy would be gone: nobody asks again.
-    expect(s.engine.asked.filter(({ op }) => op === 'semaphore.end').length).toBeLessThan(60)
-    expect(s.count()).toBe(3)
-    expect(s.runtime.stats()).toEqual(IDLE)
+    await fixture.clock.advance(60_000)
+    // Retries stop before the idempotency record of the first request expires.
+    expect(fixture.engine.asked.filter(({ op }) => op === 'semaphore.end').length).toBeLessThan(60)
+    expect(fixture.count()).toBe(3)
+    expect(fixture.runtime.stats()).toEqual(IDLE)
   })
 
-  it('what was never sent is sent when there is a connection', async () => {
-    const s = scene()
-    const grant = await s.semaphore(3).acquire(2)
-    s.engine.direction = noConnection
+  it('sends an unsent release when the connection returns', async () => {
+    const fixture = createFixture()
+    const grant = await fixture.semaphore(3).acquire(2)
+    fixture.engine.direction = noConnection
     const end = watched(grant.release())
-    await s.clock.advance(3_000)
+    await fixture.clock.advance(3_000)
     expect(end.value).toBe('unknown')
-    await s.clock.advance(120_000)
-    s.engine.direction = (_operation, run) => run()
-    await s.clock.advance(10_000)
-    expect(s.count()).toBe(3)
+    await fixture.clock.advance(120_000)
+    fixture.engine.direction = (_operation, run) => run()
+    await fixture.clock.advance(10_000)
+    expect(fixture.count()).toBe(3)
   })
 
-  it('a bare release without an answer is undone: it may be done again', async () => {
-    const s = scene()
-    await elsewhere(s).trySet(1)
-    s.engine.direction = async (operation, run, delivery) => {
+  it('undoes an unanswered semaphore.release(), so the caller can safely retry', async () => {
+    const fixture = createFixture()
+    await elsewhere(fixture).trySet(1)
+    fixture.engine.direction = async (operation, run, delivery) => {
       if (operation.op !== 'semaphore.add') return run()
       delivery.sends += 1
       await run()
       return unavailable('unknown')
     }
-    const release = watched(s.semaphore().release(2))
-    await s.clock.advance(5_000)
+    const release = watched(fixture.semaphore().release(2))
+    await fixture.clock.advance(5_000)
     expect(release.error).toMatchObject({ outcome: 'unknown' })
-    expect(s.count()).toBe(1)
+    expect(fixture.count()).toBe(1)
   })
 
-  it('closing waits for grants, and gives back those that nobody works under', async () => {
-    const s = scene()
-    const semaphore = s.semaphore(3)
+  it('close() releases acquire() permits after the drain, and using() permits when the callback ends', async () => {
+    const fixture = createFixture()
+    const semaphore = fixture.semaphore(3)
     await semaphore.acquire()
     let done = (): void => undefined
     const work = semaphore.using(() => new Promise<void>((resolve) => (done = resolve)))
-    await s.clock.advance(0)
-    expect(s.runtime.stats().held).toBe(2)
-    const closed = watched(s.runtime.close(1_000))
-    await s.clock.advance(500)
+    await fixture.clock.advance(0)
+    expect(fixture.runtime.stats().held).toBe(2)
+    const closed = watched(fixture.runtime.close(1_000))
+    await fixture.clock.advance(500)
     expect(closed.settled).toBe(false)
-    await s.clock.advance(500)
-    expect(s.count()).toBe(2)
+    await fixture.clock.advance(500)
+    expect(fixture.count()).toBe(2)
     done()
-    await s.clock.advance(5_000)
+    await fixture.clock.advance(5_000)
     await work
     expect(closed.settled).toBe(true)
-    expect(s.count()).toBe(3)
+    expect(fixture.count()).toBe(3)
     await expect(semaphore.acquire()).rejects.toMatchObject({ code: 'HOLDFAST_CLOSED' })
     await expect(semaphore.available()).rejects.toMatchObject({ code: 'HOLDFAST_CLOSED' })
   })

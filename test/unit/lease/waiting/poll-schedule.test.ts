@@ -1,4 +1,4 @@
-/** What all queues of waiting callers are made of. */
+/** The building blocks that all waiter queues share: sleeping, poll scheduling and outage tracking. */
 import { describe, expect, test } from 'vitest'
 import { ManualClock } from '../../../../src/util/clock.js'
 import { EngineError } from '../../../../src/engine/engine.js'
@@ -10,31 +10,31 @@ import { LatchCall } from '../../../../src/lease/waiting/latch-queue.js'
 import { Outage } from '../../../../src/lease/waiting/outage.js'
 import { resolveHoldfastOptions, resolveWaitOptions } from '../../../../src/options/options.js'
 
-describe('a sleep', () => {
-  const asleep = (ms: number) => {
+describe('sleep()', () => {
+  const startSleep = (ms: number) => {
     const [clock, call] = [new ManualClock(), new Interrupt()]
-    const sleepers = new Set<(word: 'told') => void>()
-    const wakeable = (wake: (word: 'told') => void) => {
+    const sleepers = new Set<(reason: 'woken') => void>()
+    const wakeable = (wake: (reason: 'woken') => void) => {
       sleepers.add(wake)
       return () => sleepers.delete(wake)
     }
-    return { clock, call, sleepers, end: sleep<'told'>(call, { clock, ms, wakeable }) }
+    return { clock, call, sleepers, end: sleep<'woken'>(call, { clock, ms, wakeable }) }
   }
 
-  test('ends with its time', async () => {
-    const { clock, end, sleepers } = asleep(100)
+  test("returns 'timeout' when the time is up", async () => {
+    const { clock, end, sleepers } = startSleep(100)
     await clock.advance(100)
     expect([await end, sleepers.size]).toEqual(['timeout', 0])
   })
 
-  test('ends with the word that it is woken with, and leaves no timer', async () => {
-    const { clock, end, sleepers } = asleep(100)
-    for (const wake of sleepers) wake('told')
-    expect([await end, sleepers.size, clock.pendingTimers]).toEqual(['told', 0, 0])
+  test('returns the wake-up reason and cancels its timer', async () => {
+    const { clock, end, sleepers } = startSleep(100)
+    for (const wake of sleepers) wake('woken')
+    expect([await end, sleepers.size, clock.pendingTimers]).toEqual(['woken', 0, 0])
   })
 
-  test('ends with its call, also if that has ended before', async () => {
-    const { call, clock, end } = asleep(Infinity)
+  test("returns 'interrupted' if the call is interrupted during or before the sleep", async () => {
+    const { call, clock, end } = startSleep(Infinity)
     expect(clock.pendingTimers).toBe(0)
     call.fire('reason')
     expect(await end).toBe('interrupted')
@@ -43,145 +43,148 @@ describe('a sleep', () => {
   })
 })
 
-test('sleepers are woken by choice, and forgotten however their sleep ends', async () => {
+test('Sleepers wakes only the selected callers, and removes each caller however its sleep ends', async () => {
   const clock = new ManualClock()
-  const left: number[] = []
-  const sleepers: Sleepers<Interrupt, 'go'> = new Sleepers(clock, () => left.push(sleepers.size))
+  const sizes: number[] = []
+  const sleepers: Sleepers<Interrupt, 'go'> = new Sleepers(clock, () => sizes.push(sleepers.size))
   const [chosen, aborted, late] = [new Interrupt(), new Interrupt(), new Interrupt()]
   const ends = [chosen, aborted, late].map((call) => sleepers.sleep(call, 100))
   sleepers.wakeAll('go', (call) => call === chosen)
   aborted.fire('reason')
   await clock.advance(100)
   expect(await Promise.all(ends)).toEqual(['go', 'interrupted', 'timeout'])
-  expect(left).toEqual([2, 1, 0])
+  expect(sizes).toEqual([2, 1, 0])
 })
 
-describe('the timer of looks', () => {
-  const timer = (...pollIntervals: (number | undefined)[]) => {
+describe('PollTimer', () => {
+  const createTimer = (...pollIntervals: (number | undefined)[]) => {
     const clock = new ManualClock()
     const settings = resolveHoldfastOptions({ clock })
     const sleepers = pollIntervals.map(
       (pollInterval) => new LatchCall('x', resolveWaitOptions({ pollInterval }, settings, false), { clock }),
     )
     const fired: unknown[] = []
-    const onTime = () => fired.push([clock.now(), looks.dueCause])
-    const looks: PollTimer = new PollTimer({ clock, isSubscribed: () => true, sleepers, onTimer: onTime })
-    return { clock, looks, fired }
+    const onTime = () => fired.push([clock.now(), timer.dueCause])
+    const timer: PollTimer = new PollTimer({ clock, isSubscribed: () => true, sleepers, onTimer: onTime })
+    return { clock, timer, fired }
   }
 
-  test('goes by the shortest pollInterval, even if it is restarted', async () => {
-    const { clock, looks, fired } = timer(undefined, 300, 900)
-    looks.start(0)
+  test('fires at the shortest pollInterval, even if it is restarted', async () => {
+    const { clock, timer, fired } = createTimer(undefined, 300, 900)
+    timer.start(0)
     await clock.advance(100)
-    looks.start(100)
+    timer.start(100)
     await clock.advance(10_000)
     expect(fired).toEqual([[300, 'poll']])
   })
 
-  test('pauses once for looks that fail together, and no message shortens that', async () => {
-    const { clock, looks, fired } = timer(undefined)
-    looks.backOff({ nextBackoffMs: () => 50 })
-    looks.backOff({ nextBackoffMs: () => 100 })
-    looks.recordHint('one')
-    looks.start(0)
+  test('backs off once for concurrent failures, and a message does not shorten the delay', async () => {
+    const { clock, timer, fired } = createTimer(undefined)
+    timer.backOff({ nextBackoffMs: () => 50 })
+    timer.backOff({ nextBackoffMs: () => 100 })
+    timer.recordHint('one')
+    timer.start(0)
     await clock.advance(10_000)
     expect(fired).toEqual([[50, 'message']])
   })
 })
 
-describe('the plan of looks', () => {
-  const NOTHING = { pollMs: undefined }
+describe('PollSchedule', () => {
+  const NO_POLL_INTERVAL = { pollMs: undefined }
 
-  test('looks seldom while messages come, and often while there are none', () => {
-    const hearing = new PollSchedule(() => true)
-    hearing.recordReply(0, -1)
-    expect(hearing.next(0, NOTHING)).toEqual({ atMs: 5_000, cause: 'poll' })
-    const deaf = new PollSchedule(() => false)
-    deaf.recordReply(0, -1)
-    expect(deaf.next(0, NOTHING).atMs).toBeLessThan(26)
+  test('polls every 5 s while subscribed, and much sooner otherwise', () => {
+    const subscribed = new PollSchedule(() => true)
+    subscribed.recordReply(0, -1)
+    expect(subscribed.next(0, NO_POLL_INTERVAL)).toEqual({ atMs: 5_000, cause: 'poll' })
+    const unsubscribed = new PollSchedule(() => false)
+    unsubscribed.recordReply(0, -1)
+    expect(unsubscribed.next(0, NO_POLL_INTERVAL).atMs).toBeLessThan(26)
   })
 
-  test('stays the same until the engine has answered, whoever asks', () => {
-    const plan = new PollSchedule(() => true)
-    plan.recordReply(0, -1)
-    plan.next(0, NOTHING)
-    expect(plan.next(4_000, NOTHING).atMs).toBe(5_000)
-    expect(plan.next(4_000, { pollMs: 4_500 }).atMs).toBe(4_500)
-    plan.recordReply(4_000, -1)
-    expect(plan.next(4_000, NOTHING).atMs).toBe(9_000)
+  test('keeps the planned poll time until the next reply, unless a shorter pollInterval applies', () => {
+    const schedule = new PollSchedule(() => true)
+    schedule.recordReply(0, -1)
+    schedule.next(0, NO_POLL_INTERVAL)
+    expect(schedule.next(4_000, NO_POLL_INTERVAL).atMs).toBe(5_000)
+    expect(schedule.next(4_000, { pollMs: 4_500 }).atMs).toBe(4_500)
+    schedule.recordReply(4_000, -1)
+    expect(schedule.next(4_000, NO_POLL_INTERVAL).atMs).toBe(9_000)
   })
 
-  test('looks when something expires, and later and later while it does not', () => {
-    const plan = new PollSchedule(() => true)
-    const pauses = [0, 0, 0, 0].map(() => {
-      plan.recordReply(0, 1)
-      const { atMs, cause } = plan.next(0, NOTHING)
-      if (cause === 'expiry') plan.recordPoll(cause)
+  test('polls at the reported expiry, and backs off while the key does not expire', () => {
+    const schedule = new PollSchedule(() => true)
+    const delays = [0, 0, 0, 0].map(() => {
+      schedule.recordReply(0, 1)
+      const { atMs, cause } = schedule.next(0, NO_POLL_INTERVAL)
+      if (cause === 'expiry') schedule.recordPoll(cause)
       return atMs
     })
-    expect(pauses).toEqual([5, 10, 20, 40])
-    plan.recordMessage()
-    plan.recordReply(0, 1)
-    expect(plan.next(0, NOTHING).atMs).toBe(5)
+    expect(delays).toEqual([5, 10, 20, 40])
+    schedule.recordMessage()
+    schedule.recordReply(0, 1)
+    expect(schedule.next(0, NO_POLL_INTERVAL).atMs).toBe(5)
   })
 
-  test('a caller may want longer pauses, but not where the plan is strict', () => {
-    const plan = new PollSchedule(() => true)
-    plan.recordReply(0, -1)
-    expect(plan.next(0, { pollMs: 60_000 }).atMs).toBe(60_000)
-    plan.recordReply(0, -1, { minDelayMs: 5, maxDelayMs: 1_000, strictMax: true })
-    expect(plan.next(0, { pollMs: 60_000 }).atMs).toBe(1_000)
+  test('honours a longer pollInterval unless the maximum delay is strict', () => {
+    const schedule = new PollSchedule(() => true)
+    schedule.recordReply(0, -1)
+    expect(schedule.next(0, { pollMs: 60_000 }).atMs).toBe(60_000)
+    schedule.recordReply(0, -1, { minDelayMs: 5, maxDelayMs: 1_000, strictMax: true })
+    expect(schedule.next(0, { pollMs: 60_000 }).atMs).toBe(1_000)
   })
 })
 
-describe('an outage', () => {
-  const outage = (waitTime?: number) => {
+describe('Outage', () => {
+  const createOutage = (waitTime?: number) => {
     const clock = new ManualClock()
     const settings = resolveHoldfastOptions({ clock, unavailableAfter: 5_000 })
     const call = new LatchCall('x', resolveWaitOptions({ waitTime }, settings, false), { clock })
     return { clock, call, outage: new Outage({ clock, settings }) }
   }
 
-  test('ends the waiting of a call without a limit after unavailableAfter, and of no other', async () => {
-    const patient = outage()
-    const brief = outage(60_000)
-    for (const { clock, outage: it } of [patient, brief]) {
-      it.recordFailure(new Error('away'), 0)
+  test('gives up after unavailableAfter only for calls without a waitTime', async () => {
+    const unlimited = createOutage()
+    const limited = createOutage(60_000)
+    for (const { clock, outage } of [unlimited, limited]) {
+      outage.recordFailure(new Error('away'), 0)
       await clock.advance(5_000)
     }
-    expect([patient, brief].map(({ call, outage: it }) => it.shouldGiveUp(call))).toEqual([true, false])
-    patient.outage.recordReply()
-    expect([patient.outage.shouldGiveUp(patient.call), patient.outage.error]).toEqual([false, undefined])
+    expect([unlimited, limited].map(({ call, outage }) => outage.shouldGiveUp(call))).toEqual([true, false])
+    unlimited.outage.recordReply()
+    expect([unlimited.outage.shouldGiveUp(unlimited.call), unlimited.outage.error]).toEqual([
+      false,
+      undefined,
+    ])
   })
 
-  test('is not caused by a refusal, which ends only the call that met it', () => {
-    const { call, outage: it } = outage()
+  test('throws a refusal only to the call that received it, but records an unavailable server', () => {
+    const { call, outage } = createOutage()
     const refused = new EngineError('no rights', { kind: 'refused', outcome: 'not-applied' })
-    expect(() => it.handleFailure({ call, error: refused, startedAtMs: 0 })).toThrow(refused)
-    expect(() => it.throwIfFailed(call)).not.toThrow()
-    const away = new EngineError('away', { kind: 'unavailable', outcome: 'not-applied' })
-    it.handleFailure({ call, error: away, startedAtMs: 0 })
-    expect(() => it.throwIfFailed(call)).toThrow(away)
+    expect(() => outage.handleFailure({ call, error: refused, startedAtMs: 0 })).toThrow(refused)
+    expect(() => outage.throwIfFailed(call)).not.toThrow()
+    const unavailable = new EngineError('away', { kind: 'unavailable', outcome: 'not-applied' })
+    outage.handleFailure({ call, error: unavailable, startedAtMs: 0 })
+    expect(() => outage.throwIfFailed(call)).toThrow(unavailable)
   })
 
-  test('is not what the end of waitTime cuts short, once the engine has answered', async () => {
-    const { clock, call, outage: it } = outage(100)
+  test('excuses an attempt that waitTime cut short only if it was brief and the server replied earlier', async () => {
+    const { clock, call, outage } = createOutage(100)
     await clock.advance(100)
-    expect(it.wasCutShort(call, 50)).toBe(false)
-    it.recordReply()
-    expect(it.wasCutShort(call, 50)).toBe(true)
+    expect(outage.wasCutShort(call, 50)).toBe(false)
+    outage.recordReply()
+    expect(outage.wasCutShort(call, 50)).toBe(true)
     await clock.advance(1_000)
-    expect(it.wasCutShort(call, 50)).toBe(false)
+    expect(outage.wasCutShort(call, 50)).toBe(false)
   })
 
-  test('leaves the engine alone for longer each time, and is quick again after an answer', () => {
-    const { outage: it } = outage()
-    const pauses = Array.from({ length: 8 }, () => it.nextBackoffMs())
-    expect(pauses[0]).toBeLessThan(63)
-    expect(pauses.at(-1)).toBeGreaterThan(700)
-    it.endOutage()
-    expect(it.nextBackoffMs()).toBeGreaterThan(700)
-    it.recordReply()
-    expect(it.nextBackoffMs()).toBeLessThan(63)
+  test('increases the backoff each time, and resets it after a reply', () => {
+    const { outage } = createOutage()
+    const delays = Array.from({ length: 8 }, () => outage.nextBackoffMs())
+    expect(delays[0]).toBeLessThan(63)
+    expect(delays.at(-1)).toBeGreaterThan(700)
+    outage.endOutage()
+    expect(outage.nextBackoffMs()).toBeGreaterThan(700)
+    outage.recordReply()
+    expect(outage.nextBackoffMs()).toBeLessThan(63)
   })
 })

@@ -6,17 +6,17 @@ import { Hold, wallOffset } from '../../../../src/lease/hold/hold.js'
 import { resolveAcquireOptions, resolveHoldfastOptions } from '../../../../src/options/options.js'
 import { watched } from '../../../support/staged-engine.js'
 
-function stage(longestMs = 30_000) {
+function createFixture(maxHoldBackMs = 30_000) {
   const clock = new ManualClock()
-  const poked: string[] = []
-  let idle = 0
+  const woken: string[] = []
+  let idleCalls = 0
   const order = new ReadWriteOrder({
     clock,
-    maxHoldBackMs: longestMs,
+    maxHoldBackMs,
     attemptTimeoutMs: 3_000,
-    wakeWaiters: (side) => poked.push(side),
+    wakeWaiters: (side) => woken.push(side),
     onIdle: () => {
-      idle += 1
+      idleCalls += 1
     },
   })
   const call = (type: 'read' | 'write', options = {}) =>
@@ -25,7 +25,7 @@ function stage(longestMs = 30_000) {
       resolveAcquireOptions(options, resolveHoldfastOptions({ clock }), false),
       { clock, owner: 'client:1' },
     )
-  const enter = (type: 'read' | 'write') => {
+  const grant = (type: 'read' | 'write') => {
     const hold = new Hold({
       target: { type, name: 'n', displayName: 'n' },
       owner: 'client:1',
@@ -39,36 +39,36 @@ function stage(longestMs = 30_000) {
     order.recordGrant(type, hold)
     return hold
   }
-  const held = async (reader: LockCall) => {
-    let open = true
+  const startReader = async (reader: LockCall) => {
+    let pending = true
     const done = order.waitForAdmission(reader).then(() => {
-      open = false
+      pending = false
     })
     await clock.advance(0)
     return {
       done,
       get waiting() {
-        return open
+        return pending
       },
     }
   }
   return {
     clock,
     order,
-    poked,
+    woken,
     call,
-    enter,
-    held,
-    get idle() {
-      return idle
+    grant,
+    startReader,
+    get idleCalls() {
+      return idleCalls
     },
   }
 }
 
-describe('holding back', () => {
+describe('holding back new readers for a local writer', () => {
   test('begins when a writer has waited for 50 ms, not before', () => {
-    const { clock, order, call, enter } = stage()
-    enter('read')
+    const { clock, order, call, grant } = createFixture()
+    grant('read')
     expect(order.holdsBackReaders()).toBe(false)
     order.addWaitingWriter(call('write'))
     clock.block(49)
@@ -77,45 +77,45 @@ describe('holding back', () => {
     expect(order.holdsBackReaders()).toBe(true)
   })
 
-  test('ends when the writer is served or gives up', async () => {
-    const { clock, order, call, enter, held } = stage()
-    enter('read')
+  test("ends when the writer's call ends", async () => {
+    const { clock, order, call, grant, startReader } = createFixture()
+    grant('read')
     const writer = call('write')
     order.addWaitingWriter(writer)
     clock.block(50)
-    const reader = await held(call('read'))
+    const reader = await startReader(call('read'))
     expect(reader.waiting).toBe(true)
     writer.end()
     await reader.done
     expect(order.holdsBackReaders()).toBe(false)
   })
 
-  test('lasts while readers of the process are inside, then a moment longer for the writer to come in', async () => {
-    const { clock, order, call, enter, held, poked } = stage()
-    const inside = [enter('read'), enter('read')]
+  test('lasts while local readers are active, plus 50 ms for the writer to acquire', async () => {
+    const { clock, order, call, grant, startReader, woken } = createFixture()
+    const activeReaders = [grant('read'), grant('read')]
     order.addWaitingWriter(call('write'))
     clock.block(50)
-    const reader = await held(call('read'))
+    const reader = await startReader(call('read'))
     await clock.advance(900)
-    inside[0]?.end()
+    activeReaders[0]?.end()
     await clock.advance(900)
-    expect([reader.waiting, poked]).toEqual([true, []])
-    inside[1]?.end()
+    expect([reader.waiting, woken]).toEqual([true, []])
+    activeReaders[1]?.end()
     await clock.advance(49)
-    expect([reader.waiting, poked]).toEqual([true, ['write']])
+    expect([reader.waiting, woken]).toEqual([true, ['write']])
     await clock.advance(1)
     await reader.done
   })
 
-  test('is never longer than the limit, and comes later each time that it was in vain', async () => {
-    const { clock, order, call, enter, held } = stage(1_000)
-    enter('read')
+  test('stops at maxHoldBackMs, and the delay before it doubles after each failure', async () => {
+    const { clock, order, call, grant, startReader } = createFixture(1_000)
+    grant('read')
     order.addWaitingWriter(call('write'))
-    for (const patienceMs of [50, 100, 200, 400]) {
-      await clock.advance(patienceMs - 1)
+    for (const delayMs of [50, 100, 200, 400]) {
+      await clock.advance(delayMs - 1)
       expect(order.holdsBackReaders()).toBe(false)
       await clock.advance(1)
-      const reader = await held(call('read'))
+      const reader = await startReader(call('read'))
       await clock.advance(999)
       expect(reader.waiting).toBe(true)
       await clock.advance(1)
@@ -123,26 +123,26 @@ describe('holding back', () => {
     }
   })
 
-  test('ends when nobody inside leaves, who may be waiting for one that is held back', async () => {
-    const { clock, order, call, enter, held } = stage()
-    enter('read')
+  test('ends if no active reader releases for a second, which avoids a deadlock', async () => {
+    const { clock, order, call, grant, startReader } = createFixture()
+    grant('read')
     order.addWaitingWriter(call('write'))
     clock.block(50)
-    const reader = await held(call('read'))
+    const reader = await startReader(call('read'))
     await clock.advance(999)
     expect(reader.waiting).toBe(true)
     await clock.advance(1)
     await reader.done
   })
 
-  test('ends for a call at its own deadline, its abort, and its closing', async () => {
-    const { clock, order, call, enter, held } = stage()
-    enter('read')
+  test('ends for a reader that times out or is aborted', async () => {
+    const { clock, order, call, grant, startReader } = createFixture()
+    grant('read')
     order.addWaitingWriter(call('write'))
     clock.block(50)
-    const brief = await held(call('read', { waitTime: 100 }))
+    const brief = await startReader(call('read', { waitTime: 100 }))
     const controller = new AbortController()
-    const aborted = await held(call('read', { signal: controller.signal }))
+    const aborted = await startReader(call('read', { signal: controller.signal }))
     controller.abort()
     await aborted.done
     await clock.advance(99)
@@ -152,16 +152,16 @@ describe('holding back', () => {
   })
 })
 
-describe('after a write', () => {
-  test('the readers that wait go first, and the next writer waits for their answer', async () => {
-    const { clock, order, call, enter, poked } = stage()
-    const writing = enter('write')
+describe('after a write lock is released', () => {
+  test('waiting readers go first, and the next writer waits for their reply', async () => {
+    const { clock, order, call, grant, woken } = createFixture()
+    const writing = grant('write')
     order.addWaitingReader(call('read'))
     order.addWaitingWriter(call('write'))
     clock.block(80)
     writing.end()
     await clock.advance(0)
-    expect(poked).toEqual(['read'])
+    expect(woken).toEqual(['read'])
     expect(order.holdsBackReaders()).toBe(false)
     let yielding = true
     const done = order.yieldToReaders(call('write'))?.then(() => {
@@ -169,14 +169,14 @@ describe('after a write', () => {
     })
     await clock.advance(10)
     expect(yielding).toBe(true)
-    enter('read')
+    grant('read')
     await done
     expect(order.holdsBackReaders()).toBe(true)
   })
 
-  test('an answer to what a reader asked before that write had ended is not their chance', async () => {
-    const { clock, order, call, enter } = stage()
-    const writing = enter('write')
+  test("a busy reply to a read attempt sent before the release does not end the readers' turn", async () => {
+    const { clock, order, call, grant } = createFixture()
+    const writing = grant('write')
     order.addWaitingReader(call('read'))
     const { completedWrites: writes } = order
     writing.end()
@@ -192,13 +192,13 @@ describe('after a write', () => {
     expect(clock.now()).toBeLessThan(50)
   })
 
-  test('a writer waits for a slow reply, but only once and at most for the command timeout', async () => {
-    const { clock, order, call, enter } = stage()
-    enter('write').end()
+  test('a writer yields to readers only once, and for at most the command timeout', async () => {
+    const { clock, order, call, grant } = createFixture()
+    grant('write').end()
     await order.yieldToReaders(call('write'))
-    const writing = enter('write')
+    const writing = grant('write')
     order.addWaitingReader(call('read'))
-    // While it is held there is nothing to leave to others.
+    // The readers' turn begins only when the write lock is released.
     await order.yieldToReaders(call('write'))
     writing.end()
     const yielding = watched(Promise.resolve(order.yieldToReaders(call('write'))))
@@ -210,29 +210,29 @@ describe('after a write', () => {
   })
 })
 
-test('an order that nobody needs says so', () => {
-  const scene = stage()
-  const reading = scene.enter('read')
-  const writer = scene.call('write')
-  scene.order.addWaitingWriter(writer)
+test('ReadWriteOrder calls onIdle when the last holder or waiter is gone', () => {
+  const fixture = createFixture()
+  const reading = fixture.grant('read')
+  const writer = fixture.call('write')
+  fixture.order.addWaitingWriter(writer)
   reading.end()
-  expect(scene.idle).toBe(0)
+  expect(fixture.idleCalls).toBe(0)
   writer.end()
-  expect(scene.idle).toBe(1)
-  const reader = scene.call('read')
-  scene.order.addWaitingReader(reader)
+  expect(fixture.idleCalls).toBe(1)
+  const reader = fixture.call('read')
+  fixture.order.addWaitingReader(reader)
   reader.end()
-  expect(scene.idle).toBe(2)
+  expect(fixture.idleCalls).toBe(2)
 })
 
-test('so does one whose last reader has gone while a writer let readers go first', async () => {
-  const scene = stage()
-  const writing = scene.enter('write')
-  const reader = scene.call('read')
-  scene.order.addWaitingReader(reader)
+test('ReadWriteOrder calls onIdle when the last reader gives up while a writer is yielding', async () => {
+  const fixture = createFixture()
+  const writing = fixture.grant('write')
+  const reader = fixture.call('read')
+  fixture.order.addWaitingReader(reader)
   writing.end()
-  const yielding = scene.order.yieldToReaders(scene.call('write'))
+  const yielding = fixture.order.yieldToReaders(fixture.call('write'))
   reader.end()
-  expect(scene.idle).toBe(1)
+  expect(fixture.idleCalls).toBe(1)
   await yielding
 })

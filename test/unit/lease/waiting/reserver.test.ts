@@ -1,4 +1,7 @@
-/** Waiters that other processes overtake: when they reserve, what that achieves, and how the reservation ends. */
+/**
+ * Reservations by waiters that other processes overtake: when they are made, their effect, and how they end.
+ * A "distant" process has a higher latency than its competitors, so it loses every race.
+ */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { ManualClock } from '../../../../src/util/clock.js'
@@ -15,7 +18,7 @@ type Acquire = (holdfast: Holdfast, options?: { waitTime?: number; signal?: Abor
 const lock: Acquire = (holdfast, options) => holdfast.lock('x').acquire(options)
 const read: Acquire = (holdfast, options) => holdfast.readWriteLock('x').read.acquire(options)
 const write: Acquire = (holdfast, options) => holdfast.readWriteLock('x').write.acquire(options)
-const bare =
+const unleased =
   (permits: number): Acquire =>
   (holdfast, options) =>
     holdfast.semaphore('x', { permits: 4 }).acquire(permits, options)
@@ -31,480 +34,487 @@ const EXCLUSIVE: Readonly<Record<string, Acquire>> = {
   'spin lock': (holdfast) => holdfast.spinLock('x', { backoff: constantBackoff(900) }).acquire(),
   mutex: (holdfast) => holdfast.mutex('x').acquire(),
   'write lock': write,
-  semaphore: bare(4),
+  semaphore: unleased(4),
   'permit semaphore': leased(4),
 }
-/** What the other processes take, and what starves beside them. */
+/** Pairs of a shared acquire that other processes repeat, and the acquire that it would starve. */
 const SHARED: Readonly<Record<string, readonly [Acquire, Acquire]>> = {
-  'a writer beside readers': [read, write],
-  'a large request beside small ones': [bare(1), bare(4)],
-  'a large request beside small leased ones': [leased(1), leased(4)],
+  'a writer competing with readers': [read, write],
+  'a large semaphore request competing with small ones': [unleased(1), unleased(4)],
+  'a large permit semaphore request competing with small ones': [leased(1), leased(4)],
 }
 
-function scene() {
+function createFixture() {
   const clock = new ManualClock()
   const store = new MemoryStore(clock)
-  const unrelated = AsyncLocalStorage.snapshot()
+  const inUnrelatedContext = AsyncLocalStorage.snapshot()
   const pause = (ms: number) => new Promise<void>((resolve) => clock.setTimer(resolve, ms))
-  const state = { running: true, turns: 0 }
+  const state = { running: true, iterations: 0 }
   onTestFinished(() => {
     state.running = false
   })
-  /** A process whose commands take `delayMs` to arrive. */
+  /** Starts a simulated process whose commands take `delayMs` to arrive. */
   const start = (delayMs = 0, { messages = true } = {}) => {
     const engine = new StagedEngine(store)
     if (delayMs > 0) engine.direction = (_, run) => pause(delayMs).then(run)
     if (!messages) engine.subscribe = () => ({ live: Promise.resolve(false), close: () => undefined })
-    const backing = new PreparedBackend(() => ({
+    const backend = new PreparedBackend(() => ({
       engine,
       userSupplied: false,
       close: () => Promise.resolve(),
     }))
-    return { engine, holdfast: new Holdfast(backing, { clock, identity: false }) }
+    return { engine, holdfast: new Holdfast(backend, { clock, identity: false }) }
   }
   /** Acquires again directly after each release. */
   const loop = (acquire: Acquire, holdMs: number, holdfast = start().holdfast): void => {
-    void unrelated(async () => {
+    void inUnrelatedContext(async () => {
       while (state.running) {
         const held = await acquire(holdfast)
-        state.turns += 1
+        state.iterations += 1
         await pause(holdMs)
         await held.release()
       }
     })
   }
-  /** Three loops whose holds overlap. */
-  const overlap = async (acquire: Acquire, holdMs: number): Promise<void> => {
+  /** Starts three loops whose holds overlap. */
+  const startOverlappingLoops = async (acquire: Acquire, holdMs: number): Promise<void> => {
     for (let i = 0; i < 3; i++) {
       loop(acquire, holdMs)
       await clock.advance(holdMs / 3)
     }
   }
   /** Advances the clock until the call has settled, and returns how long that took. */
-  const waitOf = async (call: Promise<unknown>, limitMs = 20_000): Promise<number> => {
+  const timeToSettle = async (call: Promise<unknown>, limitMs = 20_000): Promise<number> => {
     const [seen, startMs] = [watched(call), clock.now()]
     while (!seen.settled && clock.now() - startMs < limitMs) await clock.advance(limitMs / 400)
     expect(seen.error).toBeUndefined()
     return clock.now() - startMs
   }
   const reservation = () => store.read('x').reservation
-  return { clock, state, start, loop, overlap, waitOf, reservation, unrelated }
+  return { clock, state, start, loop, startOverlappingLoops, timeToSettle, reservation, inUnrelatedContext }
 }
 
-/** A distant waiter that has reserved the lock, which is held by the caller that overtook it. */
+/** Sets up a distant waiter that has reserved the lock after the current holder overtook it. */
 async function reserved(options?: Parameters<Acquire>[1]) {
-  const s = scene()
-  const [near, far] = [s.start(), s.start(10)]
+  const fixture = createFixture()
+  const [near, far] = [fixture.start(), fixture.start(10)]
   const first = await lock(near.holdfast)
   const waiter = watched(lock(far.holdfast, options))
-  await s.clock.advance(100)
+  await fixture.clock.advance(100)
   await first.release()
   const holder = await lock(near.holdfast)
-  await s.clock.advance(800)
-  expect(s.reservation()).toBeUndefined()
-  await s.clock.advance(200)
-  expect(s.reservation()).toBeDefined()
-  return { ...s, near, far, waiter, holder }
+  await fixture.clock.advance(800)
+  expect(fixture.reservation()).toBeUndefined()
+  await fixture.clock.advance(200)
+  expect(fixture.reservation()).toBeDefined()
+  return { ...fixture, near, far, waiter, holder }
 }
 
-describe.each([true, false])('with messages: %s', (messages) => {
+describe.each([true, false])('starvation prevention (release messages: %s)', (messages) => {
   it.each(Object.entries(EXCLUSIVE))(
-    'a distant waiter for a %s is served after about a second',
+    'a high-latency waiter for a %s is served within 2 s',
     async (_, acquire) => {
-      const s = scene()
-      s.loop(acquire, 100)
-      await s.clock.advance(30)
-      const { holdfast } = s.start(10, { messages })
-      expect(await s.waitOf(acquire(holdfast))).toBeLessThan(2_000)
-      await s.clock.advance(20)
-      expect(s.reservation()).toBeUndefined()
+      const fixture = createFixture()
+      fixture.loop(acquire, 100)
+      await fixture.clock.advance(30)
+      const { holdfast } = fixture.start(10, { messages })
+      expect(await fixture.timeToSettle(acquire(holdfast))).toBeLessThan(2_000)
+      await fixture.clock.advance(20)
+      expect(fixture.reservation()).toBeUndefined()
     },
   )
 
-  it.each(Object.entries(SHARED))('%s is served after about a second', async (_, [small, large]) => {
-    const s = scene()
-    await s.overlap(small, 300)
-    expect(await s.waitOf(large(s.start(10, { messages }).holdfast))).toBeLessThan(2_200)
+  it.each(Object.entries(SHARED))('%s is served within 2.2 s', async (_, [small, large]) => {
+    const fixture = createFixture()
+    await fixture.startOverlappingLoops(small, 300)
+    expect(await fixture.timeToSettle(large(fixture.start(10, { messages }).holdfast))).toBeLessThan(2_200)
   })
 })
 
-describe('the order', () => {
-  it('serves a distant reader beside a writer that loops', async () => {
-    const s = scene()
-    s.loop(write, 100)
-    await s.clock.advance(30)
-    expect(await s.waitOf(read(s.start(10).holdfast))).toBeLessThan(1_500)
+describe('starvation prevention', () => {
+  it('serves a high-latency reader competing with a looping writer', async () => {
+    const fixture = createFixture()
+    fixture.loop(write, 100)
+    await fixture.clock.advance(30)
+    expect(await fixture.timeToSettle(read(fixture.start(10).holdfast))).toBeLessThan(1_500)
   })
 
-  it('serves a distant waiter beside a multi-lock that loops', async () => {
-    const s = scene()
-    s.loop((holdfast) => holdfast.multiLock([holdfast.lock('x'), holdfast.lock('y')]).acquire(), 100)
-    await s.clock.advance(30)
-    expect(await s.waitOf(lock(s.start(10).holdfast))).toBeLessThan(1_500)
+  it('serves a high-latency waiter competing with a looping multi-lock', async () => {
+    const fixture = createFixture()
+    fixture.loop((holdfast) => holdfast.multiLock([holdfast.lock('x'), holdfast.lock('y')]).acquire(), 100)
+    await fixture.clock.advance(30)
+    expect(await fixture.timeToSettle(lock(fixture.start(10).holdfast))).toBeLessThan(1_500)
   })
 
-  it('serves a distant waiter beside two callers that hand the lock to each other', async () => {
-    const s = scene()
-    const { holdfast } = s.start()
-    // Each returns only after the other has left the queue.
+  it('serves a high-latency waiter while two callers hand the lock to each other', async () => {
+    const fixture = createFixture()
+    const { holdfast } = fixture.start()
+    // Each caller acquires again only after the other has left the queue.
     const late: Acquire = async () => {
-      await new Promise<void>((resolve) => s.clock.setTimer(resolve, 2))
+      await new Promise<void>((resolve) => fixture.clock.setTimer(resolve, 2))
       return holdfast.fencedLock('x').acquire()
     }
-    s.loop(late, 6, holdfast)
-    s.loop(late, 6, holdfast)
-    await s.clock.advance(30)
-    expect(await s.waitOf(lock(s.start(10).holdfast))).toBeLessThan(1_500)
+    fixture.loop(late, 6, holdfast)
+    fixture.loop(late, 6, holdfast)
+    await fixture.clock.advance(30)
+    expect(await fixture.timeToSettle(lock(fixture.start(10).holdfast))).toBeLessThan(1_500)
   })
 
-  it('serves starving waiters by their waiting time, whatever their distance', async () => {
-    const s = scene()
-    s.loop(lock, 3_000)
+  it('serves the longest waiter first, regardless of latency', async () => {
+    const fixture = createFixture()
+    fixture.loop(lock, 3_000)
     const served: number[] = []
     for (const delayMs of [40, 30, 20, 10]) {
-      await s.clock.advance(600)
-      void lock(s.start(delayMs).holdfast).then((held) => {
+      await fixture.clock.advance(600)
+      void lock(fixture.start(delayMs).holdfast).then((held) => {
         served.push(delayMs)
-        s.clock.setTimer(() => void held.release(), 200)
+        fixture.clock.setTimer(() => void held.release(), 200)
       })
     }
-    await s.clock.advance(6_000)
+    await fixture.clock.advance(6_000)
     expect(served).toEqual([40, 30, 20, 10])
   })
 
-  it('serves all starving callers of one distant process before a newcomer', async () => {
-    const s = scene()
-    s.loop(lock, 100)
-    await s.clock.advance(30)
-    const { holdfast } = s.start(10)
+  it('serves all waiters of a high-latency process within 2 s', async () => {
+    const fixture = createFixture()
+    fixture.loop(lock, 100)
+    await fixture.clock.advance(30)
+    const { holdfast } = fixture.start(10)
     const calls = Array.from({ length: 5 }, () =>
       holdfast.lock('x', { reentrant: false }).using(() => undefined),
     )
-    expect(await s.waitOf(Promise.all(calls))).toBeLessThan(2_000)
+    expect(await fixture.timeToSettle(Promise.all(calls))).toBeLessThan(2_000)
   })
 
-  it.each(Object.entries(SHARED))('%s is served although holds take 4.5 s', async (_, [small, large]) => {
-    const s = scene()
-    await s.overlap(small, 4_500)
-    expect(await s.waitOf(large(s.start().holdfast), 40_000)).toBeLessThan(25_000)
+  it.each(Object.entries(SHARED))('serves %s even if each hold takes 4.5 s', async (_, [small, large]) => {
+    const fixture = createFixture()
+    await fixture.startOverlappingLoops(small, 4_500)
+    expect(await fixture.timeToSettle(large(fixture.start().holdfast), 40_000)).toBeLessThan(25_000)
   })
 
-  it('serves a distant waiter behind a local request for more permits than exist', async () => {
-    const s = scene()
-    s.loop(leased(4), 100)
-    await s.clock.advance(30)
-    const { holdfast } = s.start(10)
+  it('serves a high-latency waiter queued behind a request for more permits than exist', async () => {
+    const fixture = createFixture()
+    fixture.loop(leased(4), 100)
+    await fixture.clock.advance(30)
+    const { holdfast } = fixture.start(10)
     watched(holdfast.permitSemaphore('x').acquire(5))
-    await s.clock.advance(100)
-    expect(await s.waitOf(leased(1)(holdfast))).toBeLessThan(1_500)
+    await fixture.clock.advance(100)
+    expect(await fixture.timeToSettle(leased(1)(holdfast))).toBeLessThan(1_500)
   })
 
-  it('serves a writer although a dead reader is still listed first', async () => {
-    const s = scene()
-    await s.start().holdfast.readWriteLock('x').read.acquire({ leaseTime: 200 })
-    await s.overlap(read, 300)
-    expect(await s.waitOf(write(s.start().holdfast))).toBeLessThan(2_000)
+  it('serves a writer even if an expired reader is still listed first', async () => {
+    const fixture = createFixture()
+    await fixture.start().holdfast.readWriteLock('x').read.acquire({ leaseTime: 200 })
+    await fixture.startOverlappingLoops(read, 300)
+    expect(await fixture.timeToSettle(write(fixture.start().holdfast))).toBeLessThan(2_000)
   })
 })
 
-describe('nothing is reserved', () => {
-  const reserves = ({ asked }: StagedEngine) => asked.some(({ op }) => op === 'reservation.set')
+describe('no reservation is made', () => {
+  const hasReserved = ({ asked }: StagedEngine) => asked.some(({ op }) => op === 'reservation.set')
 
-  it.each(Object.entries(EXCLUSIVE))('behind one long holder of a %s', async (_, acquire) => {
-    const s = scene()
-    await acquire(s.start().holdfast)
-    const { holdfast, engine } = s.start()
-    watched(acquire(holdfast))
-    await s.clock.advance(12_000)
-    expect(reserves(engine)).toBe(false)
-  })
+  it.each(Object.entries(EXCLUSIVE))(
+    'while a single holder keeps a %s for a long time',
+    async (_, acquire) => {
+      const fixture = createFixture()
+      await acquire(fixture.start().holdfast)
+      const { holdfast, engine } = fixture.start()
+      watched(acquire(holdfast))
+      await fixture.clock.advance(12_000)
+      expect(hasReserved(engine)).toBe(false)
+    },
+  )
 
   it('for more permits than exist', async () => {
-    const s = scene()
-    await s.overlap(leased(1), 300)
-    const { holdfast, engine } = s.start()
+    const fixture = createFixture()
+    await fixture.startOverlappingLoops(leased(1), 300)
+    const { holdfast, engine } = fixture.start()
     watched(holdfast.permitSemaphore('x').acquire(5))
-    await s.clock.advance(3_000)
-    expect(reserves(engine)).toBe(false)
+    await fixture.clock.advance(3_000)
+    expect(hasReserved(engine)).toBe(false)
   })
 
   it.each<[string, (holdfast: Holdfast) => Promise<unknown>]>([
     ['multi-lock', (holdfast) => holdfast.multiLock([holdfast.lock('x'), holdfast.lock('y')]).acquire()],
     ['leader', (holdfast) => holdfast.leader('x').campaign()],
   ])('by a %s', async (_, acquire) => {
-    const s = scene()
-    s.loop(lock, 100)
-    await s.clock.advance(30)
-    const { holdfast, engine } = s.start(10)
+    const fixture = createFixture()
+    fixture.loop(lock, 100)
+    await fixture.clock.advance(30)
+    const { holdfast, engine } = fixture.start(10)
     const waiter = watched(acquire(holdfast))
-    await s.clock.advance(4_000)
-    expect([waiter.settled, reserves(engine)]).toEqual([false, false])
+    await fixture.clock.advance(4_000)
+    expect([waiter.settled, hasReserved(engine)]).toEqual([false, false])
   })
 })
 
-describe('a reservation', () => {
-  it.each(['timeout', 'abort', 'close'] as const)('ends at once on %s', async (cause) => {
+describe("a waiter's reservation", () => {
+  it.each(['timeout', 'abort', 'close'] as const)('is removed at once on %s', async (cause) => {
     const abort = new AbortController()
-    const s = await reserved({ waitTime: cause === 'timeout' ? 1_101 : 60_000, signal: abort.signal })
+    const fixture = await reserved({ waitTime: cause === 'timeout' ? 1_101 : 60_000, signal: abort.signal })
     if (cause === 'abort') abort.abort(new Error('enough'))
-    if (cause === 'close') void s.far.holdfast.close()
-    await s.clock.advance(20)
-    expect([s.waiter.settled, s.reservation()]).toEqual([true, undefined])
-    expect(s.far.holdfast.stats()).toMatchObject({ waiting: 0, queues: 0, compensating: 0 })
+    if (cause === 'close') void fixture.far.holdfast.close()
+    await fixture.clock.advance(20)
+    expect([fixture.waiter.settled, fixture.reservation()]).toEqual([true, undefined])
+    expect(fixture.far.holdfast.stats()).toMatchObject({ waiting: 0, queues: 0, compensating: 0 })
   })
 
-  it('ends when its waiter can no longer acquire', async () => {
-    const s = await reserved()
-    s.far.engine.direction = ({ op }, run) => (op === 'lock.acquire' ? unavailable('not-applied') : run())
-    await s.holder.release()
-    await s.clock.advance(20)
-    expect([s.waiter.settled, s.reservation()]).toEqual([false, undefined])
+  it("is removed when the waiter's acquire attempts fail", async () => {
+    const fixture = await reserved()
+    fixture.far.engine.direction = ({ op }, run) =>
+      op === 'lock.acquire' ? unavailable('not-applied') : run()
+    await fixture.holder.release()
+    await fixture.clock.advance(20)
+    expect([fixture.waiter.settled, fixture.reservation()]).toEqual([false, undefined])
   })
 
-  it('costs about one command a second behind a long holder, and still counts at its release', async () => {
-    const s = await reserved()
-    s.far.engine.asked.length = 0
-    await s.clock.advance(60_000)
-    expect(s.far.engine.asked.length).toBeLessThan(100)
-    await s.holder.release()
-    const newcomer = watched(lock(s.near.holdfast))
-    await s.clock.advance(20)
-    expect([s.waiter.settled, newcomer.settled]).toEqual([true, false])
+  it('costs fewer than 100 commands a minute behind a long hold, and still applies at the release', async () => {
+    const fixture = await reserved()
+    fixture.far.engine.asked.length = 0
+    await fixture.clock.advance(60_000)
+    expect(fixture.far.engine.asked.length).toBeLessThan(100)
+    await fixture.holder.release()
+    const newcomer = watched(lock(fixture.near.holdfast))
+    await fixture.clock.advance(20)
+    expect([fixture.waiter.settled, newcomer.settled]).toEqual([true, false])
   })
 
-  it('of a dead waiter delays others for at most 2.5 s, and they do not spin', async () => {
-    const s = await reserved()
-    await s.clock.advance(3_000)
-    s.far.engine.direction = noConnection
-    await s.clock.advance(10)
-    await s.holder.release()
-    s.near.engine.asked.length = 0
-    const waitedMs = await s.waitOf(lock(s.near.holdfast))
+  it('delays others by at most 2.5 s if the waiter dies, and they do not busy-poll', async () => {
+    const fixture = await reserved()
+    await fixture.clock.advance(3_000)
+    fixture.far.engine.direction = noConnection
+    await fixture.clock.advance(10)
+    await fixture.holder.release()
+    fixture.near.engine.asked.length = 0
+    const waitedMs = await fixture.timeToSettle(lock(fixture.near.holdfast))
     expect(waitedMs).toBeGreaterThan(1_500)
     expect(waitedMs).toBeLessThanOrEqual(2_500)
-    expect(s.near.engine.asked.length).toBeLessThan(8)
+    expect(fixture.near.engine.asked.length).toBeLessThan(8)
   })
 
-  it('does not hold back a re-entry, nor a single attempt on the free lock', async () => {
-    const s = await reserved()
-    s.far.engine.direction = noConnection
-    const nested = await s.near.holdfast.lock('x').acquire({ within: s.holder as never })
-    await Promise.all([nested.release(), s.holder.release()])
-    expect(await s.near.holdfast.lock('x').tryAcquire()).not.toBeNull()
+  it('blocks neither a re-entry nor a tryAcquire() of the free lock', async () => {
+    const fixture = await reserved()
+    fixture.far.engine.direction = noConnection
+    const nested = await fixture.near.holdfast.lock('x').acquire({ within: fixture.holder as never })
+    await Promise.all([nested.release(), fixture.holder.release()])
+    expect(await fixture.near.holdfast.lock('x').tryAcquire()).not.toBeNull()
   })
 })
 
 describe.each(Object.entries(SHARED))('the reservation of %s', (_, [small, large]) => {
-  /** One small holder remains, which overtook the large waiters. */
+  /** Leaves one small holder that has overtaken the large waiters. */
   async function blocked(waiters: number) {
-    const s = scene()
-    const { holdfast } = s.start()
-    const first = await s.unrelated(() => small(holdfast))
-    const processes = Array.from({ length: waiters }, () => s.start())
+    const fixture = createFixture()
+    const { holdfast } = fixture.start()
+    const first = await fixture.inUnrelatedContext(() => small(holdfast))
+    const processes = Array.from({ length: waiters }, () => fixture.start())
     for (const each of processes) {
       watched(large(each.holdfast))
-      await s.clock.advance(100)
+      await fixture.clock.advance(100)
     }
-    const holder = await s.unrelated(() => small(holdfast))
+    const holder = await fixture.inUnrelatedContext(() => small(holdfast))
     await first.release()
-    await s.clock.advance(1_200 - 100 * waiters)
-    return { ...s, holdfast, holder, processes }
+    await fixture.clock.advance(1_200 - 100 * waiters)
+    return { ...fixture, holdfast, holder, processes }
   }
 
-  it.each([1, 3])('gives way to a caller that a holder may depend on (%i waiters)', async (waiters) => {
-    const s = await blocked(waiters)
-    const waitedMs = await s.waitOf(small(s.start().holdfast))
+  it.each([1, 3])('is suspended for a caller that a holder may depend on (%i waiters)', async (waiters) => {
+    const fixture = await blocked(waiters)
+    const waitedMs = await fixture.timeToSettle(small(fixture.start().holdfast))
     expect(waitedMs).toBeGreaterThan(500)
     expect(waitedMs).toBeLessThan(1_500)
   })
 
-  it('gives way although very distant waiters keep replacing each other', async () => {
-    const s = scene()
-    const pause = () => new Promise<void>((resolve) => s.clock.setTimer(resolve, 250))
-    await s.unrelated(() => small(s.start().holdfast))
-    await s.clock.advance(100)
+  it("is suspended even if high-latency waiters keep replacing each other's reservation", async () => {
+    const fixture = createFixture()
+    const pause = () => new Promise<void>((resolve) => fixture.clock.setTimer(resolve, 250))
+    await fixture.inUnrelatedContext(() => small(fixture.start().holdfast))
+    await fixture.clock.advance(100)
     for (let i = 0; i < 3; i++) {
-      const { engine, holdfast } = s.start()
+      const { engine, holdfast } = fixture.start()
       engine.direction = (_operation, run) => pause().then(run).finally(pause)
       watched(large(holdfast))
     }
-    await s.clock.advance(700)
-    await (await s.unrelated(() => small(s.start().holdfast))).release()
-    await s.clock.advance(2_000)
-    expect(await s.waitOf(small(s.start().holdfast))).toBeLessThan(5_000)
+    await fixture.clock.advance(700)
+    await (await fixture.inUnrelatedContext(() => small(fixture.start().holdfast))).release()
+    await fixture.clock.advance(2_000)
+    expect(await fixture.timeToSettle(small(fixture.start().holdfast))).toBeLessThan(5_000)
   })
 
-  it('holds back a single attempt only while something is held', async () => {
-    const s = await blocked(1)
-    for (const { engine } of s.processes) engine.direction = noConnection
-    const other = s.start().holdfast
+  it('blocks a call with waitTime 0 only while there is a holder', async () => {
+    const fixture = await blocked(1)
+    for (const { engine } of fixture.processes) engine.direction = noConnection
+    const other = fixture.start().holdfast
     await expect(small(other, { waitTime: 0 })).rejects.toMatchObject({ code: 'HOLDFAST_WAIT_TIMEOUT' })
-    await s.holder.release()
-    expect(s.reservation()).toBeDefined()
+    await fixture.holder.release()
+    expect(fixture.reservation()).toBeDefined()
     await small(other, { waitTime: 0 })
   })
 })
 
 describe.each([
-  ['semaphore', bare],
+  ['semaphore', unleased],
   ['permit semaphore', leased],
-])('behind a request that a long job blocks, on a %s', (_, permits) => {
+])('when a long job blocks a request for all permits of a %s', (_, permits) => {
   async function blocked() {
-    const s = scene()
-    await permits(1)(s.start().holdfast)
-    await s.overlap(permits(1), 300)
-    watched(permits(4)(s.start().holdfast))
-    await s.clock.advance(2_000)
-    return s
+    const fixture = createFixture()
+    await permits(1)(fixture.start().holdfast)
+    await fixture.startOverlappingLoops(permits(1), 300)
+    watched(permits(4)(fixture.start().holdfast))
+    await fixture.clock.advance(2_000)
+    return fixture
   }
 
-  it('a distant request that fits is served', async () => {
-    const s = await blocked()
-    // The near callers never let the blocked request keep their permits.
-    for (let i = 0; i < 3; i++) s.loop(permits(1), 300)
-    expect(await s.waitOf(permits(3)(s.start(10).holdfast))).toBeLessThan(10_000)
+  it('a high-latency request that fits is served', async () => {
+    const fixture = await blocked()
+    // Low-latency callers take each permit as soon as it is released.
+    for (let i = 0; i < 3; i++) fixture.loop(permits(1), 300)
+    expect(await fixture.timeToSettle(permits(3)(fixture.start(10).holdfast))).toBeLessThan(10_000)
   })
 
-  it('a second blocked request gives way too', async () => {
-    const s = await blocked()
-    s.state.running = false
-    await s.clock.advance(6_000)
-    await s.waitOf(permits(1)(s.start().holdfast))
-    for (const wanted of [3, 3, 4]) watched(permits(wanted)(s.start().holdfast))
-    await s.clock.advance(30_000)
-    const { holdfast } = s.start(10, { messages: false })
+  it('further blocked requests do not starve a small one', async () => {
+    const fixture = await blocked()
+    fixture.state.running = false
+    await fixture.clock.advance(6_000)
+    await fixture.timeToSettle(permits(1)(fixture.start().holdfast))
+    for (const requested of [3, 3, 4]) watched(permits(requested)(fixture.start().holdfast))
+    await fixture.clock.advance(30_000)
+    const { holdfast } = fixture.start(10, { messages: false })
     for (let i = 0; i < 4; i++) {
       const use = permits(1)(holdfast).then((held) => held.release())
-      expect(await s.waitOf(use)).toBeLessThan(12_000)
-      await s.clock.advance(3_000)
+      expect(await fixture.timeToSettle(use)).toBeLessThan(12_000)
+      await fixture.clock.advance(3_000)
     }
   })
 })
 
 describe.each([
-  ['semaphore', bare],
+  ['semaphore', unleased],
   ['permit semaphore', leased],
-])('small callers in the process of a large request, on a %s', (_, permits) => {
-  /** A long job holds one permit, and a request for all four waits beside local loops. */
+])('small requests in the same process as a waiting large request, on a %s', (_, permits) => {
+  /** A long job holds one permit, and a request for all four competes with local loops. */
   async function blocked({ loops = 1, ownJob = false, messages = true, delayMs = 0 } = {}) {
-    const s = scene()
-    const { holdfast } = s.start(delayMs, { messages })
-    const job = watched(permits(1)(ownJob ? holdfast : s.start().holdfast))
-    await s.clock.advance(100)
+    const fixture = createFixture()
+    const { holdfast } = fixture.start(delayMs, { messages })
+    const job = watched(permits(1)(ownJob ? holdfast : fixture.start().holdfast))
+    await fixture.clock.advance(100)
     const large = watched(permits(4)(holdfast))
-    for (let i = 0; i < loops; i++) s.loop(permits(1), 10 + i, holdfast)
-    /** The fewest turns of the loops in any of the next seconds. */
+    for (let i = 0; i < loops; i++) fixture.loop(permits(1), 10 + i, holdfast)
+    /** Advances by `seconds` and returns the lowest number of loop iterations in any one second. */
     const slowestSecond = async (seconds: number): Promise<number> => {
       const counts: number[] = []
       while (counts.length < seconds) {
-        const before = s.state.turns
-        await s.clock.advance(1_000)
-        counts.push(s.state.turns - before)
+        const before = fixture.state.iterations
+        await fixture.clock.advance(1_000)
+        counts.push(fixture.state.iterations - before)
       }
       return Math.min(...counts)
     }
-    return { ...s, holdfast, job, large, slowestSecond }
+    return { ...fixture, holdfast, job, large, slowestSecond }
   }
 
   it.each([{ ownJob: true }, { ownJob: false }, { loops: 3 }, { delayMs: 1 }, { messages: false }])(
-    'keep running behind a long job, and delay the request by one hold (%o)',
-    async (terms) => {
-      const s = await blocked(terms)
-      expect(await s.slowestSecond(16)).toBeGreaterThan(50)
-      for (let i = 0; i < 60 && s.reservation()?.permits !== 4; i++) await s.clock.advance(100)
-      await s.clock.advance(100)
-      expect([s.large.settled, s.reservation()?.permits]).toEqual([false, 4])
-      await s.job.value?.release()
-      await s.clock.advance(30)
-      expect(s.large.value).toBeDefined()
+    'keep running during a long job, then delay the large request by at most one hold (%o)',
+    async (options) => {
+      const fixture = await blocked(options)
+      expect(await fixture.slowestSecond(16)).toBeGreaterThan(50)
+      for (let i = 0; i < 60 && fixture.reservation()?.permits !== 4; i++) await fixture.clock.advance(100)
+      await fixture.clock.advance(100)
+      expect([fixture.large.settled, fixture.reservation()?.permits]).toEqual([false, 4])
+      await fixture.job.value?.release()
+      await fixture.clock.advance(30)
+      expect(fixture.large.value).toBeDefined()
     },
   )
 
   it.each([1, 3])(
-    'leave other processes held back until the reservation gives way (%i loops)',
+    'do not let other processes past the reservation until it is suspended (%i loops)',
     async (loops) => {
-      const s = await blocked({ loops, delayMs: 1 })
-      await s.clock.advance(1_200)
-      const waitedMs = await s.waitOf(permits(1)(s.start().holdfast))
+      const fixture = await blocked({ loops, delayMs: 1 })
+      await fixture.clock.advance(1_200)
+      const waitedMs = await fixture.timeToSettle(permits(1)(fixture.start().holdfast))
       expect(waitedMs).toBeGreaterThan(500)
       expect(waitedMs).toBeLessThan(1_500)
     },
   )
 
-  it('resume for good when the reservation gives way, if one of them never releases', async () => {
-    const s = await blocked()
-    await s.clock.advance(1_200)
-    expect(await s.waitOf(permits(1)(s.holdfast))).toBeLessThan(100)
-    await s.clock.advance(1_000)
-    expect(await s.slowestSecond(8)).toBeGreaterThan(50)
+  it('keep running after the reservation is suspended, if one of them never releases', async () => {
+    const fixture = await blocked()
+    await fixture.clock.advance(1_200)
+    expect(await fixture.timeToSettle(permits(1)(fixture.holdfast))).toBeLessThan(100)
+    await fixture.clock.advance(1_000)
+    expect(await fixture.slowestSecond(8)).toBeGreaterThan(50)
   })
 
-  it('are held back by a longer waiter in another process', async () => {
-    const s = scene()
-    await permits(1)(s.start().holdfast)
-    watched(permits(4)(s.start().holdfast))
-    await s.clock.advance(600)
-    const { holdfast } = s.start()
+  it('are blocked by the reservation of an older waiter in another process', async () => {
+    const fixture = createFixture()
+    await permits(1)(fixture.start().holdfast)
+    watched(permits(4)(fixture.start().holdfast))
+    await fixture.clock.advance(600)
+    const { holdfast } = fixture.start()
     watched(permits(4)(holdfast))
-    s.loop(permits(1), 10, holdfast)
-    await s.clock.advance(500)
-    const turns = s.state.turns
-    await s.clock.advance(800)
-    expect(s.state.turns).toBe(turns)
+    fixture.loop(permits(1), 10, holdfast)
+    await fixture.clock.advance(500)
+    const iterations = fixture.state.iterations
+    await fixture.clock.advance(800)
+    expect(fixture.state.iterations).toBe(iterations)
   })
 
-  it.each([300, 4_500])('do not starve it beside holds of %i ms in all processes', async (holdMs) => {
-    const s = scene()
-    const { holdfast } = s.start(1)
-    for (const each of [holdfast, undefined, holdfast, undefined]) {
-      s.loop(permits(1), holdMs, each)
-      await s.clock.advance(holdMs / 4)
-    }
-    const boundMs = Math.max(1_000, holdMs) + 2 * holdMs + 250 + (holdMs > 1_000 ? 5 * holdMs : 0)
-    expect(await s.waitOf(permits(4)(holdfast), 60_000)).toBeLessThan(boundMs)
-  })
+  it.each([300, 4_500])(
+    'do not starve the large request when all processes hold permits for %i ms',
+    async (holdMs) => {
+      const fixture = createFixture()
+      const { holdfast } = fixture.start(1)
+      for (const each of [holdfast, undefined, holdfast, undefined]) {
+        fixture.loop(permits(1), holdMs, each)
+        await fixture.clock.advance(holdMs / 4)
+      }
+      const boundMs = Math.max(1_000, holdMs) + 2 * holdMs + 250 + (holdMs > 1_000 ? 5 * holdMs : 0)
+      expect(await fixture.timeToSettle(permits(4)(holdfast), 60_000)).toBeLessThan(boundMs)
+    },
+  )
 })
 
-it('a round of leases that expire does not keep the reservation from giving way', async () => {
-  const s = scene()
-  const { holdfast } = s.start(1)
-  await leased(1)(s.start().holdfast)
+it('a reservation is suspended on time even if local permit leases keep expiring', async () => {
+  const fixture = createFixture()
+  const { holdfast } = fixture.start(1)
+  await leased(1)(fixture.start().holdfast)
   watched(leased(4)(holdfast))
   const semaphore = holdfast.permitSemaphore('x')
   for (let i = 0; i < 50; i++) watched(semaphore.acquire(3, { leaseTime: 200 }))
-  await s.clock.advance(1_500)
-  expect(s.reservation()?.permits).toBe(4)
-  await s.clock.advance(1_300)
-  expect(s.reservation()?.permits).toBeLessThan(1)
+  await fixture.clock.advance(1_500)
+  expect(fixture.reservation()?.permits).toBe(4)
+  await fixture.clock.advance(1_300)
+  expect(fixture.reservation()?.permits).toBeLessThan(1)
 })
 
-it('a writer behind one long read holds other readers back once, and is served soon after that read', async () => {
-  const s = scene()
-  const long = await s.unrelated(() => read(s.start().holdfast))
-  s.loop(read, 100)
-  const writer = write(s.start().holdfast)
-  await s.clock.advance(1_200)
-  const turns = s.state.turns
-  await s.clock.advance(700)
-  expect(s.state.turns).toBe(turns)
-  await s.clock.advance(10_000)
-  expect(s.state.turns - turns).toBeGreaterThan(90)
+it('a writer behind a long read blocks other readers only once, and is served soon after that read', async () => {
+  const fixture = createFixture()
+  const long = await fixture.inUnrelatedContext(() => read(fixture.start().holdfast))
+  fixture.loop(read, 100)
+  const writer = write(fixture.start().holdfast)
+  await fixture.clock.advance(1_200)
+  const iterations = fixture.state.iterations
+  await fixture.clock.advance(700)
+  expect(fixture.state.iterations).toBe(iterations)
+  await fixture.clock.advance(10_000)
+  expect(fixture.state.iterations - iterations).toBeGreaterThan(90)
   await long.release()
-  expect(await s.waitOf(writer)).toBeLessThan(500)
+  expect(await fixture.timeToSettle(writer)).toBeLessThan(500)
 })
 
-it('a reader may read again while a writer has reserved and other readers are held back', async () => {
-  const s = scene()
-  const { holdfast } = s.start()
-  const first = await s.unrelated(() => read(s.start().holdfast))
-  watched(write(s.start().holdfast))
-  await s.clock.advance(100)
+it("a reader can re-enter while a writer's reservation blocks new readers", async () => {
+  const fixture = createFixture()
+  const { holdfast } = fixture.start()
+  const first = await fixture.inUnrelatedContext(() => read(fixture.start().holdfast))
+  watched(write(fixture.start().holdfast))
+  await fixture.clock.advance(100)
   await read(holdfast)
   await first.release()
-  await s.clock.advance(1_000)
-  const other = watched(s.unrelated(() => read(holdfast)))
-  await s.clock.advance(0)
+  await fixture.clock.advance(1_000)
+  const other = watched(fixture.inUnrelatedContext(() => read(holdfast)))
+  await fixture.clock.advance(0)
   const again = watched(read(holdfast))
-  await s.clock.advance(0)
+  await fixture.clock.advance(0)
   expect([other.settled, again.settled]).toEqual([false, true])
 })

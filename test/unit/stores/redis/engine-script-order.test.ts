@@ -4,9 +4,9 @@ import { newDelivery } from '../../../../src/engine/engine.js'
 import type { ClientAdapter } from '../../../../src/stores/redis/clients/adapter.js'
 import { RedisEngine } from '../../../../src/stores/redis/engine.js'
 
-/** A client on a server without replicas, which answers every script with 1. */
-function listeningPort(sent: string[]): ClientAdapter {
-  const port: Partial<ClientAdapter> = {
+/** A fake client for a server without replicas. It records script names in `sent` and replies 1 to each. */
+function recordingAdapter(sent: string[]): ClientAdapter {
+  const adapter: Partial<ClientAdapter> = {
     library: 'none',
     cluster: false,
     keyPrefix: '',
@@ -18,24 +18,24 @@ function listeningPort(sent: string[]): ClientAdapter {
       return Promise.resolve(decode(script.name.endsWith('many') ? keys.map(() => 1) : 1))
     },
   }
-  return port as ClientAdapter
+  return adapter as ClientAdapter
 }
 
-test('a grant does not overtake the releases of its turn while the replicas are counted anew', async () => {
+test('an acquire is sent after the releases of the same tick, even while the replica count is refreshed', async () => {
   const sent: string[] = []
   const clock = new ManualClock()
   const replication = { acks: 'any', timeoutMs: 100, explicit: false } as const
-  const engine = new RedisEngine(listeningPort(sent), { clock, subscriber: undefined, replication })
-  const take = (name: string) =>
+  const engine = new RedisEngine(recordingAdapter(sent), { clock, subscriber: undefined, replication })
+  const acquire = (name: string) =>
     engine.execute({ op: 'lock.acquire', name, owner: 'o:1', count: 1, leaseMs: 9_000 }, newDelivery())
-  const free = (name: string) =>
+  const release = (name: string) =>
     engine.execute({ op: 'lock.release', name, owner: 'o:1', keepMs: 0, tombstoneMs: 0 }, newDelivery())
-  await take('a')
-  // A crowd, after which calls of one turn wait for each other.
-  await Promise.all([free('a'), free('b'), free('c')])
+  await acquire('a')
+  // A burst of calls turns on batching for calls in the same tick.
+  await Promise.all([release('a'), release('b'), release('c')])
   await clock.advance(1_100)
-  await Promise.all([free('a'), free('b'), free('c')])
+  await Promise.all([release('a'), release('b'), release('c')])
   sent.length = 0
-  await Promise.all([free('a'), free('b'), take('b')])
+  await Promise.all([release('a'), release('b'), acquire('b')])
   expect(sent.map((name) => name.split(',')[0])).toEqual(['lock/release', 'lock/acquire'])
 })

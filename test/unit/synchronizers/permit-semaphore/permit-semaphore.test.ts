@@ -1,4 +1,4 @@
-/** Permits in the runtime: what goes out when, and what is undone. */
+/** The permit semaphore on a memory engine: which commands it sends, and what it undoes after failures. */
 import { describe, expect, it } from 'vitest'
 import type { Operation } from '../../../../src/engine/operations.js'
 import { UnavailableError } from '../../../../src/errors.js'
@@ -10,232 +10,231 @@ import { silence, stage, unavailable, watched, type Stage } from '../../../suppo
 
 const NAME = 'downloads'
 
-function semaphore({ runtime }: Stage, total = 3): PermitSemaphoreImpl {
+function createSemaphore({ runtime }: Stage, total = 3): PermitSemaphoreImpl {
   return new PermitSemaphoreImpl(runtime, { type: 'permits', name: NAME, displayName: NAME, total })
 }
 
-const asked = ({ engine }: Stage, op: Operation['op']) =>
+const sentOperations = ({ engine }: Stage, op: Operation['op']) =>
   engine.asked.filter((operation) => operation.op === op)
 const owners = (operations: readonly Operation[]) =>
   operations.map((operation) => ('owner' in operation ? operation.owner : undefined))
 
-describe('free permits', () => {
-  it('are asked for side by side', async () => {
-    const scene = stage()
+describe('free permits of a permit semaphore', () => {
+  it('are requested concurrently', async () => {
+    const fixture = stage()
     let open: () => void = () => undefined
     const gate = new Promise<void>((resolve) => (open = resolve))
-    scene.engine.direction = async (_operation, run) => {
+    fixture.engine.direction = async (_operation, run) => {
       await gate
       return run()
     }
-    const mine = semaphore(scene)
-    const calls = [1, 2, 3].map(() => watched(mine.acquire()))
-    await scene.clock.advance(10)
-    expect(asked(scene, 'permits.acquire')).toHaveLength(3)
+    const semaphore = createSemaphore(fixture)
+    const calls = [1, 2, 3].map(() => watched(semaphore.acquire()))
+    await fixture.clock.advance(10)
+    expect(sentOperations(fixture, 'permits.acquire')).toHaveLength(3)
     open()
-    await scene.clock.advance(10)
+    await fixture.clock.advance(10)
     expect(calls.map(({ value }) => value?.held)).toEqual([true, true, true])
   })
 
-  it('cost one command each, and nothing is left waiting', async () => {
-    const scene = stage()
-    const mine = semaphore(scene)
-    for (const lease of await Promise.all([mine.acquire(), mine.acquire(2)])) await lease.release()
-    expect(scene.engine.asked.map(({ op }) => op)).toEqual([
+  it('cost one command to acquire and one to release', async () => {
+    const fixture = stage()
+    const semaphore = createSemaphore(fixture)
+    for (const lease of await Promise.all([semaphore.acquire(), semaphore.acquire(2)])) await lease.release()
+    expect(fixture.engine.asked.map(({ op }) => op)).toEqual([
       'permits.acquire',
       'permits.acquire',
       'permits.release',
       'permits.release',
     ])
-    expect(scene.runtime.stats()).toMatchObject({ held: 0, waiting: 0, contests: 0 })
+    expect(fixture.runtime.stats()).toMatchObject({ held: 0, waiting: 0, contests: 0 })
   })
 })
 
-describe('waiters', () => {
-  it('send nothing while nothing can have changed', async () => {
-    const scene = stage()
-    const mine = semaphore(scene)
-    await mine.acquire(3, { leaseTime: 600_000 })
-    const calls = Array.from({ length: 20 }, () => watched(mine.acquire({ pollInterval: 60_000 })))
-    await scene.clock.advance(100)
-    const before = asked(scene, 'permits.acquire').length
-    await scene.clock.advance(30_000)
-    expect(asked(scene, 'permits.acquire')).toHaveLength(before)
+describe('waiters for a permit semaphore', () => {
+  it('send no commands until a release, an expiry or a poll is due', async () => {
+    const fixture = stage()
+    const semaphore = createSemaphore(fixture)
+    await semaphore.acquire(3, { leaseTime: 600_000 })
+    const calls = Array.from({ length: 20 }, () => watched(semaphore.acquire({ pollInterval: 60_000 })))
+    await fixture.clock.advance(100)
+    const before = sentOperations(fixture, 'permits.acquire').length
+    await fixture.clock.advance(30_000)
+    expect(sentOperations(fixture, 'permits.acquire')).toHaveLength(before)
     expect(calls.filter(({ settled }) => settled)).toEqual([])
   })
 
-  it('go on one after the other as long as something is left, and not after the last', async () => {
-    const scene = stage()
-    const mine = semaphore(scene)
-    const held = await mine.acquire(3, { leaseTime: 600_000 })
-    const calls = Array.from({ length: 5 }, () => watched(mine.acquire({ pollInterval: 60_000 })))
-    await scene.clock.advance(100)
-    const before = asked(scene, 'permits.acquire').length
+  it('make attempts in order, and stop when no permits are left', async () => {
+    const fixture = stage()
+    const semaphore = createSemaphore(fixture)
+    const held = await semaphore.acquire(3, { leaseTime: 600_000 })
+    const calls = Array.from({ length: 5 }, () => watched(semaphore.acquire({ pollInterval: 60_000 })))
+    await fixture.clock.advance(100)
+    const before = sentOperations(fixture, 'permits.acquire').length
     await held.release()
-    // Sooner than anybody looks by himself.
-    for (let i = 0; i < 10; i++) await scene.clock.advance(0)
+    // The clock does not move, so no waiter polls.
+    for (let i = 0; i < 10; i++) await fixture.clock.advance(0)
     expect(calls.map(({ settled }) => settled)).toEqual([true, true, true, false, false])
-    // The release of three is one message.
-    expect(asked(scene, 'permits.acquire')).toHaveLength(before + 3)
+    // One release message leads to exactly three attempts.
+    expect(sentOperations(fixture, 'permits.acquire')).toHaveLength(before + 3)
   })
 
-  it('try again with the ids of the attempt whose outcome is not known', async () => {
-    const scene = stage()
-    const mine = semaphore(scene)
-    scene.engine.direction = async (_operation, run) => {
-      scene.engine.direction = (_again, repeat) => repeat()
+  it('reuse their permit ids when they retry an attempt with an unknown outcome', async () => {
+    const fixture = stage()
+    const semaphore = createSemaphore(fixture)
+    fixture.engine.direction = async (_operation, run) => {
+      fixture.engine.direction = (_again, repeat) => repeat()
       await run()
       return unavailable('unknown')
     }
-    const call = watched(mine.acquire(2))
-    await scene.clock.advance(200)
+    const call = watched(semaphore.acquire(2))
+    await fixture.clock.advance(200)
     expect(call.value?.held).toBe(true)
-    const sent = owners(asked(scene, 'permits.acquire'))
+    const sent = owners(sentOperations(fixture, 'permits.acquire'))
     expect(sent).toHaveLength(2)
     expect(new Set(sent)).toEqual(new Set([call.value?.ids.join(',')]))
-    expect(await mine.available()).toBe(1)
+    expect(await semaphore.available()).toBe(1)
   })
 })
 
-/** What callers of one process hold and wait for. */
-describe('large and small requests', () => {
-  it('whoever may have one without knowing it is not kept from it by those before him', async () => {
-    const scene = stage()
-    const mine = semaphore(scene, 1)
+describe('competing requests to a permit semaphore', () => {
+  it('a waiter whose grant reply was lost is not blocked by the waiters ahead of it', async () => {
+    const fixture = stage()
+    const semaphore = createSemaphore(fixture, 1)
     let attempts = 0
-    scene.engine.direction = async ({ op }, run) => {
+    fixture.engine.direction = async ({ op }, run) => {
       if (op !== 'permits.acquire') return run()
       attempts += 1
-      // Of the first two only one arrives, and its answer is lost.
+      // The first attempt never arrives. The second is applied, but its reply is lost.
       if (attempts === 2) await run()
       return attempts > 2 ? run() : unavailable('unknown')
     }
-    const calls = [1, 2].map(() => watched(mine.using(() => 'done')))
-    await scene.clock.advance(5_000)
+    const calls = [1, 2].map(() => watched(semaphore.using(() => 'done')))
+    await fixture.clock.advance(5_000)
     expect(calls.map(({ value }) => value)).toEqual(['done', 'done'])
   })
 
-  it('a smaller one passes a larger one that does not fit: no cross-deadlock', async () => {
-    const scene = stage()
-    const mine = semaphore(scene)
-    const held = await mine.acquire()
-    const large = watched(mine.acquire(3))
-    await scene.clock.advance(0)
-    // Its caller holds what the large one waits for.
-    const small = watched(mine.acquire())
-    await scene.clock.advance(0)
+  it('a small request overtakes a larger one that does not fit, which avoids a deadlock', async () => {
+    const fixture = stage()
+    const semaphore = createSemaphore(fixture)
+    const held = await semaphore.acquire()
+    const large = watched(semaphore.acquire(3))
+    await fixture.clock.advance(0)
+    // This caller holds a permit that the large request is waiting for.
+    const small = watched(semaphore.acquire())
+    await fixture.clock.advance(0)
     expect([large.settled, small.settled]).toEqual([false, true])
     await held.release()
     await small.value?.release()
-    await scene.clock.advance(0)
+    await fixture.clock.advance(0)
     expect(large.value?.ids).toHaveLength(3)
   })
 
-  it('a stream of small ones does not starve the large one', async () => {
-    const scene = stage()
-    const mine = semaphore(scene)
-    const pause = (ms: number) => new Promise<void>((resolve) => scene.clock.setTimer(resolve, ms))
-    let going = true
-    // One after the other, so that never more than one permit comes free at once.
+  it('a stream of small requests does not starve a large one', async () => {
+    const fixture = stage()
+    const semaphore = createSemaphore(fixture)
+    const pause = (ms: number) => new Promise<void>((resolve) => fixture.clock.setTimer(resolve, ms))
+    let running = true
+    // Stagger the loops so that only one permit becomes free at a time.
     const stream = async (i: number): Promise<void> => {
       await pause(i * 75)
-      while (going) await mine.using(() => pause(300))
+      while (running) await semaphore.using(() => pause(300))
     }
     const streams = [0, 1, 2, 3].map(stream)
-    await scene.clock.advance(350)
-    const large = watched(mine.using(3, () => undefined))
-    await scene.clock.advance(30_000)
-    // While the stream goes on, not after it.
+    await fixture.clock.advance(350)
+    const large = watched(semaphore.using(3, () => undefined))
+    await fixture.clock.advance(30_000)
+    // The large request was served while the small ones were still running.
     expect(large.settled).toBe(true)
-    going = false
-    await scene.clock.advance(1_000)
+    running = false
+    await fixture.clock.advance(1_000)
     await Promise.all(streams)
-    expect(scene.runtime.stats()).toMatchObject({ held: 0, waiting: 0, contests: 0 })
+    expect(fixture.runtime.stats()).toMatchObject({ held: 0, waiting: 0, contests: 0 })
   })
 
-  it('who does not fit into what others left looks when the next permit expires', async () => {
-    const scene = stage()
-    const mine = semaphore(scene, 4)
+  it('a request that does not fit retries when the next permit expires', async () => {
+    const fixture = stage()
+    const semaphore = createSemaphore(fixture, 4)
     const endless = { leaseTime: Number.MAX_SAFE_INTEGER }
-    await mine.acquire(endless)
-    const most = await mine.acquire(3, endless)
-    const patient = { pollInterval: 600_000 }
-    const small = watched(mine.acquire({ ...patient, leaseTime: 20_000 }))
-    const large = watched(mine.acquire(3, patient))
-    await scene.clock.advance(10)
+    await semaphore.acquire(endless)
+    const most = await semaphore.acquire(3, endless)
+    const rarePolls = { pollInterval: 600_000 }
+    const small = watched(semaphore.acquire({ ...rarePolls, leaseTime: 20_000 }))
+    const large = watched(semaphore.acquire(3, rarePolls))
+    await fixture.clock.advance(10)
     await most.release()
-    await scene.clock.advance(0)
+    await fixture.clock.advance(0)
     expect([small.settled, large.settled]).toEqual([true, false])
-    await scene.clock.advance(19_000)
+    await fixture.clock.advance(19_000)
     expect(large.settled).toBe(false)
-    await scene.clock.advance(1_100)
+    await fixture.clock.advance(1_100)
     expect(large.value?.ids).toHaveLength(3)
   })
 
-  it('a message during the look of the first one lets nobody overtake it', async () => {
-    const scene = stage()
-    const mine = semaphore(scene, 1)
-    const held = await mine.acquire({ leaseTime: 600_000 })
-    const calls = [1, 2].map(() => watched(mine.acquire({ pollInterval: 10_000 })))
-    await scene.clock.advance(10)
+  it("a release during the first waiter's poll does not let the second waiter overtake it", async () => {
+    const fixture = stage()
+    const semaphore = createSemaphore(fixture, 1)
+    const held = await semaphore.acquire({ leaseTime: 600_000 })
+    const calls = [1, 2].map(() => watched(semaphore.acquire({ pollInterval: 10_000 })))
+    await fixture.clock.advance(10)
     let open: () => void = () => undefined
     const gate = new Promise<void>((resolve) => (open = resolve))
-    scene.engine.direction = async (operation, run) => {
+    fixture.engine.direction = async (operation, run) => {
       const reply = await run()
       if (operation.op === 'permits.acquire') await gate
       return reply
     }
-    await scene.clock.advance(10_000)
-    // The look has found nothing, and does not know it yet.
+    await fixture.clock.advance(10_000)
+    // The poll found no permit, and its reply is still in flight.
     await held.release()
-    await scene.clock.advance(0)
+    await fixture.clock.advance(0)
     open()
-    await scene.clock.advance(0)
+    await fixture.clock.advance(0)
     expect(calls.map(({ settled }) => settled)).toEqual([true, false])
   })
 
-  it('an expiry that does not come is not asked for again and again', async () => {
-    const scene = stage()
-    const mine = semaphore(scene)
-    await mine.acquire(3, { leaseTime: 600_000 })
+  it('a waiter backs off if the server keeps reporting a TTL of 0', async () => {
+    const fixture = stage()
+    const semaphore = createSemaphore(fixture)
+    await semaphore.acquire(3, { leaseTime: 600_000 })
     const [busy] = [{ outcome: 'busy', available: 0, total: 3, ttlMs: 0 } as const]
-    scene.engine.direction = (operation, run) =>
+    fixture.engine.direction = (operation, run) =>
       operation.op === 'permits.acquire' ? Promise.resolve(busy) : run()
-    const call = watched(mine.acquire({ waitTime: 60_000 }))
-    await scene.clock.advance(60_000)
+    const call = watched(semaphore.acquire({ waitTime: 60_000 }))
+    await fixture.clock.advance(60_000)
     expect(call.error).toMatchObject({ code: 'HOLDFAST_WAIT_TIMEOUT' })
-    expect(asked(scene, 'permits.acquire').length).toBeLessThan(35)
+    expect(sentOperations(fixture, 'permits.acquire').length).toBeLessThan(35)
   })
 
-  it('one that wants more than there are is told so at once, unless its maker did not say how many', async () => {
-    const scene = stage()
-    const mine = semaphore(scene)
-    for (const call of [watched(mine.acquire(4)), watched(mine.tryAcquire(4))]) {
-      await scene.clock.advance(0)
+  it('a request above `permits` is rejected, but waits if that option is unset', async () => {
+    const fixture = stage()
+    const semaphore = createSemaphore(fixture)
+    for (const call of [watched(semaphore.acquire(4)), watched(semaphore.tryAcquire(4))]) {
+      await fixture.clock.advance(0)
       expect(call.error).toEqual(
         new RangeError(`permits must not be more than semaphore '${NAME}' has in all (3), but is 4`),
       )
     }
-    const other = new PermitSemaphoreImpl(scene.runtime, { type: 'permits', name: NAME, displayName: NAME })
+    const other = new PermitSemaphoreImpl(fixture.runtime, { type: 'permits', name: NAME, displayName: NAME })
     const waiting = watched(other.acquire(4))
-    await scene.clock.advance(10_000)
+    await fixture.clock.advance(10_000)
     expect(waiting.settled).toBe(false)
-    // The number may be another than the one it began with.
-    await mine.set(4)
-    await scene.clock.advance(0)
+    // The limit is the stored total, which can differ from the `permits` option.
+    await semaphore.set(4)
+    await fixture.clock.advance(0)
     expect(waiting.value?.ids).toHaveLength(4)
     await waiting.value?.release()
-    expect((await mine.acquire(4)).ids).toHaveLength(4)
-    expect(await mine.tryAcquire(4)).toBeNull()
+    expect((await semaphore.acquire(4)).ids).toHaveLength(4)
+    expect(await semaphore.tryAcquire(4)).toBeNull()
   })
 })
 
-describe('permits of leases of this process, by their ids', () => {
-  /** Lets an operation run, and its answer come when the test says so. */
-  function held(scene: Stage, op: Operation['op']): () => void {
+describe('changing the permits of a local lease by id', () => {
+  /** Executes operations of one kind, but withholds their replies until the returned function is called. */
+  function withholdReplies(fixture: Stage, op: Operation['op']): () => void {
     let open: () => void = () => undefined
     const gate = new Promise<void>((resolve) => (open = resolve))
-    scene.engine.direction = async (operation, run) => {
+    fixture.engine.direction = async (operation, run) => {
       const reply = await run()
       if (operation.op === op) await gate
       return reply
@@ -243,245 +242,254 @@ describe('permits of leases of this process, by their ids', () => {
     return open
   }
 
-  it('given back, end their lease at once, and no other', async () => {
-    const scene = stage()
-    const mine = semaphore(scene)
-    const [one, two] = [await mine.acquire(2), await mine.acquire()]
+  it('releasing one permit ends its lease at once and leaves other leases held', async () => {
+    const fixture = stage()
+    const semaphore = createSemaphore(fixture)
+    const [one, two] = [await semaphore.acquire(2), await semaphore.acquire()]
     const { signal } = one
     const [, second = ''] = one.ids
-    await mine.release(second)
+    await semaphore.release(second)
     expect(signal.reason).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'stolen' })
     expect([one.held, two.held]).toEqual([false, true])
-    // The other permit goes back, too.
+    // Releasing the lost lease returns its remaining permit.
     expect(await one.release()).toBe('stolen')
-    await scene.clock.advance(0)
-    expect(await mine.available()).toBe(2)
-    expect(await mine.tryRelease([...one.ids, ...two.ids])).toBe(1)
+    await fixture.clock.advance(0)
+    expect(await semaphore.available()).toBe(2)
+    expect(await semaphore.tryRelease([...one.ids, ...two.ids])).toBe(1)
     expect(two.held).toBe(false)
-    expect(scene.runtime.stats().held).toBe(0)
+    expect(fixture.runtime.stats().held).toBe(0)
   })
 
-  it('are not believed in from the asking on, before anybody else can have them', async () => {
-    const scene = stage()
-    const mine = semaphore(scene)
-    const lease = await mine.acquire()
-    const renewed = held(scene, 'permits.renew')
-    await scene.clock.advance(10_000)
-    expect(asked(scene, 'permits.renew')).toHaveLength(1)
-    const open = held(scene, 'permits.releaseByIds')
-    const release = watched(mine.releaseAll(lease.ids))
+  it('the lease stops being `held` as soon as releaseAll() is called', async () => {
+    const fixture = stage()
+    const semaphore = createSemaphore(fixture)
+    const lease = await semaphore.acquire()
+    const renewed = withholdReplies(fixture, 'permits.renew')
+    await fixture.clock.advance(10_000)
+    expect(sentOperations(fixture, 'permits.renew')).toHaveLength(1)
+    const open = withholdReplies(fixture, 'permits.releaseByIds')
+    const release = watched(semaphore.releaseAll(lease.ids))
     expect(lease.held).toBe(false)
-    // This one was sent before.
+    // This renewal was sent before the release, so it must not restore the lease.
     renewed()
-    await scene.clock.advance(0)
+    await fixture.clock.advance(0)
     expect(lease.held).toBe(false)
     open()
-    await scene.clock.advance(0)
+    await fixture.clock.advance(0)
     expect(release.settled).toBe(true)
     expect(lease.held).toBe(false)
   })
 
-  it('stay held where the list was refused, or got no answer and no effect', async () => {
-    const scene = stage({ commandTimeout: 1_000 })
-    const mine = semaphore(scene)
-    const [watchedOne, leased] = [await mine.acquire(), await mine.acquire({ leaseTime: 600_000 })]
+  it('leases stay held if releaseAll() is rejected, or times out without being applied', async () => {
+    const fixture = stage({ commandTimeout: 1_000 })
+    const semaphore = createSemaphore(fixture)
+    const [withWatchdog, leased] = [
+      await semaphore.acquire(),
+      await semaphore.acquire({ leaseTime: 600_000 }),
+    ]
     const { signal } = leased
-    const ids = [...watchedOne.ids, ...leased.ids]
-    scene.engine.direction = async (_operation, run) => {
-      await new Promise<void>((resolve) => scene.clock.setTimer(resolve, 1))
+    const ids = [...withWatchdog.ids, ...leased.ids]
+    fixture.engine.direction = async (_operation, run) => {
+      await new Promise<void>((resolve) => fixture.clock.setTimer(resolve, 1))
       return run()
     }
-    const refused = watched(mine.releaseAll([...ids, 'ab'.repeat(16)]))
-    await scene.clock.advance(1)
+    const refused = watched(semaphore.releaseAll([...ids, 'ab'.repeat(16)]))
+    await fixture.clock.advance(1)
     expect(refused.error).toMatchObject({ code: 'HOLDFAST_NOT_HELD' })
-    await scene.clock.advance(10)
-    expect([watchedOne.held, leased.held]).toEqual([true, true])
+    await fixture.clock.advance(10)
+    expect([withWatchdog.held, leased.held]).toEqual([true, true])
     expect(leased.remaining).toBeGreaterThan(580_000)
-    scene.engine.direction = (operation, run, delivery) =>
+    fixture.engine.direction = (operation, run, delivery) =>
       operation.op === 'permits.releaseByIds' ? silence(operation, run, delivery) : run()
-    const release = watched(mine.releaseAll(ids))
-    await scene.clock.advance(1_000)
+    const release = watched(semaphore.releaseAll(ids))
+    await fixture.clock.advance(1_000)
     expect(release.error).toBeInstanceOf(UnavailableError)
-    await scene.clock.advance(10)
-    expect([watchedOne.held, leased.held]).toEqual([true, true])
+    await fixture.clock.advance(10)
+    expect([withWatchdog.held, leased.held]).toEqual([true, true])
     expect(signal.aborted).toBe(false)
   })
 
-  it('that expire sooner end their lease then, watchdog or not', async () => {
-    const scene = stage({ lockWatchdogTimeout: 30_000 })
-    const mine = semaphore(scene, 4)
-    const leases = [await mine.acquire(), await mine.acquire({ leaseTime: 60_000 }), await mine.acquire(2)]
+  it("shortening a permit's lease time ends its lease at that time, even with the watchdog", async () => {
+    const fixture = stage({ lockWatchdogTimeout: 30_000 })
+    const semaphore = createSemaphore(fixture, 4)
+    const leases = [
+      await semaphore.acquire(),
+      await semaphore.acquire({ leaseTime: 60_000 }),
+      await semaphore.acquire(2),
+    ]
     // The next renewal is due before the new end.
-    await scene.clock.advance(8_000)
+    await fixture.clock.advance(8_000)
     for (const { ids } of leases) {
-      expect(await mine.updateLeaseTime(ids[0] ?? '', 5_000)).toBe(true)
+      expect(await semaphore.updateLeaseTime(ids[0] ?? '', 5_000)).toBe(true)
     }
     for (const lease of leases) expect(lease.remaining).toBeLessThan(5_000)
-    await scene.clock.advance(4_900)
+    await fixture.clock.advance(4_900)
     expect(leases.map(({ held }) => held)).toEqual([true, true, true])
-    await scene.clock.advance(100)
+    await fixture.clock.advance(100)
     expect(leases.map(({ held }) => held)).toEqual([false, false, false])
     await leases[2]?.release()
-    await scene.clock.advance(0)
-    expect(await mine.available()).toBe(4)
-    // What is of another lease, or not out, ends nothing.
-    const other = await mine.acquire()
-    expect(await mine.updateLeaseTime(leases[0]?.ids[0] ?? '', 5)).toBe(false)
-    await scene.clock.advance(40_000)
+    await fixture.clock.advance(0)
+    expect(await semaphore.available()).toBe(4)
+    // Updating an expired permit does not affect other leases.
+    const other = await semaphore.acquire()
+    expect(await semaphore.updateLeaseTime(leases[0]?.ids[0] ?? '', 5)).toBe(false)
+    await fixture.clock.advance(40_000)
     expect(other.held).toBe(true)
   })
 
-  it('are not believed in for longer because of a renewal that was on its way', async () => {
-    const scene = stage({ lockWatchdogTimeout: 30_000 })
-    const mine = semaphore(scene)
-    const lease = await mine.acquire()
-    const open = held(scene, 'permits.renew')
-    await scene.clock.advance(10_000)
-    expect(asked(scene, 'permits.renew')).toHaveLength(1)
-    await mine.updateLeaseTime(lease.ids[0] ?? '', 5_000)
+  it('an in-flight renewal does not undo a shortened lease time', async () => {
+    const fixture = stage({ lockWatchdogTimeout: 30_000 })
+    const semaphore = createSemaphore(fixture)
+    const lease = await semaphore.acquire()
+    const open = withholdReplies(fixture, 'permits.renew')
+    await fixture.clock.advance(10_000)
+    expect(sentOperations(fixture, 'permits.renew')).toHaveLength(1)
+    await semaphore.updateLeaseTime(lease.ids[0] ?? '', 5_000)
     open()
-    await scene.clock.advance(0)
+    await fixture.clock.advance(0)
     expect(lease.remaining).toBeLessThan(5_000)
-    await scene.clock.advance(5_000)
+    await fixture.clock.advance(5_000)
     expect(lease.held).toBe(false)
   })
 
-  it('are believed in for longer where the lease is of one alone, and as long as any where it is of several', async () => {
-    const scene = stage({ lockWatchdogTimeout: 30_000 })
-    const mine = semaphore(scene)
-    const [one, two] = [await mine.acquire(), await mine.acquire(2)]
-    for (const { ids } of [one, two]) await mine.updateLeaseTime(ids[0] ?? '', 100_000)
+  it('a longer lease time extends a lease of one permit, but not a lease of several', async () => {
+    const fixture = stage({ lockWatchdogTimeout: 30_000 })
+    const semaphore = createSemaphore(fixture)
+    const [one, two] = [await semaphore.acquire(), await semaphore.acquire(2)]
+    for (const { ids } of [one, two]) await semaphore.updateLeaseTime(ids[0] ?? '', 100_000)
     expect(one.remaining).toBeGreaterThan(90_000)
     expect(two.remaining).toBeLessThan(30_000)
-    // One lasts as long as was said, the other is kept alive.
-    await scene.clock.advance(100_000)
+    // The first lease ends at the given time; the watchdog keeps renewing the second.
+    await fixture.clock.advance(100_000)
     expect([one.held, two.held]).toEqual([false, true])
   })
 
-  it('gone, end their lease when their time is to be changed', async () => {
-    const scene = stage()
-    const mine = semaphore(scene)
-    const lease = await mine.acquire({ leaseTime: 60_000 })
+  it('updateLeaseTime() ends the lease if another process has released its permit', async () => {
+    const fixture = stage()
+    const semaphore = createSemaphore(fixture)
+    const lease = await semaphore.acquire({ leaseTime: 60_000 })
     const elsewhere = new Runtime(
-      new MemoryEngine(scene.store),
-      resolveHoldfastOptions({ clock: scene.clock }),
+      new MemoryEngine(fixture.store),
+      resolveHoldfastOptions({ clock: fixture.clock }),
     )
-    await semaphore({ ...scene, runtime: elsewhere }).releaseAll(lease.ids)
+    await createSemaphore({ ...fixture, runtime: elsewhere }).releaseAll(lease.ids)
     expect(lease.held).toBe(true)
-    expect(await mine.updateLeaseTime(lease.ids[0] ?? '', 100_000)).toBe(false)
+    expect(await semaphore.updateLeaseTime(lease.ids[0] ?? '', 100_000)).toBe(false)
     expect(lease.held).toBe(false)
   })
 })
 
-describe('messages', () => {
-  it('are about semaphores, and short whatever was taken', async () => {
-    const scene = stage({ commandTimeout: 100 })
-    const mine = semaphore(scene, 1_000)
-    const lease = await mine.acquire(1_000)
+describe('error messages of a permit semaphore', () => {
+  it('name the semaphore, and a lease of 1,000 permits has a short owner', async () => {
+    const fixture = stage({ commandTimeout: 100 })
+    const semaphore = createSemaphore(fixture, 1_000)
+    const lease = await semaphore.acquire(1_000)
     expect(lease.owner).toBe(`${lease.ids[0]}+999`)
     expect(JSON.stringify(lease).length).toBeLessThan(100)
-    await expect(mine.tryAcquire().then(() => mine.acquire({ waitTime: 0 }))).rejects.toMatchObject({
-      message: `Semaphore '${NAME}' still has no permit available after waiting 0 ms`,
-    })
-    scene.engine.direction = silence
+    await expect(semaphore.tryAcquire().then(() => semaphore.acquire({ waitTime: 0 }))).rejects.toMatchObject(
+      {
+        message: `Semaphore '${NAME}' still has no permit available after waiting 0 ms`,
+      },
+    )
+    fixture.engine.direction = silence
     const calls = [
-      watched(mine.tryAcquire()),
-      watched(mine.available()),
-      watched(mine.set(3)),
+      watched(semaphore.tryAcquire()),
+      watched(semaphore.available()),
+      watched(semaphore.set(3)),
       watched(lease.extend(600_000)),
     ]
-    await scene.clock.advance(200)
+    await fixture.clock.advance(200)
     for (const { error } of calls) expect(String(error)).toContain(`Semaphore '${NAME}': `)
   })
 })
 
-describe('what nobody waits for any more', () => {
-  it('is undone, ids and tombstone', async () => {
-    const scene = stage({ commandTimeout: 1_000 })
-    const mine = semaphore(scene)
-    scene.engine.direction = silence
-    const call = watched(mine.acquire(2, { waitTime: 0 }))
-    await scene.clock.advance(1_000)
+describe('failed permit acquisitions', () => {
+  it('an unanswered acquire is undone by a release of its ids with a tombstone', async () => {
+    const fixture = stage({ commandTimeout: 1_000 })
+    const semaphore = createSemaphore(fixture)
+    fixture.engine.direction = silence
+    const call = watched(semaphore.acquire(2, { waitTime: 0 }))
+    await fixture.clock.advance(1_000)
     expect(call.error).toBeInstanceOf(UnavailableError)
-    scene.engine.direction = (_operation, run) => run()
-    await scene.clock.advance(5_000)
-    expect(scene.runtime.stats().compensating).toBe(0)
-    const [first] = asked(scene, 'permits.acquire')
-    expect(asked(scene, 'permits.release').at(-1)).toMatchObject({
+    fixture.engine.direction = (_operation, run) => run()
+    await fixture.clock.advance(5_000)
+    expect(fixture.runtime.stats().compensating).toBe(0)
+    const [first] = sentOperations(fixture, 'permits.acquire')
+    expect(sentOperations(fixture, 'permits.release').at(-1)).toMatchObject({
       tombstoneMs: 60_000,
       owner: owners([first as Operation])[0],
     })
   })
 
-  it('a grant that came too late goes back, and the next attempt has as many new ids', async () => {
-    const scene = stage()
-    const mine = semaphore(scene)
+  it('a grant that arrives after its lease time is released and retried with new ids', async () => {
+    const fixture = stage()
+    const semaphore = createSemaphore(fixture)
     let open: () => void = () => undefined
     const gate = new Promise<void>((resolve) => (open = resolve))
-    scene.engine.direction = async (_operation, run) => {
-      scene.engine.direction = (_next, go) => go()
+    fixture.engine.direction = async (_operation, run) => {
+      fixture.engine.direction = (_next, go) => go()
       const reply = await run()
       await gate
       return reply
     }
-    const call = watched(mine.acquire(2, { leaseTime: 500 }))
-    await scene.clock.advance(1_000)
+    const call = watched(semaphore.acquire(2, { leaseTime: 500 }))
+    await fixture.clock.advance(1_000)
     open()
-    await scene.clock.advance(200)
+    await fixture.clock.advance(200)
     expect(call.value?.ids).toHaveLength(2)
-    const [old, next] = owners(asked(scene, 'permits.acquire'))
+    const [old, next] = owners(sentOperations(fixture, 'permits.acquire'))
     expect(next).toBe(call.value?.ids.join(','))
     expect(next).not.toBe(old)
     expect(next?.split(',')).toHaveLength(2)
-    expect(await mine.acquired()).toBe(2)
+    expect(await semaphore.acquired()).toBe(2)
   })
 
-  it('ids that were ended before are replaced after a pause, though no other message comes', async () => {
-    const scene = stage()
-    const mine = semaphore(scene)
-    const held = await mine.acquire(3)
-    const call = watched(mine.acquire(2, { pollInterval: 60_000 }))
-    await scene.clock.advance(100)
-    const before = asked(scene, 'permits.acquire').length
-    scene.engine.direction = (operation, run) => {
+  it('an acquire whose ids have a tombstone is retried with new ids, without waiting for a message', async () => {
+    const fixture = stage()
+    const semaphore = createSemaphore(fixture)
+    const held = await semaphore.acquire(3)
+    const call = watched(semaphore.acquire(2, { pollInterval: 60_000 }))
+    await fixture.clock.advance(100)
+    const before = sentOperations(fixture, 'permits.acquire').length
+    fixture.engine.direction = (operation, run) => {
       if (operation.op !== 'permits.acquire') return run()
-      scene.engine.direction = (_next, go) => go()
+      fixture.engine.direction = (_next, go) => go()
       return Promise.resolve({ outcome: 'dead' })
     }
     await held.release()
-    await scene.clock.advance(200)
+    await fixture.clock.advance(200)
     expect(call.value?.ids).toHaveLength(2)
-    const [old, next] = owners(asked(scene, 'permits.acquire').slice(before))
+    const [old, next] = owners(sentOperations(fixture, 'permits.acquire').slice(before))
     expect(next).toBe(call.value?.ids.join(','))
     expect(next).not.toBe(old)
   })
 })
 
-describe('the watchdog', () => {
-  it('renews the permits of many leases by one command', async () => {
-    const scene = stage({ lockWatchdogTimeout: 30_000 })
-    const mine = semaphore(scene, 500)
-    for (let i = 0; i < 60; i++) await mine.acquire(2)
-    await scene.clock.advance(10_000)
-    const renewals = asked(scene, 'permits.renew')
+describe('the watchdog of a permit semaphore', () => {
+  it('renews the permits of many leases with one command', async () => {
+    const fixture = stage({ lockWatchdogTimeout: 30_000 })
+    const semaphore = createSemaphore(fixture, 500)
+    for (let i = 0; i < 60; i++) await semaphore.acquire(2)
+    await fixture.clock.advance(10_000)
+    const renewals = sentOperations(fixture, 'permits.renew')
     expect(renewals).toHaveLength(1)
-    await scene.clock.advance(60_000)
-    expect(await mine.acquired()).toBe(120)
+    await fixture.clock.advance(60_000)
+    expect(await semaphore.acquired()).toBe(120)
   })
 
-  it('takes more commands for owners of very many', async () => {
-    const scene = stage({ lockWatchdogTimeout: 30_000 })
-    const mine = semaphore(scene, 10_000)
-    for (let i = 0; i < 6; i++) await mine.acquire(500)
-    await scene.clock.advance(10_000)
-    expect(asked(scene, 'permits.renew')).toHaveLength(3)
-    await scene.clock.advance(60_000)
-    expect(await mine.acquired()).toBe(3_000)
+  it('splits the renewal of 3,000 permits into three commands', async () => {
+    const fixture = stage({ lockWatchdogTimeout: 30_000 })
+    const semaphore = createSemaphore(fixture, 10_000)
+    for (let i = 0; i < 6; i++) await semaphore.acquire(500)
+    await fixture.clock.advance(10_000)
+    expect(sentOperations(fixture, 'permits.renew')).toHaveLength(3)
+    await fixture.clock.advance(60_000)
+    expect(await semaphore.acquired()).toBe(3_000)
   })
 })
 
 describe('updateLeaseTime', () => {
-  const others = ({ store, clock }: Stage) =>
+  const semaphoreInOtherProcess = ({ store, clock }: Stage) =>
     new PermitSemaphoreImpl(new Runtime(new MemoryEngine(store), resolveHoldfastOptions({ clock })), {
       type: 'permits',
       name: NAME,
@@ -489,37 +497,37 @@ describe('updateLeaseTime', () => {
       total: 1,
     })
 
-  it('counts although a renewal is on its way', async () => {
-    const scene = stage()
-    const { clock, engine } = scene
-    const mine = semaphore(scene, 1)
-    const lease = await mine.acquire()
+  it('takes effect even if a renewal is in flight', async () => {
+    const fixture = stage()
+    const { clock, engine } = fixture
+    const semaphore = createSemaphore(fixture, 1)
+    const lease = await semaphore.acquire()
     engine.direction = async (_operation, run, delivery) => {
       const sentAtMs = clock.now()
-      await pause(scene, 2)
+      await pause(fixture, 2)
       const reply = await run()
       delivery.firstSentAtMs = sentAtMs
-      await pause(scene, 2)
+      await pause(fixture, 2)
       return reply
     }
-    while (asked(scene, 'permits.renew').length === 0) await clock.advance(1)
-    const updated = mine.updateLeaseTime(lease.owner, 25_000)
+    while (sentOperations(fixture, 'permits.renew').length === 0) await clock.advance(1)
+    const updated = semaphore.updateLeaseTime(lease.owner, 25_000)
     await clock.advance(10)
     expect(await updated).toBe(true)
     await clock.advance(25_500)
     expect(lease.held).toBe(false)
-    expect(await others(scene).tryAcquire()).not.toBeNull()
+    expect(await semaphoreInOtherProcess(fixture).tryAcquire()).not.toBeNull()
   })
 
-  it('counts although an extension was asked for in the same moment', async () => {
-    const scene = stage()
-    const mine = semaphore(scene, 1)
-    const lease = await mine.acquire({ leaseTime: 10_000 })
-    await Promise.all([lease.extend(3_600_000), mine.updateLeaseTime(lease.owner, 60_000)])
+  it('overrides an extend() called just before it in the same tick', async () => {
+    const fixture = stage()
+    const semaphore = createSemaphore(fixture, 1)
+    const lease = await semaphore.acquire({ leaseTime: 10_000 })
+    await Promise.all([lease.extend(3_600_000), semaphore.updateLeaseTime(lease.owner, 60_000)])
     expect(lease.remaining).toBeGreaterThan(55_000)
-    await scene.clock.advance(60_000)
+    await fixture.clock.advance(60_000)
     expect(lease.held).toBe(false)
-    expect(await others(scene).tryAcquire()).not.toBeNull()
+    expect(await semaphoreInOtherProcess(fixture).tryAcquire()).not.toBeNull()
   })
 })
 

@@ -1,4 +1,4 @@
-/** A lock over three servers, when some of them answer late, or not at all. */
+/** A red lock on three servers, some of which reply late or never. */
 import { expect, it } from 'vitest'
 import { EngineError, newDelivery } from '../../../../../src/engine/engine.js'
 import { NotHeldError } from '../../../../../src/errors.js'
@@ -10,25 +10,25 @@ import { after, lateGrants, stageQuorum, type StagedQuorum } from '../../../../s
 
 const APART = { apart: true }
 
-function together(scene: StagedQuorum, red: RedLockImpl): MultiLockImpl {
+function multiLockWith(fixture: StagedQuorum, red: RedLockImpl): MultiLockImpl {
   const target = { type: 'lock', name: 'plain', displayName: 'plain' } as const
-  return new MultiLockImpl(scene.runtime, [new PlainLeaseLock(scene.runtime, target, true), red])
+  return new MultiLockImpl(fixture.runtime, [new PlainLeaseLock(fixture.runtime, target, true), red])
 }
 
-it('a vote whose answer comes late counts within a second all the same', async () => {
+it('a red lock recovers a vote whose reply was late, and then survives the loss of another server', async () => {
   const { clock, engines, red } = stageQuorum(APART)
   engines[2].direction = lateGrants(clock)
   const held = await red.acquire()
   await clock.advance(1_500)
   engines[2].direction = (_operation, run) => run()
-  // From now on the others alone are no majority.
+  // Without this server, the majority depends on the recovered vote.
   engines[0].direction = silence
   await clock.advance(60_000)
   expect(held.held).toBe(true)
   expect(await held.release()).toBe('released')
 })
 
-it('of an attempt that came to nothing no vote is left that nobody has heard of', async () => {
+it('a failed red lock attempt releases a vote whose reply was late', async () => {
   const { clock, engines, red } = stageQuorum(APART)
   const [first, second, third] = engines
   await first.execute(
@@ -46,7 +46,7 @@ it('of an attempt that came to nothing no vote is left that nobody has heard of'
   expect(await third.execute({ op: 'lock.inspect', name: 'x' }, newDelivery())).toEqual({ outcome: 'free' })
 })
 
-it('replicas that are away for a moment are waited for, as with any lock', async () => {
+it('a red lock acquire retries while replicas are briefly unavailable', async () => {
   const { clock, engines, red } = stageQuorum(APART)
   const unconfirmed: Direction = async (operation, run) => {
     const reply = await run()
@@ -65,18 +65,18 @@ it('replicas that are away for a moment are waited for, as with any lock', async
   expect(call.value).toMatchObject({ held: true })
 })
 
-it('servers that are silent for a moment are waited for, also where it is one of several locks', async () => {
-  const scene = stageQuorum(APART)
-  const { clock, engines, red } = scene
+it('a red lock inside a multi-lock retries while servers are briefly unresponsive', async () => {
+  const fixture = stageQuorum(APART)
+  const { clock, engines, red } = fixture
   for (const engine of [engines[1], engines[2]])
     engine.direction = (operation, run, delivery) =>
       clock.now() < 1_000 ? silence(operation, run, delivery) : run()
-  const call = watched(together(scene, red).acquire({ waitTime: 30_000 }))
+  const call = watched(multiLockWith(fixture, red).acquire({ waitTime: 30_000 }))
   await clock.advance(10_000)
   expect(call.value).toMatchObject({ held: true })
 })
 
-it('votes that are split until the end of the waiting mean a busy lock, and no server that is away', async () => {
+it('tryAcquire() of a red lock returns null, not an error, if votes stay split until waitTime ends', async () => {
   const outcomes = new Set<unknown>()
   for (let waitTime = 120; waitTime <= 400; waitTime += 20) {
     const { clock, engines, red } = stageQuorum(APART)
@@ -99,21 +99,21 @@ it('votes that are split until the end of the waiting mean a busy lock, and no s
   expect([...outcomes]).toEqual([null])
 })
 
-it('a lease that was released cannot be entered', async () => {
+it('acquire({ within }) rejects a red lock lease that was released', async () => {
   const { red } = stageQuorum(APART)
   const lease = await red.acquire()
   await lease.release()
   await expect(red.acquire({ within: lease })).rejects.toBeInstanceOf(NotHeldError)
 })
 
-it('a transaction cannot confirm it, however many votes have come', async () => {
+it('confirm() rejects a red lock lease, even while a vote is outstanding', async () => {
   const { clock, engines, red } = stageQuorum(APART)
   engines[2].direction = lateGrants(clock)
   const lease = await red.acquire()
   await expect(lease.confirm(() => Promise.resolve([]))).rejects.toThrow(/a red lock are on several servers/)
 })
 
-it('closing waits for a vote that may have to be undone', async () => {
+it('close() waits until an unanswered red lock vote has been undone', async () => {
   const { clock, engines, runtimes, red } = stageQuorum(APART)
   const [, , third] = engines
   third.direction = (operation, run, delivery) =>
@@ -128,25 +128,25 @@ it('closing waits for a vote that may have to be undone', async () => {
   expect(await third.execute({ op: 'lock.inspect', name: 'x' }, newDelivery())).toEqual({ outcome: 'free' })
 })
 
-it('a vote that lacked its replicas once is had a moment later', async () => {
+it('a red lock recovers a vote that failed replication, and then survives the loss of another server', async () => {
   const { clock, engines, red } = stageQuorum(APART)
   const [, , third] = engines
-  let asked = 0
+  let attempts = 0
   third.direction = async (operation, run) => {
     const reply = await run()
-    if (operation.op !== 'lock.acquire' || ++asked > 1) return reply
+    if (operation.op !== 'lock.acquire' || ++attempts > 1) return reply
     const shortfall = { acks: 0, wanted: 1 }
     throw new EngineError('0 of 1 confirmed it', { kind: 'unavailable', outcome: 'unknown', shortfall })
   }
   const lease = await red.acquire()
   await clock.advance(5_000)
-  // From now on the others alone are no majority.
+  // Without this server, the majority depends on the recovered vote.
   engines[0].direction = silence
   await clock.advance(60_000)
   expect(lease.held).toBe(true)
 })
 
-it('what the servers refuse to a nested use is told as it is, also while it is being closed', async () => {
+it("a nested red lock acquire reports the servers' refusal, even during close()", async () => {
   const { clock, engines, runtimes, red } = stageQuorum(APART)
   let seen: unknown
   void red.using(async () => {

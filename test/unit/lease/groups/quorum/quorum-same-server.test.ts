@@ -1,4 +1,4 @@
-/** A lock over several servers that are one, as in development. */
+/** A red lock whose members all use the same server, as is common in development. */
 import { expect, it } from 'vitest'
 import { EngineError, newDelivery } from '../../../../../src/engine/engine.js'
 import type { StagedEngine } from '../../../../support/staged-engine.js'
@@ -12,7 +12,7 @@ function gate(): { readonly open: () => void; readonly opened: Promise<void> } {
   return { open, opened }
 }
 
-it('a vote that comes too late, and frees the key for all, is no theft', async () => {
+it('a red lock is not reported stolen when undoing a late vote deletes the shared key during release', async () => {
   const { engines, red } = stageQuorum()
   const [first, second, late] = engines
   const [release, lateGrant] = [gate(), gate()]
@@ -32,20 +32,20 @@ it('a vote that comes too late, and frees the key for all, is no theft', async (
   expect(await red.using(() => 'done')).toBe('done')
 })
 
-it('nor is one that was taken later, and did not count yet', async () => {
+it('a red lock is not reported stolen when an uncounted recovered vote deletes the shared key first', async () => {
   const { clock, engines, red } = stageQuorum()
   const [first, second, late] = engines
   const [release, never] = [gate(), gate()]
   for (const engine of [first, second])
     engine.direction = async (operation, run) => {
-      // Without an answer to that the new vote does not count.
+      // The recovered vote counts only after this renewal is answered.
       if (operation.op === 'lock.renew') await never.opened
       if (operation.op === 'lock.release') await release.opened
       return run()
     }
-  let taken = 0
+  let attempts = 0
   late.direction = async (operation, run) => {
-    if (operation.op === 'lock.acquire' && ++taken === 1)
+    if (operation.op === 'lock.acquire' && ++attempts === 1)
       throw new EngineError('not there', { kind: 'unavailable', outcome: 'not-applied' })
     const reply = await run()
     if (operation.op === 'lock.release') release.open()
@@ -57,10 +57,10 @@ it('nor is one that was taken later, and did not count yet', async () => {
     return 'done'
   })
   expect(await work).toBe('done')
-  expect(taken).toBe(2)
+  expect(attempts).toBe(2)
 })
 
-it('but a vote that was stolen and taken again does not undo the theft', async () => {
+it('a red lock is reported stolen after losing two of three votes, even while it recovers one', async () => {
   const { clock, engines, red } = stageQuorum({ apart: true })
   const [, second, third] = engines
   const held = await red.acquire()
@@ -78,7 +78,7 @@ it('but a vote that was stolen and taken again does not undo the theft', async (
   expect(await held.release()).toBe('stolen')
 })
 
-it('a vote whose answer comes too late frees nothing under the holder', async () => {
+it('a late vote does not free a red lock that is held on a shared server', async () => {
   const { clock, engines, red, others } = stageQuorum()
   engines[2].direction = lateGrants(clock)
   const held = await red.acquire()
@@ -89,7 +89,7 @@ it('a vote whose answer comes too late frees nothing under the holder', async ()
   expect(await others().tryAcquire()).not.toBeNull()
 })
 
-it('nor is it a theft when the lock is released before that vote is asked for again', async () => {
+it('a red lock is not reported stolen if it is released before a late vote is retried', async () => {
   const { clock, engines, red, others } = stageQuorum()
   engines[2].direction = lateGrants(clock)
   const held = await red.acquire()
@@ -98,7 +98,7 @@ it('nor is it a theft when the lock is released before that vote is asked for ag
   expect(await others().tryAcquire()).not.toBeNull()
 })
 
-it('closing while a vote is still on its way frees nothing under the work', async () => {
+it('close() with a vote in flight keeps a red lock held until its callback ends', async () => {
   const { clock, engines, runtimes, red, others } = stageQuorum()
   engines[2].direction = lateGrants(clock)
   const done = gate()
@@ -113,15 +113,18 @@ it('closing while a vote is still on its way frees nothing under the work', asyn
   expect(await others().tryAcquire()).not.toBeNull()
 })
 
-it.each([0, 100])('a member that closes with a drain of %d ms gives such a vote back', async (drain) => {
-  const { clock, engines, runtimes, red } = stageQuorum({ apart: true })
-  engines[2].direction = lateGrants(clock)
-  const held = await red.acquire()
-  const closed = runtimes[2]?.close(drain)
-  await clock.advance(drain)
-  await closed
-  expect(await engines[2].execute({ op: 'lock.inspect', name: 'x' }, newDelivery())).toEqual({
-    outcome: 'free',
-  })
-  expect(held.held).toBe(true)
-})
+it.each([0, 100])(
+  'a red lock member that closes with a drain of %d ms releases its in-flight vote',
+  async (drain) => {
+    const { clock, engines, runtimes, red } = stageQuorum({ apart: true })
+    engines[2].direction = lateGrants(clock)
+    const held = await red.acquire()
+    const closed = runtimes[2]?.close(drain)
+    await clock.advance(drain)
+    await closed
+    expect(await engines[2].execute({ op: 'lock.inspect', name: 'x' }, newDelivery())).toEqual({
+      outcome: 'free',
+    })
+    expect(held.held).toBe(true)
+  },
+)

@@ -8,22 +8,22 @@ import {
 
 type Dialect = SqlDriver['dialect']
 
-function inPostgres(code: string): Error {
+function postgresError(code: string): Error {
   return Object.assign(new Error(code), { code, severity: 'ERROR' })
 }
 
-function inMysql(errno: number): Error {
+function mysqlError(errno: number): Error {
   return Object.assign(new Error(String(errno)), { errno, code: 'ER_SOMETHING' })
 }
 
-function judged(error: unknown, dialect: Dialect, harmless = false): string {
-  const found = toEngineError({ error, dialect, uncommitted: harmless })
-  const words = found instanceof SqlConflict ? [found.reason] : [found.kind, found.outcome]
-  return [found.name, ...words].join(' ')
+function classify(error: unknown, dialect: Dialect, uncommitted = false): string {
+  const found = toEngineError({ error, dialect, uncommitted })
+  const details = found instanceof SqlConflict ? [found.reason] : [found.kind, found.outcome]
+  return [found.name, ...details].join(' ')
 }
 
 const postgres: Readonly<Record<string, readonly string[]>> = {
-  'SqlConflict quicker': ['40001', '40P01', '23505', '42P07', '42710'],
+  'SqlConflict write-conflict': ['40001', '40P01', '23505', '42P07', '42710'],
   'SqlConflict no-table': ['42P01'],
   'EngineError unavailable not-applied': ['25006', '57P03', '53300', '55P03', '57014'],
   'EngineError unavailable unknown': [
@@ -40,51 +40,54 @@ const postgres: Readonly<Record<string, readonly string[]>> = {
   'EngineError refused not-applied': ['42501', '28P01', '28000', '3D000', '42601'],
 }
 const mysql: Readonly<Record<string, readonly number[]>> = {
-  'SqlConflict quicker': [1213, 1062, 3101, 1020],
+  'SqlConflict write-conflict': [1213, 1062, 3101, 1020],
   'SqlConflict no-table': [1146],
   'EngineError unavailable not-applied': [1290, 1836, 1040, 1205, 4031, 1047],
   'EngineError unavailable unknown': [1180, 2013, 1053, 1317, 1927, 1021, 1598, 3100],
   'EngineError refused not-applied': [1044, 1045, 1142, 1049, 1064],
 }
 
-describe('an error of the database', () => {
-  it.each(Object.entries(postgres))('of PostgreSQL is %s: %s', (meaning, codes) => {
-    for (const code of codes) expect(judged(inPostgres(code), 'postgres'), code).toBe(meaning)
-  })
+describe('a database error', () => {
+  it.each(Object.entries(postgres))(
+    'from PostgreSQL is classified as "%s" for the codes %s',
+    (expected, codes) => {
+      for (const code of codes) expect(classify(postgresError(code), 'postgres'), code).toBe(expected)
+    },
+  )
 
-  it.each(Object.entries(mysql))('of MySQL is %s: %s', (meaning, numbers) => {
-    for (const number of numbers) expect(judged(inMysql(number), 'mysql'), String(number)).toBe(meaning)
+  it.each(Object.entries(mysql))('from MySQL is classified as "%s" for the codes %s', (expected, numbers) => {
+    for (const number of numbers) expect(classify(mysqlError(number), 'mysql'), String(number)).toBe(expected)
   })
 
   it.each([
-    ['postgres', inPostgres('25006'), inPostgres('40001')],
-    ['postgres', inPostgres('57P01'), inPostgres('57014')],
-    ['mysql', inMysql(1290), inMysql(1062)],
-    ['mysql', inMysql(4031), inMysql(1205)],
-  ] as const)(
-    'of %s ends the connection where it will not get better: %s, not %s',
-    (dialect, ending, other) => {
-      expect(isUsableAfter(ending, dialect)).toBe(false)
-      expect(isUsableAfter(other, dialect)).toBe(true)
-    },
-  )
+    ['postgres', postgresError('25006'), postgresError('40001')],
+    ['postgres', postgresError('57P01'), postgresError('57014')],
+    ['mysql', mysqlError(1290), mysqlError(1062)],
+    ['mysql', mysqlError(4031), mysqlError(1205)],
+  ] as const)('from %s makes the connection unusable for %s, but not for %s', (dialect, fatal, other) => {
+    expect(isUsableAfter(fatal, dialect)).toBe(false)
+    expect(isUsableAfter(other, dialect)).toBe(true)
+  })
 })
 
-describe('an error that is not the database’s', () => {
+describe('a network error during a SQL statement', () => {
   const broken = Object.assign(new Error('write EPIPE'), { code: 'EPIPE', errno: -32, syscall: 'write' })
 
-  it.each(['postgres', 'mysql'] as const)('says nothing of what became of a statement: %s', (dialect) => {
-    expect(judged(broken, dialect)).toBe('EngineError unavailable unknown')
-    expect(isUsableAfter(broken, dialect)).toBe(false)
+  it.each(['postgres', 'mysql'] as const)(
+    "has outcome 'unknown' and makes the connection unusable (%s)",
+    (dialect) => {
+      expect(classify(broken, dialect)).toBe('EngineError unavailable unknown')
+      expect(isUsableAfter(broken, dialect)).toBe(false)
+    },
+  )
+
+  it("has outcome 'not-applied' inside an uncommitted transaction", () => {
+    expect(classify(broken, 'mysql', true)).toBe('EngineError unavailable not-applied')
   })
 
-  it('did no harm where nothing had been committed', () => {
-    expect(judged(broken, 'mysql', true)).toBe('EngineError unavailable not-applied')
-  })
-
-  it('has a message, also where only a code tells what happened', () => {
-    const nameless = Object.assign(new AggregateError([]), { code: 'ECONNREFUSED' })
-    expect(toEngineError({ error: nameless, dialect: 'mysql', uncommitted: true }).message).toBe(
+  it('uses its code as the message if it has none', () => {
+    const withoutMessage = Object.assign(new AggregateError([]), { code: 'ECONNREFUSED' })
+    expect(toEngineError({ error: withoutMessage, dialect: 'mysql', uncommitted: true }).message).toBe(
       'ECONNREFUSED',
     )
   })

@@ -12,12 +12,12 @@ const prefixes = fc.oneof(
   hex.map((id) => `${id}__rlock__`),
 )
 
-/** As the server's `%010d`. */
+/** Formats a sequence number as ZooKeeper does, with `%010d`. */
 function digits(number: number): string {
   return number < 0 ? `-${String(-number).padStart(9, '0')}` : String(number).padStart(10, '0')
 }
 
-test('the lock nodes of Curator, go-zookeeper and kazoo are parsed with their number', () => {
+test('parseQueueNode reads the sequence number of Curator, go-zookeeper and kazoo lock nodes', () => {
   fc.assert(
     fc.property(prefixes, fc.integer(), (prefix, number) => {
       expect(parseQueueNode(`/job/${prefix}${digits(number)}`)).toMatchObject({
@@ -29,17 +29,17 @@ test('the lock nodes of Curator, go-zookeeper and kazoo are parsed with their nu
 })
 
 test.each(['block-0000000001', '_c_1-latch-0000000001', 'a__lock__', 'a-lock-1', 'leases'])(
-  '%s is not a queue node',
+  'parseQueueNode returns undefined for %s',
   (name) => {
     expect(parseQueueNode(`/job/${name}`)).toBeUndefined()
   },
 )
 
-test('the last sequence number and the negative ones give no order', () => {
+test('isExhausted is true for the maximum sequence number and for negative ones', () => {
   expect([0, 2 ** 31 - 2, 2 ** 31 - 1, -(2 ** 31)].map(isExhausted)).toEqual([false, false, true, true])
 })
 
-test('a permit with the last sequence number counts an older one with a negative number', () => {
+test('fitsInTotal counts an older permit with a negative sequence number against the total', () => {
   const permit = (number: number) =>
     ({ id: String(number), kind: 'permit', sequence: number, path: '' }) as const
   const [older, mine] = [permit(-(2 ** 31)), permit(2 ** 31 - 1)]

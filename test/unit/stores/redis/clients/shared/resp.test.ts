@@ -14,8 +14,8 @@ const REPLIES: readonly RespReply[] = [
   ...[[1, ['a', null], 'b'], new ReplyError('WRONGTYPE no'), [new ReplyError('ERR inner')]],
 ]
 
-describe('reading replies', () => {
-  it('finds them, however the bytes are cut', () => {
+describe('ReplyReader', () => {
+  it('parses replies regardless of chunk boundaries', () => {
     expect(new ReplyReader().read(BYTES)).toEqual(REPLIES)
     for (let size = 1; size < 12; size += 1) {
       const reader = new ReplyReader()
@@ -26,14 +26,14 @@ describe('reading replies', () => {
     }
   })
 
-  it('gives each as soon as it is complete', () => {
+  it('returns each reply as soon as it is complete', () => {
     const reader = new ReplyReader()
     expect(reader.read(Buffer.from('*2\r\n:1\r\n'))).toEqual([])
     expect(reader.read(Buffer.from(':2\r\n+next'))).toEqual([[1, 2]])
     expect(reader.read(Buffer.from('\r\n'))).toEqual(['next'])
   })
 
-  it('puts a long text together once, however many chunks it comes in', () => {
+  it('reassembles a long string from many chunks', () => {
     const reader = new ReplyReader()
     const text = 'x'.repeat(100_000)
     const bytes = Buffer.from(`$${String(text.length)}\r\n${text}\r\n:1\r\n`)
@@ -42,11 +42,11 @@ describe('reading replies', () => {
     expect(found).toEqual([text, 1])
   })
 
-  it('takes nothing for a reply that is none', () => {
+  it('throws on data that is not RESP', () => {
     expect(() => new ReplyReader().read(Buffer.from('HTTP/1.1 400 Bad Request\r\n'))).toThrow(/HTTP/)
   })
 })
 
-it('writes a command with the lengths in bytes', () => {
+it('encodeCommand gives argument lengths in bytes', () => {
   expect(encodeCommand(['SET', 'ключ', ''])).toBe('*3\r\n$3\r\nSET\r\n$8\r\nключ\r\n$0\r\n\r\n')
 })

@@ -11,14 +11,14 @@ import {
 } from '../../../../../../src/stores/redis/clients/shared/sharded-subscriber.js'
 import { eventually } from '../../../../../support/eventually.js'
 
-/** What the nodes of a cluster hear, and where its slots are; connections are made up. */
-class Shards implements ShardSource {
+/** A fake cluster that records which node owns each channel and which channels each node is subscribed to. */
+class FakeCluster implements ShardSource {
   readonly slots = new Map<string, string>()
-  readonly heard = new Map<string, Set<string>>()
-  readonly links = new Map<string, SubscriberEvents>()
+  readonly subscribed = new Map<string, Set<string>>()
+  readonly connections = new Map<string, SubscriberEvents>()
   readonly refused = new Set<string>()
-  /** What the next attempt to hear a channel comes to. */
-  readonly late = new Map<string, Promise<void>>()
+  /** The result of the next subscribe call for each channel, if a test overrides it. */
+  readonly nextResult = new Map<string, Promise<void>>()
   refreshes = 0
 
   addressOf(channel: string): string {
@@ -31,13 +31,13 @@ class Shards implements ShardSource {
 
   open(address: string, events: SubscriberEvents): SubscriberAdapter {
     const channels = new Set<string>()
-    this.heard.set(address, channels)
-    this.links.set(address, events)
+    this.subscribed.set(address, channels)
+    this.connections.set(address, events)
     return {
       subscribe: (channel) => {
-        const late = this.late.get(channel)
-        this.late.delete(channel)
-        if (late !== undefined) return late
+        const nextResult = this.nextResult.get(channel)
+        this.nextResult.delete(channel)
+        if (nextResult !== undefined) return nextResult
         if (this.refused.has(channel))
           return Promise.reject(new AdapterError('MOVED', { kind: 'refused', outcome: 'not-applied' }))
         channels.add(channel)
@@ -49,108 +49,120 @@ class Shards implements ShardSource {
       },
       check: () => Promise.resolve(true),
       close: () => {
-        this.heard.delete(address)
+        this.subscribed.delete(address)
         return Promise.resolve()
       },
     }
   }
 }
 
-const shards = new Shards()
-const news: string[] = []
-const subscriber = (): ShardedSubscriber =>
-  new ShardedSubscriber(shards, {
-    onMessage: (channel, payload) => news.push(`${channel}: ${payload}`),
-    onDown: (_cause, channels) => news.push(`down ${String(channels)}`),
-    onResync: (channels) => news.push(`resync ${String(channels)}`),
+const cluster = new FakeCluster()
+const notifications: string[] = []
+const createSubscriber = (): ShardedSubscriber =>
+  new ShardedSubscriber(cluster, {
+    onMessage: (channel, payload) => notifications.push(`${channel}: ${payload}`),
+    onDown: (_cause, channels) => notifications.push(`down ${String(channels)}`),
+    onResync: (channels) => notifications.push(`resync ${String(channels)}`),
   })
 
 afterEach(() => {
-  shards.slots.clear()
-  shards.heard.clear()
-  news.length = 0
+  cluster.slots.clear()
+  cluster.subscribed.clear()
+  notifications.length = 0
 })
 
-describe('a sharded subscriber', () => {
-  test('keeps a channel that has moved on while its first node had not answered', async () => {
-    shards.slots.set('x', 'a').set('y', 'a')
-    const own = subscriber()
-    await own.subscribe('x')
-    shards.links.get('a')?.onDown(new Error('cut'))
+describe('ShardedSubscriber', () => {
+  test('keeps tracking a channel that moved while its subscribe on the old node was pending', async () => {
+    cluster.slots.set('x', 'a').set('y', 'a')
+    const subscriber = createSubscriber()
+    await subscriber.subscribe('x')
+    cluster.connections.get('a')?.onDown(new Error('cut'))
     let refuse: (error: Error) => void = () => undefined
-    shards.late.set('y', new Promise((_resolve, reject) => (refuse = reject)))
-    const begun = own.subscribe('y').catch((error: unknown) => error)
-    shards.slots.set('x', 'b').set('y', 'b')
-    await eventually(() => shards.heard.get('b')?.has('y') === true, 'it is heard at the new node')
+    cluster.nextResult.set('y', new Promise((_resolve, reject) => (refuse = reject)))
+    const subscribing = subscriber.subscribe('y').catch((error: unknown) => error)
+    cluster.slots.set('x', 'b').set('y', 'b')
+    await eventually(
+      () => cluster.subscribed.get('b')?.has('y') === true,
+      'the channel is subscribed on the new node',
+    )
     refuse(new AdapterError('closed', { kind: 'closed', outcome: 'not-applied' }))
-    await begun
-    await own.unsubscribe('y')
-    expect(shards.heard.get('b')).toEqual(new Set(['x']))
-    await own.close()
+    await subscribing
+    await subscriber.unsubscribe('y')
+    expect(cluster.subscribed.get('b')).toEqual(new Set(['x']))
+    await subscriber.close()
   })
 
-  test('hears each channel where its slot is', async () => {
-    shards.slots.set('x', 'a').set('y', 'b')
-    const own = subscriber()
-    await Promise.all([own.subscribe('x'), own.subscribe('y')])
-    shards.links.get('b')?.onMessage('y', '0')
-    expect([shards.heard.get('a'), shards.heard.get('b')]).toEqual([new Set(['x']), new Set(['y'])])
-    expect(news).toEqual(['y: 0'])
-    await own.close()
+  test('subscribes to each channel on the node that owns its slot', async () => {
+    cluster.slots.set('x', 'a').set('y', 'b')
+    const subscriber = createSubscriber()
+    await Promise.all([subscriber.subscribe('x'), subscriber.subscribe('y')])
+    cluster.connections.get('b')?.onMessage('y', '0')
+    expect([cluster.subscribed.get('a'), cluster.subscribed.get('b')]).toEqual([
+      new Set(['x']),
+      new Set(['y']),
+    ])
+    expect(notifications).toEqual(['y: 0'])
+    await subscriber.close()
   })
 
-  test('asks again now and then where slots are: one may have moved without any sign', async () => {
-    shards.slots.set('x', 'a')
-    const own = subscriber()
-    await own.subscribe('x')
-    const before = shards.refreshes
-    await eventually(() => shards.refreshes > before, 'it asks')
-    shards.slots.set('x', 'b')
-    await eventually(() => shards.heard.get('b')?.has('x') === true, 'it follows')
-    expect(news).toEqual(['resync x'])
-    await own.close()
+  test('refreshes the slot map periodically and follows a slot that moved silently', async () => {
+    cluster.slots.set('x', 'a')
+    const subscriber = createSubscriber()
+    await subscriber.subscribe('x')
+    const before = cluster.refreshes
+    await eventually(() => cluster.refreshes > before, 'the slot map is refreshed')
+    cluster.slots.set('x', 'b')
+    await eventually(
+      () => cluster.subscribed.get('b')?.has('x') === true,
+      'the channel is subscribed on the new node',
+    )
+    expect(notifications).toEqual(['resync x'])
+    await subscriber.close()
   })
 
-  test('follows a primary that was replaced, also while others come and go all the time', async () => {
-    shards.slots.set('x', 'a')
-    const own = subscriber()
-    await own.subscribe('x')
-    shards.links.get('a')?.onDown(new Error('gone'))
-    shards.slots.set('x', 'b')
+  test('follows a failover even while other subscribe calls keep arriving', async () => {
+    cluster.slots.set('x', 'a')
+    const subscriber = createSubscriber()
+    await subscriber.subscribe('x')
+    cluster.connections.get('a')?.onDown(new Error('gone'))
+    cluster.slots.set('x', 'b')
     const stop = new AbortController()
-    const coming = (async () => {
+    const otherSubscribes = (async () => {
       for (let i = 0; !stop.signal.aborted; i++) {
-        await own.subscribe(`other ${String(i % 3)}`)
+        await subscriber.subscribe(`other ${String(i % 3)}`)
         await sleep(20)
       }
     })()
-    await eventually(() => shards.heard.get('b')?.has('x') === true, 'it is heard at the new place')
+    await eventually(
+      () => cluster.subscribed.get('b')?.has('x') === true,
+      'the channel is subscribed on the new primary',
+    )
     stop.abort()
-    await coming
-    expect(news).toEqual(['down x', 'resync x'])
-    expect(shards.refreshes).toBeGreaterThan(0)
-    await own.close()
+    await otherSubscribes
+    expect(notifications).toEqual(['down x', 'resync x'])
+    expect(cluster.refreshes).toBeGreaterThan(0)
+    await subscriber.close()
   })
 
-  test('tells those whose link is down, and no others', async () => {
-    shards.slots.set('x', 'a').set('y', 'b')
-    const own = subscriber()
-    await Promise.all([own.subscribe('x'), own.subscribe('y')])
-    shards.links.get('a')?.onDown(new Error('cut'))
-    shards.links.get('a')?.onResync()
-    expect(news).toEqual(['down x', 'resync x'])
-    await own.close()
+  test('reports an outage only for the channels of the failed connection', async () => {
+    cluster.slots.set('x', 'a').set('y', 'b')
+    const subscriber = createSubscriber()
+    await Promise.all([subscriber.subscribe('x'), subscriber.subscribe('y')])
+    cluster.connections.get('a')?.onDown(new Error('cut'))
+    cluster.connections.get('a')?.onResync()
+    expect(notifications).toEqual(['down x', 'resync x'])
+    await subscriber.close()
   })
 
-  test('leaves what a node refuses to whoever asks again', async () => {
-    const own = subscriber()
-    shards.refused.add('x')
-    await expect(own.subscribe('x')).rejects.toThrow('MOVED')
-    expect(shards.refreshes).toBeGreaterThan(0)
-    shards.refused.clear()
-    shards.slots.set('x', 'b')
-    await own.subscribe('x')
-    expect(shards.heard.get('b')).toEqual(new Set(['x']))
-    await own.close()
+  test('rejects a subscribe that gets MOVED, and a retry reaches the new node', async () => {
+    const subscriber = createSubscriber()
+    cluster.refused.add('x')
+    await expect(subscriber.subscribe('x')).rejects.toThrow('MOVED')
+    expect(cluster.refreshes).toBeGreaterThan(0)
+    cluster.refused.clear()
+    cluster.slots.set('x', 'b')
+    await subscriber.subscribe('x')
+    expect(cluster.subscribed.get('b')).toEqual(new Set(['x']))
+    await subscriber.close()
   })
 })
