@@ -195,18 +195,20 @@ describe('after a write lock is released', () => {
   test('a writer yields to readers only once, and for at most the command timeout', async () => {
     const { clock, order, call, grant } = createFixture()
     grant('write').end()
-    await order.yieldToReaders(call('write'))
+    // No reader is waiting, so the writer does not yield.
+    expect(order.yieldToReaders(call('write'))).toBeUndefined()
     const writing = grant('write')
     order.addWaitingReader(call('read'))
     // The readers' turn begins only when the write lock is released.
-    await order.yieldToReaders(call('write'))
+    expect(order.yieldToReaders(call('write'))).toBeUndefined()
     writing.end()
     const yielding = watched(Promise.resolve(order.yieldToReaders(call('write'))))
     await clock.advance(2_999)
     expect(yielding.settled).toBe(false)
     await clock.advance(1)
     expect(yielding.settled).toBe(true)
-    await order.yieldToReaders(call('write'))
+    // The reader is still waiting, but its turn is over.
+    expect(order.yieldToReaders(call('write'))).toBeUndefined()
   })
 })
 
