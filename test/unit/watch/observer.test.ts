@@ -113,7 +113,7 @@ describe('a watch', () => {
     const { watch, changes, engine, clock, snapshotRequests } = await startWatch('a', { interval: 100 })
     engine.direction = async (operation, run) =>
       isSnapshot(operation)
-        ? { snapshots: [{ type: 'string', fingerprint: 'unheard', exact: true, ttlMs: -1 }] }
+        ? { snapshots: [{ type: 'string', fingerprint: 'unnotified', exact: true, ttlMs: -1 }] }
         : run()
     await clock.advance(1_000)
     expect(changes).toEqual(['create a'])

@@ -70,12 +70,12 @@ function transpiledAsync<T>(body: () => Generator<PromiseLike<unknown>, T>): Pro
   })
 }
 
-const nextTick = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
+const nextLoopTurn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 
 describe('a nested using() that is visibly awaited re-enters the lock without a warning', () => {
   const forms: Record<string, (enter: () => Promise<string>) => Promise<unknown>> = {
     'after awaits and timers': async (enter) => {
-      await nextTick()
+      await nextLoopTurn()
       return await enter()
     },
     'returned through async functions': async (enter) => {
@@ -88,11 +88,11 @@ describe('a nested using() that is visibly awaited re-enters the lock without a 
         depth === 0 ? await enter() : await descend(depth - 1)
       return await descend(400)
     },
-    'Promise.all': async (enter) => (await Promise.all([enter(), nextTick()]))[0],
+    'Promise.all': async (enter) => (await Promise.all([enter(), nextLoopTurn()]))[0],
     'Promise.race': async (enter) => await Promise.race([enter()]),
     'Promise.any': async (enter) => await Promise.any([enter(), Promise.reject(new Error('the other'))]),
     'Promise.allSettled': async (enter) => {
-      const [result] = await Promise.allSettled([enter(), nextTick()])
+      const [result] = await Promise.allSettled([enter(), nextLoopTurn()])
       return result.status === 'fulfilled' ? result.value : undefined
     },
     'a callback in setImmediate that is awaited': (enter) =>
@@ -132,7 +132,7 @@ describe('a nested using() that is not visibly awaited re-enters the lock and wa
   const forms: Record<string, (enter: () => Promise<string>) => Promise<unknown>> = {
     'awaited after other work': async (enter) => {
       const entering = enter()
-      await nextTick()
+      await nextLoopTurn()
       return await entering
     },
     'one promise awaited by two functions': async (enter) => {
@@ -205,7 +205,7 @@ function queue(): Dispatcher {
       jobs.push(() => void job().then(resolve, reject).finally(next))
       if (!busy) next()
     })
-  return { submit, start: () => void submit(nextTick) }
+  return { submit, start: () => void submit(nextLoopTurn) }
 }
 
 /** Runs jobs from a listener that keeps its creator's async context, such as an interval or a server. */
@@ -271,7 +271,7 @@ const dispatchers: Record<string, () => Dispatcher> = {
       }))
     }
     return {
-      start: () => void load(nextTick),
+      start: () => void load(nextLoopTurn),
       submit: (job) => {
         const loading = load(job)
         trigger.open()
@@ -403,7 +403,7 @@ it("a call that outlives its lease.run callback warns, even if another lock's ca
   const lease = await lock.acquire()
   await lease.run(async () => {
     detached.push(trigger.opened.then(() => using(lock, () => 0)))
-    await nextTick()
+    await nextLoopTurn()
   })
   await holdfast.lock('y').using(async () => {
     trigger.open()

@@ -29,7 +29,7 @@ it('a renewal reply processed after the deadline does not revive the lease', asy
   await fixture.clock.advance(1_000)
   fixture.clock.block(2_200)
   answer()
-  await nextTick()
+  await nextLoopTurn()
   expect(lease.held).toBe(false)
   expect(lease.signal.aborted).toBe(true)
 })
@@ -39,10 +39,10 @@ it('an extend() reply processed after the deadline does not revive the lease', a
   const answer = withholdReplies(fixture, 'lock.renew')
   const lease = await fixture.lock().acquire()
   const extension = watched(lease.extend(60_000))
-  await nextTick()
+  await nextLoopTurn()
   fixture.clock.block(3_000)
   answer()
-  await nextTick()
+  await nextLoopTurn()
   expect(extension.error).toBeInstanceOf(LeaseLostError)
   expect(lease.held).toBe(false)
   expect(await lease.release()).toBe('expired')
@@ -72,10 +72,10 @@ it('extend() on a nested lease that is released meanwhile does not stop the watc
   const other = await fixture.lock('other').acquire()
   const answer = withholdReplies(fixture, 'lock.renew')
   const extension = watched(nested.extend(120_000))
-  await nextTick()
+  await nextLoopTurn()
   void nested.release()
   answer()
-  await nextTick()
+  await nextLoopTurn()
   expect(extension.error).toBeInstanceOf(NotHeldError)
   fixture.engine.direction = (_operation, run) => run()
   await fixture.clock.advance(60_000)
@@ -108,7 +108,7 @@ function withholdReplies({ engine }: Stage, kind: string): () => void {
 }
 
 /** Waits for one turn of the event loop without advancing the clock. */
-async function nextTick(): Promise<void> {
+async function nextLoopTurn(): Promise<void> {
   await new Promise((resolve) => setImmediate(resolve))
 }
 

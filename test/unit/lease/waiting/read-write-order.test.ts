@@ -140,15 +140,15 @@ describe('holding back new readers for a local writer', () => {
     grant('read')
     order.addWaitingWriter(call('write'))
     clock.block(50)
-    const brief = await startReader(call('read', { waitTime: 100 }))
+    const limited = await startReader(call('read', { waitTime: 100 }))
     const controller = new AbortController()
     const aborted = await startReader(call('read', { signal: controller.signal }))
     controller.abort()
     await aborted.done
     await clock.advance(99)
-    expect(brief.waiting).toBe(true)
+    expect(limited.waiting).toBe(true)
     await clock.advance(1)
-    await brief.done
+    await limited.done
   })
 })
 
