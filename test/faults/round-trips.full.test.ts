@@ -12,7 +12,7 @@ import {
   VALKEY_GLIDE_2,
 } from '../stores/redis/clients/variants.js'
 import { eventually } from '../support/eventually.js'
-import { openScene, type Scene } from './scene.js'
+import { openScene, type Scene } from './support/fixture.js'
 
 const NAME = 'orders:42'
 const LONG = { lockWatchdogTimeout: 3_600_000 }

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import { openServers } from '../../faults/support/servers.js'
-import { watch } from '../../faults/scene.js'
+import { watch } from '../../faults/support/fixture.js'
 import { eventually } from '../../support/eventually.js'
 
 const NAME = 'n'

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { systemClock } from '../../../src/util/clock.js'
 import { rowIdOf } from '../../../src/stores/sql/dialects/names.js'
 import { eventually } from '../../support/eventually.js'
-import { type Brand, openScene, type Scene } from './scene.js'
+import { type Brand, openScene, type Scene } from './fixture.js'
 
 const HOUR_MS = 3_600_000
 const WRITE = /UPDATE|INSERT/

@@ -3,9 +3,9 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { newDelivery } from '../../../src/engine/engine.js'
 import { rowIdOf } from '../../../src/stores/sql/dialects/names.js'
 import { eventually } from '../../support/eventually.js'
-import { hear } from './hear.js'
-import { Room } from './room.js'
-import { type Brand, openScene, type Scene } from './scene.js'
+import { hear } from './events.js'
+import { Room } from './critical-section.js'
+import { type Brand, openScene, type Scene } from './fixture.js'
 
 /** Summer time ends there on 25 October 2026 at 01:00 UTC. */
 const BERLIN = 'CET-1CEST,M3.5.0,M10.5.0/3'

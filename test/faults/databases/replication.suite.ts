@@ -7,7 +7,7 @@ import {
   type Replication,
 } from '../../support/databases/replicated.js'
 import type { DatabaseServer } from '../../support/databases/server.js'
-import type { UsersPool } from './scene.js'
+import type { UsersPool } from './fixture.js'
 
 export interface ReplicatedSetup {
   readonly title: string

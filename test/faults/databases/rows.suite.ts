@@ -4,7 +4,7 @@ import { newDelivery } from '../../../src/engine/engine.js'
 import type { Holdfast, Lease } from '../../../src/index.js'
 import type { Cable } from '../../support/databases/cable.js'
 import { eventually } from '../../support/eventually.js'
-import { type Brand, openScene, type Scene } from './scene.js'
+import { type Brand, openScene, type Scene } from './fixture.js'
 
 const HOUR_MS = 3_600_000
 

@@ -1,7 +1,7 @@
 /** Servers without the table, with few rights, that only read, or that are killed. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { eventually } from '../../support/eventually.js'
-import { type Brand, openScene, type Scene } from './scene.js'
+import { type Brand, openScene, type Scene } from './fixture.js'
 
 const HOUR_MS = 3_600_000
 

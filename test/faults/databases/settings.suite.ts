@@ -1,8 +1,8 @@
 /** Servers and pools that are set otherwise than usual. Locks do not notice. */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
 import type { Holdfast } from '../../../src/index.js'
-import { Room } from './room.js'
-import { type Brand, openScene, type Scene } from './scene.js'
+import { Room } from './critical-section.js'
+import { type Brand, openScene, type Scene } from './fixture.js'
 
 /** Names that a column with a usual collation takes for equal, or does not take. */
 const NAMES = ['a', 'A', 'é', 'e', 'x', 'x ', 'x\0', 'n'.repeat(1_024), `${'n'.repeat(1_023)}m`]

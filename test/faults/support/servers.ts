@@ -1,7 +1,7 @@
 /** Several independent servers for a lock over all of them. */
 import type { Holdfast, HoldfastOptions, RedLock, RedLockOptions } from '../../../src/index.js'
 import { eventually } from '../../support/eventually.js'
-import { openScene, type Scene } from '../scene.js'
+import { openScene, type Scene } from './fixture.js'
 
 /** Opens so many scenes. */
 export async function openServers(count: number): Promise<Servers> {

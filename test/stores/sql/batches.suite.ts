@@ -4,8 +4,8 @@ import { abandon, newDelivery, type Engine } from '../../../src/engine/engine.js
 import type { Operation } from '../../../src/engine/operations.js'
 import { reservationIdOf, rowIdOf } from '../../../src/stores/sql/dialects/names.js'
 import type { Holdfast } from '../../../src/index.js'
-import { hear } from '../../faults/databases/hear.js'
-import { type Brand, openScene, type Scene } from '../../faults/databases/scene.js'
+import { hear } from '../../faults/databases/events.js'
+import { type Brand, openScene, type Scene } from '../../faults/databases/fixture.js'
 import { eventually } from '../../support/eventually.js'
 
 const HOUR_MS = 3_600_000

@@ -6,7 +6,7 @@ import { sqlDriverOf } from '../../../src/stores/sql/clients/detect.js'
 import type { SqlDriver } from '../../../src/stores/sql/connections/driver.js'
 import { PreparedBackend } from '../../../src/engine/backend.js'
 import { createSqlBackend } from '../../../src/stores/sql/backend.js'
-import { type Brand, openScene, type Scene } from '../../faults/databases/scene.js'
+import { type Brand, openScene, type Scene } from '../../faults/databases/fixture.js'
 
 const nothing = () => undefined
 

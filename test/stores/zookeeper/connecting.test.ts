@@ -8,7 +8,7 @@ import { MAX_FRAME_BYTES } from '../../../src/stores/zookeeper/clients/jute.js'
 import { Holdfast } from '../../../src/index.js'
 import { resolveNames } from '../../support/zookeeper/dns.js'
 import { openAt } from '../../support/zookeeper/session.js'
-import { openScene, strand, type Scene } from './faults/scene.js'
+import { openScene, strand, type Scene } from './faults/fixture.js'
 
 const NO_DATA = Buffer.alloc(0)
 

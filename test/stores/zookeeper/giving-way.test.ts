@@ -9,7 +9,7 @@ import { ZnodeSession } from '../../../src/stores/zookeeper/znodes/session.js'
 import { ManualClock, type Holdfast } from '../../../src/index.js'
 import { engineOf } from '../../contract/latency-environment.js'
 import { eventually } from '../../support/eventually.js'
-import { openScene, type Scene } from './faults/scene.js'
+import { openScene, type Scene } from './faults/fixture.js'
 
 const LONG_MS = 600_000
 

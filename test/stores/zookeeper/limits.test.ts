@@ -15,7 +15,7 @@ import { lifetimeTests } from '../../support/lifetime.suite.js'
 import { startSeeded } from '../../support/zookeeper/seeded.js'
 import { ask } from '../../support/zookeeper/server.js'
 import { openAt } from '../../support/zookeeper/session.js'
-import { Scene, SHORT, strand } from './faults/scene.js'
+import { Scene, SHORT, strand } from './faults/fixture.js'
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url))
 const EXHAUSTED = ['end-try', 'end-queue', 'end-fenced', 'end-rw', 'end-permits/leases', 'kept/end']

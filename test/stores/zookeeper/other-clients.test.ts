@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import type { Holdfast } from '../../../src/index.js'
 import { startKazoo, type Kazoo } from '../../support/zookeeper/kazoo.js'
-import { openScene, type Scene } from './faults/scene.js'
+import { openScene, type Scene } from './faults/fixture.js'
 
 const NOTHING = Buffer.alloc(0)
 

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { describe, expect, test } from 'vitest'
 import type { Mutex } from '../../../../src/index.js'
-import { openScene, type Scene } from '../../../faults/scene.js'
+import { openScene, type Scene } from '../../../faults/support/fixture.js'
 import { eventually } from '../../../support/eventually.js'
 import { nativeDeleter } from '../../../support/native-commands.js'
 

@@ -1,6 +1,6 @@
 /** Servers that lack a command, or enforce hash slots behind a single address. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { openScene, type Scene } from '../../../faults/scene.js'
+import { openScene, type Scene } from '../../../faults/support/fixture.js'
 import { Crowd } from '../../../faults/support/clients.js'
 import { startCluster } from '../../../support/cluster.js'
 import { eventually } from '../../../support/eventually.js'

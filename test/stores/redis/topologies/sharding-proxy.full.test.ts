@@ -7,7 +7,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test
 import { connectTo } from '../../../../src/stores/redis/clients/connect.js'
 import { Holdfast, ManualClock, type ExclusiveLock, type HoldfastOptions } from '../../../../src/index.js'
 import { CLIENTS } from '../../../contract/clients.js'
-import { openScene } from '../../../faults/scene.js'
+import { openScene } from '../../../faults/support/fixture.js'
 import { only } from '../../../support/addresses.js'
 import { eventually } from '../../../support/eventually.js'
 import { freePort } from '../../../support/ports.js'

@@ -2,7 +2,7 @@
 import { execFile } from 'node:child_process'
 import { expect, test } from 'vitest'
 import { Child } from '../../../faults/child.js'
-import type { Scene } from '../../../faults/scene.js'
+import type { Scene } from '../../../faults/support/fixture.js'
 import { eventually } from '../../../support/eventually.js'
 import { watchScene } from './watcher.js'
 

@@ -1,7 +1,7 @@
 /** Watching while links, servers and settings change. */
 import { Redis } from 'ioredis'
 import { describe, expect, test } from 'vitest'
-import type { Scene } from '../../../faults/scene.js'
+import type { Scene } from '../../../faults/support/fixture.js'
 import { eventually } from '../../../support/eventually.js'
 import { begin, HOUR, untilMode, watching, watchScene } from './watcher.js'
 

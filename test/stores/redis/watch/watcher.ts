@@ -1,7 +1,7 @@
 /** A scene of watching: a server that tells of writes or not, watches on it, and what they told. */
 import { expect } from 'vitest'
 import type { Change, Holdfast, Watch, WatchKeys, WatchOptions } from '../../../../src/index.js'
-import { openScene, type Scene } from '../../../faults/scene.js'
+import { openScene, type Scene } from '../../../faults/support/fixture.js'
 import { eventually } from '../../../support/eventually.js'
 
 /** No check and no poll of its own falls into a test. */

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import { Holdfast } from '../../../../src/index.js'
 import { replicationFaults } from '../../../faults/databases/replication.suite.js'
-import { MARIADB } from '../../../faults/databases/scene.js'
+import { MARIADB } from '../../../faults/databases/fixture.js'
 import { semiSynchronous } from '../../../support/databases/mysql-replication.js'
 import { ReplicatedDatabase } from '../../../support/databases/replicated.js'
 

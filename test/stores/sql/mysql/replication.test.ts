@@ -1,5 +1,5 @@
 import { replicationFaults } from '../../../faults/databases/replication.suite.js'
-import { MYSQL } from '../../../faults/databases/scene.js'
+import { MYSQL } from '../../../faults/databases/fixture.js'
 import { semiSynchronous } from '../../../support/databases/mysql-replication.js'
 
 for (const waitPoint of ['AFTER_COMMIT', 'AFTER_SYNC'] as const)

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { openScene, POSTGRES } from '../../../faults/databases/scene.js'
+import { openScene, POSTGRES } from '../../../faults/databases/fixture.js'
 import { eventually } from '../../../support/eventually.js'
 
 const WAITERS = 1_000

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { POSTGRES, openScene } from '../../../faults/databases/scene.js'
+import { POSTGRES, openScene } from '../../../faults/databases/fixture.js'
 import { eventually } from '../../../support/eventually.js'
 
 test('a grant waits until it is surely kept, and a release only if much of its lease is left', async () => {

@@ -5,8 +5,8 @@ import pg from 'pg'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import type { WakeHint } from '../../../../src/engine/engine.js'
 import { channelOf } from '../../../../src/stores/sql/dialects/names.js'
-import { hear } from '../../../faults/databases/hear.js'
-import { openScene, POSTGRES, type Scene } from '../../../faults/databases/scene.js'
+import { hear } from '../../../faults/databases/events.js'
+import { openScene, POSTGRES, type Scene } from '../../../faults/databases/fixture.js'
 import { eventually } from '../../../support/eventually.js'
 
 let scene: Scene

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { openScene, POSTGRES } from '../../../faults/databases/scene.js'
+import { openScene, POSTGRES } from '../../../faults/databases/fixture.js'
 import { eventually } from '../../../support/eventually.js'
 
 test('a busy process follows a moved address although the old primary still accepts writes', async () => {

@@ -1,6 +1,6 @@
 import postgres from 'postgres'
 import { replicationFaults } from '../../../faults/databases/replication.suite.js'
-import { POSTGRES } from '../../../faults/databases/scene.js'
+import { POSTGRES } from '../../../faults/databases/fixture.js'
 import { postgresReplication } from '../../../support/databases/postgres-replication.js'
 
 replicationFaults({

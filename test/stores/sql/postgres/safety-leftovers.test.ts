@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { newDelivery } from '../../../../src/engine/engine.js'
-import { openScene, POSTGRES } from '../../../faults/databases/scene.js'
+import { openScene, POSTGRES } from '../../../faults/databases/fixture.js'
 import { openSqlAdmin } from '../../../../safety/topologies/database.js'
 
 test('the safety run finds what is left in rows that nobody holds, including reservations', async () => {

@@ -1,0 +1,52 @@
+/** Lease times that are over before anybody can hear of the grant, and servers that cannot be reached. */
+import { expect, test } from 'vitest'
+import type { Holdfast, Lease } from '../../../src/index.js'
+import { openScene } from '../support/fixture.js'
+
+interface Takes {
+  acquire(options: object): Promise<Lease>
+  tryAcquire(options: object): Promise<Lease | null>
+}
+
+const KINDS: Readonly<Record<string, (holdfast: Holdfast) => Takes>> = {
+  lock: (holdfast) => holdfast.lock('a'),
+  mutex: (holdfast) => holdfast.mutex('b'),
+  'fair lock': (holdfast) => holdfast.fairLock('c'),
+  'read lock': (holdfast) => holdfast.readWriteLock('d').read,
+  'multi-lock': (holdfast) => holdfast.multiLock([holdfast.lock('e'), holdfast.lock('f')]),
+}
+
+test.each(Object.keys(KINDS))(
+  'a %s with a leaseTime shorter than the way of the answer is refused with both times, and not called busy',
+  async (kind) => {
+    await using scene = await openScene()
+    const proxy = await scene.proxy()
+    const lock = KINDS[kind]?.(scene.holdfast({}, scene.ioredis({ port: proxy.port })))
+    proxy.delayReplies(40)
+    const refusal = {
+      code: 'HOLDFAST_UNAVAILABLE',
+      message: expect.stringMatching(
+        /leaseTime of 20 ms .* after \d+ ms; times are in milliseconds/,
+      ) as unknown,
+    }
+    await expect(lock?.acquire({ leaseTime: 20 })).rejects.toMatchObject(refusal)
+    await expect(lock?.tryAcquire({ leaseTime: 20 })).rejects.toMatchObject(refusal)
+    await expect(lock?.acquire({ leaseTime: 20_000 })).resolves.toMatchObject({ held: true })
+  },
+)
+
+test('the client’s own words say why there is no connection', async () => {
+  await using scene = await openScene()
+  const options = { commandTimeout: 500, unavailableAfter: 0 }
+  const why = async (client: object): Promise<unknown> =>
+    scene
+      .holdfast(options, client)
+      .lock('a')
+      .acquire({ waitTime: 1_000 })
+      .catch((error: unknown) => error)
+  const nobody = scene.ioredis({ port: 1 })
+  expect(await why(nobody)).toMatchObject({
+    message: expect.stringContaining('ECONNREFUSED') as unknown,
+    cause: { code: 'ECONNREFUSED' },
+  })
+})

@@ -1,0 +1,175 @@
+/** Many calls of one turn of the event loop share commands: none may suffer from another, nor from what it shares. */
+import { describe, expect, test } from 'vitest'
+import { UnavailableError, type Holdfast, type Lease } from '../../src/index.js'
+import { IOREDIS_6, NODE_REDIS_6, open } from '../stores/redis/clients/variants.js'
+import { eventually } from '../support/eventually.js'
+import { openScene, type Scene } from './support/fixture.js'
+import { expected, OTHER } from './support/helpers.js'
+import { sends, teach } from './support/requests.js'
+
+const FAMILIES = ['lock', 'mutex'] as const
+const NAMES = Array.from({ length: 100 }, (_, index) => `orders:${index}`)
+
+function takeAll(holdfast: Holdfast, family: (typeof FAMILIES)[number]): Promise<Lease[]> {
+  return Promise.all(NAMES.map((name) => holdfast[family](name).acquire()))
+}
+
+async function held(scene: Scene): Promise<number> {
+  return Number(await scene.command('EXISTS', ...NAMES))
+}
+
+describe.each([IOREDIS_6, NODE_REDIS_6])('with $name', (variant) => {
+  test.each(FAMILIES)('a hundred times a %s at once costs a few commands', async (family) => {
+    await using scene = await openScene()
+    await teach(scene)
+    const client = await open(variant, scene.port)
+    scene.atEnd(() => client.destroy())
+    const holdfast = scene.holdfast({}, client.raw as object)
+    await holdfast[family]('first').using(() => undefined)
+    await scene.forgetCalls()
+    const leases = await takeAll(holdfast, family)
+    expect(await held(scene)).toBe(NAMES.length)
+    expect(await scene.scripts()).toBeLessThanOrEqual(5)
+    await scene.forgetCalls()
+    const ends = await Promise.all(leases.map((lease) => lease.release()))
+    expect(new Set(ends)).toEqual(new Set(['released']))
+    expect(await held(scene)).toBe(0)
+    expect(await scene.scripts()).toBeLessThanOrEqual(5)
+  })
+})
+
+test('in a crowd each call gets its own answer, also where one is forbidden and one meets other data', async () => {
+  await using scene = await openScene()
+  await scene.command('ACL', 'SETUSER', 'app', 'reset', 'on', '>secret', '+@all', '&*', '~*orders:*')
+  const holdfast = scene.holdfast({}, scene.ioredis({ username: 'app', password: 'secret' }))
+  await scene.command('HSET', 'orders:3', OTHER, 1)
+  await scene.command('PEXPIRE', 'orders:3', 60_000)
+  await scene.command('SET', 'orders:4', 'a value')
+  const names = ['first', ...NAMES, 'private']
+  const answers = await Promise.allSettled(names.map((name) => holdfast.lock(name).tryAcquire()))
+  const told = answers.map((answer, index) => {
+    const what =
+      answer.status === 'rejected' ? String(answer.reason) : answer.value === null ? 'busy' : 'held'
+    return [names[index], what] as const
+  })
+  const others = told.filter(([, what]) => what !== 'held')
+  expect(others).toEqual([
+    ['first', expect.stringMatching(/NOPERM|permission/i)],
+    ['orders:3', 'busy'],
+    ['orders:4', expect.stringContaining('orders:4')],
+    ['private', expect.stringMatching(/NOPERM|permission/i)],
+  ])
+})
+
+test.each(FAMILIES)('late copies of the acquires of a crowd take no %s again', async (family) => {
+  await using scene = await openScene()
+  await teach(scene)
+  const proxy = await scene.proxy()
+  const holdfast = scene.holdfast({}, scene.ioredis({ port: proxy.port }))
+  await holdfast[family]('first').isLocked()
+  const gate = proxy.holdRequests(({ connection, ...request }) =>
+    connection === 1 ? sends('acquire')({ connection, ...request }) : false,
+  )
+  const taking = expected(takeAll(holdfast, family))
+  await gate.caught()
+  proxy.cutClients()
+  const leases = await taking
+  expect(await held(scene)).toBe(NAMES.length)
+  await Promise.all(leases.map((lease) => lease.release()))
+  const before = await scene.scripts()
+  gate.release()
+  await eventually(async () => (await scene.scripts()) > before, 'the late copies have run')
+  expect(await held(scene)).toBe(0)
+})
+
+test('who gives up in the turn of the call is never sent, and the others are', async () => {
+  await using scene = await openScene()
+  await teach(scene)
+  const holdfast = scene.holdfast()
+  await holdfast.lock('first').using(() => undefined)
+  const controller = new AbortController()
+  // Of the last few, which wait for the end of the turn.
+  const calls = NAMES.map((name, index) =>
+    holdfast.lock(name).acquire(index === 98 ? { signal: controller.signal } : {}),
+  )
+  controller.abort(new Error('enough'))
+  const answers = await Promise.allSettled(calls)
+  expect(answers.findIndex(({ status }) => status === 'rejected')).toBe(98)
+  expect(await held(scene)).toBe(NAMES.length - 1)
+  // Had it been sent, its undoing would have left a tombstone.
+  expect(await scene.command('KEYS', '*orders:98*')).toEqual([])
+})
+
+test('who gives up in the turn of the call costs the others neither time nor tokens', async () => {
+  await using scene = await openScene()
+  await teach(scene)
+  const holdfast = scene.holdfast()
+  const leaseTime = 1_000
+  // What had been sent at the time 0 would have expired.
+  await eventually(() => performance.now() > 2 * leaseTime, 'the process is older than the leases')
+  await holdfast.fencedLock('first').using(() => undefined)
+  const controller = new AbortController()
+  const calls = NAMES.slice(0, 5).map((name, index) =>
+    holdfast.fencedLock(name).acquire({ leaseTime, ...(index === 4 && { signal: controller.signal }) }),
+  )
+  controller.abort(new Error('enough'))
+  const answers = await Promise.allSettled(calls)
+  expect(answers.map((answer) => (answer.status === 'fulfilled' ? answer.value.token : undefined))).toEqual([
+    1,
+    1,
+    1,
+    1,
+    undefined,
+  ])
+})
+
+test('who gives up while the link is down takes nobody along, also if the server has forgotten the scripts', async () => {
+  await using scene = await openScene()
+  await teach(scene)
+  const proxy = await scene.proxy()
+  const holdfast = scene.holdfast({}, scene.ioredis({ port: proxy.port }))
+  await takeAll(holdfast, 'lock').then((leases) => Promise.all(leases.map((lease) => lease.release())))
+  const gate = proxy.holdRequests(({ connection, ...request }) =>
+    connection === 1 ? sends('acquire')({ connection, ...request }) : false,
+  )
+  const controller = new AbortController()
+  const names = NAMES.slice(0, 5)
+  const calls = names.map((name, index) =>
+    holdfast.lock(name).acquire(index === 4 ? { signal: controller.signal } : {}),
+  )
+  const settled = Promise.allSettled(calls)
+  await gate.caught()
+  await scene.command('SCRIPT', 'FLUSH')
+  controller.abort(new Error('enough'))
+  proxy.cutClients()
+  const answers = await settled
+  expect(answers.map(({ status }) => status)).toEqual([...names.slice(1).map(() => 'fulfilled'), 'rejected'])
+})
+
+test('releases that were executed by half are not told to be stolen', async () => {
+  await using scene = await openScene()
+  await scene.command('ACL', 'SETUSER', 'app', 'reset', 'on', '>secret', '+@all', '-del', '&*', '~*')
+  const client = scene.ioredis({ username: 'app', password: 'secret' })
+  const holdfast = scene.holdfast({ commandTimeout: 500 }, client)
+  const readers = NAMES.slice(0, 4).map((name) => holdfast.readWriteLock(name).read.acquire())
+  const leases = await Promise.all(readers)
+  const ends = await Promise.all(leases.map((lease) => lease.release()))
+  expect(ends).not.toContain('stolen')
+})
+
+test('a crowd whose client is closed in the same turn hears of it', async () => {
+  await using scene = await openScene()
+  const client = scene.ioredis()
+  const holdfast = scene.holdfast({ commandTimeout: 500 }, client)
+  await holdfast.lock('first').using(() => undefined)
+  const calls = NAMES.map((name) => holdfast.lock(name).acquire())
+  client.disconnect()
+  // The first one had gone out before the others came.
+  const [, ...others] = await Promise.allSettled(calls)
+  for (const answer of others) {
+    const error: unknown = answer.status === 'rejected' ? answer.reason : undefined
+    expect(error).toBeInstanceOf(UnavailableError)
+    expect(error).toMatchObject({ outcome: 'not-applied' })
+  }
+  expect(await scene.command('EXISTS', ...NAMES.slice(1))).toBe(0)
+})

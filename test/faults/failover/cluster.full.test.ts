@@ -1,0 +1,285 @@
+/** Faults of groups A, D and E, and guesses, that need a cluster. */
+import { Cluster } from 'ioredis'
+import { afterAll, afterEach, beforeAll, expect, test } from 'vitest'
+import { slotOf } from '../../../src/stores/redis/clients/slot.js'
+import { Holdfast, type HoldfastOptions } from '../../../src/index.js'
+import type { ClientName } from '../../contract/plan.js'
+import { startCluster, type TestCluster } from '../../support/cluster.js'
+import { eventually } from '../../support/eventually.js'
+import { Crowd, LIBRARIES } from '../support/clients.js'
+import { setTimeout as sleep } from 'node:timers/promises'
+
+const LONG = 180_000
+/** Who waits looks by itself after this time only: what comes earlier came by message. */
+const PATIENT = { waitTime: 60_000, pollInterval: 25_000 } as const
+
+let cluster: TestCluster
+let crowd = new Crowd()
+beforeAll(async () => {
+  cluster = await startCluster()
+}, LONG)
+afterEach(async () => {
+  await crowd[Symbol.asyncDispose]()
+  crowd = new Crowd()
+})
+afterAll(() => cluster[Symbol.asyncDispose]())
+
+function join(library: ClientName, options?: HoldfastOptions): Promise<Holdfast> {
+  return crowd.join(library, { kind: 'cluster', port: cluster.port }, options)
+}
+
+/** How many times nodes have answered with an error of this kind. */
+async function errors(kind: string): Promise<number> {
+  const infos = await Promise.all(cluster.nodes.map((node) => node.send('INFO', 'errorstats')))
+  const counts = infos.map((info) =>
+    Number(new RegExp(`^errorstat_${kind}:count=(\\d+)`, 'm').exec(String(info))?.[1] ?? 0),
+  )
+  return counts.reduce((sum, count) => sum + count, 0)
+}
+
+async function everywhere(...words: readonly string[]): Promise<void> {
+  await Promise.all(cluster.nodes.map((node) => node.send(...words)))
+}
+
+async function heard(name: string): Promise<void> {
+  const channel = `redisson_lock__channel:{${name}}`
+  await eventually(async () => {
+    const primary = await cluster.primaryOf(slotOf(name))
+    return ((await primary.send('PUBSUB', 'SHARDNUMSUB', channel)) as [string, number])[1] > 0
+  }, `a subscription of ${channel}`)
+}
+
+test.each(LIBRARIES)('fault 14: over %s, the renewals of locks in many slots all arrive', async (library) => {
+  const holdfast = await join(library, { lockWatchdogTimeout: 900 })
+  const names = Array.from({ length: 60 }, (_, i) => `renewed:${String(i)}`)
+  const leases = await Promise.all(names.map((name) => holdfast.lock(name).acquire()))
+  await sleep(2_500)
+  expect(leases.filter(({ held }) => !held)).toEqual([])
+  expect(new Set(await Promise.all(leases.map((lease) => lease.release())))).toEqual(new Set(['released']))
+  expect(await errors('CROSSSLOT')).toBe(0)
+})
+
+test.each(LIBRARIES)(
+  'fault 47: over %s, a waiter is woken by message after its slot has moved',
+  async (library) => {
+    const name = `moved ${library}`
+    const [one, other] = [await join(library), await join(library)]
+    const lease = await one.lock(name).acquire()
+    const waiting = other.lock(name).acquire(PATIENT)
+    await heard(name)
+    const migration = await cluster.migrate(slotOf(name))
+    await migration.end()
+    await heard(name)
+    const releasedAt = performance.now()
+    expect(await lease.release()).toBe('released')
+    await (await waiting).release()
+    expect(performance.now() - releasedAt).toBeLessThan(PATIENT.pollInterval / 2)
+  },
+  LONG,
+)
+
+test.each(LIBRARIES)(
+  'fault 59: over %s, nodes that send everybody to each other get few commands',
+  async (library) => {
+    const name = `nowhere ${library}`
+    const slot = slotOf(name)
+    const holdfast = await join(library)
+    const primary = await cluster.primaryOf(slot)
+    const others = (await cluster.ranges()).map((range) => range.primary).filter((node) => node !== primary)
+    const [other] = others
+    if (other === undefined) throw new Error('there is one primary only')
+    const id = async (node: typeof primary): Promise<string> => String(await node.send('CLUSTER', 'MYID'))
+    // Each says that the other one has the slot.
+    await primary.send('CLUSTER', 'SETSLOT', String(slot), 'NODE', await id(other))
+    const before = await errors('MOVED')
+    await expect(holdfast.lock(name).acquire({ waitTime: 2_000 })).rejects.toMatchObject({
+      code: 'HOLDFAST_UNAVAILABLE',
+    })
+    const redirections = (await errors('MOVED')) - before
+    expect(redirections).toBeGreaterThan(0)
+    expect(redirections).toBeLessThan(100)
+    await everywhere('CLUSTER', 'SETSLOT', String(slot), 'NODE', await id(primary)).catch(() => undefined)
+    await holdfast.lock(name).using({ waitTime: 20_000 }, () => undefined)
+  },
+  LONG,
+)
+
+test.each(LIBRARIES)(
+  'fault 60: over %s, half a slot that has moved keeps others out, and all go on when it is whole',
+  async (library) => {
+    const tag = `{half ${library}}`
+    const [one, other] = [await join(library), await join(library)]
+    const held = await one.readWriteLock(`${tag}:rw`).write.acquire({ leaseTime: 60_000 })
+    const fair = await one.fairLock(`${tag}:fair`).acquire({ leaseTime: 60_000 })
+    const queued = other.fairLock(`${tag}:fair`).acquire({ waitTime: 60_000 })
+    const primary = await cluster.primaryOf(slotOf(tag))
+    const isQueue = (key: string): boolean => key.includes('queue')
+    await eventually(async () => (await keysOf(primary, tag)).some(isQueue), 'somebody in the queue')
+    const migration = await cluster.migrate(slotOf(tag))
+    const keys = await keysOf(primary, tag)
+    await migration.moveKeys(keys.slice(0, Math.ceil(keys.length / 2)))
+    const reading = watched(other.readWriteLock(`${tag}:rw`).read.acquire({ waitTime: 60_000 }))
+    await sleep(1_500)
+    expect(reading.settled).toBe(false)
+    await migration.end()
+    // One that has met no trouble there, and does not wait for those that have.
+    const third = await join(library)
+    expect(await third.readWriteLock(`${tag}:rw`).read.tryAcquire()).toBeNull()
+    expect(reading.settled).toBe(false)
+    expect(await held.release()).toBe('released')
+    await (await reading.promise).release()
+    expect(await fair.release()).toBe('released')
+    const next = await queued
+    expect(next.held).toBe(true)
+    await next.release()
+  },
+  LONG,
+)
+
+function watched<T>(promise: Promise<T>): { readonly promise: Promise<T>; settled: boolean } {
+  const state = { promise, settled: false }
+  const done = (): void => {
+    state.settled = true
+  }
+  promise.then(done, done)
+  return state
+}
+
+async function keysOf(node: { send(...words: string[]): Promise<unknown> }, tag: string): Promise<string[]> {
+  const keys = (await node.send('CLUSTER', 'GETKEYSINSLOT', String(slotOf(tag)), '100')) as string[]
+  return keys.sort()
+}
+
+test.each(LIBRARIES)(
+  'fault 61: over %s, all keys of every object share a slot, whatever its name',
+  async (library) => {
+    const holdfast = await join(library)
+    for (const name of ['a', '{a}b', 'a{b}c', 'ключ', 'two words', 'a:b:c']) {
+      await holdfast.lock(name).using(() => undefined)
+      await holdfast.mutex(name).using(() => undefined)
+      await holdfast.fairLock(name).using(() => undefined)
+      await holdfast.fencedLock(name).using(() => undefined)
+      await holdfast.spinLock(name).using(() => undefined)
+      const { read, write } = holdfast.readWriteLock(`${name}:rw`)
+      await write.using(() => read.using(() => undefined))
+      await holdfast.semaphore(`${name}:s`, { permits: 2 }).using(() => undefined)
+      await holdfast.permitSemaphore(`${name}:p`, { permits: 2 }).using(2, () => undefined)
+      // A latch with braces is refused.
+      const latch = holdfast.countDownLatch(name.replaceAll(/[{}]/g, ''))
+      await latch.trySetCount(1)
+      await latch.countDown()
+    }
+    for (const name of ['', '{}x']) expect(() => holdfast.fairLock(name)).toThrow(/must|cannot/)
+    expect(() => holdfast.countDownLatch('{a}b')).toThrow(RangeError)
+    expect(await errors('CROSSSLOT')).toBe(0)
+  },
+  LONG,
+)
+
+test.each(LIBRARIES)(
+  'fault 64: over %s, nodes without the scripts are given them, at every step',
+  async (library) => {
+    const name = `flushed ${library}`
+    const [one, other] = [await join(library, { lockWatchdogTimeout: 900 }), await join(library)]
+    const flush = (): Promise<void> => everywhere('SCRIPT', 'FLUSH')
+    await flush()
+    const lease = await one.lock(name).acquire()
+    const waiting = other.lock(name).acquire({ waitTime: 60_000 })
+    await heard(name)
+    await flush()
+    await sleep(1_500)
+    expect(lease.held).toBe(true)
+    await flush()
+    expect(await lease.release()).toBe('released')
+    await (await waiting).release()
+    // A node that has never seen them.
+    const migration = await cluster.migrate(slotOf(name))
+    await migration.to.send('SCRIPT', 'FLUSH')
+    await migration.end()
+    await one.lock(name).using({ waitTime: 20_000 }, () => undefined)
+  },
+  LONG,
+)
+
+test('fault I1: a client that reads from replicas locks, looks and releases on primaries', async () => {
+  const client = new Cluster([{ host: '127.0.0.1', port: cluster.port }], { scaleReads: 'slave' })
+  client.on('error', () => undefined)
+  const replicas = await cluster.replicasOf(slotOf('read'))
+  const holdfast = new Holdfast(client, { replication: { acks: 0 } })
+  try {
+    await holdfast.lock('read').using(() => undefined)
+    for (const replica of replicas) replica.pause()
+    for (let times = 0; times < 20; times++) {
+      const lease = await holdfast.lock('read').acquire()
+      expect(await holdfast.lock('read').isLocked()).toBe(true)
+      expect(await lease.release()).toBe('released')
+      expect(await holdfast.lock('read').isLocked()).toBe(false)
+    }
+  } finally {
+    for (const replica of replicas) replica.resume()
+    await holdfast.close()
+    client.disconnect()
+  }
+})
+
+test.each(LIBRARIES)(
+  'fault I2: over %s, a waiter that listens on another node than the one that publishes is woken',
+  async (library) => {
+    const options = { shardedPubSub: 'off' } as const
+    const names = ['n1', 'n2', 'n3', 'n4'].map((name) => `${name} ${library}`)
+    const [one, other] = [await join(library, options), await join(library, options)]
+    for (const name of names) {
+      const lease = await one.lock(name).acquire()
+      const waiting = other.lock(name).acquire(PATIENT)
+      const channel = `redisson_lock__channel:{${name}}`
+      await eventually(async () => {
+        const counts = await Promise.all(cluster.nodes.map((node) => node.send('PUBSUB', 'NUMSUB', channel)))
+        return counts.some((count) => (count as [string, number])[1] > 0)
+      }, 'a subscription')
+      const releasedAt = performance.now()
+      await lease.release()
+      await (await waiting).release()
+      expect(performance.now() - releasedAt).toBeLessThan(PATIENT.pollInterval / 2)
+    }
+  },
+)
+
+test(
+  'fault 63: locking is as good as before after each primary was killed in its turn',
+  async () => {
+    await using own = await startCluster()
+    await using others = new Crowd()
+    const slots = (await own.ranges()).map(({ from }) => from)
+    const members = await Promise.all(
+      [...LIBRARIES, 'valkey-glide 2' as const].map((library) =>
+        others.join(library, { kind: 'cluster', port: own.port }, { lockWatchdogTimeout: 20_000 }),
+      ),
+    )
+    for (const slot of slots) {
+      const primary = await own.primaryOf(slot)
+      await own.inStep(slot)
+      await primary.kill()
+      const killedAt = performance.now()
+      const replaced = own.replaced(slot, primary).then(() => performance.now() - killedAt)
+      const names = Array.from({ length: 20 }, (_, i) => `killed ${String(slot)}:${String(i)}`)
+      const work = members.flatMap((holdfast) =>
+        names.map((name) => holdfast.lock(name).using({ waitTime: 60_000 }, () => true)),
+      )
+      expect((await Promise.all(work)).every(Boolean)).toBe(true)
+      // Not only when a client looks by itself who the primaries are, some 20 s later.
+      expect(performance.now() - killedAt).toBeLessThan(5 * (await replaced))
+      await primary.start()
+      await own.inStep(slot)
+    }
+    for (const holdfast of members)
+      expect(holdfast.stats()).toEqual({
+        held: 0,
+        waiting: 0,
+        contests: 0,
+        pending: 0,
+        compensating: 0,
+        queues: 0,
+      })
+  },
+  LONG,
+)

@@ -1,0 +1,161 @@
+/** Faults of group E where a primary has replicas. */
+import { expect, test } from 'vitest'
+import type { Endpoint } from '../../contract/topologies.js'
+import { eventually } from '../../support/eventually.js'
+import { startReplicas, type Replicas } from '../../support/replicas.js'
+import type { RedisServer } from '../../support/server.js'
+import { Crowd, LIBRARIES } from '../support/clients.js'
+
+/** Clients reach the server that is the primary now, as they would behind a name that is moved. */
+function entryOf(servers: Replicas): Endpoint {
+  return { kind: 'server', port: servers.portOf(servers.primary) }
+}
+
+function lead(servers: Replicas, from: RedisServer, to: RedisServer): void {
+  const proxy = servers.proxyOf(from)
+  proxy.retarget(to.port)
+  proxy.cutAll()
+}
+
+/** So rarely does the watchdog renew that whoever is told before hears of it by the new link. */
+const RARELY = { lockWatchdogTimeout: 300_000 } as const
+
+test.each(LIBRARIES)(
+  'fault 56: over %s, a holder whose lock was lost in a failover is told, and harms nobody',
+  async (library) => {
+    await using servers = await startReplicas({ proxied: true })
+    await using crowd = new Crowd()
+    const before = servers.primary
+    const entry = entryOf(servers)
+    // As if nobody had thought of replicas.
+    const options = { replication: { acks: 0 }, ...RARELY } as const
+    const [one, other] = [
+      await crowd.join(library, entry, options),
+      await crowd.join(library, entry, options),
+    ]
+    const first = await servers.loseLatest(() => one.lock('orders').acquire())
+    lead(servers, before, servers.primary)
+    const second = await other.lock('orders').acquire({ waitTime: 10_000 })
+    await eventually(() => first.signal.aborted, 'the first holder is told')
+    expect(first.signal.reason).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'stolen' })
+    expect(first.held).toBe(false)
+    expect(['expired', 'stolen', 'unknown']).toContain(await first.release())
+    expect(await servers.primary.send('HGETALL', 'orders')).toEqual([second.owner, '1'])
+    expect(second.held).toBe(true)
+    expect(await second.release()).toBe('released')
+  },
+)
+
+test.each(LIBRARIES)(
+  'fault 57: over %s, a grant that no replica confirms is undone, and the next one is as good as any',
+  async (library) => {
+    await using servers = await startReplicas()
+    await using crowd = new Crowd()
+    const holdfast = await crowd.join(library, entryOf(servers), { replication: { timeout: 150 } })
+    const mutex = holdfast.lock('orders')
+    await (await mutex.acquire()).release()
+    for (const replica of servers.replicas) replica.pause()
+    await expect(mutex.tryAcquire()).rejects.toMatchObject({ code: 'HOLDFAST_REPLICATION' })
+    await eventually(async () => (await servers.primary.send('EXISTS', 'orders')) === 0, 'it is undone')
+    for (const replica of servers.replicas) replica.resume()
+    const lease = await mutex.acquire({ waitTime: 10_000 })
+    expect(await servers.primary.send('HGETALL', 'orders')).toEqual([lease.owner, '1'])
+    expect(await lease.release()).toBe('released')
+  },
+)
+
+test.each([...LIBRARIES, 'valkey-glide 2'] as const)(
+  'fault 58: over %s, WAIT goes out behind the script on its connection, and that is not the client',
+  async (library) => {
+    await using servers = await startReplicas({ proxied: true })
+    await using crowd = new Crowd()
+    const proxy = servers.proxyOf(servers.primary)
+    const holdfast = await crowd.join(library, entryOf(servers))
+    await holdfast.lock('orders').using(() => undefined)
+    const waits = proxy.requests.filter(({ words }) => /^wait$/i.test(words[0] ?? ''))
+    expect(waits.length).toBeGreaterThan(0)
+    for (const wait of waits) {
+      const same = proxy.requests.filter(({ connection }) => connection === wait.connection)
+      const before = same[same.indexOf(wait) - 1]
+      expect(before?.words[0]).toMatch(/^eval/i)
+      expect(before?.words).toContain('orders')
+    }
+    // The release went over the user's client, on which nothing waits.
+    const release = proxy.requests.filter(({ words }) => words.includes('orders')).at(-1)
+    expect(waits.map(({ connection }) => connection)).not.toContain(release?.connection)
+  },
+)
+
+test.each(LIBRARIES)(
+  'fault 62: over %s, a demoted primary that keeps its links is tried again, within the time that the caller has',
+  async (library) => {
+    await using servers = await startReplicas()
+    await using crowd = new Crowd()
+    const { primary } = servers
+    const holdfast = await crowd.join(library, entryOf(servers), { replication: { acks: 0 } })
+    await holdfast.lock('orders').using(() => undefined)
+    const [replica] = servers.replicas
+    await primary.send('REPLICAOF', '127.0.0.1', String(replica?.port))
+    const refused = async (): Promise<number> =>
+      Number(
+        /^errorstat_READONLY:count=(\d+)/m.exec(String(await primary.send('INFO', 'errorstats')))?.[1] ?? 0,
+      )
+    const acquiring = holdfast.lock('orders').acquire({ waitTime: 30_000 })
+    await expect(holdfast.lock('short').acquire({ waitTime: 1_000 })).rejects.toMatchObject({
+      code: 'HOLDFAST_UNAVAILABLE',
+      message: expect.stringMatching(/READONLY/) as unknown,
+    })
+    await eventually(async () => (await refused()) > 2, 'it is tried again')
+    await primary.send('REPLICAOF', 'NO', 'ONE')
+    expect(await (await acquiring).release()).toBe('released')
+  },
+)
+
+test.each(LIBRARIES)(
+  'fault 65: over %s, a lock on the old side of a split is told when the split is healed',
+  async (library) => {
+    await using servers = await startReplicas({ proxied: true })
+    await using crowd = new Crowd()
+    const before = servers.primary
+    const entry = entryOf(servers)
+    const options = { replication: { acks: 0 }, commandTimeout: 500, ...RARELY } as const
+    const [one, other] = [
+      await crowd.join(library, entry, options),
+      await crowd.join(library, entry, options),
+    ]
+    const [chosen] = servers.replicas
+    if (chosen === undefined) throw new Error('there is no replica')
+    // Cut off from the old primary, and made the new one; the old one goes on, and takes a lock.
+    await chosen.send('REPLICAOF', 'NO', 'ONE')
+    const first = await one.lock('orders').acquire()
+    expect(first.held).toBe(true)
+    expect(await chosen.send('EXISTS', 'orders')).toBe(0)
+    await servers.promote(chosen)
+    lead(servers, before, chosen)
+    await eventually(() => first.signal.aborted, 'the holder is told')
+    expect(first.signal.reason).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'stolen' })
+    expect(await before.send('EXISTS', 'orders')).toBe(0)
+    const second = await other.lock('orders').acquire({ waitTime: 10_000 })
+    expect(second.held).toBe(true)
+    expect(first.held).toBe(false)
+  },
+)
+
+test.each(LIBRARIES)(
+  'fault 123: over %s, a token is given again if the replica that took over had not heard of it',
+  async (library) => {
+    await using servers = await startReplicas({ proxied: true })
+    await using crowd = new Crowd()
+    const before = servers.primary
+    const options = { replication: { acks: 0 }, ...RARELY } as const
+    const one = await crowd.join(library, entryOf(servers), options)
+    await one.fencedLock('ledger').using(() => undefined)
+    const first = await servers.loseLatest(() => one.fencedLock('ledger').acquire())
+    lead(servers, before, servers.primary)
+    // An attempt over the broken link might use a token up.
+    expect(await one.fencedLock('ledger').isLocked()).toBe(false)
+    const second = await one.fencedLock('ledger').acquire({ waitTime: 20_000 })
+    expect(second.token).toBeLessThanOrEqual(first.token)
+    await eventually(() => first.signal.aborted, 'the first holder is told')
+  },
+)

@@ -1,0 +1,127 @@
+/** Wake-up by messages, group D: a link that is dead without a word, as behind a firewall that has forgotten it. */
+import { expect, test } from 'vitest'
+import type { Holdfast } from '../../../src/index.js'
+import {
+  IOREDIS_5,
+  IOREDIS_6,
+  NODE_REDIS_5,
+  NODE_REDIS_6,
+  open,
+  VALKEY_GLIDE_2,
+  type Variant,
+} from '../../stores/redis/clients/variants.js'
+import { eventually } from '../../support/eventually.js'
+import type { Proxy } from '../../support/proxy.js'
+import { openScene } from '../support/fixture.js'
+
+/** Holders live longer than any test, so that no expiry helps out. */
+const LONG = { lockWatchdogTimeout: 3_600_000 }
+const NAME = 'orders:42'
+/** The first look by time, which finds what no message told. */
+const SOON = { pollInterval: 1_000 }
+
+interface Waiting {
+  readonly what: string
+  /** Makes others wait; gives what ends that. */
+  hold(holder: Holdfast): Promise<() => Promise<unknown>>
+  /** Waits, and leaves nothing behind. */
+  wait(waiter: Holdfast, options: { readonly pollInterval?: number }): Promise<unknown>
+}
+
+/** Not the fair lock: each of its waiters subscribes a channel of its own, so that a dead link shows at once. */
+const WAITINGS: readonly Waiting[] = [
+  {
+    what: 'lock',
+    hold: async (holder) => {
+      const lease = await holder.lock(NAME).acquire()
+      return () => lease.release()
+    },
+    wait: (waiter, options) => waiter.lock(NAME).using(options, () => undefined),
+  },
+  {
+    what: 'write lock',
+    hold: async (holder) => {
+      const lease = await holder.readWriteLock(NAME).read.acquire()
+      return () => lease.release()
+    },
+    wait: (waiter, options) => waiter.readWriteLock(NAME).write.using(options, () => undefined),
+  },
+  {
+    what: 'permit',
+    hold: async (holder) => {
+      const lease = await holder.permitSemaphore(NAME, { permits: 1 }).acquire()
+      return () => lease.release()
+    },
+    wait: (waiter, options) =>
+      waiter.permitSemaphore(NAME, { permits: 1 }).using(1, options, () => undefined),
+  },
+  {
+    what: 'bare permit',
+    hold: async (holder) => {
+      const permit = await holder.semaphore(NAME, { permits: 1 }).acquire()
+      return () => permit.release()
+    },
+    wait: (waiter, options) => waiter.semaphore(NAME, { permits: 1 }).using(1, options, () => undefined),
+  },
+  {
+    what: 'latch',
+    hold: async (holder) => {
+      await holder.countDownLatch(NAME).trySetCount(1)
+      return () => holder.countDownLatch(NAME).countDown()
+    },
+    wait: (waiter, options) => waiter.countDownLatch(NAME).wait(options),
+  },
+]
+
+/** From now on nothing arrives over the links that messages come over; new ones pass. */
+function silenceMessages(proxy: Proxy): void {
+  const links = new Set(proxy.requests.filter(({ name }) => name === 'SUBSCRIBE').map((r) => r.connection))
+  proxy.holdReplies(({ connection }) => links.has(connection))
+}
+
+async function check(variant: Variant, waiting: Waiting): Promise<void> {
+  await using scene = await openScene()
+  const holder = scene.holdfast(LONG)
+  const proxy = await scene.proxy()
+  const client = await open(variant, proxy.port)
+  scene.atEnd(() => client.destroy())
+  const waiter = scene.holdfast(LONG, client.raw as object)
+  const woken = scene.hear('holdfast:wakeup')
+  const diagnoses = scene.hear('holdfast:diagnosis')
+  const silent = (): number => diagnoses.filter(({ kind }) => kind === 'link-silent').length
+
+  /** Waits once; tells whether it was a message that ended it. */
+  const round = async (options: { readonly pollInterval?: number }): Promise<boolean> => {
+    const end = await waiting.hold(holder)
+    const before = woken.length
+    const waited = waiting.wait(waiter, options)
+    await eventually(() => woken.slice(before).some(({ cause }) => cause === 'resync'), 'it listens')
+    // The look after that finds it busy.
+    await new Promise((resolve) => setTimeout(resolve, 200))
+    await end()
+    await waited
+    return woken.at(-1)?.cause === 'message'
+  }
+  await eventually(() => round({}), 'a message wakes the waiter')
+  expect(silent()).toBe(0)
+
+  silenceMessages(proxy)
+  expect(await round(SOON)).toBe(false)
+  await eventually(() => silent() === 1, 'the link is found out')
+  await eventually(() => round(SOON), 'a message wakes the waiter again')
+  expect(silent()).toBe(1)
+}
+
+test.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2])(
+  'fault 45: over $name, a link that is dead without a word is replaced after the first release that it does not tell',
+  async (variant) => {
+    await check(variant, WAITINGS[0] as Waiting)
+  },
+)
+
+test.each(WAITINGS.slice(1))(
+  'fault 45: who waits for a $what finds out that the link for messages is dead',
+  async (waiting) => {
+    await check(IOREDIS_6, waiting)
+  },
+)

@@ -1,0 +1,151 @@
+/** Who loses a lock with its session, who keeps it, and what each of them is told. */
+import { afterAll, beforeAll, expect, test } from 'vitest'
+import { eventually } from '../../../support/eventually.js'
+import { openScene, SHORT, strand, type Scene } from './fixture.js'
+
+let scene: Scene
+beforeAll(async () => {
+  scene = await openScene()
+})
+afterAll(() => scene[Symbol.asyncDispose]())
+
+test.concurrent('fault 124: a holder whose link is dead gives up before the next one enters', async () => {
+  const { holdfast, cable } = await scene.cabled(SHORT)
+  const lease = await holdfast.lock('124').acquire()
+  const told: string[] = []
+  lease.signal.addEventListener('abort', () => told.push((lease.signal.reason as { reason: string }).reason))
+  const waiting = (await scene.holdfast()).lock('124').acquire()
+  await scene.untilPlaces('124', 2)
+  cable.sever()
+  const next = await waiting
+  expect([told, lease.held, next.held]).toEqual([['expired'], false, true])
+})
+
+test.concurrent('fault 127: a holder that finds no server any more is told without one', async () => {
+  const { holdfast, cable } = await scene.cabled(SHORT)
+  const { signal } = await holdfast.lock('127').acquire()
+  await strand(cable)
+  await eventually(() => signal.aborted, 'the holder is told')
+  expect(signal.reason).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'expired' })
+})
+
+test.concurrent(
+  'fault 128: a holder whose link is lost keeps its lock, and renews it over the next one',
+  async () => {
+    const { holdfast, cable } = await scene.cabled()
+    const lease = await holdfast.lock('128').acquire()
+    cable.cutClients()
+    await lease.extend(40_000)
+    expect(await (await scene.holdfast()).lock('128').tryAcquire()).toBeNull()
+    expect(await lease.release()).toBe('released')
+  },
+)
+
+test.concurrent(
+  'fault 131: whatever is asked while no server is there is answered when there is a new session',
+  async () => {
+    const { holdfast, cable } = await scene.cabled({ ...SHORT, commandTimeout: 60_000 })
+    await holdfast.lock('131').acquire()
+    await strand(cable)
+    await eventually(() => cable.open === 0, 'the link is gone')
+    const answers = [
+      holdfast.lock('131').isLocked(),
+      holdfast.lock('131 next').tryAcquire(),
+      holdfast.countDownLatch('131 latch').getCount(),
+      holdfast.permitSemaphore('131 permits', { permits: 2 }).tryAcquire(),
+    ]
+    await scene.untilPlaces('131', 0)
+    cable.retarget(scene.server.port)
+    expect(await Promise.all(answers)).toMatchObject([false, { held: true }, 0, { held: true }])
+  },
+)
+
+test.concurrent(
+  'fault 132: a place that was taken in the session before is not taken for one of this',
+  async () => {
+    const { holdfast, cable } = await scene.cabled({ ...SHORT, commandTimeout: 60_000 })
+    await holdfast.lock('132').using(() => undefined)
+    const answer = cable.holdReply(/132\/_c_/)
+    const waiting = holdfast.lock('132').acquire()
+    await answer.reached
+    await scene.untilPlaces('132', 1)
+    await strand(cable)
+    const next = await (await scene.holdfast()).lock('132').acquire()
+    cable.retarget(scene.server.port)
+    await scene.untilPlaces('132', 2)
+    await next.release()
+    const lease = await waiting
+    expect(lease.held).toBe(true)
+    expect(await lease.release()).toBe('released')
+  },
+)
+
+test.concurrent(
+  'fault 133: a waiter whose session has ended is not let in with the place that it had',
+  async () => {
+    const { holdfast, cable } = await scene.cabled({ ...SHORT, commandTimeout: 60_000 })
+    const [holder, next] = [await scene.holdfast(), await scene.holdfast()]
+    const first = await holder.lock('133').acquire()
+    let entered = false
+    const waiting = holdfast.lock('133').acquire()
+    void waiting.then(() => (entered = true))
+    await scene.untilPlaces('133', 2)
+    await strand(cable)
+    await scene.untilPlaces('133', 1)
+    const second = next.lock('133').acquire()
+    await scene.untilPlaces('133', 2)
+    await first.release()
+    const lease = await second
+    cable.retarget(scene.server.port)
+    await scene.untilPlaces('133', 2)
+    expect([lease.held, entered]).toEqual([true, false])
+    await lease.release()
+    expect((await waiting).held).toBe(true)
+  },
+)
+
+test.concurrent('fault 134: renewal goes on after answers that never came', async () => {
+  const { holdfast, cable } = await scene.cabled(SHORT)
+  const { held: before, signal } = await holdfast.lock('134').acquire()
+  const place = (await scene.places('134'))[0] ?? ''
+  for (let failures = 0; failures < 2; failures++) {
+    await cable.holdReply(new RegExp(place)).reached
+    cable.cutClients()
+  }
+  // So much later that nothing of the first grant is left.
+  for (let renewals = 0; renewals < 4; renewals++) {
+    const renewal = cable.holdRequest(new RegExp(place))
+    await renewal.reached
+    renewal.open()
+  }
+  expect([before, signal.aborted, await scene.places('134')]).toEqual([true, false, [place]])
+})
+
+test.concurrent(
+  'fault 138: what hangs keeps its lock no longer than it may, though its session lives on',
+  async () => {
+    const holdfast = await scene.holdfast()
+    let end = (): void => undefined
+    const hanging = holdfast
+      .lock('138')
+      .using({ leaseTime: 500 }, () => new Promise<void>((resolve) => (end = resolve)))
+    const lost = expect(hanging).rejects.toMatchObject({ code: 'HOLDFAST_LEASE_LOST' })
+    await scene.untilPlaces('138', 1)
+    expect((await (await scene.holdfast()).lock('138').acquire()).held).toBe(true)
+    end()
+    await lost
+  },
+)
+
+test.concurrent(
+  'fault 138: the end of a Holdfast is that of its session, and of all that is in it',
+  async () => {
+    const holdfast = await scene.holdfast({ lockWatchdogTimeout: 60_000 })
+    const latch = holdfast.countDownLatch('138 latch')
+    await latch.trySetCount(1)
+    await latch.countDown()
+    expect(await scene.places('138%20latch')).toEqual(['latch'])
+    await holdfast.close()
+    expect(await scene.places('138%20latch')).toEqual([])
+  },
+)

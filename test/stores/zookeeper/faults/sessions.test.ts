@@ -1,0 +1,111 @@
+/** The client's own part: links that are silent or lost, and sessions that the servers have ended. */
+import { rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { afterAll, beforeAll, expect, test } from 'vitest'
+import type { Session } from '../../../../src/stores/zookeeper/clients/session.js'
+import { eventually } from '../../../support/eventually.js'
+import { startZookeeper } from '../../../support/zookeeper/server.js'
+import { openAt } from '../../../support/zookeeper/session.js'
+import { openScene, strand, type Scene } from './fixture.js'
+
+const data = Buffer.from('data')
+
+let scene: Scene
+beforeAll(async () => {
+  scene = await openScene()
+})
+afterAll(() => scene[Symbol.asyncDispose]())
+
+/** What is told of a session from now on. */
+function toldOf(session: Session): string[] {
+  const told: string[] = []
+  session.listen({
+    onDown: () => told.push('down'),
+    onUp: () => told.push('up'),
+    onEnded: ({ code }) => told.push(code),
+  })
+  return told
+}
+
+test('fault 125: a link that is silent though it is open is left for another one', async () => {
+  const { cable, url } = await scene.cable()
+  await using session = await openAt(url, { timeoutMs: 3_000 })
+  const told = toldOf(session)
+  cable.mute()
+  await expect(session.getData('/')).rejects.toThrow(/no answer for \d+ ms/)
+  await session.whenUp(10_000)
+  expect(told).toEqual(['down', 'up'])
+})
+
+test('fault 128: a session that the servers have ended is over, and not only without a link', async () => {
+  const { cable, url } = await scene.cable()
+  await using session = await openAt(url, { timeoutMs: 1_000 })
+  const told = toldOf(session)
+  await session.create('/over', data, 'ephemeral')
+  await session.getData('/over', (event) => told.push(event))
+  const gone = new Promise((resolve) => void scene.other.getData('/over', resolve))
+  await strand(cable)
+  expect(await gone).toBe('deleted')
+  expect(told).toEqual(['down'])
+  expect(session.state).toBe('down')
+  await expect(session.getData('/')).rejects.toMatchObject({ code: 'ConnectionLoss' })
+  await expect(session.whenUp(10)).rejects.toThrow(/within 10 ms: the server dropped the connection/)
+  cable.retarget(scene.server.port)
+  await expect(session.whenUp(10_000)).rejects.toMatchObject({ code: 'SessionExpired' })
+  expect(told).toEqual(['down', 'ended', 'SessionExpired'])
+})
+
+test('fault 129: servers that were set up anew have ended the session, and no other takes its place', async () => {
+  await using fresh = await startZookeeper()
+  await using session = await openAt(fresh.url, { timeoutMs: 1_000 })
+  const told = toldOf(session)
+  await session.create('/node', data, 'ephemeral')
+  await fresh.kill()
+  rmSync(join(fresh.dir, 'data'), { recursive: true })
+  await fresh.start()
+  await eventually(() => session.state === 'ended', 'the session is over')
+  expect(told).toEqual(['down', 'SessionExpired'])
+})
+
+test('fault 130: a session outlives a time in which it only has events to read', async () => {
+  await using session = await openAt(scene.server.url, { timeoutMs: 1_000 })
+  const { other } = scene
+  const told = toldOf(session)
+  await session.create('/quiet', data, 'ephemeral')
+  const paths = Array.from({ length: 60 }, (_, i) => `/busy-${String(i)}`)
+  for (const path of paths) {
+    await other.create(path, data, 'ephemeral')
+    await session.getData(path, () => told.push(path))
+  }
+  for (const path of paths) {
+    await other.delete(path)
+    await sleep(30)
+  }
+  expect(told).toEqual(paths)
+  expect((await other.getData('/quiet')).stat.ephemeralOwner).toBe(session.id)
+})
+
+test('fault 154: after a new link all is told that was watched, and what happened meanwhile', async () => {
+  const { cable, url } = await scene.cable()
+  await using session = await openAt(url)
+  const { other } = scene
+  const told = toldOf(session)
+  const { id } = session
+  await session.create('/own', data, 'ephemeral')
+  for (const path of ['/gone', '/stays']) {
+    await other.create(path, data, 'ephemeral')
+    await session.getData(path, (event) => told.push(`${path} ${event}`))
+  }
+  const up = session.whenUp(1)
+  cable.cutClients()
+  await other.delete('/gone')
+  await up
+  await eventually(() => told.includes('up') && told.includes('/gone deleted'), 'the session goes on')
+  expect(told.slice(0, 2)).toEqual(['down', 'up'])
+  await other.delete('/stays')
+  await session.sync('/')
+  expect(told).toEqual(['down', 'up', '/gone deleted', '/stays deleted'])
+  expect(session.id).toBe(id)
+  expect((await session.getData('/own')).stat.ephemeralOwner).toBe(id)
+})

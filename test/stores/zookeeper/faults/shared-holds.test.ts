@@ -1,0 +1,113 @@
+/** Locks and permits that several hold at once. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { afterAll, beforeAll, expect, test } from 'vitest'
+import { eventually } from '../../../support/eventually.js'
+import { openScene, SHORT, type Scene } from './fixture.js'
+
+let scene: Scene
+beforeAll(async () => {
+  scene = await openScene()
+})
+afterAll(() => scene[Symbol.asyncDispose]())
+
+test.concurrent('fault 150: a writer that goes on as a reader lets no other writer in', async () => {
+  const [holdfast, next] = [await scene.holdfast(), await scene.holdfast()]
+  const { read, write } = holdfast.readWriteLock('150')
+  const writing = await write.acquire()
+  let entered = false
+  const waiting = next.readWriteLock('150').write.acquire()
+  void waiting.then(() => (entered = true))
+  await scene.untilPlaces('150', 2)
+  const reading = await writing.run(() => read.acquire())
+  await writing.release()
+  await scene.untilPlaces('150', 2)
+  expect(await next.readWriteLock('150').write.isLocked()).toBe(false)
+  expect([reading.held, entered]).toEqual([true, false])
+  await reading.release()
+  expect((await waiting).held).toBe(true)
+})
+
+test.concurrent('fault 151: a reader whose place is gone is told, and the others stay', async () => {
+  const [holdfast, next] = [await scene.holdfast(SHORT), await scene.holdfast(SHORT)]
+  const lost = await holdfast.readWriteLock('151').read.acquire()
+  const [place = ''] = await scene.places('151')
+  const kept = await next.readWriteLock('151').read.acquire()
+  await scene.other.delete(`/151/${place}`)
+  await eventually(() => lost.signal.aborted, 'the reader is told')
+  expect(lost.signal.reason).toMatchObject({ reason: 'stolen' })
+  expect(kept.held).toBe(true)
+})
+
+test.concurrent(
+  'fault 152: permits whose answer was lost are found again, and there are no others',
+  async () => {
+    const { holdfast, cable } = await scene.cabled()
+    const semaphore = holdfast.permitSemaphore('152', { permits: 3 })
+    await (await semaphore.acquire()).release()
+    const answer = cable.holdReply(/152\/leases\/_c_/)
+    const acquiring = semaphore.acquire(2)
+    await answer.reached
+    await scene.untilPlaces('152/leases', 2)
+    cable.cutClients()
+    const lease = await acquiring
+    expect([lease.held, (await scene.places('152/leases')).length]).toEqual([true, 2])
+    await lease.release()
+    expect(await scene.places('152/leases')).toEqual([])
+  },
+)
+
+test.concurrent('fault 152: permits are looked for until that is answered, too', async () => {
+  const { holdfast, cable } = await scene.cabled()
+  const semaphore = holdfast.permitSemaphore('152-twice', { permits: 3 })
+  await (await semaphore.acquire()).release()
+  const answer = cable.holdReply(/152-twice\/leases\/_c_/)
+  const acquiring = semaphore.acquire()
+  await answer.reached
+  await scene.untilPlaces('152-twice/leases', 1)
+  const look = cable.holdReply(/152-twice\/leases/)
+  cable.cutClients()
+  await look.reached
+  cable.cutClients()
+  expect(await (await acquiring).release()).toBe('released')
+  expect(await scene.places('152-twice/leases')).toEqual([])
+})
+
+test.concurrent('fault 152: who gives up without an answer leaves no permits behind', async () => {
+  const { holdfast, cable } = await scene.cabled({ commandTimeout: 500 })
+  const semaphore = holdfast.permitSemaphore('152-given-up', { permits: 3 })
+  await (await semaphore.acquire()).release()
+  const answer = cable.holdReply(/152-given-up\/leases\/_c_/)
+  const attempt = semaphore.tryAcquire(2)
+  await answer.reached
+  await expect(attempt).rejects.toMatchObject({ code: 'HOLDFAST_UNAVAILABLE', outcome: 'unknown' })
+  answer.open()
+  await scene.untilPlaces('152-given-up/leases', 0)
+})
+
+test.concurrent(
+  'fault 152: permits that were granted behind an answer that came too late are given back',
+  async () => {
+    const { holdfast, cable } = await scene.cabled({ commandTimeout: 500 })
+    const first = await (await scene.holdfast()).permitSemaphore('152-late', { permits: 1 }).acquire()
+    const semaphore = holdfast.permitSemaphore('152-late', { permits: 1 })
+    const answer = cable.holdReply(/152-late\/leases/)
+    const waiting = semaphore.acquire()
+    await answer.reached
+    // The next attempt stands behind this one, which will find no room.
+    await sleep(1_000)
+    await first.release()
+    answer.open()
+    const lease = await waiting
+    expect(await lease.release()).toBe('released')
+    expect(await scene.places('152-late/leases')).toEqual([])
+  },
+)
+
+test.concurrent('fault 152: permits come back when their process is cut off', async () => {
+  const { holdfast, cable } = await scene.cabled(SHORT)
+  const semaphore = (await scene.holdfast()).permitSemaphore('152 cut', { permits: 1 })
+  const { signal } = await holdfast.permitSemaphore('152 cut', { permits: 1 }).acquire()
+  cable.sever()
+  const next = await semaphore.acquire()
+  expect([signal.aborted, next.held]).toEqual([true, true])
+})
