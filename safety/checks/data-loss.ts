@@ -1,4 +1,4 @@
-/** Which losses can explain a violation on an object without leases: a latch, a bare semaphore or a hand-over lock. */
+/** Finds the data losses that can explain a violation on a latch, an unleased semaphore or a hand-over lock. */
 import { intersects, type Span } from '../history/intervals.js'
 import { REPLICATION_LAG_MS, type Cause } from './causes.js'
 import type { History } from '../history/history.js'

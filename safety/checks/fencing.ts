@@ -60,7 +60,7 @@ function tokenFinding(before: Hold, after: Hold): Finding {
 }
 
 /**
- * Checks that no two writes accepted by the fence were based on the same read value, whoever held the lock.
+ * Checks that no two writes accepted by the fence were based on the same read value, even by stale holders.
  * Holders that got the same token because of data loss are exempt, since a fence cannot distinguish them.
  */
 export function checkFence(history: History): Finding[] {

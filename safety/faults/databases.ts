@@ -79,12 +79,12 @@ const lostCounts = dropRepliesFault(
   /(UPDATE|INSERT)[^]*(\{"c":|7b2263223a)/i,
 )
 
-function dropRepliesFault(name: string, what: RegExp): Fault {
+function dropRepliesFault(name: string, statement: RegExp): Fault {
   return {
     name,
     on: 'all',
     inject: async ({ workers, random, watchdogMs }) => {
-      for (const { network } of workers) network.dropReply(what, random.between(1, 3))
+      for (const { network } of workers) network.dropReply(statement, random.between(1, 3))
       await sleep(watchdogMs / 2)
       await Promise.all(workers.map(({ network }) => network.pass()))
     },

@@ -42,32 +42,32 @@ return fields`
  */
 export const SNAPSHOT_SCRIPT = `${PERMIT_IDS_LUA}
 local kind = redis.call('type', KEYS[1]).ok
-local told = {}
+local reply = {}
 if ARGV[1] == 'permits' then
-  for _, id in ipairs((ids())) do told[#told + 1] = id; told[#told + 1] = '1' end
+  for _, id in ipairs((ids())) do reply[#reply + 1] = id; reply[#reply + 1] = '1' end
 elseif kind == 'hash' then
   local fields = redis.call('hgetall', KEYS[1])
   for i = 1, #fields, 2 do
     local field, count = fields[i], fields[i + 1]
     local reads = ARGV[1] == 'read-write' and not string.find(field, ':write$')
     if reads and redis.call('exists', ARGV[2] .. ':' .. field .. ':rwlock_timeout:1') == 0 then count = '0' end
-    if field ~= 'mode' then told[#told + 1] = field; told[#told + 1] = count end
+    if field ~= 'mode' then reply[#reply + 1] = field; reply[#reply + 1] = count end
   end
-elseif kind == 'string' then told = {redis.call('get', KEYS[1]), '1'} end
+elseif kind == 'string' then reply = {redis.call('get', KEYS[1]), '1'} end
 if ARGV[1] == 'fair' then
-  told[#told + 1] = ''
-  for _, owner in ipairs(redis.call('lrange', KEYS[3], 0, -1)) do told[#told + 1] = owner end
+  reply[#reply + 1] = ''
+  for _, owner in ipairs(redis.call('lrange', KEYS[3], 0, -1)) do reply[#reply + 1] = owner end
 end
-return told`
+return reply`
 
 const LIST_KEYS_SCRIPT = `
-local semaphores, told = {}, {}
+local semaphores, reply = {}, {}
 for _, name in ipairs(ARGV) do semaphores[name] = true end
 for _, key in ipairs(redis.call('keys', '*')) do
   local value = semaphores[key] and redis.call('get', key)
-  for _, word in ipairs({key, tostring(redis.call('pttl', key)), value or ''}) do told[#told + 1] = word end
+  for _, word in ipairs({key, tostring(redis.call('pttl', key)), value or ''}) do reply[#reply + 1] = word end
 end
-return told`
+return reply`
 
 const RETRY_FOR_MS = 10_000
 const RETRY_DELAY_MS = 50
