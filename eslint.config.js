@@ -11,7 +11,7 @@ const documentedExports = {
     return {
       'ExportNamedDeclaration[declaration]'(node) {
         const above = context.sourceCode.getCommentsBefore(node).at(-1)
-        // The comment stands above the first of several signatures.
+        // An overloaded function is documented above its first signature.
         const isImplementation = node.declaration.type === 'FunctionDeclaration' && isOverload(previous(node))
         const documented = above?.type === 'Block' && above.value.startsWith('*')
         if (!documented && !isImplementation) context.report({ node, messageId: 'missing' })
@@ -33,7 +33,9 @@ function isOverload(node) {
 const layers = {
   meta: {
     type: 'problem',
-    messages: { up: 'Imports point down the layers only, and {{from}} lies below {{to}}, or beside it.' },
+    messages: {
+      up: '{{from}} may not import {{to}}: imports must point to a lower layer (tools/check/layers.mjs).',
+    },
     schema: [],
   },
   create(context) {
@@ -59,7 +61,9 @@ const layers = {
 const oneOwner = {
   meta: {
     type: 'problem',
-    messages: { foreign: '{{field}} belongs to {{owner}}: change it by a function or method of that file.' },
+    messages: {
+      notOwner: '{{field}} is declared in {{owner}}. Change it through a function or method of that file.',
+    },
     schema: [],
   },
   create(context) {
@@ -68,7 +72,7 @@ const oneOwner = {
       const symbol = context.sourceCode.parserServices.getSymbolAtLocation(node.property)
       const owner = belowSrc(symbol?.declarations?.[0]?.getSourceFile().fileName ?? context.filename)
       if (owner !== belowSrc(context.filename) && !owner.startsWith('..'))
-        context.report({ node, messageId: 'foreign', data: { field: node.property.name, owner } })
+        context.report({ node, messageId: 'notOwner', data: { field: node.property.name, owner } })
     }
     return {
       AssignmentExpression: ({ left }) => check(left),
@@ -88,12 +92,12 @@ function isTypeOnly({ importKind, specifiers }) {
   return specifiers.length > 0 && specifiers.every((specifier) => specifier.importKind === 'type')
 }
 
-/** A client library is imported as a type, in its own adapter, and nowhere else. */
+/** Forbids imports of client libraries in `files`, except type imports of the libraries in `own`. */
 function clientLibraries(files, own) {
   const paths = ['ioredis', 'ioredis5', 'redis', 'redis5', '@redis/client', '@valkey/valkey-glide'].map(
     (name) => ({
       name,
-      message: 'A client library is imported as a type, in its own adapter, and nowhere else.',
+      message: 'Import a client library only as a type, and only in its own adapter.',
       allowTypeImports: own.includes(name),
     }),
   )
@@ -118,7 +122,7 @@ export default defineConfig(
       '@typescript-eslint/explicit-function-return-type': ['error', { allowExpressions: true }],
       '@typescript-eslint/no-confusing-void-expression': ['error', { ignoreArrowShorthand: true }],
       '@typescript-eslint/prefer-readonly': 'error',
-      // Vitest asks for a pattern where a hook wants nothing of its context.
+      // Vitest requires an object pattern even if a hook uses nothing from its context.
       'no-empty-pattern': ['error', { allowObjectPatternsAsParameters: true }],
       '@typescript-eslint/restrict-template-expressions': ['error', { allowNumber: true }],
       '@typescript-eslint/switch-exhaustiveness-check': [
@@ -127,8 +131,6 @@ export default defineConfig(
       ],
     },
   },
-  // Declarations of the tools, which belong to no TypeScript project.
-  { files: ['**/*.mts'], extends: [tseslint.configs.strict] },
   {
     files: ['src/**/*.ts', 'cli/src/**/*.ts'],
     plugins: {
@@ -153,16 +155,17 @@ export default defineConfig(
       'no-restricted-globals': ['error', 'setTimeout', 'setInterval', 'performance'],
       'no-restricted-properties': [
         'error',
-        { object: 'Date', property: 'now', message: 'Time comes from clock.ts.' },
+        { object: 'Date', property: 'now', message: 'Read the time from src/util/clock.ts.' },
       ],
     },
   },
-  // Optional client libraries are required where there is no import(): see src/util/client-library.ts.
+  // These files load optional client libraries with require() if import() is unavailable: see
+  // src/util/client-library.ts.
   {
     files: ['src/stores/redis/clients/connect.ts', 'src/stores/sql/clients/packages.ts'],
     rules: { '@typescript-eslint/no-require-imports': 'off' },
   },
-  // Generated.
+  // This file is generated.
   { files: ['src/stores/redis/scripts.ts'], rules: { 'max-lines': 'off' } },
   clientLibraries(['src/**/*.ts'], []),
   adapter('ioredis', ['ioredis']),
@@ -179,7 +182,7 @@ export default defineConfig(
     rules: {
       'max-lines': ['error', { max: 600, skipBlankLines: true, skipComments: true }],
       '@typescript-eslint/explicit-function-return-type': 'off',
-      // A suite reads and awaits what is not a promise in every implementation.
+      // Shared suites await values that are promises in only some implementations.
       '@typescript-eslint/await-thenable': 'off',
       '@typescript-eslint/require-await': 'off',
     },

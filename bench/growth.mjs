@@ -1,13 +1,15 @@
-// What a number of nodes carries, from the measured cost of each operation: `npm run bench:growth -- --help`.
-// A node is one thread that serves what comes in the order of its coming; names fall on the nodes by chance, as by slots.
+// Forecasts the load on a cluster from the measured cost of each operation: `npm run bench:growth -- --help`.
+// Each node is modelled as one thread with a FIFO queue, and names are spread over the nodes at random.
 import { existsSync, readFileSync } from 'node:fs'
 import { parseArgs } from 'node:util'
 
 const MEASURED = new URL('results/growth.json', import.meta.url)
 const SECONDS = 2
-/** A waiter looks again after that time. */
+/** The interval at which a waiter polls. */
 const LOOK_SECONDS = 5
-/** Of its time, in microseconds a second: the rest is for the busy moments, and for everybody else. */
+/**
+ * CPU time per second that a node may spend on locks: 50 %, which leaves room for peaks and other clients.
+ */
 const HALF = 0.5e6
 
 const { values } = parseArgs({
@@ -22,15 +24,15 @@ const { values } = parseArgs({
 })
 
 const USAGE = `usage: npm run bench:growth -- [options]
-  --nodes N,M,…    primaries of the cluster; 1: a server that is in none (1,3,6,100)
+  --nodes N,M,…    numbers of primaries; 1 means a standalone server (1,3,6,100)
   --locks N        locks held at any time (1000000)
-  --pairs N        locks taken and released a second (30000)
-  --waiters N      callers who wait, each for a lock of its own (10000)
+  --pairs N        locks acquired and released per second (30000)
+  --waiters N      waiting callers, each on its own lock (10000)
   --watchdog MS    lockWatchdogTimeout (30000)
 
-What an operation costs is read from the newest result of \`npm run bench -- growth\`, which takes two minutes.`
+The cost of each operation comes from the last run of \`npm run bench -- growth\`, which takes two minutes.`
 
-/** The same sequence each time, so that the same question has the same answer. */
+/** Returns a seeded random number generator, so that the same input gives the same forecast. */
 function chance(seed) {
   let state = seed
   return () => {
@@ -39,7 +41,7 @@ function chance(seed) {
   }
 }
 
-/** How busy one node is, and how long an operation waits there until it is served. */
+/** Simulates one node. Returns its utilisation and the p99 of its queueing delay in microseconds. */
 function simulate({ pairs, renewals, waiters }, cost, random) {
   const kinds = [
     { perSecond: pairs * 2, micros: cost.pair / 2 },
@@ -62,10 +64,12 @@ function simulate({ pairs, renewals, waiters }, cost, random) {
   return { busy: work / (SECONDS * 1e6), p99: delays[Math.floor(delays.length * 0.99)] ?? 0 }
 }
 
-/** Shares of the nodes when 16,384 slots with the same number of names each are dealt out evenly, and names by chance. */
+/**
+ * Returns the busiest node's share of the names, if slots are split evenly and names hash to random slots.
+ */
 function shares(nodes, names, random) {
   const mean = names / nodes
-  // The fullest of so many nodes, by the normal approximation of the binomial distribution.
+  // Approximates the binomial distribution of names per node by a normal distribution.
   const spread = Math.sqrt(mean * (1 - 1 / nodes))
   const deviations = Array.from({ length: nodes }, () => {
     const normal = Math.sqrt(-2 * Math.log(1 - random())) * Math.cos(2 * Math.PI * random())
@@ -82,35 +86,35 @@ function forecast(nodes, { locks, pairs, waiters, renewals }, cost) {
   return {
     nodes,
     'busiest node, %': (busy * 100).toFixed(1),
-    'p99 in its queue, µs': busy < 1 ? p99.toFixed(0) : 'it cannot keep up',
+    'p99 queueing delay, µs': busy < 1 ? p99.toFixed(0) : 'overloaded',
   }
 }
 
-/** What half of all nodes' time is enough for, if they do nothing else. */
+/** Returns the cluster's capacity for each activity alone, at 50 % utilisation. */
 function capacity(nodes, { watchdog }, cost) {
   const most = (micros) => Math.round((nodes * HALF) / micros)
   return {
     nodes,
-    'locks taken and released a second': most(cost.pair),
-    'renewals a second': most(cost.renewal),
+    'acquire + release per second': most(cost.pair),
+    'renewals per second': most(cost.renewal),
     'locks held': most(cost.renewal / (watchdog / 3_000)),
-    'waiters, a channel each': most(cost.waiter),
+    'waiters, each on its own lock': most(cost.waiter),
   }
 }
 
 function table(server, { pair, renewal, batch, waiter }) {
   return {
     server,
-    'a lock taken and released': pair.toFixed(1),
-    'a renewal': renewal.toFixed(1),
-    'renewals a command': batch.toFixed(0),
-    'a second of a waiter': waiter.toFixed(1),
+    'acquire + release': pair.toFixed(1),
+    renewal: renewal.toFixed(1),
+    'renewals per command': batch.toFixed(0),
+    'waiter, per second': waiter.toFixed(1),
   }
 }
 
 function main() {
   if (!existsSync(MEASURED)) {
-    console.error('holdfast: nothing was measured here yet: run `npm run bench -- growth` before')
+    console.error('holdfast: no measurements found; run `npm run bench -- growth` first')
     process.exitCode = 1
     return
   }
@@ -124,11 +128,11 @@ function main() {
     const nodes = Number(text)
     return { nodes, cost: nodes === 1 ? alone : cluster }
   })
-  console.log(`Microseconds of a server's processor, measured on ${circumstances.date}:`)
-  console.table([table('alone', alone), table('in a cluster', cluster)])
-  console.log('With the load that was asked for:')
+  console.log(`Server CPU time in microseconds, measured on ${circumstances.date}:`)
+  console.table([table('standalone', alone), table('in a cluster', cluster)])
+  console.log('Forecast for the requested load:')
   console.table(all.map(({ nodes, cost }) => forecast(nodes, load, cost)))
-  console.log('With half of their time for one thing alone:')
+  console.log('Capacity for each activity alone, at 50 % utilisation:')
   console.table(all.map(({ nodes, cost }) => capacity(nodes, load, cost)))
 }
 

@@ -1,2 +1,2 @@
-// The packaged build, as users get it, and not the sources.
+// Benchmarks measure the built package, as users get it, rather than the sources.
 export * from '../dist/index.cjs'

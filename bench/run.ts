@@ -1,4 +1,4 @@
-// `npm run bench`: every figure is a ratio from one run on one machine, the median of interleaved rounds.
+// `npm run bench`: runs the benchmark cases. Contenders are compared in interleaved rounds on one machine.
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { startRedis } from '../test/support/server.js'
@@ -51,14 +51,14 @@ const USAGE = `usage: npm run bench -- [case …] [options]
 
 ${CASES.map(({ name, title }) => `  ${name.padEnd(14)}${title}`).join('\n')}
 
-  --rounds N      how often each contender has its turn (${FULL.rounds})
-  --slice MS      how long a turn is (${FULL.sliceMs})
-  --only TEXT     only contenders whose name has this in it; may be given again
+  --rounds N      number of rounds; each contender runs once per round (${FULL.rounds})
+  --slice MS      how long a contender runs in each round (${FULL.sliceMs})
+  --only TEXT     run only contenders whose label contains TEXT; can be repeated
   --quick         a rough run: fewer and shorter rounds, smaller counts, no pipelining
-  --report        measures nothing; writes docs/benchmarks.md and the pages of bench/ from bench/results/
+  --report        do not measure; update bench/*.md and docs/benchmarks.md from bench/results/
 
-Raw figures are kept in bench/results/. The exit code is 1 if an aim was missed, and 2 if a case
-could not be measured or a contender failed the proof of its setting.`
+Raw results are saved in bench/results/. The exit code is 1 if an aim was missed, and 2 if a case
+could not be measured or a contender did not run with the settings in its label.`
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
@@ -74,11 +74,11 @@ const { values, positionals } = parseArgs({
 
 function chosen(): readonly Case[] {
   const unknown = positionals.filter((word) => CASES.every(({ name }) => name !== word))
-  if (unknown.length > 0) throw new Error(`no such case: ${unknown.join(', ')}\n\n${USAGE}`)
+  if (unknown.length > 0) throw new Error(`unknown case: ${unknown.join(', ')}\n\n${USAGE}`)
   return CASES.filter(({ name }) => positionals.length === 0 || positionals.includes(name))
 }
 
-function wanted(hasPeers: boolean): (contender: Contender) => boolean {
+function contenderFilter(hasPeers: boolean): (contender: Contender) => boolean {
   const { only } = values
   return (contender) => {
     if (contender.kind === 'peer' && !hasPeers) return false
@@ -94,13 +94,13 @@ async function main(): Promise<void> {
   const cases = chosen()
   const hasPeers = ensureDependencies(fileURLToPath(new URL('.', import.meta.url)))
   if (values.report) return report(CASES)
-  if (!hasPeers) console.error('holdfast: the peers cannot be had here, so there is nobody to be faster than')
+  if (!hasPeers) console.error('holdfast: the peer libraries could not be installed, so they are skipped')
   const { rounds, sliceMs } = values.quick ? QUICK : FULL
   const bench = {
     rounds: Number(values.rounds ?? rounds),
     sliceMs: Number(values.slice ?? sliceMs),
     quick: values.quick,
-    wanted: wanted(hasPeers),
+    wanted: contenderFilter(hasPeers),
   }
   await using server = await startRedis()
   const command = ['npm run bench --', ...process.argv.slice(2)].join(' ').replace(/ --$/, '')
@@ -114,13 +114,13 @@ async function main(): Promise<void> {
       keep(name, findings, command)
       missed += findings.claims.filter(({ verdict }) => verdict === 'missed').length
     } catch (error) {
-      // The others have something to say all the same.
+      // Continue with the remaining cases.
       console.error(`\n${title}: could not be measured\n`, error)
       process.exitCode = 2
     }
   }
   if (missed === 0) return
-  console.log(`\n${missed} aims were missed; on a busy machine run it again alone.`)
+  console.log(`\n${missed} aims were missed. If the machine was busy, run the case again while it is idle.`)
   process.exitCode ??= 1
 }
 

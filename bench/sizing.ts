@@ -1,4 +1,5 @@
-// `npm run bench:sizing`: what locks cost a server, for docs/deploy.md. Costs of settings are ratios from interleaved rounds of one run.
+// `npm run bench:sizing`: measures the CPU time and memory that locks cost a server, for docs/deploy.md.
+// Server configurations are compared in interleaved rounds.
 import { Redis } from 'ioredis'
 import { Holdfast, type HoldfastOptions } from '../src/index.js'
 import { makeCertificates } from '../test/support/access.js'
@@ -53,7 +54,7 @@ interface Rest {
   readonly tls?: { readonly ca: string }
   readonly options?: HoldfastOptions
   readonly shows?: readonly RegExp[]
-  /** What ends with it. */
+  /** The resource to dispose with the setup. Defaults to the server. */
   readonly owns?: AsyncDisposable
 }
 
@@ -71,10 +72,10 @@ async function sites(): Promise<readonly Site[]> {
     shows: [new RegExp(`^connected_slaves:${replicas}`, 'm'), /^cmdstat_wait:/m],
   })
   return [
-    site('one server, nothing kept', await startRedis(), { shows: [/^aof_enabled:0/m] }),
+    site('one server, no persistence', await startRedis(), { shows: [/^aof_enabled:0/m] }),
     await aof('everysec'),
     await aof('always'),
-    // The server has no port without TLS.
+    // This server accepts only TLS connections.
     site('TLS', await startRedis({ access }), { tls: access.tls }),
     site("one replica, `acks: 'any'`", one.primary, { ...replicated('any', 1), owns: one }),
     site("two replicas, `acks: 'all'`", two.primary, { ...replicated('all', 2), owns: two }),
@@ -96,7 +97,7 @@ const OBJECTS: Readonly<Record<string, Use>> = {
   },
 }
 
-/** Acquire and release, each lane on a name of its own. */
+/** Measures `use` with concurrent callers, each on its own name. */
 async function pairs({ server, holdfast }: Site, lanes: number, use: Use = useLock): Promise<Rate> {
   let count = 0
   const before = await processorMicros(server)
@@ -135,7 +136,9 @@ async function printSettings(): Promise<void> {
   const of = (list: readonly Rate[], what: keyof Rate): number => median(list.map((rate) => rate[what]))
   const [base] = rates.values()
   if (base === undefined) return
-  console.log('| setting | alone | 64 at once | server, µs a pair, alone | 64 at once |')
+  console.log(
+    '| setting | relative rate, 1 caller | 64 callers | server µs per pair, 1 caller | 64 callers |',
+  )
   console.log('| --- | --: | --: | --: | --: |')
   for (const [name, { alone, together }] of rates) {
     const ratio = (mine: readonly Rate[], plain: readonly Rate[]): string =>
@@ -146,13 +149,13 @@ async function printSettings(): Promise<void> {
   }
 }
 
-/** One caller, so that no command is shared. */
+/** Prints the server CPU time of each object type. Uses one caller, so that no commands are batched. */
 async function printObjects(): Promise<void> {
   await using one = site('objects', await startRedis())
   const all = Object.entries(OBJECTS).map(([name, use]) => ({ name, use, micros: [] as number[] }))
   for (let round = 0; round < ROUNDS; round++)
     for (const { use, micros } of all) micros.push((await pairs(one, 1, use)).serverMicros)
-  console.log('| one caller | server, µs a use |\n| --- | --: |')
+  console.log('| one caller | server µs per use |\n| --- | --: |')
   for (const { name, micros } of all) console.log(`| ${name} | ${median(micros).toFixed(1)} |`)
 }
 
@@ -175,10 +178,10 @@ async function printHeld(): Promise<void> {
   const scripts = ((await commandsExecuted(server)) - startCommands) / renewals
   const { user, system } = process.cpuUsage(startCpu)
   console.log('| a held lock | |\n| --- | --: |')
-  console.log(`| memory of the server | ${bytes.toFixed(0)} bytes |`)
-  console.log(`| a renewal: server | ${micros.toFixed(1)} µs |`)
-  console.log(`| a renewal: client | ${((user + system) / renewals).toFixed(1)} µs |`)
-  console.log(`| commands a renewal, inner ones included | ${scripts.toFixed(2)} |`)
+  console.log(`| server memory | ${bytes.toFixed(0)} bytes |`)
+  console.log(`| server CPU per renewal | ${micros.toFixed(1)} µs |`)
+  console.log(`| client CPU per renewal | ${((user + system) / renewals).toFixed(1)} µs |`)
+  console.log(`| commands per renewal, including those in scripts | ${scripts.toFixed(2)} |`)
 }
 
 async function printWaiters(): Promise<void> {
@@ -204,9 +207,9 @@ async function printWaiters(): Promise<void> {
   ended.abort()
   await Promise.all(waiting)
   await other.close()
-  console.log('| a waiter on a lock of its own | |\n| --- | --: |')
-  console.log(`| memory of the server | ${bytes.toFixed(0)} bytes |`)
-  console.log(`| server, each second, renewals of the holder included | ${micros.toFixed(1)} µs |`)
+  console.log('| a waiter on its own lock | |\n| --- | --: |')
+  console.log(`| server memory | ${bytes.toFixed(0)} bytes |`)
+  console.log(`| server CPU per second, including the holder's renewals | ${micros.toFixed(1)} µs |`)
 }
 
 await printSettings()

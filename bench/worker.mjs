@@ -1,4 +1,4 @@
-// A process that is measured: plain Node, the packaged build. Runs functions of jobs/ when it is asked to.
+// The entry point of a measured process. Runs functions from jobs/ at the parent's request, on plain Node.js.
 process.on('message', async ({ id, job, name, input }) => {
   try {
     const functions = await import(`./jobs/${job}.mjs`)

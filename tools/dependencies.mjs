@@ -1,4 +1,4 @@
-// Makes sure that node_modules holds what the lock file says. Built-ins only.
+// Ensures that node_modules matches the lock file. Uses only Node.js built-ins, so it runs in a fresh clone.
 import { spawnSync } from 'node:child_process'
 import { existsSync, readFileSync } from 'node:fs'
 import { join, relative } from 'node:path'
@@ -6,15 +6,17 @@ import { fileURLToPath } from 'node:url'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 
-// npm goes on to explain all its options.
+// After the error itself, npm prints its whole usage text.
 const LINES_OF_TROUBLE = 6
 
-/** Installs what the lock file of a folder says unless it is there. True when it is there at the end. */
+/**
+ * Runs `npm ci` in `folder` unless its packages match the lock file. Returns whether they match afterwards.
+ */
 export function ensureDependencies(folder = root) {
   if (isInstalled(folder)) return true
   const name = join(relative(root, folder), 'node_modules')
-  console.error(`holdfast: ${name} is not what the lock file says, running npm ci …`)
-  // The scripts of packages are not needed, and our own would only build what not every command uses.
+  console.error(`holdfast: ${name} does not match the lock file; running npm ci …`)
+  // Dependencies need no install scripts, and our own would start a build that not every command needs.
   const args = ['ci', '--ignore-scripts', '--include=dev', '--no-audit', '--no-fund', '--no-update-notifier']
   return npm(args, folder) && isInstalled(folder)
 }
@@ -35,12 +37,12 @@ function npm(args, cwd) {
 
 function isInstalled(folder) {
   const wanted = packagesOf(join(folder, 'package-lock.json'))
-  // npm notes here what it has installed.
+  // npm records the installed packages in this file.
   const there = packagesOf(join(folder, 'node_modules', '.package-lock.json'))
   return Object.entries(wanted).every(([path, entry]) => {
     if (path === '') return true
     const found = there[path]
-    // Optional ones are for other systems, or not.
+    // An optional package may be missing because it is for another platform.
     if (found === undefined) return entry.optional === true
     return found.version === entry.version && existsSync(join(folder, path, 'package.json'))
   })

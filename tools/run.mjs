@@ -1,4 +1,5 @@
-// Runs the demo, the tests and the like from a fresh clone: brings what is missing first. Built-ins only.
+// Runs the demo, tests or benchmarks after installing missing packages and finding or downloading Redis. Uses
+// only Node.js built-ins, so it runs in a fresh clone.
 import { spawn } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { ensureDependencies } from './dependencies.mjs'
@@ -54,10 +55,10 @@ async function provideServer({ withoutServer }, args) {
   }
 }
 
-/** Runs a program of ours, TypeScript or not, and resolves with its exit code. */
+/** Runs a TypeScript or JavaScript program of this repository, and resolves with its exit code. */
 function start(args) {
   const child = spawn(process.execPath, ['--import', 'tsx', ...args], { cwd: root, stdio: 'inherit' })
-  // The terminal sends these to the child too, which ends in its own way; we only follow.
+  // The terminal also sends these signals to the child. Ignore them here, and wait for the child to exit.
   for (const signal of ['SIGINT', 'SIGHUP']) process.on(signal, () => undefined)
   process.on('SIGTERM', () => child.kill('SIGTERM'))
   return new Promise((done) => {

@@ -1,4 +1,4 @@
-/** What the command line adds to a command: start-up time and memory. */
+/** Measures the start-up time and memory that the CLI adds to a command. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -17,7 +17,7 @@ const MORE_ROUNDS = 4
 const MAX_RATIO = 3
 const KIB = 1_024
 
-/** The least that any wrapper on ioredis does. */
+/** The baseline: a minimal command wrapper that uses only ioredis. */
 const MINIMAL = `
   const { Redis } = require(${JSON.stringify(createRequire(PROGRAM).resolve('ioredis'))})
   const redis = new Redis(process.env.HOLDFAST_URL)
@@ -99,8 +99,7 @@ export const commandLine: Case = {
   name: 'cli',
   title: 'The command line',
   about:
-    'Elapsed times on Redis, in alternation. `NODE_EXTRA_CA_CERTS` slows down every start of Node, which lowers ' +
-    'the ratio, so both conditions are measured.',
+    'Measures elapsed times on Redis, in interleaved rounds. `NODE_EXTRA_CA_CERTS` slows down every start of Node.js, which lowers the ratio, so the case runs with and without it.',
   async run(bench): Promise<Findings> {
     const folder = mkdtempSync(join(tmpdir(), 'holdfast-bench-'))
     const certificates = join(folder, 'certificates.pem')

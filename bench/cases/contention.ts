@@ -1,4 +1,4 @@
-/** Many callers of several processes want one lock, and hold it for no time. */
+/** Measures many callers in several processes that contend for one lock and release it immediately. */
 import { LOCK, type Contender } from '../contenders/index.mjs'
 import { type Bench, type Case, type Claim, digits, points, ratio, title, together } from '../support/case.js'
 import type { Chart, Findings, Measured, Table } from '../support/case.js'
@@ -40,7 +40,7 @@ function total(series: Series, of: (contest: Contest) => number): number {
   return series.rounds.reduce((sum, contest) => sum + of(contest), 0)
 }
 
-/** The most served by the least served, over all rounds. */
+/** Returns the highest grant count divided by the lowest, summed over all rounds. */
 function spread(series: Series, of: (contest: Contest) => readonly number[]): number {
   const sums = (series.rounds[0] === undefined ? [] : of(series.rounds[0])).map((_, i) =>
     total(series, (contest) => of(contest)[i] ?? 0),
@@ -52,7 +52,7 @@ function longest(series: Series): number {
   return Math.max(...series.rounds.map(({ waits }) => waits.max))
 }
 
-/** The percentage of grants that went to another process. */
+/** Returns the percentage of grants that went to another process. */
 function crossing(series: Series): number {
   return (100 * total(series, ({ crossed }) => crossed)) / total(series, ({ granted }) => granted)
 }
@@ -63,7 +63,7 @@ function table(processes: number, all: readonly Series[]): Table {
     'to another process/s': (series) => digits(middle(series, ({ crossed }) => crossed)),
     'grants/s': (series) => digits(middle(series, ({ granted }) => granted)),
     'to another process, %': (series) => digits(crossing(series), 1),
-    'commands a grant': (series) =>
+    'commands per grant': (series) =>
       digits(
         middle(series, ({ sent }) => sent),
         2,
@@ -97,10 +97,10 @@ function table(processes: number, all: readonly Series[]): Table {
   }
 }
 
-/** The series that the aims compare. */
+/** Picks the series that the aims compare. */
 function roles(all: readonly Series[]) {
-  const find = (wanted: Contender): Series | undefined =>
-    all.find(({ contender }) => title(contender) === title(wanted))
+  const find = (target: Contender): Series | undefined =>
+    all.find(({ contender }) => title(contender) === title(target))
   const peers = all.filter(({ contender }) => contender.kind === 'peer')
   return {
     lock: find(LOCK),
@@ -132,26 +132,25 @@ function claims(processes: number, all: readonly Series[]): readonly Claim[] {
     against(leased, queue, 1),
     against(leased, lock, LEASED_BY_RENEWED),
     below(
-      'commands a grant',
+      'commands per grant',
       middle(lock, ({ sent }) => sent),
       COMMANDS_PER_GRANT,
     ),
     below(
-      'most served caller by the least served one',
+      'grants of the most served caller ÷ the least served',
       spread(lock, ({ perCaller }) => perCaller),
       MOST_BY_LEAST,
     ),
     below(
-      'longest wait by the median one',
+      'longest wait ÷ median wait',
       longest(lock) / middle(lock, ({ waits }) => waits.p50),
       LONGEST_BY_MEDIAN,
     ),
-    steadiest &&
-      atMost(`p99 of waiting ≤ 1 × ${title(steadiest.contender)}`, ratio(lock, steadiest, P99.of), 1),
+    steadiest && atMost(`p99 wait ≤ 1 × ${title(steadiest.contender)}`, ratio(lock, steadiest, P99.of), 1),
   ]
   return found
     .filter((claim) => claim !== undefined)
-    .map((claim) => ({ ...claim, aim: `${processes}: ${claim.aim}` }))
+    .map((claim) => ({ ...claim, aim: `${processes} processes: ${claim.aim}` }))
 }
 
 function remark(processes: number, all: readonly Series[]): string {
@@ -160,9 +159,9 @@ function remark(processes: number, all: readonly Series[]): string {
     .filter((series) => series !== undefined)
     .map((series) => {
       const rate = digits(middle(series, ({ crossed }) => crossed))
-      return `${series.contender.name}: ${digits(crossing(series))} % (${rate} a second)`
+      return `${series.contender.name}: ${digits(crossing(series))} % (${rate} per second)`
     })
-  return `Grants that go to another of the ${processes} processes. ${shares.join('; ')}.`
+  return `Share of grants that move to another process, with ${processes} processes. ${shares.join('; ')}.`
 }
 
 function chart(processes: number, all: readonly Series[]): Chart {
@@ -177,9 +176,9 @@ function chart(processes: number, all: readonly Series[]): Chart {
 
 export const contention: Case = {
   name: 'contention',
-  title: 'One lock that many want',
+  title: 'Contention for one lock',
   about:
-    '16 callers in each of 2 and of 4 processes acquire and release one lock as fast as they can. Only grants that go to another caller than the last one count, since a caller that snatches its own lock back keeps everybody else waiting. `Lock` passes most grants between callers of one process without a command. With a `leaseTime`, the kind of lease that most peers hold, each grant needs a command.',
+    'In each of 2 or 4 processes, 16 callers acquire and release one lock as fast as they can. Only grants to a different caller count, because a caller that re-acquires its own lock keeps all others waiting. `Lock` passes most grants between callers of one process without a command. With a `leaseTime`, which is the kind of lease that most peers use, each grant needs a command.',
   async run(bench): Promise<Findings> {
     const { server, sliceMs, wanted } = bench
     const most = Math.max(...PROCESSES)

@@ -1,4 +1,4 @@
-/** How long a distant process waits for a lock that a process next to the server keeps busy. */
+/** Measures how long a distant process waits for a lock that a process next to the server keeps busy. */
 import { startProxy } from '../../test/support/proxy.js'
 import { LOCK, type Contender } from '../contenders/index.mjs'
 import { type Bench, type Case, type Claim, digits, interleave, points, title } from '../support/case.js'
@@ -12,7 +12,7 @@ import { median } from '../support/statistics.js'
 
 const ROUND_TRIP_MS = 20
 const HOLD_MS = 20
-/** The distant caller pauses this long after its turn, so that the near process has the lock again. */
+/** The distant caller pauses this long after each release, so that the near process gets the lock back. */
 const PAUSE_MS = 100
 /** A round lasts this many slices. A caller that starves waits for the whole round. */
 const SLICES = 10
@@ -79,17 +79,20 @@ function claim(series: Series): Claim {
   return atMost(aim, longest(series), LONGEST_WAIT_MS, 0)
 }
 
-/** Holdfast's locks, the peers that wait for a message, and one poller with the shortest delay. */
+/**
+ * Selects Holdfast's locks, the peers that wait for a notification, and one polling peer with the shortest
+ * delay.
+ */
 function isEntrant({ kind, client, setting, polls, retryMs, file }: Contender): boolean {
   if (kind === 'ours') return client === LOCK.client
-  if (kind === 'floor' || setting !== 'default') return false
+  if (kind === 'baseline' || setting !== 'default') return false
   return polls === true ? file === 'redis-semaphore' && retryMs === 1 : true
 }
 
 export const distant: Case = {
   name: 'distant',
   title: 'A distant waiter',
-  about: `One process next to the server takes a lock again and again, for ${HOLD_MS} ms each time. Another is a round trip of ${ROUND_TRIP_MS} ms away. The figure is its longest wait; a wait that lasts for the whole round means that it never got the lock.`,
+  about: `One process next to the server acquires a lock repeatedly and holds it for ${HOLD_MS} ms. Another process has a round trip of ${ROUND_TRIP_MS} ms. The figure is the distant process's longest wait. A wait that lasts the whole round means that it never got the lock.`,
   async run(bench): Promise<Findings> {
     using proxy = await startProxy({ port: bench.server.port })
     proxy.delayRequests(ROUND_TRIP_MS / 2)
@@ -99,15 +102,15 @@ export const distant: Case = {
     const contenders = ableToWait().filter((one) => isEntrant(one) && bench.wanted(one))
     const processes = { near, far, farUrl: proxy.url }
     const all = await interleave(contenders, bench, (contender) => round(bench, processes, contender))
-    const heading = `The waits of a distant process, in rounds of ${digits(bench.sliceMs * SLICES)} ms`
+    const heading = `Wait times of a distant process, in rounds of ${digits(bench.sliceMs * SLICES)} ms`
     return {
       claims: all.filter(({ contender }) => contender.kind === 'ours').map(claim),
-      tables: [{ title: heading, columns: ['longest ms', 'p50 ms', 'turns a round'], rows: all.map(row) }],
+      tables: [{ title: heading, columns: ['longest ms', 'p50 ms', 'grants per round'], rows: all.map(row) }],
       charts: [
         {
           file: 'distant',
           title: heading,
-          value: 'milliseconds, longest',
+          value: 'longest wait, ms',
           lowIsGood: true,
           points: points(all, { value: longest, lowIsGood: true }),
         },

@@ -1,4 +1,4 @@
-/** Acquire and release of locks that nobody else wants, one after the other and many at once. */
+/** Measures acquiring and releasing uncontended locks, with one caller and with many. */
 import { onRedis, type Contender } from '../contenders/index.mjs'
 import {
   type Bench,
@@ -26,7 +26,7 @@ interface Slice {
 
 type Series = Measured<Slice>
 
-/** Short turns and many of them: whatever disturbs the machine then meets neighbours alike. */
+/** Many short slices spread any disturbance of the machine evenly over the contenders. */
 const SHORTER = 6
 const MORE_ROUNDS = 5
 
@@ -35,15 +35,18 @@ interface Turn {
   readonly sliceMs: number
 }
 
-/** Code is compiled for good only after some ten thousand pairs, which many callers do in less time than one. */
+/** JIT optimisation takes tens of thousands of pairs, which many callers reach sooner than one. */
 const WARM_UP: Turn = { callers: 64, sliceMs: 700 }
 
-/** Contenders that share a client share a process, and with it the luck of that process. */
+/**
+ * Contenders with the same client run in one process, so that differences between processes affect them
+ * equally.
+ */
 const CLIENTS = ['ioredis', 'node-redis'] as const
 
 const RATE: Metric<Slice> = { name: 'pairs/s', of: ({ perSecond }) => perSecond }
 const CPU: Metric<Slice> = {
-  name: 'client CPU, µs a pair',
+  name: 'client CPU, µs per pair',
   of: ({ cpuMicros }) => cpuMicros,
   lowIsGood: true,
 }
@@ -81,7 +84,7 @@ function ours(all: readonly Series[], setting: string): Series | undefined {
   return all.find(({ contender }) => contender.kind === 'ours' && contender.setting === setting)
 }
 
-/** The best setting of the contender in this file. */
+/** Returns the best series of the contender that `file` implements. */
 function bestOf(all: readonly Series[], file: string, metric = RATE): Series | undefined {
   return best(
     all.filter(({ contender }) => contender.file === file),
@@ -102,15 +105,15 @@ function table({ callers, all, most }: Found): Table {
       digits(median(series.rounds.map(CPU.of)), 1),
     ]
   })
-  if (most !== undefined) rows.push(['redis-benchmark, two scripts a pair', digits(most), '', ''])
-  const who = callers === 1 ? 'one caller' : `${digits(callers)} callers at once, each on a lock of its own`
-  return { title: who, columns: [RATE.name, 'of the best SET NX (95 %)', CPU.name], rows }
+  if (most !== undefined) rows.push(['redis-benchmark, two scripts per pair', digits(most), '', ''])
+  const who = callers === 1 ? 'one caller' : `${digits(callers)} callers, each on its own lock`
+  return { title: who, columns: [RATE.name, 'ratio to best SET NX (95 % CI)', CPU.name], rows }
 }
 
-/** At least so many times the rate of the other one. */
+/** Evaluates the aim that `one` reaches at least `factor` times the rate of `other`. */
 function reaches(one: Series | undefined, other: Series | undefined, times: number): Claim | undefined {
   if (one === undefined || other === undefined) return undefined
-  const name = other.contender.file === 'set-nx' ? 'the floor' : other.contender.name
+  const name = other.contender.file === 'set-nx' ? 'the baseline' : other.contender.name
   const setting = other.contender.pipelining ? ', with pipelining' : ''
   const aim = `${title(one.contender)} ${times === 1 ? 'ahead of' : `≥ ${times} ×`} ${name}${setting}`
   return atLeast(aim, ratio(one, other, RATE.of), times, 3)
@@ -125,15 +128,15 @@ function aheadOfPeers(all: readonly Series[]): Claim | undefined {
 function cpu(all: readonly Series[], times: number): Claim | undefined {
   const [lock, floor] = [ours(all, 'lock'), bestOf(all, 'set-nx', CPU)]
   if (lock === undefined || floor === undefined) return undefined
-  const aim = `CPU of the client: ${title(lock.contender)} ≤ ${times} × the floor`
+  const aim = `client CPU: ${title(lock.contender)} ≤ ${times} × the baseline`
   return atMost(aim, ratio(lock, floor, CPU.of), times, 3)
 }
 
 function chart(callers: number, all: readonly Series[]): Chart {
   return {
     file: `free-${callers}`,
-    title: callers === 1 ? 'A free lock, one caller' : `${digits(callers)} free locks at once`,
-    value: 'pairs of acquire and release, per second',
+    title: callers === 1 ? 'No contention, one caller' : `No contention, ${digits(callers)} callers`,
+    value: 'acquire/release pairs per second',
     points: points(all, { value: ({ rounds }) => median(rounds.map(({ perSecond }) => perSecond)) }),
   }
 }
@@ -142,7 +145,7 @@ interface Found {
   readonly callers: number
   readonly all: readonly Series[]
   readonly claims: readonly Claim[]
-  /** Pairs per second at which the server ends. */
+  /** The server's upper limit in pairs per second, according to redis-benchmark. */
   readonly most: number | undefined
 }
 
@@ -165,7 +168,9 @@ function freeLocks({ callers, judge, ...rest }: Plan): Case {
         series.push(...all)
         const made = judge(all, client).filter((claim) => claim !== undefined)
         claims.push(
-          ...made.map((claim) => (count === 1 ? claim : { ...claim, aim: `${digits(count)}: ${claim.aim}` })),
+          ...made.map((claim) =>
+            count === 1 ? claim : { ...claim, aim: `${digits(count)} callers: ${claim.aim}` },
+          ),
         )
       }
       found.push({ callers: count, all: series, claims, most: await limit(bench.server, count) })
@@ -182,9 +187,9 @@ function freeLocks({ callers, judge, ...rest }: Plan): Case {
 
 export const sequential = freeLocks({
   name: 'sequential',
-  title: 'A free lock, again and again',
+  title: 'One caller, no contention',
   about:
-    'One caller acquires and releases a lock that nobody else wants, kept alive by the watchdog. The floor is the bare client with `SET NX PX` and a compare-and-delete script.',
+    'One caller acquires and releases an uncontended lock, with the watchdog enabled. The baseline is the plain client with `SET NX PX` and a compare-and-delete script.',
   callers: [1],
   judge: (all) => [
     reaches(ours(all, 'lock'), bestOf(all, 'same-scripts'), 0.95),
@@ -197,9 +202,9 @@ export const sequential = freeLocks({
 
 export const concurrent = freeLocks({
   name: 'concurrent',
-  title: 'Many free locks at once',
+  title: 'Many callers, no contention',
   about:
-    'The same is done by 64 and by 1,000 callers of one process, each on a lock of its own. Holdfast sends what is asked for in one turn of the event loop in shared commands.',
+    '64 or 1,000 callers in one process each acquire and release their own lock. Holdfast batches the calls of one event loop iteration into shared commands.',
   callers: [64, 1_000],
   judge: (all, client) => [
     reaches(ours(all, 'lock'), bestOf(all, 'set-nx'), client === 'ioredis' ? 0.9 : 0.75),

@@ -1,4 +1,4 @@
-/** How the cost of locks grows with locks, processes, waiters and nodes. */
+/** Reports how the servers' CPU time grows with the number of locks, processes, waiters and nodes. */
 import { type Case, type Chart, type Claim, digits, type Findings, type Table } from '../support/case.js'
 import { atMost, check } from '../support/claims.js'
 import {
@@ -17,13 +17,13 @@ import { estimate, median, ratios } from '../support/statistics.js'
 const TIMES_FLAT = 1.25
 const LEAST_LEFT = 0.5
 
-/** Microseconds of a server's processor, for `npm run bench:growth`. */
+/** Server CPU time per operation in microseconds: the input of `npm run bench:growth`. */
 interface Costs {
   readonly pair: number
   readonly renewal: number
   /** How many locks a command renews. */
   readonly batch: number
-  /** For each second of waiting. */
+  /** CPU time per waiter and second. */
   readonly waiter: number
 }
 
@@ -40,7 +40,7 @@ function flat(aim: string, many: readonly number[], few: readonly number[]): Cla
   return atMost(aim, many.length > 1 ? found : found.value, TIMES_FLAT)
 }
 
-/** The fewest and the most of what was measured. */
+/** Returns the series with the lowest and the highest count. */
 function ends<Series extends { readonly count: number }>(all: readonly Series[]): readonly [Series, Series] {
   const [few, many] = [all[0], all.at(-1)]
   if (few === undefined || many === undefined) throw new Error('nothing was measured')
@@ -54,9 +54,9 @@ function claimsOfPairs({ beside, processes, nodes }: Growth): readonly Claim[] {
   }
   const most = `≤ ${TIMES_FLAT} ×`
   return [
-    compare(beside, (_, many) => `a pair beside ${many} held locks costs the server ${most} one beside none`),
-    compare(processes, (few, many) => `a pair of ${many} processes costs the server ${most} one of ${few}`),
-    compare(nodes, (few, many) => `a pair in a cluster of ${many} costs ${most} one in a cluster of ${few}`),
+    compare(beside, (_, many) => `server CPU per pair: ${many} held locks ${most} none`),
+    compare(processes, (few, many) => `server CPU per pair: ${many} processes ${most} ${few}`),
+    compare(nodes, (few, many) => `server CPU per pair: ${many} nodes ${most} ${few}`),
   ]
 }
 
@@ -71,19 +71,19 @@ function claimsOfKept({ kept, nodes, waiters }: Growth): readonly Claim[] {
     `${digits(count)} locks (TTL ${(rounds[0]?.ttlMs ?? NaN) / 1_000} s)`
   const most = `≤ ${TIMES_FLAT} ×`
   return [
-    flat(`a renewal among ${label(many)} costs ${most} one among ${label(few)}`, costs(many), costs(few)),
+    flat(`server CPU per renewal: ${label(many)} ${most} ${label(few)}`, costs(many), costs(few)),
     check(
       `of ${digits(many.count)} locks none is lost, and each has ≥ ${LEAST_LEFT} of its TTL left, sampled for ${(2 * KEPT_MS) / 1_000} s`,
       `${digits(upkeep?.lost ?? NaN)} lost, ${digits(upkeep?.left ?? NaN, 2)}`,
       upkeep !== undefined && upkeep.lost === 0 && upkeep.left >= LEAST_LEFT,
     ),
     flat(
-      `a renewal in a cluster of ${all.count} costs ${most} one in a cluster of ${one.count}`,
+      `server CPU per renewal: ${all.count} nodes ${most} ${one.count}`,
       [all.kept.micros],
       [one.kept.micros],
     ),
     flat(
-      `one of ${digits(last.count)} waiters costs ${most} one of ${digits(before.count)}`,
+      `server CPU per waiter: ${digits(last.count)} waiters ${most} ${digits(before.count)}`,
       last.rounds,
       before.rounds,
     ),
@@ -99,17 +99,17 @@ function tables({ beside, processes, unshared, kept, waiters, nodes }: Growth): 
   ]
   return [
     {
-      title: `Taken and released, ${CALLERS} callers a process unless noted`,
-      columns: ['server, µs a pair', 'pairs/s', 'commands a pair'],
+      title: `Acquire and release, ${CALLERS} callers per process unless noted`,
+      columns: ['server, µs per pair', 'pairs/s', 'commands per pair'],
       rows: [
-        ...beside.map((one) => pair(`beside ${digits(one.count)} held locks`, one)),
+        ...beside.map((one) => pair(`with ${digits(one.count)} held locks`, one)),
         ...processes.map((one) => pair(`processes: ${one.count}`, one)),
         ...unshared.map((one) => pair(`processes: ${one.count}, one caller each`, one)),
       ],
     },
     {
-      title: 'Kept alive',
-      columns: ['TTL, ms', 'server, µs a renewal', 'commands/s', 'least time left, part of TTL', 'lost'],
+      title: 'Renewals',
+      columns: ['TTL, ms', 'server, µs per renewal', 'commands/s', 'min remaining share of TTL', 'lost'],
       rows: kept.flatMap(({ count, rounds }) =>
         rounds.map((one): Table['rows'][number] => [
           `${digits(count)} locks`,
@@ -122,8 +122,8 @@ function tables({ beside, processes, unshared, kept, waiters, nodes }: Growth): 
       ),
     },
     {
-      title: 'Waited for, each on a lock of its own',
-      columns: ['server, µs a second for each'],
+      title: 'Waiters, each on its own lock',
+      columns: ['server, µs per waiter and second'],
       rows: waiters.map(({ count, rounds }) => [`${digits(count)} waiters`, digits(median(rounds), 1)]),
     },
     tableOfNodes(nodes),
@@ -132,19 +132,19 @@ function tables({ beside, processes, unshared, kept, waiters, nodes }: Growth): 
 
 function tableOfNodes(nodes: readonly ClusterSeries[]): Table {
   return {
-    title: `Clusters, ${CALLERS_OF_NODE} callers for each node, ${digits(HELD_IN_CLUSTER)} locks kept alive: all nodes together`,
+    title: `Clusters, ${CALLERS_OF_NODE} callers per node, ${digits(HELD_IN_CLUSTER)} renewed locks: totals over all nodes`,
     columns: [
-      'µs a pair',
+      'µs per pair',
       "busiest node's share",
-      'commands a pair, inner ones included',
-      'µs a pair, pipelining',
-      'µs a pair, one caller',
-      'µs a renewal',
+      'commands per pair, including those in scripts',
+      'µs per pair, pipelining',
+      'µs per pair, one caller',
+      'µs per renewal',
     ],
     rows: nodes.map(({ count, rounds, pipelined, unshared, kept }) => [
       `nodes: ${count}`,
       digits(middle(rounds), 1),
-      `${digits(middle(rounds, 'busiest') * 100)} %`,
+      `${digits(middle(rounds, 'busiestShare') * 100)} %`,
       digits(middle(rounds, 'commands'), 1),
       digits(middle(pipelined), 1),
       digits(middle(unshared), 1),
@@ -155,14 +155,17 @@ function tableOfNodes(nodes: readonly ClusterSeries[]): Table {
 
 function chart({ nodes }: Growth): Chart {
   const points = nodes.flatMap(({ count, rounds, kept }) => [
-    { name: 'a lock taken and released', kind: 'ours' as const, x: count, value: middle(rounds) },
-    { name: 'a renewal', kind: 'ours' as const, x: count, value: kept.micros },
+    { name: 'acquire + release', kind: 'ours' as const, x: count, value: middle(rounds) },
+    { name: 'renewal', kind: 'ours' as const, x: count, value: kept.micros },
   ])
-  const title = 'What a cluster spends, all nodes together'
+  const title = 'Cluster CPU time per operation, summed over all nodes'
   return { file: 'growth', title, value: 'µs', across: 'nodes', points }
 }
 
-/** The highest costs that were measured with default settings, shared or not, so that a forecast is not too good. */
+/**
+ * Returns the highest costs measured with default settings, batched or not, so that the forecast is
+ * conservative.
+ */
 function costs({ processes, unshared, kept, waiters, nodes }: Growth): {
   readonly alone: Costs
   readonly cluster: Costs
@@ -172,7 +175,7 @@ function costs({ processes, unshared, kept, waiters, nodes }: Growth): {
     const [highest] = [...all].sort((a, b) => b.micros - a.micros)
     return { renewal: highest?.micros ?? NaN, batch: highest?.batch ?? NaN }
   }
-  // The cost of the fewest waiters is lost in that of the idle server.
+  // Skip the smallest count, whose cost is lost in the noise of the idle server.
   const waiter = Math.max(...waiters.slice(1).flatMap(({ rounds }) => rounds))
   return {
     alone: {
@@ -190,9 +193,9 @@ function costs({ processes, unshared, kept, waiters, nodes }: Growth): {
 
 export const growth: Case = {
   name: 'growth',
-  title: 'From few to many',
+  title: 'Scaling',
   about:
-    'The figures tell what a lock costs the servers in processor time, beside few and many held locks, processes and waiters, and in clusters without replicas. The nodes of a cluster share the cores of this machine, so no rate can show that more nodes do more. But if all of them together spend no more on a lock, each node more carries as much more. The clients have their default settings, so they do not pipeline.',
+    "Measures the servers' CPU time per operation with few and many held locks, processes and waiters, and in clusters without replicas. The nodes share the cores of one machine, so throughput cannot show the benefit of more nodes. If the total CPU time per lock stays constant, capacity grows linearly with the nodes. Clients use their default settings, without pipelining.",
   async run(bench): Promise<Findings> {
     const found = await measureGrowth(bench)
     return {

@@ -1,4 +1,4 @@
-/** How long a lock lies idle between the release of one process and the next holder in another one. */
+/** Measures the time from a release in one process to the next acquisition in another. */
 import { LOCK, type Contender } from '../contenders/index.mjs'
 import { type Bench, type Case, type Claim, digits, points, ratio, title, together } from '../support/case.js'
 import type { Findings, Measured, Table } from '../support/case.js'
@@ -10,7 +10,7 @@ import { participantsOf, REDISSON, startRedisson } from '../support/redisson.js'
 import { ableToWait, measureBest, type Metric } from '../support/settings.js'
 import { bootstrap, median, quantile } from '../support/statistics.js'
 
-/** How many processes want each of how many locks. Several locks give more hand-overs in the same time. */
+/** The numbers of processes and locks. More locks give more hand-overs in the same time. */
 interface Crowd {
   readonly processes: number
   readonly locks: number
@@ -30,13 +30,13 @@ const TIMES_MESSAGE = 1.2
 
 const MESSAGE: Contender = {
   name: 'a message and one script',
-  kind: 'floor',
+  kind: 'baseline',
   file: 'message',
   client: 'ioredis',
   setting: 'default',
 }
 
-/** Milliseconds, one for each hand-over of a round. */
+/** The latency of each hand-over in a round, in ms. */
 type Latencies = readonly number[]
 type Series = Measured<Latencies>
 
@@ -67,8 +67,8 @@ async function handOvers(
   return found.handOvers
 }
 
-function part({ rounds }: Series, part: number): number {
-  return quantile(rounds.flat(), part)
+function part({ rounds }: Series, fraction: number): number {
+  return quantile(rounds.flat(), fraction)
 }
 
 function row(series: Series): readonly [string, ...string[]] {
@@ -81,7 +81,7 @@ function claims(all: readonly Series[], { processes }: Crowd): readonly Claim[] 
     all.find(({ contender }) => title(contender) === title(one)),
   )
   if (ours === undefined || message === undefined) return []
-  const aim = `${processes}: p50 ≤ ${TIMES_MESSAGE} × ${MESSAGE.name}`
+  const aim = `${processes} processes: p50 ≤ ${TIMES_MESSAGE} × ${MESSAGE.name}`
   const p50 = atMost(aim, ratio(ours, message, median), TIMES_MESSAGE)
   const peers = all.filter(({ contender }) => contender.kind === 'peer')
   const [peer] = peers.sort((a, b) => part(a, 0.99) - part(b, 0.99))
@@ -90,14 +90,14 @@ function claims(all: readonly Series[], { processes }: Crowd): readonly Claim[] 
   const pooled = ({ rounds }: Series, picked: readonly number[]): number =>
     P99.of(picked.flatMap((round) => rounds[round] ?? []))
   const p99 = bootstrap([...ours.rounds.keys()], (picked) => pooled(ours, picked) / pooled(peer, picked))
-  return [p50, atMost(`${processes}: p99 ≤ 1 × ${title(peer.contender)}, the best peer`, p99, 1)]
+  return [p50, atMost(`${processes} processes: p99 ≤ 1 × ${title(peer.contender)}, the best peer`, p99, 1)]
 }
 
 export const handOver: Case = {
   name: 'hand-over',
-  title: 'From one process to another',
+  title: 'Hand-over between processes',
   about:
-    'Holds last 50 ms. A caller asks again about 25 ms after its release, so it is waiting when the next hold ends. The figures are the time from the release in one process until the next holder is inside in another. The floor is a message and the script that takes a lock, measured in the same rounds. Two processes share four locks, and each release wakes one waiter. Four processes share eight locks, and each release wakes three, which compete for the cores.',
+    'Each hold lasts 50 ms. A caller requests the lock again about 25 ms after its release, so it is waiting when the next hold ends. The latency runs from the release in one process to the acquisition in another. The baseline is one message and the acquire script. Two processes share four locks, and each release wakes one waiter. Four processes share eight locks, and each release wakes three waiters, which compete for the cores.',
   async run(bench): Promise<Findings> {
     const { server, wanted } = bench
     const processes = Math.max(...CROWDS.map((crowd) => crowd.processes))
@@ -128,7 +128,7 @@ function findings(all: readonly Series[], trials: Table, crowd: Crowd): Findings
     claims: claims(all, crowd),
     tables: [
       {
-        title: `${processes} processes, holds of ${HOLD_MS} ms: release → the next one is inside`,
+        title: `${processes} processes, holds of ${HOLD_MS} ms: hand-over latency`,
         columns: ['p50 ms', 'p99 ms', 'longest ms', 'hand-overs'],
         rows: all.map(row),
       },
@@ -137,8 +137,8 @@ function findings(all: readonly Series[], trials: Table, crowd: Crowd): Findings
     charts: [
       {
         file,
-        title: `From the release in one process to the next holder in another, ${processes} processes`,
-        value: 'milliseconds, median',
+        title: `Hand-over latency, ${processes} processes`,
+        value: 'median, ms',
         logarithmic: true,
         lowIsGood: true,
         points: points(all, { value: (series) => part(series, 0.5), lowIsGood: true }),

@@ -1,4 +1,4 @@
-/** Case 6: many locks held for long, and kept alive. */
+/** Measures the client's cost of renewing many held locks. */
 import { LOCK, onRedis, type Contender } from '../contenders/index.mjs'
 import { digits, interleave, ratio, title, type Bench, type Case, type Claim } from '../support/case.js'
 import type { Findings, Measured } from '../support/case.js'
@@ -11,12 +11,15 @@ const LOCKS = 10_000
 const TTL_MS = 3_000
 const WATCHED_MS = 3_000
 const LOOK_EVERY_MS = 100
-/** To write the same owners and names to a bare socket takes some 1/25 of the peer's time: nobody can do with less. */
+/**
+ * The aim for the peer's cost divided by Holdfast's. For CPU time it is out of reach: merely writing the
+ * owners and names to a socket takes about 1/25 of the peer's time.
+ */
 const TIMES_LESS = 50
 const LEAST_LEFT = 0.5
 const MOST_ROUNDS = 3
 
-// A key that is not there has no TTL left.
+// Returns the smallest remaining TTL of the locks. A missing key counts as 0.
 const SHORTEST = `
 local shortest = 1e9
 for i = 0, ARGV[2] - 1 do
@@ -28,9 +31,9 @@ interface Upkeep {
   readonly commands: number
   readonly cpu: number
   readonly delayMs: number
-  /** The smallest part of its time that any lease had left. */
+  /** The smallest remaining TTL of any lock, as a fraction of the full TTL. */
   readonly left: number
-  /** How many were lost. */
+  /** The number of locks that were lost. */
   readonly lost: number
 }
 
@@ -41,19 +44,21 @@ async function shortest({ server }: Bench, prefix: string): Promise<number> {
 }
 
 async function upkeep(bench: Bench, contender: Contender): Promise<Upkeep> {
-  // Of lost leases there would be a warning each.
+  // Each lost lease would print a warning.
   await using worker = new Worker(['--no-warnings'])
   const names = Array.from({ length: LOCKS }, (_, i) => `held:${i}`)
   await worker.call('held', 'hold', { contender, url: bench.server.url, ttlMs: TTL_MS, names })
-  const kept = worker.call('held', 'keep', { ms: WATCHED_MS }) as Promise<Omit<Upkeep, 'left' | 'lost'>>
+  const measuring = worker.call('held', 'measureRenewals', { ms: WATCHED_MS }) as Promise<
+    Omit<Upkeep, 'minTtlFraction' | 'lost'>
+  >
   const looks: number[] = []
   const endAt = performance.now() + 3 * WATCHED_MS
   while (performance.now() < endAt) {
     looks.push(await shortest(bench, contender.file === 'redis-semaphore' ? 'mutex:held:' : 'held:'))
     await new Promise((resolve) => setTimeout(resolve, LOOK_EVERY_MS))
   }
-  const found = await kept
-  const lost = (await worker.call('held', 'free')) as number
+  const found = await measuring
+  const lost = (await worker.call('held', 'releaseAll')) as number
   await bench.server.send('FLUSHALL')
   return { ...found, left: Math.min(...looks), lost }
 }
@@ -63,8 +68,8 @@ function claims(all: readonly Series[]): readonly Claim[] {
   if (ours === undefined) return []
   const peers = all.filter((series) => series !== ours)
   const less = (['commands', 'cpu'] as const).flatMap((field) => {
-    const name = field === 'cpu' ? 'processor time' : 'commands'
-    const of = (upkeep: Upkeep): number => upkeep[field]
+    const name = field === 'cpu' ? 'CPU time' : 'commands'
+    const of = (cost: Upkeep): number => cost[field]
     const peer = best(peers, { name, of, lowIsGood: true })
     if (peer === undefined) return []
     const aim = `${title(peer.contender)} needs ≥ ${TIMES_LESS} × the ${name} of Lock`
@@ -80,7 +85,7 @@ function claims(all: readonly Series[]): readonly Claim[] {
 export const held: Case = {
   name: 'held',
   title: 'Many held locks',
-  about: `One process holds ${digits(LOCKS)} locks with a TTL of ${TTL_MS / 1_000} s, and renews each of them every third of that. The peer renews each lock by a command of its own. The TTLs are sampled on the server every ${LOOK_EVERY_MS} ms for ${(3 * WATCHED_MS) / 1_000} s a round.`,
+  about: `One process holds ${digits(LOCKS)} locks with a TTL of ${TTL_MS / 1_000} s and renews each after a third of the TTL. The peer sends one command per renewal. The TTLs are sampled on the server every ${LOOK_EVERY_MS} ms, for ${(3 * WATCHED_MS) / 1_000} s per round.`,
   async run(bench): Promise<Findings> {
     const peers = onRedis.filter(({ file }) => file === 'redis-semaphore').flatMap(withPipelining)
     const contenders = [LOCK, ...peers].filter(bench.wanted)
@@ -98,8 +103,8 @@ export const held: Case = {
     const columns = [
       'commands/s',
       'client CPU, %',
-      'event loop late, p99 ms',
-      'least time left, part of TTL',
+      'event loop delay, p99 ms',
+      'min remaining share of TTL',
       'lost',
     ]
     const tables = [{ title: `${digits(LOCKS)} held locks, TTL of ${TTL_MS} ms`, columns, rows }]

@@ -1,4 +1,4 @@
-/** What stays in the heap: a lock while it is held, and nothing of its name afterwards. */
+/** Measures the heap per held lock, and checks that a name leaves nothing behind after use. */
 import { digits, type Case } from '../support/case.js'
 import type { Findings } from '../support/case.js'
 import { check } from '../support/claims.js'
@@ -11,7 +11,7 @@ const BYTES_PER_NAME = 5
 export const memory: Case = {
   name: 'memory',
   title: 'Memory',
-  about: `A process holds ${digits(HELD)} locks, and then uses ${digits(NAMES)} different names once. The figures are of its heap.`,
+  about: `One process holds ${digits(HELD)} locks, and then uses ${digits(NAMES)} different names once each. The figures are heap sizes.`,
   async run({ server }): Promise<Findings> {
     await using worker = new Worker(['--expose-gc'])
     const input = { url: server.url, held: HELD, names: NAMES }
@@ -19,9 +19,9 @@ export const memory: Case = {
     await server.send('FLUSHALL')
     const rows: readonly (readonly [string, string])[] = [
       ['a held lock', digits(found.perHeldLock)],
-      ['a name that was used', digits(found.perName, 1)],
+      ['a used name', digits(found.perName, 1)],
     ]
-    const aim = `nothing stays of a name that was used (≤ ${BYTES_PER_NAME} bytes of noise)`
+    const aim = `a used name retains no memory (≤ ${BYTES_PER_NAME} bytes of noise)`
     const claim = check(aim, `${digits(found.perName, 1)} bytes`, found.perName <= BYTES_PER_NAME)
     return { claims: [claim], tables: [{ title: 'Heap', columns: ['bytes'], rows }], charts: [], raw: found }
   },

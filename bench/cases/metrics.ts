@@ -1,4 +1,4 @@
-/** What metrics cost a lock. */
+/** Measures the overhead of recording metrics. */
 import { LOCK as OFF, type Contender } from '../contenders/index.mjs'
 import { type Bench, type Case, digits, type Findings, interleave, title } from '../support/case.js'
 import { atLeast } from '../support/claims.js'
@@ -12,11 +12,11 @@ interface Slice {
 
 const ON: Contender = { ...OFF, name: 'Lock, with metrics', setting: 'metered' }
 const LEAST = 0.98
-/** One process is luckier than another: so each has several. */
+/** Speed varies between processes, so each variant runs in several. */
 const PROCESSES = 4
 const WARM_UP_MS = 700
 
-/** Whoever listens changes the code that others run: so both have processes of their own. */
+/** A metrics subscriber affects all locks in its process, so each variant gets its own process. */
 async function measure(bench: Bench): Promise<readonly (readonly Slice[])[]> {
   await using off = new Worker()
   await using on = new Worker()
@@ -55,7 +55,7 @@ async function run(bench: Bench): Promise<Findings> {
     tables: [
       {
         title: 'one caller',
-        columns: ['pairs/s', 'client CPU, µs a pair'],
+        columns: ['pairs/s', 'client CPU, µs per pair'],
         rows: [rowOf(OFF, off), rowOf(ON, on)],
       },
     ],
@@ -68,6 +68,6 @@ export const metrics: Case = {
   name: 'metrics',
   title: 'A lock with metrics',
   about:
-    'One caller acquires and releases a free lock. Of two processes that take turns one makes metrics of it by `holdfast/otel` and a real `MeterProvider`, and nobody listens in the other.',
+    'One caller acquires and releases an uncontended lock. Two processes alternate: one records metrics with `holdfast/otel` and a real `MeterProvider`, and the other records none.',
   run,
 }

@@ -1,4 +1,4 @@
-/** What a grant of each object costs the server with few and with many who want it. */
+/** Measures the server's CPU time per grant for each object type, with few and with many callers. */
 import { LOCK, PERMITS, type Contender } from '../contenders/index.mjs'
 import { type Bench, type Case, digits, type Point } from '../support/case.js'
 import type { Claim, Findings } from '../support/case.js'
@@ -13,7 +13,7 @@ const TIMES_FLAT = 1.5
 const MOST_ROUNDS = 3
 const LATCHES = 200
 
-/** What grows. Callers are those of two processes; processes have one caller each. */
+/** The counts for each dimension. Callers are split between two processes; processes have one caller each. */
 const COUNTS = { callers: [10, 100, 1_000], processes: [2, 8] }
 
 interface Sweep {
@@ -21,11 +21,11 @@ interface Sweep {
   readonly by: keyof typeof COUNTS
 }
 
-function sweep(name: string, by: Sweep['by'], rest: Partial<Contender>): Sweep {
+function sweep(name: string, by: Sweep['dimension'], rest: Partial<Contender>): Sweep {
   return { contender: { ...LOCK, name, ...rest }, by }
 }
 
-// The callers of one process share the commands of a lock or a latch, so only more processes can make those dearer.
+// The callers of one process share the commands of a lock or latch, so only more processes raise its cost.
 const SWEEPS: readonly Sweep[] = [
   sweep('lock', 'processes', { setting: 'lock' }),
   sweep('latch', 'processes', { setting: 'latch' }),
@@ -37,7 +37,7 @@ const SWEEPS: readonly Sweep[] = [
 ]
 
 interface Cost {
-  /** Of the server's processor, for a grant. */
+  /** Server CPU time per grant. */
   readonly micros: number
   readonly grants: number
 }
@@ -60,7 +60,9 @@ async function cost(
 
 let latchRounds = 0
 
-/** Each process waits for the same latches, which are then opened one by one. A grant is a wait that ends. */
+/**
+ * Each process waits for the same latches, which are then opened one by one. Each completed wait is a grant.
+ */
 async function latchCost({ server }: Bench, workers: Workers, { count }: Series): Promise<Cost> {
   const prefix = `bench:latch:${++latchRounds}`
   const names = Array.from({ length: LATCHES }, (_, i) => `${prefix}:${i}`)
@@ -74,7 +76,7 @@ async function latchCost({ server }: Bench, workers: Workers, { count }: Series)
     return subscribers === count
   })
   prove(subscribed, `${count} processes should subscribe to ${channel}`)
-  await workers.call(count, 'latch', 'proveWaiting')
+  await workers.call(count, 'latch', 'verifyWaiting')
   await workers.call(1, 'latch', 'countDown', { names })
   await workers.call(count, 'latch', 'finish')
   const grants = count * LATCHES
@@ -94,12 +96,12 @@ function claim(all: readonly Series[], { contender, by }: Sweep): Claim {
 async function measure(bench: Bench, sweeps: readonly Sweep[]): Promise<readonly Series[]> {
   await using workers = new Workers(Math.max(...COUNTS.processes))
   const all = sweeps.flatMap((one) => COUNTS[one.by].map((count): Series => ({ ...one, count, rounds: [] })))
-  // `contest` warms the other objects up.
+  // `runContention` warms up the other objects.
   for (const series of all) if (series.contender.setting === 'latch') await latchCost(bench, workers, series)
   for (let round = 0; round < Math.min(bench.rounds, MOST_ROUNDS); round++)
     for (const series of all) {
       bench.tell(`round ${round + 1}, ${series.contender.name}, ${series.count}`)
-      const run = series.contender.setting === 'latch' ? latchCost : cost
+      const run = series.contender.setting === 'latch' ? latchCost : measureGrantCost
       series.rounds.push(await run(bench, workers, series))
     }
   return all
@@ -107,9 +109,9 @@ async function measure(bench: Bench, sweeps: readonly Sweep[]): Promise<readonly
 
 export const objects: Case = {
   name: 'objects',
-  title: 'Every object, with few and with many callers',
+  title: 'Server cost by number of callers',
   about:
-    "Callers of two processes want the same object all the time. The figures compare the server's processor time for a grant among many callers and among few. The callers of one process share the commands of a lock or a latch, so for these the number of processes grows instead, with one caller each.",
+    "Callers in two processes contend for the same object. The figures compare the server's CPU time per grant with many callers and with few. The callers of one process share the commands of a lock or latch, so for those the number of processes grows instead, with one caller each.",
   async run(bench): Promise<Findings> {
     const sweeps = SWEEPS.filter(({ contender }) => bench.wanted(contender))
     const all = await measure(bench, sweeps)
@@ -120,14 +122,14 @@ export const objects: Case = {
       digits(middle(series, 'grants')),
     ])
     const points = all.map((series): Point => {
-      const name = series.contender.name + (series.by === 'processes' ? ', a process each' : '')
+      const name = series.contender.name + (series.by === 'processes' ? ', one per process' : '')
       return { name, kind: 'ours', x: series.count, value: middle(series, 'micros') }
     })
-    const title = 'What a grant costs the server'
+    const title = 'Server CPU time per grant'
     const chart = { file: 'objects', title, value: 'µs', across: 'callers', logarithmic: true, points }
     return {
       claims: sweeps.map((one) => claim(all, one)),
-      tables: [{ title, columns: ['server, µs a grant', 'grants/s'], rows }],
+      tables: [{ title, columns: ['server, µs per grant', 'grants/s'], rows }],
       charts: [chart],
       raw: all,
     }

@@ -1,4 +1,4 @@
-/** A semaphore with leased permits, beside that of redis-semaphore. */
+/** Compares `permitSemaphore` with the semaphore of redis-semaphore. */
 import { PERMITS, semaphores, type Contender } from '../contenders/index.mjs'
 import { type Bench, type Case, digits, ratio, title, together } from '../support/case.js'
 import type { Findings, Table } from '../support/case.js'
@@ -11,7 +11,7 @@ import { best, measureBest, withPipelining, withRetryDelays, type Metric } from 
 import { median } from '../support/statistics.js'
 
 const RATE: Metric<Contest> = { name: 'grants/s', of: ({ granted }) => granted }
-const P99: Metric<Contest> = { name: 'p99 of waiting, ms', of: ({ waits }) => waits.p99, lowIsGood: true }
+const P99: Metric<Contest> = { name: 'p99 wait, ms', of: ({ waits }) => waits.p99, lowIsGood: true }
 
 interface Load {
   readonly name: string
@@ -35,7 +35,7 @@ async function measure(bench: Bench, workers: Workers, load: Load): Promise<Find
     const inside = isFree ? 1 : PERMITS
     prove(
       found.maxInside === inside,
-      `${inside} should be inside at once, but at most ${found.maxInside} were`,
+      `expected a peak of ${inside} simultaneous holders, but found ${found.maxInside}`,
     )
     return found
   }
@@ -45,7 +45,7 @@ async function measure(bench: Bench, workers: Workers, load: Load): Promise<Find
   const claims = metrics.flatMap((metric) => {
     const peer = best(peers, metric)
     if (ours === undefined || peer === undefined) return []
-    const [compare, words] = metric === RATE ? [atLeast, 'grants ≥'] : [atMost, 'p99 of waiting ≤']
+    const [compare, words] = metric === RATE ? [atLeast, 'grants ≥'] : [atMost, 'p99 wait ≤']
     return compare(`${load.name}: ${words} 1 × ${title(peer.contender)}`, ratio(ours, peer, metric.of), 1)
   })
   const rows = all.map(({ contender, rounds }): Table['rows'][number] => [
@@ -54,7 +54,7 @@ async function measure(bench: Bench, workers: Workers, load: Load): Promise<Find
     digits(median(rounds.map(P99.of)), 1),
     digits(median(rounds.map(({ sent }) => sent)), 2),
   ])
-  const columns = [RATE.name, P99.name, 'commands a grant']
+  const columns = [RATE.name, P99.name, 'commands per grant']
   const table = { title: `${load.name}, holds of ${load.holdMs} ms`, columns, rows }
   return { claims, tables: [table, trials], charts: [], raw: all }
 }
@@ -62,7 +62,7 @@ async function measure(bench: Bench, workers: Workers, load: Load): Promise<Find
 export const permits: Case = {
   name: 'permits',
   title: 'Permits',
-  about: `\`permitSemaphore\` and the \`Semaphore\` of redis-semaphore, with ${PERMITS} permits. One caller takes a free permit and releases it at once; then ${CONTENDED.name} hold permits for ${CONTENDED.holdMs} ms. Every grant counts, also one that a caller takes straight back.`,
+  about: `Compares \`permitSemaphore\` with the \`Semaphore\` of redis-semaphore, with ${PERMITS} permits. First one caller acquires a permit and releases it at once. Then ${CONTENDED.name} hold permits for ${CONTENDED.holdMs} ms. Every grant counts, even if a caller re-acquires the permit that it just released.`,
   async run(bench): Promise<Findings> {
     await using workers = new Workers(CONTENDED.processes)
     const contended = await measure(bench, workers, CONTENDED)

@@ -1,4 +1,4 @@
-/** Locks on a database: free ones beside the database's own, and how one goes from process to process. */
+/** Measures uncontended locks and hand-overs on PostgreSQL and MariaDB, and the databases' own locks. */
 import mysql, { type RowDataPacket } from 'mysql2/promise'
 import pg from 'pg'
 import { startMariadb } from '../../test/support/databases/mysql.js'
@@ -49,13 +49,13 @@ const SLICES = 4
 
 const NOTICE: Contender = {
   name: 'NOTIFY and one statement',
-  kind: 'floor',
+  kind: 'baseline',
   file: 'notice',
   client: 'pg',
   setting: 'default',
 }
 
-/** Each commit waits for the disk, as it does by default. */
+/** Verifies that each commit waits for the disk, which is the default. */
 async function proveDurability({ name, client }: Database, url: string): Promise<void> {
   let found: unknown
   if (client === 'pg') {
@@ -81,9 +81,9 @@ async function started(program: string, start: () => Promise<DatabaseServer>): P
 
 interface Slice {
   readonly perSecond: number
-  /** Statements for a pair. */
+  /** Statements per pair. */
   readonly sent: number
-  /** How many connections sent them. */
+  /** The number of connections that sent statements. */
   readonly connections: number
 }
 
@@ -93,14 +93,14 @@ type Series = Measured<Slice>
 
 interface Place {
   readonly database: Database
-  /** As both packages for MySQL read it. */
+  /** The server's URL. MariaDB's uses the `mysql:` scheme, which mysql2 expects. */
   readonly url: string
 }
 
 async function pairs(bench: Bench, { database, url }: Place, callers: number): Promise<readonly Series[]> {
   const list = onDatabases
     .filter(({ client }) => client === database.client)
-    // The others need a connection for each caller, and their pools have 16.
+    // The other contenders need a connection per caller, and their pools have only 16.
     .filter((contender) => callers < MANY || isBare(contender) || isDefault(contender))
     .filter(bench.wanted)
   await using worker = new Worker()
@@ -142,10 +142,10 @@ function table(name: string, callers: number, all: readonly Series[]): Table {
     ...references.map((other) => (other === undefined ? '' : interval(ratio(series, other, RATE.of)))),
     digits(median(series.rounds.map(({ sent }) => sent)), 2),
   ])
-  const who = callers === 1 ? 'one caller' : `${callers} callers at once, each on a lock of its own`
+  const who = callers === 1 ? 'one caller' : `${callers} callers, each on its own lock`
   return {
     title: `${name}, ${who}`,
-    columns: ['pairs/s', 'of Lock (95 %)', 'of bare statements', 'statements a pair'],
+    columns: ['pairs/s', 'ratio to Lock (95 % CI)', 'ratio to bare statements', 'statements per pair'],
     rows,
   }
 }
@@ -166,7 +166,7 @@ function fewStatements(name: string, all: readonly Series[]): readonly Claim[] {
   if (lock === undefined) return []
   const sent = median(lock.rounds.map((slice) => slice.sent))
   const met = Math.round(sent * 10) <= STATEMENTS * 10
-  return [check(`${name}: a free pair takes ${STATEMENTS} statements`, digits(sent, 2), met)]
+  return [check(`${name}: an uncontended pair takes ${STATEMENTS} statements`, digits(sent, 2), met)]
 }
 
 function aheadOfPeer(where: string, all: readonly Series[]): readonly Claim[] {
@@ -181,7 +181,7 @@ function aheadOfPeer(where: string, all: readonly Series[]): readonly Claim[] {
   return [atLeast(aim, ratio(lock, peer, RATE.of), 1)]
 }
 
-/** Milliseconds from the release in one process until the other one is inside. */
+/** Latencies in ms, from the release in one process to the acquisition in the other. */
 type Latencies = readonly number[]
 
 function now(): number {
@@ -215,7 +215,7 @@ async function handOvers(bench: Bench, { database, url }: Place): Promise<Findin
     const parts = [0.5, 0.99, 1].map((part) => digits(quantile(latencies, part), 1))
     return [title(contender), ...parts, digits(latencies.length)]
   })
-  const heading = `${database.name}, 2 processes, holds of ${HOLD_MS} ms: release → the next one is inside`
+  const heading = `${database.name}, 2 processes, holds of ${HOLD_MS} ms: hand-over latency`
   const columns = ['p50 ms', 'p99 ms', 'longest ms', 'hand-overs']
   return { claims: nearTo(all), tables: [{ title: heading, columns, rows }], charts: [], raw: all }
 }
@@ -244,9 +244,9 @@ async function on(database: Database, bench: Bench): Promise<Findings> {
 
 export const sql: Case = {
   name: 'sql',
-  title: 'On a database',
+  title: 'Databases',
   about:
-    'Locks on PostgreSQL and MariaDB with their default durability, beside the locks that a database has itself. Those keep a connection and end with it; a `Lock` is a row, and each grant waits for the disk. On PostgreSQL its release does not (`synchronous_commit = off`), while that of `@verrou/core` does. On MariaDB both libraries wait for both commits. The bare statements are one plain UPDATE each to take and to release a row, with the durability and the three connections of `Lock`. Hand-overs are measured as on Redis, with one lock.',
+    "Compares `Lock` on PostgreSQL and MariaDB, at their default durability, with the databases' own locks, which occupy a connection and end with it. A `Lock` is a row, and each grant waits for the disk. On PostgreSQL its release does not wait (`synchronous_commit = off`), while that of `@verrou/core` does. On MariaDB both libraries wait for both commits. The bare statements are one plain UPDATE to acquire and one to release, with the durability and the three connections of `Lock`. Hand-overs are measured as on Redis, with one lock.",
   async run(bench): Promise<Findings> {
     const found: Findings[] = []
     for (const database of DATABASES) found.push(await on(database, bench))

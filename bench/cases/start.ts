@@ -1,4 +1,4 @@
-/** What a program pays before it has done anything. */
+/** Measures the time and heap that loading Holdfast takes, and the size of the package. */
 import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
@@ -33,21 +33,21 @@ interface Pack {
   readonly unpackedSize: number
 }
 
-/** What npm would publish. */
+/** Returns the size of the package that npm would publish. */
 async function pack(): Promise<Pack> {
   const cwd = fileURLToPath(new URL('../..', import.meta.url))
   const args = ['pack', '--dry-run', '--json', '--ignore-scripts', '--no-update-notifier']
   const { stdout } = await promisify(execFile)('npm', args, { cwd, maxBuffer: 2 ** 26 })
   const [found] = Object.values(JSON.parse(stdout) as Record<string, Pack>)
-  if (found === undefined) throw new Error('npm pack said nothing')
+  if (found === undefined) throw new Error('npm pack reported no package')
   return found
 }
 
 export const startUp: Case = {
   name: 'start',
-  title: 'Before the first lock',
+  title: 'Start-up',
   about:
-    'One fresh process imports ioredis. Another imports Holdfast first, and later calls `new Holdfast(client)`. The figure compares elapsed times.',
+    'One fresh process imports ioredis. Another imports Holdfast first and later calls `new Holdfast(client)`. The figure is the ratio of their elapsed times.',
   async run(bench): Promise<Findings> {
     const starts: Start[] = []
     for (let round = 0; round < bench.rounds * MORE_ROUNDS; round++) starts.push(await start(bench))
@@ -67,7 +67,7 @@ export const startUp: Case = {
     const found = estimate(starts.map(({ oursMs, clientMs }) => oursMs / clientMs))
     return {
       claims: [atMost('`import` plus `new Holdfast(client)` ≤ 1 × importing ioredis', found, 1)],
-      tables: [{ title: 'A fresh process', columns: ['median (95 %)'], rows }],
+      tables: [{ title: 'A fresh process', columns: ['median (95 % CI)'], rows }],
       charts: [],
       raw: { starts, size, unpackedSize },
     }

@@ -1,4 +1,4 @@
-/** Case 7: many callers of one process that wait, for one lock or each for its own. */
+/** Measures many waiters in one process, on one lock or each on its own. */
 import { LOCK, type Contender } from '../contenders/index.mjs'
 import { digits, type Bench, type Case, type Claim, type Point } from '../support/case.js'
 import type { Findings } from '../support/case.js'
@@ -30,7 +30,7 @@ async function drain({ server }: Bench, contender: Contender, spread: Spread): P
   const names = Array.from({ length: spread.locks }, (_, i) => `waited:${i}`)
   await holder.call('held', 'hold', { contender, url, names })
   const waiting = await waiter.call('waiters', 'wait', { contender, url, names, count: spread.count })
-  const freed = holder.call('held', 'free')
+  const freed = holder.call('held', 'releaseAll')
   const drained = await waiter.call('waiters', 'drain')
   await freed
   await server.send('FLUSHALL')
@@ -46,12 +46,12 @@ function middle({ rounds }: Series, of: keyof Drain): number {
   return median(rounds.map((round) => round[of]))
 }
 
-/** Ten times as many may take ten times as long, and somewhat more. */
+/** The aim is linear scaling: the time per waiter may grow only slightly with the number of waiters. */
 function claim(what: string, all: readonly Series[]): Claim {
   const [first, last] = [all[0], all.at(-1)]
   const each = (series: Series | undefined): number[] =>
     series?.rounds.map(({ ms }) => ms / series.count) ?? []
-  const aim = `${what}: a turn among ${digits(COUNTS.at(-1) ?? 0)} takes ≤ ${TIMES_LINEAR} × one among ${digits(COUNTS[0] ?? 0)}`
+  const aim = `${what}: time per grant with ${digits(COUNTS.at(-1) ?? 0)} waiters ≤ ${TIMES_LINEAR} × with ${digits(COUNTS[0] ?? 0)}`
   return atMost(aim, estimate(ratios(each(last), each(first))), TIMES_LINEAR)
 }
 
@@ -59,7 +59,7 @@ export const waiters: Case = {
   name: 'waiters',
   title: 'Many waiters',
   about:
-    'Callers of one process wait for locks that another process holds: all for one lock, or each for a lock of its own. Then the locks are released, and everybody has a turn.',
+    'Callers in one process wait for locks that another process holds: all for one lock, or each for its own. Then the locks are released, and each waiter acquires and releases once.',
   async run(bench): Promise<Findings> {
     if (!bench.wanted(LOCK)) return { claims: [], tables: [], charts: [], raw: [] }
     const series: Series[] = []
@@ -79,13 +79,13 @@ export const waiters: Case = {
       digits(middle(one, 'ms')),
       digits(middle(one, 'sent'), 2),
     ])
-    const columns = ['heap, bytes each', 'commands/s while waiting', 'all served, ms', 'commands a turn']
+    const columns = ['heap, bytes each', 'commands/s while waiting', 'all served, ms', 'commands per grant']
     const points = series.map((one): Point => {
       return { name: one.what, kind: 'ours', x: one.count, value: middle(one, 'ms') }
     })
     const chart = {
       file: 'waiters',
-      title: 'Until all waiters have had a turn',
+      title: 'Time to serve all waiters',
       value: 'ms',
       across: 'waiters',
     }

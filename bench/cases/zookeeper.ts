@@ -1,4 +1,6 @@
-/** Locks on ZooKeeper: what they ask of the server, how one goes from process to process beside Curator's, and how many wake up. */
+/**
+ * Measures requests, hand-over latency and wake-ups of locks on ZooKeeper, and compares them with Curator.
+ */
 import { startZookeeper } from '../../test/support/zookeeper/server.js'
 import { ensureZookeeper } from '../../tools/servers/zookeeper.mjs'
 import { onZooKeeper, type Contender } from '../contenders/index.mjs'
@@ -29,7 +31,7 @@ const NAME = 'waited'
 
 type Series = Measured<Contest>
 
-/** Who runs where. */
+/** The server's address and the processes that use it. */
 interface Place {
   readonly url: string
   readonly port: number
@@ -37,7 +39,7 @@ interface Place {
   readonly curator: Participants
 }
 
-/** One process takes and releases a lock that nobody else wants, or two take it from each other. */
+/** Measures an uncontended lock with one process, or hand-overs with two. */
 function measure(bench: Bench, { url, port, workers, curator }: Place, processes: 1 | 2) {
   const counter = new WorkCounter(port)
   const alone = processes === 1
@@ -64,7 +66,7 @@ function freeTable(all: readonly Series[]): Table {
     requests(series),
     digits(median(series.rounds.map(({ granted }) => granted))),
   ])
-  return { title: 'A free lock, one caller', columns: ['requests a pair', 'pairs/s'], rows }
+  return { title: 'No contention, one caller', columns: ['requests per pair', 'pairs/s'], rows }
 }
 
 function handOverTable(all: readonly Series[]): Table {
@@ -73,10 +75,10 @@ function handOverTable(all: readonly Series[]): Table {
     const parts = [0.5, 0.99, 1].map((part) => digits(quantile(latencies, part), 1))
     return [title(series.contender), requests(series), ...parts, digits(latencies.length)]
   })
-  const heading = `2 processes, holds of ${HOLD_MS} ms: release → the next one is inside`
+  const heading = `2 processes, holds of ${HOLD_MS} ms: hand-over latency`
   return {
     title: heading,
-    columns: ['requests a turn', 'p50 ms', 'p99 ms', 'longest ms', 'hand-overs'],
+    columns: ['requests per grant', 'p50 ms', 'p99 ms', 'longest ms', 'hand-overs'],
     rows,
   }
 }
@@ -90,7 +92,9 @@ function besideCurator(all: readonly Series[]): readonly Claim[] {
   return [atMost(`2 processes: a hand-over of \`lock\` ≤ 1 × Curator's`, found, 1)]
 }
 
-/** Callers of a fair lock have a place each, as processes have. */
+/**
+ * Measures the wake-ups of a long queue. Each caller of a fair lock has its own queue node, like a process.
+ */
 async function queue(contender: Contender): Promise<Findings> {
   await using server = await startZookeeper()
   await using holder = new Worker()
@@ -100,14 +104,14 @@ async function queue(contender: Contender): Promise<Findings> {
   await holder.call('held', 'hold', { contender, url, names: [NAME] })
   await waiter.call('waiters', 'wait', { contender, url, names: [NAME], count: WAITERS })
   const before = await counter.read()
-  const freed = holder.call('held', 'free')
+  const freed = holder.call('held', 'releaseAll')
   const { ms } = (await waiter.call('waiters', 'drain')) as { readonly ms: number }
   await freed
   const after = await counter.read()
   const woken = after.woken - before.woken
   const asked = (after.requests - before.requests) / WAITERS
-  const heading = `${digits(WAITERS)} places in one line, from the release of the first until all have had a turn`
-  const columns = ['wake-ups', 'most at once', 'requests a turn', 'ms']
+  const heading = `${digits(WAITERS)} waiters in one queue, from the first release until all are served`
+  const columns = ['wake-ups', 'max per release', 'requests per grant', 'ms']
   const cells = [digits(woken), digits(after.mostWoken), digits(asked, 1), digits(ms)]
   return {
     claims: [
@@ -128,16 +132,16 @@ async function locks(bench: Bench): Promise<Findings> {
   await using workers = new Workers(2)
   await using curator = await startCurator(server.port, 2)
   const place = { url: server.url, port: server.port, workers, curator }
-  const [free, wanted] = [await measure(bench, place, 1), await measure(bench, place, 2)]
-  const tables = [freeTable(free), handOverTable(wanted)]
-  return { claims: besideCurator(wanted), tables, charts: [], raw: [free, wanted] }
+  const [free, contended] = [await measure(bench, place, 1), await measure(bench, place, 2)]
+  const tables = [freeTable(free), handOverTable(contended)]
+  return { claims: besideCurator(contended), tables, charts: [], raw: [free, contended] }
 }
 
 export const zookeeper: Case = {
   name: 'zookeeper',
-  title: 'On ZooKeeper',
+  title: 'ZooKeeper',
   about:
-    'Locks on one ZooKeeper with its default durability, beside those of Apache Curator on the same server. The server counts requests and notifications. Hand-overs are measured as on Redis, with one lock.',
+    "Compares Holdfast's locks with Apache Curator's on one ZooKeeper server with default durability. The server counts requests and notifications. Hand-overs are measured as on Redis, with one lock.",
   async run(bench): Promise<Findings> {
     await ensureZookeeper()
     const found = [await locks(bench)]

@@ -1,4 +1,4 @@
-// The floor for a leased row: one plain UPDATE to take it and one to release it, with the durability that `Lock` has.
+// The baseline for a leased row: one plain UPDATE to acquire and one to release, as durable as `Lock`.
 import mysql from 'mysql2/promise'
 import pg from 'pg'
 

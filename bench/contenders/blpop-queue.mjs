@@ -1,5 +1,5 @@
-// A token in a list: whoever pops it is in. No TTL, no owner, and a connection for each caller that waits: what a lock
-// could be if it had nothing to promise.
+// A baseline without safety guarantees: the caller that pops the token from a list holds the lock. It has no
+// TTL and no owner, and needs a connection per waiter.
 export const settings = { default: {} }
 
 export function make({ redis }) {

@@ -2,7 +2,7 @@ import { Holdfast } from '../holdfast.mjs'
 
 export const settings = {
   default: {},
-  /** As many connections as the bench has callers. */
+  /** One connection per caller in the 16-caller case. */
   wide: { connections: 16 },
 }
 

@@ -2,14 +2,14 @@ import { Holdfast } from '../holdfast.mjs'
 import { becomesTrue, prove, proveHolders, proveIdentity } from '../support/proofs.mjs'
 import { meterLocks } from './meter-locks.mjs'
 
-/** The object of each setting. */
+/** Creates the measured object for each setting. */
 export const settings = {
   lock: (holdfast, name) => holdfast.lock(name),
   /** With `identity: false`. */
   silent: (holdfast, name) => holdfast.lock(name),
   /** In a process that records metrics of all its locks. */
   metered: (holdfast, name) => holdfast.lock(name),
-  /** With a `leaseTime`, as people write it who come from redlock. */
+  /** With a fixed `leaseTime`, as in code migrated from redlock. */
   leased: (holdfast, name) => holdfast.lock(name),
   mutex: (holdfast, name) => holdfast.mutex(name),
   fair: (holdfast, name) => holdfast.fairLock(name),

@@ -1,9 +1,9 @@
 /**
- * What is measured. The fields are also its label, and `openContender` proves that they are true.
+ * A library with its settings. The fields make up its label, and `openContender` verifies that they are true.
  * @typedef {object} Contender
  * @property {string} name
- * @property {'ours' | 'floor' | 'peer'} kind A floor does the least that such a lock can do.
- * @property {string} file A file of this folder.
+ * @property {'ours' | 'baseline' | 'peer'} kind A baseline does the minimum that such a lock needs.
+ * @property {string} file The module in this folder that implements it, without the extension.
  * @property {'ioredis' | 'node-redis' | 'Java' | 'pg' | 'mysql2' | 'ZooKeeper'} client
  * @property {string} setting A key of `settings` in the file.
  * @property {boolean} [pipelining] Whether commands go through the automatic pipelining of ioredis.
@@ -11,7 +11,7 @@
  * @property {number} [retryMs] That delay, if not the library's default.
  * @property {number} [leaseMs] A fixed lease instead of renewals.
  * @property {number} [holders] How many can hold it at once, if more than one.
- * @property {'free' | 'waiting'} [only] The only kind of case that it takes part in.
+ * @property {'free' | 'waiting'} [only] Restricts it to uncontended or to contended cases.
  */
 
 export const PERMITS = 4
@@ -35,11 +35,11 @@ export const onRedis = [
   .../** @type {const} */ (['ioredis', 'node-redis']).flatMap((client) => [
     { ...LOCK, client },
     { ...LOCK, client, name: 'Mutex', setting: 'mutex' },
-    other('SET NX + compare-and-delete', 'set-nx', { client, kind: 'floor', only: 'free' }),
-    other('our first scripts, bare', 'same-scripts', { client, kind: 'floor', only: 'free' }),
+    other('SET NX + compare-and-delete', 'set-nx', { client, kind: 'baseline', only: 'free' }),
+    other('first-release scripts', 'same-scripts', { client, kind: 'baseline', only: 'free' }),
     other('redlock-universal', 'redlock-universal', { client, setting: 'lean', polls: true }),
   ]),
-  other('BLPOP queue', 'blpop-queue', { kind: 'floor', only: 'waiting' }),
+  other('BLPOP queue', 'blpop-queue', { kind: 'baseline', only: 'waiting' }),
   other('redlock 5', 'redlock5', { polls: true }),
   other('redlock 4', 'redlock4', { polls: true }),
   other('@sesamecare-oss/redlock', 'sesamecare', { polls: true }),
@@ -56,7 +56,7 @@ export const semaphores = [
 ]
 
 /**
- * Those on a database.
+ * The contenders on PostgreSQL and MariaDB.
  * @type {readonly Contender[]}
  */
 export const onDatabases = /** @type {const} */ (['pg', 'mysql2']).flatMap((client) => [
@@ -64,18 +64,18 @@ export const onDatabases = /** @type {const} */ (['pg', 'mysql2']).flatMap((clie
   { name: 'Lock, connections: 16', kind: 'ours', file: 'holdfast-on-database', client, setting: 'wide' },
   {
     name: client === 'pg' ? 'pg_advisory_lock' : 'GET_LOCK',
-    kind: 'floor',
+    kind: 'baseline',
     file: 'session-lock',
     client,
     setting: 'default',
   },
-  { name: 'bare one-row statements', kind: 'floor', file: 'bare-statements', client, setting: 'default' },
-  { name: 'SELECT … FOR UPDATE, COMMIT', kind: 'floor', file: 'row-lock', client, setting: 'default' },
+  { name: 'bare one-row statements', kind: 'baseline', file: 'bare-statements', client, setting: 'default' },
+  { name: 'SELECT … FOR UPDATE, COMMIT', kind: 'baseline', file: 'row-lock', client, setting: 'default' },
   { name: '@verrou/core', kind: 'peer', file: 'verrou', client, setting: 'default' },
 ])
 
 /**
- * Those on ZooKeeper, for which Holdfast has its own client.
+ * The contenders on ZooKeeper. They use Holdfast's built-in client.
  * @type {readonly Contender[]}
  */
 export const onZooKeeper = [

@@ -1,4 +1,4 @@
-// Metrics as a program has them that measures itself: `holdfast/otel`, and a provider that is read once a minute.
+// A typical metrics setup: `holdfast/otel` with a provider that is read once a minute.
 import {
   AggregationTemporality,
   InMemoryMetricExporter,
@@ -8,8 +8,8 @@ import {
 import { observeLocks } from '../../dist/otel.cjs'
 
 /**
- * Switches them on for all locks of this process. Returns how to stop, which rejects if nothing was counted: then nothing was
- * measured either.
+ * Enables metrics for all locks of this process. Returns a function that stops them, and rejects if no
+ * acquisition was recorded.
  */
 export function meterLocks() {
   const exporter = new InMemoryMetricExporter(AggregationTemporality.CUMULATIVE)
@@ -21,6 +21,6 @@ export function meterLocks() {
     await provider.shutdown()
     const found = resourceMetrics.scopeMetrics.flatMap(({ metrics }) => metrics)
     if (!found.some(({ descriptor }) => descriptor.name === 'holdfast.lock.acquisitions'))
-      throw new Error('the metrics know of no lock')
+      throw new Error('the metrics recorded no lock acquisition')
   }
 }

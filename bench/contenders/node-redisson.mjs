@@ -4,7 +4,7 @@ import { prove } from '../support/proofs.mjs'
 export const settings = { default: 'pubsub', streams: 'streams' }
 
 /**
- * It opens its own connections, so it gets the options of the given one.
+ * node-redisson opens its own connections, so it receives the options of the given client.
  * @param {import('./open.mjs').Context} context
  * @returns {import('./open.mjs').Locks}
  */
@@ -34,7 +34,7 @@ export function make({ redis, send, label, setting }) {
       prove((await send('EXISTS', 'redisson:events')) === 1, 'a release should be written to a stream')
     },
     async close() {
-      // Its blocking XREAD has no other way to end without an unhandled rejection.
+      // This is the only way to end its blocking XREAD without an unhandled rejection.
       executor.listenForMessage = () => undefined
       await executor.publish('bench:close', '0')
       await redisson.quit()

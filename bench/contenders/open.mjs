@@ -1,10 +1,10 @@
-// Opens a contender in this process, on a connection of its own, and proves that its label is true.
+// Opens a contender on its own connection in this process, and verifies that its label is true.
 import { Cluster, Redis } from 'ioredis'
 import { createClient } from 'redis'
 import { prove, proveRetryDelay, proveTtl } from '../support/proofs.mjs'
 
 /**
- * What `make` of a contender's file receives.
+ * The argument of a contender's `createLocks` function.
  * @typedef {object} Context
  * @property {import('./index.mjs').Contender} label
  * @property {string} client
@@ -16,11 +16,11 @@ import { prove, proveRetryDelay, proveTtl } from '../support/proofs.mjs'
  */
 
 /**
- * What it returns.
+ * The result of a contender's `createLocks` function.
  * @typedef {object} Locks
  * @property {(name: string) => Promise<() => unknown>} acquire Resolves with the function that releases.
  * @property {(name: string) => string} [key] The key of a lock, if it is not the name.
- * @property {(name: string) => Promise<void>} [prove] Proves the settings that only this file knows.
+ * @property {(name: string) => Promise<void>} [verify] Verifies settings that are specific to the contender.
  * @property {() => unknown} [close]
  */
 
@@ -31,12 +31,12 @@ const connections = new Set()
 let pipelines = 0
 let proofs = 0
 
-/** How many commands this process has sent, whatever sent them. */
+/** Returns the number of commands that all clients in this process have sent. */
 export function commandsSent() {
   return sent.ioredis + sent['node-redis'] + sent.pg + sent.mysql2
 }
 
-/** How many connections have sent a statement to a database since the last call. */
+/** Returns the number of connections that have sent an SQL statement since the last call. */
 export function connectionsUsed() {
   const { size } = connections
   connections.clear()
@@ -57,7 +57,7 @@ function onCall(client, method, listener) {
   }
 }
 
-/** Clients of databases, which make their connections by themselves. */
+/** Loads the connection prototype of each database driver. Database contenders open their own connections. */
 const DATABASES = {
   pg: async () => (await import('pg')).default.Client.prototype,
   mysql2: async () => (await import('mysql2')).default.Connection.prototype,
@@ -75,7 +75,7 @@ async function connect(client, { url, pipelining }) {
     await counted[client]
     return { end: () => undefined }
   }
-  // There is no client whose commands could be counted; the server counts.
+  // The built-in ZooKeeper client cannot be instrumented, so the server counts its requests.
   if (client === 'ZooKeeper') return { end: () => undefined }
   if (client === 'ioredis') {
     const options = { enableAutoPipelining: pipelining }
@@ -92,13 +92,13 @@ async function connect(client, { url, pipelining }) {
 }
 
 /**
- * Uses the same `acquire` as the measurement.
+ * Verifies a contender's label through the same `acquire` function that is measured.
  * @param {Locks} locks
  * @param {Context} context
  */
 async function proveLabel(locks, { label, send, ttlMs }) {
   const { client, pipelining = false, retryMs, leaseMs = ttlMs } = label
-  const name = `bench:proof:${process.pid}:${++proofs}`
+  const name = `bench:verify:${process.pid}:${++proofs}`
   const [sentBefore, pipelinesBefore] = [sent[client], pipelines]
   const release = await locks.acquire(name)
   const [commands, pipelined] = [sent[client] - sentBefore, pipelines > pipelinesBefore]
@@ -111,8 +111,8 @@ async function proveLabel(locks, { label, send, ttlMs }) {
 }
 
 /**
- * Open one at a time, since the proofs count what the whole process sends. With ioredis
- * `redis+cluster://host:port` is a cluster.
+ * Opens and verifies a contender. Do not call it concurrently: verification counts the commands of the whole
+ * process. With ioredis, `redis+cluster://host:port` connects to a cluster.
  * @param {import('./index.mjs').Contender} label
  * @param {string} url
  * @param {number} [ttlMs] The TTL of locks that are renewed.

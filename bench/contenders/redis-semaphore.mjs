@@ -4,10 +4,10 @@ export const settings = { default: {} }
 
 export function make({ redis, label: { retryMs, holders }, ttlMs }) {
   const options = {
-    // Its default of 10 s would fail callers, not make them faster.
+    // With the default of 10 s, waiting callers would fail.
     acquireTimeout: Infinity,
     ...(retryMs && { retryInterval: retryMs }),
-    // Renewed as often as ours where a case sets the TTL.
+    // If a case sets the TTL, renew as often as Holdfast does.
     ...(ttlMs && { lockTimeout: ttlMs, refreshInterval: ttlMs / 3, onLockLost: () => undefined }),
   }
   return {

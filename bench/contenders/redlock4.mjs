@@ -5,7 +5,7 @@ export const settings = { default: { retryCount: -1 } }
 export function make({ redis, setting, label: { retryMs } }) {
   const delay = retryMs && { retryDelay: retryMs, retryJitter: Math.floor(retryMs / 2) }
   const redlock = new Redlock([redis], { ...setting, ...delay })
-  // It tells of every trouble there, and would throw if nobody listened.
+  // redlock emits this event for every client error, and throws if there is no listener.
   redlock.on('clientError', () => undefined)
   return {
     async acquire(name) {

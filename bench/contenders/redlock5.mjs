@@ -1,12 +1,12 @@
 import Redlock from 'redlock'
 
-// Its own retryCount of 10 would fail callers, not make them faster.
+// With the default retryCount of 10, waiting callers would fail.
 export const settings = { default: { retryCount: -1 } }
 
 export function make({ redis, setting, label: { retryMs } }) {
   const delay = retryMs && { retryDelay: retryMs, retryJitter: Math.floor(retryMs / 2) }
   const redlock = new Redlock([redis], { ...setting, ...delay })
-  // It tells of every busy lock there, and would throw if nobody listened.
+  // redlock emits this event for every busy lock, and throws if there is no listener.
   redlock.on('error', () => undefined)
   return {
     async acquire(name) {

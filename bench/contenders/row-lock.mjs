@@ -1,4 +1,4 @@
-// The floor: a row that stays locked in an open transaction, with a connection for each holder.
+// A baseline: a row lock in an open transaction, which needs a connection per holder.
 import mysql from 'mysql2/promise'
 import pg from 'pg'
 

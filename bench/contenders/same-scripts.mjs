@@ -1,4 +1,4 @@
-// The bare client sending the scripts that the re-entrant lock sent in the first release: what the library itself costs on top.
+// A baseline: the plain client sends the first release's lock scripts, without any library code.
 import { randomUUID } from 'node:crypto'
 import { ACQUIRE, RELEASE } from '../support/first-scripts.mjs'
 

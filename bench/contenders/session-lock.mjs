@@ -1,4 +1,4 @@
-// The floor: the database's own named locks, which end with the connection. It is kept open, and all callers share it.
+// A baseline: the database's own named locks, which end with the session. All callers share one connection.
 import mysql from 'mysql2/promise'
 import pg from 'pg'
 
@@ -9,7 +9,7 @@ const open = {
     const client = new pg.Client({ connectionString: url })
     await client.connect()
     let last
-    // pg wants to be asked one thing at a time.
+    // pg expects one query at a time on a connection.
     const ask = async (call, name) => {
       const before = last
       last = (async () => {
@@ -43,7 +43,7 @@ export async function make({ client, url }) {
   const { take, free, close } = await open[client](url)
   return {
     async acquire(name) {
-      if (!(await take(name))) throw new Error(`${name} was not to be had`)
+      if (!(await take(name))) throw new Error(`${name} could not be acquired`)
       return async () => {
         if (!(await free(name))) throw new Error(`${name} was lost`)
       }

@@ -1,4 +1,4 @@
-// The floor: the bare client sending SET NX PX and a compare-and-delete script, the least that a lock can send.
+// The baseline on Redis: the plain client sends SET NX PX and a compare-and-delete script.
 import { createHash, randomUUID } from 'node:crypto'
 
 export const settings = { default: {} }

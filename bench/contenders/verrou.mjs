@@ -13,7 +13,7 @@ export function make({ client, url }) {
   return {
     async acquire(name) {
       const lock = verrou.createLock(name, 30_000)
-      if (!(await lock.acquire())) throw new Error(`${name} was not to be had`)
+      if (!(await lock.acquire())) throw new Error(`${name} could not be acquired`)
       return () => lock.release()
     },
     close: () => connection.destroy(),

@@ -1,4 +1,4 @@
-// An object with few and with many other holders beside it, in interleaved rounds: rates per round.
+// Measures shared objects with few and with many other holders, in interleaved rounds.
 import { Redis } from 'ioredis'
 import { Holdfast } from '../holdfast.mjs'
 import { prove } from '../support/proofs.mjs'
@@ -9,13 +9,13 @@ async function pair(taking) {
   if (outcome !== 'released') throw new Error(`not released: ${outcome}`)
 }
 
-/** Takes so many holds that stay, so many at a time. */
+/** Acquires `count` holds in batches of 500 and does not release them. */
 async function keep(count, take) {
   for (let first = 0; first < count; first += 500)
     await Promise.all(Array.from({ length: Math.min(500, count - first) }, () => take()))
 }
 
-/** Pairs per second of so many callers for one slice of time. */
+/** Measures the acquire/release pairs per second of `callers` concurrent callers. */
 async function slice({ callers, run }, sliceMs) {
   const begun = performance.now()
   let pairs = 0
@@ -86,9 +86,9 @@ export async function run({ url, ...times }) {
   const redis = new Redis(url)
   const holdfast = new Holdfast(redis)
   const found = {
-    '64 readers of one lock, of 64 plain locks': await readersTogether(holdfast, times),
-    'a reader beside 500 readers, of one beside 1': await oneMoreReader(holdfast, redis, times),
-    'a permit beside 10,000 live ones, of one beside 10': await onePermitMore(holdfast, redis, times),
+    '64 readers of one lock vs. 64 separate locks': await readersTogether(holdfast, times),
+    'a reader with 500 other readers vs. with 1': await oneMoreReader(holdfast, redis, times),
+    'a permit with 10,000 others held vs. with 10': await onePermitMore(holdfast, redis, times),
   }
   await holdfast.close({ drain: 0 })
   redis.disconnect()

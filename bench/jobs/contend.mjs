@@ -1,23 +1,23 @@
-// Callers that take turns on the same locks, and note by the machine's clock when each of them was inside.
+// Callers that contend for the same locks and record when they requested, acquired and released them.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { commandsSent, openContender } from '../contenders/open.mjs'
 
-/** A rest varies by this part of it, so that a poller's attempts do not keep step with the releases. */
+/** Pauses vary by this fraction, so that a polling waiter does not synchronise with the releases. */
 const JITTER = 0.3
 
 let contender
 let opened = 0
 
-/** Monotonic milliseconds that all processes of the machine share. */
+/** Returns the time in ms on the monotonic clock that all processes share. */
 function now() {
   return Number(process.hrtime.bigint()) / 1e6
 }
 
 export async function open({ contender: which, url }) {
   contender = await openContender(which, url)
-  // A name of its own: the contender before may have left something of another kind.
+  // Use a new name, because the previous contender may have left a key of another type.
   const name = `bench:warm-up:${process.pid}:${++opened}`
-  // Whatever is made late is made now: scripts, subscriptions, compiled code.
+  // Trigger lazy initialisation before the measurement: scripts, subscriptions and JIT compilation.
   for (let i = 0; i < 20; i++) {
     const release = await contender.acquire(name)
     await release()
@@ -29,9 +29,9 @@ export async function close() {
 }
 
 /**
- * Runs until `endAt`, and then until everybody has had the lock once more or `patienceMs` is over.
- * After a hold each caller rests, so that with a rest it is not among the next ones.
- * The locks start spread over one hold, so that their releases do not coincide.
+ * Runs until `endAt`, then waits up to `drainMs` for the pending acquisitions. Each caller pauses for
+ * `pauseMs` after a release, which lets other callers go first. The locks' start times are spread over one
+ * hold, so that their releases do not coincide.
  */
 export async function run({ names, callers, beginAt, endAt, holdMs, restMs, patienceMs }) {
   const grants = { caller: [], asked: [], entered: [], left: [] }

@@ -1,4 +1,4 @@
-// Many locks that are held and kept alive.
+// Holds many locks and measures the client's cost of renewing them.
 import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { commandsSent, openContender } from '../contenders/open.mjs'
@@ -18,8 +18,7 @@ export async function hold({ contender: which, url, ttlMs, names }) {
 }
 
 /**
- * What it takes to keep them for so long, once the code for it is compiled, which takes as long; after that, for as
- * long again, how late the event loop is.
+ * Runs three phases of `ms` each: warm-up, measuring commands and CPU time, and measuring event loop delay.
  */
 export async function keep({ ms }) {
   await sleep(ms)
@@ -28,7 +27,7 @@ export async function keep({ ms }) {
   const seconds = (performance.now() - begun) / 1_000
   const { user, system } = process.cpuUsage(cpu)
   const found = { commands: (commandsSent() - sent) / seconds, cpu: (user + system) / 1e6 / seconds }
-  // It wakes up every millisecond, which costs more than the locks do.
+  // The monitor wakes up every millisecond, which costs more CPU than the renewals, so it runs separately.
   const delay = monitorEventLoopDelay({ resolution: 1 })
   delay.enable()
   await sleep(ms)
@@ -36,7 +35,7 @@ export async function keep({ ms }) {
   return { ...found, delayMs: delay.percentile(99) / 1e6 - 1 }
 }
 
-/** Resolves with how many of them were lost before. */
+/** Releases all locks, and resolves with the number that had been lost. */
 export async function free() {
   let lost = 0
   for (let first = 0; first < releases.length; first += AT_ONCE) {

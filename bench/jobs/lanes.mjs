@@ -1,4 +1,4 @@
-// Callers who take and release lock after lock, each name used once: names fall on the nodes of a cluster by chance.
+// Callers that acquire and release locks with unique names, which spreads the load over a cluster's nodes.
 import { commandsSent, openContender } from '../contenders/open.mjs'
 
 let contender
@@ -8,7 +8,9 @@ export async function open({ contender: which, url }) {
   contender = await openContender(which, url)
 }
 
-/** Resolves with how many locks so many callers took in that time, and how many commands they sent. */
+/**
+ * Runs `callers` callers for `ms`. Resolves with the number of acquire/release pairs and of commands sent.
+ */
 export async function run({ callers, ms }) {
   const endAt = performance.now() + ms
   const [takenBefore, sentBefore] = [taken, commandsSent()]

@@ -27,7 +27,7 @@ export function wait({ names }) {
 }
 
 export function proveWaiting() {
-  prove(opened === 0, `all callers should wait for their latches, but ${opened} went on`)
+  prove(opened === 0, `all callers should wait for their latches, but ${opened} returned early`)
 }
 
 /** @param {{ names: string[] }} input */

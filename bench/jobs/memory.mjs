@@ -1,4 +1,4 @@
-// Heap per held lock, and heap after many different names.
+// Measures the heap per held lock, and the heap that remains after using many different names.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Redis } from 'ioredis'
 import { Holdfast } from '../holdfast.mjs'

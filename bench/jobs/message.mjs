@@ -1,8 +1,9 @@
-// What a hand-over cannot do without: a message to another process, and one script by which that one takes the lock.
+// The baseline for a hand-over on Redis: one message to another process, which then runs the acquire script.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Redis } from 'ioredis'
-import { lockAcquire } from '../support/scripts.mjs'
+import { importSource } from '../support/import-source.mjs'
 
+const { lockAcquire } = await importSource('stores/redis/scripts.ts')
 const { sha, source } = lockAcquire.script
 const PACE_MS = 25
 
@@ -27,7 +28,10 @@ export async function open({ url }) {
   return process.pid
 }
 
-/** Sends to the process after this one, and resolves with how long the messages of the one before it took. */
+/**
+ * Publishes to the next process in the ring. Resolves with the latencies of the messages that this one
+ * received.
+ */
 export async function run({ pids, endAt }) {
   const next = pids[(pids.indexOf(process.pid) + 1) % pids.length]
   while (now() < endAt) {

@@ -1,13 +1,15 @@
-// What a hand-over on PostgreSQL cannot do without: a message to another process, and one statement by which that one takes the lock.
+// The baseline for a hand-over on PostgreSQL: one NOTIFY to another process, which then runs the acquire
+// statement.
 import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import pg from 'pg'
-import { postgresDialect } from '../support/statements.mjs'
+import { importSource } from '../support/import-source.mjs'
 
 const TABLE = 'bench_notices'
 const PACE_MS = 25
 const LEASE_MS = 1_000
 
+const { postgresDialect } = await importSource('stores/sql/dialects/postgres.ts')
 const { create, take } = postgresDialect(TABLE)
 
 let links
@@ -22,7 +24,7 @@ export async function open({ url }) {
   const [, client, listener] = links
   taken = []
   await Promise.all(links.map((link) => link.connect()))
-  // Of two who make it at a time one may be refused.
+  // If two processes create the table at once, one of them may fail, so retry once.
   await client.query(create).catch(() => client.query(create))
   listener.on('notification', async ({ payload }) => {
     const row = {
@@ -40,7 +42,9 @@ export async function open({ url }) {
   return process.pid
 }
 
-/** Sends to the process after this one, and resolves with how long the messages of the one before it took. */
+/**
+ * Notifies the next process in the ring. Resolves with the latencies of the messages that this one received.
+ */
 export async function run({ pids, endAt }) {
   const next = pids[(pids.indexOf(process.pid) + 1) % pids.length]
   while (now() < endAt) {

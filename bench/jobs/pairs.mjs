@@ -1,4 +1,4 @@
-// Contenders side by side in one process: each acquires and releases free locks for a slice of time.
+// Runs several contenders in one process. Each acquires and releases uncontended locks for a time slice.
 import { commandsSent, connectionsUsed, openContender } from '../contenders/open.mjs'
 
 const open = []
@@ -7,7 +7,7 @@ export async function prepare({ contenders, url }) {
   for (const contender of contenders) open.push(await openContender(contender, url))
 }
 
-/** Pairs per second of so many callers, each on a lock of its own, and what a pair took here: processor time, and commands. */
+/** Measures pairs per second, and client CPU time and commands per pair. Each caller uses its own lock. */
 export async function slice({ index, callers, sliceMs }) {
   const { acquire } = open[index]
   let pairs = 0

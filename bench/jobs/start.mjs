@@ -1,5 +1,5 @@
-// What a fresh process needs until it has its first lock. Each function needs a process of its own, because
-// the first import also pays for Node's built-in modules.
+// Measures start-up time and heap. Run each function in a fresh process, because the first import also loads
+// Node.js built-in modules.
 async function timed(work) {
   globalThis.gc()
   const heap = process.memoryUsage().heapUsed

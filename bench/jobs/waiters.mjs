@@ -1,4 +1,4 @@
-// Many callers of one process that wait, and then are served.
+// Many callers in one process that wait for locks and then acquire them.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { commandsSent, openContender } from '../contenders/open.mjs'
 import { prove } from '../support/proofs.mjs'
@@ -19,7 +19,7 @@ async function heap() {
   return process.memoryUsage().heapUsed
 }
 
-/** Until everybody has asked and subscribed, and nothing more is sent. */
+/** Waits until the callers have subscribed and stopped sending commands, or until the timeout. */
 async function settle() {
   const endAt = performance.now() + SETTLED_WITHIN_MS
   let before
@@ -29,7 +29,10 @@ async function settle() {
   } while (commandsSent() > before && performance.now() < endAt)
 }
 
-/** Makes so many wait for locks that somebody else holds, in turn, and resolves with what a waiting one costs. */
+/**
+ * Starts `count` waiters, spread over `names`. Resolves with the heap per waiter and the total commands per
+ * second.
+ */
 export async function wait({ contender: which, url, names, count }) {
   contender = await openContender(which, url)
   const release = await contender.acquire('bench:warm-up')
@@ -44,11 +47,11 @@ export async function wait({ contender: which, url, names, count }) {
   const bytes = ((await heap()) - before) / count
   const sent = commandsSent()
   await sleep(WATCHED_MS)
-  prove(entered === 0, `all ${count} callers should wait, but ${entered} entered`)
+  prove(entered === 0, `all ${count} callers should wait, but ${entered} acquired a lock`)
   return { bytes, commands: ((commandsSent() - sent) * 1_000) / WATCHED_MS }
 }
 
-/** Resolves when all of them have had their turn. */
+/** Resolves when every waiter has acquired and released its lock. */
 export async function drain() {
   const [sent, count] = [commandsSent(), served.length]
   const begun = performance.now()

@@ -1,4 +1,4 @@
-/** What a case is, and what it tells. */
+/** The types and helpers that all benchmark cases share. */
 import type { RedisServer } from '../../test/support/server.js'
 import type { Contender } from '../contenders/index.mjs'
 import { estimate, ratios, shuffled, type Estimate } from './statistics.js'
@@ -10,21 +10,21 @@ export interface Bench {
   readonly sliceMs: number
   /** A rough run: smaller counts, and no pipelining. */
   readonly quick: boolean
-  /** Whether a contender was asked for. */
+  /** Whether the command line selects this contender. */
   readonly wanted: (contender: Contender) => boolean
-  /** Says how far it is. */
+  /** Shows a progress message on the terminal. */
   readonly tell: (what: string) => void
 }
 
 export interface Case {
   readonly name: string
   readonly title: string
-  /** What is measured, for the report. */
+  /** Explains in bench/aims.md what the case measures. */
   readonly about: string
   readonly run: (bench: Bench) => Promise<Findings>
 }
 
-/** One aim, and what came of it. */
+/** A performance aim, the measured figure and the verdict. */
 export interface Claim {
   readonly aim: string
   readonly figure: string
@@ -37,15 +37,14 @@ export interface Table {
   readonly rows: readonly (readonly [name: string, ...cells: string[]])[]
 }
 
-/** A bar for each point, or with `across` a line for each name. */
+/** A bar chart, or a line chart with one line per name if `xLabel` is set. */
 export interface Chart {
   readonly file: string
   readonly title: string
-  /** What the values are. */
+  /** The label of the value axis. */
   readonly value: string
   readonly logarithmic?: boolean
   readonly lowIsGood?: boolean
-  /** What `x` is. */
   readonly across?: string
   readonly points: readonly Point[]
 }
@@ -59,14 +58,14 @@ export interface Point {
 
 export interface Findings {
   readonly claims: readonly Claim[]
-  /** Figures without an aim that readers need beside the claims, as sentences. */
+  /** Sentences with additional figures that help to interpret the aims. */
   readonly remarks?: readonly string[]
   readonly tables: readonly Table[]
   readonly charts: readonly Chart[]
   readonly raw: unknown
 }
 
-/** The findings of several parts of a case as one. */
+/** Merges the findings of several parts of a case. */
 export function together(parts: readonly Findings[]): Findings {
   return {
     claims: parts.flatMap((part) => part.claims),
@@ -77,7 +76,7 @@ export function together(parts: readonly Findings[]): Findings {
   }
 }
 
-/** Runs each contender once a round, in a new order each time, because a turn can slow the next one down. */
+/** Runs each contender once per round. The order is shuffled, because one run can slow down the next. */
 export async function interleave<Result>(
   contenders: readonly Contender[],
   { rounds, tell }: Pick<Bench, 'rounds' | 'tell'>,
@@ -102,7 +101,7 @@ export interface Measured<Result> {
   readonly rounds: readonly Result[]
 }
 
-/** The ratio of a figure of two contenders, round by round. */
+/** Estimates the median of the per-round ratios between two contenders. */
 export function ratio<Result>(
   one: Measured<Result>,
   other: Measured<Result>,
@@ -111,7 +110,7 @@ export function ratio<Result>(
   return estimate(ratios(one.rounds.map(of), other.rounds.map(of)))
 }
 
-/** What a contender is called in tables. */
+/** Returns a contender's label in tables: its name, client and settings. */
 export function title({ name, kind, client, setting, retryMs, pipelining = false }: Contender): string {
   const details = [
     client,
@@ -127,12 +126,12 @@ export function digits(value: number, count = 0): string {
   return value.toLocaleString('en', { minimumFractionDigits: count, maximumFractionDigits: count })
 }
 
-/** An estimate with its interval. */
+/** Formats an estimate with its confidence interval. */
 export function interval({ value, low, high }: Estimate, places = 2): string {
   return `${digits(value, places)} (${digits(low, places)}–${digits(high, places)})`
 }
 
-/** A point for each library and client, with its best setting. */
+/** Returns one chart point per library and client, using its best setting. */
 export function points<Result>(
   all: readonly Measured<Result>[],
   {

@@ -1,10 +1,10 @@
-// Pictures as SVG, drawn without a browser.
+// Renders charts as SVG, without a browser.
 import { parse, View } from 'vega'
 import { compile } from 'vega-lite'
 
-// Readable on light and on dark pages alike.
+// These colours are readable on both light and dark backgrounds.
 const COLOURS = { ours: '#2f81f7', floor: '#8b949e', peer: '#d29922' }
-const NAMES = { ours: 'Holdfast', floor: 'floor', peer: 'others' }
+const NAMES = { ours: 'Holdfast', floor: 'baseline', peer: 'peers' }
 const INK = '#7d8590'
 const FONT = 'system-ui, sans-serif'
 
@@ -24,14 +24,14 @@ const config = {
   title: { color: INK, subtitleColor: INK, anchor: 'start', fontSize: 15 },
 }
 
-/** A bar for each point; the longest one first where more is better. */
+/** Returns the Vega-Lite specification of a bar chart, with the best result first. */
 function bars({ value, logarithmic, lowIsGood, points }) {
   const scale = logarithmic ? { type: 'log' } : {}
   const kinds = Object.keys(NAMES).filter((kind) => points.some((point) => point.kind === kind))
   const inOrder = points.toSorted((a, b) => (lowIsGood ? a.value - b.value : b.value - a.value))
   const y = { field: 'name', type: 'nominal', title: null, sort: inOrder.map(({ name }) => name) }
   const colour = {
-    field: 'who',
+    field: 'group',
     type: 'nominal',
     scale: { domain: kinds.map((kind) => NAMES[kind]), range: kinds.map((kind) => COLOURS[kind]) },
   }
@@ -53,7 +53,7 @@ function bars({ value, logarithmic, lowIsGood, points }) {
   }
 }
 
-/** A line for each series. */
+/** Returns the Vega-Lite specification of a line chart, with one line per name. */
 function lines({ value, across, logarithmic, points }) {
   const axis = (field, title) => ({
     field,

@@ -2,17 +2,17 @@
 import { digits, interval, type Claim } from './case.js'
 import type { Estimate } from './statistics.js'
 
-/** Aims at `limit` or more. */
+/** Evaluates an aim that requires at least `limit`. */
 export function atLeast(aim: string, found: Estimate | number, limit: number, places = 2): Claim {
   return compare(aim, found, { limit, places, passes: (value) => value >= limit })
 }
 
-/** Aims at `limit` or less. */
+/** Evaluates an aim that allows at most `limit`. */
 export function atMost(aim: string, found: Estimate | number, limit: number, places = 2): Claim {
   return compare(aim, found, { limit, places, passes: (value) => value <= limit })
 }
 
-/** An aim that is true or false. */
+/** Records an aim that is either met or missed, without a confidence interval. */
 export function check(aim: string, figure: string, met: boolean): Claim {
   return { aim, figure, verdict: met ? 'met' : 'missed' }
 }

@@ -1,11 +1,11 @@
-/** Callers of several processes take turns on locks. */
+/** Runs one round in which callers in several processes contend for locks. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { RedisServer } from '../../test/support/server.js'
 import type { Contender } from '../contenders/index.mjs'
 import { judge, proveExclusion, type Contest, type ContestOptions, type Notes } from './judge.js'
 import { commandsExecuted, processorMicros } from './server.js'
 
-/** What each process is to do. Moments are milliseconds of the clock that all processes share. */
+/** The workload of each process. Timestamps are in ms on the monotonic clock that all processes share. */
 export interface RunInput {
   readonly names: readonly string[]
   readonly callers: number
@@ -16,7 +16,7 @@ export interface RunInput {
   readonly patienceMs: number
 }
 
-/** Processes that can take turns: the first so many of them are called. */
+/** A pool of processes that contend for locks. Each method addresses the first `count` processes. */
 export interface Participants {
   open(count: number, input: { readonly contender: Contender; readonly url: string }): Promise<void>
   run(count: number, input: RunInput): Promise<readonly Notes[]>
@@ -32,7 +32,7 @@ function now(): number {
   return Number(process.hrtime.bigint()) / 1e6
 }
 
-/** What the server uses of its processor between two moments, in microseconds. */
+/** Measures the server's CPU time between two timestamps, in microseconds. */
 async function usedBetween(server: RedisServer, from: number, to: number): Promise<number> {
   await sleep(from - now())
   const before = await processorMicros(server)
@@ -45,12 +45,12 @@ interface Place {
   readonly participants: Participants
 }
 
-/** For each library and setting, how many of the processes have run it. */
+/** For each library and setting, the number of processes that are warmed up. */
 const compiled = new WeakMap<Participants, Map<string, number>>()
 
 /**
- * The first time that a library runs in these processes, its callers run without a pause, because code gets several
- * times faster in its first seconds.
+ * Runs a library at full speed before its first measurement in these processes, because JIT compilation makes
+ * code several times faster during its first seconds.
  */
 async function compile(
   { server, participants }: Place,
@@ -72,6 +72,7 @@ async function compile(
 
 let contests = 0
 
+/** Runs and analyses one round. Rejects if a lock had more holders than it allows. */
 export async function contest(place: Place, contender: Contender, options: ContestOptions): Promise<Contest> {
   const { server, participants } = place
   const { processes, callers, locks, sliceMs, holdMs, restMs, warmUpMs = WARM_UP_MS } = options

@@ -1,4 +1,4 @@
-/** Apache Curator, whose locks on ZooKeeper have the same nodes. */
+/** Apache Curator as a contender. Its ZooKeeper locks use the same znodes as Holdfast's. */
 import { Curator } from '../../test/support/zookeeper/curator.js'
 import { ensureCurator } from '../../tools/servers/curator.mjs'
 import type { Contender } from '../contenders/index.mjs'

@@ -1,5 +1,5 @@
-// The scripts of the first release for the re-entrant lock, as they were: what a lock costs is measured beside them, however
-// today's scripts may grow.
+// The re-entrant lock's scripts from the first release. They are a fixed baseline, so that growth of the
+// current scripts shows up as a cost.
 export const ACQUIRE = `local function isOwner(field)
 local rest = string.match(field, '^%x+%-%x+%-%x+%-%x+%-%x+:%d+(.*)$')
 return rest and (rest == '' or rest == ':write' or string.find(rest, '^:%x+$'))

@@ -1,22 +1,21 @@
-/** What locks cost the servers, for few and for many locks, processes, waiters and nodes. */
+/** Measures the servers' CPU time as the number of locks, processes, waiters and nodes grows. */
 import type { Bench } from './case.js'
 import { fill, Lanes, upkeep, waiting, type PairCost, type Upkeep } from './loads.js'
 import { prove } from './proofs.mjs'
 import { Group, Site } from './site.js'
 
-/** Of each process. */
+/** Callers per process. */
 export const CALLERS = 64
-/** For each node of a cluster: so many that a node finds several commands whenever it looks, as one does that is busy. */
+/** Callers per cluster node: enough that each read returns several commands, as on a busy node. */
 export const CALLERS_OF_NODE = 256
 const MOST_ROUNDS = 3
 const REST_MS = 1_000
 export const KEPT_MS = 3_000
-/** Who waits looks every 5 s. */
+/** Covers two polls, because a waiter polls every 5 s. */
 const WAITED_MS = 10_000
-/** In each cluster. */
 export const HELD_IN_CLUSTER = 10_000
 
-/** How many there are of what grows. */
+/** The counts at which each dimension is measured. */
 interface Scale {
   readonly beside: readonly number[]
   readonly processes: readonly number[]
@@ -43,36 +42,36 @@ const QUICK: Scale = {
   nodes: [1, 3],
 }
 
-/** What was measured of one number of them, round by round. */
+/** The results of each round at one count. */
 export interface Series<Cost> {
   readonly count: number
   readonly rounds: readonly Cost[]
 }
 
-/** Locks that are taken and released. */
+/** The cost of acquire/release pairs at one count. */
 export type Pairs = Series<PairCost>
 
-/** Everything that was measured. */
+/** The results for all dimensions. */
 export interface Growth {
   readonly beside: readonly Pairs[]
   readonly processes: readonly Pairs[]
-  /** The same with one caller in each process, so that no command is shared. */
+  /** Like `processes`, but with one caller per process, so that no commands are batched. */
   readonly unshared: readonly Pairs[]
   readonly kept: readonly Series<Upkeep>[]
   readonly waiters: readonly Series<number>[]
   readonly nodes: readonly ClusterSeries[]
 }
 
-/** What was measured of a cluster. */
+/** The results for one cluster size. */
 export interface ClusterSeries extends Pairs {
-  /** The same with the automatic pipelining of ioredis, which is off by default. */
+  /** Like `rounds`, but with the automatic pipelining of ioredis, which is off by default. */
   readonly pipelined: readonly PairCost[]
-  /** The same with a single caller. */
+  /** Like `rounds`, but with a single caller. */
   readonly unshared: readonly PairCost[]
   readonly kept: Upkeep
 }
 
-/** Each has its turn in each round; the first round warms up. */
+/** Calls each of `runs` once per round. The first round is a warm-up and is discarded. */
 async function interleaved(
   { rounds, tell }: Bench,
   what: string,
@@ -95,7 +94,7 @@ async function besideHeld(bench: Bench, counts: readonly number[]): Promise<read
   await Promise.all(sites.members.map((site) => site.rest(REST_MS)))
   await using lanes = new Group(await Promise.all(sites.members.map((site) => Lanes.open(site))))
   const runs = lanes.members.map((one) => () => one.run({ callers: CALLERS, ms: bench.sliceMs }))
-  const costs = await interleaved(bench, 'beside held locks', runs)
+  const costs = await interleaved(bench, 'held locks', runs)
   return counts.map((count, i) => ({ count, rounds: costs[i] ?? [] }))
 }
 
@@ -115,7 +114,7 @@ async function byProcesses(
 async function keptAlive(bench: Bench, counts: readonly number[]): Promise<readonly Series<Upkeep>[]> {
   const all: Series<Upkeep>[] = []
   for (const count of counts) {
-    bench.tell(`${count} locks kept alive`)
+    bench.tell(`${count} renewed locks`)
     await using site = await Site.alone()
     await site.rest(REST_MS)
     all.push({ count, rounds: [await upkeep(site, { count, ms: KEPT_MS })] })
@@ -123,7 +122,9 @@ async function keptAlive(bench: Bench, counts: readonly number[]): Promise<reado
   return all
 }
 
-/** All at once: each on a server of its own, and nobody does much. */
+/**
+ * Measures all counts concurrently, each on its own server. Waiters use too little CPU to disturb each other.
+ */
 async function waitedFor(bench: Bench, counts: readonly number[]): Promise<readonly Series<number>[]> {
   bench.tell('waiters')
   const measure = async (count: number): Promise<Series<number>> => {
@@ -140,7 +141,7 @@ async function byNodes(bench: Bench, counts: readonly number[]): Promise<readonl
   const open = (pipelining: boolean): Promise<Lanes[]> =>
     Promise.all(sites.members.map((site) => Lanes.open(site, { pipelining })))
   await using lanes = new Group([...(await open(false)), ...(await open(true))])
-  // As many for each node, however many there are.
+  // Keep the number of callers per node constant.
   const runs = lanes.members.map((one, i) => () => {
     return one.run({ callers: CALLERS_OF_NODE * (counts[i % counts.length] ?? 0), ms: bench.sliceMs })
   })
@@ -161,7 +162,6 @@ async function byNodes(bench: Bench, counts: readonly number[]): Promise<readonl
   return all
 }
 
-/** Measures all of it. */
 export async function measureGrowth(bench: Bench): Promise<Growth> {
   const scale = bench.quick ? QUICK : FULL
   return {

@@ -1,25 +1,27 @@
-/** Java programs as processes that take part like any others. */
+/** Runs Java libraries as contenders. */
 import type { Turn, TurnsPlan } from '../../test/support/java-turns.js'
 import type { Participants, RunInput } from './contest.js'
 import type { Notes } from './judge.js'
 
 const WARM_UP_MS = 2_000
-// Quick to start is not quick to run.
+// This JVM flag speeds up the start but disables the optimising compiler.
 const START_ONLY = '-XX:TieredStopAtLevel=1'
 
-/** What Java is to be started with to be measured. */
+/** Removes the JVM flag that would make a long-running measurement slower. */
 export function withoutHaste(args: readonly string[]): readonly string[] {
   return args.filter((argument) => argument !== START_ONLY)
 }
 
-/** One of them. */
+/** One running JVM. */
 export interface JavaProcess {
-  /** `thread`: who is asked, since one does one thing after the other. */
+  /**
+   * Runs `plan` on a lock. `thread` names the peer thread that handles the request, one request at a time.
+   */
   takeTurns(name: string, plan: TurnsPlan, thread: string): Promise<readonly Turn[]>
   kill(): Promise<void>
 }
 
-/** They stay between rounds: Java compiles as it runs. */
+/** A pool of JVMs. They keep running between rounds, so that their JIT-compiled code is reused. */
 export class JavaProcesses implements Participants, AsyncDisposable {
   readonly #processes: readonly JavaProcess[]
 
@@ -27,7 +29,7 @@ export class JavaProcesses implements Participants, AsyncDisposable {
     this.#processes = processes
   }
 
-  /** Resolves when they have run for long enough to be fast. */
+  /** Starts `count` JVMs and resolves when they are warmed up. */
   static async start(count: number, start: () => Promise<JavaProcess>): Promise<JavaProcesses> {
     const made = new JavaProcesses(await Promise.all(Array.from({ length: count }, start)))
     try {
@@ -39,7 +41,7 @@ export class JavaProcesses implements Participants, AsyncDisposable {
     }
   }
 
-  /** Pairs per second of one thread on a lock of its own. */
+  /** Measures acquire/release pairs per second of one thread on an uncontended lock. */
   async pairs(sliceMs: number): Promise<number> {
     const beginAt = Number(process.hrtime.bigint()) / 1e6
     const endAt = beginAt + sliceMs
@@ -50,11 +52,11 @@ export class JavaProcesses implements Participants, AsyncDisposable {
   }
 
   async open(): Promise<void> {
-    // It is.
+    // The JVMs are already running.
   }
 
   async close(): Promise<void> {
-    // It goes on to the next round.
+    // The JVMs keep running for the next round.
   }
 
   run(count: number, input: RunInput): Promise<readonly Notes[]> {
@@ -89,7 +91,7 @@ async function turnsIn(one: JavaProcess, input: RunInput): Promise<Notes> {
   const column = (at: 1 | 2 | 3): Float64Array => Float64Array.from(turns, (turn) => turn[at] / 1e6)
   const notes = { asked: column(1), entered: column(2), left: column(3) }
   const caller = Float64Array.from(turns, ([place]) => place)
-  // What it sends and uses is not counted.
+  // Commands and CPU time are not measured for Java.
   return { caller, ...notes, waitingSince: [], sent: NaN, cpuMs: NaN }
 }
 

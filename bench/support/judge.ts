@@ -1,4 +1,4 @@
-/** Judges the notes of callers that took turns on locks, all of them on one clock. */
+/** Analyses the timelines of callers that contended for locks. All timestamps come from one clock. */
 import { prove } from './proofs.mjs'
 import { quantile } from './statistics.js'
 
@@ -9,18 +9,19 @@ export interface ContestOptions {
   readonly locks: number
   readonly sliceMs: number
   readonly holdMs: number
-  /** How long a caller stays away after its release. */
+  /** How long a caller pauses after each release. */
   readonly restMs: number
-  /** How long they run before anything counts. */
+  /** How long the callers run before the measurement starts. */
   readonly warmUpMs?: number
 }
 
-/** What a process noted. The lists go in parallel. */
+/** The timestamps that one process recorded. The four typed arrays have one element per grant. */
 export interface Notes {
   readonly caller: Float64Array
   readonly asked: Float64Array
   readonly entered: Float64Array
   readonly left: Float64Array
+  /** The request times of callers that were still waiting at the end. */
   readonly waitingSince: readonly number[]
   readonly sent: number
   readonly cpuMs: number
@@ -35,29 +36,35 @@ interface Grant {
 }
 
 export interface Contest {
-  /** Grants per second, and those of them that went to another caller than the last one. */
+  /** Grants per second. */
   readonly granted: number
+  /** Grants per second that went to a different caller than the previous grant. */
   readonly changed: number
-  /** Grants per second that went to another process than the last one. */
+  /** Grants per second that went to a different process than the previous grant. */
   readonly crossed: number
   readonly waits: { readonly p50: number; readonly p99: number; readonly max: number }
-  /** Grants of each caller and of each process. */
+  /** The number of grants of each caller. */
   readonly perCaller: readonly number[]
   readonly perProcess: readonly number[]
-  /** What the clients sent for each grant, and what the server executed, the inside of scripts included. */
+  /** Commands that the clients sent, per grant. */
   readonly sent: number
+  /** Commands that the server executed, per grant, including those inside scripts. */
   readonly executed: number
-  /** From the beginning of a release until a caller of another process that waited is inside, each. */
+  /**
+   * Hand-over latencies in ms, from the start of a release until a waiter in another process holds the lock.
+   */
   readonly handOvers: readonly number[]
-  /** The most callers that were inside one lock at once. */
+  /** The highest number of simultaneous holders of one lock. */
   readonly maxInside: number
-  /** Callers that did not come in again, long after everybody else had ended. */
+  /** The number of callers that were still waiting when the drain timeout expired. */
   readonly stuck: number
-  /** Processor time of clients and server for each grant. */
+  /** Client CPU time per grant. */
   readonly cpuMs: number
+  /** Server CPU time per grant. */
   readonly serverMicros: number
 }
 
+/** A round's options, its measured interval, and the server's command count and CPU time. */
 export interface Circumstances extends ContestOptions {
   readonly from: number
   readonly to: number
@@ -65,26 +72,26 @@ export interface Circumstances extends ContestOptions {
   readonly micros: number
 }
 
-/** A caller counts as waiting if it asked at least this part of a hold before the release: it is asleep by then. */
+/** A caller counts as a waiter if its request preceded the release by this fraction of the hold time. */
 const MIN_WAIT = 0.2
-/** A stalled process can come late now and then. */
+/** The share of cross-process grants that must go to waiters. It is below 1 because a process can stall. */
 const MIN_WAITING_SHARE = 0.8
 
-/** Throws if more callers were inside than the object allows. */
+/** Throws if the object had more simultaneous holders than it allows. */
 export function proveExclusion({ maxInside }: Contest, holders = 1): void {
-  prove(maxInside <= holders, `at most ${holders} should be inside at once, but ${maxInside} were`)
+  prove(maxInside <= holders, `expected at most ${holders} simultaneous holders, but found ${maxInside}`)
 }
 
-/** Throws unless the lock went to other processes, and their callers had waited for it. */
+/** Throws unless the lock moved between processes, mostly to callers that were already waiting. */
 export function proveWaiting({ crossed, handOvers }: Contest, sliceMs: number): void {
   const grants = Math.round((crossed * sliceMs) / 1_000)
   prove(
     grants > 0 && handOvers.length >= grants * MIN_WAITING_SHARE,
-    `callers should wait for the release, but only ${handOvers.length} of ${grants} from another process did`,
+    `only ${handOvers.length} of ${grants} cross-process grants went to a caller that was already waiting`,
   )
 }
 
-/** What came of a contest. */
+/** Computes throughput, latency and fairness from the timelines of all processes. */
 export function judge(notes: readonly Notes[], circumstances: Circumstances): Contest {
   const { from, to, commands, micros, callers, locks, sliceMs } = circumstances
   const all = notes.flatMap(grantsOf)
@@ -96,7 +103,7 @@ export function judge(notes: readonly Notes[], circumstances: Circumstances): Co
     )
   })
   const counted = all.filter(({ entered }) => entered >= from && entered < to)
-  // A wait that the end cut short counts for as long as it had lasted.
+  // A wait that outlasts the round counts up to the end of the round.
   const waits = [
     ...counted.map(({ asked, entered }) => entered - asked),
     ...all.filter(({ asked, entered }) => asked < to && entered >= to).map(({ asked }) => to - asked),
@@ -141,7 +148,7 @@ interface Turns {
   readonly handOvers: readonly number[]
 }
 
-/** Goes through the grants of one lock in their order. */
+/** Analyses the grants of one lock, which must be sorted by time. */
 function follow(grants: readonly Grant[], { from, to, holdMs }: Circumstances): Turns {
   let [changed, crossed, maxInside] = [0, 0, 0]
   const handOvers: number[] = []

@@ -1,4 +1,4 @@
-/** The physical limit: a client in C that sends the same scripts, and does nothing with the answers. */
+/** Measures the server's upper limit with redis-benchmark, a C client that ignores the replies. */
 import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -12,14 +12,16 @@ const TTL_MS = '1000'
 
 function find(): { readonly program: string; readonly libraries: string } | undefined {
   const folder = dirname(findRedisServer() ?? '')
-  // One that was brought into the cache folder has its own libraries beside it.
+  // A server in the cache folder has redis-benchmark and its libraries under root/.
   const places = [folder, join(folder, 'root', 'usr', 'bin')]
   const program = places.map((place) => join(place, 'redis-benchmark')).find(existsSync)
   if (program === undefined) return undefined
   return { program, libraries: join(folder, 'root', 'usr', 'lib', 'x86_64-linux-gnu') }
 }
 
-/** How many pairs of scripts per second the server could do for so many connections; undefined without redis-benchmark. */
+/**
+ * Returns half the rate at which the server runs the acquire script, or undefined without redis-benchmark.
+ */
 export async function limit(server: RedisServer, connections: number): Promise<number | undefined> {
   const found = find()
   if (found === undefined) return undefined

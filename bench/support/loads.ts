@@ -1,4 +1,4 @@
-/** What locks cost the servers: taken and released, kept alive, waited for. */
+/** Workloads that measure the servers' CPU time for acquiring, renewing and waiting. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { LOCK } from '../contenders/index.mjs'
 import { Worker, Workers } from './processes.js'
@@ -6,14 +6,16 @@ import { prove } from './proofs.mjs'
 import type { Site } from './site.js'
 
 const HOUR_MS = 3_600_000
-/** Locks of which each is renewed every second, unless there are very many: a holder has one core at most. */
+/**
+ * Each lock is renewed every second. Very many locks get a longer TTL, because the holder has only one core.
+ */
 const USUAL_TTL_MS = 3_000
 const LONG_TTL_MS = 9_000
 const VERY_MANY = 50_000
 const LOOK_EVERY_MS = 100
 const LOOKED_AT_ONCE = 10_000
 
-// A key that is not there has no TTL left.
+// Returns the smallest remaining TTL of a range of locks. A missing key counts as 0.
 const SHORTEST = `
 local shortest = 1e9
 for i = ARGV[1], ARGV[2] - 1 do
@@ -25,20 +27,20 @@ function names(count: number): readonly string[] {
   return Array.from({ length: count }, (_, i) => `loads:${i}`)
 }
 
-/** What a lock that is taken and released costs. */
+/** The cost of one acquire/release pair. */
 export interface PairCost {
-  /** Of all nodes together. */
+  /** CPU time, summed over all nodes. */
   readonly micros: number
-  /** The busiest node's share of it. */
+  /** The busiest node's share of the CPU time. */
   readonly busiest: number
-  /** Executed by all nodes together, those inside scripts included. */
+  /** Commands that all nodes executed, including those inside scripts. */
   readonly commands: number
-  /** Commands that the clients sent. Fewer than 2 means that pairs shared commands. */
+  /** Commands that the clients sent. Fewer than 2 means that calls were batched. */
   readonly sent: number
   readonly perSecond: number
 }
 
-/** Processes that take and release locks as fast as they can. */
+/** Processes that acquire and release locks as fast as they can. */
 export class Lanes implements AsyncDisposable {
   readonly #site: Site
   readonly #workers: Workers
@@ -60,7 +62,7 @@ export class Lanes implements AsyncDisposable {
     const counts = result as readonly { readonly pairs: number; readonly sent: number }[]
     const pairs = sum(counts.map((one) => one.pairs))
     const sent = sum(counts.map((one) => one.sent)) / pairs
-    if (callers === 1) prove(sent >= 2, `a lone caller should send 2 commands a pair, but sent ${sent}`)
+    if (callers === 1) prove(sent >= 2, `a single caller should send 2 commands per pair, but sent ${sent}`)
     const all = sum(micros)
     return {
       micros: all / pairs,
@@ -78,12 +80,12 @@ export class Lanes implements AsyncDisposable {
 
 interface Traffic {
   readonly processes?: number
-  /** Of each process. */
+  /** Callers per process. */
   readonly callers: number
   readonly ms: number
 }
 
-/** Locks that stay held although nobody renews them. */
+/** Leaves `count` locks on the servers, with a TTL long enough to need no renewal. */
 export async function fill(site: Site, count: number): Promise<void> {
   await using holder = new Worker()
   const input = { contender: LOCK, url: site.url, ttlMs: HOUR_MS, names: names(count) }
@@ -92,33 +94,33 @@ export async function fill(site: Site, count: number): Promise<void> {
   prove(keys >= count, `${count} locks should be held, but the server has ${keys} keys`)
 }
 
-/** What it takes to keep locks alive. */
+/** The cost of renewing held locks. */
 export interface Upkeep {
   readonly ttlMs: number
-  /** Of all nodes together, for one renewal. */
+  /** CPU time per renewal, summed over all nodes. */
   readonly micros: number
-  /** Sent by the holder in a second. */
+  /** Commands per second that the holder sent. */
   readonly commands: number
   /** How many locks a command renews. */
   readonly batch: number
-  /** The smallest part of its time that any lease had left; not looked at in a cluster. */
+  /** The smallest remaining TTL of any lock, as a fraction of the full TTL. NaN in a cluster. */
   readonly left: number
   readonly lost: number
 }
 
-/** Holds so many locks for a while. */
+/** Holds `count` locks and measures the cost of renewing them. */
 export async function upkeep(site: Site, { count, ms }: Watch): Promise<Upkeep> {
-  // Of lost leases there would be a warning each.
+  // Each lost lease would print a warning.
   await using holder = new Worker(['--no-warnings'])
   const ttlMs = count > VERY_MANY ? LONG_TTL_MS : USUAL_TTL_MS
   const input = { contender: LOCK, url: site.url, ttlMs, names: names(count) }
   await holder.call('held', 'hold', input)
-  const kept = holder.call('held', 'keep', { ms }) as Promise<Pick<Upkeep, 'commands'>>
+  const kept = holder.call('held', 'measureRenewals', { ms }) as Promise<Pick<Upkeep, 'commands'>>
   const { micros, seconds } = await site.observe(() => sleep(ms))
-  // Looking costs the server something, too.
+  // Sample the TTLs after the CPU measurement, because sampling also costs server time.
   const left = site.isCluster ? NaN : (await leastLeft(site, { count, ms: 2 * ms })) / ttlMs
   const { commands } = await kept
-  const lost = Number(await holder.call('held', 'free'))
+  const lost = Number(await holder.call('held', 'releaseAll'))
   const renewals = (count * 1_000) / (ttlMs / 3)
   const perRenewal = sum(micros) / seconds / renewals
   return { ttlMs, micros: perRenewal, commands, batch: renewals / commands, left, lost }
@@ -142,7 +144,10 @@ async function leastLeft({ nodes: [server] }: Site, { count, ms }: Watch): Promi
   return least
 }
 
-/** What each of so many costs in a second that it waits, on a lock of its own that nobody renews. */
+/**
+ * Measures the server CPU time per waiter and second, in µs. Each waits for its own lock, which is not
+ * renewed.
+ */
 export async function waiting(site: Site, { count, ms }: Watch): Promise<number> {
   await fill(site, count)
   await site.rest(ms / 2)

@@ -1,4 +1,4 @@
-/** Findings as text. */
+/** Prints the findings of a case to the terminal. */
 import type { Claim, Findings, Table } from './case.js'
 
 export function printFindings(title: string, { tables, claims, remarks = [] }: Findings): void {

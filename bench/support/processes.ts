@@ -1,4 +1,4 @@
-/** Processes that are measured, apart from the one that measures. */
+/** Child processes that run the measured code, isolated from the benchmark runner. */
 import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
@@ -18,21 +18,21 @@ interface Pending {
 
 const PROGRAM = fileURLToPath(new URL('../worker.mjs', import.meta.url))
 
-/** One process. `call` runs a function of `jobs/` in it. */
+/** A child process. `call` runs a function from `jobs/` in it. */
 export class Worker implements AsyncDisposable {
   readonly #child: ChildProcess
   readonly #pending = new Map<number, Pending>()
   #lastId = 0
 
   constructor(nodeArguments: readonly string[] = []) {
-    // Nothing that only this program needs, as the compiler of TypeScript, is to be in there.
+    // Do not inherit the runner's Node.js options, such as the TypeScript loader.
     this.#child = fork(PROGRAM, { execArgv: [...nodeArguments], serialization: 'advanced' })
     this.#child.on('message', (answer) => {
       this.#settle(answer as Answer)
     })
     this.#child.once('exit', (code, signal) => {
       for (const { reject } of this.#pending.values())
-        reject(new Error(`a measured process ended (${String(code ?? signal)})`))
+        reject(new Error(`a benchmark worker exited during a call (${String(code ?? signal)})`))
     })
   }
 
@@ -59,7 +59,7 @@ export class Worker implements AsyncDisposable {
   }
 }
 
-/** Several of them. */
+/** A pool of workers. */
 export class Workers implements Participants, AsyncDisposable {
   readonly #workers: readonly Worker[]
 
@@ -67,7 +67,7 @@ export class Workers implements Participants, AsyncDisposable {
     this.#workers = Array.from({ length: count }, () => new Worker())
   }
 
-  /** The same call in the first so many of them. */
+  /** Runs the same call in the first `count` workers. */
   call(count: number, job: string, name: string, input?: unknown): Promise<unknown[]> {
     return Promise.all(this.#workers.slice(0, count).map((worker) => worker.call(job, name, input)))
   }

@@ -13,7 +13,7 @@ const RETRIES = 3
  * @returns {void}
  */
 export function prove(condition, problem) {
-  if (!condition) throw new Error(`proof failed: ${problem}`)
+  if (!condition) throw new Error(`verification failed: ${problem}`)
 }
 
 /**
@@ -31,7 +31,7 @@ export async function becomesTrue(condition, timeoutMs = TIMEOUT_MS) {
 }
 
 /**
- * The key of a lock that was just acquired has this TTL on the server.
+ * Verifies that the key of a newly acquired lock has this TTL on the server.
  * @param {Send} send
  * @param {string} key
  * @param {number} ttlMs
@@ -43,8 +43,8 @@ export async function proveTtl(send, key, ttlMs) {
 }
 
 /**
- * A poller sleeps for this delay between attempts, give or take less than half of it. The check reads the
- * timers that the poller sets, because the time between its commands depends on the machine's load.
+ * Verifies that a polling waiter sleeps for `retryMs` (±50 %) between attempts. The check reads the
+ * timers that the waiter sets, because the time between its commands depends on the machine's load.
  * @param {() => Promise<() => unknown>} acquire Acquires one lock, or one of `holders` permits.
  * @param {{ retryMs: number, holders?: number }} label
  * @returns {Promise<void>}
@@ -74,7 +74,7 @@ export async function proveRetryDelay(acquire, { retryMs, holders = 1 }) {
 }
 
 /**
- * So many callers can hold an object at once.
+ * Verifies that exactly `holders` of `attempts` callers can hold an object at once.
  * @param {() => Promise<{ release: () => Promise<unknown> } | null>} tryAcquire
  * @param {{ attempts: number, holders: number }} expected
  * @returns {Promise<void>}
@@ -86,12 +86,12 @@ export async function proveHolders(tryAcquire, { attempts, holders }) {
   for (const lease of granted) await lease.release()
   prove(
     granted.length === holders,
-    `${holders} of ${attempts} callers should enter, but ${granted.length} did`,
+    `${holders} of ${attempts} callers should acquire, but ${granted.length} did`,
   )
 }
 
 /**
- * The process that holds this re-entrant lock publishes its identity, or does not.
+ * Verifies whether the holder of this re-entrant lock has published a presence record.
  * @param {Send} send
  * @param {string} key
  * @param {boolean} expected
@@ -100,7 +100,7 @@ export async function proveHolders(tryAcquire, { attempts, holders }) {
 export async function proveIdentity(send, key, expected) {
   const [owner = ''] = /** @type {string[]} */ (await send('HKEYS', key))
   const record = `holdfast_process:${owner.split(':')[0]}`
-  // The record follows the first command within a tick.
+  // The presence record is written within a tick of the first command.
   const found = await becomesTrue(
     async () => (await send('EXISTS', record)) === 1,
     expected ? TIMEOUT_MS : 100,

@@ -1,4 +1,4 @@
-/** Redisson itself. */
+/** The Java library Redisson as a contender. */
 import type { RedisServer } from '../../test/support/server.js'
 import { JavaPeer } from '../../test/compat/redisson/support/java-peer.js'
 import { ensureRedissonPeer, PeerMissing, REDISSON_VERSIONS } from '../../tools/servers/redisson-peer.mjs'
@@ -16,7 +16,7 @@ export const REDISSON: Contender = {
   setting: 'default',
 }
 
-/** Whoever a contender runs in. */
+/** Returns the processes that run a contender: JVMs for Redisson, and Node.js workers otherwise. */
 export function participantsOf(
   contender: Contender,
   { workers, redisson }: { readonly workers: Participants; readonly redisson: Participants | undefined },
@@ -24,7 +24,7 @@ export function participantsOf(
   return contender === REDISSON && redisson !== undefined ? redisson : workers
 }
 
-/** Undefined without Java, Maven or the network. */
+/** Starts `count` Redisson processes. Resolves to undefined if Java, Maven or the network is unavailable. */
 export async function startRedisson(server: RedisServer, count: number): Promise<JavaProcesses | undefined> {
   try {
     const peer = ensureRedissonPeer(REDISSON_VERSIONS[0])
@@ -39,7 +39,7 @@ export async function startRedisson(server: RedisServer, count: number): Promise
     })
   } catch (error) {
     if (!(error instanceof PeerMissing)) throw error
-    console.error(`holdfast: Redisson is left out: ${error.message}`)
+    console.error(`holdfast: Redisson is skipped: ${error.message}`)
     return undefined
   }
 }

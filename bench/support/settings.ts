@@ -1,4 +1,4 @@
-/** Finds the best settings of each library, so that best is compared with best. */
+/** Finds the best settings of each library, so that each is compared at its best. */
 import { onRedis, type Contender } from '../contenders/index.mjs'
 import { digits, interleave, title, type Bench, type Measured, type Table } from './case.js'
 import { median } from './statistics.js'
@@ -8,33 +8,33 @@ const RETRY_DELAYS_MS = [1, 5, 10, 20]
 /** One trial is noisy, so this many of the leading settings are measured, whatever their library. */
 const LEADERS = 3
 
-/** One figure of a round. */
+/** A figure that is computed from each round's result. */
 export interface Metric<Result> {
   readonly name: string
   readonly of: (result: Result) => number
   readonly lowIsGood?: boolean
 }
 
-/** The contender with each retry delay, if it polls. */
+/** Returns one variant of a polling contender per retry delay. Other contenders are returned unchanged. */
 export function withRetryDelays(contender: Contender): readonly Contender[] {
   return contender.polls ? RETRY_DELAYS_MS.map((retryMs) => ({ ...contender, retryMs })) : [contender]
 }
 
 /**
- * The contender with and without the automatic pipelining of ioredis. Holdfast bypasses that on a single server
- * unless the application has commands queued, so it has no such setting here.
+ * Returns variants of a contender with and without the automatic pipelining of ioredis. Holdfast gets no
+ * variant, because it bypasses pipelining on a single server unless the application has commands queued.
  */
 export function withPipelining(contender: Contender): readonly Contender[] {
   const applies = contender.client === 'ioredis' && contender.kind !== 'ours'
   return applies ? [contender, { ...contender, pipelining: true }] : [contender]
 }
 
-/** The locks on Redis that can wait, with each retry delay. */
+/** Returns the Redis contenders that can wait for a lock, with each retry delay. */
 export function ableToWait(): readonly Contender[] {
   return onRedis.filter(({ only }) => only !== 'free').flatMap(withRetryDelays)
 }
 
-/** Lower is better. A round without a figure is the worst. */
+/** Returns a sort key for which lower is better. A series without a figure sorts last. */
 function cost<Result>({ rounds }: Measured<Result>, { of, lowIsGood = false }: Metric<Result>): number {
   const value = median(rounds.map(of))
   if (Number.isNaN(value)) return Infinity
@@ -45,7 +45,7 @@ function ranked<Result>(all: readonly Measured<Result>[], metric: Metric<Result>
   return [...all].sort((a, b) => cost(a, metric) - cost(b, metric))
 }
 
-/** The series with the best median. */
+/** Returns the series with the best median. */
 export function best<Result>(
   all: readonly Measured<Result>[],
   metric: Metric<Result>,
@@ -57,7 +57,7 @@ function library({ name, client }: Contender): string {
   return `${name} (${client})`
 }
 
-/** The leading settings by each metric, and the best one of each library by the first metric. */
+/** Selects the leading settings by each metric, and each library's best setting by the first metric. */
 export function shortlist<Result>(
   trials: readonly Measured<Result>[],
   metrics: readonly Metric<Result>[],
@@ -95,6 +95,6 @@ export async function measureBest<Result>(
   ])
   return {
     all: await interleave(entrants, bench, run),
-    trials: { title: 'The trial of each setting, one round', columns: metrics.map(({ name }) => name), rows },
+    trials: { title: 'Trial round for each setting', columns: metrics.map(({ name }) => name), rows },
   }
 }

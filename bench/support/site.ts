@@ -1,24 +1,24 @@
-/** Servers that are looked at together: one alone, or the primaries of a cluster. */
+/** Measures the CPU time of a standalone server or of all primaries of a cluster. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { startCluster } from '../../test/support/cluster.js'
 import { startRedis, type RedisServer } from '../../test/support/server.js'
 import { commandsExecuted, processorMicros } from './server.js'
 
-/** Nodes that have a core for all of them are late sometimes, and not dead. */
+/** The nodes share a few cores and can respond late, which must not count as a failure. */
 const PATIENT = ['--cluster-node-timeout', '30000']
 
-/** What was done, and what each node used of its processor for it, in microseconds. */
+/** The result of an observed function, and each node's CPU time during it in microseconds. */
 export interface Observed<Result> {
   readonly result: Result
   readonly micros: readonly number[]
-  /** Executed by all nodes together, those inside scripts included. */
+  /** Commands that all nodes executed, including those inside scripts. */
   readonly commands: number
   readonly seconds: number
 }
 
 type Place = Pick<Site, 'url' | 'nodes' | 'isCluster'>
 
-/** Knows what its servers use while nobody wants anything, and leaves that out. */
+/** A standalone server or a cluster. Measurements exclude the idle CPU time that `measureIdle` found. */
 export class Site implements AsyncDisposable {
   readonly url: string
   readonly nodes: readonly RedisServer[]
@@ -44,7 +44,7 @@ export class Site implements AsyncDisposable {
     return new Site({ url, nodes: cluster.nodes, isCluster: true }, cluster)
   }
 
-  /** Looks for so long at what is used without any load. */
+  /** Measures each node's CPU usage without load for `ms`. */
   async rest(ms: number): Promise<void> {
     this.#idle = []
     const { micros, seconds } = await this.observe(() => sleep(ms))
@@ -76,7 +76,7 @@ export class Site implements AsyncDisposable {
   }
 }
 
-/** Ends all of them together. */
+/** Disposes several resources together. */
 export class Group<Member extends AsyncDisposable> implements AsyncDisposable {
   readonly members: readonly Member[]
 

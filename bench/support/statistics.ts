@@ -1,9 +1,8 @@
-/** The middle of a list of numbers. */
 export function median(values: readonly number[]): number {
   return quantile(values, 0.5)
 }
 
-/** The value below which that part of the values lies, between two of them if need be. NaN for none. */
+/** Returns the quantile at `fraction`, with linear interpolation. Returns NaN for an empty list. */
 export function quantile(values: readonly number[], part: number): number {
   const sorted = Float64Array.from(values).sort()
   const at = part * (sorted.length - 1)
@@ -11,7 +10,7 @@ export function quantile(values: readonly number[], part: number): number {
   return low === high ? low : low + (high - low) * (at - Math.floor(at))
 }
 
-/** A figure with the interval in which it lies with 95 % confidence. */
+/** A figure with its 95 % confidence interval. */
 export interface Estimate {
   readonly value: number
   readonly low: number
@@ -20,12 +19,14 @@ export interface Estimate {
 
 const RESAMPLES = 2_000
 
-/** The median. */
+/** Estimates the median and its confidence interval. */
 export function estimate(values: readonly number[]): Estimate {
   return bootstrap(values, median)
 }
 
-/** A statistic of the rounds. Its interval is the middle 95 % of the statistic over resampled rounds. */
+/**
+ * Estimates a statistic of the rounds. The interval is the middle 95 % of its values over resampled rounds.
+ */
 export function bootstrap<Round>(
   rounds: readonly Round[],
   statistic: (rounds: readonly Round[]) => number,
@@ -36,19 +37,19 @@ export function bootstrap<Round>(
   return { value: statistic(rounds), low: quantile(values, 0.025), high: quantile(values, 0.975) }
 }
 
-/** Round by round what the one is of the other. */
+/** Divides each value by the base value of the same round. */
 export function ratios(values: readonly number[], base: readonly number[]): readonly number[] {
   return values.map((value, round) => value / (base[round] ?? NaN))
 }
 
-/** The items in a random order that depends only on the seed. */
+/** Returns the items in a random order that depends only on the seed. */
 export function shuffled<Item>(items: readonly Item[], seed: number): readonly Item[] {
   const random = randomNumbers(seed)
   const keyed = items.map((item) => ({ item, key: random() }))
   return keyed.sort((a, b) => a.key - b.key).map(({ item }) => item)
 }
 
-/** Always the same ones (a linear congruential generator), so that the same figures give the same interval. */
+/** Returns a seeded linear congruential generator, so that the same figures always give the same interval. */
 function randomNumbers(seed: number): () => number {
   let state = seed + 1
   return () => {

@@ -9,16 +9,19 @@ const PATIENCE_MS = 1_500
 export interface TurnsOptions {
   readonly url: string
   readonly processes: number
-  /** How long each hold lasts. Its caller asks again after half as long, and waits for the rest of the next hold. */
+  /** How long each hold lasts. The caller pauses for half as long, then waits for the next hold to end. */
   readonly holdMs: number
   readonly sliceMs: number
-  /** How many commands the server has had. @defaultValue they are not counted */
+  /** Reads the server's command count. If omitted, commands are not counted. */
   readonly commands?: () => Promise<number>
 }
 
-let locks = 0
+let lockCount = 0
 
-/** What came of it. Rejects if two were inside at once, or if several processes did not wait for each other. */
+/**
+ * Runs and analyses one round. Rejects if two callers held the lock at once, or if the processes did not
+ * wait.
+ */
 export async function takeTurns(
   participants: Participants,
   contender: Contender,
@@ -30,7 +33,11 @@ export async function takeTurns(
   const [from, to] = [beginAt + holdMs, beginAt + holdMs + sliceMs]
   const common = { callers: 1, holdMs, restMs: holdMs / 2 }
   const times = { beginAt, endAt: to, patienceMs: PATIENCE_MS }
-  const notes = await participants.run(processes, { ...common, ...times, names: [`bench:turns:${++locks}`] })
+  const notes = await participants.run(processes, {
+    ...common,
+    ...times,
+    names: [`bench:turns:${++lockCount}`],
+  })
   const sent = { commands: (await commands()) - before, micros: 0 }
   await participants.close(processes)
   const found = judge(notes, { ...common, ...sent, processes, locks: 1, sliceMs, from, to })

@@ -1,18 +1,18 @@
-/** What a ZooKeeper does, by its own count. */
+/** Reads request and watch counters from a ZooKeeper server. */
 import { ask } from '../../test/support/zookeeper/server.js'
 
 export interface Work {
-  /** All that clients have sent, their pings included. */
+  /** Requests from all clients, including pings. */
   readonly requests: number
-  /** How often a client was told of the end of a node. */
+  /** Watch notifications sent for deleted znodes. */
   readonly woken: number
-  /** The most that were told of one. */
+  /** The most watch notifications that one deletion triggered. */
   readonly mostWoken: number
 }
 
 export class WorkCounter {
   readonly #port: number
-  /** They are requests, too. */
+  /** The server counts each `mntr` query as a request, so these are subtracted. */
   #questions = 0
 
   constructor(port: number) {

@@ -46,8 +46,8 @@ describe('the search for databases', () => {
       `HOLDFAST_MYSQL=${folder} has no mysqld`,
     )
     await expect(ensureDatabase('mysql-8.0', env)).rejects.toThrow(
-      'no mysql-8.0 found, and no micromamba to bring it: set HOLDFAST_MYSQL=folder of mysqld',
+      'no mysql-8.0 found, and no micromamba to download it: set HOLDFAST_MYSQL=folder of mysqld',
     )
-    expect(() => findDatabase('oracle', env)).toThrow(/^oracle is none of postgres-15, /)
+    expect(() => findDatabase('oracle', env)).toThrow(/^unknown database oracle; choose from postgres-15, /)
   })
 })

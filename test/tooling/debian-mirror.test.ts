@@ -66,9 +66,9 @@ describe('the mirror of Debian that apt is set to', () => {
       'http://mirror.example/ubuntu/',
     )
     expect(() => mirrorOf(ubuntu + ubuntu + DOCKER)).toThrow(
-      'apt is set to no mirror of Debian (it has packages of Ubuntu, Docker): set HOLDFAST_DEBIAN_MIRROR=address',
+      'apt has no Debian mirror configured (its packages come from Ubuntu, Docker): set HOLDFAST_DEBIAN_MIRROR=address',
     )
-    expect(() => mirrorOf('')).toThrow('apt has no lists of packages, and could get none')
+    expect(() => mirrorOf('')).toThrow('apt has no package lists and could not download any')
   })
 })
 

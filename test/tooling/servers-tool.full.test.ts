@@ -42,7 +42,9 @@ describe('servers of other versions', () => {
   })
 
   it('are asked for by name', () => {
-    expect(() => findServer('redis-1' as ServerName)).toThrow(/^redis-1 is none of redis-7\.0, /)
+    expect(() => findServer('redis-1' as ServerName)).toThrow(
+      /^unknown server redis-1; choose from redis-7\.0, /,
+    )
   })
 
   it('are said to be missing where they cannot be had, and leave nothing behind', () => {
@@ -57,7 +59,7 @@ describe('servers of other versions', () => {
     expect(run.stdout).toMatch(
       /^redis-8\.0 +8\.0\.2 +\/.*redis-server\nvalkey-9 +MISSING no valkey-9 found, /,
     )
-    expect(run.stderr).toContain('not to be had here: valkey-9')
+    expect(run.stderr).toContain('could not be downloaded: valkey-9')
     expect(run.status).toBe(1)
     expect(readdirSync(folder)).toEqual([`redis-8.0-${process.arch}`])
   })

@@ -1,5 +1,5 @@
-// Builds the library and the command line: the code as rolldown.config.mjs says, and one file of declarations per entry.
-// `--if-stale` does nothing when all is up to date.
+// Builds the library and the CLI: the bundles of rolldown.config.mjs, and one declaration file per entry
+// point. With `--if-stale`, does nothing if the build is up to date.
 import { spawn } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { chmodSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync } from 'node:fs'
@@ -29,7 +29,7 @@ const RESULTS = [
   ...['holdfast.js', 'guardian.js'].map((file) => join('cli/dist', file)),
 ]
 
-/** A digest of everything that the result depends on. */
+/** Hashes every file that the build depends on. */
 function digest() {
   const files = SOURCES.flatMap((folder) =>
     readdirSync(join(root, folder), { recursive: true })
@@ -46,7 +46,7 @@ function isFresh(wanted) {
   return existsSync(stamp) && readFileSync(stamp, 'utf8') === wanted
 }
 
-/** Resolves to whether the compiler had nothing to say. */
+/** Emits the type declarations into `folder`. Resolves to whether the compiler succeeded. */
 function declare(folder) {
   const tsc = createRequire(import.meta.url).resolve('typescript/bin/tsc')
   const args = [tsc, '-p', 'tsconfig.build.json', '--outDir', folder]
@@ -55,7 +55,7 @@ function declare(folder) {
 }
 
 /**
- * Writes one bundle below `folder`. The paths in its source maps are right once it has been moved to the root.
+ * Writes one bundle into `folder`. Its source map paths become valid once the bundle is moved to the root.
  * @param {import('rolldown').BuildOptions} options
  * @param {string} folder
  */
@@ -67,7 +67,7 @@ async function compile(options, folder) {
     writeFileSync(join(target, file.fileName), file.type === 'chunk' ? file.code : file.source)
 }
 
-/** Works in a folder of its own first, so that two builds at a time do not mix. */
+/** Builds in a temporary folder first, so that concurrent builds do not mix their output. */
 async function build(wanted) {
   mkdirSync(join(root, '.cache'), { recursive: true })
   const folder = mkdtempSync(join(root, '.cache', 'build-'))

@@ -5,10 +5,10 @@ import { Extractor, ExtractorConfig } from '@microsoft/api-extractor'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 
-/** Compilers know `await using` by this library only, which neither ES2022 nor a program without the types of Node brings. */
+/** Provides the types for `await using`, which a project with only ES2022 and no Node.js types lacks. */
 const LIBRARY = '/// <reference lib="esnext.disposable" />\n'
 
-/** Writes all that `entry` declares into one file. */
+/** Writes all declarations that `entry` exports into `file`. */
 export function rollUp(entry, file) {
   extract(entry, file)
   const text = readFileSync(file, 'utf8')
@@ -30,7 +30,7 @@ function extract(mainEntryPointFilePath, untrimmedFilePath) {
       newlineKind: 'lf',
     },
   })
-  // What it has to say of doc comments is the business of `npm run check -- docs`.
+  // Suppresses API Extractor's messages, because `npm run check -- docs` checks the doc comments.
   const messageCallback = (message) => (message.handled = true)
   Extractor.invoke(config, { localBuild: true, messageCallback })
 }

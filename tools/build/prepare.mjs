@@ -1,4 +1,4 @@
-// npm runs this after `npm ci` in a checkout, and before packing: also when the package is installed by git address.
+// npm runs this script after `npm ci` in a checkout, before packing, and when installing from a git URL.
 import { existsSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { fileURLToPath } from 'node:url'
@@ -17,8 +17,8 @@ if (hasCompiler()) {
   await import('./build.mjs')
 } else if (!existsSync(fileURLToPath(new URL('../../dist', import.meta.url)))) {
   console.error(
-    'holdfast: not built, as the development packages are missing. Install them: npm ci --include=dev',
+    'holdfast: not built, because the development dependencies are missing. Install them: npm ci --include=dev',
   )
-  // Set when npm is about to pack: the package would have no code.
+  // npm sets this variable when it is about to pack. Fail, because the package would contain no code.
   if (process.env.npm_package_resolved !== undefined) process.exitCode = 1
 }

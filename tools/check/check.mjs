@@ -1,4 +1,4 @@
-// `npm run check`: everything a machine can say about the code without running it. One line a check.
+// `npm run check`: runs the static checks and prints one line for each.
 import { spawn } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { createRequire } from 'node:module'
@@ -11,7 +11,7 @@ import { Tally } from '../test/tally.mjs'
 const root = fileURLToPath(new URL('../..', import.meta.url))
 const require = createRequire(import.meta.url)
 
-/** The path of a development tool's program, without npm's wrappers. */
+/** Returns the path of a development tool's executable, bypassing npm's wrapper scripts. */
 function bin(name, program = name) {
   const folder = packageFolder(name)
   const { bin: programs } = require(join(folder, 'package.json'))
@@ -67,7 +67,7 @@ async function drain(queue) {
 const wanted = process.argv.slice(2)
 const unknown = wanted.find((name) => !Object.hasOwn(checks, name))
 if (unknown !== undefined) {
-  console.error(`There is no check '${unknown}'. Choose from: ${Object.keys(checks).join(', ')}`)
+  console.error(`Unknown check '${unknown}'. Choose from: ${Object.keys(checks).join(', ')}`)
   process.exit(2)
 }
 if (!ensureDependencies()) process.exit(1)

@@ -1,6 +1,7 @@
-// Which layer of src may import from which. The linter keeps that, so that an editor shows it at once.
+// Defines which layers of src/ may import from which. ESLint enforces this, so editors show violations at
+// once.
 
-/** The rooms of the runtime: each may import from itself and from those before it. */
+/** The folders of src/lease. Each may import from itself and from those listed before it. */
 const rooms = [
   'targets',
   'commands',
@@ -14,7 +15,7 @@ const rooms = [
 ]
 const lease = rooms.map((room) => `lease/${room}`)
 
-/** For each layer those that it may import from; those after `types:` only as types. */
+/** The layers that each layer may import from. Those after `types:` allow only type imports. */
 const allowed = {
   ...Object.fromEntries(lease.map((room, i) => [room, `${lease.slice(0, i + 1).join(' ')} contract base`])),
   index: `holdfast inspect locks synchronizers guards watch doctor ${lease.join(' ')} contract stores base`,
@@ -41,7 +42,11 @@ const allowed = {
   base: 'base',
 }
 
-/** The layer of a file, whose path begins below `src`; undefined: its folder belongs to none. */
+/**
+ * Returns the layer of a file, or undefined if its folder belongs to no layer.
+ * @param {string} file a path relative to src/
+ * @returns {string | undefined}
+ */
 export function layerOf(file) {
   const layer = layerNamed(file)
   return Object.hasOwn(allowed, layer) ? layer : undefined
@@ -51,7 +56,7 @@ function layerNamed(file) {
   if (file === 'index.ts' || file === 'holdfast.ts') return file.slice(0, -3)
   const [top, second, third] = file.split('/')
   if (second === undefined || top === 'options' || top === 'util') return 'base'
-  // It imports nothing, and client adapters and guards need it without the rest of the contract.
+  // This file imports nothing, and client adapters and guards need it without the rest of the contract.
   if (file === 'engine/delivery.ts') return 'base'
   if (file === 'engine/model-handlers.ts') return 'model-handlers'
   if (top === 'lease') return `lease/${second.replace('.ts', '')}`
@@ -66,7 +71,13 @@ function storeLayer(store, folder) {
   return store === 'redis' && folder === 'clients' ? 'clients' : store
 }
 
-/** Whether one file may import from another. */
+/**
+ * Returns whether the file `from` may import the file `to`. Both paths are relative to src/.
+ * @param {string} from
+ * @param {string} to
+ * @param {boolean} typeOnly
+ * @returns {boolean}
+ */
 export function mayImport(from, to, typeOnly) {
   const [always = '', asTypes = ''] = (allowed[layerOf(from)] ?? '').split('types:')
   const layer = layerOf(to)

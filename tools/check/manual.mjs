@@ -1,13 +1,13 @@
-// The documents as a manual: short enough to be read, with tables that fit a screen, and links that lead somewhere.
+// Checks the documentation: its length, the width of table cells, and relative links.
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 const README_LINES = 180
-/** As `wc -w docs/*.md` counts them. Code and what a tool has written count, too, since a reader scrolls past them. */
+/** Counted like `wc -w docs/*.md`. Code and generated text count too, because a reader scrolls past them. */
 const WORDS = 35_000
 const CELL_CHARACTERS = 150
-/** What is no page of ours. */
+/** Folders whose Markdown files are not checked. */
 const LEFT_OUT = /^(\..*|node_modules|dist|coverage)$/
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
@@ -26,30 +26,31 @@ function tooLong(docs) {
   const lines = read('README.md').trimEnd().split('\n').length
   const words = docs.reduce((sum, page) => sum + read(page).split(/\s+/).filter(Boolean).length, 0)
   return [
-    ...(lines > README_LINES ? [`README.md has ${lines} lines, and may have ${README_LINES}`] : []),
-    ...(words > WORDS ? [`docs/ has ${words} words, and may have ${WORDS}`] : []),
+    ...(lines > README_LINES ? [`README.md has ${lines} lines; the limit is ${README_LINES}`] : []),
+    ...(words > WORDS ? [`docs/ has ${words} words; the limit is ${WORDS}`] : []),
   ]
 }
 
-/** Cells of tables that are too long to be read there: a list has room for them. */
+/** Reports table cells that are too long to read. Such text belongs in a list. */
 function wideCells(page) {
   return read(page)
     .split('\n')
     .flatMap((line, i) => {
       const cells = line.startsWith('|') ? line.split(/(?<!\\)\|/) : []
-      // Where a link leads is not seen.
+      // Link targets are not displayed, so they do not count.
       const texts = cells.map((cell) => cell.trim().replace(/\]\([^)]*\)/g, ']'))
       const wide = texts.filter((text) => text.length > CELL_CHARACTERS && !/^:?-+:?$/.test(text))
       return wide.map(
-        (text) => `${page}:${i + 1}: a cell of ${text.length} characters, “${text.slice(0, 40)}…”`,
+        (text) =>
+          `${page}:${i + 1}: a table cell has ${text.length} characters; the limit is ${CELL_CHARACTERS}: “${text.slice(0, 40)}…”`,
       )
     })
 }
 
-/** Without blocks of code, in which nothing is a link or a heading. */
+/** Returns a page without its code blocks, which contain no links or headings. */
 const proseOf = (page) => read(page).replace(/^( *)```.*?^\1```$/gms, '')
 
-/** The anchors of a page, made of its headings as GitHub does. */
+/** Derives a page's anchors from its headings, as GitHub does. */
 function anchorsOf(page) {
   const headings = [...proseOf(page).matchAll(/^#+ (.*)$/gm)].map(([, heading]) =>
     heading
@@ -68,7 +69,7 @@ function deadLinks(page) {
   const text = proseOf(page).replace(/`[^`]*`/g, '')
   return [...text.matchAll(/\]\((?!https?:|mailto:)([^)#\s]*)#?([^)\s]*)\)/g)].flatMap(([, path, anchor]) => {
     const target = path === '' ? page : join(dirname(page), path)
-    if (!existsSync(join(root, target))) return [`${page}: there is no ${target}`]
+    if (!existsSync(join(root, target))) return [`${page}: broken link to ${target}`]
     if (anchor === '' || !target.endsWith('.md') || anchorsOf(target).includes(anchor)) return []
     return [`${page}: ${target} has no section #${anchor}`]
   })

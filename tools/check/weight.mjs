@@ -1,4 +1,4 @@
-// The two limits of the built package: its installed size, and its load time beside that of ioredis.
+// Checks two limits of the built package: its installed size, and its load time relative to that of ioredis.
 import { execFileSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 
@@ -8,13 +8,15 @@ const MAX_RATIO = 1
 /** Odd, so that the median is one of the rounds. */
 const ROUNDS = 11
 
-/** How a program loads a package, by the kind of module that it is. */
+/** How each kind of module loads a package. */
 const LOADERS = [
   { name: 'import', type: 'module', load: 'await import' },
   { name: 'require', type: 'commonjs', load: 'require' },
 ]
 
-/** Processor time in ms. Unlike elapsed time, it does not grow while other programs have the processor. */
+/**
+ * Reads CPU time in ms. Unlike elapsed time, CPU time does not grow while other programs use the processor.
+ */
 const CLOCK = `const now = () => { const { user, system } = process.cpuUsage(); return (user + system) / 1000 }`
 
 /** @param {string} load */
@@ -76,7 +78,7 @@ function loadTime({ name, type, load }) {
   return {
     line:
       `${name} and new Holdfast(client): ${ratio.toFixed(2)} of the time to ${name} ioredis ` +
-      `(at most ${MAX_RATIO}); ${holdfast} and ${ioredis} ms of processor time`,
+      `(at most ${MAX_RATIO}); ${holdfast} and ${ioredis} ms of CPU time`,
     met: ratio <= MAX_RATIO,
   }
 }

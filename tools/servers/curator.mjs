@@ -1,5 +1,5 @@
-// Apache Curator for the tests that share locks with Java: its jars, and the program that takes the locks. Needs Java 17, which runs a
-// single source file without compiling it first, and Maven.
+// Downloads Apache Curator for the tests that share locks with Java. Needs Maven, and Java 17, which runs a
+// single source file without a build step.
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -9,10 +9,15 @@ import { jarsFromMaven } from './maven.mjs'
 const VERSION = '5.7.1'
 const JARS = [`org.apache.curator:curator-recipes:${VERSION}`, 'org.slf4j:slf4j-nop:2.0.13']
 const PROGRAM = fileURLToPath(new URL('../../interop/curator/CuratorPeer.java', import.meta.url))
-/** For a program that runs for seconds. */
+/** JVM flags for a fast start, because the program runs for only seconds. */
 const QUICK_START = ['-Xmx192m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1', '-XX:-UsePerfData']
 
-/** What to start Java with. @throws an error of one line if the jars cannot be had */
+/**
+ * Returns the Java arguments that start the Curator peer. Append the port of a ZooKeeper server.
+ * @param {NodeJS.ProcessEnv} [env]
+ * @returns {readonly string[]}
+ * @throws if the jars cannot be downloaded
+ */
 export function ensureCurator(env = process.env) {
   const folder = cached(`curator-${VERSION}`, env)
   if (!existsSync(join(folder, 'lib', `curator-recipes-${VERSION}.jar`)))

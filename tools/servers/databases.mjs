@@ -1,5 +1,5 @@
-// Finds the programs of databases, or brings them into the cache folder without installing anything, starting a service
-// or being root. `node tools/servers/databases.mjs [name …]` brings all, or those named, and says which could not be had.
+// Finds database servers, or downloads them into the cache folder. Installs nothing, starts no service and
+// needs no root access. `node tools/servers/databases.mjs [name …]` downloads the named versions, or all.
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readdirSync, realpathSync, renameSync, rmSync } from 'node:fs'
 import { basename, dirname, join, resolve } from 'node:path'
@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url'
 import { bring, cached, checkRuns, isExecutable, pathFolders, wrapInPlace } from './debian.mjs'
 import { ensurePostgres, findPostgres } from './postgres.mjs'
 
-/** `usual` is the version that is brought where nobody asks for one and there is none. */
+/** `defaultVersion` is downloaded if no version is requested and none is installed. */
 const KINDS = {
   postgres: { programs: ['postgres', 'initdb'], find: findPostgres, ensure: ensurePostgres },
   mariadb: { programs: ['mariadbd'], variable: 'HOLDFAST_MARIADB', usual: 'mariadb-10.11' },
@@ -15,7 +15,9 @@ const KINDS = {
   pgbouncer: { programs: ['pgbouncer'], variable: 'HOLDFAST_PGBOUNCER', usual: 'pgbouncer-1' },
 }
 
-/** Where each is to be had, the first place first, and what its program says of its version. */
+/**
+ * For each version: a pattern for its `--version` output, and its download sources in order of preference.
+ */
 const VERSIONS = {
   'postgres-15': { says: /\) 15\./, places: [debianPostgres(15, 'bookworm')] },
   'postgres-17': { says: /\) 17\./, places: [debianPostgres(17, 'trixie')] },
@@ -28,6 +30,10 @@ const VERSIONS = {
   'pgbouncer-1': { says: /PgBouncer 1\./, places: [debian('pgbouncer', 'trixie')] },
 }
 
+/**
+ * The names of all versions, such as `mysql-8.4`.
+ * @type {readonly string[]}
+ */
 export const DATABASE_NAMES = Object.keys(VERSIONS)
 
 function debian(name, suite, folder = 'usr/sbin') {
@@ -42,17 +48,31 @@ function conda(spec) {
   return { spec, folder: 'bin', get: fromConda }
 }
 
-/** The folder of a database's programs, if they are there already. */
+/**
+ * Returns the folder of a database's executables, or undefined if they are not on this machine.
+ *
+ * For `postgres`, `mysql`, `mariadb` and `pgbouncer`, tries the environment variable, then the PATH, then the
+ * default version in the cache folder. For a specific version, tries only the cache folder.
+ * @param {string} name
+ * @param {NodeJS.ProcessEnv} [env]
+ * @returns {string | undefined}
+ */
 export function findDatabase(name, env = process.env) {
   if (!Object.hasOwn(KINDS, name)) return findVersion(name, env)
   const { find, programs, variable, usual } = KINDS[name]
   if (find !== undefined) return find(env)
   if (env[variable]) return resolve(env[variable])
-  // Those who are not root seldom have the second on their path.
+  // /usr/sbin is rarely on the PATH of users other than root.
   const folders = [...pathFolders(env), '/usr/sbin']
   return folders.find((folder) => holds(folder, programs)) ?? findVersion(usual, env)
 }
 
+/**
+ * Like {@link findDatabase}, but downloads a missing database. Rejects with a one-line message.
+ * @param {string} name
+ * @param {NodeJS.ProcessEnv} [env]
+ * @returns {Promise<string>}
+ */
 export async function ensureDatabase(name, env = process.env) {
   if (!Object.hasOwn(KINDS, name)) return ensureVersion(name, env)
   const { ensure, programs, variable, usual } = KINDS[name]
@@ -60,10 +80,12 @@ export async function ensureDatabase(name, env = process.env) {
   const found = findDatabase(name, env)
   if (found === undefined) return ensureVersion(usual, env)
   if (holds(found, programs)) return found
-  throw new Error(`${variable}=${found} has no ${programs.join(' and ')}: it is to name their folder`)
+  throw new Error(
+    `${variable}=${found} has no ${programs.join(' and ')}; set it to the folder that contains the server`,
+  )
 }
 
-/** MariaDB may have a link by the name of MySQL's program. */
+/** Whether `folder` contains all `programs`. A `mysqld` that is a symlink to MariaDB does not count. */
 function holds(folder, programs) {
   return programs.every((program) => {
     const path = join(folder, program)
@@ -94,7 +116,8 @@ async function ensureVersion(name, env) {
 }
 
 function versionOf(name, env) {
-  if (!Object.hasOwn(VERSIONS, name)) throw new Error(`${name} is none of ${DATABASE_NAMES.join(', ')}`)
+  if (!Object.hasOwn(VERSIONS, name))
+    throw new Error(`unknown database ${name}; choose from ${DATABASE_NAMES.join(', ')}`)
   const [kind] = name.split('-')
   const { programs, variable = 'HOLDFAST_POSTGRES' } = KINDS[kind]
   const advice = `set ${variable}=folder of ${programs.join(' and ')}`
@@ -111,7 +134,7 @@ async function fromDebian({ packages, suites, folder }, { programs, says, target
   await bring({ what, advice, packages, suites, target, finish, isWhole })
 }
 
-/** What comes along compiles queries to machine code, which the server does without, or is for the packages' scripts. */
+/** Deletes files that the server does not need: the JIT compiler, documentation and install-time tools. */
 function dropUnused(root) {
   const unused = /(^|\/)(libLLVM[^/]*|perl[^/]*|systemd|share\/(doc|man|locale|i18n))$/
   for (const entry of readdirSync(root, { recursive: true })) {
@@ -119,18 +142,18 @@ function dropUnused(root) {
   }
 }
 
-/** With micromamba, where there is one. */
+/** Downloads a package from conda-forge. Needs micromamba on the PATH. */
 async function fromConda({ spec, folder }, { programs, says, target, what, advice, env }) {
   const micromamba = pathFolders(env).map((path) => join(path, 'micromamba'))
   const command = micromamba.find(isExecutable)
-  if (command === undefined) throw new Error(`no ${what} found, and no micromamba to bring it: ${advice}`)
+  if (command === undefined) throw new Error(`no ${what} found, and no micromamba to download it: ${advice}`)
   mkdirSync(dirname(target), { recursive: true })
   const work = mkdtempSync(join(dirname(target), '.unpack-'))
   try {
     const ready = join(work, 'ready')
-    const places = ['--root-prefix', join(work, 'mamba'), '--prefix', ready]
+    const prefixes = ['--root-prefix', join(work, 'mamba'), '--prefix', ready]
     const from = ['--override-channels', '--channel', 'conda-forge', spec]
-    const { status, stderr } = spawnSync(command, ['create', '--yes', '--quiet', ...places, ...from], {
+    const { status, stderr } = spawnSync(command, ['create', '--yes', '--quiet', ...prefixes, ...from], {
       encoding: 'utf8',
     })
     const cause = String(stderr).trim().split('\n')[0]
@@ -154,7 +177,7 @@ async function main(names) {
     }
   }
   if (missing.length === 0) return
-  console.error(`\nnot to be had here: ${missing.join(', ')}`)
+  console.error(`\ncould not be downloaded: ${missing.join(', ')}`)
   process.exitCode = 1
 }
 

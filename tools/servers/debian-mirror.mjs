@@ -1,16 +1,19 @@
-// Finds the mirror of Debian that this system's apt is set to, in texts as apt prints and keeps them.
+// Finds the Debian mirror that apt is configured with, by parsing apt's output and source files.
 
-/** For `apt-get indextargets --format`: one line for each list of packages that apt has, the address last. */
+/** The format for `apt-get indextargets --format` that {@link mirrorOf} parses: one line per package list. */
 export const TARGETS = ['ORIGIN', 'LABEL', 'CODENAME', 'SOURCESENTRY', 'REPO_URI']
   .map((name) => `$(${name})`)
   .join('\t')
 
-/** What does not tell how to reach or trust a mirror, but what to take from it. */
+/** Fields that select what to take from a mirror, as opposed to how to reach or trust it. */
 const CHOICES = /^(types|uris|suites|components|enabled|arch(itectures)?|lang(uages)?|targets?|x-.*)$/
 
 /**
- * The address of a full mirror, and the file that names it. Updates, backports and security have archives that may lack
- * the other releases; a disc lacks them, too.
+ * Returns the address of a full Debian mirror and the source file that names it. Skips CD-ROMs and the
+ * updates, backports and security archives, which may lack other releases.
+ * @param {string} targets the output of `apt-get indextargets`
+ * @returns {{ readonly address: string, readonly file: string }}
+ * @throws if apt has no such mirror
  */
 export function mirrorOf(targets) {
   const lists = targets
@@ -18,7 +21,8 @@ export function mirrorOf(targets) {
     .filter((line) => line !== '')
     .map((line) => {
       const [origin, label, codename, entry = '', uri = ''] = line.split('\t')
-      // Apt adds a slash, which the file of a `mirror+file:` has not, and the place within the file.
+      // apt appends a slash to the URI, which breaks a `mirror+file:` address, and an entry number to the
+      // file name.
       const [address, file] = [uri.replace(/\/$/, ''), entry.replace(/:\d+$/, '')]
       return { origin, isFull: label === 'Debian' && !codename.includes('-'), address, file }
     })
@@ -26,14 +30,21 @@ export function mirrorOf(targets) {
     ({ origin, isFull, address }) => origin === 'Debian' && isFull && !address.startsWith('cdrom:'),
   )
   if (found !== undefined) return { address: found.address, file: found.file }
-  if (lists.length === 0) throw new Error('apt has no lists of packages, and could get none')
-  const origins = [...new Set(lists.map(({ origin }) => origin || 'somebody unnamed'))].join(', ')
+  if (lists.length === 0) throw new Error('apt has no package lists and could not download any')
+  const origins = [...new Set(lists.map(({ origin }) => origin || 'an unnamed origin'))].join(', ')
   throw new Error(
-    `apt is set to no mirror of Debian (it has packages of ${origins}): set HOLDFAST_DEBIAN_MIRROR=address`,
+    `apt has no Debian mirror configured (its packages come from ${origins}): set HOLDFAST_DEBIAN_MIRROR=address`,
   )
 }
 
-/** A source of apt's for other suites of the same mirror: reached and trusted as the file in `text` has it. */
+/**
+ * Returns an apt source for other suites of a mirror, with the access and trust settings of its existing
+ * entry.
+ * @param {readonly string[]} suites
+ * @param {string} address
+ * @param {string} text the contents of the source file that names the mirror
+ * @returns {string}
+ */
 export function sourceFor(suites, address, text) {
   const entries = /^types\s*:/im.test(text) ? stanzas(text) : lines(text)
   const known = entries.find(({ addresses }) => addresses.some((one) => one.replace(/\/$/, '') === address))
@@ -48,7 +59,7 @@ export function sourceFor(suites, address, text) {
   return fields.map(([name, value]) => `${name}: ${value}\n`).join('')
 }
 
-/** The entries of a `.sources` file. A value may go on in lines that begin with a space, as a key does. */
+/** Parses a `.sources` file. A value, such as an inline signing key, may continue on indented lines. */
 function stanzas(text) {
   const bare = text.replace(/^#.*\n?/gm, '')
   return bare.split(/\n\s*\n/).map((stanza) => {
@@ -60,7 +71,9 @@ function stanzas(text) {
   })
 }
 
-/** Those of a `.list` file, one a line: `deb [name=value,value …] address suite component …`. */
+/**
+ * Parses a `.list` file, which has one entry per line: `deb [name=value,value …] address suite component …`.
+ */
 function lines(text) {
   return [...text.matchAll(/^[ \t]*deb[ \t]+(?:\[([^\]]*)\][ \t]*)?(\S+)/gm)].map(
     ([, options = '', address]) => ({

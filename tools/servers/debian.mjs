@@ -1,5 +1,5 @@
-// Brings programs from Debian's packages into the cache folder without installing anything.
-// Needs nothing but Node's built-ins and apt on a Debian-like system.
+// Downloads Debian packages and unpacks them into the cache folder, without installing anything. Needs only
+// Node.js built-ins and apt.
 import { execFile, spawnSync } from 'node:child_process'
 import { accessSync, constants, existsSync, lstatSync, mkdirSync, mkdtempSync, readdirSync } from 'node:fs'
 import { readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
@@ -9,13 +9,18 @@ import { mirrorOf, sourceFor, TARGETS } from './debian-mirror.mjs'
 
 const KEYRING = '/usr/share/keyrings/debian-archive-keyring.gpg'
 
-/** A folder of the cache. Its name carries the architecture: a cache may be shared by machines of different kinds. */
+/**
+ * Returns the path of a folder in the cache, which may not exist yet. The name includes the CPU architecture,
+ * because different machines may share a cache.
+ * @param {string} name
+ * @param {NodeJS.ProcessEnv} env
+ * @returns {string}
+ */
 export function cached(name, env) {
   const cache = env.HOLDFAST_CACHE || join(env.XDG_CACHE_HOME || join(homedir(), '.cache'), 'holdfast')
   return resolve(cache, `${name}-${process.arch}`)
 }
 
-/** The folders of the path. */
 export function pathFolders(env) {
   return (env.PATH ?? '').split(delimiter).filter((folder) => folder !== '')
 }
@@ -30,14 +35,16 @@ export function isExecutable(path) {
 }
 
 /**
- * Unpacks `packages`, and those that they need and this system lacks, into `target`/root. `finish` completes the folder
- * before anybody sees it; `isWhole` tells whether somebody else's is. `what` and `advice` are for messages.
- * With `suites` they come from these suites of Debian, whatever this system's own are, and with all that they need,
- * down to the C library. Either way the system's package lists stay unchanged, and root is not needed.
+ * Unpacks `packages`, and the dependencies that this system lacks, into `target`/root. Needs no root access
+ * and leaves the system's package lists unchanged.
+ *
+ * With `suites`, the packages come from those Debian suites, with all dependencies including the C library.
+ * `finish` completes the folder before it is moved to `target`. `isComplete` checks a `target` that another
+ * process created. `displayName` and `advice` appear in error messages.
  */
 export async function bring({ what, advice, packages, suites, target, finish, isWhole }) {
   if (process.platform !== 'linux' || !existsSync('/usr/bin/apt-get')) {
-    throw new Error(`no ${what} found, and no apt-get to bring it: ${advice}`)
+    throw new Error(`no ${what} found, and no apt-get to download it: ${advice}`)
   }
   const messages = { what, advice }
   const work = workFolder(dirname(target), messages)
@@ -77,8 +84,8 @@ function privateState(folder) {
 }
 
 /**
- * Settings under which apt works in a folder of its own, on a system that has no package yet. All others stay as they
- * are, so that this system's proxy and passwords go on to be used.
+ * Returns options that make apt use `suites` in a private folder, as if no package were installed. All other
+ * settings stay unchanged, so the system's proxy and credentials still apply.
  */
 async function elsewhere(folder, suites, messages) {
   const state = {
@@ -103,15 +110,17 @@ function options(settings) {
   return Object.entries(settings).flatMap(([name, value]) => ['-o', `${name}=${value}`])
 }
 
-/** Where apt is to get these suites: from the mirror that it is set to, unless another one is named. */
+/**
+ * Returns the apt source for these suites: HOLDFAST_DEBIAN_MIRROR if it is set, or else the system's mirror.
+ */
 async function sourceOf(suites, { settings, ...messages }) {
   const named = process.env.HOLDFAST_DEBIAN_MIRROR?.replace(/\/$/, '')
   if (named) {
-    if (!existsSync(KEYRING)) throw new Error(`no ${KEYRING}: install debian-archive-keyring`)
+    if (!existsSync(KEYRING)) throw new Error(`${KEYRING} is missing: install debian-archive-keyring`)
     return sourceFor(suites, named, `deb [signed-by=${KEYRING}] ${named}`)
   }
   let known = await targets([])
-  // Apt knows whose a source is from the first update on, which nobody may have made here.
+  // apt learns the origin of a source from `apt-get update`, which may never have run on this system.
   if (known === '') {
     await aptFor({ ...messages, settings })(['update'])
     known = await targets(settings)
@@ -133,7 +142,7 @@ async function download(archives, { what, advice, packages, settings }) {
     () => undefined,
     (error) => error,
   )
-  // Gets the packages (also where one is installed already) and those of their libraries that this system lacks.
+  // Downloads the packages, even if they are installed, and the libraries that this system lacks.
   const how = ['--yes', '--download-only', '--reinstall', '--no-install-recommends']
   await apt(['install', ...how, '-o', `Dir::Cache::archives=${archives}`, ...packages]).catch((error) => {
     throw updateError ?? error
@@ -173,7 +182,7 @@ function unpack(archives, root, advice) {
   }
 }
 
-/** Writes a script into `folder` that starts a program below its root, with the libraries beside it. */
+/** Writes a script into `folder` that starts `folder`/root/`program` with the unpacked libraries. */
 export function writeWrapper(folder, program) {
   const libraries = libraryFolders(join(folder, 'root')).map((path) => `$here/root/${path}`)
   const lines = [
@@ -186,13 +195,16 @@ export function writeWrapper(folder, program) {
   writeFileSync(join(folder, program.split('/').at(-1)), `${lines.join('\n')}\n`, { mode: 0o755 })
 }
 
-/** The same with the loader and the C library beside it, for programs of another release than this system's. */
+/**
+ * Like `writeWrapper`, but also uses the unpacked loader and C library, for programs of another Debian
+ * release.
+ */
 export function writeLoaderWrapper(folder, program) {
   const script = loaderScript(folder, { program, from: '.' })
   writeFileSync(join(folder, basename(program)), script, { mode: 0o755 })
 }
 
-/** Puts such a script where the program was, for one that finds its files, or is found, by the place it has. */
+/** Replaces a program with a loader wrapper at the same path, for programs that depend on their location. */
 export function wrapInPlace(folder, program) {
   const path = join(folder, 'root', program)
   renameSync(path, `${path}.bin`)
@@ -200,13 +212,13 @@ export function wrapInPlace(folder, program) {
   writeFileSync(path, loaderScript(folder, { program: `${program}.bin`, from }), { mode: 0o755 })
 }
 
-/** `from` is the way to `folder` from that of the script. */
+/** Returns the text of a loader wrapper. `from` is the relative path from the script's folder to `folder`. */
 function loaderScript(folder, { program, from }) {
   const root = join(folder, 'root')
   const loader = readdirSync(root, { recursive: true }).find(
     (entry) => /(^|\/)ld-linux[^/]*\.so\.\d+$/.test(entry) && lstatSync(join(root, entry)).isFile(),
   )
-  if (loader === undefined) throw new Error(`no loader below ${root}`)
+  if (loader === undefined) throw new Error(`no dynamic loader (ld-linux) found in ${root}`)
   const libraries = libraryFolders(root).map((path) => `$here/root/${path}`)
   const lines = [
     '#!/bin/sh',
@@ -216,7 +228,7 @@ function loaderScript(folder, { program, from }) {
   return `${lines.join('\n')}\n`
 }
 
-/** Every folder that holds a shared library, below `root`. */
+/** Lists the folders in `root` that contain a shared library. */
 function libraryFolders(root) {
   const found = new Set()
   for (const entry of readdirSync(root, { recursive: true })) {
@@ -225,7 +237,7 @@ function libraryFolders(root) {
   return [...found].sort()
 }
 
-/** Throws unless the program tells its version. */
+/** Throws unless `program --version` succeeds and its output matches `pattern`. */
 export function checkRuns(program, { what, advice, pattern }) {
   const { status, stdout, stderr } = spawnSync(program, ['--version'], { encoding: 'utf8' })
   if (status === 0 && pattern.test(stdout)) return
@@ -240,7 +252,7 @@ function publish(ready, target, isWhole) {
   try {
     renameSync(ready, target)
   } catch (error) {
-    // Somebody else was faster, and theirs is as good; or there is a broken one.
+    // Another process may have created the target first. Keep it if it is complete, and replace it otherwise.
     if (!existsSync(target)) throw error
     if (isWhole()) return
     rmSync(target, { recursive: true, force: true })

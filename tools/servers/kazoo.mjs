@@ -1,4 +1,4 @@
-// kazoo for the tests that share locks with Python: Debian's package, unpacked into the cache folder. Needs `python3`.
+// Downloads kazoo, from Debian's package, for the tests that share locks with Python. Needs `python3`.
 import { cpSync, existsSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { bring, cached } from './debian.mjs'
@@ -7,7 +7,11 @@ const PACKAGES = ['python3-kazoo', 'python3-six']
 /** Both are pure Python. The package's other dependencies serve features that the tests do not use. */
 const MODULES = ['kazoo', 'six.py']
 
-/** Resolves to a folder for `PYTHONPATH`. */
+/**
+ * Resolves to a folder for `PYTHONPATH` that contains kazoo.
+ * @param {NodeJS.ProcessEnv} [env]
+ * @returns {Promise<string>}
+ */
 export async function ensureKazoo(env = process.env) {
   const target = cached('kazoo', env)
   const isWhole = () => existsSync(join(target, 'lib', 'kazoo'))

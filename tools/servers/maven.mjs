@@ -1,11 +1,14 @@
-// Brings programs of Java from Maven's registry, each with all that it needs.
+// Downloads Java libraries and their dependencies with Maven.
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 
 const MAVEN_MS = 300_000
 
-/** Puts the jars `group:artifact:version`, and those that they name, into `lib` below the target. @throws an error of one line */
+/**
+ * Downloads `jars` (`group:artifact:version`) and their dependencies into `target`/lib. Throws a one-line
+ * error.
+ */
 export function jarsFromMaven(jars, target, what) {
   mkdirSync(dirname(target), { recursive: true })
   const work = mkdtempSync(join(dirname(target), '.maven-'))

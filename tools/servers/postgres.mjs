@@ -1,35 +1,45 @@
-// Finds the programs of PostgreSQL, or brings them into the cache folder without installing anything or starting a
-// service. Needs nothing but Node's built-ins and, to bring them, apt on a Debian-like system.
+// Finds PostgreSQL, or downloads it into the cache folder without installing anything or starting a service.
+// Needs only Node.js built-ins, and apt for the download.
 import { existsSync, readdirSync, rmSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { bring, cached, checkRuns, isExecutable, pathFolders, writeWrapper } from './debian.mjs'
 
 const PROGRAMS = ['initdb', 'postgres']
-// Debian keeps the versions side by side.
+// Debian installs each version in a subfolder of this folder.
 const VERSIONS = 'usr/lib/postgresql'
 const MESSAGES = {
   what: 'PostgreSQL',
   advice: 'install postgresql 13 or newer, or set HOLDFAST_POSTGRES=folder of initdb and postgres',
 }
 
+/**
+ * Returns the folder of `initdb` and `postgres`, or undefined if they are not on this machine.
+ * @param {NodeJS.ProcessEnv} [env]
+ * @returns {string | undefined}
+ */
 export function findPostgres(env = process.env) {
   if (env.HOLDFAST_POSTGRES) return resolve(env.HOLDFAST_POSTGRES)
   return [...pathFolders(env), ...versionFolders('/'), cached('postgres', env)].find(isWhole)
 }
 
+/**
+ * Like {@link findPostgres}, but downloads a missing PostgreSQL. Rejects with a one-line message.
+ * @param {NodeJS.ProcessEnv} [env]
+ * @returns {Promise<string>}
+ */
 export async function ensurePostgres(env = process.env) {
   const found = findPostgres(env)
   if (found === undefined) return bringPostgres(cached('postgres', env))
   if (isWhole(found)) return found
-  throw new Error(`HOLDFAST_POSTGRES=${found} has no initdb and postgres; ${MESSAGES.advice}`)
+  throw new Error(`HOLDFAST_POSTGRES=${found} does not contain initdb and postgres; ${MESSAGES.advice}`)
 }
 
 function isWhole(folder) {
   return PROGRAMS.every((program) => isExecutable(join(folder, program)))
 }
 
-/** The folders of programs below `root`, the newest version first. */
+/** Lists the `bin` folders of the PostgreSQL versions in `root`, newest first. */
 function versionFolders(root) {
   const folder = join(root, VERSIONS)
   const versions = existsSync(folder) ? readdirSync(folder).sort((a, b) => Number(b) - Number(a)) : []
@@ -48,7 +58,7 @@ export async function bringPostgres(target, packages = ['postgresql']) {
   return target
 }
 
-/** Most of what comes along compiles queries to machine code; the server does without when told so. */
+/** Deletes LLVM, which is most of the download. The server needs it only if JIT compilation is on. */
 function dropCompiler(root) {
   for (const entry of readdirSync(root, { recursive: true })) {
     if (/libLLVM[^/]*$/.test(entry)) rmSync(join(root, entry), { force: true })

@@ -1,24 +1,36 @@
-// Finds a redis-server, or brings one into the cache folder without installing anything.
-// Needs nothing but Node's built-ins and, to bring one, apt on a Debian-like system.
+// Finds redis-server, or downloads it into the cache folder without installing anything. Needs only Node.js
+// built-ins, and apt for the download.
 import { spawnSync } from 'node:child_process'
 import { dirname, join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { bring, cached, checkRuns, isExecutable, pathFolders, writeWrapper } from './debian.mjs'
 
-// The server's program is in the second one, the first has a link to it.
+// redis-tools contains the executable, and redis-server a symlink to it.
 const PACKAGES = ['redis-server', 'redis-tools']
 const USUAL_FOLDERS = ['/usr/local/bin', '/usr/bin']
-/** What `--version` prints from Redis 7.0 on, and on every Valkey. */
+/** Matches the `--version` output of Redis 7.0 or newer, and of Valkey. */
 const SUPPORTED = /v=([7-9]|\d\d+)\./
 
+/** Advice for a user without a server, worded to follow a colon or a comma. */
 export const HOW_TO_INSTALL =
   'install Redis 7.0 or newer (sudo apt install redis-server, brew install redis), or set HOLDFAST_REDIS_SERVER=path'
 const MESSAGES = { what: 'redis-server', advice: HOW_TO_INSTALL }
 
+/**
+ * Returns the path of redis-server, or undefined if it is not on this machine.
+ * @param {NodeJS.ProcessEnv} [env]
+ * @returns {string | undefined}
+ */
 export function findRedisServer(env = process.env) {
   return env.HOLDFAST_REDIS_SERVER ? resolve(env.HOLDFAST_REDIS_SERVER) : installedServers(env)[0]
 }
 
+/**
+ * Resolves to the path of redis-server, downloading it if no supported version is installed. Rejects with a
+ * one-line message.
+ * @param {NodeJS.ProcessEnv} [env]
+ * @returns {Promise<string>}
+ */
 export async function ensureRedisServer(env = process.env) {
   if (env.HOLDFAST_MISSING === 'redis-server') throw new Error(`no redis-server here: ${HOW_TO_INSTALL}`)
   if (!env.HOLDFAST_REDIS_SERVER)

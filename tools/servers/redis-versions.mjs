@@ -1,5 +1,5 @@
-// Finds servers of other versions than the usual one, or brings them into the cache folder, each with its own C library.
-// `node tools/servers/redis-versions.mjs [name …]` brings all, or those named, and says which could not be had.
+// Finds specific versions of Redis and Valkey, or downloads them into the cache folder, each with its own C
+// library. `node tools/servers/redis-versions.mjs [name …]` downloads the named versions, or all.
 import { spawnSync } from 'node:child_process'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -8,7 +8,7 @@ import { bring, cached, checkRuns, isExecutable, writeLoaderWrapper } from './de
 const REDIS = { packages: ['redis-server', 'redis-tools'], program: 'redis-server' }
 const VALKEY = { packages: ['valkey-server', 'valkey-tools'], program: 'valkey-server' }
 
-/** Where Debian has them. The pattern is that of the version that such a program says it has. */
+/** For each server: the Debian suites that provide it, and a pattern that its version must match. */
 const SERVERS = {
   'redis-7.0': { ...REDIS, suites: ['bookworm'], version: /^7\.0\./ },
   'redis-8.0': { ...REDIS, suites: ['trixie'], version: /^8\.0\./ },
@@ -18,39 +18,57 @@ const SERVERS = {
   'valkey-9': { ...VALKEY, suites: ['forky'], version: /^9\./ },
 }
 
-export const SERVER_NAMES = Object.keys(SERVERS)
+/** @typedef {keyof typeof SERVERS} ServerName */
 
-/** The path of a program by the name of its version, if it was brought before. */
+export const SERVER_NAMES = /** @type {readonly ServerName[]} */ (Object.keys(SERVERS))
+
+/**
+ * Returns the path of a server in the cache folder, or undefined if it has not been downloaded.
+ * @param {ServerName} name
+ * @param {NodeJS.ProcessEnv} [env]
+ * @returns {string | undefined}
+ */
 export function findServer(name, env = process.env) {
   const path = pathOf(name, env)
   return isExecutable(path) ? path : undefined
 }
 
+/**
+ * Like {@link findServer}, but downloads a missing server. Rejects with a one-line message.
+ * @param {ServerName} name
+ * @param {NodeJS.ProcessEnv} [env]
+ * @returns {Promise<string>}
+ */
 export async function ensureServer(name, env = process.env) {
   const path = pathOf(name, env)
   if (isExecutable(path)) return path
   const { packages, suites, program, version } = SERVERS[name]
-  const messages = { what: name, advice: 'tests with it are left out' }
+  const messages = { what: name, advice: 'tests that need it are skipped' }
   const finish = (folder) => {
     writeLoaderWrapper(folder, `usr/bin/${program}`)
     const server = join(folder, program)
     checkRuns(server, { ...messages, pattern: /v=\d/ })
     const found = versionOf(server)
-    if (!version.test(found)) throw new Error(`Debian's ${suites[0]} has ${program} ${found} and no ${name}`)
+    if (!version.test(found)) throw new Error(`Debian ${suites[0]} provides ${program} ${found}, not ${name}`)
   }
   const isWhole = () => isExecutable(path)
   await bring({ ...messages, packages, suites, target: dirname(path), finish, isWhole })
   return path
 }
 
-/** The version that a server's program says it has. */
+/**
+ * Returns the version that a server's executable reports.
+ * @param {string} path
+ * @returns {string}
+ */
 export function versionOf(path) {
   const { stdout } = spawnSync(path, ['--version'], { encoding: 'utf8' })
   return /v=(\S+)/.exec(stdout ?? '')?.[1] ?? 'of unknown version'
 }
 
 function pathOf(name, env) {
-  if (!Object.hasOwn(SERVERS, name)) throw new Error(`${name} is none of ${SERVER_NAMES.join(', ')}`)
+  if (!Object.hasOwn(SERVERS, name))
+    throw new Error(`unknown server ${name}; choose from ${SERVER_NAMES.join(', ')}`)
   return join(cached(name, env), SERVERS[name].program)
 }
 
@@ -66,7 +84,7 @@ async function main(names) {
     }
   }
   if (missing.length === 0) return
-  console.error(`\nnot to be had here: ${missing.join(', ')}`)
+  console.error(`\ncould not be downloaded: ${missing.join(', ')}`)
   process.exitCode = 1
 }
 

@@ -1,5 +1,6 @@
-// Builds the program in interop/ with one version of Redisson into the cache folder. Needs Java 17, Maven and, the
-// first time, the network. As a program: builds those named, or all.
+// Builds the Java program in interop/ against one version of Redisson, into the cache folder. Needs Java 17,
+// Maven and, the first time, the network. `node tools/servers/redisson-peer.mjs [version …]` builds the named
+// versions, or all.
 import { spawnSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs'
@@ -8,19 +9,36 @@ import { delimiter, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { stripVTControlCharacters } from 'node:util'
 
-export const REDISSON_VERSIONS = ['4.7.0', '3.52.0', '3.18.0']
+/**
+ * How to start the Redisson peer.
+ * @typedef {object} RedissonPeer
+ * @property {string} version
+ * @property {string} java The Java executable.
+ * @property {readonly string[]} args Java's arguments, ending with the main class. Put `-Dname=value` first.
+ */
+
+/** The tested versions: the newest 4.x, the newest 3.x and an old one. */
+export const REDISSON_VERSIONS = /** @type {const} */ (['4.7.0', '3.52.0', '3.18.0'])
 
 const project = fileURLToPath(new URL('../../interop', import.meta.url))
 const OLDEST_JAVA = 17
-// For programs that run for seconds: most of what Java compiles in the thorough way would never pay.
+// JVM flags for a fast start. Full JIT optimisation does not pay off in a program that runs for seconds.
 const QUICK_START = ['-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1']
 const BUILD_MS = 300_000
-// What Maven says when the registry is out of reach, or does not have it, and nothing is in its own store.
+// Matches Maven's errors for an artifact that is not cached and cannot be downloaded.
 const NOT_TO_BE_HAD =
   /could not (transfer|find artifact|resolve)|non-resolvable|offline mode|not be resolved|UnknownHost/i
 
+/** Thrown if this machine lacks something that the peer needs, as opposed to an error in the peer's code. */
 export class PeerMissing extends Error {}
 
+/**
+ * Builds the peer unless it is cached, and returns how to start it.
+ * @param {string} version
+ * @param {NodeJS.ProcessEnv} [env]
+ * @returns {RedissonPeer}
+ * @throws {PeerMissing} if Java 17, Maven or the network is unavailable
+ */
 export function ensureRedissonPeer(version, env = process.env) {
   const java = findJava(env)
   const folder = join(cacheFolder(env), `redisson-peer-${version}-${fingerprint()}`)
@@ -38,17 +56,18 @@ function findJava(env) {
   const java = env.JAVA_HOME ? join(env.JAVA_HOME, 'bin', 'java') : 'java'
   const { stderr, error } = spawnSync(java, ['-version'], { encoding: 'utf8' })
   const [, version] = /version "(\d+)/.exec(stderr ?? '') ?? []
-  if (error !== undefined || version === undefined) throw new PeerMissing('there is no Java')
-  if (Number(version) < OLDEST_JAVA) throw new PeerMissing(`Java is ${version}, not ${OLDEST_JAVA} or newer`)
+  if (error !== undefined || version === undefined) throw new PeerMissing('Java is not installed')
+  if (Number(version) < OLDEST_JAVA)
+    throw new PeerMissing(`found Java ${version}, but ${OLDEST_JAVA} or newer is required`)
   return java
 }
 
 function findMaven() {
-  if (spawnSync('mvn', ['--version']).status !== 0) throw new PeerMissing('there is no Maven')
+  if (spawnSync('mvn', ['--version']).status !== 0) throw new PeerMissing('Maven is not installed')
   return 'mvn'
 }
 
-/** Changes with the sources, so that a cached build is never an old one. */
+/** Hashes the peer's sources, so that a change invalidates the cached build. */
 function fingerprint() {
   const files = readdirSync(project, { recursive: true }).filter((name) => /\.java$|^pom\.xml$/.test(name))
   const hash = createHash('sha256')
@@ -85,7 +104,7 @@ function publish(work, folder) {
   try {
     renameSync(work, folder)
   } catch (error) {
-    // Somebody else was faster, and theirs is as good.
+    // Another process built the same peer first.
     if (!existsSync(folder)) throw error
   }
   const other = `${folder.slice(0, folder.lastIndexOf('-'))}-`

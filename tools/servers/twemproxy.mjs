@@ -1,10 +1,14 @@
-// Finds twemproxy (the program `nutcracker`), or brings it into the cache folder without installing anything.
+// Finds twemproxy (`nutcracker`), or downloads it into the cache folder without installing anything.
 import { dirname, join } from 'node:path'
 import { bring, cached, isExecutable, pathFolders, writeWrapper } from './debian.mjs'
 
 const MESSAGES = { what: 'nutcracker', advice: 'install twemproxy (sudo apt install nutcracker)' }
 
-/** Resolves to the path of the program. */
+/**
+ * Resolves to the path of twemproxy's executable, downloading it if necessary.
+ * @param {NodeJS.ProcessEnv} [env]
+ * @returns {Promise<string>}
+ */
 export async function ensureTwemproxy(env = process.env) {
   const program = join(cached('nutcracker', env), 'nutcracker')
   const installed = [...pathFolders(env), '/usr/sbin'].map((folder) => join(folder, 'nutcracker'))

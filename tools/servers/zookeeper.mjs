@@ -1,22 +1,22 @@
-// Finds the program files of ZooKeeper, or brings them into the cache folder without installing anything or starting a
-// service. `node tools/servers/zookeeper.mjs [version …]` brings all, or those named, and says which could not be had.
+// Finds ZooKeeper's jars, or downloads them into the cache folder without installing anything or starting a
+// service. `node tools/servers/zookeeper.mjs [version …]` downloads the named versions, or all.
 import { copyFileSync, existsSync, mkdirSync, readdirSync, rmSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { bring, cached } from './debian.mjs'
 import { jarsFromMaven } from './maven.mjs'
 
-/** Where each version is to be had. */
+/** The function that downloads each version. */
 const VERSIONS = { 3.8: fromDebian, 3.9: fromMaven }
 const USUAL = '3.8'
 const ADVICE = 'set HOLDFAST_ZOOKEEPER=folder of an unpacked release'
 
-/** What a server needs of all that Debian's package brings along, the version not in the names. */
+/** The jars of Debian's package that a server needs. Debian's file names have no version. */
 const JARS = ['zookeeper', 'zookeeper-jute', 'slf4j-api', 'slf4j-simple', 'metrics-core', 'snappy-java']
 const NETTY = ['common', 'buffer', 'handler', 'transport', 'codec', 'resolver']
 const DEBIAN_JARS = [...JARS, 'commons-io', ...NETTY.map((part) => `netty-${part}`)]
 
-/** The same from Maven, without what comes by itself. */
+/** The Maven artifacts that a server needs. Maven adds their dependencies. */
 const MAVEN_JARS = [
   'org.apache.zookeeper:zookeeper:3.9.4',
   'org.slf4j:slf4j-simple:2.0.13',
@@ -24,20 +24,36 @@ const MAVEN_JARS = [
   'org.xerial.snappy:snappy-java:1.1.10.5',
 ]
 
+/** @type {readonly string[]} */
 export const ZOOKEEPER_VERSIONS = Object.keys(VERSIONS)
 
-/** The folder of the program files, if they are there already. */
+/**
+ * Returns the folder of a server's jars, or undefined if they are not on this machine. Without `version`,
+ * uses HOLDFAST_ZOOKEEPER or else the default version. A specific version is searched only in the cache
+ * folder.
+ * @param {string} [version]
+ * @param {NodeJS.ProcessEnv} [env]
+ * @returns {string | undefined}
+ */
 export function findZookeeper(version, env = process.env) {
   const named = version === undefined ? env.HOLDFAST_ZOOKEEPER : undefined
   const folder = named ? resolve(named) : cached(`zookeeper-${known(version)}`, env)
   return [folder, join(folder, 'lib')].find(isWhole)
 }
 
+/**
+ * Like {@link findZookeeper}, but downloads a missing version. Rejects with a one-line message.
+ * @param {string} [version]
+ * @param {NodeJS.ProcessEnv} [env]
+ * @returns {Promise<string>}
+ */
 export async function ensureZookeeper(version, env = process.env) {
   const found = findZookeeper(version, env)
   if (found !== undefined) return found
   if (version === undefined && env.HOLDFAST_ZOOKEEPER)
-    throw new Error(`HOLDFAST_ZOOKEEPER=${env.HOLDFAST_ZOOKEEPER} has no zookeeper.jar, and no lib with one`)
+    throw new Error(
+      `HOLDFAST_ZOOKEEPER=${env.HOLDFAST_ZOOKEEPER} contains no zookeeper.jar, directly or in lib/`,
+    )
   const wanted = known(version)
   const target = cached(`zookeeper-${wanted}`, env)
   await VERSIONS[wanted](target, `ZooKeeper ${wanted}`)
@@ -46,14 +62,17 @@ export async function ensureZookeeper(version, env = process.env) {
 
 function known(version = USUAL) {
   if (Object.hasOwn(VERSIONS, version)) return version
-  throw new Error(`ZooKeeper ${version} is none of ${ZOOKEEPER_VERSIONS.join(', ')}`)
+  throw new Error(`unknown ZooKeeper version ${version}; choose from ${ZOOKEEPER_VERSIONS.join(', ')}`)
 }
 
 function isWhole(folder) {
   return existsSync(folder) && readdirSync(folder).some((name) => /^zookeeper(-\d[\d.]*)?\.jar$/.test(name))
 }
 
-/** Keeps the few files that a server needs: in Debian's eyes the package also needs web servers and a compiler. */
+/**
+ * Keeps only the jars that a server needs, because Debian's package also depends on web servers and a
+ * compiler.
+ */
 async function fromDebian(target, what) {
   const finish = (ready) => {
     mkdirSync(join(ready, 'lib'))
@@ -85,7 +104,7 @@ async function main(names) {
     }
   }
   if (missing.length === 0) return
-  console.error(`\nnot to be had here: ${missing.join(', ')}`)
+  console.error(`\ncould not be downloaded: ${missing.join(', ')}`)
   process.exitCode = 1
 }
 

@@ -11,7 +11,11 @@ const root = fileURLToPath(new URL('../..', import.meta.url))
 const FOLDER = join(root, 'examples')
 const LIMIT_MS = 60_000
 
-/** The files of all examples in a folder, in order. */
+/**
+ * Lists the example files in a folder, sorted by name.
+ * @param {string} folder
+ * @returns {readonly string[]}
+ */
 export function examplesIn(folder) {
   return readdirSync(folder)
     .filter((name) => /\.(ts|mjs|cjs|js)$/.test(name))
@@ -20,7 +24,12 @@ export function examplesIn(folder) {
 
 export const EXAMPLES = examplesIn(FOLDER)
 
-/** Whether one of them runs on a database, and not on Redis: it reads the address from that variable. */
+/**
+ * Whether an example runs on a database instead of Redis, which is the case if it reads DATABASE_URL.
+ * @param {string} file
+ * @param {string} [folder]
+ * @returns {boolean}
+ */
 export function needsDatabase(file, folder = FOLDER) {
   return readFileSync(join(folder, file), 'utf8').includes('DATABASE_URL')
 }
@@ -30,7 +39,12 @@ async function startDatabase() {
   return startPostgres()
 }
 
-/** Runs one of them, and resolves with its exit code and all that it printed. */
+/**
+ * Runs an example, and resolves with its exit code and output.
+ * @param {string} file
+ * @param {string} [folder]
+ * @returns {Promise<{ readonly code: number | null, readonly output: string }>}
+ */
 export async function runExample(file, folder = FOLDER) {
   const onDatabase = needsDatabase(file, folder)
   const server = await (onDatabase ? startDatabase() : startRedis())

@@ -1,4 +1,4 @@
-/** How the benchmarks choose settings and decide whether an aim is met. */
+/** Tests how the benchmarks choose settings and decide whether an aim is met. */
 import { expect, test } from 'vitest'
 import { LOCK } from '../../../bench/contenders/index.mjs'
 import { interleave, title } from '../../../bench/support/case.js'
@@ -14,12 +14,12 @@ test.each([
   ['atMost', 1.2, [0.77, 1.08, 2.33], 'tie'],
   ['atMost', 1.2, [0.77, 1.08, 1.19], 'met'],
   ['atMost', 1.2, [NaN, NaN, NaN], 'missed'],
-] as const)('%s %d with the interval %j: %s', (name, limit, [low, value, high], verdict) => {
+] as const)('%s(%d) gives the interval %j the verdict %s', (name, limit, [low, value, high], verdict) => {
   const compare = { atLeast, atMost }[name]
   expect(compare('aim', { low, value, high }, limit).verdict).toBe(verdict)
 })
 
-test('shortlists the best setting of each library, and the three best of all', () => {
+test('shortlist keeps the best setting of each library and the three best overall', () => {
   const trial = (name: string, retryMs: number, rate: number) => ({
     contender: { ...LOCK, name, retryMs },
     rounds: [rate],
@@ -27,7 +27,7 @@ test('shortlists the best setting of each library, and the three best of all', (
   const fast = [trial('fast', 1, 90), trial('fast', 5, 100), trial('fast', 10, 70), trial('fast', 20, 50)]
   const slow = [trial('slow', 1, NaN), trial('slow', 5, 10), trial('slow', 20, 11)]
   const chosen = (lowIsGood: boolean) =>
-    shortlist([...fast, ...slow], [{ name: 'rate', of: (rate) => rate, lowIsGood }]).map(title)
+    shortlist([...fast, ...slow], [{ name: 'rate', of: (rate) => rate, lowIsGood }]).map(labelOf)
   expect(chosen(false)).toEqual([
     'fast (ioredis, retry 1 ms)',
     'fast (ioredis, retry 5 ms)',
@@ -41,7 +41,7 @@ test('shortlists the best setting of each library, and the three best of all', (
   ])
 })
 
-test('no contender always runs after the same one', async () => {
+test('interleave varies which contender runs before another', async () => {
   const names = ['a', 'b', 'c', 'd', 'e']
   const order: string[] = []
   const contenders = names.map((name) => ({ ...LOCK, name }))
@@ -53,9 +53,9 @@ test('no contender always runs after the same one', async () => {
   }
 })
 
-test('tries the others with and without pipelining, and Holdfast only without', () => {
+test('withPipelining adds a pipelined variant for peers but not for Holdfast', () => {
   expect(withPipelining(LOCK)).toEqual([LOCK])
-  expect(withPipelining({ ...LOCK, kind: 'peer', setting: 'default' }).map(title)).toEqual([
+  expect(withPipelining({ ...LOCK, kind: 'peer', setting: 'default' }).map(labelOf)).toEqual([
     'Lock (ioredis)',
     'Lock (ioredis, pipelining)',
   ])

@@ -1,4 +1,4 @@
-/** The judge of `npm run bench` is worth something only if it sees a lock that is none. */
+/** Tests the analysis of benchmark rounds, which must detect a lock that fails to exclude. */
 import { describe, expect, test } from 'vitest'
 import {
   judge,
@@ -29,16 +29,16 @@ function notes(turns: readonly Turn[], waitingSince: readonly number[] = []): No
   return { caller: column(0), ...times, waitingSince, sent: turns.length, cpuMs: 0 }
 }
 
-describe('the judge of contests', () => {
-  test('sees two who are inside at once', () => {
+describe('benchmark round analysis', () => {
+  test('detects two simultaneous holders', () => {
     const one = notes([[0, 0, 10, 30]])
     const overlap = judge([one, notes([[0, 0, 20, 40]])], SECOND)
-    expect(() => proveExclusion(overlap)).toThrow('at most 1 should be inside at once, but 2 were')
+    expect(() => proveExclusion(overlap)).toThrow('expected at most 1 simultaneous holders, but found 2')
     proveExclusion(overlap, 2)
     proveExclusion(judge([one, notes([[0, 0, 31, 40]])], SECOND))
   })
 
-  test('sees somebody who enters beside a long hold that others entered before', () => {
+  test('counts a long hold as overlapping with every later hold that starts during it', () => {
     const long = notes([[0, 0, 10, 100]])
     const short = notes([
       [0, 0, 20, 30],
@@ -47,7 +47,7 @@ describe('the judge of contests', () => {
     expect(judge([long, short, notes([[0, 0, 45, 46]])], SECOND).maxInside).toBe(3)
   })
 
-  test('does not count a lock that its last holder snatches back', () => {
+  test('does not count re-acquisition by the previous holder as a grant to another caller', () => {
     const snatched: readonly Turn[] = [
       [0, 0, 10, 11],
       [0, 11, 12, 13],
@@ -57,7 +57,7 @@ describe('the judge of contests', () => {
     expect([granted, changed]).toEqual([4, 1])
   })
 
-  test('measures a hand-over only where somebody of another process had waited', () => {
+  test('measures a hand-over only if a caller in another process was already waiting', () => {
     const first = notes([[0, 0, 10, 20]])
     const waited = notes([[0, 5, 23, 24]])
     const cameLater = notes([[0, 22, 23, 24]])
@@ -65,7 +65,7 @@ describe('the judge of contests', () => {
     expect(judge([first, cameLater], SECOND).handOvers).toEqual([])
   })
 
-  test('counts the grants that go to another process apart from those to another caller', () => {
+  test('counts grants to another process separately from grants to another caller', () => {
     const local = notes([
       [0, 0, 10, 11],
       [1, 0, 12, 13],
@@ -74,7 +74,7 @@ describe('the judge of contests', () => {
     expect([changed, crossed]).toEqual([2, 1])
   })
 
-  test('rejects a round whose caller asked just before the release, or never got the lock', () => {
+  test('rejects a round whose waiter arrived just before the release or never got the lock', () => {
     const round = (turns: readonly Turn[]) =>
       judge([notes([[0, 0, 10, 60]]), notes(turns)], { ...SECOND, holdMs: 50 })
     proveWaiting(round([[0, 35, 61, 111]]), 1_000)
@@ -82,7 +82,7 @@ describe('the judge of contests', () => {
     expect(() => proveWaiting(round([]), 1_000)).toThrow('only 0 of 0')
   })
 
-  test('counts a wait that had no end', () => {
+  test('counts an unfinished wait up to the end of the round', () => {
     const { waits, stuck } = judge([notes([[0, 0, 10, 20]], [100]), notes([])], SECOND)
     expect([waits.max, stuck]).toEqual([900, 1])
   })

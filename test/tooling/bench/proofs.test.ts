@@ -1,4 +1,4 @@
-/** A contender of the benchmarks whose label is false fails its proof. */
+/** Tests that the benchmarks reject a contender whose label does not match its real settings. */
 import { Redis } from 'ioredis'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import type { Contender } from '../../../bench/contenders/index.mjs'
@@ -7,10 +7,10 @@ import { proveHolders, proveIdentity, proveRetryDelay, proveTtl } from '../../..
 import { Holdfast } from '../../../src/index.js'
 import { startRedis, type RedisServer } from '../../support/server.js'
 
-/** Needs neither the build nor a peer. Its key lasts 30 s, whatever the label says. */
+/** A contender that needs neither the build nor a peer library. Its TTL is always 30 s. */
 const BARE: Contender = {
   name: 'SET NX',
-  kind: 'floor',
+  kind: 'baseline',
   file: 'set-nx',
   client: 'ioredis',
   setting: 'default',
@@ -39,7 +39,7 @@ const send = (name = '', ...args: string[]) => redis.call(name, ...args)
 const open = (label: Partial<Contender>) =>
   worker.call('contend', 'open', { contender: { ...BARE, ...label }, url: server.url })
 
-test('opens a contender whose label is true', async () => {
+test('a benchmark worker opens a contender that matches its label', async () => {
   await expect(open({ leaseMs: 30_000 })).resolves.toBeUndefined()
   await expect(open({ pipelining: true })).resolves.toBeUndefined()
 })
@@ -49,18 +49,21 @@ test.each([
   [{ leaseMs: 100_000 }, 'should have a TTL of 100000 ms'],
   [{ client: 'node-redis', pipelining: true }, 'should use pipelines'],
   [{ setting: 'best' }, 'should have the setting best'],
-] as const)('refuses to open a contender with the false label %j', async (label, problem) => {
-  await expect(open(label)).rejects.toThrow(problem)
-})
+] as const)(
+  'a benchmark worker rejects a contender that does not match the label %j',
+  async (label, problem) => {
+    await expect(open(label)).rejects.toThrow(problem)
+  },
+)
 
-test('a lock whose leaseTime is undefined fails the proof of its TTL', async () => {
+test('verifyTtl rejects a lock that uses the watchdog TTL instead of the expected leaseTime', async () => {
   await holdfast.lock('leased').acquire({ leaseTime: 20_000 })
   await proveTtl(send, 'leased', 20_000)
   await holdfast.lock('renewed').acquire({ leaseTime: undefined })
-  await expect(proveTtl(send, 'renewed', 20_000)).rejects.toThrow('proof failed')
+  await expect(proveTtl(send, 'renewed', 20_000)).rejects.toThrow('verification failed')
 })
 
-test('a poller fails the proof of any retry delay but its own', async () => {
+test('verifyRetryDelay accepts only the delay that the waiter really uses', async () => {
   const acquire = async () => {
     while ((await redis.set('polled', '1', 'NX')) === null) await new Promise((done) => setTimeout(done, 5))
     return () => redis.del('polled')
@@ -70,14 +73,14 @@ test('a poller fails the proof of any retry delay but its own', async () => {
   await expect(proveRetryDelay(acquire, { retryMs: 10 })).rejects.toThrow('should retry every 10 ms')
 })
 
-test('a semaphore fails the proof of any number of permits but its own', async () => {
+test('verifyHolders accepts only the real number of permits', async () => {
   const tryAcquire = () => holdfast.permitSemaphore('pool', { permits: 2 }).tryAcquire()
   await proveHolders(tryAcquire, { attempts: 3, holders: 2 })
   await expect(proveHolders(tryAcquire, { attempts: 2, holders: 1 })).rejects.toThrow('but 2 did')
   await expect(proveHolders(tryAcquire, { attempts: 4, holders: 3 })).rejects.toThrow('but 2 did')
 })
 
-test('a process that publishes its identity fails the proof of identity: false', async () => {
+test('verifyIdentity detects whether the holder has published a presence record', async () => {
   await holdfast.lock('named').acquire()
   await proveIdentity(send, 'named', true)
   await expect(proveIdentity(send, 'named', false)).rejects.toThrow('should not exist')

@@ -1,1 +1,0 @@
-export function apiReport(declarations: string): string

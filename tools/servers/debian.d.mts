@@ -1,2 +1,0 @@
-/** A folder of the cache, which may not be there yet. */
-export function cached(name: string, env: NodeJS.ProcessEnv): string
