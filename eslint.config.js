@@ -39,11 +39,11 @@ const layers = {
     schema: [],
   },
   create(context) {
-    const file = belowSrc(context.filename)
+    const file = relativeToSrc(context.filename)
     const check = (node, typeOnly = false) => {
       const specifier = node.source?.value
       if (typeof specifier !== 'string' || !specifier.startsWith('.')) return
-      const target = belowSrc(join(dirname(context.filename), specifier.replace(/\.js$/, '.ts')))
+      const target = relativeToSrc(join(dirname(context.filename), specifier.replace(/\.js$/, '.ts')))
       if (!mayImport(file, target, typeOnly))
         context.report({ node, messageId: 'up', data: { from: file, to: target } })
     }
@@ -70,8 +70,8 @@ const oneOwner = {
     const check = (node) => {
       if (node.type !== 'MemberExpression' || node.computed || node.object.type === 'ThisExpression') return
       const symbol = context.sourceCode.parserServices.getSymbolAtLocation(node.property)
-      const owner = belowSrc(symbol?.declarations?.[0]?.getSourceFile().fileName ?? context.filename)
-      if (owner !== belowSrc(context.filename) && !owner.startsWith('..'))
+      const owner = relativeToSrc(symbol?.declarations?.[0]?.getSourceFile().fileName ?? context.filename)
+      if (owner !== relativeToSrc(context.filename) && !owner.startsWith('..'))
         context.report({ node, messageId: 'notOwner', data: { field: node.property.name, owner } })
     }
     return {
@@ -83,7 +83,7 @@ const oneOwner = {
 
 const src = join(import.meta.dirname, 'src')
 
-function belowSrc(path) {
+function relativeToSrc(path) {
   return relative(src, path).split(sep).join('/')
 }
 
@@ -93,7 +93,7 @@ function isTypeOnly({ importKind, specifiers }) {
 }
 
 /** Forbids imports of client libraries in `files`, except type imports of the libraries in `own`. */
-function clientLibraries(files, own) {
+function restrictClientImports(files, own) {
   const paths = ['ioredis', 'ioredis5', 'redis', 'redis5', '@redis/client', '@valkey/valkey-glide'].map(
     (name) => ({
       name,
@@ -107,7 +107,7 @@ function clientLibraries(files, own) {
 /** Lets the adapter in `folder` import these libraries as types. Its connect.ts is given the library as an argument. */
 function adapter(folder, own) {
   const path = `src/stores/redis/clients/${folder}`
-  return { ...clientLibraries([`${path}/*.ts`], own), ignores: [`${path}/connect.ts`] }
+  return { ...restrictClientImports([`${path}/*.ts`], own), ignores: [`${path}/connect.ts`] }
 }
 
 export default defineConfig(
@@ -167,7 +167,7 @@ export default defineConfig(
   },
   // This file is generated.
   { files: ['src/stores/redis/scripts.ts'], rules: { 'max-lines': 'off' } },
-  clientLibraries(['src/**/*.ts'], []),
+  restrictClientImports(['src/**/*.ts'], []),
   adapter('ioredis', ['ioredis']),
   adapter('node-redis', ['redis', '@redis/client']),
   {

@@ -3,14 +3,14 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { parseArgs } from 'node:util'
 
-const MEASURED = new URL('results/growth.json', import.meta.url)
-const SECONDS = 2
+const RESULT_FILE = new URL('results/growth.json', import.meta.url)
+const SIMULATED_SECONDS = 2
 /** The interval at which a waiter polls. */
-const LOOK_SECONDS = 5
+const POLL_INTERVAL_SECONDS = 5
 /**
  * CPU time per second that a node may spend on locks: 50 %, which leaves room for peaks and other clients.
  */
-const HALF = 0.5e6
+const CPU_BUDGET_MICROS = 0.5e6
 
 const { values } = parseArgs({
   options: {
@@ -33,7 +33,7 @@ const USAGE = `usage: npm run bench:growth -- [options]
 The cost of each operation comes from the last run of \`npm run bench -- growth\`, which takes two minutes.`
 
 /** Returns a seeded random number generator, so that the same input gives the same forecast. */
-function chance(seed) {
+function seededRandom(seed) {
   let state = seed
   return () => {
     state = (Math.imul(state, 1_664_525) + 1_013_904_223) >>> 0
@@ -46,10 +46,13 @@ function simulate({ pairs, renewals, waiters }, cost, random) {
   const kinds = [
     { perSecond: pairs * 2, micros: cost.pair / 2 },
     { perSecond: renewals / cost.batch, micros: cost.renewal * cost.batch },
-    { perSecond: waiters / LOOK_SECONDS, micros: cost.waiter * LOOK_SECONDS },
+    { perSecond: waiters / POLL_INTERVAL_SECONDS, micros: cost.waiter * POLL_INTERVAL_SECONDS },
   ]
   const arrivals = kinds.flatMap(({ perSecond, micros }) =>
-    Array.from({ length: Math.round(perSecond * SECONDS) }, () => ({ at: random() * SECONDS * 1e6, micros })),
+    Array.from({ length: Math.round(perSecond * SIMULATED_SECONDS) }, () => ({
+      at: random() * SIMULATED_SECONDS * 1e6,
+      micros,
+    })),
   )
   arrivals.sort((one, other) => one.at - other.at)
   let freeAt = 0
@@ -61,48 +64,48 @@ function simulate({ pairs, renewals, waiters }, cost, random) {
     return begins - at
   })
   delays.sort((one, other) => one - other)
-  return { busy: work / (SECONDS * 1e6), p99: delays[Math.floor(delays.length * 0.99)] ?? 0 }
+  return { utilisation: work / (SIMULATED_SECONDS * 1e6), p99: delays[Math.floor(delays.length * 0.99)] ?? 0 }
 }
 
 /**
  * Returns the busiest node's share of the names, if slots are split evenly and names hash to random slots.
  */
-function shares(nodes, names, random) {
+function largestShare(nodes, names, random) {
   const mean = names / nodes
   // Approximates the binomial distribution of names per node by a normal distribution.
-  const spread = Math.sqrt(mean * (1 - 1 / nodes))
-  const deviations = Array.from({ length: nodes }, () => {
+  const standardDeviation = Math.sqrt(mean * (1 - 1 / nodes))
+  const nodeShares = Array.from({ length: nodes }, () => {
     const normal = Math.sqrt(-2 * Math.log(1 - random())) * Math.cos(2 * Math.PI * random())
-    return Math.max(0, mean + normal * spread) / names
+    return Math.max(0, mean + normal * standardDeviation) / names
   })
-  return Math.max(...deviations)
+  return Math.max(...nodeShares)
 }
 
 function forecast(nodes, { locks, pairs, waiters, renewals }, cost) {
-  const random = chance(nodes)
-  const share = nodes === 1 ? 1 : shares(nodes, Math.max(locks, 1), random)
+  const random = seededRandom(nodes)
+  const share = nodes === 1 ? 1 : largestShare(nodes, Math.max(locks, 1), random)
   const load = { pairs: pairs * share, renewals: renewals * share, waiters: waiters * share }
-  const { busy, p99 } = simulate(load, cost, random)
+  const { utilisation, p99 } = simulate(load, cost, random)
   return {
     nodes,
-    'busiest node, %': (busy * 100).toFixed(1),
-    'p99 queueing delay, µs': busy < 1 ? p99.toFixed(0) : 'overloaded',
+    'busiest node, %': (utilisation * 100).toFixed(1),
+    'p99 queueing delay, µs': utilisation < 1 ? p99.toFixed(0) : 'overloaded',
   }
 }
 
 /** Returns the cluster's capacity for each activity alone, at 50 % utilisation. */
 function capacity(nodes, { watchdog }, cost) {
-  const most = (micros) => Math.round((nodes * HALF) / micros)
+  const maxRate = (micros) => Math.round((nodes * CPU_BUDGET_MICROS) / micros)
   return {
     nodes,
-    'acquire + release per second': most(cost.pair),
-    'renewals per second': most(cost.renewal),
-    'locks held': most(cost.renewal / (watchdog / 3_000)),
-    'waiters, each on its own lock': most(cost.waiter),
+    'acquire + release per second': maxRate(cost.pair),
+    'renewals per second': maxRate(cost.renewal),
+    'locks held': maxRate(cost.renewal / (watchdog / 3_000)),
+    'waiters, each on its own lock': maxRate(cost.waiter),
   }
 }
 
-function table(server, { pair, renewal, batch, waiter }) {
+function costRow(server, { pair, renewal, batch, waiter }) {
   return {
     server,
     'acquire + release': pair.toFixed(1),
@@ -113,23 +116,23 @@ function table(server, { pair, renewal, batch, waiter }) {
 }
 
 function main() {
-  if (!existsSync(MEASURED)) {
+  if (!existsSync(RESULT_FILE)) {
     console.error('holdfast: no measurements found; run `npm run bench -- growth` first')
     process.exitCode = 1
     return
   }
-  const { circumstances, findings } = JSON.parse(readFileSync(MEASURED, 'utf8'))
-  const { alone, cluster } = findings.raw.costs
+  const { runInfo, findings } = JSON.parse(readFileSync(RESULT_FILE, 'utf8'))
+  const { standalone, cluster } = findings.raw.costs
   const [locks, pairs, waiters, watchdog] = ['locks', 'pairs', 'waiters', 'watchdog'].map((name) =>
     Number(values[name]),
   )
   const load = { locks, pairs, waiters, watchdog, renewals: locks / (watchdog / 3_000) }
   const all = values.nodes.split(',').map((text) => {
     const nodes = Number(text)
-    return { nodes, cost: nodes === 1 ? alone : cluster }
+    return { nodes, cost: nodes === 1 ? standalone : cluster }
   })
-  console.log(`Server CPU time in microseconds, measured on ${circumstances.date}:`)
-  console.table([table('standalone', alone), table('in a cluster', cluster)])
+  console.log(`Server CPU time in microseconds, measured on ${runInfo.date}:`)
+  console.table([costRow('standalone', standalone), costRow('in a cluster', cluster)])
   console.log('Forecast for the requested load:')
   console.table(all.map(({ nodes, cost }) => forecast(nodes, load, cost)))
   console.log('Capacity for each activity alone, at 50 % utilisation:')

@@ -4,7 +4,7 @@ import { parseArgs } from 'node:util'
 import { startRedis } from '../test/support/server.js'
 import { ensureDependencies } from '../tools/dependencies.mjs'
 import { commandLine } from './cases/command-line.js'
-import { company } from './cases/company.js'
+import { sharedHolders } from './cases/shared-holders.js'
 import { contention } from './cases/contention.js'
 import { distant } from './cases/distant.js'
 import { concurrent, sequential } from './cases/free-locks.js'
@@ -20,9 +20,9 @@ import { startUp } from './cases/start.js'
 import { waiters } from './cases/waiters.js'
 import { zookeeper } from './cases/zookeeper.js'
 import type { Contender } from './contenders/index.mjs'
-import { title, type Case } from './support/case.js'
+import { labelOf, type Case } from './support/case.js'
 import { printFindings } from './support/print.js'
-import { discard, keep, report } from './support/report.js'
+import { deleteResult, saveResult, report } from './support/report.js'
 
 const CASES: readonly Case[] = [
   sequential,
@@ -35,7 +35,7 @@ const CASES: readonly Case[] = [
   held,
   waiters,
   objects,
-  company,
+  sharedHolders,
   sql,
   zookeeper,
   growth,
@@ -72,7 +72,7 @@ const { values, positionals } = parseArgs({
   },
 })
 
-function chosen(): readonly Case[] {
+function selectedCases(): readonly Case[] {
   const unknown = positionals.filter((word) => CASES.every(({ name }) => name !== word))
   if (unknown.length > 0) throw new Error(`unknown case: ${unknown.join(', ')}\n\n${USAGE}`)
   return CASES.filter(({ name }) => positionals.length === 0 || positionals.includes(name))
@@ -82,16 +82,16 @@ function contenderFilter(hasPeers: boolean): (contender: Contender) => boolean {
   const { only } = values
   return (contender) => {
     if (contender.kind === 'peer' && !hasPeers) return false
-    return only.length === 0 || only.some((text) => title(contender).includes(text))
+    return only.length === 0 || only.some((text) => labelOf(contender).includes(text))
   }
 }
 
-function tell(what: string): void {
-  if (process.stderr.isTTY) process.stderr.write(`\r\u001b[K${what}`)
+function showProgress(message: string): void {
+  if (process.stderr.isTTY) process.stderr.write(`\r\u001b[K${message}`)
 }
 
 async function main(): Promise<void> {
-  const cases = chosen()
+  const cases = selectedCases()
   const hasPeers = ensureDependencies(fileURLToPath(new URL('.', import.meta.url)))
   if (values.report) return report(CASES)
   if (!hasPeers) console.error('holdfast: the peer libraries could not be installed, so they are skipped')
@@ -100,19 +100,23 @@ async function main(): Promise<void> {
     rounds: Number(values.rounds ?? rounds),
     sliceMs: Number(values.slice ?? sliceMs),
     quick: values.quick,
-    wanted: contenderFilter(hasPeers),
+    isSelected: contenderFilter(hasPeers),
   }
   await using server = await startRedis()
   const command = ['npm run bench --', ...process.argv.slice(2)].join(' ').replace(/ --$/, '')
   let missed = 0
   for (const { name, title, run } of cases) {
-    discard(name)
+    deleteResult(name)
     try {
-      const findings = await run({ ...bench, server, tell: (what) => tell(`${name}: ${what}`) })
-      tell('')
+      const findings = await run({
+        ...bench,
+        server,
+        showProgress: (message) => showProgress(`${name}: ${message}`),
+      })
+      showProgress('')
       printFindings(title, findings)
-      keep(name, findings, command)
-      missed += findings.claims.filter(({ verdict }) => verdict === 'missed').length
+      saveResult(name, findings, command)
+      missed += findings.aims.filter(({ verdict }) => verdict === 'missed').length
     } catch (error) {
       // Continue with the remaining cases.
       console.error(`\n${title}: could not be measured\n`, error)

@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url'
 const root = fileURLToPath(new URL('..', import.meta.url))
 
 // After the error itself, npm prints its whole usage text.
-const LINES_OF_TROUBLE = 6
+const MAX_ERROR_LINES = 6
 
 /**
  * Runs `npm ci` in `folder` unless its packages match the lock file. Returns whether they match afterwards.
@@ -23,25 +23,25 @@ export function ensureDependencies(folder = root) {
 
 function npm(args, cwd) {
   const cli = process.env.npm_execpath ?? ''
-  const [command, ...before] = /\.c?js$/.test(cli) ? [process.execPath, cli] : ['npm']
-  const { status, stderr, error } = spawnSync(command, [...before, ...args], {
+  const [command, ...leadingArgs] = /\.c?js$/.test(cli) ? [process.execPath, cli] : ['npm']
+  const { status, stderr, error } = spawnSync(command, [...leadingArgs, ...args], {
     cwd,
     encoding: 'utf8',
     shell: process.platform === 'win32' && command === 'npm',
   })
   if (status === 0) return true
-  const cause = error?.message ?? stderr.trim().split('\n').slice(0, LINES_OF_TROUBLE).join('\n')
+  const cause = error?.message ?? stderr.trim().split('\n').slice(0, MAX_ERROR_LINES).join('\n')
   console.error(`holdfast: npm ${args[0]} failed: ${cause}`)
   return false
 }
 
 function isInstalled(folder) {
-  const wanted = packagesOf(join(folder, 'package-lock.json'))
+  const locked = packagesOf(join(folder, 'package-lock.json'))
   // npm records the installed packages in this file.
-  const there = packagesOf(join(folder, 'node_modules', '.package-lock.json'))
-  return Object.entries(wanted).every(([path, entry]) => {
+  const installed = packagesOf(join(folder, 'node_modules', '.package-lock.json'))
+  return Object.entries(locked).every(([path, entry]) => {
     if (path === '') return true
-    const found = there[path]
+    const found = installed[path]
     // An optional package may be missing because it is for another platform.
     if (found === undefined) return entry.optional === true
     return found.version === entry.version && existsSync(join(folder, path, 'package.json'))

@@ -8,7 +8,11 @@ import { ensureRedisServer } from './servers/redis-server.mjs'
 const root = fileURLToPath(new URL('..', import.meta.url))
 
 const commands = {
-  demo: { run: ['demo/main.ts'], needsServer: (args) => !bringsOwnServer(args), withoutServer: demoInMemory },
+  demo: {
+    run: ['demo/main.ts'],
+    needsServer: (args) => !needsNoLocalRedis(args),
+    withoutServer: demoInMemory,
+  },
   bench: { run: ['bench/run.ts'], needsServer: (args) => !asksForHelp(args), needsBuild: true },
   sizing: { run: ['bench/sizing.ts'], needsServer: () => true },
   safety: { run: ['safety/run.ts'], needsServer: (args) => !asksForHelp(args) },
@@ -23,7 +27,7 @@ function asksForHelp(args) {
   return args.some((arg) => ['--help', '-h', 'help'].includes(arg))
 }
 
-function bringsOwnServer(args) {
+function needsNoLocalRedis(args) {
   if (process.env.REDIS_URL) return true
   return asksForHelp(args) || args.some((arg) => /^--(memory|url)(=|$)/.test(arg))
 }
@@ -73,15 +77,15 @@ async function main([name = '', ...args]) {
     return 2
   }
   if (!ensureDependencies()) return 1
-  const more = command.needsServer(args) ? await provideServer(command, args) : []
-  if (more === undefined) return 1
+  const extraArgs = command.needsServer(args) ? await provideServer(command, args) : []
+  if (extraArgs === undefined) return 1
   if (
     command.needsBuild &&
     !asksForHelp(args) &&
     (await start(['tools/build/build.mjs', '--if-stale'])) !== 0
   )
     return 1
-  return start([...command.run, ...args, ...more])
+  return start([...command.run, ...args, ...extraArgs])
 }
 
 try {

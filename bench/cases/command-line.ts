@@ -8,12 +8,18 @@ import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { rootCertificates } from 'node:tls'
 import { fileURLToPath } from 'node:url'
-import { interval, together, type Bench, type Case, type Findings } from '../support/case.js'
-import { atMost } from '../support/claims.js'
+import {
+  formatEstimate,
+  mergeFindings,
+  type BenchContext,
+  type Case,
+  type Findings,
+} from '../support/case.js'
+import { atMost } from '../support/aims.js'
 import { estimate, ratios, shuffled } from '../support/statistics.js'
 
 const PROGRAM = fileURLToPath(new URL('../../cli/dist/holdfast.js', import.meta.url))
-const MORE_ROUNDS = 4
+const ROUNDS_FACTOR = 4
 const MAX_RATIO = 3
 const KIB = 1_024
 
@@ -39,49 +45,54 @@ const MEMORY = `read -r _ _ _ guardian _ </proc/$PPID/stat; read -r _ _ _ superv
   cat /proc/$guardian/status /proc/$supervisor/status`
 
 /** Runs Node as cron would, without a terminal, and returns its output. */
-async function node(args: readonly string[], env: NodeJS.ProcessEnv): Promise<string> {
+async function runNode(args: readonly string[], env: NodeJS.ProcessEnv): Promise<string> {
   const child = spawn(process.execPath, args, { env, detached: true, stdio: ['ignore', 'pipe', 'inherit'] })
   const [output] = await Promise.all([text(child.stdout), once(child, 'close')])
   if (child.exitCode !== 0) throw new Error(`node ${args.join(' ')} failed`)
   return output
 }
 
-async function startUp({ rounds }: Bench, env: NodeJS.ProcessEnv): Promise<Findings> {
+async function measureStartUp({ rounds }: BenchContext, env: NodeJS.ProcessEnv): Promise<Findings> {
   const condition = `${'NODE_EXTRA_CA_CERTS' in env ? 'with' : 'without'} \`NODE_EXTRA_CA_CERTS\``
   const times = { node: [] as number[], minimal: [] as number[], run: [] as number[] }
   // Fills the caches of the file system, the server and Node.
-  for (const name of NAMES) await node(CONTENDERS[name].args, env)
-  for (let round = 0; round < rounds * MORE_ROUNDS; round++)
+  for (const name of NAMES) await runNode(CONTENDERS[name].args, env)
+  for (let round = 0; round < rounds * ROUNDS_FACTOR; round++)
     for (const name of shuffled(NAMES, round)) {
-      const begun = performance.now()
-      await node(CONTENDERS[name].args, env)
-      times[name].push(performance.now() - begun)
+      const startedAt = performance.now()
+      await runNode(CONTENDERS[name].args, env)
+      times[name].push(performance.now() - startedAt)
     }
   const ratio = (name: keyof typeof times) => estimate(ratios(times[name], times.node))
   const aim = `${CONTENDERS.run.title} ≤ ${MAX_RATIO} × ${CONTENDERS.node.title}, ${condition}`
   const rows = NAMES.map(
-    (name) => [CONTENDERS[name].title, interval(estimate(times[name]), 0), interval(ratio(name))] as const,
+    (name) =>
+      [
+        CONTENDERS[name].title,
+        formatEstimate(estimate(times[name]), 0),
+        formatEstimate(ratio(name)),
+      ] as const,
   )
   return {
-    claims: [atMost(aim, ratio('run'), MAX_RATIO)],
+    aims: [atMost(aim, ratio('run'), MAX_RATIO)],
     tables: [{ title: `Start-up ${condition}`, columns: ['ms', '× `node -e 0`'], rows }],
     charts: [],
     raw: { condition, times },
   }
 }
 
-async function memory({ rounds }: Bench, env: NodeJS.ProcessEnv): Promise<Findings> {
+async function measureMemory({ rounds }: BenchContext, env: NodeJS.ProcessEnv): Promise<Findings> {
   const statuses: string[] = []
   for (let round = 0; round < rounds; round++)
-    statuses.push(await node([PROGRAM, 'run', 'bench:cli', '-c', MEMORY], env))
-  const totals = (field: string): number[] => statuses.map((status) => total(status, field))
+    statuses.push(await runNode([PROGRAM, 'run', 'bench:cli', '-c', MEMORY], env))
+  const totals = (field: string): number[] => statuses.map((status) => sumField(status, field))
   const [resident, anonymous] = [totals('VmRSS'), totals('RssAnon')]
   const rows = [
-    ['resident', interval(estimate(resident), 0)],
-    ['not shared with other processes', interval(estimate(anonymous), 0)],
+    ['resident', formatEstimate(estimate(resident), 0)],
+    ['not shared with other processes', formatEstimate(estimate(anonymous), 0)],
   ] as const
   return {
-    claims: [],
+    aims: [],
     tables: [{ title: 'Memory of `holdfast` and its guardian', columns: ['MiB'], rows }],
     charts: [],
     raw: { resident, anonymous },
@@ -89,7 +100,7 @@ async function memory({ rounds }: Bench, env: NodeJS.ProcessEnv): Promise<Findin
 }
 
 /** The sum of a field of /proc/PID/status over both processes, in MiB. */
-function total(status: string, field: string): number {
+function sumField(status: string, field: string): number {
   const values = [...status.matchAll(new RegExp(`^${field}:\\s*(\\d+) kB`, 'gm'))]
   if (values.length !== 2) throw new Error(`Expected ${field} of two processes, but found ${values.length}`)
   return values.reduce((sum, [, kib]) => sum + Number(kib), 0) / KIB
@@ -98,7 +109,7 @@ function total(status: string, field: string): number {
 export const commandLine: Case = {
   name: 'cli',
   title: 'The command line',
-  about:
+  description:
     'Measures elapsed times on Redis, in interleaved rounds. `NODE_EXTRA_CA_CERTS` slows down every start of Node.js, which lowers the ratio, so the case runs with and without it.',
   async run(bench): Promise<Findings> {
     const folder = mkdtempSync(join(tmpdir(), 'holdfast-bench-'))
@@ -106,10 +117,10 @@ export const commandLine: Case = {
     const env = { PATH: process.env['PATH'], HOLDFAST_URL: bench.server.url, XDG_CACHE_HOME: folder }
     try {
       writeFileSync(certificates, rootCertificates.join('\n'))
-      return together([
-        await startUp(bench, env),
-        await startUp(bench, { ...env, NODE_EXTRA_CA_CERTS: certificates }),
-        await memory(bench, env),
+      return mergeFindings([
+        await measureStartUp(bench, env),
+        await measureStartUp(bench, { ...env, NODE_EXTRA_CA_CERTS: certificates }),
+        await measureMemory(bench, env),
       ])
     } finally {
       rmSync(folder, { recursive: true })

@@ -1,93 +1,108 @@
 /** Measures many callers in several processes that contend for one lock and release it immediately. */
 import { LOCK, type Contender } from '../contenders/index.mjs'
-import { type Bench, type Case, type Claim, digits, points, ratio, title, together } from '../support/case.js'
+import {
+  type BenchContext,
+  type Case,
+  type AimResult,
+  formatNumber,
+  bestPoints,
+  ratio,
+  labelOf,
+  mergeFindings,
+} from '../support/case.js'
 import type { Chart, Findings, Measured, Table } from '../support/case.js'
-import { atLeast, atMost } from '../support/claims.js'
-import { contest } from '../support/contest.js'
-import type { Contest } from '../support/judge.js'
+import { atLeast, atMost } from '../support/aims.js'
+import { runContention } from '../support/contention.js'
+import type { ContentionResult } from '../support/timeline.js'
 import { Workers } from '../support/processes.js'
 import { participantsOf, REDISSON, startRedisson } from '../support/redisson.js'
-import { ableToWait, best, measureBest, withPipelining, type Metric } from '../support/settings.js'
+import { waitingContenders, best, measureBest, withPipelining, type Metric } from '../support/settings.js'
 import { median } from '../support/statistics.js'
 
 const PROCESSES = [2, 4]
 const CALLERS = 16
-const TIMES_BEST_PEER = 10
-const COMMANDS_PER_GRANT = 1
-const MOST_BY_LEAST = 1.5
-const LONGEST_BY_MEDIAN = 10
+const MIN_RATIO_TO_BEST_PEER = 10
+const MAX_COMMANDS_PER_GRANT = 1
+const MAX_GRANT_IMBALANCE = 1.5
+const MAX_LONGEST_TO_MEDIAN_WAIT = 10
 /** Shorter than the watchdog's 30 s, so that the TTL on the server shows which of the two is in use. */
 const LEASE_MS = 20_000
 const LEASED: Contender = { ...LOCK, name: 'Lock, with a leaseTime', setting: 'leased', leaseMs: LEASE_MS }
-const LEASED_BY_RENEWED = 0.8
+const MIN_LEASED_TO_RENEWED_RATE = 0.8
 
-type Series = Measured<Contest>
+type Series = Measured<ContentionResult>
 
-const RATE: Metric<Contest> = { name: 'to another caller/s', of: ({ changed }) => changed }
-const P99: Metric<Contest> = { name: 'p99 ms', of: ({ waits }) => waits.p99, lowIsGood: true }
+const RATE: Metric<ContentionResult> = {
+  name: 'to another caller/s',
+  of: ({ toOtherCaller }) => toOtherCaller,
+}
+const P99: Metric<ContentionResult> = { name: 'p99 ms', of: ({ waits }) => waits.p99, lowerIsBetter: true }
 
-function entrants({ quick, wanted }: Bench): readonly Contender[] {
-  return [LEASED, ...ableToWait()]
+function selectContenders({ quick, isSelected }: BenchContext): readonly Contender[] {
+  return [LEASED, ...waitingContenders()]
     .flatMap((contender) => (quick ? contender : withPipelining(contender)))
-    .filter(wanted)
+    .filter(isSelected)
 }
 
-function middle(series: Series, of: (contest: Contest) => number): number {
+function medianOf(series: Series, of: (result: ContentionResult) => number): number {
   return median(series.rounds.map(of))
 }
 
-function total(series: Series, of: (contest: Contest) => number): number {
-  return series.rounds.reduce((sum, contest) => sum + of(contest), 0)
+function total(series: Series, of: (result: ContentionResult) => number): number {
+  return series.rounds.reduce((sum, result) => sum + of(result), 0)
 }
 
 /** Returns the highest grant count divided by the lowest, summed over all rounds. */
-function spread(series: Series, of: (contest: Contest) => readonly number[]): number {
+function imbalance(series: Series, of: (result: ContentionResult) => readonly number[]): number {
   const sums = (series.rounds[0] === undefined ? [] : of(series.rounds[0])).map((_, i) =>
-    total(series, (contest) => of(contest)[i] ?? 0),
+    total(series, (result) => of(result)[i] ?? 0),
   )
   return Math.max(...sums) / Math.min(...sums)
 }
 
-function longest(series: Series): number {
+function longestWaitMs(series: Series): number {
   return Math.max(...series.rounds.map(({ waits }) => waits.max))
 }
 
 /** Returns the percentage of grants that went to another process. */
-function crossing(series: Series): number {
-  return (100 * total(series, ({ crossed }) => crossed)) / total(series, ({ granted }) => granted)
+function crossProcessPercent(series: Series): number {
+  return (
+    (100 * total(series, ({ toOtherProcess }) => toOtherProcess)) / total(series, ({ granted }) => granted)
+  )
 }
 
 function table(processes: number, all: readonly Series[]): Table {
   const columns: Record<string, (series: Series) => string> = {
-    [RATE.name]: (series) => digits(middle(series, RATE.of)),
-    'to another process/s': (series) => digits(middle(series, ({ crossed }) => crossed)),
-    'grants/s': (series) => digits(middle(series, ({ granted }) => granted)),
-    'to another process, %': (series) => digits(crossing(series), 1),
+    [RATE.name]: (series) => formatNumber(medianOf(series, RATE.of)),
+    'to another process/s': (series) =>
+      formatNumber(medianOf(series, ({ toOtherProcess }) => toOtherProcess)),
+    'grants/s': (series) => formatNumber(medianOf(series, ({ granted }) => granted)),
+    'to another process, %': (series) => formatNumber(crossProcessPercent(series), 1),
     'commands per grant': (series) =>
-      digits(
-        middle(series, ({ sent }) => sent),
+      formatNumber(
+        medianOf(series, ({ sent }) => sent),
         2,
       ),
     'p50 ms': (series) =>
-      digits(
-        middle(series, ({ waits }) => waits.p50),
+      formatNumber(
+        medianOf(series, ({ waits }) => waits.p50),
         1,
       ),
-    [P99.name]: (series) => digits(middle(series, P99.of), 1),
-    'longest ms': (series) => digits(longest(series), 1),
+    [P99.name]: (series) => formatNumber(medianOf(series, P99.of), 1),
+    'longest ms': (series) => formatNumber(longestWaitMs(series), 1),
     'callers, most/least': (series) =>
-      digits(
-        spread(series, ({ perCaller }) => perCaller),
+      formatNumber(
+        imbalance(series, ({ perCaller }) => perCaller),
         1,
       ),
     'processes, most/least': (series) =>
-      digits(
-        spread(series, ({ perProcess }) => perProcess),
+      formatNumber(
+        imbalance(series, ({ perProcess }) => perProcess),
         1,
       ),
   }
   const rows = all.map((series): Table['rows'][number] => [
-    title(series.contender) + (total(series, ({ stuck }) => stuck) > 0 ? ', callers stuck' : ''),
+    labelOf(series.contender) + (total(series, ({ stuck }) => stuck) > 0 ? ', callers stuck' : ''),
     ...Object.values(columns).map((cell) => cell(series)),
   ])
   return {
@@ -98,9 +113,9 @@ function table(processes: number, all: readonly Series[]): Table {
 }
 
 /** Picks the series that the aims compare. */
-function roles(all: readonly Series[]) {
+function comparedSeries(all: readonly Series[]) {
   const find = (target: Contender): Series | undefined =>
-    all.find(({ contender }) => title(contender) === title(target))
+    all.find(({ contender }) => labelOf(contender) === labelOf(target))
   const peers = all.filter(({ contender }) => contender.kind === 'peer')
   return {
     lock: find(LOCK),
@@ -110,56 +125,56 @@ function roles(all: readonly Series[]) {
       RATE,
     ),
     fastest: best(peers, RATE),
-    steadiest: best(peers, P99),
+    lowestP99: best(peers, P99),
   }
 }
 
-function against(one: Series | undefined, other: Series | undefined, times: number): Claim | undefined {
+function rateAim(one: Series | undefined, other: Series | undefined, factor: number): AimResult | undefined {
   if (one === undefined || other === undefined) return undefined
-  const aim = `${one.contender.name} ≥ ${times} × ${title(other.contender)}`
-  return atLeast(aim, ratio(one, other, RATE.of), times)
+  const aim = `${one.contender.name} ≥ ${factor} × ${labelOf(other.contender)}`
+  return atLeast(aim, ratio(one, other, RATE.of), factor)
 }
 
-function claims(processes: number, all: readonly Series[]): readonly Claim[] {
-  const { lock, leased, queue, fastest, steadiest } = roles(all)
+function evaluateAims(processes: number, all: readonly Series[]): readonly AimResult[] {
+  const { lock, leased, queue, fastest, lowestP99 } = comparedSeries(all)
   if (lock === undefined) return []
-  const below = (what: string, value: number, limit: number): Claim =>
+  const limitAim = (what: string, value: number, limit: number): AimResult =>
     atMost(`${what} ≤ ${limit}`, value, limit)
   const found = [
-    against(lock, fastest, TIMES_BEST_PEER),
-    against(lock, queue, 1),
-    against(leased, fastest, TIMES_BEST_PEER),
-    against(leased, queue, 1),
-    against(leased, lock, LEASED_BY_RENEWED),
-    below(
+    rateAim(lock, fastest, MIN_RATIO_TO_BEST_PEER),
+    rateAim(lock, queue, 1),
+    rateAim(leased, fastest, MIN_RATIO_TO_BEST_PEER),
+    rateAim(leased, queue, 1),
+    rateAim(leased, lock, MIN_LEASED_TO_RENEWED_RATE),
+    limitAim(
       'commands per grant',
-      middle(lock, ({ sent }) => sent),
-      COMMANDS_PER_GRANT,
+      medianOf(lock, ({ sent }) => sent),
+      MAX_COMMANDS_PER_GRANT,
     ),
-    below(
+    limitAim(
       'grants of the most served caller ÷ the least served',
-      spread(lock, ({ perCaller }) => perCaller),
-      MOST_BY_LEAST,
+      imbalance(lock, ({ perCaller }) => perCaller),
+      MAX_GRANT_IMBALANCE,
     ),
-    below(
+    limitAim(
       'longest wait ÷ median wait',
-      longest(lock) / middle(lock, ({ waits }) => waits.p50),
-      LONGEST_BY_MEDIAN,
+      longestWaitMs(lock) / medianOf(lock, ({ waits }) => waits.p50),
+      MAX_LONGEST_TO_MEDIAN_WAIT,
     ),
-    steadiest && atMost(`p99 wait ≤ 1 × ${title(steadiest.contender)}`, ratio(lock, steadiest, P99.of), 1),
+    lowestP99 && atMost(`p99 wait ≤ 1 × ${labelOf(lowestP99.contender)}`, ratio(lock, lowestP99, P99.of), 1),
   ]
   return found
-    .filter((claim) => claim !== undefined)
-    .map((claim) => ({ ...claim, aim: `${processes} processes: ${claim.aim}` }))
+    .filter((result) => result !== undefined)
+    .map((result) => ({ ...result, aim: `${processes} processes: ${result.aim}` }))
 }
 
 function remark(processes: number, all: readonly Series[]): string {
-  const { lock, leased, queue, fastest } = roles(all)
+  const { lock, leased, queue, fastest } = comparedSeries(all)
   const shares = [lock, leased, fastest, queue]
     .filter((series) => series !== undefined)
     .map((series) => {
-      const rate = digits(middle(series, ({ crossed }) => crossed))
-      return `${series.contender.name}: ${digits(crossing(series))} % (${rate} per second)`
+      const rate = formatNumber(medianOf(series, ({ toOtherProcess }) => toOtherProcess))
+      return `${series.contender.name}: ${formatNumber(crossProcessPercent(series))} % (${rate} per second)`
     })
   return `Share of grants that move to another process, with ${processes} processes. ${shares.join('; ')}.`
 }
@@ -170,38 +185,38 @@ function chart(processes: number, all: readonly Series[]): Chart {
     title: `One lock, ${processes} processes × ${CALLERS} callers`,
     value: 'grants to another caller, per second',
     logarithmic: true,
-    points: points(all, { value: (series) => middle(series, ({ changed }) => changed) }),
+    points: bestPoints(all, { value: (series) => medianOf(series, ({ toOtherCaller }) => toOtherCaller) }),
   }
 }
 
 export const contention: Case = {
   name: 'contention',
   title: 'Contention for one lock',
-  about:
+  description:
     'In each of 2 or 4 processes, 16 callers acquire and release one lock as fast as they can. Only grants to a different caller count, because a caller that re-acquires its own lock keeps all others waiting. `Lock` passes most grants between callers of one process without a command. With a `leaseTime`, which is the kind of lease that most peers use, each grant needs a command.',
   async run(bench): Promise<Findings> {
-    const { server, sliceMs, wanted } = bench
-    const most = Math.max(...PROCESSES)
-    await using workers = new Workers(most)
-    await using redisson = wanted(REDISSON) ? await startRedisson(server, most) : undefined
-    const contenders = [...entrants(bench), ...(redisson === undefined ? [] : [REDISSON])]
+    const { server, sliceMs, isSelected } = bench
+    const maxProcesses = Math.max(...PROCESSES)
+    await using workers = new Workers(maxProcesses)
+    await using redisson = isSelected(REDISSON) ? await startRedisson(server, maxProcesses) : undefined
+    const contenders = [...selectContenders(bench), ...(redisson === undefined ? [] : [REDISSON])]
     const parts: Findings[] = []
     // The most processes first, so that one warm-up serves all.
     for (const processes of [...PROCESSES].reverse()) {
-      const options = { processes, callers: CALLERS, locks: 1, sliceMs, holdMs: 0, restMs: 0 }
-      const run = (contender: Contender): Promise<Contest> => {
+      const options = { processes, callers: CALLERS, locks: 1, sliceMs, holdMs: 0, pauseMs: 0 }
+      const run = (contender: Contender): Promise<ContentionResult> => {
         const participants = participantsOf(contender, { workers, redisson })
-        return contest({ server, participants }, contender, options)
+        return runContention({ server, participants }, contender, options)
       }
       const { all, trials } = await measureBest(bench, { contenders, metrics: [RATE, P99], run })
       parts.unshift({
-        claims: claims(processes, all),
+        aims: evaluateAims(processes, all),
         remarks: [remark(processes, all)],
         tables: [table(processes, all), trials],
         charts: [chart(processes, all)],
         raw: all,
       })
     }
-    return together(parts)
+    return mergeFindings(parts)
   },
 }

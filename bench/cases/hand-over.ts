@@ -1,17 +1,26 @@
 /** Measures the time from a release in one process to the next acquisition in another. */
 import { LOCK, type Contender } from '../contenders/index.mjs'
-import { type Bench, type Case, type Claim, digits, points, ratio, title, together } from '../support/case.js'
+import {
+  type BenchContext,
+  type Case,
+  type AimResult,
+  formatNumber,
+  bestPoints,
+  ratio,
+  labelOf,
+  mergeFindings,
+} from '../support/case.js'
 import type { Findings, Measured, Table } from '../support/case.js'
-import { atMost } from '../support/claims.js'
-import { contest, type Participants } from '../support/contest.js'
-import { proveWaiting } from '../support/judge.js'
+import { atMost } from '../support/aims.js'
+import { runContention, type Participants } from '../support/contention.js'
+import { verifyWaiting } from '../support/timeline.js'
 import { Workers } from '../support/processes.js'
 import { participantsOf, REDISSON, startRedisson } from '../support/redisson.js'
-import { ableToWait, measureBest, type Metric } from '../support/settings.js'
+import { waitingContenders, measureBest, type Metric } from '../support/settings.js'
 import { bootstrap, median, quantile } from '../support/statistics.js'
 
 /** The numbers of processes and locks. More locks give more hand-overs in the same time. */
-interface Crowd {
+interface Scenario {
   readonly processes: number
   readonly locks: number
   readonly file: string
@@ -19,19 +28,19 @@ interface Crowd {
 
 const HOLD_MS = 50
 /** A hold is long, so a round lasts this many slices. */
-const SLICES = 2
-const CROWDS: readonly Crowd[] = [
+const SLICES_PER_ROUND = 2
+const SCENARIOS: readonly Scenario[] = [
   { processes: 2, locks: 4, file: 'hand-over' },
   { processes: 4, locks: 8, file: 'hand-over-4' },
 ]
 /** A longer delay between attempts only leaves the lock idle for longer. */
 const MAX_RETRY_MS = 5
-const TIMES_MESSAGE = 1.2
+const MAX_RATIO_TO_BASELINE = 1.2
 
 const MESSAGE: Contender = {
   name: 'a message and one script',
   kind: 'baseline',
-  file: 'message',
+  file: 'publish-baseline',
   client: 'ioredis',
   setting: 'default',
 }
@@ -40,92 +49,92 @@ const MESSAGE: Contender = {
 type Latencies = readonly number[]
 type Series = Measured<Latencies>
 
-const P99: Metric<Latencies> = { name: 'p99 ms', of: (all) => quantile(all, 0.99), lowIsGood: true }
+const P99: Metric<Latencies> = { name: 'p99 ms', of: (all) => quantile(all, 0.99), lowerIsBetter: true }
 
-async function messages(
-  { server, sliceMs }: Bench,
+async function measureBaseline(
+  { server, sliceMs }: BenchContext,
   workers: Workers,
-  { processes }: Crowd,
+  { processes }: Scenario,
 ): Promise<Latencies> {
-  const pids = await workers.call(processes, 'message', 'open', { url: server.url })
-  const endAt = Number(process.hrtime.bigint()) / 1e6 + sliceMs * SLICES
-  const all = (await workers.call(processes, 'message', 'run', { pids, endAt })) as number[][]
-  await workers.call(processes, 'message', 'close')
+  const pids = await workers.call(processes, 'publish-baseline', 'open', { url: server.url })
+  const endAt = Number(process.hrtime.bigint()) / 1e6 + sliceMs * SLICES_PER_ROUND
+  const all = (await workers.call(processes, 'publish-baseline', 'run', { pids, endAt })) as number[][]
+  await workers.call(processes, 'publish-baseline', 'close')
   return all.flat()
 }
 
-async function handOvers(
-  bench: Bench,
+async function measureHandOvers(
+  bench: BenchContext,
   participants: Participants,
-  { contender, crowd }: { readonly contender: Contender; readonly crowd: Crowd },
+  { contender, scenario }: { readonly contender: Contender; readonly scenario: Scenario },
 ): Promise<Latencies> {
-  const { processes, locks } = crowd
-  const sliceMs = bench.sliceMs * SLICES
-  const options = { processes, callers: 1, locks, sliceMs, holdMs: HOLD_MS, restMs: HOLD_MS / 2 }
-  const found = await contest({ server: bench.server, participants }, contender, options)
-  proveWaiting(found, sliceMs)
+  const { processes, locks } = scenario
+  const sliceMs = bench.sliceMs * SLICES_PER_ROUND
+  const options = { processes, callers: 1, locks, sliceMs, holdMs: HOLD_MS, pauseMs: HOLD_MS / 2 }
+  const found = await runContention({ server: bench.server, participants }, contender, options)
+  verifyWaiting(found, sliceMs)
   return found.handOvers
 }
 
-function part({ rounds }: Series, fraction: number): number {
+function latencyQuantile({ rounds }: Series, fraction: number): number {
   return quantile(rounds.flat(), fraction)
 }
 
 function row(series: Series): readonly [string, ...string[]] {
-  const parts = [0.5, 0.99, 1].map((at) => digits(part(series, at), 2))
-  return [title(series.contender), ...parts, digits(series.rounds.flat().length)]
+  const parts = [0.5, 0.99, 1].map((at) => formatNumber(latencyQuantile(series, at), 2))
+  return [labelOf(series.contender), ...parts, formatNumber(series.rounds.flat().length)]
 }
 
-function claims(all: readonly Series[], { processes }: Crowd): readonly Claim[] {
+function evaluateAims(all: readonly Series[], { processes }: Scenario): readonly AimResult[] {
   const [ours, message] = [LOCK, MESSAGE].map((one) =>
-    all.find(({ contender }) => title(contender) === title(one)),
+    all.find(({ contender }) => labelOf(contender) === labelOf(one)),
   )
   if (ours === undefined || message === undefined) return []
-  const aim = `${processes} processes: p50 ≤ ${TIMES_MESSAGE} × ${MESSAGE.name}`
-  const p50 = atMost(aim, ratio(ours, message, median), TIMES_MESSAGE)
+  const aim = `${processes} processes: p50 ≤ ${MAX_RATIO_TO_BASELINE} × ${MESSAGE.name}`
+  const p50 = atMost(aim, ratio(ours, message, median), MAX_RATIO_TO_BASELINE)
   const peers = all.filter(({ contender }) => contender.kind === 'peer')
-  const [peer] = peers.sort((a, b) => part(a, 0.99) - part(b, 0.99))
+  const [peer] = peers.sort((a, b) => latencyQuantile(a, 0.99) - latencyQuantile(b, 0.99))
   if (peer === undefined) return [p50]
   // One round has too few hand-overs for a p99, so the rounds are pooled.
   const pooled = ({ rounds }: Series, picked: readonly number[]): number =>
     P99.of(picked.flatMap((round) => rounds[round] ?? []))
   const p99 = bootstrap([...ours.rounds.keys()], (picked) => pooled(ours, picked) / pooled(peer, picked))
-  return [p50, atMost(`${processes} processes: p99 ≤ 1 × ${title(peer.contender)}, the best peer`, p99, 1)]
+  return [p50, atMost(`${processes} processes: p99 ≤ 1 × ${labelOf(peer.contender)}, the best peer`, p99, 1)]
 }
 
 export const handOver: Case = {
   name: 'hand-over',
   title: 'Hand-over between processes',
-  about:
+  description:
     'Each hold lasts 50 ms. A caller requests the lock again about 25 ms after its release, so it is waiting when the next hold ends. The latency runs from the release in one process to the acquisition in another. The baseline is one message and the acquire script. Two processes share four locks, and each release wakes one waiter. Four processes share eight locks, and each release wakes three waiters, which compete for the cores.',
   async run(bench): Promise<Findings> {
-    const { server, wanted } = bench
-    const processes = Math.max(...CROWDS.map((crowd) => crowd.processes))
+    const { server, isSelected } = bench
+    const processes = Math.max(...SCENARIOS.map((scenario) => scenario.processes))
     await using workers = new Workers(processes)
-    await using redisson = wanted(REDISSON) ? await startRedisson(server, processes) : undefined
+    await using redisson = isSelected(REDISSON) ? await startRedisson(server, processes) : undefined
     const contenders = [
       MESSAGE,
-      ...ableToWait().filter((one) => (one.retryMs ?? 0) <= MAX_RETRY_MS && wanted(one)),
+      ...waitingContenders().filter((one) => (one.retryMs ?? 0) <= MAX_RETRY_MS && isSelected(one)),
       ...(redisson === undefined ? [] : [REDISSON]),
     ]
     const parts: Findings[] = []
     // The most processes first, so that one warm-up serves all.
-    for (const crowd of [...CROWDS].reverse()) {
+    for (const scenario of [...SCENARIOS].reverse()) {
       const run = (contender: Contender): Promise<Latencies> =>
         contender === MESSAGE
-          ? messages(bench, workers, crowd)
-          : handOvers(bench, participantsOf(contender, { workers, redisson }), { contender, crowd })
+          ? measureBaseline(bench, workers, scenario)
+          : measureHandOvers(bench, participantsOf(contender, { workers, redisson }), { contender, scenario })
       const { all, trials } = await measureBest(bench, { contenders, metrics: [P99], run })
-      parts.unshift(findings(all, trials, crowd))
+      parts.unshift(toFindings(all, trials, scenario))
     }
-    return together(parts)
+    return mergeFindings(parts)
   },
 }
 
-function findings(all: readonly Series[], trials: Table, crowd: Crowd): Findings {
-  const { processes, file } = crowd
+function toFindings(all: readonly Series[], trials: Table, scenario: Scenario): Findings {
+  const { processes, file } = scenario
   return {
-    claims: claims(all, crowd),
+    aims: evaluateAims(all, scenario),
     tables: [
       {
         title: `${processes} processes, holds of ${HOLD_MS} ms: hand-over latency`,
@@ -140,8 +149,8 @@ function findings(all: readonly Series[], trials: Table, crowd: Crowd): Findings
         title: `Hand-over latency, ${processes} processes`,
         value: 'median, ms',
         logarithmic: true,
-        lowIsGood: true,
-        points: points(all, { value: (series) => part(series, 0.5), lowIsGood: true }),
+        lowerIsBetter: true,
+        points: bestPoints(all, { value: (series) => latencyQuantile(series, 0.5), lowerIsBetter: true }),
       },
     ],
     raw: all,

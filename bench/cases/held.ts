@@ -1,104 +1,121 @@
 /** Measures the client's cost of renewing many held locks. */
 import { LOCK, onRedis, type Contender } from '../contenders/index.mjs'
-import { digits, interleave, ratio, title, type Bench, type Case, type Claim } from '../support/case.js'
+import {
+  formatNumber,
+  interleave,
+  ratio,
+  labelOf,
+  type BenchContext,
+  type Case,
+  type AimResult,
+} from '../support/case.js'
 import type { Findings, Measured } from '../support/case.js'
-import { atLeast } from '../support/claims.js'
+import { atLeast } from '../support/aims.js'
 import { Worker } from '../support/processes.js'
 import { best, withPipelining } from '../support/settings.js'
 import { median } from '../support/statistics.js'
 
 const LOCKS = 10_000
 const TTL_MS = 3_000
-const WATCHED_MS = 3_000
-const LOOK_EVERY_MS = 100
+const SAMPLE_MS = 3_000
+const SAMPLE_INTERVAL_MS = 100
 /**
  * The aim for the peer's cost divided by Holdfast's. For CPU time it is out of reach: merely writing the
  * owners and names to a socket takes about 1/25 of the peer's time.
  */
-const TIMES_LESS = 50
-const LEAST_LEFT = 0.5
-const MOST_ROUNDS = 3
+const MIN_PEER_COST_RATIO = 50
+const MIN_TTL_FRACTION = 0.5
+const MAX_ROUNDS = 3
 
 // Returns the smallest remaining TTL of the locks. A missing key counts as 0.
-const SHORTEST = `
+const MIN_TTL_SCRIPT = `
 local shortest = 1e9
 for i = 0, ARGV[2] - 1 do
   shortest = math.min(shortest, math.max(0, redis.call('pttl', ARGV[1] .. i)))
 end
 return shortest`
 
-interface Upkeep {
+interface RenewalCost {
   readonly commands: number
   readonly cpu: number
   readonly delayMs: number
   /** The smallest remaining TTL of any lock, as a fraction of the full TTL. */
-  readonly left: number
+  readonly minTtlFraction: number
   /** The number of locks that were lost. */
   readonly lost: number
 }
 
-type Series = Measured<Upkeep>
+type Series = Measured<RenewalCost>
 
-async function shortest({ server }: Bench, prefix: string): Promise<number> {
-  return Number(await server.send('EVAL', SHORTEST, 0, prefix, LOCKS)) / TTL_MS
+async function sampleMinTtlFraction({ server }: BenchContext, prefix: string): Promise<number> {
+  return Number(await server.send('EVAL', MIN_TTL_SCRIPT, 0, prefix, LOCKS)) / TTL_MS
 }
 
-async function upkeep(bench: Bench, contender: Contender): Promise<Upkeep> {
+async function measureRenewals(bench: BenchContext, contender: Contender): Promise<RenewalCost> {
   // Each lost lease would print a warning.
   await using worker = new Worker(['--no-warnings'])
   const names = Array.from({ length: LOCKS }, (_, i) => `held:${i}`)
   await worker.call('held', 'hold', { contender, url: bench.server.url, ttlMs: TTL_MS, names })
-  const measuring = worker.call('held', 'measureRenewals', { ms: WATCHED_MS }) as Promise<
-    Omit<Upkeep, 'minTtlFraction' | 'lost'>
+  const measuring = worker.call('held', 'measureRenewals', { ms: SAMPLE_MS }) as Promise<
+    Omit<RenewalCost, 'minTtlFraction' | 'lost'>
   >
-  const looks: number[] = []
-  const endAt = performance.now() + 3 * WATCHED_MS
+  const samples: number[] = []
+  const endAt = performance.now() + 3 * SAMPLE_MS
   while (performance.now() < endAt) {
-    looks.push(await shortest(bench, contender.file === 'redis-semaphore' ? 'mutex:held:' : 'held:'))
-    await new Promise((resolve) => setTimeout(resolve, LOOK_EVERY_MS))
+    samples.push(
+      await sampleMinTtlFraction(bench, contender.file === 'redis-semaphore' ? 'mutex:held:' : 'held:'),
+    )
+    await new Promise((resolve) => setTimeout(resolve, SAMPLE_INTERVAL_MS))
   }
   const found = await measuring
   const lost = (await worker.call('held', 'releaseAll')) as number
   await bench.server.send('FLUSHALL')
-  return { ...found, left: Math.min(...looks), lost }
+  return { ...found, minTtlFraction: Math.min(...samples), lost }
 }
 
-function claims(all: readonly Series[]): readonly Claim[] {
+function evaluateAims(all: readonly Series[]): readonly AimResult[] {
   const ours = all.find(({ contender }) => contender === LOCK)
   if (ours === undefined) return []
   const peers = all.filter((series) => series !== ours)
-  const less = (['commands', 'cpu'] as const).flatMap((field) => {
+  const costAims = (['commands', 'cpu'] as const).flatMap((field) => {
     const name = field === 'cpu' ? 'CPU time' : 'commands'
-    const of = (cost: Upkeep): number => cost[field]
-    const peer = best(peers, { name, of, lowIsGood: true })
+    const of = (cost: RenewalCost): number => cost[field]
+    const peer = best(peers, { name, of, lowerIsBetter: true })
     if (peer === undefined) return []
-    const aim = `${title(peer.contender)} needs ≥ ${TIMES_LESS} × the ${name} of Lock`
-    return atLeast(aim, ratio(peer, ours, of), TIMES_LESS, 1)
+    const aim = `${labelOf(peer.contender)} needs ≥ ${MIN_PEER_COST_RATIO} × the ${name} of Lock`
+    return atLeast(aim, ratio(peer, ours, of), MIN_PEER_COST_RATIO, 1)
   })
-  const left = Math.min(...ours.rounds.map((one) => one.left))
+  const minTtlFraction = Math.min(...ours.rounds.map((one) => one.minTtlFraction))
   return [
-    ...less,
-    atLeast(`every lease has ≥ ${LEAST_LEFT} of its TTL left in every sample`, left, LEAST_LEFT),
+    ...costAims,
+    atLeast(
+      `every lease has ≥ ${MIN_TTL_FRACTION} of its TTL left in every sample`,
+      minTtlFraction,
+      MIN_TTL_FRACTION,
+    ),
   ]
 }
 
 export const held: Case = {
   name: 'held',
   title: 'Many held locks',
-  about: `One process holds ${digits(LOCKS)} locks with a TTL of ${TTL_MS / 1_000} s and renews each after a third of the TTL. The peer sends one command per renewal. The TTLs are sampled on the server every ${LOOK_EVERY_MS} ms, for ${(3 * WATCHED_MS) / 1_000} s per round.`,
+  description: `One process holds ${formatNumber(LOCKS)} locks with a TTL of ${TTL_MS / 1_000} s and renews each after a third of the TTL. The peer sends one command per renewal. The TTLs are sampled on the server every ${SAMPLE_INTERVAL_MS} ms, for ${(3 * SAMPLE_MS) / 1_000} s per round.`,
   async run(bench): Promise<Findings> {
     const peers = onRedis.filter(({ file }) => file === 'redis-semaphore').flatMap(withPipelining)
-    const contenders = [LOCK, ...peers].filter(bench.wanted)
-    const rounds = Math.min(bench.rounds, MOST_ROUNDS)
-    const all = await interleave(contenders, { ...bench, rounds }, (contender) => upkeep(bench, contender))
-    const middle = ({ rounds }: Series, of: keyof Upkeep): number => median(rounds.map((one) => one[of]))
+    const contenders = [LOCK, ...peers].filter(bench.isSelected)
+    const rounds = Math.min(bench.rounds, MAX_ROUNDS)
+    const all = await interleave(contenders, { ...bench, rounds }, (contender) =>
+      measureRenewals(bench, contender),
+    )
+    const medianOf = ({ rounds }: Series, of: keyof RenewalCost): number =>
+      median(rounds.map((one) => one[of]))
     const rows = all.map((series): readonly [string, ...string[]] => [
-      title(series.contender),
-      digits(middle(series, 'commands')),
-      digits(middle(series, 'cpu') * 100, 1),
-      digits(middle(series, 'delayMs'), 1),
-      digits(Math.min(...series.rounds.map(({ left }) => left)), 2),
-      digits(Math.max(...series.rounds.map(({ lost }) => lost))),
+      labelOf(series.contender),
+      formatNumber(medianOf(series, 'commands')),
+      formatNumber(medianOf(series, 'cpu') * 100, 1),
+      formatNumber(medianOf(series, 'delayMs'), 1),
+      formatNumber(Math.min(...series.rounds.map(({ minTtlFraction }) => minTtlFraction)), 2),
+      formatNumber(Math.max(...series.rounds.map(({ lost }) => lost))),
     ])
     const columns = [
       'commands/s',
@@ -107,7 +124,7 @@ export const held: Case = {
       'min remaining share of TTL',
       'lost',
     ]
-    const tables = [{ title: `${digits(LOCKS)} held locks, TTL of ${TTL_MS} ms`, columns, rows }]
-    return { claims: claims(all), tables, charts: [], raw: all }
+    const tables = [{ title: `${formatNumber(LOCKS)} held locks, TTL of ${TTL_MS} ms`, columns, rows }]
+    return { aims: evaluateAims(all), tables, charts: [], raw: all }
   },
 }

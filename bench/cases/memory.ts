@@ -1,28 +1,28 @@
 /** Measures the heap per held lock, and checks that a name leaves nothing behind after use. */
-import { digits, type Case } from '../support/case.js'
+import { formatNumber, type Case } from '../support/case.js'
 import type { Findings } from '../support/case.js'
-import { check } from '../support/claims.js'
+import { check } from '../support/aims.js'
 import { Worker } from '../support/processes.js'
 
 const HELD = 10_000
 const NAMES = 100_000
-const BYTES_PER_NAME = 5
+const MAX_BYTES_PER_NAME = 5
 
 export const memory: Case = {
   name: 'memory',
   title: 'Memory',
-  about: `One process holds ${digits(HELD)} locks, and then uses ${digits(NAMES)} different names once each. The figures are heap sizes.`,
+  description: `One process holds ${formatNumber(HELD)} locks, and then uses ${formatNumber(NAMES)} different names once each. The figures are heap sizes.`,
   async run({ server }): Promise<Findings> {
     await using worker = new Worker(['--expose-gc'])
     const input = { url: server.url, held: HELD, names: NAMES }
     const found = (await worker.call('memory', 'run', input)) as { perHeldLock: number; perName: number }
     await server.send('FLUSHALL')
     const rows: readonly (readonly [string, string])[] = [
-      ['a held lock', digits(found.perHeldLock)],
-      ['a used name', digits(found.perName, 1)],
+      ['a held lock', formatNumber(found.perHeldLock)],
+      ['a used name', formatNumber(found.perName, 1)],
     ]
-    const aim = `a used name retains no memory (≤ ${BYTES_PER_NAME} bytes of noise)`
-    const claim = check(aim, `${digits(found.perName, 1)} bytes`, found.perName <= BYTES_PER_NAME)
-    return { claims: [claim], tables: [{ title: 'Heap', columns: ['bytes'], rows }], charts: [], raw: found }
+    const aim = `a used name retains no memory (≤ ${MAX_BYTES_PER_NAME} bytes of noise)`
+    const result = check(aim, `${formatNumber(found.perName, 1)} bytes`, found.perName <= MAX_BYTES_PER_NAME)
+    return { aims: [result], tables: [{ title: 'Heap', columns: ['bytes'], rows }], charts: [], raw: found }
   },
 }

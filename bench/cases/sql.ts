@@ -7,20 +7,20 @@ import type { DatabaseServer } from '../../test/support/databases/server.js'
 import { ensureDatabase } from '../../tools/servers/databases.mjs'
 import { onDatabases, type Contender } from '../contenders/index.mjs'
 import {
-  type Bench,
+  type BenchContext,
   type Case,
-  type Claim,
-  digits,
+  type AimResult,
+  formatNumber,
   interleave,
-  interval,
+  formatEstimate,
   ratio,
-  title,
-  together,
+  labelOf,
+  mergeFindings,
 } from '../support/case.js'
 import type { Findings, Measured, Table } from '../support/case.js'
-import { atLeast, atMost, check } from '../support/claims.js'
+import { atLeast, atMost, check } from '../support/aims.js'
 import { Worker, Workers } from '../support/processes.js'
-import { becomesTrue, prove } from '../support/proofs.mjs'
+import { becomesTrue, verify } from '../support/verify.mjs'
 import { best } from '../support/settings.js'
 import { median, quantile } from '../support/statistics.js'
 import { takeTurns } from '../support/turns.js'
@@ -32,31 +32,31 @@ interface Database {
 }
 
 const DATABASES: readonly Database[] = [
-  { name: 'PostgreSQL', client: 'pg', start: () => started('postgres', startPostgres) },
-  { name: 'MariaDB', client: 'mysql2', start: () => started('mariadb', startMariadb) },
+  { name: 'PostgreSQL', client: 'pg', start: () => ensureAndStart('postgres', startPostgres) },
+  { name: 'MariaDB', client: 'mysql2', start: () => ensureAndStart('mariadb', startMariadb) },
 ]
 
-const MANY = 64
-const CALLERS = [1, 16, MANY]
+const MAX_CALLERS = 64
+const CALLERS = [1, 16, MAX_CALLERS]
 /** The aims on PostgreSQL, by the number of callers: `Lock` as a multiple of the bare statements. */
-const TIMES_BARE: Readonly<Record<number, number>> = { 1: 0.8, [MANY]: 4 }
-const MORE_ROUNDS = 3
+const MIN_RATIO_TO_BARE: Readonly<Record<number, number>> = { 1: 0.8, [MAX_CALLERS]: 4 }
+const ROUNDS_FACTOR = 3
 const WARM_UP_MS = 700
-const STATEMENTS = 2
-const TIMES_NOTICE = 2
+const MAX_STATEMENTS_PER_PAIR = 2
+const MAX_RATIO_TO_NOTIFY = 2
 const HOLD_MS = 50
-const SLICES = 4
+const SLICES_PER_ROUND = 4
 
-const NOTICE: Contender = {
+const NOTIFY_BASELINE: Contender = {
   name: 'NOTIFY and one statement',
   kind: 'baseline',
-  file: 'notice',
+  file: 'notify-baseline',
   client: 'pg',
   setting: 'default',
 }
 
 /** Verifies that each commit waits for the disk, which is the default. */
-async function proveDurability({ name, client }: Database, url: string): Promise<void> {
+async function verifyDurability({ name, client }: Database, url: string): Promise<void> {
   let found: unknown
   if (client === 'pg') {
     const connection = new pg.Client(url)
@@ -71,10 +71,13 @@ async function proveDurability({ name, client }: Database, url: string): Promise
     found = rows[0]?.['flush'] === 1
     await connection.end()
   }
-  prove(found === true, `${name} should wait for the disk at each commit`)
+  verify(found === true, `${name} should wait for the disk at each commit`)
 }
 
-async function started(program: string, start: () => Promise<DatabaseServer>): Promise<DatabaseServer> {
+async function ensureAndStart(
+  program: string,
+  start: () => Promise<DatabaseServer>,
+): Promise<DatabaseServer> {
   await ensureDatabase(program)
   return start()
 }
@@ -91,18 +94,22 @@ const RATE = { name: 'pairs/s', of: ({ perSecond }: Slice): number => perSecond 
 
 type Series = Measured<Slice>
 
-interface Place {
+interface Target {
   readonly database: Database
   /** The server's URL. MariaDB's uses the `mysql:` scheme, which mysql2 expects. */
   readonly url: string
 }
 
-async function pairs(bench: Bench, { database, url }: Place, callers: number): Promise<readonly Series[]> {
+async function measurePairs(
+  bench: BenchContext,
+  { database, url }: Target,
+  callers: number,
+): Promise<readonly Series[]> {
   const list = onDatabases
     .filter(({ client }) => client === database.client)
     // The other contenders need a connection per caller, and their pools have only 16.
-    .filter((contender) => callers < MANY || isBare(contender) || isDefault(contender))
-    .filter(bench.wanted)
+    .filter((contender) => callers < MAX_CALLERS || isBare(contender) || isDefault(contender))
+    .filter(bench.isSelected)
   await using worker = new Worker()
   await worker.call('pairs', 'prepare', { contenders: list, url })
   const run = async (contender: Contender, sliceMs: number): Promise<Slice> =>
@@ -111,11 +118,12 @@ async function pairs(bench: Bench, { database, url }: Place, callers: number): P
     // A pool opens its connections one by one, which can take more than one warm-up.
     const needed = contender.kind === 'peer' ? callers : 1
     const isWarm = await becomesTrue(async () => (await run(contender, WARM_UP_MS)).connections >= needed)
-    prove(isWarm, `${title(contender)} should use ${needed} connections`)
+    verify(isWarm, `${labelOf(contender)} should use ${needed} connections`)
   }
-  const rounds = bench.rounds * MORE_ROUNDS
-  const tell = (what: string): void => bench.tell(`${database.name}, callers: ${callers}, ${what}`)
-  return await interleave(list, { rounds, tell }, (contender) => run(contender, bench.sliceMs))
+  const rounds = bench.rounds * ROUNDS_FACTOR
+  const showProgress = (what: string): void =>
+    bench.showProgress(`${database.name}, callers: ${callers}, ${what}`)
+  return await interleave(list, { rounds, showProgress }, (contender) => run(contender, bench.sliceMs))
 }
 
 function isDefault({ kind, setting }: Contender): boolean {
@@ -137,39 +145,51 @@ function bare(all: readonly Series[]): Series | undefined {
 function table(name: string, callers: number, all: readonly Series[]): Table {
   const references = [ours(all), bare(all)]
   const rows = all.map((series): Table['rows'][number] => [
-    title(series.contender),
-    digits(median(series.rounds.map(({ perSecond }) => perSecond))),
-    ...references.map((other) => (other === undefined ? '' : interval(ratio(series, other, RATE.of)))),
-    digits(median(series.rounds.map(({ sent }) => sent)), 2),
+    labelOf(series.contender),
+    formatNumber(median(series.rounds.map(({ perSecond }) => perSecond))),
+    ...references.map((other) => (other === undefined ? '' : formatEstimate(ratio(series, other, RATE.of)))),
+    formatNumber(median(series.rounds.map(({ sent }) => sent)), 2),
   ])
-  const who = callers === 1 ? 'one caller' : `${callers} callers, each on its own lock`
+  const callerLabel = callers === 1 ? 'one caller' : `${callers} callers, each on its own lock`
   return {
-    title: `${name}, ${who}`,
+    title: `${name}, ${callerLabel}`,
     columns: ['pairs/s', 'ratio to Lock (95 % CI)', 'ratio to bare statements', 'statements per pair'],
     rows,
   }
 }
 
-function claims(name: string, callers: number, all: readonly Series[]): readonly Claim[] {
+function evaluateAims(name: string, callers: number, all: readonly Series[]): readonly AimResult[] {
   const where = callers === 1 ? `${name}, 1 caller` : `${name}, ${callers} callers`
-  const times = name === 'PostgreSQL' ? TIMES_BARE[callers] : undefined
-  const [lock, floor] = [ours(all), bare(all)]
-  const nearBare =
-    times === undefined || lock === undefined || floor === undefined
+  const factor = name === 'PostgreSQL' ? MIN_RATIO_TO_BARE[callers] : undefined
+  const [lock, baseline] = [ours(all), bare(all)]
+  const baselineAims =
+    factor === undefined || lock === undefined || baseline === undefined
       ? []
-      : [atLeast(`${where}: Lock ≥ ${times} × ${floor.contender.name}`, ratio(lock, floor, RATE.of), times)]
-  return [...(callers === 1 ? fewStatements(name, all) : []), ...nearBare, ...aheadOfPeer(where, all)]
+      : [
+          atLeast(
+            `${where}: Lock ≥ ${factor} × ${baseline.contender.name}`,
+            ratio(lock, baseline, RATE.of),
+            factor,
+          ),
+        ]
+  return [...(callers === 1 ? statementAims(name, all) : []), ...baselineAims, ...peerAims(where, all)]
 }
 
-function fewStatements(name: string, all: readonly Series[]): readonly Claim[] {
+function statementAims(name: string, all: readonly Series[]): readonly AimResult[] {
   const lock = ours(all)
   if (lock === undefined) return []
   const sent = median(lock.rounds.map((slice) => slice.sent))
-  const met = Math.round(sent * 10) <= STATEMENTS * 10
-  return [check(`${name}: an uncontended pair takes ${STATEMENTS} statements`, digits(sent, 2), met)]
+  const met = Math.round(sent * 10) <= MAX_STATEMENTS_PER_PAIR * 10
+  return [
+    check(
+      `${name}: an uncontended pair takes ${MAX_STATEMENTS_PER_PAIR} statements`,
+      formatNumber(sent, 2),
+      met,
+    ),
+  ]
 }
 
-function aheadOfPeer(where: string, all: readonly Series[]): readonly Claim[] {
+function peerAims(where: string, all: readonly Series[]): readonly AimResult[] {
   const [lock, peer] = ['ours', 'peer'].map((kind) =>
     best(
       all.filter(({ contender }) => contender.kind === kind),
@@ -177,7 +197,7 @@ function aheadOfPeer(where: string, all: readonly Series[]): readonly Claim[] {
     ),
   )
   if (lock === undefined || peer === undefined) return []
-  const aim = `${where}: ${title(lock.contender)} ahead of ${peer.contender.name}`
+  const aim = `${where}: ${labelOf(lock.contender)} ahead of ${peer.contender.name}`
   return [atLeast(aim, ratio(lock, peer, RATE.of), 1)]
 }
 
@@ -188,68 +208,77 @@ function now(): number {
   return Number(process.hrtime.bigint()) / 1e6
 }
 
-async function notices(workers: Workers, url: string, sliceMs: number): Promise<Latencies> {
-  const pids = await workers.call(2, 'notice', 'open', { url })
-  const all = (await workers.call(2, 'notice', 'run', { pids, endAt: now() + sliceMs })) as number[][]
-  await workers.call(2, 'notice', 'close')
+async function measureNotifyBaseline(workers: Workers, url: string, sliceMs: number): Promise<Latencies> {
+  const pids = await workers.call(2, 'notify-baseline', 'open', { url })
+  const all = (await workers.call(2, 'notify-baseline', 'run', {
+    pids,
+    endAt: now() + sliceMs,
+  })) as number[][]
+  await workers.call(2, 'notify-baseline', 'close')
   return all.flat()
 }
 
-async function handOvers(bench: Bench, { database, url }: Place): Promise<Findings> {
+async function measureHandOvers(bench: BenchContext, { database, url }: Target): Promise<Findings> {
   const locks = onDatabases.filter(
     (contender) => contender.client === database.client && isDefault(contender),
   )
-  const everybody = [...(database.client === 'pg' ? [NOTICE] : []), ...locks.filter(bench.wanted)]
+  const contenders = [
+    ...(database.client === 'pg' ? [NOTIFY_BASELINE] : []),
+    ...locks.filter(bench.isSelected),
+  ]
   await using workers = new Workers(2)
-  const sliceMs = bench.sliceMs * SLICES
+  const sliceMs = bench.sliceMs * SLICES_PER_ROUND
   const turns = { url, processes: 2, holdMs: HOLD_MS, sliceMs }
   const run = async (contender: Contender): Promise<Latencies> =>
-    contender === NOTICE
-      ? notices(workers, url, sliceMs)
+    contender === NOTIFY_BASELINE
+      ? measureNotifyBaseline(workers, url, sliceMs)
       : (await takeTurns(workers, contender, turns)).handOvers
-  for (const contender of everybody) await run(contender)
-  const tell = (what: string): void => bench.tell(`${database.name}, hand-overs, ${what}`)
-  const all = await interleave(everybody, { rounds: bench.rounds, tell }, run)
+  for (const contender of contenders) await run(contender)
+  const showProgress = (what: string): void => bench.showProgress(`${database.name}, hand-overs, ${what}`)
+  const all = await interleave(contenders, { rounds: bench.rounds, showProgress }, run)
   const rows = all.map(({ contender, rounds }): Table['rows'][number] => {
     const latencies = rounds.flat()
-    const parts = [0.5, 0.99, 1].map((part) => digits(quantile(latencies, part), 1))
-    return [title(contender), ...parts, digits(latencies.length)]
+    const parts = [0.5, 0.99, 1].map((part) => formatNumber(quantile(latencies, part), 1))
+    return [labelOf(contender), ...parts, formatNumber(latencies.length)]
   })
   const heading = `${database.name}, 2 processes, holds of ${HOLD_MS} ms: hand-over latency`
   const columns = ['p50 ms', 'p99 ms', 'longest ms', 'hand-overs']
-  return { claims: nearTo(all), tables: [{ title: heading, columns, rows }], charts: [], raw: all }
+  return { aims: handOverAims(all), tables: [{ title: heading, columns, rows }], charts: [], raw: all }
 }
 
-function nearTo(all: readonly Measured<Latencies>[]): readonly Claim[] {
-  const [notice, lock] = [NOTICE.kind, 'ours'].map((kind) =>
+function handOverAims(all: readonly Measured<Latencies>[]): readonly AimResult[] {
+  const [baseline, lock] = [NOTIFY_BASELINE.kind, 'ours'].map((kind) =>
     all.find(({ contender }) => contender.kind === kind),
   )
-  if (notice === undefined || lock === undefined) return []
-  const aim = `PostgreSQL, 2 processes: a hand-over ≤ ${TIMES_NOTICE} × ${NOTICE.name}`
-  return [atMost(aim, ratio(lock, notice, median), TIMES_NOTICE)]
+  if (baseline === undefined || lock === undefined) return []
+  const aim = `PostgreSQL, 2 processes: a hand-over ≤ ${MAX_RATIO_TO_NOTIFY} × ${NOTIFY_BASELINE.name}`
+  return [atMost(aim, ratio(lock, baseline, median), MAX_RATIO_TO_NOTIFY)]
 }
 
-async function on(database: Database, bench: Bench): Promise<Findings> {
+async function measureDatabase(database: Database, bench: BenchContext): Promise<Findings> {
   await using server = await database.start()
-  await proveDurability(database, server.url)
-  const place = { database, url: server.url.replace(/^mariadb/, 'mysql') }
+  await verifyDurability(database, server.url)
+  const target = { database, url: server.url.replace(/^mariadb/, 'mysql') }
   const parts: Findings[] = []
   for (const callers of CALLERS) {
-    const all = await pairs(bench, place, callers)
-    const made = { claims: claims(database.name, callers, all), tables: [table(database.name, callers, all)] }
-    parts.push({ ...made, charts: [], raw: all })
+    const all = await measurePairs(bench, target, callers)
+    const part = {
+      aims: evaluateAims(database.name, callers, all),
+      tables: [table(database.name, callers, all)],
+    }
+    parts.push({ ...part, charts: [], raw: all })
   }
-  return together([...parts, await handOvers(bench, place)])
+  return mergeFindings([...parts, await measureHandOvers(bench, target)])
 }
 
 export const sql: Case = {
   name: 'sql',
   title: 'Databases',
-  about:
+  description:
     "Compares `Lock` on PostgreSQL and MariaDB, at their default durability, with the databases' own locks, which occupy a connection and end with it. A `Lock` is a row, and each grant waits for the disk. On PostgreSQL its release does not wait (`synchronous_commit = off`), while that of `@verrou/core` does. On MariaDB both libraries wait for both commits. The bare statements are one plain UPDATE to acquire and one to release, with the durability and the three connections of `Lock`. Hand-overs are measured as on Redis, with one lock.",
   async run(bench): Promise<Findings> {
     const found: Findings[] = []
-    for (const database of DATABASES) found.push(await on(database, bench))
-    return together(found)
+    for (const database of DATABASES) found.push(await measureDatabase(database, bench))
+    return mergeFindings(found)
   },
 }

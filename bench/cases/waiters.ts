@@ -1,16 +1,16 @@
 /** Measures many waiters in one process, on one lock or each on its own. */
 import { LOCK, type Contender } from '../contenders/index.mjs'
-import { digits, type Bench, type Case, type Claim, type Point } from '../support/case.js'
+import { formatNumber, type BenchContext, type Case, type AimResult, type Point } from '../support/case.js'
 import type { Findings } from '../support/case.js'
-import { atMost } from '../support/claims.js'
+import { atMost } from '../support/aims.js'
 import { Worker } from '../support/processes.js'
 import { estimate, median, ratios } from '../support/statistics.js'
 
 const COUNTS = [1_000, 5_000, 10_000]
-const MOST_ROUNDS = 3
-const TIMES_LINEAR = 1.5
+const MAX_ROUNDS = 3
+const MAX_TIME_RATIO = 1.5
 
-interface Drain {
+interface WaiterCost {
   readonly bytes: number
   readonly commands: number
   readonly ms: number
@@ -18,82 +18,91 @@ interface Drain {
 }
 
 interface Series {
-  readonly what: string
+  readonly scenario: string
   readonly count: number
-  readonly rounds: readonly Drain[]
+  readonly rounds: readonly WaiterCost[]
 }
 
-async function drain({ server }: Bench, contender: Contender, spread: Spread): Promise<Drain> {
+async function measureWaiters(
+  { server }: BenchContext,
+  contender: Contender,
+  workload: Workload,
+): Promise<WaiterCost> {
   await using holder = new Worker()
   await using waiter = new Worker(['--expose-gc'])
   const { url } = server
-  const names = Array.from({ length: spread.locks }, (_, i) => `waited:${i}`)
+  const names = Array.from({ length: workload.locks }, (_, i) => `waited:${i}`)
   await holder.call('held', 'hold', { contender, url, names })
-  const waiting = await waiter.call('waiters', 'wait', { contender, url, names, count: spread.count })
+  const idleCost = await waiter.call('waiters', 'wait', { contender, url, names, count: workload.count })
   const freed = holder.call('held', 'releaseAll')
   const drained = await waiter.call('waiters', 'drain')
   await freed
   await server.send('FLUSHALL')
-  return { ...(waiting as Pick<Drain, 'bytes' | 'commands'>), ...(drained as Pick<Drain, 'ms' | 'sent'>) }
+  return {
+    ...(idleCost as Pick<WaiterCost, 'bytes' | 'commands'>),
+    ...(drained as Pick<WaiterCost, 'ms' | 'sent'>),
+  }
 }
 
-interface Spread {
+interface Workload {
   readonly count: number
   readonly locks: number
 }
 
-function middle({ rounds }: Series, of: keyof Drain): number {
+function medianOf({ rounds }: Series, of: keyof WaiterCost): number {
   return median(rounds.map((round) => round[of]))
 }
 
 /** The aim is linear scaling: the time per waiter may grow only slightly with the number of waiters. */
-function claim(what: string, all: readonly Series[]): Claim {
+function scalingAim(scenario: string, all: readonly Series[]): AimResult {
   const [first, last] = [all[0], all.at(-1)]
-  const each = (series: Series | undefined): number[] =>
+  const msPerWaiter = (series: Series | undefined): number[] =>
     series?.rounds.map(({ ms }) => ms / series.count) ?? []
-  const aim = `${what}: time per grant with ${digits(COUNTS.at(-1) ?? 0)} waiters ≤ ${TIMES_LINEAR} × with ${digits(COUNTS[0] ?? 0)}`
-  return atMost(aim, estimate(ratios(each(last), each(first))), TIMES_LINEAR)
+  const aim = `${scenario}: time per grant with ${formatNumber(COUNTS.at(-1) ?? 0)} waiters ≤ ${MAX_TIME_RATIO} × with ${formatNumber(COUNTS[0] ?? 0)}`
+  return atMost(aim, estimate(ratios(msPerWaiter(last), msPerWaiter(first))), MAX_TIME_RATIO)
 }
 
 export const waiters: Case = {
   name: 'waiters',
   title: 'Many waiters',
-  about:
+  description:
     'Callers in one process wait for locks that another process holds: all for one lock, or each for its own. Then the locks are released, and each waiter acquires and releases once.',
   async run(bench): Promise<Findings> {
-    if (!bench.wanted(LOCK)) return { claims: [], tables: [], charts: [], raw: [] }
+    if (!bench.isSelected(LOCK)) return { aims: [], tables: [], charts: [], raw: [] }
     const series: Series[] = []
-    for (const what of ['one lock', 'a lock each'])
+    for (const scenario of ['one lock', 'a lock each'])
       for (const count of COUNTS) {
-        const rounds: Drain[] = []
-        for (let round = 0; round < Math.min(bench.rounds, MOST_ROUNDS); round++) {
-          bench.tell(`${what}, ${count}, round ${round + 1}`)
-          rounds.push(await drain(bench, LOCK, { count, locks: what === 'one lock' ? 1 : count }))
+        const rounds: WaiterCost[] = []
+        for (let round = 0; round < Math.min(bench.rounds, MAX_ROUNDS); round++) {
+          bench.showProgress(`${scenario}, ${count}, round ${round + 1}`)
+          rounds.push(
+            await measureWaiters(bench, LOCK, { count, locks: scenario === 'one lock' ? 1 : count }),
+          )
         }
-        series.push({ what, count, rounds })
+        series.push({ scenario, count, rounds })
       }
     const rows = series.map((one): readonly [string, ...string[]] => [
-      `${digits(one.count)}, ${one.what}`,
-      digits(middle(one, 'bytes')),
-      digits(middle(one, 'commands')),
-      digits(middle(one, 'ms')),
-      digits(middle(one, 'sent'), 2),
+      `${formatNumber(one.count)}, ${one.scenario}`,
+      formatNumber(medianOf(one, 'bytes')),
+      formatNumber(medianOf(one, 'commands')),
+      formatNumber(medianOf(one, 'ms')),
+      formatNumber(medianOf(one, 'sent'), 2),
     ])
     const columns = ['heap, bytes each', 'commands/s while waiting', 'all served, ms', 'commands per grant']
     const points = series.map((one): Point => {
-      return { name: one.what, kind: 'ours', x: one.count, value: middle(one, 'ms') }
+      return { name: one.scenario, kind: 'ours', x: one.count, value: medianOf(one, 'ms') }
     })
     const chart = {
       file: 'waiters',
       title: 'Time to serve all waiters',
       value: 'ms',
-      across: 'waiters',
+      xLabel: 'waiters',
     }
     return {
-      claims: ['one lock', 'a lock each'].map((what) =>
-        claim(
-          what,
-          series.filter((one) => one.what === what),
+      aims: ['one lock', 'a lock each'].map((scenario) =>
+        scalingAim(
+          scenario,
+          series.filter((one) => one.scenario === scenario),
         ),
       ),
       tables: [{ title: 'Waiters of one process', columns, rows }],

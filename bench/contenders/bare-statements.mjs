@@ -46,7 +46,7 @@ const open = {
   },
 }
 
-export async function make({ client, url, setting, ttlMs = 30_000 }) {
+export async function createLocks({ client, url, setting, ttlMs = 30_000 }) {
   const { create, add, take, release, close } = open[client](url, setting)
   const added = new Set()
   let owners = 0

@@ -2,34 +2,34 @@
 // TTL and no owner, and needs a connection per waiter.
 export const settings = { default: {} }
 
-export function make({ redis }) {
+export function createLocks({ redis }) {
   const idle = []
   const all = []
-  const begun = new Set()
+  const initialised = new Set()
 
-  function connection() {
+  function borrowConnection() {
     const found = idle.pop()
     if (found !== undefined) return found
-    const made = redis.duplicate()
-    all.push(made)
-    return made
+    const created = redis.duplicate()
+    all.push(created)
+    return created
   }
 
   return {
     async acquire(name) {
-      if (!begun.has(name)) {
-        begun.add(name)
+      if (!initialised.has(name)) {
+        initialised.add(name)
         if (await redis.setnx(`${name}:begun`, 1)) await redis.rpush(name, 1)
       }
-      const link = connection()
-      await link.blpop(name, 0)
+      const connection = borrowConnection()
+      await connection.blpop(name, 0)
       return async () => {
         await redis.rpush(name, 1)
-        idle.push(link)
+        idle.push(connection)
       }
     },
     async close() {
-      for (const link of all) link.disconnect()
+      for (const connection of all) connection.disconnect()
     },
   }
 }

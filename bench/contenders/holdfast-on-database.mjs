@@ -6,7 +6,7 @@ export const settings = {
   wide: { connections: 16 },
 }
 
-export async function make({ url, setting, ttlMs }) {
+export async function createLocks({ url, setting, ttlMs }) {
   const holdfast = await Holdfast.connect(url, { ...setting, lockWatchdogTimeout: ttlMs })
   return {
     async acquire(name) {

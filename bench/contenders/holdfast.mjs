@@ -1,5 +1,5 @@
 import { Holdfast } from '../holdfast.mjs'
-import { becomesTrue, prove, proveHolders, proveIdentity } from '../support/proofs.mjs'
+import { becomesTrue, verify, verifyHolders, verifyIdentity } from '../support/verify.mjs'
 import { meterLocks } from './meter-locks.mjs'
 
 /** Creates the measured object for each setting. */
@@ -21,20 +21,20 @@ export const settings = {
 }
 
 /** Checks on the server that the held key belongs to the object of this setting. */
-async function proveKey(send, name, { setting }, object) {
+async function verifyKey(send, name, { setting }, object) {
   const expected = ['mutex', 'semaphore', 'permits'].includes(setting) ? 'string' : 'hash'
   const type = await send('TYPE', name)
-  prove(type === expected, `the key of ${setting} should be a ${expected}, but is a ${type}`)
-  if (setting === 'lock' || setting === 'silent') await proveIdentity(send, name, setting === 'lock')
+  verify(type === expected, `the key of ${setting} should be a ${expected}, but is a ${type}`)
+  if (setting === 'lock' || setting === 'silent') await verifyIdentity(send, name, setting === 'lock')
   if (setting === 'read' || setting === 'write')
-    prove((await send('HGET', name, 'mode')) === setting, `${name} should be in ${setting} mode`)
+    verify((await send('HGET', name, 'mode')) === setting, `${name} should be in ${setting} mode`)
   if (setting === 'fair') {
     const waiter = new globalThis.AbortController()
     const ended = object.acquire({ signal: waiter.signal }).catch(() => undefined)
     const queued = await becomesTrue(async () => (await send('LLEN', `redisson_lock_queue:{${name}}`)) === 1)
     waiter.abort()
     await ended
-    prove(queued, 'the waiter of a fair lock should be queued on the server')
+    verify(queued, 'the waiter of a fair lock should be queued on the server')
   }
 }
 
@@ -42,7 +42,7 @@ async function proveKey(send, name, { setting }, object) {
  * @param {import('./open.mjs').Context} context
  * @returns {Promise<import('./open.mjs').Locks>}
  */
-export async function make({ redis, send, url, label, setting, ttlMs }) {
+export async function createLocks({ redis, send, url, label, setting, ttlMs }) {
   const options = {
     lockWatchdogTimeout: ttlMs,
     identity: setting === settings.silent ? false : undefined,
@@ -50,27 +50,27 @@ export async function make({ redis, send, url, label, setting, ttlMs }) {
   const holdfast = redis === undefined ? await Holdfast.connect(url, options) : new Holdfast(redis, options)
   const stopMetering = setting === settings.metered ? meterLocks() : undefined
   const { leaseMs, holders = 1 } = label
-  const terms = leaseMs === undefined ? undefined : { leaseTime: leaseMs }
+  const acquireOptions = leaseMs === undefined ? undefined : { leaseTime: leaseMs }
   return {
     async acquire(name) {
-      const lease = await setting(holdfast, name, holders).acquire(terms)
+      const lease = await setting(holdfast, name, holders).acquire(acquireOptions)
       return async () => {
         const outcome = await lease.release()
         if (outcome !== 'released' && outcome !== undefined) throw new Error(`${name}: ${outcome}`)
       }
     },
-    async prove(name) {
+    async verify(name) {
       const object = setting(holdfast, name, holders)
-      const lease = await object.acquire(terms)
-      if (send !== undefined) await proveKey(send, name, label, object)
+      const lease = await object.acquire(acquireOptions)
+      if (send !== undefined) await verifyKey(send, name, label, object)
       if (label.setting === 'fair') {
         const type = holdfast.held().find((one) => one.name === name)?.type
-        prove(type === 'fairLock', `${name} should be held as a fairLock, but is a ${type}`)
+        verify(type === 'fairLock', `${name} should be held as a fairLock, but is a ${type}`)
       }
-      if (label.setting === 'fenced') prove(lease.token !== undefined, 'a fenced lock should have a token')
+      if (label.setting === 'fenced') verify(lease.token !== undefined, 'a fenced lock should have a token')
       await lease.release()
       const attempts = holders === Infinity ? 2 : holders + 1
-      await proveHolders(() => object.tryAcquire(), { attempts, holders: Math.min(holders, attempts) })
+      await verifyHolders(() => object.tryAcquire(), { attempts, holders: Math.min(holders, attempts) })
     },
     async close() {
       await holdfast.close({ drain: 0 })

@@ -25,7 +25,7 @@ export const LOCK = { name: 'Lock', kind: 'ours', file: 'holdfast', client: 'ior
  * @param {Partial<Contender>} [rest]
  * @returns {Contender}
  */
-function other(name, file, rest) {
+function defineContender(name, file, rest) {
   return { name, kind: 'peer', file, client: 'ioredis', setting: 'default', ...rest }
 }
 
@@ -35,24 +35,24 @@ export const onRedis = [
   .../** @type {const} */ (['ioredis', 'node-redis']).flatMap((client) => [
     { ...LOCK, client },
     { ...LOCK, client, name: 'Mutex', setting: 'mutex' },
-    other('SET NX + compare-and-delete', 'set-nx', { client, kind: 'baseline', only: 'free' }),
-    other('first-release scripts', 'same-scripts', { client, kind: 'baseline', only: 'free' }),
-    other('redlock-universal', 'redlock-universal', { client, setting: 'lean', polls: true }),
+    defineContender('SET NX + compare-and-delete', 'set-nx', { client, kind: 'baseline', only: 'free' }),
+    defineContender('first-release scripts', 'first-release', { client, kind: 'baseline', only: 'free' }),
+    defineContender('redlock-universal', 'redlock-universal', { client, setting: 'lean', polls: true }),
   ]),
-  other('BLPOP queue', 'blpop-queue', { kind: 'baseline', only: 'waiting' }),
-  other('redlock 5', 'redlock5', { polls: true }),
-  other('redlock 4', 'redlock4', { polls: true }),
-  other('@sesamecare-oss/redlock', 'sesamecare', { polls: true }),
-  other('redis-semaphore', 'redis-semaphore', { polls: true }),
-  other('node-redisson', 'node-redisson'),
-  other('node-redisson', 'node-redisson', { setting: 'streams', only: 'waiting' }),
-  other('simple-redis-mutex', 'simple-redis-mutex', { client: 'node-redis' }),
+  defineContender('BLPOP queue', 'blpop-queue', { kind: 'baseline', only: 'waiting' }),
+  defineContender('redlock 5', 'redlock5', { polls: true }),
+  defineContender('redlock 4', 'redlock4', { polls: true }),
+  defineContender('@sesamecare-oss/redlock', 'sesamecare', { polls: true }),
+  defineContender('redis-semaphore', 'redis-semaphore', { polls: true }),
+  defineContender('node-redisson', 'node-redisson'),
+  defineContender('node-redisson', 'node-redisson', { setting: 'streams', only: 'waiting' }),
+  defineContender('simple-redis-mutex', 'simple-redis-mutex', { client: 'node-redis' }),
 ]
 
 /** @type {readonly Contender[]} */
 export const semaphores = [
   { ...LOCK, name: 'permitSemaphore', setting: 'permits', holders: PERMITS },
-  other("redis-semaphore's Semaphore", 'redis-semaphore', { polls: true, holders: PERMITS }),
+  defineContender("redis-semaphore's Semaphore", 'redis-semaphore', { polls: true, holders: PERMITS }),
 ]
 
 /**

@@ -1,5 +1,5 @@
 import { Redisson } from 'node-redisson'
-import { prove } from '../support/proofs.mjs'
+import { verify } from '../support/verify.mjs'
 
 export const settings = { default: 'pubsub', streams: 'streams' }
 
@@ -8,7 +8,7 @@ export const settings = { default: 'pubsub', streams: 'streams' }
  * @param {import('./open.mjs').Context} context
  * @returns {import('./open.mjs').Locks}
  */
-export function make({ redis, send, label, setting }) {
+export function createLocks({ redis, send, label, setting }) {
   const { host, port, enableAutoPipelining } = redis.options
   const options = { host, port, enableAutoPipelining }
   const redisson = new Redisson({ redis: { options }, eventAdapter: setting })
@@ -27,11 +27,11 @@ export function make({ redis, send, label, setting }) {
 
   return {
     acquire,
-    async prove(name) {
+    async verify(name) {
       if (label.setting !== 'streams') return
       const release = await acquire(name)
       await release()
-      prove((await send('EXISTS', 'redisson:events')) === 1, 'a release should be written to a stream')
+      verify((await send('EXISTS', 'redisson:events')) === 1, 'a release should be written to a stream')
     },
     async close() {
       // This is the only way to end its blocking XREAD without an unhandled rejection.

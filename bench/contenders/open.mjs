@@ -1,7 +1,7 @@
 // Opens a contender on its own connection in this process, and verifies that its label is true.
 import { Cluster, Redis } from 'ioredis'
 import { createClient } from 'redis'
-import { prove, proveRetryDelay, proveTtl } from '../support/proofs.mjs'
+import { verify, verifyRetryDelay, verifyTtl } from '../support/verify.mjs'
 
 /**
  * The argument of a contender's `createLocks` function.
@@ -11,7 +11,7 @@ import { prove, proveRetryDelay, proveTtl } from '../support/proofs.mjs'
  * @property {string} url
  * @property {unknown} setting The value in the file's `settings`.
  * @property {object} [redis] The connected client, on Redis.
- * @property {import('../support/proofs.mjs').Send} [send]
+ * @property {import('../support/verify.mjs').Send} [send]
  * @property {number} [ttlMs] The TTL of locks that are renewed, if not the default.
  */
 
@@ -29,7 +29,7 @@ const CLUSTER = /^redis\+cluster:/
 const sent = { ioredis: 0, 'node-redis': 0, pg: 0, mysql2: 0 }
 const connections = new Set()
 let pipelines = 0
-let proofs = 0
+let verifications = 0
 
 /** Returns the number of commands that all clients in this process have sent. */
 export function commandsSent() {
@@ -62,17 +62,17 @@ const DATABASES = {
   pg: async () => (await import('pg')).default.Client.prototype,
   mysql2: async () => (await import('mysql2')).default.Connection.prototype,
 }
-const counted = {}
+const instrumented = {}
 
 async function connect(client, { url, pipelining }) {
   if (Object.hasOwn(DATABASES, client)) {
-    counted[client] ??= DATABASES[client]().then((prototype) =>
+    instrumented[client] ??= DATABASES[client]().then((prototype) =>
       onCall(prototype, 'query', (connection) => {
         sent[client] += 1
         connections.add(connection)
       }),
     )
-    await counted[client]
+    await instrumented[client]
     return { end: () => undefined }
   }
   // The built-in ZooKeeper client cannot be instrumented, so the server counts its requests.
@@ -96,18 +96,18 @@ async function connect(client, { url, pipelining }) {
  * @param {Locks} locks
  * @param {Context} context
  */
-async function proveLabel(locks, { label, send, ttlMs }) {
+async function verifyLabel(locks, { label, send, ttlMs }) {
   const { client, pipelining = false, retryMs, leaseMs = ttlMs } = label
-  const name = `bench:verify:${process.pid}:${++proofs}`
+  const name = `bench:verify:${process.pid}:${++verifications}`
   const [sentBefore, pipelinesBefore] = [sent[client], pipelines]
   const release = await locks.acquire(name)
   const [commands, pipelined] = [sent[client] - sentBefore, pipelines > pipelinesBefore]
-  if (client !== 'ZooKeeper') prove(commands > 0, `${label.name} should send its commands through ${client}`)
-  prove(pipelined === pipelining, `${label.name} should ${pipelining ? '' : 'not '}use pipelines`)
-  if (send !== undefined && leaseMs !== undefined) await proveTtl(send, locks.key?.(name) ?? name, leaseMs)
+  if (client !== 'ZooKeeper') verify(commands > 0, `${label.name} should send its commands through ${client}`)
+  verify(pipelined === pipelining, `${label.name} should ${pipelining ? '' : 'not '}use pipelines`)
+  if (send !== undefined && leaseMs !== undefined) await verifyTtl(send, locks.key?.(name) ?? name, leaseMs)
   await release()
-  if (retryMs !== undefined) await proveRetryDelay(() => locks.acquire(name), label)
-  await locks.prove?.(name)
+  if (retryMs !== undefined) await verifyRetryDelay(() => locks.acquire(name), label)
+  await locks.verify?.(name)
 }
 
 /**
@@ -119,12 +119,12 @@ async function proveLabel(locks, { label, send, ttlMs }) {
  */
 export async function openContender(label, url, ttlMs) {
   const { file, client, setting, pipelining = false } = label
-  const { make, settings } = await import(`./${file}.mjs`)
-  prove(Object.hasOwn(settings, setting), `${file} should have the setting ${setting}`)
+  const { createLocks, settings } = await import(`./${file}.mjs`)
+  verify(Object.hasOwn(settings, setting), `${file} should have the setting ${setting}`)
   const { redis, send, end } = await connect(client, { url, pipelining })
   const context = { redis, send, url, client, label, setting: settings[setting], ttlMs }
-  const locks = await make(context)
-  await proveLabel(locks, context)
+  const locks = await createLocks(context)
+  await verifyLabel(locks, context)
   return {
     acquire: locks.acquire,
     async close() {

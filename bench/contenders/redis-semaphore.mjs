@@ -2,7 +2,7 @@ import { Mutex, Semaphore } from 'redis-semaphore'
 
 export const settings = { default: {} }
 
-export function make({ redis, label: { retryMs, holders }, ttlMs }) {
+export function createLocks({ redis, label: { retryMs, holders }, ttlMs }) {
   const options = {
     // With the default of 10 s, waiting callers would fail.
     acquireTimeout: Infinity,

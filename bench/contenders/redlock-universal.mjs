@@ -3,7 +3,7 @@ import { createLock, IoredisAdapter, LogLevel, Logger, NodeRedisAdapter } from '
 // Its standard mode is slower on a free lock, and its circuit breaker leaves waiters stuck.
 export const settings = { lean: { retryAttempts: 1e9, performance: 'lean' } }
 
-export function make({ redis, client, setting, label }) {
+export function createLocks({ redis, client, setting, label }) {
   const logger = new Logger({ level: LogLevel.ERROR, enableConsole: false })
   const adapter = client === 'ioredis' ? new IoredisAdapter(redis) : new NodeRedisAdapter(redis)
   return {

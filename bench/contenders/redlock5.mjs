@@ -3,7 +3,7 @@ import Redlock from 'redlock'
 // With the default retryCount of 10, waiting callers would fail.
 export const settings = { default: { retryCount: -1 } }
 
-export function make({ redis, setting, label: { retryMs } }) {
+export function createLocks({ redis, setting, label: { retryMs } }) {
   const delay = retryMs && { retryDelay: retryMs, retryJitter: Math.floor(retryMs / 2) }
   const redlock = new Redlock([redis], { ...setting, ...delay })
   // redlock emits this event for every busy lock, and throws if there is no listener.

@@ -27,17 +27,17 @@ const open = {
   },
 }
 
-export async function make({ client, url, setting }) {
+export async function createLocks({ client, url, setting }) {
   const { borrow, add, take, close } = await open[client](url, setting)
-  const there = new Set()
-  const maker = await borrow()
-  await maker.query(TABLE)
-  maker.release()
+  const inserted = new Set()
+  const setupConnection = await borrow()
+  await setupConnection.query(TABLE)
+  setupConnection.release()
   return {
     async acquire(name) {
       const connection = await borrow()
-      if (!there.has(name)) await connection.query(add, [name])
-      there.add(name)
+      if (!inserted.has(name)) await connection.query(add, [name])
+      inserted.add(name)
       await connection.query('BEGIN')
       await connection.query(take, [name])
       return async () => {

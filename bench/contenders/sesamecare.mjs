@@ -2,7 +2,7 @@ import { Redlock } from '@sesamecare-oss/redlock'
 
 export const settings = { default: { retryCount: -1 } }
 
-export function make({ redis, setting, label: { retryMs } }) {
+export function createLocks({ redis, setting, label: { retryMs } }) {
   const delay = retryMs && { retryDelay: retryMs, retryJitter: Math.floor(retryMs / 2) }
   const redlock = new Redlock([redis], { ...setting, ...delay })
   // redlock emits this event for every busy lock, and throws if there is no listener.

@@ -10,7 +10,7 @@ const open = {
     await client.connect()
     let last
     // pg expects one query at a time on a connection.
-    const ask = async (call, name) => {
+    const select = async (call, name) => {
       const before = last
       last = (async () => {
         await before
@@ -20,26 +20,26 @@ const open = {
       return rows[0].done !== false
     }
     return {
-      take: (name) => ask('pg_advisory_lock', name),
-      free: (name) => ask('pg_advisory_unlock', name),
+      take: (name) => select('pg_advisory_lock', name),
+      free: (name) => select('pg_advisory_unlock', name),
       close: () => client.end(),
     }
   },
   async mysql2(url) {
     const connection = await mysql.createConnection(url)
-    const ask = async (call, values) => {
+    const select = async (call, values) => {
       const [rows] = await connection.query(`SELECT ${call} AS done`, values)
       return rows[0].done === 1
     }
     return {
-      take: (name) => ask('GET_LOCK(?, 30)', [name]),
-      free: (name) => ask('RELEASE_LOCK(?)', [name]),
+      take: (name) => select('GET_LOCK(?, 30)', [name]),
+      free: (name) => select('RELEASE_LOCK(?)', [name]),
       close: () => connection.end(),
     }
   },
 }
 
-export async function make({ client, url }) {
+export async function createLocks({ client, url }) {
   const { take, free, close } = await open[client](url)
   return {
     async acquire(name) {

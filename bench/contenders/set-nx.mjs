@@ -20,7 +20,7 @@ const commands = {
   }),
 }
 
-export async function make({ redis, client }) {
+export async function createLocks({ redis, client }) {
   const { load, take, free } = commands[client](redis)
   await load()
   return {

@@ -2,6 +2,6 @@ import { lock } from 'simple-redis-mutex'
 
 export const settings = { default: {} }
 
-export function make({ redis, setting }) {
+export function createLocks({ redis, setting }) {
   return { acquire: (name) => lock(redis, name, setting) }
 }

@@ -4,7 +4,7 @@ import knex from 'knex'
 
 export const settings = { default: {} }
 
-export function make({ client, url }) {
+export function createLocks({ client, url }) {
   const connection = knex({ client, connection: url, pool: { min: 0, max: 16 } })
   const verrou = new Verrou({
     default: 'database',

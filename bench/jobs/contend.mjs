@@ -13,8 +13,8 @@ function now() {
   return Number(process.hrtime.bigint()) / 1e6
 }
 
-export async function open({ contender: which, url }) {
-  contender = await openContender(which, url)
+export async function open({ contender: label, url }) {
+  contender = await openContender(label, url)
   // Use a new name, because the previous contender may have left a key of another type.
   const name = `bench:warm-up:${process.pid}:${++opened}`
   // Trigger lazy initialisation before the measurement: scripts, subscriptions and JIT compilation.
@@ -33,26 +33,26 @@ export async function close() {
  * `pauseMs` after a release, which lets other callers go first. The locks' start times are spread over one
  * hold, so that their releases do not coincide.
  */
-export async function run({ names, callers, beginAt, endAt, holdMs, restMs, patienceMs }) {
-  const grants = { caller: [], asked: [], entered: [], left: [] }
+export async function run({ names, callers, beginAt, endAt, holdMs, pauseMs, drainMs }) {
+  const grants = { caller: [], requestedAt: [], acquiredAt: [], releasedAt: [] }
   const waitingSince = new Map()
   const [sentBefore, cpuBefore] = [commandsSent(), process.cpuUsage()]
 
-  async function caller(name, place, delayMs) {
+  async function caller(name, index, delayMs) {
     if (delayMs > 0) await sleep(delayMs)
     while (now() < endAt) {
-      const asked = now()
-      waitingSince.set(place, asked)
+      const requestedAt = now()
+      waitingSince.set(index, requestedAt)
       const release = await contender.acquire(name)
-      const entered = now()
-      waitingSince.delete(place)
+      const acquiredAt = now()
+      waitingSince.delete(index)
       if (holdMs > 0) await sleep(holdMs)
-      grants.caller.push(place)
-      grants.asked.push(asked)
-      grants.entered.push(entered)
-      grants.left.push(now())
+      grants.caller.push(index)
+      grants.requestedAt.push(requestedAt)
+      grants.acquiredAt.push(acquiredAt)
+      grants.releasedAt.push(now())
       await release()
-      if (restMs > 0) await sleep(restMs * (1 + JITTER * (2 * Math.random() - 1)))
+      if (pauseMs > 0) await sleep(pauseMs * (1 + JITTER * (2 * Math.random() - 1)))
     }
   }
 
@@ -62,7 +62,7 @@ export async function run({ names, callers, beginAt, endAt, holdMs, restMs, pati
   )
   const all = Promise.all(running)
   all.catch(() => undefined)
-  await Promise.race([all, sleep(endAt + patienceMs - now())])
+  await Promise.race([all, sleep(endAt + drainMs - now())])
   const { user, system } = process.cpuUsage(cpuBefore)
   return {
     ...Object.fromEntries(Object.entries(grants).map(([key, list]) => [key, Float64Array.from(list)])),

@@ -1,7 +1,7 @@
 // A process that waits for many latches. One of the processes also sets and opens them.
 import { Redis } from 'ioredis'
 import { Holdfast } from '../holdfast.mjs'
-import { prove } from '../support/proofs.mjs'
+import { verify } from '../support/verify.mjs'
 
 let holdfast
 let waits = []
@@ -26,8 +26,8 @@ export function wait({ names }) {
   })
 }
 
-export function proveWaiting() {
-  prove(opened === 0, `all callers should wait for their latches, but ${opened} returned early`)
+export function verifyWaiting() {
+  verify(opened === 0, `all callers should wait for their latches, but ${opened} returned early`)
 }
 
 /** @param {{ names: string[] }} input */

@@ -3,10 +3,10 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { Redis } from 'ioredis'
 import { Holdfast } from '../holdfast.mjs'
 
-const AT_ONCE = 100
-const WARM_UP = 2_000
+const BATCH_SIZE = 100
+const WARM_UP_NAMES = 2_000
 
-async function heap() {
+async function heapUsedAfterGc() {
   for (let i = 0; i < 4; i++) {
     globalThis.gc()
     await sleep(20)
@@ -14,9 +14,9 @@ async function heap() {
   return process.memoryUsage().heapUsed
 }
 
-async function use(holdfast, from, to) {
-  for (let first = from; first < to; first += AT_ONCE) {
-    const names = Array.from({ length: AT_ONCE }, (_, i) => `bench:name:${first + i}`)
+async function useNames(holdfast, from, to) {
+  for (let first = from; first < to; first += BATCH_SIZE) {
+    const names = Array.from({ length: BATCH_SIZE }, (_, i) => `bench:name:${first + i}`)
     await Promise.all(names.map((name) => holdfast.lock(name).using(() => undefined)))
   }
 }
@@ -24,17 +24,17 @@ async function use(holdfast, from, to) {
 export async function run({ url, held, names }) {
   const redis = new Redis(url)
   const holdfast = new Holdfast(redis)
-  await use(holdfast, 0, WARM_UP)
-  const idle = await heap()
-  const taking = Array.from({ length: held }, (_, i) => holdfast.lock(`bench:held:${i}`).acquire())
-  const leases = await Promise.all(taking)
-  const perHeldLock = ((await heap()) - idle) / held
+  await useNames(holdfast, 0, WARM_UP_NAMES)
+  const idle = await heapUsedAfterGc()
+  const acquiring = Array.from({ length: held }, (_, i) => holdfast.lock(`bench:held:${i}`).acquire())
+  const leases = await Promise.all(acquiring)
+  const perHeldLock = ((await heapUsedAfterGc()) - idle) / held
   await Promise.all(leases.map((lease) => lease.release()))
   leases.length = 0
-  taking.length = 0
-  const before = await heap()
-  await use(holdfast, WARM_UP, WARM_UP + names)
-  const perName = ((await heap()) - before) / names
+  acquiring.length = 0
+  const before = await heapUsedAfterGc()
+  await useNames(holdfast, WARM_UP_NAMES, WARM_UP_NAMES + names)
+  const perName = ((await heapUsedAfterGc()) - before) / names
   await holdfast.close()
   redis.disconnect()
   return { perHeldLock, perName }

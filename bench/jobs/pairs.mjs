@@ -1,29 +1,29 @@
 // Runs several contenders in one process. Each acquires and releases uncontended locks for a time slice.
 import { commandsSent, connectionsUsed, openContender } from '../contenders/open.mjs'
 
-const open = []
+const opened = []
 
 export async function prepare({ contenders, url }) {
-  for (const contender of contenders) open.push(await openContender(contender, url))
+  for (const contender of contenders) opened.push(await openContender(contender, url))
 }
 
 /** Measures pairs per second, and client CPU time and commands per pair. Each caller uses its own lock. */
 export async function slice({ index, callers, sliceMs }) {
-  const { acquire } = open[index]
+  const { acquire } = opened[index]
   let pairs = 0
   connectionsUsed()
   const [cpu, sentBefore] = [process.cpuUsage(), commandsSent()]
-  const begun = performance.now()
+  const startedAt = performance.now()
   const caller = async (_, i) => {
     const name = `bench:${index}:${i}`
-    while (performance.now() - begun < sliceMs) {
+    while (performance.now() - startedAt < sliceMs) {
       const release = await acquire(name)
       await release()
       pairs += 1
     }
   }
   await Promise.all(Array.from({ length: callers }, caller))
-  const seconds = (performance.now() - begun) / 1_000
+  const seconds = (performance.now() - startedAt) / 1_000
   const { user, system } = process.cpuUsage(cpu)
   return {
     perSecond: pairs / seconds,
@@ -34,5 +34,5 @@ export async function slice({ index, callers, sliceMs }) {
 }
 
 export async function close() {
-  for (const contender of open) await contender.close()
+  for (const contender of opened) await contender.close()
 }

@@ -3,9 +3,9 @@
 async function timed(work) {
   globalThis.gc()
   const heap = process.memoryUsage().heapUsed
-  const begun = performance.now()
+  const startedAt = performance.now()
   const result = await work()
-  const ms = performance.now() - begun
+  const ms = performance.now() - startedAt
   globalThis.gc()
   return { result, ms, heap: process.memoryUsage().heapUsed - heap }
 }
@@ -21,10 +21,14 @@ export async function ours({ url }) {
   const redis = new Redis(url)
   await redis.ping()
   // Construction counts, so that code which is loaded only then is timed, too.
-  const made = await timed(() => new imported.result.Holdfast(redis))
-  const first = await timed(() => made.result.lock('bench:start').acquire())
+  const constructed = await timed(() => new imported.result.Holdfast(redis))
+  const first = await timed(() => constructed.result.lock('bench:start').acquire())
   await first.result.release()
-  await made.result.close()
+  await constructed.result.close()
   redis.disconnect()
-  return { oursMs: imported.ms + made.ms, lockMs: first.ms, oursHeap: imported.heap + made.heap }
+  return {
+    oursMs: imported.ms + constructed.ms,
+    lockMs: first.ms,
+    oursHeap: imported.heap + constructed.heap,
+  }
 }

@@ -3,7 +3,7 @@ import type { RedisServer } from '../../test/support/server.js'
 import type { Contender } from '../contenders/index.mjs'
 import { estimate, ratios, shuffled, type Estimate } from './statistics.js'
 
-export interface Bench {
+export interface BenchContext {
   readonly server: RedisServer
   readonly rounds: number
   /** How long each contender runs in each round. */
@@ -11,21 +11,21 @@ export interface Bench {
   /** A rough run: smaller counts, and no pipelining. */
   readonly quick: boolean
   /** Whether the command line selects this contender. */
-  readonly wanted: (contender: Contender) => boolean
+  readonly isSelected: (contender: Contender) => boolean
   /** Shows a progress message on the terminal. */
-  readonly tell: (what: string) => void
+  readonly showProgress: (message: string) => void
 }
 
 export interface Case {
   readonly name: string
   readonly title: string
   /** Explains in bench/aims.md what the case measures. */
-  readonly about: string
-  readonly run: (bench: Bench) => Promise<Findings>
+  readonly description: string
+  readonly run: (bench: BenchContext) => Promise<Findings>
 }
 
 /** A performance aim, the measured figure and the verdict. */
-export interface Claim {
+export interface AimResult {
   readonly aim: string
   readonly figure: string
   readonly verdict: 'met' | 'tie' | 'missed'
@@ -44,8 +44,8 @@ export interface Chart {
   /** The label of the value axis. */
   readonly value: string
   readonly logarithmic?: boolean
-  readonly lowIsGood?: boolean
-  readonly across?: string
+  readonly lowerIsBetter?: boolean
+  readonly xLabel?: string
   readonly points: readonly Point[]
 }
 
@@ -57,7 +57,7 @@ export interface Point {
 }
 
 export interface Findings {
-  readonly claims: readonly Claim[]
+  readonly aims: readonly AimResult[]
   /** Sentences with additional figures that help to interpret the aims. */
   readonly remarks?: readonly string[]
   readonly tables: readonly Table[]
@@ -66,9 +66,9 @@ export interface Findings {
 }
 
 /** Merges the findings of several parts of a case. */
-export function together(parts: readonly Findings[]): Findings {
+export function mergeFindings(parts: readonly Findings[]): Findings {
   return {
-    claims: parts.flatMap((part) => part.claims),
+    aims: parts.flatMap((part) => part.aims),
     remarks: parts.flatMap((part) => part.remarks ?? []),
     tables: parts.flatMap((part) => part.tables),
     charts: parts.flatMap((part) => part.charts),
@@ -79,17 +79,17 @@ export function together(parts: readonly Findings[]): Findings {
 /** Runs each contender once per round. The order is shuffled, because one run can slow down the next. */
 export async function interleave<Result>(
   contenders: readonly Contender[],
-  { rounds, tell }: Pick<Bench, 'rounds' | 'tell'>,
+  { rounds, showProgress }: Pick<BenchContext, 'rounds' | 'showProgress'>,
   run: (contender: Contender) => Promise<Result>,
 ): Promise<readonly Measured<Result>[]> {
   const measured = contenders.map((contender) => ({ contender, rounds: [] as Result[] }))
   for (let round = 0; round < rounds; round++) {
-    tell(`round ${round + 1} of ${rounds}`)
+    showProgress(`round ${round + 1} of ${rounds}`)
     for (const one of shuffled(measured, round)) {
       try {
         one.rounds.push(await run(one.contender))
       } catch (cause) {
-        throw new Error(`${title(one.contender)} failed in round ${round + 1}`, { cause })
+        throw new Error(`${labelOf(one.contender)} failed in round ${round + 1}`, { cause })
       }
     }
   }
@@ -111,7 +111,7 @@ export function ratio<Result>(
 }
 
 /** Returns a contender's label in tables: its name, client and settings. */
-export function title({ name, kind, client, setting, retryMs, pipelining = false }: Contender): string {
+export function labelOf({ name, kind, client, setting, retryMs, pipelining = false }: Contender): string {
   const details = [
     client,
     kind === 'peer' && setting !== 'default' && setting,
@@ -121,23 +121,23 @@ export function title({ name, kind, client, setting, retryMs, pipelining = false
   return `${name} (${details.filter(Boolean).join(', ')})`
 }
 
-export function digits(value: number, count = 0): string {
+export function formatNumber(value: number, decimals = 0): string {
   if (!Number.isFinite(value)) return value > 0 ? '∞' : '–'
-  return value.toLocaleString('en', { minimumFractionDigits: count, maximumFractionDigits: count })
+  return value.toLocaleString('en', { minimumFractionDigits: decimals, maximumFractionDigits: decimals })
 }
 
 /** Formats an estimate with its confidence interval. */
-export function interval({ value, low, high }: Estimate, places = 2): string {
-  return `${digits(value, places)} (${digits(low, places)}–${digits(high, places)})`
+export function formatEstimate({ value, low, high }: Estimate, decimals = 2): string {
+  return `${formatNumber(value, decimals)} (${formatNumber(low, decimals)}–${formatNumber(high, decimals)})`
 }
 
 /** Returns one chart point per library and client, using its best setting. */
-export function points<Result>(
+export function bestPoints<Result>(
   all: readonly Measured<Result>[],
   {
     value,
-    lowIsGood = false,
-  }: { readonly value: (one: Measured<Result>) => number; readonly lowIsGood?: boolean },
+    lowerIsBetter = false,
+  }: { readonly value: (one: Measured<Result>) => number; readonly lowerIsBetter?: boolean },
 ): readonly Point[] {
   const best = new Map<string, Point>()
   for (const one of all) {
@@ -145,7 +145,7 @@ export function points<Result>(
     const point = { name: `${name} (${client})`, kind, value: value(one) }
     const known = best.get(point.name)
     const isBetter =
-      known === undefined || (lowIsGood ? point.value < known.value : point.value > known.value)
+      known === undefined || (lowerIsBetter ? point.value < known.value : point.value > known.value)
     if (isBetter && point.value > 0) best.set(point.name, point)
   }
   return [...best.values()]

@@ -3,9 +3,9 @@ import { parse, View } from 'vega'
 import { compile } from 'vega-lite'
 
 // These colours are readable on both light and dark backgrounds.
-const COLOURS = { ours: '#2f81f7', floor: '#8b949e', peer: '#d29922' }
-const NAMES = { ours: 'Holdfast', floor: 'baseline', peer: 'peers' }
-const INK = '#7d8590'
+const COLOURS = { ours: '#2f81f7', baseline: '#8b949e', peer: '#d29922' }
+const LEGEND_LABELS = { ours: 'Holdfast', baseline: 'baseline', peer: 'peers' }
+const TEXT_COLOUR = '#7d8590'
 const FONT = 'system-ui, sans-serif'
 
 const config = {
@@ -13,34 +13,38 @@ const config = {
   font: FONT,
   view: { stroke: null },
   axis: {
-    labelColor: INK,
-    titleColor: INK,
-    gridColor: INK,
+    labelColor: TEXT_COLOUR,
+    titleColor: TEXT_COLOUR,
+    gridColor: TEXT_COLOUR,
     gridOpacity: 0.25,
     domain: false,
     labelLimit: 340,
   },
-  legend: { labelColor: INK, title: null, orient: 'top' },
-  title: { color: INK, subtitleColor: INK, anchor: 'start', fontSize: 15 },
+  legend: { labelColor: TEXT_COLOUR, title: null, orient: 'top' },
+  title: { color: TEXT_COLOUR, subtitleColor: TEXT_COLOUR, anchor: 'start', fontSize: 15 },
 }
 
 /** Returns the Vega-Lite specification of a bar chart, with the best result first. */
-function bars({ value, logarithmic, lowIsGood, points }) {
+function bars({ value, logarithmic, lowerIsBetter, points }) {
   const scale = logarithmic ? { type: 'log' } : {}
-  const kinds = Object.keys(NAMES).filter((kind) => points.some((point) => point.kind === kind))
-  const inOrder = points.toSorted((a, b) => (lowIsGood ? a.value - b.value : b.value - a.value))
-  const y = { field: 'name', type: 'nominal', title: null, sort: inOrder.map(({ name }) => name) }
+  const kinds = Object.keys(LEGEND_LABELS).filter((kind) => points.some((point) => point.kind === kind))
+  const sorted = points.toSorted((a, b) => (lowerIsBetter ? a.value - b.value : b.value - a.value))
+  const y = { field: 'name', type: 'nominal', title: null, sort: sorted.map(({ name }) => name) }
   const colour = {
     field: 'group',
     type: 'nominal',
-    scale: { domain: kinds.map((kind) => NAMES[kind]), range: kinds.map((kind) => COLOURS[kind]) },
+    scale: { domain: kinds.map((kind) => LEGEND_LABELS[kind]), range: kinds.map((kind) => COLOURS[kind]) },
   }
   const x = { field: 'value', type: 'quantitative', title: value, scale }
   const data = {
-    values: points.map((point) => ({ ...point, who: NAMES[point.kind], label: label(point.value) })),
+    values: points.map((point) => ({
+      ...point,
+      group: LEGEND_LABELS[point.kind],
+      label: label(point.value),
+    })),
   }
   const text = {
-    mark: { type: 'text', align: 'left', dx: 4, color: INK },
+    mark: { type: 'text', align: 'left', dx: 4, color: TEXT_COLOUR },
     encoding: { y, x, text: { field: 'label' } },
   }
   // A logarithmic scale has no zero for bars to begin at.
@@ -54,7 +58,7 @@ function bars({ value, logarithmic, lowIsGood, points }) {
 }
 
 /** Returns the Vega-Lite specification of a line chart, with one line per name. */
-function lines({ value, across, logarithmic, points }) {
+function lines({ value, xLabel, logarithmic, points }) {
   const axis = (field, title) => ({
     field,
     type: 'quantitative',
@@ -66,17 +70,17 @@ function lines({ value, across, logarithmic, points }) {
     width: 460,
     height: 260,
     mark: { type: 'line', point: true },
-    encoding: { x: axis('x', across), y: axis('value', value), color: { field: 'name', type: 'nominal' } },
+    encoding: { x: axis('x', xLabel), y: axis('value', value), color: { field: 'name', type: 'nominal' } },
   }
 }
 
 function label(value) {
-  const digits = value >= 100 ? 0 : value >= 10 ? 1 : 2
-  return value.toLocaleString('en', { maximumFractionDigits: digits })
+  const decimals = value >= 100 ? 0 : value >= 10 ? 1 : 2
+  return value.toLocaleString('en', { maximumFractionDigits: decimals })
 }
 
 export async function draw(chart) {
-  const spec = { ...(chart.across === undefined ? bars(chart) : lines(chart)), title: chart.title, config }
+  const spec = { ...(chart.xLabel === undefined ? bars(chart) : lines(chart)), title: chart.title, config }
   const { spec: compiled } = compile(spec)
   return new View(parse(compiled), { renderer: 'none' }).toSVG()
 }

@@ -2,7 +2,7 @@
 import { Curator } from '../../test/support/zookeeper/curator.js'
 import { ensureCurator } from '../../tools/servers/curator.mjs'
 import type { Contender } from '../contenders/index.mjs'
-import { JavaProcesses, withoutHaste, type JavaProcess } from './java.js'
+import { JavaProcesses, withFullJit, type JavaProcess } from './java.js'
 
 export const CURATOR: Contender = {
   name: 'Curator 5.7.1, InterProcessMutex',
@@ -13,7 +13,7 @@ export const CURATOR: Contender = {
 }
 
 export function startCurator(port: number, count: number): Promise<JavaProcesses> {
-  const program = withoutHaste(ensureCurator())
+  const program = withFullJit(ensureCurator())
   return JavaProcesses.start(count, async (): Promise<JavaProcess> => {
     const java = await Curator.start(port, program)
     return {

@@ -1,15 +1,15 @@
 /** Runs Java libraries as contenders. */
 import type { Turn, TurnsPlan } from '../../test/support/java-turns.js'
-import type { Participants, RunInput } from './contest.js'
-import type { Notes } from './judge.js'
+import type { Participants, RunInput } from './contention.js'
+import type { Timeline } from './timeline.js'
 
 const WARM_UP_MS = 2_000
 // This JVM flag speeds up the start but disables the optimising compiler.
-const START_ONLY = '-XX:TieredStopAtLevel=1'
+const FAST_START_FLAG = '-XX:TieredStopAtLevel=1'
 
 /** Removes the JVM flag that would make a long-running measurement slower. */
-export function withoutHaste(args: readonly string[]): readonly string[] {
-  return args.filter((argument) => argument !== START_ONLY)
+export function withFullJit(args: readonly string[]): readonly string[] {
+  return args.filter((argument) => argument !== FAST_START_FLAG)
 }
 
 /** One running JVM. */
@@ -31,12 +31,12 @@ export class JavaProcesses implements Participants, AsyncDisposable {
 
   /** Starts `count` JVMs and resolves when they are warmed up. */
   static async start(count: number, start: () => Promise<JavaProcess>): Promise<JavaProcesses> {
-    const made = new JavaProcesses(await Promise.all(Array.from({ length: count }, start)))
+    const pool = new JavaProcesses(await Promise.all(Array.from({ length: count }, start)))
     try {
-      await made.#warmUp()
-      return made
+      await pool.#warmUp()
+      return pool
     } catch (error) {
-      await made[Symbol.asyncDispose]()
+      await pool[Symbol.asyncDispose]()
       throw error
     }
   }
@@ -45,10 +45,10 @@ export class JavaProcesses implements Participants, AsyncDisposable {
   async pairs(sliceMs: number): Promise<number> {
     const beginAt = Number(process.hrtime.bigint()) / 1e6
     const endAt = beginAt + sliceMs
-    const times = { beginAt, endAt, holdMs: 0, restMs: 0, patienceMs: 0 }
-    const [notes] = await this.run(1, { names: ['bench:pairs'], callers: 1, ...times })
-    const took = (notes?.left.at(-1) ?? endAt) - (notes?.asked[0] ?? beginAt)
-    return ((notes?.left.length ?? 0) * 1_000) / took
+    const times = { beginAt, endAt, holdMs: 0, pauseMs: 0, drainMs: 0 }
+    const [timeline] = await this.run(1, { names: ['bench:pairs'], callers: 1, ...times })
+    const elapsedMs = (timeline?.releasedAt.at(-1) ?? endAt) - (timeline?.requestedAt[0] ?? beginAt)
+    return ((timeline?.releasedAt.length ?? 0) * 1_000) / elapsedMs
   }
 
   async open(): Promise<void> {
@@ -59,8 +59,8 @@ export class JavaProcesses implements Participants, AsyncDisposable {
     // The JVMs keep running for the next round.
   }
 
-  run(count: number, input: RunInput): Promise<readonly Notes[]> {
-    return Promise.all(this.#processes.slice(0, count).map((one) => turnsIn(one, input)))
+  run(count: number, input: RunInput): Promise<readonly Timeline[]> {
+    return Promise.all(this.#processes.slice(0, count).map((one) => runWorkload(one, input)))
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -69,30 +69,30 @@ export class JavaProcesses implements Participants, AsyncDisposable {
 
   async #warmUp(): Promise<void> {
     const beginAt = Number(process.hrtime.bigint()) / 1e6
-    const times = { beginAt, endAt: beginAt + WARM_UP_MS, holdMs: 0, restMs: 0, patienceMs: 0 }
+    const times = { beginAt, endAt: beginAt + WARM_UP_MS, holdMs: 0, pauseMs: 0, drainMs: 0 }
     const each = this.#processes.map((one, i) =>
-      turnsIn(one, { names: [`bench:warm-up:${i}`], callers: 1, ...times }),
+      runWorkload(one, { names: [`bench:warm-up:${i}`], callers: 1, ...times }),
     )
     await Promise.all(each)
   }
 }
 
-async function turnsIn(one: JavaProcess, input: RunInput): Promise<Notes> {
-  const { names, callers, beginAt, endAt, holdMs, restMs } = input
+async function runWorkload(one: JavaProcess, input: RunInput): Promise<Timeline> {
+  const { names, callers, beginAt, endAt, holdMs, pauseMs } = input
   const plan = (i: number): TurnsPlan => ({
-    ...{ threads: callers, holdMs, restMs },
+    ...{ threads: callers, holdMs, restMs: pauseMs },
     beginAt: nanoseconds(beginAt + (i * holdMs) / names.length),
     endAt: nanoseconds(endAt),
   })
-  const ofLocks = await Promise.all(names.map((name, i) => one.takeTurns(name, plan(i), `turns-${i}`)))
-  const turns = ofLocks.flatMap((list, lock) =>
+  const turnsByLock = await Promise.all(names.map((name, i) => one.takeTurns(name, plan(i), `turns-${i}`)))
+  const turns = turnsByLock.flatMap((list, lock) =>
     list.map(([thread, ...rest]): Turn => [lock * callers + thread, ...rest]),
   )
   const column = (at: 1 | 2 | 3): Float64Array => Float64Array.from(turns, (turn) => turn[at] / 1e6)
-  const notes = { asked: column(1), entered: column(2), left: column(3) }
-  const caller = Float64Array.from(turns, ([place]) => place)
+  const timeline = { requestedAt: column(1), acquiredAt: column(2), releasedAt: column(3) }
+  const caller = Float64Array.from(turns, ([index]) => index)
   // Commands and CPU time are not measured for Java.
-  return { caller, ...notes, waitingSince: [], sent: NaN, cpuMs: NaN }
+  return { caller, ...timeline, waitingSince: [], sent: NaN, cpuMs: NaN }
 }
 
 function nanoseconds(ms: number): bigint {

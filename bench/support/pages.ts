@@ -1,5 +1,5 @@
 /** The pages that a report writes: charts for users, and the aims and every figure for contributors. */
-import type { Case, Claim, Findings, Table } from './case.js'
+import type { Case, AimResult, Findings, Table } from './case.js'
 
 /** When and where a case was measured. */
 export interface Circumstances {
@@ -10,7 +10,7 @@ export interface Circumstances {
 }
 
 export interface Result {
-  readonly circumstances: Circumstances
+  readonly runInfo: Circumstances
   readonly findings: Findings
 }
 
@@ -30,32 +30,36 @@ export function renewed(
   )
   const next = page.replace(BETWEEN, () => `\n${sections.join('\n\n')}\n\n`)
   const cells = next.match(/(?<= \| )(?:yes|tie|\*\*no\*\*)(?= *\|$)/gm) ?? []
-  const count = (verdict: Claim['verdict']): number => cells.filter((cell) => cell === CELLS[verdict]).length
+  const count = (verdict: AimResult['verdict']): number =>
+    cells.filter((cell) => cell === CELLS[verdict]).length
   const counts = `${count('met')} are met, ${count('tie')} tied and ${count('missed')} missed`
   return next.replace(SUMMARY, `Of ${cells.length} aims, ${counts}`)
 }
 
 /** The section of the manual: the method and the charts. A case without charts has none. */
-export function pictures({ title, about }: Case, { remarks = [], charts }: Findings): string | undefined {
+export function pictures(
+  { title, description }: Case,
+  { remarks = [], charts }: Findings,
+): string | undefined {
   if (charts.length === 0) return undefined
   const images = charts.map((chart) => `![${chart.title}](benchmarks/${chart.file}.svg)`)
-  return [`## ${title}`, about, ...remarks, ...images].join('\n\n')
+  return [`## ${title}`, description, ...remarks, ...images].join('\n\n')
 }
 
 /** The aims and their verdicts, with the method unless the manual has it. */
-export function aims({ title, about }: Case, { claims, remarks = [], charts }: Findings): string {
-  const table = ['| aim | found | met |', '| --- | --- | --- |', ...claims.map(row)].join('\n')
-  const method = charts.length === 0 ? [about, ...remarks] : []
-  return [`## ${title}`, ...method, ...(claims.length > 0 ? [table] : [])].join('\n\n')
+export function aims({ title, description }: Case, { aims, remarks = [], charts }: Findings): string {
+  const table = ['| aim | found | met |', '| --- | --- | --- |', ...aims.map(row)].join('\n')
+  const method = charts.length === 0 ? [description, ...remarks] : []
+  return [`## ${title}`, ...method, ...(aims.length > 0 ? [table] : [])].join('\n\n')
 }
 
-function row({ aim, figure, verdict }: Claim): string {
+function row({ aim, figure, verdict }: AimResult): string {
   return `| ${aim} | ${figure} | ${CELLS[verdict]} |`
 }
 
 /** All that was measured, with what it was measured by. */
-export function figures({ title }: Case, { circumstances, findings }: Result): string {
-  const { command, date, versions, machine } = circumstances
+export function figures({ title }: Case, { runInfo, findings }: Result): string {
+  const { command, date, versions, machine } = runInfo
   const how = `\`${command}\` on ${date}, ${machine}: ${versions}.`
   return [`## ${title}`, how, ...findings.tables.map(markdown)].join('\n\n')
 }

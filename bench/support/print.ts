@@ -1,15 +1,15 @@
 /** Prints the findings of a case to the terminal. */
-import type { Claim, Findings, Table } from './case.js'
+import type { AimResult, Findings, Table } from './case.js'
 
-export function printFindings(title: string, { tables, claims, remarks = [] }: Findings): void {
+export function printFindings(title: string, { tables, aims, remarks = [] }: Findings): void {
   console.log(`\n${title}`)
   for (const table of tables) printTable(table)
-  if (claims.length > 0) console.log('')
-  for (const claim of claims) console.log(line(claim))
+  if (aims.length > 0) console.log('')
+  for (const result of aims) console.log(formatAim(result))
   for (const remark of remarks) console.log(`  ${remark}`)
 }
 
-function line({ aim, figure, verdict }: Claim): string {
+function formatAim({ aim, figure, verdict }: AimResult): string {
   return `  ${verdict === 'missed' ? 'MISSED' : verdict.padEnd(6)}  ${aim}: ${figure}`
 }
 

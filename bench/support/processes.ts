@@ -2,10 +2,10 @@
 import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
-import type { Participants, RunInput } from './contest.js'
-import type { Notes } from './judge.js'
+import type { Participants, RunInput } from './contention.js'
+import type { Timeline } from './timeline.js'
 
-interface Answer {
+interface Reply {
   readonly id: number
   readonly output?: unknown
   readonly error?: string
@@ -27,8 +27,8 @@ export class Worker implements AsyncDisposable {
   constructor(nodeArguments: readonly string[] = []) {
     // Do not inherit the runner's Node.js options, such as the TypeScript loader.
     this.#child = fork(PROGRAM, { execArgv: [...nodeArguments], serialization: 'advanced' })
-    this.#child.on('message', (answer) => {
-      this.#settle(answer as Answer)
+    this.#child.on('message', (reply) => {
+      this.#settle(reply as Reply)
     })
     this.#child.once('exit', (code, signal) => {
       for (const { reject } of this.#pending.values())
@@ -46,12 +46,12 @@ export class Worker implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     if (this.#child.exitCode !== null || this.#child.signalCode !== null) return
-    const gone = once(this.#child, 'exit')
+    const exited = once(this.#child, 'exit')
     this.#child.kill('SIGKILL')
-    await gone
+    await exited
   }
 
-  #settle({ id, output, error }: Answer): void {
+  #settle({ id, output, error }: Reply): void {
     const pending = this.#pending.get(id)
     this.#pending.delete(id)
     if (error === undefined) pending?.resolve(output)
@@ -76,8 +76,8 @@ export class Workers implements Participants, AsyncDisposable {
     await this.call(count, 'contend', 'open', input)
   }
 
-  async run(count: number, input: RunInput): Promise<readonly Notes[]> {
-    return (await this.call(count, 'contend', 'run', input)) as readonly Notes[]
+  async run(count: number, input: RunInput): Promise<readonly Timeline[]> {
+    return (await this.call(count, 'contend', 'run', input)) as readonly Timeline[]
   }
 
   async close(count: number): Promise<void> {

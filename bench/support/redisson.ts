@@ -3,8 +3,8 @@ import type { RedisServer } from '../../test/support/server.js'
 import { JavaPeer } from '../../test/compat/redisson/support/java-peer.js'
 import { ensureRedissonPeer, PeerMissing, REDISSON_VERSIONS } from '../../tools/servers/redisson-peer.mjs'
 import type { Contender } from '../contenders/index.mjs'
-import type { Participants } from './contest.js'
-import { JavaProcesses, withoutHaste, type JavaProcess } from './java.js'
+import type { Participants } from './contention.js'
+import { JavaProcesses, withFullJit, type JavaProcess } from './java.js'
 
 const WATCHDOG_MS = 30_000
 
@@ -28,7 +28,7 @@ export function participantsOf(
 export async function startRedisson(server: RedisServer, count: number): Promise<JavaProcesses | undefined> {
   try {
     const peer = ensureRedissonPeer(REDISSON_VERSIONS[0])
-    const program = { ...peer, args: withoutHaste(peer.args) }
+    const program = { ...peer, args: withFullJit(peer.args) }
     return await JavaProcesses.start(count, async (): Promise<JavaProcess> => {
       const java = await JavaPeer.start(program, server.port, { watchdogMs: WATCHDOG_MS })
       return {

@@ -32,7 +32,7 @@ function peers(): readonly string[] {
     )
 }
 
-function circumstances(command: string): Circumstances {
+function runInfo(command: string): Circumstances {
   const { stdout } = spawnSync(findRedisServer() ?? '', ['--version'], { encoding: 'utf8' })
   const server = /v=(\S+)/.exec(stdout)?.[1] ?? 'unknown'
   const clients = ['ioredis', 'redis', 'pg', 'mysql2'].map(
@@ -47,14 +47,14 @@ function circumstances(command: string): Circumstances {
 }
 
 /** Keeps what a case found, until it is measured again. */
-export function keep(name: string, findings: Findings, command: string): void {
+export function saveResult(name: string, findings: Findings, command: string): void {
   mkdirSync(RESULTS, { recursive: true })
-  const result: Result = { circumstances: circumstances(command), findings }
+  const result: Result = { runInfo: runInfo(command), findings }
   writeFileSync(new URL(`${name}.json`, RESULTS), JSON.stringify(result, null, 1))
 }
 
 /** Removes the result of a case, so that no report takes it for a newer one. */
-export function discard(name: string): void {
+export function deleteResult(name: string): void {
   rmSync(new URL(`${name}.json`, RESULTS), { force: true })
 }
 

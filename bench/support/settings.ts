@@ -1,18 +1,18 @@
 /** Finds the best settings of each library, so that each is compared at its best. */
 import { onRedis, type Contender } from '../contenders/index.mjs'
-import { digits, interleave, title, type Bench, type Measured, type Table } from './case.js'
+import { formatNumber, interleave, labelOf, type BenchContext, type Measured, type Table } from './case.js'
 import { median } from './statistics.js'
 
 /** The delays between attempts that each polling library is tried with. */
 const RETRY_DELAYS_MS = [1, 5, 10, 20]
 /** One trial is noisy, so this many of the leading settings are measured, whatever their library. */
-const LEADERS = 3
+const SHORTLIST_SIZE = 3
 
 /** A figure that is computed from each round's result. */
 export interface Metric<Result> {
   readonly name: string
   readonly of: (result: Result) => number
-  readonly lowIsGood?: boolean
+  readonly lowerIsBetter?: boolean
 }
 
 /** Returns one variant of a polling contender per retry delay. Other contenders are returned unchanged. */
@@ -30,15 +30,15 @@ export function withPipelining(contender: Contender): readonly Contender[] {
 }
 
 /** Returns the Redis contenders that can wait for a lock, with each retry delay. */
-export function ableToWait(): readonly Contender[] {
+export function waitingContenders(): readonly Contender[] {
   return onRedis.filter(({ only }) => only !== 'free').flatMap(withRetryDelays)
 }
 
 /** Returns a sort key for which lower is better. A series without a figure sorts last. */
-function cost<Result>({ rounds }: Measured<Result>, { of, lowIsGood = false }: Metric<Result>): number {
+function cost<Result>({ rounds }: Measured<Result>, { of, lowerIsBetter = false }: Metric<Result>): number {
   const value = median(rounds.map(of))
   if (Number.isNaN(value)) return Infinity
-  return lowIsGood ? value : 1 / value
+  return lowerIsBetter ? value : 1 / value
 }
 
 function ranked<Result>(all: readonly Measured<Result>[], metric: Metric<Result>): Measured<Result>[] {
@@ -63,7 +63,7 @@ export function shortlist<Result>(
   metrics: readonly Metric<Result>[],
 ): readonly Contender[] {
   const rankings = metrics.map((metric) => ranked(trials, metric).map(({ contender }) => contender))
-  const leaders = rankings.flatMap((ranking) => ranking.slice(0, LEADERS))
+  const leaders = rankings.flatMap((ranking) => ranking.slice(0, SHORTLIST_SIZE))
   const isBestOfLibrary = (one: Contender): boolean =>
     rankings[0]?.find((other) => library(other) === library(one)) === one
   return trials
@@ -79,7 +79,7 @@ interface Plan<Result> {
 
 /** Gives each setting of a peer one trial, then measures the shortlist and all other contenders in rounds. */
 export async function measureBest<Result>(
-  bench: Bench,
+  bench: BenchContext,
   { contenders, metrics, run }: Plan<Result>,
 ): Promise<{ readonly all: readonly Measured<Result>[]; readonly trials: Table }> {
   const candidates = contenders.filter(
@@ -90,8 +90,8 @@ export async function measureBest<Result>(
   const chosen = shortlist(trials, metrics)
   const entrants = contenders.filter((one) => !candidates.includes(one) || chosen.includes(one))
   const rows = trials.map(({ contender, rounds }): Table['rows'][number] => [
-    title(contender),
-    ...metrics.map(({ of, lowIsGood }) => digits(median(rounds.map(of)), lowIsGood ? 1 : 0)),
+    labelOf(contender),
+    ...metrics.map(({ of, lowerIsBetter }) => formatNumber(median(rounds.map(of)), lowerIsBetter ? 1 : 0)),
   ])
   return {
     all: await interleave(entrants, bench, run),

@@ -3,9 +3,9 @@ export function median(values: readonly number[]): number {
 }
 
 /** Returns the quantile at `fraction`, with linear interpolation. Returns NaN for an empty list. */
-export function quantile(values: readonly number[], part: number): number {
+export function quantile(values: readonly number[], fraction: number): number {
   const sorted = Float64Array.from(values).sort()
-  const at = part * (sorted.length - 1)
+  const at = fraction * (sorted.length - 1)
   const [low, high] = [sorted[Math.floor(at)] ?? NaN, sorted[Math.ceil(at)] ?? NaN]
   return low === high ? low : low + (high - low) * (at - Math.floor(at))
 }

@@ -1,10 +1,10 @@
 /** Processes that take turns on one lock, with a caller each, on any store. */
 import type { Contender } from '../contenders/index.mjs'
-import type { Participants } from './contest.js'
-import { judge, proveExclusion, proveWaiting, type Contest } from './judge.js'
+import type { Participants } from './contention.js'
+import { analyzeRound, verifyExclusion, verifyWaiting, type ContentionResult } from './timeline.js'
 
-const START_MS = 30
-const PATIENCE_MS = 1_500
+const START_DELAY_MS = 30
+const DRAIN_MS = 1_500
 
 export interface TurnsOptions {
   readonly url: string
@@ -26,22 +26,22 @@ export async function takeTurns(
   participants: Participants,
   contender: Contender,
   { url, processes, holdMs, sliceMs, commands = () => Promise.resolve(0) }: TurnsOptions,
-): Promise<Contest> {
+): Promise<ContentionResult> {
   await participants.open(processes, { contender, url })
   const before = await commands()
-  const beginAt = Number(process.hrtime.bigint()) / 1e6 + START_MS
+  const beginAt = Number(process.hrtime.bigint()) / 1e6 + START_DELAY_MS
   const [from, to] = [beginAt + holdMs, beginAt + holdMs + sliceMs]
-  const common = { callers: 1, holdMs, restMs: holdMs / 2 }
-  const times = { beginAt, endAt: to, patienceMs: PATIENCE_MS }
-  const notes = await participants.run(processes, {
+  const common = { callers: 1, holdMs, pauseMs: holdMs / 2 }
+  const times = { beginAt, endAt: to, drainMs: DRAIN_MS }
+  const timelines = await participants.run(processes, {
     ...common,
     ...times,
     names: [`bench:turns:${++lockCount}`],
   })
   const sent = { commands: (await commands()) - before, micros: 0 }
   await participants.close(processes)
-  const found = judge(notes, { ...common, ...sent, processes, locks: 1, sliceMs, from, to })
-  proveExclusion(found)
-  if (processes > 1) proveWaiting(found, sliceMs)
+  const found = analyzeRound(timelines, { ...common, ...sent, processes, locks: 1, sliceMs, from, to })
+  verifyExclusion(found)
+  if (processes > 1) verifyWaiting(found, sliceMs)
   return found
 }

@@ -12,7 +12,7 @@ import bundles from '../../rolldown.config.mjs'
 import { rollUp } from './declarations.mjs'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
-const stamp = join(root, '.cache', 'built-from')
+const stampFile = join(root, '.cache', 'built-from')
 const INPUTS = [
   'tsconfig.json',
   'tsconfig.build.json',
@@ -24,13 +24,13 @@ const INPUTS = [
 ]
 
 const SOURCES = ['src', 'cli/src']
-const RESULTS = [
+const OUTPUTS = [
   ...['index.cjs', 'holdfast.cjs', 'index.d.cts', 'otel.cjs', 'otel.d.cts'].map((file) => join('dist', file)),
   ...['holdfast.js', 'guardian.js'].map((file) => join('cli/dist', file)),
 ]
 
 /** Hashes every file that the build depends on. */
-function digest() {
+function hashInputs() {
   const files = SOURCES.flatMap((folder) =>
     readdirSync(join(root, folder), { recursive: true })
       .filter((name) => name.endsWith('.ts'))
@@ -38,16 +38,16 @@ function digest() {
   )
   const hash = createHash('sha256')
   for (const file of [...files.sort(), ...INPUTS]) hash.update(file).update(readFileSync(join(root, file)))
-  return hash.digest('hex')
+  return hash.hashInputs('hex')
 }
 
-function isFresh(wanted) {
-  if (!RESULTS.every((file) => existsSync(join(root, file)))) return false
-  return existsSync(stamp) && readFileSync(stamp, 'utf8') === wanted
+function isFresh(inputHash) {
+  if (!OUTPUTS.every((file) => existsSync(join(root, file)))) return false
+  return existsSync(stampFile) && readFileSync(stampFile, 'utf8') === inputHash
 }
 
 /** Emits the type declarations into `folder`. Resolves to whether the compiler succeeded. */
-function declare(folder) {
+function emitDeclarations(folder) {
   const tsc = createRequire(import.meta.url).resolve('typescript/bin/tsc')
   const args = [tsc, '-p', 'tsconfig.build.json', '--outDir', folder]
   const child = spawn(process.execPath, args, { cwd: root, stdio: 'inherit' })
@@ -68,32 +68,32 @@ async function compile(options, folder) {
 }
 
 /** Builds in a temporary folder first, so that concurrent builds do not mix their output. */
-async function build(wanted) {
+async function build(inputHash) {
   mkdirSync(join(root, '.cache'), { recursive: true })
   const folder = mkdtempSync(join(root, '.cache', 'build-'))
   try {
-    const [declared, result] = [join(folder, 'declared'), join(folder, 'dist')]
-    mkdirSync(result)
-    if (!(await declare(declared))) return false
-    rollUp(join(declared, 'index.d.ts'), join(result, 'index.d.cts'))
-    rollUp(join(declared, 'otel/index.d.ts'), join(result, 'otel.d.cts'))
+    const [declarationFolder, distFolder] = [join(folder, 'declared'), join(folder, 'dist')]
+    mkdirSync(distFolder)
+    if (!(await emitDeclarations(declarationFolder))) return false
+    rollUp(join(declarationFolder, 'index.d.ts'), join(distFolder, 'index.d.cts'))
+    rollUp(join(declarationFolder, 'otel/index.d.ts'), join(distFolder, 'otel.d.cts'))
     for (const options of bundles) await compile(options, folder)
     chmodSync(join(folder, 'cli/dist/holdfast.js'), 0o755)
-    rmSync(stamp, { force: true })
-    replace(join(root, 'dist'), result)
-    replace(join(root, 'cli/dist'), join(folder, 'cli/dist'))
-    writeFileSync(stamp, wanted)
+    rmSync(stampFile, { force: true })
+    replaceFolder(join(root, 'dist'), distFolder)
+    replaceFolder(join(root, 'cli/dist'), join(folder, 'cli/dist'))
+    writeFileSync(stampFile, inputHash)
     return true
   } finally {
     rmSync(folder, { recursive: true, force: true })
   }
 }
 
-function replace(old, made) {
-  rmSync(old, { recursive: true, force: true })
-  renameSync(made, old)
+function replaceFolder(target, source) {
+  rmSync(target, { recursive: true, force: true })
+  renameSync(source, target)
 }
 
-const wanted = digest()
-const skip = process.argv.includes('--if-stale') && isFresh(wanted)
-if (!skip && !(await build(wanted))) process.exitCode = 1
+const inputHash = hashInputs()
+const skip = process.argv.includes('--if-stale') && isFresh(inputHash)
+if (!skip && !(await build(inputHash))) process.exitCode = 1

@@ -6,13 +6,13 @@ import { Extractor, ExtractorConfig } from '@microsoft/api-extractor'
 const root = fileURLToPath(new URL('../..', import.meta.url))
 
 /** Provides the types for `await using`, which a project with only ES2022 and no Node.js types lacks. */
-const LIBRARY = '/// <reference lib="esnext.disposable" />\n'
+const DISPOSABLE_REFERENCE = '/// <reference lib="esnext.disposable" />\n'
 
 /** Writes all declarations that `entry` exports into `file`. */
 export function rollUp(entry, file) {
   extract(entry, file)
   const text = readFileSync(file, 'utf8')
-  if (/\bAsyncDisposable\b/.test(text)) writeFileSync(file, LIBRARY + text)
+  if (/\bAsyncDisposable\b/.test(text)) writeFileSync(file, DISPOSABLE_REFERENCE + text)
 }
 
 function extract(mainEntryPointFilePath, untrimmedFilePath) {

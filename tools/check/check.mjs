@@ -51,9 +51,9 @@ function run(args) {
 }
 
 async function check(name) {
-  const begun = performance.now()
+  const startedAt = performance.now()
   const { ok, output } = await run(checks[name]())
-  const seconds = ((performance.now() - begun) / 1_000).toFixed(1)
+  const seconds = ((performance.now() - startedAt) / 1_000).toFixed(1)
   console.log(`${ok ? 'ok    ' : 'FAILED'}  ${name} (${seconds} s)`)
   if (!ok || name === 'weight') console.log(output.trimEnd().replace(/^/gm, '        '))
   tally.addStep(`npm run check -- ${/\s/.test(name) ? `'${name}'` : name}`, ok)
@@ -64,15 +64,15 @@ async function drain(queue) {
   while (queue.length > 0) await check(queue.shift())
 }
 
-const wanted = process.argv.slice(2)
-const unknown = wanted.find((name) => !Object.hasOwn(checks, name))
+const requested = process.argv.slice(2)
+const unknown = requested.find((name) => !Object.hasOwn(checks, name))
 if (unknown !== undefined) {
   console.error(`Unknown check '${unknown}'. Choose from: ${Object.keys(checks).join(', ')}`)
   process.exit(2)
 }
 if (!ensureDependencies()) process.exit(1)
 const tally = new Tally()
-const names = Object.keys(checks).filter((name) => wanted.length === 0 || wanted.includes(name))
+const names = Object.keys(checks).filter((name) => requested.length === 0 || requested.includes(name))
 await drain(names.filter((name) => SERIAL.includes(name)))
 const queue = names.filter((name) => !SERIAL.includes(name))
 await Promise.all([drain(queue), drain(queue)])

@@ -2,7 +2,7 @@
 // once.
 
 /** The folders of src/lease. Each may import from itself and from those listed before it. */
-const rooms = [
+const leaseFolders = [
   'targets',
   'commands',
   'hold',
@@ -13,20 +13,22 @@ const rooms = [
   'warnings',
   'runtime',
 ]
-const lease = rooms.map((room) => `lease/${room}`)
+const leaseLayers = leaseFolders.map((name) => `lease/${name}`)
 
 /** The layers that each layer may import from. Those after `types:` allow only type imports. */
 const allowed = {
-  ...Object.fromEntries(lease.map((room, i) => [room, `${lease.slice(0, i + 1).join(' ')} contract base`])),
-  index: `holdfast inspect locks synchronizers guards watch doctor ${lease.join(' ')} contract stores base`,
-  holdfast: `holdfast stores inspect locks synchronizers watch doctor ${lease.join(' ')} contract base`,
+  ...Object.fromEntries(
+    leaseLayers.map((name, i) => [name, `${leaseLayers.slice(0, i + 1).join(' ')} contract base`]),
+  ),
+  index: `holdfast inspect locks synchronizers guards watch doctor ${leaseLayers.join(' ')} contract stores base`,
+  holdfast: `holdfast stores inspect locks synchronizers watch doctor ${leaseLayers.join(' ')} contract base`,
   stores: 'stores memory redis clients sql zookeeper zookeeper-client sequential contract base',
-  inspect: `inspect locks ${lease.join(' ')} contract base`,
+  inspect: `inspect locks ${leaseLayers.join(' ')} contract base`,
   otel: 'otel base',
-  locks: `locks ${lease.join(' ')} base`,
-  synchronizers: `synchronizers locks ${lease.join(' ')} contract base`,
+  locks: `locks ${leaseLayers.join(' ')} base`,
+  synchronizers: `synchronizers locks ${leaseLayers.join(' ')} contract base`,
   guards: 'guards redis clients base',
-  watch: `watch locks ${lease.join(' ')} contract base`,
+  watch: `watch locks ${leaseLayers.join(' ')} contract base`,
   doctor: 'doctor contract base',
   contract: 'contract base',
   model: 'model types: contract',
@@ -48,11 +50,11 @@ const allowed = {
  * @returns {string | undefined}
  */
 export function layerOf(file) {
-  const layer = layerNamed(file)
+  const layer = layerNameOf(file)
   return Object.hasOwn(allowed, layer) ? layer : undefined
 }
 
-function layerNamed(file) {
+function layerNameOf(file) {
   if (file === 'index.ts' || file === 'holdfast.ts') return file.slice(0, -3)
   const [top, second, third] = file.split('/')
   if (second === undefined || top === 'options' || top === 'util') return 'base'

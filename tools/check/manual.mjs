@@ -3,12 +3,12 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
-const README_LINES = 180
+const MAX_README_LINES = 180
 /** Counted like `wc -w docs/*.md`. Code and generated text count too, because a reader scrolls past them. */
-const WORDS = 35_000
-const CELL_CHARACTERS = 150
+const MAX_WORDS = 35_000
+const MAX_CELL_CHARACTERS = 150
 /** Folders whose Markdown files are not checked. */
-const LEFT_OUT = /^(\..*|node_modules|dist|coverage)$/
+const IGNORED_FOLDERS = /^(\..*|node_modules|dist|coverage)$/
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 const read = (page) => readFileSync(join(root, page), 'utf8')
@@ -17,17 +17,17 @@ function pagesUnder(folder) {
   const entries = readdirSync(join(root, folder), { withFileTypes: true })
   return entries.flatMap((entry) => {
     const path = join(folder, entry.name)
-    if (entry.isDirectory()) return LEFT_OUT.test(entry.name) ? [] : pagesUnder(path)
+    if (entry.isDirectory()) return IGNORED_FOLDERS.test(entry.name) ? [] : pagesUnder(path)
     return entry.name.endsWith('.md') ? [path] : []
   })
 }
 
-function tooLong(docs) {
+function lengthProblems(docs) {
   const lines = read('README.md').trimEnd().split('\n').length
   const words = docs.reduce((sum, page) => sum + read(page).split(/\s+/).filter(Boolean).length, 0)
   return [
-    ...(lines > README_LINES ? [`README.md has ${lines} lines; the limit is ${README_LINES}`] : []),
-    ...(words > WORDS ? [`docs/ has ${words} words; the limit is ${WORDS}`] : []),
+    ...(lines > MAX_README_LINES ? [`README.md has ${lines} lines; the limit is ${MAX_README_LINES}`] : []),
+    ...(words > MAX_WORDS ? [`docs/ has ${words} words; the limit is ${MAX_WORDS}`] : []),
   ]
 }
 
@@ -39,10 +39,10 @@ function wideCells(page) {
       const cells = line.startsWith('|') ? line.split(/(?<!\\)\|/) : []
       // Link targets are not displayed, so they do not count.
       const texts = cells.map((cell) => cell.trim().replace(/\]\([^)]*\)/g, ']'))
-      const wide = texts.filter((text) => text.length > CELL_CHARACTERS && !/^:?-+:?$/.test(text))
+      const wide = texts.filter((text) => text.length > MAX_CELL_CHARACTERS && !/^:?-+:?$/.test(text))
       return wide.map(
         (text) =>
-          `${page}:${i + 1}: a table cell has ${text.length} characters; the limit is ${CELL_CHARACTERS}: “${text.slice(0, 40)}…”`,
+          `${page}:${i + 1}: a table cell has ${text.length} characters; the limit is ${MAX_CELL_CHARACTERS}: “${text.slice(0, 40)}…”`,
       )
     })
 }
@@ -77,10 +77,10 @@ function deadLinks(page) {
 
 const pages = pagesUnder('.')
 const docs = pages.filter((page) => dirname(page) === 'docs')
-const complaints = [
-  ...tooLong(docs),
+const problems = [
+  ...lengthProblems(docs),
   ...['README.md', ...docs].flatMap(wideCells),
   ...pages.flatMap(deadLinks),
 ]
-for (const complaint of complaints) console.log(complaint)
-process.exitCode = complaints.length === 0 ? 0 : 1
+for (const problem of problems) console.log(problem)
+process.exitCode = problems.length === 0 ? 0 : 1

@@ -10,7 +10,7 @@ const VERSION = '5.7.1'
 const JARS = [`org.apache.curator:curator-recipes:${VERSION}`, 'org.slf4j:slf4j-nop:2.0.13']
 const PROGRAM = fileURLToPath(new URL('../../interop/curator/CuratorPeer.java', import.meta.url))
 /** JVM flags for a fast start, because the program runs for only seconds. */
-const QUICK_START = ['-Xmx192m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1', '-XX:-UsePerfData']
+const FAST_START_FLAGS = ['-Xmx192m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1', '-XX:-UsePerfData']
 
 /**
  * Returns the Java arguments that start the Curator peer. Append the port of a ZooKeeper server.
@@ -22,5 +22,5 @@ export function ensureCurator(env = process.env) {
   const folder = cached(`curator-${VERSION}`, env)
   if (!existsSync(join(folder, 'lib', `curator-recipes-${VERSION}.jar`)))
     jarsFromMaven(JARS, folder, `Curator ${VERSION}`)
-  return [...QUICK_START, '-cp', join(folder, 'lib', '*'), PROGRAM]
+  return [...FAST_START_FLAGS, '-cp', join(folder, 'lib', '*'), PROGRAM]
 }

@@ -4,30 +4,33 @@ import { spawnSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readdirSync, realpathSync, renameSync, rmSync } from 'node:fs'
 import { basename, dirname, join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { bring, cached, checkRuns, isExecutable, pathFolders, wrapInPlace } from './debian.mjs'
+import { downloadPackages, cached, checkRuns, isExecutable, pathFolders, wrapInPlace } from './debian.mjs'
 import { ensurePostgres, findPostgres } from './postgres.mjs'
 
 /** `defaultVersion` is downloaded if no version is requested and none is installed. */
 const KINDS = {
   postgres: { programs: ['postgres', 'initdb'], find: findPostgres, ensure: ensurePostgres },
-  mariadb: { programs: ['mariadbd'], variable: 'HOLDFAST_MARIADB', usual: 'mariadb-10.11' },
-  mysql: { programs: ['mysqld'], variable: 'HOLDFAST_MYSQL', usual: 'mysql-9' },
-  pgbouncer: { programs: ['pgbouncer'], variable: 'HOLDFAST_PGBOUNCER', usual: 'pgbouncer-1' },
+  mariadb: { programs: ['mariadbd'], variable: 'HOLDFAST_MARIADB', defaultVersion: 'mariadb-10.11' },
+  mysql: { programs: ['mysqld'], variable: 'HOLDFAST_MYSQL', defaultVersion: 'mysql-9' },
+  pgbouncer: { programs: ['pgbouncer'], variable: 'HOLDFAST_PGBOUNCER', defaultVersion: 'pgbouncer-1' },
 }
 
 /**
  * For each version: a pattern for its `--version` output, and its download sources in order of preference.
  */
 const VERSIONS = {
-  'postgres-15': { says: /\) 15\./, places: [debianPostgres(15, 'bookworm')] },
-  'postgres-17': { says: /\) 17\./, places: [debianPostgres(17, 'trixie')] },
-  'postgres-18': { says: /\) 18\./, places: [debianPostgres(18, 'forky')] },
-  'mariadb-10.11': { says: /Ver 10\.11\./, places: [debian('mariadb-server-core', 'bookworm')] },
-  'mariadb-11.8': { says: /Ver 11\.8\./, places: [debian('mariadb-server-core', 'trixie')] },
-  'mysql-8.0': { says: /Ver 8\.0\./, places: [conda('mysql-server=8.0')] },
-  'mysql-8.4': { says: /Ver 8\.4\./, places: [conda('mysql-server=8.4')] },
-  'mysql-9': { says: /Ver 9\./, places: [debian('mysql-server-core', 'sid'), conda('mysql-server=9')] },
-  'pgbouncer-1': { says: /PgBouncer 1\./, places: [debian('pgbouncer', 'trixie')] },
+  'postgres-15': { versionPattern: /\) 15\./, sources: [debianPostgres(15, 'bookworm')] },
+  'postgres-17': { versionPattern: /\) 17\./, sources: [debianPostgres(17, 'trixie')] },
+  'postgres-18': { versionPattern: /\) 18\./, sources: [debianPostgres(18, 'forky')] },
+  'mariadb-10.11': { versionPattern: /Ver 10\.11\./, sources: [debian('mariadb-server-core', 'bookworm')] },
+  'mariadb-11.8': { versionPattern: /Ver 11\.8\./, sources: [debian('mariadb-server-core', 'trixie')] },
+  'mysql-8.0': { versionPattern: /Ver 8\.0\./, sources: [conda('mysql-server=8.0')] },
+  'mysql-8.4': { versionPattern: /Ver 8\.4\./, sources: [conda('mysql-server=8.4')] },
+  'mysql-9': {
+    versionPattern: /Ver 9\./,
+    sources: [debian('mysql-server-core', 'sid'), conda('mysql-server=9')],
+  },
+  'pgbouncer-1': { versionPattern: /PgBouncer 1\./, sources: [debian('pgbouncer', 'trixie')] },
 }
 
 /**
@@ -37,7 +40,7 @@ const VERSIONS = {
 export const DATABASE_NAMES = Object.keys(VERSIONS)
 
 function debian(name, suite, folder = 'usr/sbin') {
-  return { suites: [suite], packages: [name], folder: `root/${folder}`, get: fromDebian }
+  return { suites: [suite], packages: [name], folder: `root/${folder}`, download: fromDebian }
 }
 
 function debianPostgres(version, suite) {
@@ -45,7 +48,7 @@ function debianPostgres(version, suite) {
 }
 
 function conda(spec) {
-  return { spec, folder: 'bin', get: fromConda }
+  return { spec, folder: 'bin', download: fromConda }
 }
 
 /**
@@ -59,12 +62,12 @@ function conda(spec) {
  */
 export function findDatabase(name, env = process.env) {
   if (!Object.hasOwn(KINDS, name)) return findVersion(name, env)
-  const { find, programs, variable, usual } = KINDS[name]
+  const { find, programs, variable, defaultVersion } = KINDS[name]
   if (find !== undefined) return find(env)
   if (env[variable]) return resolve(env[variable])
   // /usr/sbin is rarely on the PATH of users other than root.
   const folders = [...pathFolders(env), '/usr/sbin']
-  return folders.find((folder) => holds(folder, programs)) ?? findVersion(usual, env)
+  return folders.find((folder) => hasPrograms(folder, programs)) ?? findVersion(defaultVersion, env)
 }
 
 /**
@@ -75,18 +78,18 @@ export function findDatabase(name, env = process.env) {
  */
 export async function ensureDatabase(name, env = process.env) {
   if (!Object.hasOwn(KINDS, name)) return ensureVersion(name, env)
-  const { ensure, programs, variable, usual } = KINDS[name]
+  const { ensure, programs, variable, defaultVersion } = KINDS[name]
   if (ensure !== undefined) return ensure(env)
   const found = findDatabase(name, env)
-  if (found === undefined) return ensureVersion(usual, env)
-  if (holds(found, programs)) return found
+  if (found === undefined) return ensureVersion(defaultVersion, env)
+  if (hasPrograms(found, programs)) return found
   throw new Error(
     `${variable}=${found} has no ${programs.join(' and ')}; set it to the folder that contains the server`,
   )
 }
 
 /** Whether `folder` contains all `programs`. A `mysqld` that is a symlink to MariaDB does not count. */
-function holds(folder, programs) {
+function hasPrograms(folder, programs) {
   return programs.every((program) => {
     const path = join(folder, program)
     return isExecutable(path) && !(program === 'mysqld' && /^mariadbd/.test(basename(realpathSync(path))))
@@ -94,19 +97,19 @@ function holds(folder, programs) {
 }
 
 function findVersion(name, env) {
-  const { programs, places, target } = versionOf(name, env)
-  return places.map(({ folder }) => join(target, folder)).find((folder) => holds(folder, programs))
+  const { programs, sources, target } = downloadRequest(name, env)
+  return sources.map(({ folder }) => join(target, folder)).find((folder) => hasPrograms(folder, programs))
 }
 
 async function ensureVersion(name, env) {
   const found = findVersion(name, env)
   if (found !== undefined) return found
-  const wanted = versionOf(name, env)
+  const request = downloadRequest(name, env)
   const reasons = []
-  for (const place of wanted.places) {
+  for (const source of request.sources) {
     try {
-      await place.get(place, wanted)
-      return join(wanted.target, place.folder)
+      await source.download(source, request)
+      return join(request.target, source.folder)
     } catch (error) {
       if (error.name !== 'Error') throw error
       reasons.push(error.message)
@@ -115,27 +118,30 @@ async function ensureVersion(name, env) {
   throw new Error(reasons.join('; '))
 }
 
-function versionOf(name, env) {
+function downloadRequest(name, env) {
   if (!Object.hasOwn(VERSIONS, name))
     throw new Error(`unknown database ${name}; choose from ${DATABASE_NAMES.join(', ')}`)
   const [kind] = name.split('-')
   const { programs, variable = 'HOLDFAST_POSTGRES' } = KINDS[kind]
   const advice = `set ${variable}=folder of ${programs.join(' and ')}`
-  return { ...VERSIONS[name], programs, what: name, advice, target: cached(name, env), env }
+  return { ...VERSIONS[name], programs, displayName: name, advice, target: cached(name, env), env }
 }
 
-async function fromDebian({ packages, suites, folder }, { programs, says, target, what, advice }) {
+async function fromDebian(
+  { packages, suites, folder },
+  { programs, versionPattern, target, displayName, advice },
+) {
   const finish = (ready) => {
-    dropUnused(join(ready, 'root'))
+    deleteUnusedFiles(join(ready, 'root'))
     for (const program of programs) wrapInPlace(ready, join(folder, program).slice('root/'.length))
-    checkRuns(join(ready, folder, programs[0]), { what, advice, pattern: says })
+    checkRuns(join(ready, folder, programs[0]), { displayName, advice, pattern: versionPattern })
   }
-  const isWhole = () => holds(join(target, folder), programs)
-  await bring({ what, advice, packages, suites, target, finish, isWhole })
+  const isComplete = () => hasPrograms(join(target, folder), programs)
+  await downloadPackages({ displayName, advice, packages, suites, target, finish, isComplete })
 }
 
 /** Deletes files that the server does not need: the JIT compiler, documentation and install-time tools. */
-function dropUnused(root) {
+function deleteUnusedFiles(root) {
   const unused = /(^|\/)(libLLVM[^/]*|perl[^/]*|systemd|share\/(doc|man|locale|i18n))$/
   for (const entry of readdirSync(root, { recursive: true })) {
     if (unused.test(entry)) rmSync(join(root, entry), { recursive: true, force: true })
@@ -143,10 +149,11 @@ function dropUnused(root) {
 }
 
 /** Downloads a package from conda-forge. Needs micromamba on the PATH. */
-async function fromConda({ spec, folder }, { programs, says, target, what, advice, env }) {
+async function fromConda({ spec, folder }, { programs, versionPattern, target, displayName, advice, env }) {
   const micromamba = pathFolders(env).map((path) => join(path, 'micromamba'))
   const command = micromamba.find(isExecutable)
-  if (command === undefined) throw new Error(`no ${what} found, and no micromamba to download it: ${advice}`)
+  if (command === undefined)
+    throw new Error(`no ${displayName} found, and no micromamba to download it: ${advice}`)
   mkdirSync(dirname(target), { recursive: true })
   const work = mkdtempSync(join(dirname(target), '.unpack-'))
   try {
@@ -157,8 +164,8 @@ async function fromConda({ spec, folder }, { programs, says, target, what, advic
       encoding: 'utf8',
     })
     const cause = String(stderr).trim().split('\n')[0]
-    if (status !== 0) throw new Error(`no ${what} found, and micromamba failed (${cause}): ${advice}`)
-    checkRuns(join(ready, folder, programs[0]), { what, advice, pattern: says })
+    if (status !== 0) throw new Error(`no ${displayName} found, and micromamba failed (${cause}): ${advice}`)
+    checkRuns(join(ready, folder, programs[0]), { displayName, advice, pattern: versionPattern })
     rmSync(target, { recursive: true, force: true })
     renameSync(ready, target)
   } finally {

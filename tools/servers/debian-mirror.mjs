@@ -6,7 +6,8 @@ export const TARGETS = ['ORIGIN', 'LABEL', 'CODENAME', 'SOURCESENTRY', 'REPO_URI
   .join('\t')
 
 /** Fields that select what to take from a mirror, as opposed to how to reach or trust it. */
-const CHOICES = /^(types|uris|suites|components|enabled|arch(itectures)?|lang(uages)?|targets?|x-.*)$/
+const SELECTION_FIELDS =
+  /^(types|uris|suites|components|enabled|arch(itectures)?|lang(uages)?|targets?|x-.*)$/
 
 /**
  * Returns the address of a full Debian mirror and the source file that names it. Skips CD-ROMs and the
@@ -46,9 +47,9 @@ export function mirrorOf(targets) {
  * @returns {string}
  */
 export function sourceFor(suites, address, text) {
-  const entries = /^types\s*:/im.test(text) ? stanzas(text) : lines(text)
+  const entries = /^types\s*:/im.test(text) ? parseSourcesFile(text) : parseListFile(text)
   const known = entries.find(({ addresses }) => addresses.some((one) => one.replace(/\/$/, '') === address))
-  const kept = (known?.fields ?? []).filter(([name]) => !CHOICES.test(name.toLowerCase()))
+  const kept = (known?.fields ?? []).filter(([name]) => !SELECTION_FIELDS.test(name.toLowerCase()))
   const fields = [
     ['Types', 'deb'],
     ['URIs', address],
@@ -60,9 +61,9 @@ export function sourceFor(suites, address, text) {
 }
 
 /** Parses a `.sources` file. A value, such as an inline signing key, may continue on indented lines. */
-function stanzas(text) {
-  const bare = text.replace(/^#.*\n?/gm, '')
-  return bare.split(/\n\s*\n/).map((stanza) => {
+function parseSourcesFile(text) {
+  const withoutComments = text.replace(/^#.*\n?/gm, '')
+  return withoutComments.split(/\n\s*\n/).map((stanza) => {
     const fields = [...stanza.matchAll(/^([^\s:]+)[ \t]*:[ \t]*(.*(?:\n[ \t].*)*)/gm)].map(
       ([, name, value]) => [name, value],
     )
@@ -74,7 +75,7 @@ function stanzas(text) {
 /**
  * Parses a `.list` file, which has one entry per line: `deb [name=value,value …] address suite component …`.
  */
-function lines(text) {
+function parseListFile(text) {
   return [...text.matchAll(/^[ \t]*deb[ \t]+(?:\[([^\]]*)\][ \t]*)?(\S+)/gm)].map(
     ([, options = '', address]) => ({
       fields: [...options.matchAll(/([^\s=]+)=(\S*)/g)].map(([, name, value]) => [

@@ -42,32 +42,42 @@ export function isExecutable(path) {
  * `finish` completes the folder before it is moved to `target`. `isComplete` checks a `target` that another
  * process created. `displayName` and `advice` appear in error messages.
  */
-export async function bring({ what, advice, packages, suites, target, finish, isWhole }) {
+export async function downloadPackages({
+  displayName,
+  advice,
+  packages,
+  suites,
+  target,
+  finish,
+  isComplete,
+}) {
   if (process.platform !== 'linux' || !existsSync('/usr/bin/apt-get')) {
-    throw new Error(`no ${what} found, and no apt-get to download it: ${advice}`)
+    throw new Error(`no ${displayName} found, and no apt-get to download it: ${advice}`)
   }
-  const messages = { what, advice }
+  const messages = { displayName, advice }
   const work = workFolder(dirname(target), messages)
   try {
     const apt = join(work, 'apt')
     const settings =
-      suites === undefined ? options(privateState(apt)) : await elsewhere(apt, suites, messages)
+      suites === undefined ? toAptOptions(privateState(apt)) : await optionsForSuites(apt, suites, messages)
     await download(join(work, 'archives'), { ...messages, packages, settings })
     unpack(join(work, 'archives'), join(work, 'ready', 'root'), advice)
     finish(join(work, 'ready'))
-    publish(join(work, 'ready'), target, isWhole)
+    publish(join(work, 'ready'), target, isComplete)
   } finally {
     rmSync(work, { recursive: true, force: true })
   }
 }
 
-function workFolder(cache, { what, advice }) {
+function workFolder(cache, { displayName, advice }) {
   try {
     mkdirSync(cache, { recursive: true })
     return mkdtempSync(join(cache, '.unpack-'))
   } catch (cause) {
     const problem = `the cache folder is not writable (${cause.message})`
-    throw new Error(`no ${what} found, and ${problem}: set HOLDFAST_CACHE=folder, or ${advice}`, { cause })
+    throw new Error(`no ${displayName} found, and ${problem}: set HOLDFAST_CACHE=folder, or ${advice}`, {
+      cause,
+    })
   }
 }
 
@@ -87,7 +97,7 @@ function privateState(folder) {
  * Returns options that make apt use `suites` in a private folder, as if no package were installed. All other
  * settings stay unchanged, so the system's proxy and credentials still apply.
  */
-async function elsewhere(folder, suites, messages) {
+async function optionsForSuites(folder, suites, messages) {
   const state = {
     ...privateState(folder),
     'Dir::State': folder,
@@ -95,8 +105,8 @@ async function elsewhere(folder, suites, messages) {
   }
   writeFileSync(join(folder, 'status'), '')
   const source = join(folder, 'debian.sources')
-  writeFileSync(source, await sourceOf(suites, { ...messages, settings: options(state) }))
-  return options({
+  writeFileSync(source, await sourceOf(suites, { ...messages, settings: toAptOptions(state) }))
+  return toAptOptions({
     ...state,
     'Dir::Etc::SourceList': source,
     'Dir::Etc::SourceParts': '-',
@@ -106,7 +116,7 @@ async function elsewhere(folder, suites, messages) {
   })
 }
 
-function options(settings) {
+function toAptOptions(settings) {
   return Object.entries(settings).flatMap(([name, value]) => ['-o', `${name}=${value}`])
 }
 
@@ -119,23 +129,23 @@ async function sourceOf(suites, { settings, ...messages }) {
     if (!existsSync(KEYRING)) throw new Error(`${KEYRING} is missing: install debian-archive-keyring`)
     return sourceFor(suites, named, `deb [signed-by=${KEYRING}] ${named}`)
   }
-  let known = await targets([])
+  let known = await indexTargets([])
   // apt learns the origin of a source from `apt-get update`, which may never have run on this system.
   if (known === '') {
-    await aptFor({ ...messages, settings })(['update'])
-    known = await targets(settings)
+    await aptRunner({ ...messages, settings })(['update'])
+    known = await indexTargets(settings)
   }
   const { address, file } = mirrorOf(known)
   return sourceFor(suites, address, readFileSync(file, 'utf8'))
 }
 
-async function targets(settings) {
+async function indexTargets(settings) {
   const filter = ['--format', TARGETS, 'Created-By: Packages']
   return (await run('apt-get', [...settings, 'indextargets', ...filter])).stdout
 }
 
-async function download(archives, { what, advice, packages, settings }) {
-  const apt = aptFor({ what, advice, settings })
+async function download(archives, { displayName, advice, packages, settings }) {
+  const apt = aptRunner({ displayName, advice, settings })
   mkdirSync(join(archives, 'partial'), { recursive: true })
   // One broken source, or a hook that needs root, fails the update although the other lists have arrived.
   const updateError = await apt(['update']).then(
@@ -149,7 +159,7 @@ async function download(archives, { what, advice, packages, settings }) {
   })
 }
 
-function aptFor({ what, advice, settings }) {
+function aptRunner({ displayName, advice, settings }) {
   return async (args) => {
     const { error, output } = await run('apt-get', [
       '-qq',
@@ -160,7 +170,7 @@ function aptFor({ what, advice, settings }) {
     ])
     if (error === null) return
     const cause = output.split('\n').find((line) => line.startsWith('E:')) ?? error.message.split('\n')[0]
-    throw new Error(`no ${what} found, and apt-get ${args[0]} failed (${cause.trim()}): ${advice}`)
+    throw new Error(`no ${displayName} found, and apt-get ${args[0]} failed (${cause.trim()}): ${advice}`)
   }
 }
 
@@ -238,23 +248,23 @@ function libraryFolders(root) {
 }
 
 /** Throws unless `program --version` succeeds and its output matches `pattern`. */
-export function checkRuns(program, { what, advice, pattern }) {
+export function checkRuns(program, { displayName, advice, pattern }) {
   const { status, stdout, stderr } = spawnSync(program, ['--version'], { encoding: 'utf8' })
   if (status === 0 && pattern.test(stdout)) return
   const cause = String(status === 0 ? stdout : stderr)
     .trim()
     .split('\n')[0]
   const problem = status === 0 ? 'has the wrong version' : 'does not start'
-  throw new Error(`the downloaded ${what} ${problem} (${cause}): ${advice}`)
+  throw new Error(`the downloaded ${displayName} ${problem} (${cause}): ${advice}`)
 }
 
-function publish(ready, target, isWhole) {
+function publish(ready, target, isComplete) {
   try {
     renameSync(ready, target)
   } catch (error) {
     // Another process may have created the target first. Keep it if it is complete, and replace it otherwise.
     if (!existsSync(target)) throw error
-    if (isWhole()) return
+    if (isComplete()) return
     rmSync(target, { recursive: true, force: true })
     renameSync(ready, target)
   }

@@ -1,7 +1,7 @@
 // Downloads kazoo, from Debian's package, for the tests that share locks with Python. Needs `python3`.
 import { cpSync, existsSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { bring, cached } from './debian.mjs'
+import { downloadPackages, cached } from './debian.mjs'
 
 const PACKAGES = ['python3-kazoo', 'python3-six']
 /** Both are pure Python. The package's other dependencies serve features that the tests do not use. */
@@ -14,13 +14,14 @@ const MODULES = ['kazoo', 'six.py']
  */
 export async function ensureKazoo(env = process.env) {
   const target = cached('kazoo', env)
-  const isWhole = () => existsSync(join(target, 'lib', 'kazoo'))
+  const isComplete = () => existsSync(join(target, 'lib', 'kazoo'))
   const finish = (ready) => {
     const from = join(ready, 'root', 'usr', 'lib', 'python3', 'dist-packages')
     for (const name of MODULES) cpSync(join(from, name), join(ready, 'lib', name), { recursive: true })
     rmSync(join(ready, 'root'), { recursive: true })
   }
   const advice = `run: pip install --target ${join(target, 'lib')} kazoo`
-  if (!isWhole()) await bring({ what: 'kazoo', advice, packages: PACKAGES, target, finish, isWhole })
+  if (!isComplete())
+    await downloadPackages({ displayName: 'kazoo', advice, packages: PACKAGES, target, finish, isComplete })
   return join(target, 'lib')
 }

@@ -3,22 +3,22 @@ import { spawnSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 
-const MAVEN_MS = 300_000
+const MAVEN_TIMEOUT_MS = 300_000
 
 /**
  * Downloads `jars` (`group:artifact:version`) and their dependencies into `target`/lib. Throws a one-line
  * error.
  */
-export function jarsFromMaven(jars, target, what) {
+export function jarsFromMaven(jars, target, displayName) {
   mkdirSync(dirname(target), { recursive: true })
   const work = mkdtempSync(join(dirname(target), '.maven-'))
   try {
-    writeFileSync(join(work, 'pom.xml'), projectOf(jars))
+    writeFileSync(join(work, 'pom.xml'), pomFor(jars))
     const goal = ['dependency:copy-dependencies', `-DoutputDirectory=${join(work, 'ready', 'lib')}`]
     const args = ['-B', '-q', '-Dstyle.color=never', '-f', join(work, 'pom.xml'), ...goal]
-    const { status, stdout, error } = spawnSync('mvn', args, { encoding: 'utf8', timeout: MAVEN_MS })
+    const { status, stdout, error } = spawnSync('mvn', args, { encoding: 'utf8', timeout: MAVEN_TIMEOUT_MS })
     const cause = error?.message ?? stdout.split('\n').find((line) => line.includes('ERROR'))
-    if (status !== 0) throw new Error(`no ${what} found, and Maven failed (${cause})`)
+    if (status !== 0) throw new Error(`no ${displayName} found, and Maven failed (${cause})`)
     rmSync(target, { recursive: true, force: true })
     renameSync(join(work, 'ready'), target)
   } finally {
@@ -26,7 +26,7 @@ export function jarsFromMaven(jars, target, what) {
   }
 }
 
-function projectOf(jars) {
+function pomFor(jars) {
   const dependencies = jars.map((jar) => {
     const [group, artifact, version] = jar.split(':')
     return `<dependency><groupId>${group}</groupId><artifactId>${artifact}</artifactId><version>${version}</version></dependency>`

@@ -3,13 +3,13 @@
 import { existsSync, readdirSync, rmSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { bring, cached, checkRuns, isExecutable, pathFolders, writeWrapper } from './debian.mjs'
+import { downloadPackages, cached, checkRuns, isExecutable, pathFolders, writeWrapper } from './debian.mjs'
 
 const PROGRAMS = ['initdb', 'postgres']
 // Debian installs each version in a subfolder of this folder.
-const VERSIONS = 'usr/lib/postgresql'
+const VERSIONS_FOLDER = 'usr/lib/postgresql'
 const MESSAGES = {
-  what: 'PostgreSQL',
+  displayName: 'PostgreSQL',
   advice: 'install postgresql 13 or newer, or set HOLDFAST_POSTGRES=folder of initdb and postgres',
 }
 
@@ -20,7 +20,7 @@ const MESSAGES = {
  */
 export function findPostgres(env = process.env) {
   if (env.HOLDFAST_POSTGRES) return resolve(env.HOLDFAST_POSTGRES)
-  return [...pathFolders(env), ...versionFolders('/'), cached('postgres', env)].find(isWhole)
+  return [...pathFolders(env), ...versionFolders('/'), cached('postgres', env)].find(isComplete)
 }
 
 /**
@@ -30,36 +30,36 @@ export function findPostgres(env = process.env) {
  */
 export async function ensurePostgres(env = process.env) {
   const found = findPostgres(env)
-  if (found === undefined) return bringPostgres(cached('postgres', env))
-  if (isWhole(found)) return found
+  if (found === undefined) return downloadPostgres(cached('postgres', env))
+  if (isComplete(found)) return found
   throw new Error(`HOLDFAST_POSTGRES=${found} does not contain initdb and postgres; ${MESSAGES.advice}`)
 }
 
-function isWhole(folder) {
+function isComplete(folder) {
   return PROGRAMS.every((program) => isExecutable(join(folder, program)))
 }
 
 /** Lists the `bin` folders of the PostgreSQL versions in `root`, newest first. */
 function versionFolders(root) {
-  const folder = join(root, VERSIONS)
+  const folder = join(root, VERSIONS_FOLDER)
   const versions = existsSync(folder) ? readdirSync(folder).sort((a, b) => Number(b) - Number(a)) : []
   return versions.map((version) => join(folder, version, 'bin'))
 }
 
-export async function bringPostgres(target, packages = ['postgresql']) {
+export async function downloadPostgres(target, packages = ['postgresql']) {
   const finish = (folder) => {
     const root = join(folder, 'root')
-    dropCompiler(root)
+    deleteJitCompiler(root)
     const [programs = ''] = versionFolders(root)
     for (const program of PROGRAMS) writeWrapper(folder, join(programs, program).slice(root.length + 1))
     checkRuns(join(folder, 'postgres'), { ...MESSAGES, pattern: /PostgreSQL/ })
   }
-  await bring({ ...MESSAGES, packages, target, finish, isWhole: () => isWhole(target) })
+  await downloadPackages({ ...MESSAGES, packages, target, finish, isComplete: () => isComplete(target) })
   return target
 }
 
 /** Deletes LLVM, which is most of the download. The server needs it only if JIT compilation is on. */
-function dropCompiler(root) {
+function deleteJitCompiler(root) {
   for (const entry of readdirSync(root, { recursive: true })) {
     if (/libLLVM[^/]*$/.test(entry)) rmSync(join(root, entry), { force: true })
   }

@@ -3,7 +3,7 @@
 import { spawnSync } from 'node:child_process'
 import { dirname, join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { bring, cached, checkRuns, isExecutable, pathFolders, writeWrapper } from './debian.mjs'
+import { downloadPackages, cached, checkRuns, isExecutable, pathFolders, writeWrapper } from './debian.mjs'
 
 // redis-tools contains the executable, and redis-server a symlink to it.
 const PACKAGES = ['redis-server', 'redis-tools']
@@ -14,7 +14,7 @@ const SUPPORTED = /v=([7-9]|\d\d+)\./
 /** Advice for a user without a server, worded to follow a colon or a comma. */
 export const HOW_TO_INSTALL =
   'install Redis 7.0 or newer (sudo apt install redis-server, brew install redis), or set HOLDFAST_REDIS_SERVER=path'
-const MESSAGES = { what: 'redis-server', advice: HOW_TO_INSTALL }
+const MESSAGES = { displayName: 'redis-server', advice: HOW_TO_INSTALL }
 
 /**
  * Returns the path of redis-server, or undefined if it is not on this machine.
@@ -58,8 +58,8 @@ async function download(server) {
     writeWrapper(folder, 'usr/bin/redis-server')
     checkRuns(join(folder, 'redis-server'), { ...MESSAGES, pattern: SUPPORTED })
   }
-  const isWhole = () => isSupported(server)
-  await bring({ ...MESSAGES, packages: PACKAGES, target: dirname(server), finish, isWhole })
+  const isComplete = () => isSupported(server)
+  await downloadPackages({ ...MESSAGES, packages: PACKAGES, target: dirname(server), finish, isComplete })
   return server
 }
 

@@ -3,7 +3,7 @@
 import { spawnSync } from 'node:child_process'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { bring, cached, checkRuns, isExecutable, writeLoaderWrapper } from './debian.mjs'
+import { downloadPackages, cached, checkRuns, isExecutable, writeLoaderWrapper } from './debian.mjs'
 
 const REDIS = { packages: ['redis-server', 'redis-tools'], program: 'redis-server' }
 const VALKEY = { packages: ['valkey-server', 'valkey-tools'], program: 'valkey-server' }
@@ -43,7 +43,7 @@ export async function ensureServer(name, env = process.env) {
   const path = pathOf(name, env)
   if (isExecutable(path)) return path
   const { packages, suites, program, version } = SERVERS[name]
-  const messages = { what: name, advice: 'tests that need it are skipped' }
+  const messages = { displayName: name, advice: 'tests that need it are skipped' }
   const finish = (folder) => {
     writeLoaderWrapper(folder, `usr/bin/${program}`)
     const server = join(folder, program)
@@ -51,8 +51,8 @@ export async function ensureServer(name, env = process.env) {
     const found = versionOf(server)
     if (!version.test(found)) throw new Error(`Debian ${suites[0]} provides ${program} ${found}, not ${name}`)
   }
-  const isWhole = () => isExecutable(path)
-  await bring({ ...messages, packages, suites, target: dirname(path), finish, isWhole })
+  const isComplete = () => isExecutable(path)
+  await downloadPackages({ ...messages, packages, suites, target: dirname(path), finish, isComplete })
   return path
 }
 

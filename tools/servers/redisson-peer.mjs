@@ -21,12 +21,12 @@ import { stripVTControlCharacters } from 'node:util'
 export const REDISSON_VERSIONS = /** @type {const} */ (['4.7.0', '3.52.0', '3.18.0'])
 
 const project = fileURLToPath(new URL('../../interop', import.meta.url))
-const OLDEST_JAVA = 17
+const MIN_JAVA_VERSION = 17
 // JVM flags for a fast start. Full JIT optimisation does not pay off in a program that runs for seconds.
-const QUICK_START = ['-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1']
-const BUILD_MS = 300_000
+const FAST_START_FLAGS = ['-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1']
+const BUILD_TIMEOUT_MS = 300_000
 // Matches Maven's errors for an artifact that is not cached and cannot be downloaded.
-const NOT_TO_BE_HAD =
+const DOWNLOAD_FAILED =
   /could not (transfer|find artifact|resolve)|non-resolvable|offline mode|not be resolved|UnknownHost/i
 
 /** Thrown if this machine lacks something that the peer needs, as opposed to an error in the peer's code. */
@@ -44,7 +44,7 @@ export function ensureRedissonPeer(version, env = process.env) {
   const folder = join(cacheFolder(env), `redisson-peer-${version}-${fingerprint()}`)
   if (!existsSync(folder)) build(version, folder, { env, maven: findMaven() })
   const classPath = [join(folder, 'classes'), join(folder, 'lib', '*')].join(delimiter)
-  const flags = ['-Xmx256m', ...QUICK_START, '-XX:-UsePerfData']
+  const flags = ['-Xmx256m', ...FAST_START_FLAGS, '-XX:-UsePerfData']
   return { version, java, args: [...flags, '-cp', classPath, 'holdfast.interop.Main'] }
 }
 
@@ -57,8 +57,8 @@ function findJava(env) {
   const { stderr, error } = spawnSync(java, ['-version'], { encoding: 'utf8' })
   const [, version] = /version "(\d+)/.exec(stderr ?? '') ?? []
   if (error !== undefined || version === undefined) throw new PeerMissing('Java is not installed')
-  if (Number(version) < OLDEST_JAVA)
-    throw new PeerMissing(`found Java ${version}, but ${OLDEST_JAVA} or newer is required`)
+  if (Number(version) < MIN_JAVA_VERSION)
+    throw new PeerMissing(`found Java ${version}, but ${MIN_JAVA_VERSION} or newer is required`)
   return java
 }
 
@@ -81,21 +81,21 @@ function build(version, folder, { env, maven }) {
   try {
     const settings = [`-Dredisson.version=${version}`, `-Dpeer.folder=${work}`]
     const args = ['-B', '-q', '-Dstyle.color=never', '-f', join(project, 'pom.xml'), ...settings, 'compile']
-    const quick = { ...env, MAVEN_OPTS: [...QUICK_START, env.MAVEN_OPTS ?? ''].join(' ') }
-    const options = { encoding: 'utf8', timeout: BUILD_MS, env: quick }
+    const mavenEnv = { ...env, MAVEN_OPTS: [...FAST_START_FLAGS, env.MAVEN_OPTS ?? ''].join(' ') }
+    const options = { encoding: 'utf8', timeout: BUILD_TIMEOUT_MS, env: mavenEnv }
     const { status, stdout, stderr, error } = spawnSync(maven, args, options)
-    if (status !== 0) throw failure(version, error?.message ?? `${stdout}\n${stderr}`)
+    if (status !== 0) throw buildError(version, error?.message ?? `${stdout}\n${stderr}`)
     publish(work, folder)
   } finally {
     rmSync(work, { recursive: true, force: true })
   }
 }
 
-function failure(version, printed) {
+function buildError(version, printed) {
   const output = stripVTControlCharacters(printed)
   const lines = output.split('\n').filter((line) => line.includes('ERROR'))
   const cause = (lines[0] ?? output).replace(/\[ERROR\]/, '').trim()
-  if (NOT_TO_BE_HAD.test(output) || /ETIMEDOUT/.test(output))
+  if (DOWNLOAD_FAILED.test(output) || /ETIMEDOUT/.test(output))
     return new PeerMissing(`Maven could not get Redisson ${version} (${cause.slice(0, 200)})`)
   return new Error(`the Redisson peer does not build: ${lines.join('\n') || output}`)
 }
@@ -107,10 +107,10 @@ function publish(work, folder) {
     // Another process built the same peer first.
     if (!existsSync(folder)) throw error
   }
-  const other = `${folder.slice(0, folder.lastIndexOf('-'))}-`
+  const versionPrefix = `${folder.slice(0, folder.lastIndexOf('-'))}-`
   for (const name of readdirSync(join(folder, '..'))) {
     const path = join(folder, '..', name)
-    if (path.startsWith(other) && path !== folder) rmSync(path, { recursive: true, force: true })
+    if (path.startsWith(versionPrefix) && path !== folder) rmSync(path, { recursive: true, force: true })
   }
 }
 

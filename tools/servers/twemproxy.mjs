@@ -1,8 +1,8 @@
 // Finds twemproxy (`nutcracker`), or downloads it into the cache folder without installing anything.
 import { dirname, join } from 'node:path'
-import { bring, cached, isExecutable, pathFolders, writeWrapper } from './debian.mjs'
+import { downloadPackages, cached, isExecutable, pathFolders, writeWrapper } from './debian.mjs'
 
-const MESSAGES = { what: 'nutcracker', advice: 'install twemproxy (sudo apt install nutcracker)' }
+const MESSAGES = { displayName: 'nutcracker', advice: 'install twemproxy (sudo apt install nutcracker)' }
 
 /**
  * Resolves to the path of twemproxy's executable, downloading it if necessary.
@@ -14,12 +14,12 @@ export async function ensureTwemproxy(env = process.env) {
   const installed = [...pathFolders(env), '/usr/sbin'].map((folder) => join(folder, 'nutcracker'))
   const found = [...installed, program].find(isExecutable)
   if (found !== undefined) return found
-  await bring({
+  await downloadPackages({
     ...MESSAGES,
     packages: ['nutcracker'],
     target: dirname(program),
     finish: (folder) => writeWrapper(folder, 'usr/sbin/nutcracker'),
-    isWhole: () => isExecutable(program),
+    isComplete: () => isExecutable(program),
   })
   return program
 }

@@ -3,12 +3,12 @@
 import { copyFileSync, existsSync, mkdirSync, readdirSync, rmSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { bring, cached } from './debian.mjs'
+import { downloadPackages, cached } from './debian.mjs'
 import { jarsFromMaven } from './maven.mjs'
 
 /** The function that downloads each version. */
 const VERSIONS = { 3.8: fromDebian, 3.9: fromMaven }
-const USUAL = '3.8'
+const DEFAULT_VERSION = '3.8'
 const ADVICE = 'set HOLDFAST_ZOOKEEPER=folder of an unpacked release'
 
 /** The jars of Debian's package that a server needs. Debian's file names have no version. */
@@ -37,8 +37,8 @@ export const ZOOKEEPER_VERSIONS = Object.keys(VERSIONS)
  */
 export function findZookeeper(version, env = process.env) {
   const named = version === undefined ? env.HOLDFAST_ZOOKEEPER : undefined
-  const folder = named ? resolve(named) : cached(`zookeeper-${known(version)}`, env)
-  return [folder, join(folder, 'lib')].find(isWhole)
+  const folder = named ? resolve(named) : cached(`zookeeper-${validateVersion(version)}`, env)
+  return [folder, join(folder, 'lib')].find(isComplete)
 }
 
 /**
@@ -54,18 +54,18 @@ export async function ensureZookeeper(version, env = process.env) {
     throw new Error(
       `HOLDFAST_ZOOKEEPER=${env.HOLDFAST_ZOOKEEPER} contains no zookeeper.jar, directly or in lib/`,
     )
-  const wanted = known(version)
-  const target = cached(`zookeeper-${wanted}`, env)
-  await VERSIONS[wanted](target, `ZooKeeper ${wanted}`)
+  const validVersion = validateVersion(version)
+  const target = cached(`zookeeper-${validVersion}`, env)
+  await VERSIONS[validVersion](target, `ZooKeeper ${validVersion}`)
   return join(target, 'lib')
 }
 
-function known(version = USUAL) {
+function validateVersion(version = DEFAULT_VERSION) {
   if (Object.hasOwn(VERSIONS, version)) return version
   throw new Error(`unknown ZooKeeper version ${version}; choose from ${ZOOKEEPER_VERSIONS.join(', ')}`)
 }
 
-function isWhole(folder) {
+function isComplete(folder) {
   return existsSync(folder) && readdirSync(folder).some((name) => /^zookeeper(-\d[\d.]*)?\.jar$/.test(name))
 }
 
@@ -73,21 +73,29 @@ function isWhole(folder) {
  * Keeps only the jars that a server needs, because Debian's package also depends on web servers and a
  * compiler.
  */
-async function fromDebian(target, what) {
+async function fromDebian(target, displayName) {
   const finish = (ready) => {
     mkdirSync(join(ready, 'lib'))
     const from = join(ready, 'root', 'usr', 'share', 'java')
     for (const name of DEBIAN_JARS) copyFileSync(join(from, `${name}.jar`), join(ready, 'lib', `${name}.jar`))
     rmSync(join(ready, 'root'), { recursive: true })
   }
-  const whole = () => isWhole(join(target, 'lib'))
+  const isTargetComplete = () => isComplete(join(target, 'lib'))
   const packages = ['libzookeeper-java']
-  await bring({ what, advice: ADVICE, packages, suites: ['bookworm'], target, finish, isWhole: whole })
+  await downloadPackages({
+    displayName,
+    advice: ADVICE,
+    packages,
+    suites: ['bookworm'],
+    target,
+    finish,
+    isComplete: isTargetComplete,
+  })
 }
 
-function fromMaven(target, what) {
+function fromMaven(target, displayName) {
   try {
-    jarsFromMaven(MAVEN_JARS, target, what)
+    jarsFromMaven(MAVEN_JARS, target, displayName)
   } catch (error) {
     throw new Error(`${error.message}: ${ADVICE}`, { cause: error })
   }

@@ -6,11 +6,11 @@ import { aims, figures, pictures, renewed } from '../../../bench/support/pages.j
 const caseOf = (title: string): Case => ({
   name: title,
   title,
-  about: `What ${title} is.`,
+  description: `What ${title} is.`,
   run: () => Promise.reject(new Error('not here')),
 })
 const findings: Findings = {
-  claims: [
+  aims: [
     { aim: 'quick', figure: '2', verdict: 'met' },
     { aim: 'ahead', figure: '1', verdict: 'tie' },
     { aim: 'small', figure: '9', verdict: 'missed' },
@@ -64,13 +64,13 @@ test('without a new result nothing changes', () => {
 })
 
 test('figures stand with the command, the day, the machine and the versions', () => {
-  const circumstances = {
+  const runInfo = {
     command: 'npm run bench',
     date: '2026-01-31',
     versions: 'Node 20',
     machine: '2 cores',
   }
-  expect(figures(one, { circumstances, findings })).toBe(`## One
+  expect(figures(one, { runInfo, findings })).toBe(`## One
 
 \`npm run bench\` on 2026-01-31, 2 cores: Node 20.
 

@@ -2,10 +2,10 @@
 import type { RedisServer } from '../../test/support/server.js'
 
 /** Returns the server's total CPU time in microseconds. */
-export async function processorMicros(server: RedisServer): Promise<number> {
+export async function cpuTimeMicros(server: RedisServer): Promise<number> {
   const info = String(await server.send('INFO', 'cpu'))
-  const of = (field: string): number => Number(new RegExp(`^${field}:([\\d.]+)`, 'm').exec(info)?.[1])
-  return (of('used_cpu_user') + of('used_cpu_sys')) * 1e6
+  const seconds = (field: string): number => Number(new RegExp(`^${field}:([\\d.]+)`, 'm').exec(info)?.[1])
+  return (seconds('used_cpu_user') + seconds('used_cpu_sys')) * 1e6
 }
 
 /** Returns the number of commands that the server has executed, including those inside scripts. */

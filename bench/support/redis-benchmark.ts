@@ -10,11 +10,11 @@ import type { RedisServer } from '../../test/support/server.js'
 const REQUESTS = 50_000
 const TTL_MS = '1000'
 
-function find(): { readonly program: string; readonly libraries: string } | undefined {
+function findRedisBenchmark(): { readonly program: string; readonly libraries: string } | undefined {
   const folder = dirname(findRedisServer() ?? '')
   // A server in the cache folder has redis-benchmark and its libraries under root/.
-  const places = [folder, join(folder, 'root', 'usr', 'bin')]
-  const program = places.map((place) => join(place, 'redis-benchmark')).find(existsSync)
+  const folders = [folder, join(folder, 'root', 'usr', 'bin')]
+  const program = folders.map((candidate) => join(candidate, 'redis-benchmark')).find(existsSync)
   if (program === undefined) return undefined
   return { program, libraries: join(folder, 'root', 'usr', 'lib', 'x86_64-linux-gnu') }
 }
@@ -22,17 +22,20 @@ function find(): { readonly program: string; readonly libraries: string } | unde
 /**
  * Returns half the rate at which the server runs the acquire script, or undefined without redis-benchmark.
  */
-export async function limit(server: RedisServer, connections: number): Promise<number | undefined> {
-  const found = find()
+export async function measureServerLimit(
+  server: RedisServer,
+  connections: number,
+): Promise<number | undefined> {
+  const found = findRedisBenchmark()
   if (found === undefined) return undefined
   const { sha, source } = lockAcquire.script
   await server.send('SCRIPT', 'LOAD', source)
   const names = ['limit:__rand_int__', 'limit:tombstone:__rand_int__', 'limit:reservation:__rand_int__']
   const command = ['EVALSHA', sha, '3', ...names, 'owner:1', '1', TTL_MS, '0']
   const count = connections === 1 ? REQUESTS / 5 : REQUESTS
-  const how = ['-p', server.port, '-c', connections, '-n', count, '-r', 1e9, '--csv'].map(String)
+  const options = ['-p', server.port, '-c', connections, '-n', count, '-r', 1e9, '--csv'].map(String)
   const env = { ...process.env, LD_LIBRARY_PATH: found.libraries }
-  const { stdout } = await promisify(execFile)(found.program, [...how, ...command], { env })
+  const { stdout } = await promisify(execFile)(found.program, [...options, ...command], { env })
   await server.send('FLUSHALL')
   const [, perSecond] = /","([\d.]+)"/.exec(stdout) ?? []
   return perSecond === undefined ? undefined : Number(perSecond) / 2

@@ -5,10 +5,10 @@ import { importSource } from '../support/import-source.mjs'
 
 const { lockAcquire } = await importSource('stores/redis/scripts.ts')
 const { sha, source } = lockAcquire.script
-const PACE_MS = 25
+const INTERVAL_MS = 25
 
-let links
-let taken = []
+let connections
+let latenciesMs = []
 
 function now() {
   return Number(process.hrtime.bigint()) / 1e6
@@ -16,13 +16,13 @@ function now() {
 
 export async function open({ url }) {
   const [redis, subscriber] = [new Redis(url), new Redis(url)]
-  links = [redis, subscriber]
-  taken = []
+  connections = [redis, subscriber]
+  latenciesMs = []
   await redis.script('LOAD', source)
   subscriber.on('message', async (_, sentAt) => {
-    const name = `bench:message:${process.pid}:${taken.length}:${sentAt}`
+    const name = `bench:message:${process.pid}:${latenciesMs.length}:${sentAt}`
     await redis.evalsha(sha, 3, name, `${name}:tombstone`, `${name}:reservation`, 'owner:1', '1', '1000', '0')
-    taken.push(now() - Number(sentAt))
+    latenciesMs.push(now() - Number(sentAt))
   })
   await subscriber.subscribe(`bench:to:${process.pid}`)
   return process.pid
@@ -35,13 +35,13 @@ export async function open({ url }) {
 export async function run({ pids, endAt }) {
   const next = pids[(pids.indexOf(process.pid) + 1) % pids.length]
   while (now() < endAt) {
-    await sleep(PACE_MS)
-    await links[0].publish(`bench:to:${next}`, String(now()))
+    await sleep(INTERVAL_MS)
+    await connections[0].publish(`bench:to:${next}`, String(now()))
   }
-  await sleep(PACE_MS)
-  return taken
+  await sleep(INTERVAL_MS)
+  return latenciesMs
 }
 
 export async function close() {
-  for (const link of links) link.disconnect()
+  for (const connection of connections) connection.disconnect()
 }

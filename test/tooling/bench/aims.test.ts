@@ -1,8 +1,8 @@
 /** Tests how the benchmarks choose settings and decide whether an aim is met. */
 import { expect, test } from 'vitest'
 import { LOCK } from '../../../bench/contenders/index.mjs'
-import { interleave, title } from '../../../bench/support/case.js'
-import { atLeast, atMost } from '../../../bench/support/claims.js'
+import { interleave, labelOf } from '../../../bench/support/case.js'
+import { atLeast, atMost } from '../../../bench/support/aims.js'
 import { shortlist, withPipelining } from '../../../bench/support/settings.js'
 
 test.each([
@@ -26,8 +26,8 @@ test('shortlist keeps the best setting of each library and the three best overal
   })
   const fast = [trial('fast', 1, 90), trial('fast', 5, 100), trial('fast', 10, 70), trial('fast', 20, 50)]
   const slow = [trial('slow', 1, NaN), trial('slow', 5, 10), trial('slow', 20, 11)]
-  const chosen = (lowIsGood: boolean) =>
-    shortlist([...fast, ...slow], [{ name: 'rate', of: (rate) => rate, lowIsGood }]).map(labelOf)
+  const chosen = (lowerIsBetter: boolean) =>
+    shortlist([...fast, ...slow], [{ name: 'rate', of: (rate) => rate, lowerIsBetter }]).map(labelOf)
   expect(chosen(false)).toEqual([
     'fast (ioredis, retry 1 ms)',
     'fast (ioredis, retry 5 ms)',
@@ -45,7 +45,9 @@ test('interleave varies which contender runs before another', async () => {
   const names = ['a', 'b', 'c', 'd', 'e']
   const order: string[] = []
   const contenders = names.map((name) => ({ ...LOCK, name }))
-  await interleave(contenders, { rounds: 5, tell: () => undefined }, async ({ name }) => order.push(name))
+  await interleave(contenders, { rounds: 5, showProgress: () => undefined }, async ({ name }) =>
+    order.push(name),
+  )
   for (const name of names) {
     const before = order.flatMap((one, i) => (one === name ? [order[i - 1]] : []))
     expect(before).toHaveLength(5)

@@ -6,24 +6,24 @@ import pg from 'pg'
 import { importSource } from '../support/import-source.mjs'
 
 const TABLE = 'bench_notices'
-const PACE_MS = 25
+const INTERVAL_MS = 25
 const LEASE_MS = 1_000
 
 const { postgresDialect } = await importSource('stores/sql/dialects/postgres.ts')
 const { create, take } = postgresDialect(TABLE)
 
-let links
-let taken = []
+let connections
+let latenciesMs = []
 
 function now() {
   return Number(process.hrtime.bigint()) / 1e6
 }
 
 export async function open({ url }) {
-  links = Array.from({ length: 3 }, () => new pg.Client(url))
-  const [, client, listener] = links
-  taken = []
-  await Promise.all(links.map((link) => link.connect()))
+  connections = Array.from({ length: 3 }, () => new pg.Client(url))
+  const [, client, listener] = connections
+  latenciesMs = []
+  await Promise.all(connections.map((connection) => connection.connect()))
   // If two processes create the table at once, one of them may fail, so retry once.
   await client.query(create).catch(() => client.query(create))
   listener.on('notification', async ({ payload }) => {
@@ -36,7 +36,7 @@ export async function open({ url }) {
     }
     const { text, values } = take([row])
     await client.query(text, values)
-    taken.push(now() - Number(payload))
+    latenciesMs.push(now() - Number(payload))
   })
   await listener.query(`LISTEN bench_${process.pid}`)
   return process.pid
@@ -48,13 +48,13 @@ export async function open({ url }) {
 export async function run({ pids, endAt }) {
   const next = pids[(pids.indexOf(process.pid) + 1) % pids.length]
   while (now() < endAt) {
-    await sleep(PACE_MS)
-    await links[0].query('SELECT pg_notify($1, $2)', [`bench_${next}`, String(now())])
+    await sleep(INTERVAL_MS)
+    await connections[0].query('SELECT pg_notify($1, $2)', [`bench_${next}`, String(now())])
   }
-  await sleep(PACE_MS)
-  return taken
+  await sleep(INTERVAL_MS)
+  return latenciesMs
 }
 
 export async function close() {
-  await Promise.all(links.map((link) => link.end()))
+  await Promise.all(connections.map((connection) => connection.end()))
 }

@@ -3,7 +3,7 @@ import { Redis } from 'ioredis'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import type { Contender } from '../../../bench/contenders/index.mjs'
 import { Worker } from '../../../bench/support/processes.js'
-import { proveHolders, proveIdentity, proveRetryDelay, proveTtl } from '../../../bench/support/proofs.mjs'
+import { verifyHolders, verifyIdentity, verifyRetryDelay, verifyTtl } from '../../../bench/support/verify.mjs'
 import { Holdfast } from '../../../src/index.js'
 import { startRedis, type RedisServer } from '../../support/server.js'
 
@@ -58,9 +58,9 @@ test.each([
 
 test('verifyTtl rejects a lock that uses the watchdog TTL instead of the expected leaseTime', async () => {
   await holdfast.lock('leased').acquire({ leaseTime: 20_000 })
-  await proveTtl(send, 'leased', 20_000)
+  await verifyTtl(send, 'leased', 20_000)
   await holdfast.lock('renewed').acquire({ leaseTime: undefined })
-  await expect(proveTtl(send, 'renewed', 20_000)).rejects.toThrow('verification failed')
+  await expect(verifyTtl(send, 'renewed', 20_000)).rejects.toThrow('verification failed')
 })
 
 test('verifyRetryDelay accepts only the delay that the waiter really uses', async () => {
@@ -68,25 +68,25 @@ test('verifyRetryDelay accepts only the delay that the waiter really uses', asyn
     while ((await redis.set('polled', '1', 'NX')) === null) await new Promise((done) => setTimeout(done, 5))
     return () => redis.del('polled')
   }
-  await proveRetryDelay(acquire, { retryMs: 5 })
-  await expect(proveRetryDelay(acquire, { retryMs: 1 })).rejects.toThrow('should retry every 1 ms')
-  await expect(proveRetryDelay(acquire, { retryMs: 10 })).rejects.toThrow('should retry every 10 ms')
+  await verifyRetryDelay(acquire, { retryMs: 5 })
+  await expect(verifyRetryDelay(acquire, { retryMs: 1 })).rejects.toThrow('should retry every 1 ms')
+  await expect(verifyRetryDelay(acquire, { retryMs: 10 })).rejects.toThrow('should retry every 10 ms')
 })
 
 test('verifyHolders accepts only the real number of permits', async () => {
   const tryAcquire = () => holdfast.permitSemaphore('pool', { permits: 2 }).tryAcquire()
-  await proveHolders(tryAcquire, { attempts: 3, holders: 2 })
-  await expect(proveHolders(tryAcquire, { attempts: 2, holders: 1 })).rejects.toThrow('but 2 did')
-  await expect(proveHolders(tryAcquire, { attempts: 4, holders: 3 })).rejects.toThrow('but 2 did')
+  await verifyHolders(tryAcquire, { attempts: 3, holders: 2 })
+  await expect(verifyHolders(tryAcquire, { attempts: 2, holders: 1 })).rejects.toThrow('but 2 did')
+  await expect(verifyHolders(tryAcquire, { attempts: 4, holders: 3 })).rejects.toThrow('but 2 did')
 })
 
 test('verifyIdentity detects whether the holder has published a presence record', async () => {
   await holdfast.lock('named').acquire()
-  await proveIdentity(send, 'named', true)
-  await expect(proveIdentity(send, 'named', false)).rejects.toThrow('should not exist')
+  await verifyIdentity(send, 'named', true)
+  await expect(verifyIdentity(send, 'named', false)).rejects.toThrow('should not exist')
 
   const silent = new Holdfast(redis, { identity: false })
   await silent.lock('silent').acquire()
-  await proveIdentity(send, 'silent', false)
+  await verifyIdentity(send, 'silent', false)
   await silent.close({ drain: 0 })
 })

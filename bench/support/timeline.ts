@@ -1,8 +1,8 @@
 /** Analyses the timelines of callers that contended for locks. All timestamps come from one clock. */
-import { prove } from './proofs.mjs'
+import { verify } from './verify.mjs'
 import { quantile } from './statistics.js'
 
-export interface ContestOptions {
+export interface ContentionOptions {
   readonly processes: number
   /** How many callers each process has for each lock. */
   readonly callers: number
@@ -10,17 +10,17 @@ export interface ContestOptions {
   readonly sliceMs: number
   readonly holdMs: number
   /** How long a caller pauses after each release. */
-  readonly restMs: number
+  readonly pauseMs: number
   /** How long the callers run before the measurement starts. */
   readonly warmUpMs?: number
 }
 
 /** The timestamps that one process recorded. The four typed arrays have one element per grant. */
-export interface Notes {
+export interface Timeline {
   readonly caller: Float64Array
-  readonly asked: Float64Array
-  readonly entered: Float64Array
-  readonly left: Float64Array
+  readonly requestedAt: Float64Array
+  readonly acquiredAt: Float64Array
+  readonly releasedAt: Float64Array
   /** The request times of callers that were still waiting at the end. */
   readonly waitingSince: readonly number[]
   readonly sent: number
@@ -30,18 +30,18 @@ export interface Notes {
 interface Grant {
   readonly process: number
   readonly caller: string
-  readonly asked: number
-  readonly entered: number
-  readonly left: number
+  readonly requestedAt: number
+  readonly acquiredAt: number
+  readonly releasedAt: number
 }
 
-export interface Contest {
+export interface ContentionResult {
   /** Grants per second. */
   readonly granted: number
   /** Grants per second that went to a different caller than the previous grant. */
-  readonly changed: number
+  readonly toOtherCaller: number
   /** Grants per second that went to a different process than the previous grant. */
-  readonly crossed: number
+  readonly toOtherProcess: number
   readonly waits: { readonly p50: number; readonly p99: number; readonly max: number }
   /** The number of grants of each caller. */
   readonly perCaller: readonly number[]
@@ -55,7 +55,7 @@ export interface Contest {
    */
   readonly handOvers: readonly number[]
   /** The highest number of simultaneous holders of one lock. */
-  readonly maxInside: number
+  readonly maxHolders: number
   /** The number of callers that were still waiting when the drain timeout expired. */
   readonly stuck: number
   /** Client CPU time per grant. */
@@ -65,7 +65,7 @@ export interface Contest {
 }
 
 /** A round's options, its measured interval, and the server's command count and CPU time. */
-export interface Circumstances extends ContestOptions {
+export interface RoundInfo extends ContentionOptions {
   readonly from: number
   readonly to: number
   readonly commands: number
@@ -73,67 +73,70 @@ export interface Circumstances extends ContestOptions {
 }
 
 /** A caller counts as a waiter if its request preceded the release by this fraction of the hold time. */
-const MIN_WAIT = 0.2
+const MIN_WAIT_FRACTION = 0.2
 /** The share of cross-process grants that must go to waiters. It is below 1 because a process can stall. */
 const MIN_WAITING_SHARE = 0.8
 
 /** Throws if the object had more simultaneous holders than it allows. */
-export function proveExclusion({ maxInside }: Contest, holders = 1): void {
-  prove(maxInside <= holders, `expected at most ${holders} simultaneous holders, but found ${maxInside}`)
+export function verifyExclusion({ maxHolders }: ContentionResult, holders = 1): void {
+  verify(maxHolders <= holders, `expected at most ${holders} simultaneous holders, but found ${maxHolders}`)
 }
 
 /** Throws unless the lock moved between processes, mostly to callers that were already waiting. */
-export function proveWaiting({ crossed, handOvers }: Contest, sliceMs: number): void {
-  const grants = Math.round((crossed * sliceMs) / 1_000)
-  prove(
+export function verifyWaiting({ toOtherProcess, handOvers }: ContentionResult, sliceMs: number): void {
+  const grants = Math.round((toOtherProcess * sliceMs) / 1_000)
+  verify(
     grants > 0 && handOvers.length >= grants * MIN_WAITING_SHARE,
     `only ${handOvers.length} of ${grants} cross-process grants went to a caller that was already waiting`,
   )
 }
 
 /** Computes throughput, latency and fairness from the timelines of all processes. */
-export function judge(notes: readonly Notes[], circumstances: Circumstances): Contest {
-  const { from, to, commands, micros, callers, locks, sliceMs } = circumstances
-  const all = notes.flatMap(grantsOf)
-  const turns = Array.from({ length: locks }, (_, lock) => {
-    const ofLock = all.filter(({ caller }) => lockOf(caller, callers) === lock)
-    return follow(
-      ofLock.sort((a, b) => a.entered - b.entered),
-      circumstances,
+export function analyzeRound(timelines: readonly Timeline[], round: RoundInfo): ContentionResult {
+  const { from, to, commands, micros, callers, locks, sliceMs } = round
+  const all = timelines.flatMap(grantsOf)
+  const lockStats = Array.from({ length: locks }, (_, lock) => {
+    const lockGrants = all.filter(({ caller }) => lockOf(caller, callers) === lock)
+    return analyzeLock(
+      lockGrants.sort((a, b) => a.acquiredAt - b.acquiredAt),
+      round,
     )
   })
-  const counted = all.filter(({ entered }) => entered >= from && entered < to)
+  const counted = all.filter(({ acquiredAt }) => acquiredAt >= from && acquiredAt < to)
   // A wait that outlasts the round counts up to the end of the round.
   const waits = [
-    ...counted.map(({ asked, entered }) => entered - asked),
-    ...all.filter(({ asked, entered }) => asked < to && entered >= to).map(({ asked }) => to - asked),
-    ...notes.flatMap(({ waitingSince }) => waitingSince.map((since) => to - since)),
+    ...counted.map(({ requestedAt, acquiredAt }) => acquiredAt - requestedAt),
+    ...all
+      .filter(({ requestedAt, acquiredAt }) => requestedAt < to && acquiredAt >= to)
+      .map(({ requestedAt }) => to - requestedAt),
+    ...timelines.flatMap(({ waitingSince }) => waitingSince.map((since) => to - since)),
   ]
   const perSecond = 1_000 / sliceMs
-  const sum = (of: (turn: Turns) => number): number => turns.reduce((total, turn) => total + of(turn), 0)
+  const sum = (of: (stats: LockStats) => number): number =>
+    lockStats.reduce((total, stats) => total + of(stats), 0)
   return {
     granted: counted.length * perSecond,
-    changed: sum(({ changed }) => changed) * perSecond,
-    crossed: sum(({ crossed }) => crossed) * perSecond,
+    toOtherCaller: sum(({ toOtherCaller }) => toOtherCaller) * perSecond,
+    toOtherProcess: sum(({ toOtherProcess }) => toOtherProcess) * perSecond,
     waits: { p50: quantile(waits, 0.5), p99: quantile(waits, 0.99), max: quantile(waits, 1) },
-    ...shares(counted, circumstances),
-    sent: notes.reduce((total, { sent }) => total + sent, 0) / all.length,
+    ...countGrants(counted, round),
+    sent: timelines.reduce((total, { sent }) => total + sent, 0) / all.length,
     executed: commands / all.length,
-    handOvers: turns.flatMap(({ handOvers }) => handOvers),
-    maxInside: Math.max(...turns.map(({ maxInside }) => maxInside)),
-    stuck: notes.reduce((total, { waitingSince }) => total + waitingSince.length, 0),
-    cpuMs: notes.reduce((total, { cpuMs }) => total + cpuMs, 0) / all.length,
+    handOvers: lockStats.flatMap(({ handOvers }) => handOvers),
+    maxHolders: Math.max(...lockStats.map(({ maxHolders }) => maxHolders)),
+    stuck: timelines.reduce((total, { waitingSince }) => total + waitingSince.length, 0),
+    cpuMs: timelines.reduce((total, { cpuMs }) => total + cpuMs, 0) / all.length,
     serverMicros: micros / counted.length,
   }
 }
 
-function grantsOf({ caller, asked, entered, left }: Notes, process: number): Grant[] {
-  return Array.from(caller, (place, i) => ({
+function grantsOf({ caller, requestedAt, acquiredAt, releasedAt }: Timeline, process: number): Grant[] {
+  return Array.from(caller, (callerIndex, i) => ({
     process,
-    caller: `${process}:${place}`,
-    asked: asked[i] ?? NaN,
-    entered: entered[i] ?? NaN,
-    left: left[i] ?? NaN,
+    caller: `${process}:${callerIndex}`,
+    requestedAt: requestedAt[i] ?? NaN,
+    acquiredAt: acquiredAt[i] ?? NaN,
+    releasedAt: releasedAt[i] ?? NaN,
   }))
 }
 
@@ -141,40 +144,41 @@ function lockOf(caller: string, callers: number): number {
   return Math.floor(Number(caller.slice(caller.indexOf(':') + 1)) / callers)
 }
 
-interface Turns {
-  readonly changed: number
-  readonly crossed: number
-  readonly maxInside: number
+interface LockStats {
+  readonly toOtherCaller: number
+  readonly toOtherProcess: number
+  readonly maxHolders: number
   readonly handOvers: readonly number[]
 }
 
 /** Analyses the grants of one lock, which must be sorted by time. */
-function follow(grants: readonly Grant[], { from, to, holdMs }: Circumstances): Turns {
-  let [changed, crossed, maxInside] = [0, 0, 0]
+function analyzeLock(grants: readonly Grant[], { from, to, holdMs }: RoundInfo): LockStats {
+  let [toOtherCaller, toOtherProcess, maxHolders] = [0, 0, 0]
   const handOvers: number[] = []
-  let inside: readonly Grant[] = []
+  let holders: readonly Grant[] = []
   for (const grant of grants) {
-    const last = inside.at(-1)
-    inside = [...inside.filter(({ left }) => left > grant.entered), grant]
-    maxInside = Math.max(maxInside, inside.length)
-    if (last === undefined || grant.entered < from || grant.entered >= to) continue
-    if (grant.caller !== last.caller) changed += 1
+    const last = holders.at(-1)
+    holders = [...holders.filter(({ releasedAt }) => releasedAt > grant.acquiredAt), grant]
+    maxHolders = Math.max(maxHolders, holders.length)
+    if (last === undefined || grant.acquiredAt < from || grant.acquiredAt >= to) continue
+    if (grant.caller !== last.caller) toOtherCaller += 1
     if (grant.process === last.process) continue
-    crossed += 1
-    if (grant.asked < last.left - holdMs * MIN_WAIT) handOvers.push(grant.entered - last.left)
+    toOtherProcess += 1
+    if (grant.requestedAt < last.releasedAt - holdMs * MIN_WAIT_FRACTION)
+      handOvers.push(grant.acquiredAt - last.releasedAt)
   }
-  return { changed, crossed, maxInside, handOvers }
+  return { toOtherCaller, toOtherProcess, maxHolders, handOvers }
 }
 
-function shares(
+function countGrants(
   grants: readonly Grant[],
-  { processes, callers, locks }: ContestOptions,
-): Pick<Contest, 'perCaller' | 'perProcess'> {
+  { processes, callers, locks }: ContentionOptions,
+): Pick<ContentionResult, 'perCaller' | 'perProcess'> {
   const counts = new Map<string, number>()
   for (const { caller } of grants) counts.set(caller, (counts.get(caller) ?? 0) + 1)
-  const places = Array.from({ length: callers * locks }, (_, place) => place)
+  const callerIndexes = Array.from({ length: callers * locks }, (_, callerIndex) => callerIndex)
   const perProcess = Array.from({ length: processes }, (_, process) =>
-    places.map((place) => counts.get(`${process}:${place}`) ?? 0),
+    callerIndexes.map((callerIndex) => counts.get(`${process}:${callerIndex}`) ?? 0),
   )
   return {
     perCaller: perProcess.flat(),

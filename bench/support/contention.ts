@@ -2,8 +2,14 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { RedisServer } from '../../test/support/server.js'
 import type { Contender } from '../contenders/index.mjs'
-import { judge, proveExclusion, type Contest, type ContestOptions, type Notes } from './judge.js'
-import { commandsExecuted, processorMicros } from './server.js'
+import {
+  analyzeRound,
+  verifyExclusion,
+  type ContentionResult,
+  type ContentionOptions,
+  type Timeline,
+} from './timeline.js'
+import { commandsExecuted, cpuTimeMicros } from './server-stats.js'
 
 /** The workload of each process. Timestamps are in ms on the monotonic clock that all processes share. */
 export interface RunInput {
@@ -12,86 +18,90 @@ export interface RunInput {
   readonly beginAt: number
   readonly endAt: number
   readonly holdMs: number
-  readonly restMs: number
-  readonly patienceMs: number
+  readonly pauseMs: number
+  readonly drainMs: number
 }
 
 /** A pool of processes that contend for locks. Each method addresses the first `count` processes. */
 export interface Participants {
   open(count: number, input: { readonly contender: Contender; readonly url: string }): Promise<void>
-  run(count: number, input: RunInput): Promise<readonly Notes[]>
+  run(count: number, input: RunInput): Promise<readonly Timeline[]>
   close(count: number): Promise<void>
 }
 
-const PATIENCE_MS = 1_500
+const DRAIN_MS = 1_500
 const WARM_UP_MS = 150
-const COMPILE_MS = 2_500
-const START_MS = 30
+const JIT_WARM_UP_MS = 2_500
+const START_DELAY_MS = 30
 
 function now(): number {
   return Number(process.hrtime.bigint()) / 1e6
 }
 
 /** Measures the server's CPU time between two timestamps, in microseconds. */
-async function usedBetween(server: RedisServer, from: number, to: number): Promise<number> {
+async function cpuMicrosBetween(server: RedisServer, from: number, to: number): Promise<number> {
   await sleep(from - now())
-  const before = await processorMicros(server)
+  const before = await cpuTimeMicros(server)
   await sleep(to - now())
-  return (await processorMicros(server)) - before
+  return (await cpuTimeMicros(server)) - before
 }
 
-interface Place {
+interface Environment {
   readonly server: RedisServer
   readonly participants: Participants
 }
 
 /** For each library and setting, the number of processes that are warmed up. */
-const compiled = new WeakMap<Participants, Map<string, number>>()
+const warmedUp = new WeakMap<Participants, Map<string, number>>()
 
 /**
  * Runs a library at full speed before its first measurement in these processes, because JIT compilation makes
  * code several times faster during its first seconds.
  */
-async function compile(
-  { server, participants }: Place,
+async function warmUpJit(
+  { server, participants }: Environment,
   contender: Contender,
-  { processes, callers }: ContestOptions,
+  { processes, callers }: ContentionOptions,
 ): Promise<void> {
-  const done = compiled.get(participants) ?? new Map<string, number>()
-  compiled.set(participants, done)
+  const done = warmedUp.get(participants) ?? new Map<string, number>()
+  warmedUp.set(participants, done)
   const key = [contender.file, contender.client, contender.setting].join()
   if ((done.get(key) ?? 0) >= processes) return
   done.set(key, processes)
   await participants.open(processes, { contender, url: server.url })
-  const beginAt = now() + START_MS
-  const times = { beginAt, endAt: beginAt + COMPILE_MS, holdMs: 0, restMs: 0, patienceMs: PATIENCE_MS }
+  const beginAt = now() + START_DELAY_MS
+  const times = { beginAt, endAt: beginAt + JIT_WARM_UP_MS, holdMs: 0, pauseMs: 0, drainMs: DRAIN_MS }
   await participants.run(processes, { names: ['bench:compile'], callers, ...times })
   await participants.close(processes)
   await server.send('FLUSHALL')
 }
 
-let contests = 0
+let roundCount = 0
 
 /** Runs and analyses one round. Rejects if a lock had more holders than it allows. */
-export async function contest(place: Place, contender: Contender, options: ContestOptions): Promise<Contest> {
-  const { server, participants } = place
-  const { processes, callers, locks, sliceMs, holdMs, restMs, warmUpMs = WARM_UP_MS } = options
-  await compile(place, contender, options)
-  const number = ++contests
-  const names = Array.from({ length: locks }, (_, i) => `bench:${number}:${i}`)
+export async function runContention(
+  environment: Environment,
+  contender: Contender,
+  options: ContentionOptions,
+): Promise<ContentionResult> {
+  const { server, participants } = environment
+  const { processes, callers, locks, sliceMs, holdMs, pauseMs, warmUpMs = WARM_UP_MS } = options
+  await warmUpJit(environment, contender, options)
+  const round = ++roundCount
+  const names = Array.from({ length: locks }, (_, i) => `bench:${round}:${i}`)
   await participants.open(processes, { contender, url: server.url })
   const before = await commandsExecuted(server)
-  const beginAt = now() + START_MS
+  const beginAt = now() + START_DELAY_MS
   const from = beginAt + warmUpMs
   const endAt = from + sliceMs
-  const times = { beginAt, endAt, holdMs, restMs, patienceMs: PATIENCE_MS }
-  const using = usedBetween(server, from, endAt)
-  const notes = await participants.run(processes, { names, callers, ...times })
-  const micros = await using
+  const times = { beginAt, endAt, holdMs, pauseMs, drainMs: DRAIN_MS }
+  const cpuMeasurement = cpuMicrosBetween(server, from, endAt)
+  const timelines = await participants.run(processes, { names, callers, ...times })
+  const micros = await cpuMeasurement
   const commands = (await commandsExecuted(server)) - before
   await participants.close(processes)
   await server.send('FLUSHALL')
-  const found = judge(notes, { ...options, from, to: endAt, commands, micros })
-  proveExclusion(found, contender.holders)
+  const found = analyzeRound(timelines, { ...options, from, to: endAt, commands, micros })
+  verifyExclusion(found, contender.holders)
   return found
 }

@@ -2,8 +2,8 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { LOCK } from '../contenders/index.mjs'
 import { Worker, Workers } from './processes.js'
-import { prove } from './proofs.mjs'
-import type { Site } from './site.js'
+import { verify } from './verify.mjs'
+import type { Deployment } from './deployment.js'
 
 const HOUR_MS = 3_600_000
 /**
@@ -11,12 +11,12 @@ const HOUR_MS = 3_600_000
  */
 const USUAL_TTL_MS = 3_000
 const LONG_TTL_MS = 9_000
-const VERY_MANY = 50_000
-const LOOK_EVERY_MS = 100
-const LOOKED_AT_ONCE = 10_000
+const LONG_TTL_THRESHOLD = 50_000
+const SAMPLE_INTERVAL_MS = 100
+const KEYS_PER_SAMPLE = 10_000
 
 // Returns the smallest remaining TTL of a range of locks. A missing key counts as 0.
-const SHORTEST = `
+const MIN_TTL_SCRIPT = `
 local shortest = 1e9
 for i = ARGV[1], ARGV[2] - 1 do
   shortest = math.min(shortest, math.max(0, redis.call('pttl', 'loads:' .. i)))
@@ -32,7 +32,7 @@ export interface PairCost {
   /** CPU time, summed over all nodes. */
   readonly micros: number
   /** The busiest node's share of the CPU time. */
-  readonly busiest: number
+  readonly busiestShare: number
   /** Commands that all nodes executed, including those inside scripts. */
   readonly commands: number
   /** Commands that the clients sent. Fewer than 2 means that calls were batched. */
@@ -41,32 +41,39 @@ export interface PairCost {
 }
 
 /** Processes that acquire and release locks as fast as they can. */
-export class Lanes implements AsyncDisposable {
-  readonly #site: Site
+export class LoadGenerator implements AsyncDisposable {
+  readonly #deployment: Deployment
   readonly #workers: Workers
 
-  private constructor(site: Site, workers: Workers) {
-    this.#site = site
+  private constructor(deployment: Deployment, workers: Workers) {
+    this.#deployment = deployment
     this.#workers = workers
   }
 
-  static async open(site: Site, { processes = 1, pipelining = false } = {}): Promise<Lanes> {
+  static async open(
+    deployment: Deployment,
+    { processes = 1, pipelining = false } = {},
+  ): Promise<LoadGenerator> {
     const workers = new Workers(processes)
-    await workers.call(processes, 'lanes', 'open', { contender: { ...LOCK, pipelining }, url: site.url })
-    return new Lanes(site, workers)
+    await workers.call(processes, 'unique-locks', 'open', {
+      contender: { ...LOCK, pipelining },
+      url: deployment.url,
+    })
+    return new LoadGenerator(deployment, workers)
   }
 
   async run({ processes = 1, callers, ms }: Traffic): Promise<PairCost> {
-    const run = (): Promise<unknown[]> => this.#workers.call(processes, 'lanes', 'run', { callers, ms })
-    const { result, micros, commands, seconds } = await this.#site.observe(run)
+    const run = (): Promise<unknown[]> =>
+      this.#workers.call(processes, 'unique-locks', 'run', { callers, ms })
+    const { result, micros, commands, seconds } = await this.#deployment.observe(run)
     const counts = result as readonly { readonly pairs: number; readonly sent: number }[]
     const pairs = sum(counts.map((one) => one.pairs))
     const sent = sum(counts.map((one) => one.sent)) / pairs
-    if (callers === 1) prove(sent >= 2, `a single caller should send 2 commands per pair, but sent ${sent}`)
+    if (callers === 1) verify(sent >= 2, `a single caller should send 2 commands per pair, but sent ${sent}`)
     const all = sum(micros)
     return {
       micros: all / pairs,
-      busiest: Math.max(...micros) / all,
+      busiestShare: Math.max(...micros) / all,
       commands: commands / pairs,
       sent,
       perSecond: pairs / seconds,
@@ -86,16 +93,16 @@ interface Traffic {
 }
 
 /** Leaves `count` locks on the servers, with a TTL long enough to need no renewal. */
-export async function fill(site: Site, count: number): Promise<void> {
+export async function leaveLocks(deployment: Deployment, count: number): Promise<void> {
   await using holder = new Worker()
-  const input = { contender: LOCK, url: site.url, ttlMs: HOUR_MS, names: names(count) }
+  const input = { contender: LOCK, url: deployment.url, ttlMs: HOUR_MS, names: names(count) }
   await holder.call('held', 'hold', input)
-  const keys = sum(await Promise.all(site.nodes.map(async (node) => Number(await node.send('DBSIZE')))))
-  prove(keys >= count, `${count} locks should be held, but the server has ${keys} keys`)
+  const keys = sum(await Promise.all(deployment.nodes.map(async (node) => Number(await node.send('DBSIZE')))))
+  verify(keys >= count, `${count} locks should be held, but the server has ${keys} keys`)
 }
 
 /** The cost of renewing held locks. */
-export interface Upkeep {
+export interface RenewalCost {
   readonly ttlMs: number
   /** CPU time per renewal, summed over all nodes. */
   readonly micros: number
@@ -104,56 +111,64 @@ export interface Upkeep {
   /** How many locks a command renews. */
   readonly batch: number
   /** The smallest remaining TTL of any lock, as a fraction of the full TTL. NaN in a cluster. */
-  readonly left: number
+  readonly minTtlFraction: number
   readonly lost: number
 }
 
 /** Holds `count` locks and measures the cost of renewing them. */
-export async function upkeep(site: Site, { count, ms }: Watch): Promise<Upkeep> {
+export async function measureRenewals(deployment: Deployment, { count, ms }: Workload): Promise<RenewalCost> {
   // Each lost lease would print a warning.
   await using holder = new Worker(['--no-warnings'])
-  const ttlMs = count > VERY_MANY ? LONG_TTL_MS : USUAL_TTL_MS
-  const input = { contender: LOCK, url: site.url, ttlMs, names: names(count) }
+  const ttlMs = count > LONG_TTL_THRESHOLD ? LONG_TTL_MS : USUAL_TTL_MS
+  const input = { contender: LOCK, url: deployment.url, ttlMs, names: names(count) }
   await holder.call('held', 'hold', input)
-  const kept = holder.call('held', 'measureRenewals', { ms }) as Promise<Pick<Upkeep, 'commands'>>
-  const { micros, seconds } = await site.observe(() => sleep(ms))
+  const clientCost = holder.call('held', 'measureRenewals', { ms }) as Promise<Pick<RenewalCost, 'commands'>>
+  const { micros, seconds } = await deployment.observe(() => sleep(ms))
   // Sample the TTLs after the CPU measurement, because sampling also costs server time.
-  const left = site.isCluster ? NaN : (await leastLeft(site, { count, ms: 2 * ms })) / ttlMs
-  const { commands } = await kept
+  const minTtlFraction = deployment.isCluster
+    ? NaN
+    : (await minRemainingTtlMs(deployment, { count, ms: 2 * ms })) / ttlMs
+  const { commands } = await clientCost
   const lost = Number(await holder.call('held', 'releaseAll'))
   const renewals = (count * 1_000) / (ttlMs / 3)
   const perRenewal = sum(micros) / seconds / renewals
-  return { ttlMs, micros: perRenewal, commands, batch: renewals / commands, left, lost }
+  return { ttlMs, micros: perRenewal, commands, batch: renewals / commands, minTtlFraction, lost }
 }
 
-interface Watch {
+interface Workload {
   readonly count: number
   readonly ms: number
 }
 
-async function leastLeft({ nodes: [server] }: Site, { count, ms }: Watch): Promise<number> {
-  let least = Infinity
+async function minRemainingTtlMs({ nodes: [server] }: Deployment, { count, ms }: Workload): Promise<number> {
+  let minimum = Infinity
   const endAt = performance.now() + ms
   while (performance.now() < endAt) {
-    for (let from = 0; from < count; from += LOOKED_AT_ONCE) {
-      const found = await server?.send('EVAL', SHORTEST, 0, from, Math.min(count, from + LOOKED_AT_ONCE))
-      least = Math.min(least, Number(found))
+    for (let from = 0; from < count; from += KEYS_PER_SAMPLE) {
+      const found = await server?.send(
+        'EVAL',
+        MIN_TTL_SCRIPT,
+        0,
+        from,
+        Math.min(count, from + KEYS_PER_SAMPLE),
+      )
+      minimum = Math.min(minimum, Number(found))
     }
-    await sleep(LOOK_EVERY_MS)
+    await sleep(SAMPLE_INTERVAL_MS)
   }
-  return least
+  return minimum
 }
 
 /**
  * Measures the server CPU time per waiter and second, in µs. Each waits for its own lock, which is not
  * renewed.
  */
-export async function waiting(site: Site, { count, ms }: Watch): Promise<number> {
-  await fill(site, count)
-  await site.rest(ms / 2)
+export async function measureWaiters(deployment: Deployment, { count, ms }: Workload): Promise<number> {
+  await leaveLocks(deployment, count)
+  await deployment.measureIdle(ms / 2)
   await using waiter = new Worker(['--expose-gc'])
-  await waiter.call('waiters', 'wait', { contender: LOCK, url: site.url, names: names(count), count })
-  const { micros, seconds } = await site.observe(() => sleep(ms))
+  await waiter.call('waiters', 'wait', { contender: LOCK, url: deployment.url, names: names(count), count })
+  const { micros, seconds } = await deployment.observe(() => sleep(ms))
   return sum(micros) / seconds / count
 }
 

@@ -2,10 +2,10 @@
 import { commandsSent, openContender } from '../contenders/open.mjs'
 
 let contender
-let taken = 0
+let acquired = 0
 
-export async function open({ contender: which, url }) {
-  contender = await openContender(which, url)
+export async function open({ contender: label, url }) {
+  contender = await openContender(label, url)
 }
 
 /**
@@ -13,13 +13,13 @@ export async function open({ contender: which, url }) {
  */
 export async function run({ callers, ms }) {
   const endAt = performance.now() + ms
-  const [takenBefore, sentBefore] = [taken, commandsSent()]
+  const [acquiredBefore, sentBefore] = [acquired, commandsSent()]
   const caller = async () => {
     while (performance.now() < endAt) {
-      const release = await contender.acquire(`lanes:${process.pid}:${taken++}`)
+      const release = await contender.acquire(`unique:${process.pid}:${acquired++}`)
       await release()
     }
   }
   await Promise.all(Array.from({ length: callers }, caller))
-  return { pairs: taken - takenBefore, sent: commandsSent() - sentBefore }
+  return { pairs: acquired - acquiredBefore, sent: commandsSent() - sentBefore }
 }

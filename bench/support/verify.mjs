@@ -12,7 +12,7 @@ const RETRIES = 3
  * @param {string} problem What was expected, and what was found.
  * @returns {void}
  */
-export function prove(condition, problem) {
+export function verify(condition, problem) {
   if (!condition) throw new Error(`verification failed: ${problem}`)
 }
 
@@ -37,9 +37,9 @@ export async function becomesTrue(condition, timeoutMs = TIMEOUT_MS) {
  * @param {number} ttlMs
  * @returns {Promise<void>}
  */
-export async function proveTtl(send, key, ttlMs) {
+export async function verifyTtl(send, key, ttlMs) {
   const found = Number(await send('PTTL', key))
-  prove(found > ttlMs / 2 && found <= ttlMs, `${key} should have a TTL of ${ttlMs} ms, but has ${found}`)
+  verify(found > ttlMs / 2 && found <= ttlMs, `${key} should have a TTL of ${ttlMs} ms, but has ${found}`)
 }
 
 /**
@@ -49,7 +49,7 @@ export async function proveTtl(send, key, ttlMs) {
  * @param {{ retryMs: number, holders?: number }} label
  * @returns {Promise<void>}
  */
-export async function proveRetryDelay(acquire, { retryMs, holders = 1 }) {
+export async function verifyRetryDelay(acquire, { retryMs, holders = 1 }) {
   const releases = await Promise.all(Array.from({ length: holders }, acquire))
   /** @type {number[]} */
   const delays = []
@@ -67,7 +67,7 @@ export async function proveRetryDelay(acquire, { retryMs, holders = 1 }) {
   for (const release of releases) await release()
   const release = await waiter
   await release()
-  prove(
+  verify(
     retries() >= RETRIES,
     `a waiter should retry every ${retryMs} ms, but slept for [${delays.join(', ')}]`,
   )
@@ -79,12 +79,12 @@ export async function proveRetryDelay(acquire, { retryMs, holders = 1 }) {
  * @param {{ attempts: number, holders: number }} expected
  * @returns {Promise<void>}
  */
-export async function proveHolders(tryAcquire, { attempts, holders }) {
+export async function verifyHolders(tryAcquire, { attempts, holders }) {
   const leases = []
   for (let i = 0; i < attempts; i++) leases.push(await tryAcquire())
   const granted = leases.filter((lease) => lease !== null)
   for (const lease of granted) await lease.release()
-  prove(
+  verify(
     granted.length === holders,
     `${holders} of ${attempts} callers should acquire, but ${granted.length} did`,
   )
@@ -97,7 +97,7 @@ export async function proveHolders(tryAcquire, { attempts, holders }) {
  * @param {boolean} expected
  * @returns {Promise<void>}
  */
-export async function proveIdentity(send, key, expected) {
+export async function verifyIdentity(send, key, expected) {
   const [owner = ''] = /** @type {string[]} */ (await send('HKEYS', key))
   const record = `holdfast_process:${owner.split(':')[0]}`
   // The presence record is written within a tick of the first command.
@@ -105,5 +105,5 @@ export async function proveIdentity(send, key, expected) {
     async () => (await send('EXISTS', record)) === 1,
     expected ? TIMEOUT_MS : 100,
   )
-  prove(found === expected, `${record} should ${expected ? '' : 'not '}exist`)
+  verify(found === expected, `${record} should ${expected ? '' : 'not '}exist`)
 }

@@ -1,7 +1,7 @@
 /** Measures whether a shared object slows down when it has many other holders. */
-import { type Case, type Claim } from '../support/case.js'
+import { type Case, type AimResult } from '../support/case.js'
 import type { Findings } from '../support/case.js'
-import { atLeast } from '../support/claims.js'
+import { atLeast } from '../support/aims.js'
 import { Worker } from '../support/processes.js'
 import { estimate, ratios } from '../support/statistics.js'
 
@@ -11,27 +11,27 @@ type Comparisons = Readonly<
 >
 
 /** For each comparison, the minimum ratio of `compared` to `base`. */
-const AIMS: Readonly<Record<string, number>> = {
+const MIN_RATIOS: Readonly<Record<string, number>> = {
   '64 readers of one lock vs. 64 separate locks': 0.8,
   'a reader with 500 other readers vs. with 1': 0.8,
   'a permit with 10,000 others held vs. with 10': 0.66,
 }
 
-export const company: Case = {
+export const sharedHolders: Case = {
   name: 'company',
   title: 'Shared objects with many holders',
-  about:
+  description:
     'Callers acquire and release read locks and permits while few or many others hold them. Each figure is the ratio of two rates.',
   async run({ server, rounds, sliceMs }): Promise<Findings> {
     await using worker = new Worker()
     const input = { url: server.url, rounds, sliceMs }
-    const found = (await worker.call('company', 'run', input)) as Comparisons
+    const found = (await worker.call('shared-holders', 'run', input)) as Comparisons
     await server.send('FLUSHALL')
-    const claims = Object.entries(found).map(([what, { base, compared }]): Claim => {
+    const aims = Object.entries(found).map(([label, { base, compared }]): AimResult => {
       const ratio = estimate(ratios(compared, base))
-      const least = AIMS[what] ?? 0
-      return atLeast(`${what}: rate ratio ≥ ${least}`, ratio, least)
+      const minRatio = MIN_RATIOS[label] ?? 0
+      return atLeast(`${label}: rate ratio ≥ ${minRatio}`, ratio, minRatio)
     })
-    return { claims, tables: [], charts: [], raw: found }
+    return { aims, tables: [], charts: [], raw: found }
   },
 }

@@ -1,10 +1,10 @@
 // A baseline: the plain client sends the first release's lock scripts, without any library code.
 import { randomUUID } from 'node:crypto'
-import { ACQUIRE, RELEASE } from '../support/first-scripts.mjs'
+import { ACQUIRE, RELEASE } from '../support/first-release-scripts.mjs'
 
 export const settings = { default: {} }
 
-const CLIENT = randomUUID()
+const CLIENT_ID = randomUUID()
 
 const commands = {
   ioredis: (redis) => ({
@@ -17,13 +17,13 @@ const commands = {
   }),
 }
 
-export async function make({ redis, client }) {
+export async function createLocks({ redis, client }) {
   const { load, run } = commands[client](redis)
   const [acquire, release] = await Promise.all([load(ACQUIRE), load(RELEASE)])
-  let number = 0
+  let ownerCount = 0
   return {
     async acquire(name) {
-      const owner = `${CLIENT}:${String(++number)}`
+      const owner = `${CLIENT_ID}:${String(++ownerCount)}`
       const keys = [name, `redisson_unlock_latch:{${name}}:${owner}`]
       if ((await run(acquire, keys, [owner, '1', '30000'])) !== 1) throw new Error(`${name} is not free`)
       const channel = `redisson_lock__channel:{${name}}`
