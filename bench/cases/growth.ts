@@ -68,7 +68,7 @@ function pairAims({ held, processes, nodes }: Growth): readonly AimResult[] {
       micros(few.rounds),
     )
   }
-  const bound = `≤ ${MAX_COST_RATIO} ×`
+  const bound = `≤ ${MAX_COST_RATIO} × the cost with`
   return [
     compare(held, (_, many) => `server CPU per pair: ${many} held locks ${bound} none`),
     compare(processes, (few, many) => `server CPU per pair: ${many} processes ${bound} ${few}`),
@@ -85,7 +85,7 @@ function renewalAndWaiterAims({ renewals, nodes, waiters }: Growth): readonly Ai
   const costs = ({ rounds }: typeof few): readonly number[] => rounds.map((round) => round.micros)
   const label = ({ count, rounds }: typeof few): string =>
     `${formatNumber(count)} locks (TTL ${(rounds[0]?.ttlMs ?? NaN) / 1_000} s)`
-  const bound = `≤ ${MAX_COST_RATIO} ×`
+  const bound = `≤ ${MAX_COST_RATIO} × the cost with`
   return [
     constantCostAim(`server CPU per renewal: ${label(many)} ${bound} ${label(few)}`, costs(many), costs(few)),
     check(

@@ -94,7 +94,7 @@ function scalingAim(all: readonly Series[], { contender, dimension }: Sweep): Ai
   const [few = [], many = []] = [objectSeries[0], objectSeries.at(-1)].map((one) =>
     one?.rounds.map(({ micros }) => micros),
   )
-  const counts = `${formatNumber(COUNTS[dimension].at(-1) ?? 0)} ${dimension} ≤ ${MAX_COST_RATIO} × ${formatNumber(COUNTS[dimension][0] ?? 0)}`
+  const counts = `${formatNumber(COUNTS[dimension].at(-1) ?? 0)} ${dimension} ≤ ${MAX_COST_RATIO} × the cost with ${formatNumber(COUNTS[dimension][0] ?? 0)}`
   return atMost(`${contender.name}: ${counts}`, estimate(ratios(many, few)), MAX_COST_RATIO)
 }
 

@@ -1,71 +1,76 @@
-/** The pages that a report writes: charts for users, and the aims and every figure for contributors. */
-import type { Case, AimResult, Findings, Table } from './case.js'
+/** Formats benchmark results as the Markdown sections of bench/aims.md and bench/figures.md. */
+import type { AimResult, Case, Findings, Table } from './case.js'
 
-/** When and where a case was measured. */
-export interface Circumstances {
+/** When, where and how a case was measured. */
+export interface RunInfo {
   readonly command: string
   readonly date: string
   readonly versions: string
   readonly machine: string
 }
 
-export interface Result {
-  readonly runInfo: Circumstances
+/** The contents of a file in bench/results/. */
+export interface SavedResult {
+  readonly runInfo: RunInfo
   readonly findings: Findings
 }
 
-const BETWEEN = /(?<=<!-- figures -->\n)[^]*(?=<!-- end of figures -->)/
-const SUMMARY = /^Of \d+ aims, \d+ are met, \d+ tied and \d+ missed/m
-const CELLS = { met: 'yes', tie: 'tie', missed: '**no**' }
+const GENERATED = /(?<=<!-- figures -->\n)[^]*(?=<!-- end of figures -->)/
+const AIM_COUNTS = /^Of \d+ aims, \d+ are met, \d+ tied and \d+ missed/m
+const VERDICT_CELLS = { met: 'yes', tie: 'tie', missed: '**no**' }
 
-/** The page with a new section for each case that was measured here; each other case keeps the section that it has. */
-export function renewed(
+/** Replaces the generated part of a page, which lies between two marker comments. */
+export function replaceGenerated(page: string, sections: readonly string[]): string {
+  return page.replace(GENERATED, () => `\n${sections.join('\n\n')}\n\n`)
+}
+
+/** Returns the generated section of a page that has this heading. */
+export function findSection(page: string, heading: string): string | undefined {
+  const sections = GENERATED.exec(page)?.[0].split(/^(?=## )/m) ?? []
+  return sections.find((text) => text.startsWith(`## ${heading}\n`))?.trim()
+}
+
+/** Replaces the section of each case that has a new one, keeps the other sections, and recounts the aims. */
+export function updatePage(
   page: string,
   cases: readonly Case[],
   sectionOf: (one: Case) => string | undefined,
 ): string {
-  const old = BETWEEN.exec(page)?.[0].split(/^(?=## )/m) ?? []
-  const sections = cases.flatMap(
-    (one) => sectionOf(one) ?? old.find((text) => text.startsWith(`## ${one.title}\n`))?.trim() ?? [],
+  const next = replaceGenerated(
+    page,
+    cases.flatMap((one) => sectionOf(one) ?? findSection(page, one.title) ?? []),
   )
-  const next = page.replace(BETWEEN, () => `\n${sections.join('\n\n')}\n\n`)
   const cells = next.match(/(?<= \| )(?:yes|tie|\*\*no\*\*)(?= *\|$)/gm) ?? []
   const count = (verdict: AimResult['verdict']): number =>
-    cells.filter((cell) => cell === CELLS[verdict]).length
+    cells.filter((cell) => cell === VERDICT_CELLS[verdict]).length
   const counts = `${count('met')} are met, ${count('tie')} tied and ${count('missed')} missed`
-  return next.replace(SUMMARY, `Of ${cells.length} aims, ${counts}`)
+  return next.replace(AIM_COUNTS, `Of ${cells.length} aims, ${counts}`)
 }
 
-/** The section of the manual: the method and the charts. A case without charts has none. */
-export function pictures(
-  { title, description }: Case,
-  { remarks = [], charts }: Findings,
-): string | undefined {
-  if (charts.length === 0) return undefined
-  const images = charts.map((chart) => `![${chart.title}](benchmarks/${chart.file}.svg)`)
-  return [`## ${title}`, description, ...remarks, ...images].join('\n\n')
+/** Formats a case's section of bench/aims.md: what it measures, and the verdict on each aim. */
+export function aimsSection({ title, description }: Case, { aims, remarks = [] }: Findings): string {
+  const table = ['| aim | found | met |', '| --- | --- | --- |', ...aims.map(aimRow)].join('\n')
+  return [`## ${title}`, description, ...remarks, ...(aims.length > 0 ? [table] : [])].join('\n\n')
 }
 
-/** The aims and their verdicts, with the method unless the manual has it. */
-export function aims({ title, description }: Case, { aims, remarks = [], charts }: Findings): string {
-  const table = ['| aim | found | met |', '| --- | --- | --- |', ...aims.map(row)].join('\n')
-  const method = charts.length === 0 ? [description, ...remarks] : []
-  return [`## ${title}`, ...method, ...(aims.length > 0 ? [table] : [])].join('\n\n')
+function aimRow({ aim, figure, verdict }: AimResult): string {
+  return `| ${aim} | ${figure} | ${VERDICT_CELLS[verdict]} |`
 }
 
-function row({ aim, figure, verdict }: AimResult): string {
-  return `| ${aim} | ${figure} | ${CELLS[verdict]} |`
-}
-
-/** All that was measured, with what it was measured by. */
-export function figures({ title }: Case, { runInfo, findings }: Result): string {
+/** Formats a case's section of bench/figures.md: how it was run, its tables and its charts. */
+export function figuresSection({ title }: Case, { runInfo, findings }: SavedResult): string {
   const { command, date, versions, machine } = runInfo
-  const how = `\`${command}\` on ${date}, ${machine}: ${versions}.`
-  return [`## ${title}`, how, ...findings.tables.map(markdown)].join('\n\n')
+  return [
+    `## ${title}`,
+    `\`${command}\` on ${date}, ${machine}: ${versions}.`,
+    ...findings.tables.map((table) => `**${table.title}**\n\n${markdownTable(table)}`),
+    ...findings.charts.map((chart) => `![${chart.title}](charts/${chart.file}.svg)`),
+  ].join('\n\n')
 }
 
-function markdown({ title, columns, rows }: Table): string {
+/** Formats a table, without its title. */
+export function markdownTable({ columns, rows }: Omit<Table, 'title'>): string {
   const line = (cells: readonly string[]): string => `| ${cells.join(' | ')} |`
   const rule = line(['---', ...columns.map(() => '--:')])
-  return [`**${title}**`, '', line(['', ...columns]), rule, ...rows.map(line)].join('\n')
+  return [line(['', ...columns]), rule, ...rows.map(line)].join('\n')
 }

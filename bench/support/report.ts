@@ -1,18 +1,19 @@
-/** What was measured, as files: raw figures, pictures, the page in docs/, and all figures as tables. */
+/** Saves raw results, and writes the benchmark pages and charts from them. */
 import { spawnSync } from 'node:child_process'
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { cpus } from 'node:os'
 import { format, resolveConfig } from 'prettier'
 import { findRedisServer } from '../../tools/servers/redis-server.mjs'
 import type { Case, Findings } from './case.js'
-import { aims, figures, pictures, renewed, type Circumstances, type Result } from './pages.js'
+import { aimsSection, figuresSection, updatePage, type RunInfo, type SavedResult } from './pages.js'
+import { updateSummary } from './summary.js'
 
 const ROOT = new URL('../../', import.meta.url)
 const RESULTS = new URL('bench/results/', ROOT)
-const PAGE = new URL('docs/benchmarks.md', ROOT)
+const SUMMARY = new URL('docs/benchmarks.md', ROOT)
 const AIMS = new URL('bench/aims.md', ROOT)
 const FIGURES = new URL('bench/figures.md', ROOT)
-const PICTURES = new URL('docs/benchmarks/', ROOT)
+const CHARTS = new URL('bench/charts/', ROOT)
 
 function versionOf(file: string): string {
   return (JSON.parse(readFileSync(new URL(file, ROOT), 'utf8')) as { version: string }).version.replace(
@@ -21,7 +22,7 @@ function versionOf(file: string): string {
   )
 }
 
-function peers(): readonly string[] {
+function peerVersions(): readonly string[] {
   const { dependencies } = JSON.parse(readFileSync(new URL('bench/package.json', ROOT), 'utf8')) as {
     dependencies: Record<string, string>
   }
@@ -32,7 +33,7 @@ function peers(): readonly string[] {
     )
 }
 
-function runInfo(command: string): Circumstances {
+function describeRun(command: string): RunInfo {
   const { stdout } = spawnSync(findRedisServer() ?? '', ['--version'], { encoding: 'utf8' })
   const server = /v=(\S+)/.exec(stdout)?.[1] ?? 'unknown'
   const clients = ['ioredis', 'redis', 'pg', 'mysql2'].map(
@@ -41,51 +42,52 @@ function runInfo(command: string): Circumstances {
   return {
     command,
     date: new Date().toISOString().slice(0, 10),
-    versions: [`Node ${process.versions.node}`, `Redis ${server}`, ...clients, ...peers()].join(', '),
+    versions: [`Node ${process.versions.node}`, `Redis ${server}`, ...clients, ...peerVersions()].join(', '),
     machine: `${cpus().length} cores`,
   }
 }
 
-/** Keeps what a case found, until it is measured again. */
+/** Saves a case's findings in bench/results/. */
 export function saveResult(name: string, findings: Findings, command: string): void {
   mkdirSync(RESULTS, { recursive: true })
-  const result: Result = { runInfo: runInfo(command), findings }
+  const result: SavedResult = { runInfo: describeRun(command), findings }
   writeFileSync(new URL(`${name}.json`, RESULTS), JSON.stringify(result, null, 1))
 }
 
-/** Removes the result of a case, so that no report takes it for a newer one. */
+/** Deletes a case's saved result, so that a failed run does not leave an outdated one for the report. */
 export function deleteResult(name: string): void {
   rmSync(new URL(`${name}.json`, RESULTS), { force: true })
 }
 
-function read(name: string): Result | undefined {
+function loadResult(name: string): SavedResult | undefined {
   const file = new URL(`${name}.json`, RESULTS)
-  return existsSync(file) ? (JSON.parse(readFileSync(file, 'utf8')) as Result) : undefined
+  return existsSync(file) ? (JSON.parse(readFileSync(file, 'utf8')) as SavedResult) : undefined
 }
 
-/** Writes the pages from the newest results of every case, and draws its pictures. */
+/** Formats a page with Prettier, as the repository's format check expects. */
+export async function formatPage(file: URL, text: string): Promise<string> {
+  return format(text, { ...(await resolveConfig(file)), parser: 'markdown', proseWrap: 'always' })
+}
+
+async function rewrite(file: URL, update: (page: string) => string): Promise<void> {
+  writeFileSync(file, await formatPage(file, update(readFileSync(file, 'utf8'))))
+}
+
+/** Updates the pages and charts from the saved results. A case without a saved result keeps its figures. */
 export async function report(cases: readonly Case[]): Promise<void> {
   const { draw } = await import('./chart.mjs')
-  const results = new Map(cases.map((one) => [one, read(one.name)]))
-  mkdirSync(PICTURES, { recursive: true })
+  const results = new Map(cases.map((one) => [one, loadResult(one.name)]))
+  mkdirSync(CHARTS, { recursive: true })
   for (const result of results.values())
     for (const chart of result?.findings.charts ?? [])
-      writeFileSync(new URL(`${chart.file}.svg`, PICTURES), `${await draw(chart)}\n`)
-  const renew = async (
-    file: URL,
-    sectionOf: (one: Case, result: Result) => string | undefined,
-  ): Promise<void> => {
-    const page = renewed(readFileSync(file, 'utf8'), cases, (one) => {
+      writeFileSync(new URL(`${chart.file}.svg`, CHARTS), `${await draw(chart)}\n`)
+  const updateSections = (page: string, sectionOf: (one: Case, result: SavedResult) => string): string =>
+    updatePage(page, cases, (one) => {
       const result = results.get(one)
       return result && sectionOf(one, result)
     })
-    const options = { ...(await resolveConfig(file)), parser: 'markdown', proseWrap: 'always' } as const
-    writeFileSync(file, await format(page, options))
-  }
-  await renew(PAGE, (one, { findings }) => pictures(one, findings))
-  await renew(AIMS, (one, { findings }) => aims(one, findings))
-  await renew(FIGURES, figures)
-  console.log(
-    `\nwritten: docs/benchmarks.md with ${readdirSync(PICTURES).length} pictures, bench/aims.md, bench/figures.md`,
-  )
+  await rewrite(AIMS, (page) => updateSections(page, (one, { findings }) => aimsSection(one, findings)))
+  await rewrite(FIGURES, (page) => updateSections(page, figuresSection))
+  await rewrite(SUMMARY, (page) => updateSummary(page, readFileSync(FIGURES, 'utf8')))
+  console.log('Updated bench/aims.md, bench/figures.md, bench/charts/ and docs/benchmarks.md')
 }

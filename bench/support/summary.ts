@@ -1,0 +1,222 @@
+/** Derives the tables of docs/benchmarks.md from bench/figures.md, so that the two pages cannot disagree. */
+import { onDatabases, onRedis } from '../contenders/index.mjs'
+import { formatNumber, type Table } from './case.js'
+import { findSection, markdownTable, replaceGenerated } from './pages.js'
+
+/** Returns a contender's cell in a column of figures.md, or undefined if it was not measured. */
+type ReadCell = (label: string, column: string) => string | undefined
+
+interface Column {
+  readonly heading: string
+  /** The column in figures.md. */
+  readonly source: string
+  /** The start of the source table's title. Defaults to the first table of the group. */
+  readonly table?: string
+  readonly lowerIsBetter?: boolean
+  /** Converts the source figure. Without it, the cell is copied unchanged. */
+  readonly derive?: (value: number) => string
+}
+
+/** Rows that are compared with each other: some of Holdfast's, and the best peers by the first column. */
+interface RowGroup {
+  /** The start of a table's title in figures.md. */
+  readonly table: string
+  /** Labels of Holdfast's rows. Peers are compared with the first one that uses their client, or else the first. */
+  readonly holdfast: readonly string[]
+  readonly labelPrefix?: string
+  readonly columns: readonly [Column, ...Column[]]
+}
+
+interface Section {
+  readonly heading: string
+  /** The heading of the section in figures.md. */
+  readonly source: string
+  readonly description: string
+  readonly groups: readonly [RowGroup, ...RowGroup[]]
+}
+
+const PEERS_SHOWN = 3
+
+/** Other libraries, and the databases' own locks. Baselines that are not usable locks are left out. */
+const PEER_NAMES = new Set(
+  [
+    ...onRedis.filter(({ kind }) => kind === 'peer'),
+    ...onDatabases.filter(({ kind, file }) => kind !== 'ours' && file !== 'bare-statements'),
+  ].map(({ name }) => name),
+)
+
+const RATE: Column = { heading: 'ops/s', source: 'pairs/s' }
+
+function latency(source: string, heading = source): Column {
+  return { heading, source, lowerIsBetter: true }
+}
+
+/** Each caller starts its next operation at once, so the mean latency is callers ÷ rate (Little's law). */
+function meanLatency(callers: number): Column {
+  return { ...latency(RATE.source, 'mean ms'), derive: (rate) => formatNumber((callers * 1_000) / rate, 2) }
+}
+
+function handOverLatency(table: string): Column {
+  return { ...latency('p50 ms', 'hand-over p50 ms'), table }
+}
+
+function handOverGroup(processes: number): RowGroup {
+  return {
+    table: `${processes} processes`,
+    labelPrefix: `${processes} processes: `,
+    holdfast: ['Lock (ioredis)'],
+    columns: [latency('p50 ms'), latency('p99 ms')],
+  }
+}
+
+function databaseGroup(database: string, client: string): RowGroup {
+  return {
+    table: `${database}, one caller`,
+    holdfast: [`Lock (${client})`],
+    columns: [
+      RATE,
+      meanLatency(1),
+      { ...RATE, heading: 'ops/s, 16 callers', table: `${database}, 16 callers` },
+      handOverLatency(`${database}, 2 processes`),
+    ],
+  }
+}
+
+const LOCKS = ['Lock (ioredis)', 'Lock (node-redis)']
+
+const SECTIONS: readonly Section[] = [
+  {
+    heading: 'One caller',
+    source: 'One caller, no contention',
+    description: 'One caller uses an uncontended lock on Redis.',
+    groups: [{ table: 'one caller', holdfast: LOCKS, columns: [RATE, meanLatency(1)] }],
+  },
+  {
+    heading: '64 callers',
+    source: 'Many callers, no contention',
+    description: 'Each caller in one process uses its own lock. Holdfast batches their commands.',
+    groups: [{ table: '64 callers', holdfast: LOCKS, columns: [RATE, meanLatency(64)] }],
+  },
+  {
+    heading: 'Contention',
+    source: 'Contention for one lock',
+    description:
+      'Two processes with 16 callers each compete for one lock. Only grants to a different caller count. Latency is the wait; polling peers have a low median because the last holder often re-acquires. "Callers stuck" means that some were still waiting 1.5 s after a round.',
+    groups: [
+      {
+        table: '2 processes',
+        holdfast: ['Lock (ioredis)', 'Lock, with a leaseTime (ioredis)'],
+        columns: [
+          { heading: 'ops/s', source: 'to another caller/s' },
+          { heading: 'cross-process ops/s', source: 'to another process/s' },
+          latency('p50 ms'),
+          latency('p99 ms'),
+        ],
+      },
+    ],
+  },
+  {
+    heading: 'Hand-over',
+    source: 'Hand-over between processes',
+    description: 'The time from a release in one process to the acquisition in another, on Redis.',
+    groups: [handOverGroup(2), handOverGroup(4)],
+  },
+  {
+    heading: 'Databases',
+    source: 'Databases',
+    description:
+      'PostgreSQL (pg) and MariaDB (mysql2) with default durability, and one caller unless noted. The built-in locks occupy a connection and end with it.',
+    groups: [databaseGroup('PostgreSQL', 'pg'), databaseGroup('MariaDB', 'mysql2')],
+  },
+  {
+    heading: 'ZooKeeper',
+    source: 'ZooKeeper',
+    description: 'One caller, on one server with default durability.',
+    groups: [
+      {
+        table: 'No contention',
+        holdfast: ['lock (ZooKeeper)'],
+        columns: [RATE, meanLatency(1), handOverLatency('2 processes')],
+      },
+    ],
+  },
+]
+
+/** Parses the table whose title starts with `title`. Throws if the section has no such table. */
+function parseTable(section: string, title: string): { labels: readonly string[]; read: ReadCell } {
+  const blocks = section.split('\n\n')
+  const index = blocks.findIndex((block) => block.startsWith(`**${title}`))
+  if (index < 0) throw new Error(`bench/figures.md has no table that starts with "${title}"`)
+  const [columns = [], , ...rows] = (blocks[index + 1] ?? '').split('\n').map((line) =>
+    line
+      .split('|')
+      .slice(1, -1)
+      .map((cell) => cell.trim()),
+  )
+  const read: ReadCell = (label, column) => {
+    if (!columns.includes(column)) throw new Error(`bench/figures.md has no column "${column}" in "${title}"`)
+    return rows.find(([first]) => first === label)?.[columns.indexOf(column)]
+  }
+  return { labels: rows.map(([label = '']) => label), read }
+}
+
+/** Splits a label such as `redlock 5 (ioredis, retry 1 ms)` into the library and its client. */
+function parseLabel(label: string): { name: string; client: string } {
+  const [, name = '', client = ''] = /^(.*?) \(([^,)]*)/.exec(label) ?? []
+  return { name, client }
+}
+
+function isPeer(label: string): boolean {
+  const { name, client } = parseLabel(label)
+  return PEER_NAMES.has(name) || client === 'Java'
+}
+
+/** Returns Holdfast's rows and those of the best peers, each peer with its best setting. */
+function groupRows(section: string, { table, holdfast, columns, labelPrefix = '' }: RowGroup): Table['rows'] {
+  const toNumber = (text: string): number => Number(text.replaceAll(',', ''))
+  const cell = (label: string, column: Column): string => {
+    const text = parseTable(section, column.table ?? table).read(label, column.source)
+    return text === undefined ? '–' : (column.derive?.(toNumber(text)) ?? text)
+  }
+  const cost = (label: string, column: Column): number =>
+    toNumber(cell(label, column)) * (column.lowerIsBetter ? 1 : -1)
+
+  const peers = parseTable(section, table)
+    .labels.filter(isPeer)
+    .sort((a, b) => cost(a, columns[0]) - cost(b, columns[0]))
+    .filter((label, i, all) => all.findIndex((one) => parseLabel(one).name === parseLabel(label).name) === i)
+    .slice(0, PEERS_SHOWN)
+
+  return [...holdfast, ...peers].map((label) => {
+    const rival = holdfast.find((one) => parseLabel(one).client === parseLabel(label).client) ?? holdfast[0]
+    const cells = columns.map((column) => {
+      const isAhead = isPeer(label) && cost(label, column) < cost(rival ?? '', column)
+      return isAhead ? `**${cell(label, column)}**` : cell(label, column)
+    })
+    return [labelPrefix + (isPeer(label) ? label : `Holdfast ${label}`), ...cells]
+  })
+}
+
+/** States the dates, hardware and main versions of the sections' runs. */
+function describeRuns(sections: readonly string[]): string {
+  const pattern = /` on (\d{4}-\d\d-\d\d), (.+?): (Node [^,]+), (Redis [^,]+)/
+  const runs = sections.map((section) => pattern.exec(section.replaceAll('\n', ' ')) ?? [])
+  const distinct = (group: number): string => [...new Set(runs.map((run) => run[group]))].sort().join(' and ')
+  return `Measured on ${distinct(1)}, on ${distinct(2)}, with ${distinct(3)} and ${distinct(4)}.`
+}
+
+/** Returns the text of docs/benchmarks.md with its tables regenerated from the text of bench/figures.md. */
+export function updateSummary(page: string, figures: string): string {
+  const sourceOf = ({ source }: Section): string => {
+    const text = findSection(figures, source)
+    if (text === undefined) throw new Error(`bench/figures.md has no section "${source}"`)
+    return text
+  }
+  const sections = SECTIONS.map((section) => {
+    const { heading, description, groups } = section
+    const columns = groups[0].columns.map((column) => column.heading)
+    const rows = groups.flatMap((group) => groupRows(sourceOf(section), group))
+    return [`## ${heading}`, description, markdownTable({ columns, rows })].join('\n\n')
+  })
+  return replaceGenerated(page, [describeRuns(SECTIONS.map(sourceOf)), ...sections])
+}
