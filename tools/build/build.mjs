@@ -38,7 +38,7 @@ function hashInputs() {
   )
   const hash = createHash('sha256')
   for (const file of [...files.sort(), ...INPUTS]) hash.update(file).update(readFileSync(join(root, file)))
-  return hash.hashInputs('hex')
+  return hash.digest('hex')
 }
 
 function isFresh(inputHash) {
