@@ -119,7 +119,7 @@ export const MUTANTS: readonly Mutant[] = [
         to: `const asked = ((globalThis as any).asked ??= new Set())
     if (asked.has(owner)) {
       const at = performance.now()
-      Object.assign(delivery, { sends: 1, firstSentAtMs: at, lastSentAtMs: at, once: true })
+      Object.assign(delivery, { sends: 1, firstSentAtMs: at, lastSentAtMs: at, atMostOnce: true })
       return Promise.resolve({ outcome: 'granted' as const })
     }
     asked.add(owner)
@@ -137,13 +137,13 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'lease/waiting/wakeup-subscription.ts',
-        from: `if (live) this.#hear('resync')`,
+        from: `if (live) this.#onHint('resync')`,
         to: `if (live) this.#live = true`,
       },
       // Also disable polling before the subscription is confirmed, which would find the free lock.
       {
         file: 'lease/waiting/lock-queue.ts',
-        from: `() => this.#listening.live && !typeOf`,
+        from: `() => this.#subscription.live && !typeOf`,
         to: `() => !typeOf`,
       },
     ],
@@ -184,8 +184,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'lease/hold/watchdog.ts',
-        from: `else hold.vanished()`,
-        to: `else if (result === undefined) hold.vanished()`,
+        from: `else hold.markOwnerMissing()`,
+        to: `else if (result === undefined) hold.markOwnerMissing()`,
       },
     ],
     faults: [FAULTS.force],
@@ -231,8 +231,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'lease/hold/release.ts',
-        from: `if (hold.frozen ||`,
-        to: `if (count > 0 || hold.frozen ||`,
+        from: `if (hold.countFrozen ||`,
+        to: `if (count > 0 || hold.countFrozen ||`,
       },
     ],
     faults: [],

@@ -13,7 +13,7 @@ export const ZOOKEEPER_MUTANTS: readonly Mutant[] = [
       {
         file: 'engine/model/sequence-queue.ts',
         from: `return behind === undefined ? 'first' : { behind }`,
-        to: `return places.some(({ number }) => number === mine.number - 1) && behind ? { behind } : 'first'`,
+        to: `return entries.some(({ sequence }) => sequence === own.sequence - 1) && behind ? { behind } : 'first'`,
       },
     ],
     faults: [],

@@ -79,7 +79,7 @@ test('`evictSome` records exactly the locks that were evicted', async () => {
   const forced = LOCKS.filter(({ name }) => (recorded.get(name) ?? []).length > 0).map(({ name }) => name)
   expect([...left, ...forced].sort()).toEqual(LOCKS.map(({ name }) => name).sort())
   expect(forced.length).toBeGreaterThan(0)
-  expect(await server.send('KEYS', 'filler*')).toEqual([])
+  expect(await server.send('KEYS', '*filler*')).toEqual([])
   expect(await server.send('CONFIG', 'GET', 'maxmemory')).toEqual(['maxmemory', '0'])
 })
 
