@@ -1,4 +1,4 @@
-/** Many calls of one turn of the event loop share commands: none may suffer from another, nor from what it shares. */
+/** Calls made in the same tick are batched. One call's error or abort must not affect the others. */
 import { describe, expect, test } from 'vitest'
 import { UnavailableError, type Holdfast, type Lease } from '../../src/index.js'
 import { IOREDIS_6, NODE_REDIS_6, open } from '../stores/redis/clients/variants.js'
@@ -19,26 +19,29 @@ async function held(scene: Scene): Promise<number> {
 }
 
 describe.each([IOREDIS_6, NODE_REDIS_6])('with $name', (variant) => {
-  test.each(FAMILIES)('a hundred times a %s at once costs a few commands', async (family) => {
-    await using scene = await openScene()
-    await teach(scene)
-    const client = await open(variant, scene.port)
-    scene.atEnd(() => client.destroy())
-    const holdfast = scene.holdfast({}, client.raw as object)
-    await holdfast[family]('first').using(() => undefined)
-    await scene.forgetCalls()
-    const leases = await takeAll(holdfast, family)
-    expect(await held(scene)).toBe(NAMES.length)
-    expect(await scene.scripts()).toBeLessThanOrEqual(5)
-    await scene.forgetCalls()
-    const ends = await Promise.all(leases.map((lease) => lease.release()))
-    expect(new Set(ends)).toEqual(new Set(['released']))
-    expect(await held(scene)).toBe(0)
-    expect(await scene.scripts()).toBeLessThanOrEqual(5)
-  })
+  test.each(FAMILIES)(
+    '100 concurrent %s acquires, and their releases, take at most 5 scripts each',
+    async (family) => {
+      await using scene = await openScene()
+      await teach(scene)
+      const client = await open(variant, scene.port)
+      scene.atEnd(() => client.destroy())
+      const holdfast = scene.holdfast({}, client.raw as object)
+      await holdfast[family]('first').using(() => undefined)
+      await scene.forgetCalls()
+      const leases = await takeAll(holdfast, family)
+      expect(await held(scene)).toBe(NAMES.length)
+      expect(await scene.scripts()).toBeLessThanOrEqual(5)
+      await scene.forgetCalls()
+      const ends = await Promise.all(leases.map((lease) => lease.release()))
+      expect(new Set(ends)).toEqual(new Set(['released']))
+      expect(await held(scene)).toBe(0)
+      expect(await scene.scripts()).toBeLessThanOrEqual(5)
+    },
+  )
 })
 
-test('in a crowd each call gets its own answer, also where one is forbidden and one meets other data', async () => {
+test('each call in a batch gets its own result when others are forbidden, busy or of the wrong type', async () => {
   await using scene = await openScene()
   await scene.command('ACL', 'SETUSER', 'app', 'reset', 'on', '>secret', '+@all', '&*', '~*orders:*')
   const holdfast = scene.holdfast({}, scene.ioredis({ username: 'app', password: 'secret' }))
@@ -61,34 +64,37 @@ test('in a crowd each call gets its own answer, also where one is forbidden and 
   ])
 })
 
-test.each(FAMILIES)('late copies of the acquires of a crowd take no %s again', async (family) => {
-  await using scene = await openScene()
-  await teach(scene)
-  const proxy = await scene.proxy()
-  const holdfast = scene.holdfast({}, scene.ioredis({ port: proxy.port }))
-  await holdfast[family]('first').isLocked()
-  const gate = proxy.holdRequests(({ connection, ...request }) =>
-    connection === 1 ? sends('acquire')({ connection, ...request }) : false,
-  )
-  const taking = expected(takeAll(holdfast, family))
-  await gate.caught()
-  proxy.cutClients()
-  const leases = await taking
-  expect(await held(scene)).toBe(NAMES.length)
-  await Promise.all(leases.map((lease) => lease.release()))
-  const before = await scene.scripts()
-  gate.release()
-  await eventually(async () => (await scene.scripts()) > before, 'the late copies have run')
-  expect(await held(scene)).toBe(0)
-})
+test.each(FAMILIES)(
+  'a late duplicate of a batched %s acquire does not take the released locks again',
+  async (family) => {
+    await using scene = await openScene()
+    await teach(scene)
+    const proxy = await scene.proxy()
+    const holdfast = scene.holdfast({}, scene.ioredis({ port: proxy.port }))
+    await holdfast[family]('first').isLocked()
+    const gate = proxy.holdRequests(({ connection, ...request }) =>
+      connection === 1 ? sends('acquire')({ connection, ...request }) : false,
+    )
+    const taking = expected(takeAll(holdfast, family))
+    await gate.caught()
+    proxy.cutClients()
+    const leases = await taking
+    expect(await held(scene)).toBe(NAMES.length)
+    await Promise.all(leases.map((lease) => lease.release()))
+    const before = await scene.scripts()
+    gate.release()
+    await eventually(async () => (await scene.scripts()) > before, 'the late duplicates have run')
+    expect(await held(scene)).toBe(0)
+  },
+)
 
-test('who gives up in the turn of the call is never sent, and the others are', async () => {
+test('an acquire aborted before its batch is sent is left out, and the others succeed', async () => {
   await using scene = await openScene()
   await teach(scene)
   const holdfast = scene.holdfast()
   await holdfast.lock('first').using(() => undefined)
   const controller = new AbortController()
-  // Of the last few, which wait for the end of the turn.
+  // Abort one of the last calls, which are not sent until the end of the tick.
   const calls = NAMES.map((name, index) =>
     holdfast.lock(name).acquire(index === 98 ? { signal: controller.signal } : {}),
   )
@@ -96,16 +102,16 @@ test('who gives up in the turn of the call is never sent, and the others are', a
   const answers = await Promise.allSettled(calls)
   expect(answers.findIndex(({ status }) => status === 'rejected')).toBe(98)
   expect(await held(scene)).toBe(NAMES.length - 1)
-  // Had it been sent, its undoing would have left a tombstone.
+  // If the acquire had been sent, undoing it would have left a tombstone.
   expect(await scene.command('KEYS', '*orders:98*')).toEqual([])
 })
 
-test('who gives up in the turn of the call costs the others neither time nor tokens', async () => {
+test('an acquire aborted before its batch is sent does not affect the leases or tokens of the others', async () => {
   await using scene = await openScene()
   await teach(scene)
   const holdfast = scene.holdfast()
   const leaseTime = 1_000
-  // What had been sent at the time 0 would have expired.
+  // A lease wrongly timed from 0 would have expired by now.
   await eventually(() => performance.now() > 2 * leaseTime, 'the process is older than the leases')
   await holdfast.fencedLock('first').using(() => undefined)
   const controller = new AbortController()
@@ -123,7 +129,7 @@ test('who gives up in the turn of the call costs the others neither time nor tok
   ])
 })
 
-test('who gives up while the link is down takes nobody along, also if the server has forgotten the scripts', async () => {
+test('aborting one acquire does not fail the rest of its batch across a reconnect and a script flush', async () => {
   await using scene = await openScene()
   await teach(scene)
   const proxy = await scene.proxy()
@@ -146,7 +152,7 @@ test('who gives up while the link is down takes nobody along, also if the server
   expect(answers.map(({ status }) => status)).toEqual([...names.slice(1).map(() => 'fulfilled'), 'rejected'])
 })
 
-test('releases that were executed by half are not told to be stolen', async () => {
+test('batched releases that fail part-way are not reported as stolen', async () => {
   await using scene = await openScene()
   await scene.command('ACL', 'SETUSER', 'app', 'reset', 'on', '>secret', '+@all', '-del', '&*', '~*')
   const client = scene.ioredis({ username: 'app', password: 'secret' })
@@ -157,14 +163,14 @@ test('releases that were executed by half are not told to be stolen', async () =
   expect(ends).not.toContain('stolen')
 })
 
-test('a crowd whose client is closed in the same turn hears of it', async () => {
+test('batched acquires reject as not applied if the client is closed in the same tick', async () => {
   await using scene = await openScene()
   const client = scene.ioredis()
   const holdfast = scene.holdfast({ commandTimeout: 500 }, client)
   await holdfast.lock('first').using(() => undefined)
   const calls = NAMES.map((name) => holdfast.lock(name).acquire())
   client.disconnect()
-  // The first one had gone out before the others came.
+  // The first call was sent before the batch formed.
   const [, ...others] = await Promise.allSettled(calls)
   for (const answer of others) {
     const error: unknown = answer.status === 'rejected' ? answer.reason : undefined

@@ -1,4 +1,4 @@
-/** Programs of their own process, for faults that take the process along. */
+/** Runs test programs in child processes, for faults that stop or kill the process. */
 import { spawn, type ChildProcessByStdio } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync } from 'node:fs'
@@ -7,23 +7,22 @@ import type { Readable } from 'node:stream'
 import { fileURLToPath } from 'node:url'
 import { eventually } from '../support/eventually.js'
 
-/** A busy machine takes long to start a program. */
+/** Generous, because a loaded machine is slow to start a process. */
 const PRINTS_WITHIN_MS = 40_000
 
-/** How a program ended. */
 export interface Ending {
   readonly code: number | null
   readonly signal: NodeJS.Signals | null
 }
 
-// The program dies with the process of the test, also when that one is killed.
+// `setpriv` kills the child when the test process dies, even by SIGKILL.
 const SETPRIV = ['/usr/bin/setpriv', '/bin/setpriv'].find((path) => existsSync(path))
 
-/** A running program of `programs/`. It is killed with its scope. */
+/** A program from `programs/` running in a child process. Disposing of it kills the process. */
 export class Child implements AsyncDisposable {
-  /** What it printed, line by line. */
+  /** The lines written to stdout. */
   readonly lines: string[] = []
-  /** What it printed to stderr. */
+  /** The text written to stderr. */
   errors = ''
   readonly ended: Promise<Ending>
   readonly #process: ChildProcessByStdio<null, Readable, Readable>
@@ -38,13 +37,13 @@ export class Child implements AsyncDisposable {
     this.#process.stderr.on('data', (chunk: Buffer) => {
       this.errors += chunk.toString()
     })
-    // 'close', not 'exit': everything that was printed has arrived.
+    // Unlike 'exit', 'close' fires only after all output has been read.
     this.ended = once(this.#process, 'close').then(
       ([code, signal]: (number | NodeJS.Signals | null)[]) => ({ code, signal }) as Ending,
     )
   }
 
-  /** Resolves when it has printed this line. */
+  /** Resolves once the program has printed `line`, and rejects if it exits first. */
   async printed(line: string): Promise<void> {
     await eventually(
       () => this.lines.includes(line) || this.#process.exitCode !== null,

@@ -1,4 +1,4 @@
-/** The count-down latch, group I: who is told, and what happens in the gaps. */
+/** The count-down latch: waking every waiter, even if the message is missed. */
 import { expect, test } from 'vitest'
 import * as scripts from '../../src/stores/redis/scripts.js'
 import { eventually } from '../support/eventually.js'
@@ -8,7 +8,7 @@ import { about, IDLE, untilHeard } from './support/helpers.js'
 const NAME = 'arrivals'
 const CHANNEL = `redisson_countdownlatch__channel__{${NAME}}`
 
-test('fault 91: every waiter of every process is told', async () => {
+test('fault 91: a latch that reaches zero wakes every waiter of every instance', async () => {
   await using scene = await openScene()
   const holdfasts = [scene.holdfast(), scene.holdfast({}, await scene.nodeRedis())]
   const wakeups = scene.hear('holdfast:wakeup')
@@ -19,17 +19,17 @@ test('fault 91: every waiter of every process is told', async () => {
   const states = waits.map(watch)
   await eventually(
     () => about(wakeups, NAME).filter(({ cause }) => cause === 'resync').length >= 2,
-    'both have looked after subscribing',
+    'both instances check the latch after subscribing',
   )
   await scene.holdfast().countDownLatch(NAME).countDown()
   expect(states.some(({ settled }) => settled)).toBe(false)
   await scene.holdfast().countDownLatch(NAME).countDown()
   await Promise.all(waits)
-  // One subscription for all waiters of a process.
+  // No waiter or local queue remains.
   for (const holdfast of holdfasts) expect(holdfast.stats()).toEqual(IDLE)
 })
 
-test('fault 92: zero that is reached before the subscription is confirmed is found', async () => {
+test('fault 92: wait() resolves if the latch reaches zero before the subscription is confirmed', async () => {
   await using scene = await openScene()
   const proxy = await scene.proxy()
   const holdfast = scene.holdfast({}, scene.ioredis({ port: proxy.port }))
@@ -44,7 +44,7 @@ test('fault 92: zero that is reached before the subscription is confirmed is fou
   expect(holdfast.stats()).toEqual(IDLE)
 })
 
-test('fault 92: zero that is reached while the subscriber is cut off is found', async () => {
+test('fault 92: wait() resolves if the latch reaches zero while the subscriber is disconnected', async () => {
   await using scene = await openScene()
   const latch = scene.holdfast().countDownLatch(NAME)
   await latch.trySetCount(1)
@@ -55,7 +55,7 @@ test('fault 92: zero that is reached while the subscriber is cut off is found', 
   await waits
 })
 
-test('fault 92: thousands of short rounds end, each with all its waiters', async () => {
+test('fault 92: 3,000 short-lived latches release all their waiters and leave no state', async () => {
   await using scene = await openScene()
   const [ours, theirs] = [scene.holdfast(), scene.holdfast()]
   const round = async (i: number): Promise<void> => {
@@ -70,7 +70,7 @@ test('fault 92: thousands of short rounds end, each with all its waiters', async
   for (const holdfast of [ours, theirs]) expect(holdfast.stats()).toEqual(IDLE)
 })
 
-test('fault I19: a latch that is deleted lets its waiters go, and one below zero is open', async () => {
+test('fault I19: deleting a latch releases its waiters, and a negative count is treated as open', async () => {
   await using scene = await openScene()
   const latch = scene.holdfast().countDownLatch(NAME)
   await latch.trySetCount(5)
@@ -84,7 +84,7 @@ test('fault I19: a latch that is deleted lets its waiters go, and one below zero
   expect(await scene.command('EXISTS', NAME)).toBe(0)
 })
 
-test('fault I19: a look that was begun before the latch was set anew opens nothing for later callers', async () => {
+test('fault I19: a wait() started after the latch was set ignores an earlier read that found it open', async () => {
   await using scene = await openScene()
   const proxy = await scene.proxy()
   const holdfast = scene.holdfast({}, scene.ioredis({ port: proxy.port }))
@@ -100,5 +100,5 @@ test('fault I19: a look that was begun before the latch was set anew opens nothi
   await untilHeard(scene, CHANNEL)
   expect(late.settled).toBe(false)
   await scene.holdfast().countDownLatch(NAME).countDown()
-  await eventually(() => late.settled, 'the later caller goes through')
+  await eventually(() => late.settled, 'the later wait() resolves')
 })

@@ -1,4 +1,4 @@
-/** Several locks as one, group J: nothing is left of an attempt that came to nothing. */
+/** Multi-locks and red locks: a failed attempt must leave no member locked. */
 import { describe, expect, test } from 'vitest'
 import { multiAcquire } from '../../src/stores/redis/scripts.js'
 import { eventually } from '../support/eventually.js'
@@ -11,10 +11,10 @@ const NAMES = ['accounts:1', 'accounts:2', 'accounts:3'] as const
 const RED = 'orders:42'
 
 describe.each(['ioredis', 'node-redis'] as const)('with %s', (library) => {
-  test('fault 93: a call that ends while members are taken gives them back', async () => {
+  test('fault 93: a multi-lock acquire that is aborted or times out releases the members it has taken', async () => {
     await using scene = await openScene()
     const client = () => (library === 'ioredis' ? Promise.resolve(scene.ioredis()) : scene.nodeRedis())
-    // On clients of their own, so that they are taken one by one.
+    // Separate clients force the members to be acquired one at a time.
     const holdfasts = [
       scene.holdfast({ lockWatchdogTimeout: 900 }, await client()),
       scene.holdfast({ lockWatchdogTimeout: 900 }, await client()),
@@ -43,7 +43,7 @@ describe.each(['ioredis', 'node-redis'] as const)('with %s', (library) => {
   })
 })
 
-test('fault 93: closing while members are taken gives them back', async () => {
+test('fault 93: close() during a multi-lock acquire releases the members it has taken', async () => {
   await using scene = await openScene()
   const [mine, others] = [scene.holdfast(), scene.holdfast()]
   const multi = mine.multiLock([others.lock(NAMES[0]), others.lock(NAMES[1]), others.mutex(NAMES[2])])
@@ -56,7 +56,7 @@ test('fault 93: closing while members are taken gives them back', async () => {
   await scene.untilGone(NAMES[1])
 })
 
-test('fault 93: after an attempt without an answer the next rounds have another owner', async () => {
+test('fault 93: a multi-lock uses a new owner id after an unanswered attempt', async () => {
   await using scene = await openScene()
   const proxy = await scene.proxy()
   const holdfast = scene.holdfast({ commandTimeout: 300 }, scene.ioredis({ port: proxy.port }))
@@ -79,7 +79,7 @@ test('fault 93: after an attempt without an answer the next rounds have another 
   expect(others).not.toContain(first)
 })
 
-test('fault 93: an abort while servers are asked leaves nothing on any of them', async () => {
+test('fault 93: aborting a red lock acquire leaves no key on any server', async () => {
   await using servers = await openServers(5)
   const members = servers.process()
   const red = await servers.red(RED, {}, { memberTimeout: 3_600_000 })
@@ -91,14 +91,17 @@ test('fault 93: an abort while servers are asked leaves nothing on any of them',
   controller.abort(new Error('gone'))
   await expect(waiting).rejects.toThrow('gone')
   await servers.untilGone(RED, [0, 1])
-  // What the third does when it goes on is undone.
+  // The third server's grant is undone once it resumes.
   servers.at(2).server.resume()
-  await eventually(async () => (await servers.at(2).command('KEYS', `*latch*${RED}*`)) !== '', 'it answers')
+  await eventually(
+    async () => (await servers.at(2).command('KEYS', `*latch*${RED}*`)) !== '',
+    'the third server replies',
+  )
   await servers.untilGone(RED, [0, 1, 2])
   expect(members.every((member) => member.stats().held === 0)).toBe(true)
 })
 
-test('fault 34: waitTime 0 is exactly one try per member', async () => {
+test('fault 34: a multi-lock with waitTime 0 sends exactly one attempt per member', async () => {
   await using scene = await openScene()
   const [one, two] = [scene.holdfast(), scene.holdfast()]
   const multi = one.multiLock([one.lock(NAMES[0]), two.lock(NAMES[1]), one.mutex(NAMES[2])])
@@ -112,6 +115,6 @@ test('fault 34: waitTime 0 is exactly one try per member', async () => {
   await scene.command('SET', NAMES[2], 'somebody')
   await scene.forgetCalls()
   expect(await multi.tryAcquire()).toBeNull()
-  // Three tries, and two that are given back.
+  // Three attempts and two releases.
   expect(await scene.scripts()).toBe(5)
 })

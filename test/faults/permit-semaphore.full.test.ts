@@ -1,4 +1,4 @@
-/** Permits with leases, group H: what is lost, counted twice, never given, or taken from its holder. */
+/** The permit semaphore: crashes, double releases, initialisation, waiting and expiry. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { describe, expect, test } from 'vitest'
 import { systemClock } from '../../src/util/clock.js'
@@ -13,17 +13,17 @@ import { expected, IDLE } from './support/helpers.js'
 const NAME = 'downloads'
 const LEASES = '{downloads}:timeout'
 const CHANNEL = 'redisson_sc:{downloads}'
-/** No look by itself in the lifetime of a test. */
+/** Longer than any test, so that polls and expiries never occur. */
 const AGES = 600_000
 
 const counts = async (semaphore: PermitSemaphore) => [await semaphore.available(), await semaphore.total()]
 
-test('fault 80: the permits of a process that was killed come back by themselves', async () => {
+test('fault 80: leased permits of a killed process expire and become available', async () => {
   await using scene = await openScene()
   await using child = new Child('holds-permits', [String(scene.port), '1000'])
   await child.printed('holds 2')
   const semaphore = scene.holdfast().permitSemaphore(NAME)
-  // They are renewed as long as the process lives.
+  // The permits are renewed while the process lives.
   await sleep(1_500)
   expect(await counts(semaphore)).toEqual([1, 3])
   const waiter = semaphore.acquire(3)
@@ -32,7 +32,7 @@ test('fault 80: the permits of a process that was killed come back by themselves
   expect(await counts(semaphore)).toEqual([0, 3])
 })
 
-test('fault 81: permits that are given back twice, or were never taken, do not count', async () => {
+test('fault 81: releasing a leased permit twice, or an unknown id, does not add permits', async () => {
   await using scene = await openScene()
   const semaphore = scene.holdfast().permitSemaphore(NAME, { permits: 3 })
   const other = scene.holdfast().permitSemaphore(NAME)
@@ -46,7 +46,7 @@ test('fault 81: permits that are given back twice, or were never taken, do not c
   expect(await counts(semaphore)).toEqual([3, 3])
 })
 
-test('fault 82: a hundred starters agree on one number, whatever is out', async () => {
+test('fault 82: 100 concurrent initialisers leave a permit semaphore unchanged while all permits are held', async () => {
   await using scene = await openScene()
   const holdfast = scene.holdfast()
   const others = [scene.holdfast(), scene.holdfast(), scene.holdfast()]
@@ -68,21 +68,21 @@ test('fault 82: a hundred starters agree on one number, whatever is out', async 
   expect(await counts(semaphore)).toEqual([5, 5])
 })
 
-test('fault 83: a semaphore that nobody has begun says so at once', async () => {
+test('fault 83: acquiring from an uninitialised permit semaphore rejects at once', async () => {
   await using scene = await openScene()
   const holdfast = scene.holdfast()
   const error = { code: 'HOLDFAST_NOT_INITIALISED' }
   await expect(holdfast.permitSemaphore(NAME).acquire()).rejects.toMatchObject(error)
   expect((await holdfast.permitSemaphore(NAME, { permits: 1 }).acquire()).held).toBe(true)
-  // Nor is it waited for when the number goes away meanwhile.
+  // A waiter also rejects if the counter is deleted while it waits.
   const waiting = expected(holdfast.permitSemaphore(NAME).acquire({ pollInterval: 50 }))
-  await eventually(() => holdfast.stats().contests === 1, 'it waits')
+  await eventually(() => holdfast.stats().contests === 1, 'the call is waiting')
   await scene.command('DEL', NAME)
   await expect(waiting).rejects.toMatchObject(error)
 })
 
 test.each(['one step', 'two steps'])(
-  'fault 84: a waiter for two permits gets them, freed in %s',
+  'fault 84: a waiter for two leased permits gets them when they are released in %s',
   async (how) => {
     await using scene = await openScene()
     const semaphore = scene.holdfast().permitSemaphore(NAME, { permits: 2 })
@@ -97,23 +97,26 @@ test.each(['one step', 'two steps'])(
     for (const [i, lease] of held.entries()) {
       await lease.release()
       if (i === held.length - 1) continue
-      await eventually(() => wakeups.length > i, 'the waiter is told')
-      // Behind its attempt on the same link.
+      await eventually(() => wakeups.length > i, 'the waiter is woken')
+      // This read follows the waiter's attempt on the same connection.
       expect(await mine.available()).toBe(1)
     }
     expect((await waiter).ids).toHaveLength(2)
   },
 )
 
-test('fault 84: a small request goes past a large one that waits for what its caller holds', async () => {
+test('fault 84: a small request for leased permits overtakes a large one that would otherwise deadlock', async () => {
   await using scene = await openScene()
   const [one, other] = [scene.holdfast(), scene.holdfast()]
   const semaphore = one.permitSemaphore(NAME, { permits: 3 })
-  // In both processes somebody holds a permit, waits for a second one, and gives back the first only after it.
+  // Each instance holds one permit, and releases it only after acquiring a second.
   const theirs = other.permitSemaphore(NAME)
   const [mine, held] = [await semaphore.acquire(), await theirs.acquire()]
   const large = [semaphore.acquire(3, { pollInterval: AGES }), theirs.acquire(3, { pollInterval: AGES })]
-  await eventually(() => one.stats().contests + other.stats().contests === 2, 'the large ones wait')
+  await eventually(
+    () => one.stats().contests + other.stats().contests === 2,
+    'the large requests are waiting',
+  )
   for (const [from, lease] of [
     [semaphore, mine],
     [theirs, held],
@@ -126,7 +129,7 @@ test('fault 84: a small request goes past a large one that waits for what its ca
   for (const waiter of large) expect((await waiter).ids).toHaveLength(3)
 })
 
-test('fault 84: large and small requests of several processes all come to their turn', async () => {
+test('fault 84: large and small requests for leased permits from several instances are all served', async () => {
   await using scene = await openScene()
   const processes = Array.from({ length: 3 }, () => scene.holdfast().permitSemaphore(NAME, { permits: 3 }))
   let [inside, most] = [0, 0]
@@ -144,7 +147,7 @@ test('fault 84: large and small requests of several processes all come to their 
   expect(await processes[0]?.available()).toBe(3)
 })
 
-test('fault 85: a waiter looks at the time at which the next permit expires', async () => {
+test('fault 85: a waiter retries when the next leased permit expires', async () => {
   await using scene = await openScene()
   const semaphore = scene.holdfast().permitSemaphore(NAME, { permits: 2 })
   await semaphore.acquire({ leaseTime: AGES })
@@ -155,7 +158,7 @@ test('fault 85: a waiter looks at the time at which the next permit expires', as
   expect(wakeups.at(-1)).toMatchObject({ cause: 'expiry' })
 })
 
-test('fault 86: what has expired is available, before anybody takes it', async () => {
+test('fault 86: available() counts expired permits before any acquire reclaims them', async () => {
   await using scene = await openScene()
   const semaphore = scene.holdfast().permitSemaphore(NAME, { permits: 3 })
   const { ids } = await semaphore.acquire(2, { leaseTime: 100 })
@@ -167,7 +170,7 @@ test('fault 86: what has expired is available, before anybody takes it', async (
   expect(await messages.take()).toEqual([{ channel: CHANNEL, payload: '3' }])
 })
 
-test('fault 87: a list with two expired and three live permits is given back as a whole, or by what is left', async () => {
+test('fault 87: given partly expired ids, releaseAll() releases none and tryRelease() releases the live ones', async () => {
   await using scene = await openScene()
   const semaphore = scene.holdfast().permitSemaphore(NAME, { permits: 5 })
   const expired = await semaphore.acquire(2, { leaseTime: 100 })
@@ -180,7 +183,7 @@ test('fault 87: a list with two expired and three live permits is given back as 
   expect(await counts(semaphore)).toEqual([5, 5])
 })
 
-test('fault 88: many waiters for many names are all served, and in the order of their coming', async () => {
+test('fault 88: waiters on many permit semaphores are all served, in arrival order within each instance', async () => {
   await using scene = await openScene()
   const waits = scene.hear('holdfast:acquire:wait')
   const [one, other] = [scene.holdfast(), scene.holdfast()]
@@ -196,8 +199,8 @@ test('fault 88: many waiters for many names are all served, and in the order of 
       })
     }),
   )
-  // As long as nobody is known to wait they all try at once, and whoever comes in time is first.
-  await eventually(() => waits.length === calls.length, 'they all wait')
+  // Until a call is known to be waiting, all calls try at once and the order is undefined.
+  await eventually(() => waits.length === calls.length, 'all calls are waiting')
   for (const lease of held) await lease.release()
   await Promise.all(calls)
   const turns = Array.from({ length: 20 }, (_, i) => i)
@@ -206,10 +209,10 @@ test('fault 88: many waiters for many names are all served, and in the order of 
   expect([one.stats(), other.stats()]).toEqual([IDLE, IDLE])
 })
 
-describe.each([60_000, -60_000])('a process whose clock is off by %i ms', (skewMs) => {
+describe.each([60_000, -60_000])('a permit semaphore client whose clock is off by %i ms', (skewMs) => {
   const wrong = { ...systemClock, wall: () => Date.now() + skewMs }
 
-  test('fault 89: takes nothing from others, and loses nothing to them', async () => {
+  test('fault 89: neither expires the permits of other clients nor loses its own', async () => {
     await using scene = await openScene()
     const mine = scene
       .holdfast({ clock: wrong, lockWatchdogTimeout: 1_000 })
@@ -217,7 +220,7 @@ describe.each([60_000, -60_000])('a process whose clock is off by %i ms', (skewM
     const right = scene.holdfast().permitSemaphore(NAME)
     const leases = [await mine.acquire(), await right.acquire({ leaseTime: 30_000 })]
     const peer = new PeerPermits(await connection(scene), NAME)
-    // Longer than the lease of the first, which is renewed meanwhile.
+    // In total this outlasts the first lease, which is renewed meanwhile.
     for (let i = 0; i < 8; i++) {
       await sleep(150)
       expect(await mine.tryAcquire()).toBeNull()
@@ -231,22 +234,22 @@ describe.each([60_000, -60_000])('a process whose clock is off by %i ms', (skewM
   })
 })
 
-describe.each([NAME, LEASES])('%s goes away', (key) => {
-  test('fault 90: half a semaphore is told or mended', async () => {
+describe.each([NAME, LEASES])('when the key %s is deleted', (key) => {
+  test('fault 90: the permit semaphore restores its counter or reports the lost permits', async () => {
     await using scene = await openScene()
     const semaphore = scene.holdfast({ lockWatchdogTimeout: 600 }).permitSemaphore(NAME, { permits: 3 })
     const lease = await semaphore.acquire(2)
     await scene.command('DEL', key)
     if (key === NAME) {
-      // The permits that are out count, so that there are not more of them than before.
+      // Outstanding permits count towards the restored total, so the limit still holds.
       expect((await semaphore.acquire()).held).toBe(true)
       expect(await semaphore.tryAcquire()).toBeNull()
       expect(await lease.release()).toBe('released')
       expect(await counts(semaphore)).toEqual([2, 3])
     } else {
-      await eventually(() => !lease.held, 'the holder is told')
+      await eventually(() => !lease.held, 'the holder is notified')
       expect(await lease.release()).toBe('stolen')
-      // What was out is lost to the number until it is set.
+      // The outstanding permits are missing from the total until `set()` is called.
       expect(await counts(semaphore)).toEqual([1, 1])
       await semaphore.set(3)
       expect(await counts(semaphore)).toEqual([3, 3])
@@ -258,7 +261,7 @@ function heard(scene: Scene): Promise<void> {
   return eventually(async () => {
     const [, count] = (await scene.command('PUBSUB', 'NUMSUB', CHANNEL)) as [string, number]
     return count > 0
-  }, 'somebody listens')
+  }, 'the waiter subscribes')
 }
 
 async function connection(scene: Scene): ReturnType<typeof raw> {

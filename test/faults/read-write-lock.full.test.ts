@@ -1,4 +1,4 @@
-/** The read/write lock, group G: readers' times and renewals, both ways between the sides, and who waits for whom. */
+/** The read/write lock: reader TTLs and renewal, downgrades and upgrades, and wake-ups. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import type { Lease, ReadWriteLock } from '../../src/index.js'
@@ -18,12 +18,12 @@ function lockOf(scene: Scene, options = {}) {
   return scene.holdfast(options).readWriteLock(NAME)
 }
 
-/** The shortest rest of all holds of these readers. */
+/** Returns the smallest TTL among the hold keys of these readers. */
 async function shortest(scene: Scene, readers: readonly Lease[]): Promise<number> {
   return Math.min(...(await Promise.all(readers.map(({ owner }) => ttl(scene, holdOf(owner))))))
 }
 
-test('fault 73: twenty readers are renewed one by one, hold and all, while a writer waits', async () => {
+test('fault 73: the hold key of each of 20 readers is renewed while a writer waits', async () => {
   await using scene = await openScene()
   const lost = scene.hear('holdfast:lost')
   const renewed = scene.hear('holdfast:renew:ok')
@@ -42,7 +42,7 @@ test('fault 73: twenty readers are renewed one by one, hold and all, while a wri
   expect((await writer).held).toBe(true)
 })
 
-test('fault 74: a reader that was killed is kept alive by nobody', async () => {
+test('fault 74: the hold of a killed reader expires although another reader keeps renewing', async () => {
   await using scene = await openScene()
   await using program = new Child('holds-read', [String(scene.port), '600'])
   await program.printed('reading')
@@ -53,7 +53,7 @@ test('fault 74: a reader that was killed is kept alive by nobody', async () => {
   await program.ended
   await scene.untilGone(holdOf(dead))
   const writer = lockOf(scene).write.acquire()
-  // Three leases later the one that lives still holds, and the dead one is still gone.
+  // After three lease times the live reader still holds the lock, and the dead reader's key has not returned.
   await sleep(1_800)
   expect(await scene.command('EXISTS', holdOf(dead))).toBe(0)
   expect([alive.held, await read.isHeldBy(dead)]).toEqual([true, false])
@@ -63,7 +63,7 @@ test('fault 74: a reader that was killed is kept alive by nobody', async () => {
   expect((await writer).held).toBe(true)
 })
 
-test('fault 75: nested reads leave no renewal behind', async () => {
+test('fault 75: renewal stops after nested read locks are released', async () => {
   await using scene = await openScene()
   const proxy = await scene.proxy()
   const holdfast = scene.holdfast(WATCHDOG, scene.ioredis({ port: proxy.port }))
@@ -76,7 +76,7 @@ test('fault 75: nested reads leave no renewal behind', async () => {
   expect(holdfast.stats().held).toBe(0)
 })
 
-test('fault 76: after a downgrade the read is renewed, readers come in and writers do not', async () => {
+test('fault 76: after a downgrade the read lock is renewed, and admits readers but not writers', async () => {
   await using scene = await openScene()
   const lost = scene.hear('holdfast:lost')
   const { read, write } = lockOf(scene, WATCHDOG)
@@ -96,7 +96,7 @@ test('fault 76: after a downgrade the read is renewed, readers come in and write
   expect(await reading.release()).toBe('released')
 })
 
-test('fault 76: a write around a read is renewed when the read is gone', async () => {
+test('fault 76: a write lock is still renewed after a nested read lock is released', async () => {
   await using scene = await openScene()
   const { read, write } = lockOf(scene, WATCHDOG)
   await write.using(async (writing) => {
@@ -107,7 +107,7 @@ test('fault 76: a write around a read is renewed when the read is gone', async (
   })
 })
 
-test('fault 77: a short reader that dies does not cut the time of a long one', async () => {
+test('fault 77: the expiry of a short read lease does not shorten a longer one', async () => {
   await using scene = await openScene()
   const long = await lockOf(scene).read.acquire({ leaseTime: 2_000 })
   const brief = await lockOf(scene).read.acquire({ leaseTime: 400 })
@@ -119,7 +119,7 @@ test('fault 77: a short reader that dies does not cut the time of a long one', a
   expect([lease.held, long.held]).toEqual([true, false])
 })
 
-test('fault 77: a reader that leaves does not cut the time of one that needs longer', async () => {
+test('fault 77: releasing a short read lease does not shorten a longer one', async () => {
   await using scene = await openScene()
   const { read } = lockOf(scene)
   const long = await read.acquire({ leaseTime: 60_000 })
@@ -130,13 +130,13 @@ test('fault 77: a reader that leaves does not cut the time of one that needs lon
   expect(await long.release()).toBe('released')
 })
 
-test("fault 77: another program's renewal that cuts the time of all is made good before it matters", async () => {
+test('fault 77: a reader restores the shared TTL in time after another client shortens it', async () => {
   await using scene = await openScene()
   const renewed = scene.hear('holdfast:renew:ok')
   const { read } = lockOf(scene, { lockWatchdogTimeout: 900 })
   const lease = await read.acquire({ leaseTime: 60_000 })
   for (let cut = 0; cut < 3; cut++) {
-    // What Redisson's watchdog does for a reader of its own.
+    // Redisson's watchdog does this when it renews one of its own readers.
     await scene.command('PEXPIRE', NAME, 900)
     expect(lease.remaining).toBeLessThan(900)
     await more(renewed, NAME, 1)
@@ -144,11 +144,11 @@ test("fault 77: another program's renewal that cuts the time of all is made good
   }
   expect(lease.held).toBe(true)
   await scene.command('DEL', holdOf(lease.owner))
-  await eventually(() => !lease.held, 'without its hold key the read is over')
+  await eventually(() => !lease.held, 'the reader notices that its hold key is gone')
   expect(await lease.release()).toBe('stolen')
 })
 
-test('fault 78: a write inside a read is refused at once, for one and for two that would wait for each other', async () => {
+test('fault 78: upgrading a read lock to a write lock rejects at once with HOLDFAST_UPGRADE', async () => {
   await using scene = await openScene()
   const { read, write } = lockOf(scene)
   const refused = { code: 'HOLDFAST_UPGRADE' }
@@ -160,7 +160,7 @@ test('fault 78: a write inside a read is refused at once, for one and for two th
   expect([one.held, other.held]).toEqual([true, true])
 })
 
-test('fault 79: two writers and the readers behind them all come in by messages', async () => {
+test('fault 79: waiting writers and readers are all woken by messages after a write lock is released', async () => {
   await using scene = await openScene()
   const wakeups = scene.hear('holdfast:wakeup')
   const first = await lockOf(scene).write.acquire()
@@ -170,16 +170,16 @@ test('fault 79: two writers and the readers behind them all come in by messages'
   await eventually(async () => {
     const [, count] = (await scene.command('PUBSUB', 'NUMSUB', CHANNEL)) as [string, number]
     return count === 3
-  }, 'all listen')
+  }, 'all waiters subscribe')
   await sleep(100)
   wakeups.length = 0
   await first.release()
   expect(await Promise.all([...writers, ...readers])).toEqual(['written', 'written', 'read', 'read', 'read'])
-  // Nobody had to look by himself: that is done after five seconds.
+  // No waiter needed a poll, which would come after five seconds.
   expect(wakeups.filter(({ cause }) => cause === 'poll')).toEqual([])
 })
 
-test('fault 79: a writer that waits for readers is woken by the last of them', async () => {
+test('fault 79: a waiting writer is woken once, by the release of the last reader', async () => {
   await using scene = await openScene()
   const wakeups = scene.hear('holdfast:wakeup')
   const readers = [await lockOf(scene).read.acquire(), await lockOf(scene).read.acquire()]
@@ -193,7 +193,7 @@ test('fault 79: a writer that waits for readers is woken by the last of them', a
 })
 
 test.each(['leaseTime', 'minHold'])(
-  'fault 79: a writer does not sleep past the %s of the only reader that remains',
+  'fault 79: a waiting writer retries when the %s of the last remaining reader ends',
   async (option) => {
     await using scene = await openScene()
     const hourMs = 3_600_000
@@ -205,19 +205,19 @@ test.each(['leaseTime', 'minHold'])(
     if (option === 'minHold') await short.release()
     await sleep(200)
     await long.release()
-    await eventually(() => writer.settled, 'the writer has looked again')
+    await eventually(() => writer.settled, 'the writer retries')
     expect((await writing).held).toBe(true)
   },
 )
 
-test('fault I18: readers of one process that never leave a gap do not keep its writer out', async () => {
+test('fault I18: continuously overlapping readers do not starve a writer in the same process', async () => {
   await using scene = await openScene()
   const { read, write } = lockOf(scene)
   let stop = false
   const stream = async (workMs: number): Promise<void> => {
     while (!stop) await read.using({ waitTime: 60_000 }, () => sleep(workMs))
   }
-  // Of different lengths, so that they do not end together by chance.
+  // Different durations keep the readers from finishing together by chance.
   const readers = [31, 37, 41, 43, 47, 53, 59, 61, 67, 71, 73, 79].map(stream)
   await sleep(200)
   for (let turn = 0; turn < 3; turn++) await write.using({ waitTime: 10_000 }, () => sleep(1))
@@ -225,33 +225,33 @@ test('fault I18: readers of one process that never leave a gap do not keep its w
   await Promise.all(readers)
 })
 
-/** What is done, whose answer is lost in it, and what that comes to. */
+/** Each case has a label, the step whose reply is dropped, and a scenario that returns whether it went as expected. */
 const LOSSES: readonly (readonly [
   string,
   Step,
   (lock: ReadWriteLock, lose: () => void) => Promise<unknown>,
 ])[] = [
-  ['a read begins', 'acquire', ({ read }, lose) => (lose(), read.using(countIs(read, 1)))],
-  ['a write begins', 'acquire', ({ write }, lose) => (lose(), write.using(countIs(write, 1)))],
+  ['a read acquire', 'acquire', ({ read }, lose) => (lose(), read.using(countIs(read, 1)))],
+  ['a write acquire', 'acquire', ({ write }, lose) => (lose(), write.using(countIs(write, 1)))],
   [
-    'a read inside a read begins',
+    'a nested read acquire',
     'acquire',
     ({ read }, lose) => read.using(() => (lose(), read.using(countIs(read, 2)))),
   ],
   [
-    'a write inside a write begins',
+    'a nested write acquire',
     'acquire',
     ({ write }, lose) => write.using(() => (lose(), write.using(countIs(write, 2)))),
   ],
   [
-    'a read inside a write begins',
+    'a read acquire inside a write',
     'acquire',
     ({ read, write }, lose) => write.using(() => (lose(), read.using(countIs(read, 1)))),
   ],
-  ['a read ends', 'release', async ({ read }, lose) => endsAs('released', await read.acquire(), lose)],
-  ['a write ends', 'release', async ({ write }, lose) => endsAs('released', await write.acquire(), lose)],
+  ['a read release', 'release', async ({ read }, lose) => endsAs('released', await read.acquire(), lose)],
+  ['a write release', 'release', async ({ write }, lose) => endsAs('released', await write.acquire(), lose)],
   [
-    'a write ends before the read inside',
+    'the write release of a downgrade',
     'release',
     async ({ read, write }, lose) => {
       const writing = await write.acquire()
@@ -262,7 +262,7 @@ const LOSSES: readonly (readonly [
   ],
 ]
 
-/** Whether the server counts as often as that. */
+/** Returns a callback that checks the lease's hold count on the server. */
 function countIs(side: ReadWriteLock['read'], count: number): (lease: Lease) => Promise<boolean> {
   return async ({ owner }) => (await side.holdCount(owner)) === count
 }
@@ -273,7 +273,7 @@ async function endsAs(outcome: string, lease: Lease, lose: () => void): Promise<
 }
 
 test.each(LOSSES)(
-  'an answer is lost while %s: it counts once, and nothing is left',
+  '%s whose reply is lost is applied once and leaves no keys behind',
   async (_what, step, act) => {
     await using scene = await openScene()
     const proxy = await scene.proxy()

@@ -1,4 +1,4 @@
-/** What things cost: commands that the server counts, and messages. */
+/** The number of commands and messages that each operation costs. */
 import { setMaxListeners } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { describe, expect, test } from 'vitest'
@@ -17,7 +17,7 @@ import { openScene, type Scene } from './support/fixture.js'
 const NAME = 'orders:42'
 const LONG = { lockWatchdogTimeout: 3_600_000 }
 
-/** Commands that the server counted, without those that a script ran and those of the test. */
+/** Returns the server's command counts, excluding commands run by scripts or by the test. */
 async function sent(scene: Scene): Promise<Record<string, number>> {
   const inScripts = ['exists', 'hset', 'pexpire', 'hget', 'pttl', 'hscan', 'hdel', 'publish', 'hexists']
   const others = ['info', 'config|resetstat', 'pubsub|numsub', 'set', 'get', 'del']
@@ -25,7 +25,7 @@ async function sent(scene: Scene): Promise<Record<string, number>> {
   return Object.fromEntries(calls)
 }
 
-/** Listens to all that clients send; what scripts run is not among it. */
+/** Starts MONITOR. The returned function yields the commands that clients have sent since its last call. */
 async function monitor(scene: Scene): Promise<() => Promise<string[]>> {
   const client = scene.ioredis({ port: scene.port, enableReadyCheck: false })
   const listener = await client.monitor()
@@ -44,7 +44,7 @@ async function monitor(scene: Scene): Promise<() => Promise<string[]>> {
   return async () => {
     const mark = `ping mark${String((marks += 1))}`
     await client.ping(mark.slice('ping '.length))
-    await eventually(() => words.includes(mark), 'the monitor has seen it all')
+    await eventually(() => words.includes(mark), 'the monitor has caught up')
     const seen = words.filter((word) => word !== mark)
     words = []
     return seen
@@ -52,7 +52,7 @@ async function monitor(scene: Scene): Promise<() => Promise<string[]>> {
 }
 
 describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2])('with $name', (variant) => {
-  test('an uncontended acquire and release are two scripts and nothing else', async () => {
+  test('an uncontended acquire and release send two scripts and nothing else', async () => {
     await using scene = await openScene()
     const client = await open(variant, scene.port)
     scene.atEnd(() => client.destroy())
@@ -71,13 +71,13 @@ describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2]
         await use(holdfast[family](`${family} ${index}`))
         expect(await heard()).toEqual(['evalsha', 'evalsha'])
       }
-      // Nothing comes afterwards either.
+      // No command follows later either.
       await sleep(100)
       expect(await heard()).toEqual([])
     }
   })
 
-  test('a waiting acquire adds one subscription and one look', async () => {
+  test('five waiters in one process share one subscription and one retry', async () => {
     await using scene = await openScene()
     const holder = scene.holdfast(LONG)
     const client = await open(variant, scene.port)
@@ -86,7 +86,7 @@ describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2]
     const woken = scene.hear('holdfast:wakeup')
     const waits = scene.hear('holdfast:acquire:wait')
 
-    // The link for messages is there already, and both sides know the scripts.
+    // Warm up: open the subscriber connection and cache the scripts.
     const warm = await holder.lock('warm').acquire()
     expect(await holdfast.lock('warm').tryAcquire({ waitTime: 700 })).toBeNull()
     await warm.release()
@@ -95,27 +95,27 @@ describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2]
     woken.length = 0
     waits.length = 0
 
-    // Several wait, and one of them speaks for all.
+    // Only the first of these waiters sends attempts.
     const waiting = Array.from({ length: 5 }, () =>
       holdfast.lock(NAME).using({ pollInterval: 3_600_000 }, () => undefined),
     )
-    await eventually(() => waits.length === 5, 'all of them wait')
+    await eventually(() => waits.length === 5, 'all calls are waiting')
     await eventually(() => woken.some(({ cause }) => cause === 'resync'), 'the subscription is confirmed')
-    await eventually(async () => ((await sent(scene))['evalsha'] ?? 0) >= 2, 'the look is over')
+    await eventually(async () => ((await sent(scene))['evalsha'] ?? 0) >= 2, 'the retry has been sent')
     await held.release()
     await Promise.all(waiting)
     const { evalsha = 0, subscribe, ...rest } = await sent(scene)
     expect(rest).toEqual({})
     expect(subscribe).toBe(1)
-    // The first try, the look after the confirmation, the holder's release; then a try and a release for all, who hand the
-    // lock to each other, or for each, where that takes too long.
-    // While the confirmation is on its way, a look by time may come between.
+    // The first attempt, the retry after subscribing and the holder's release. Then at most one attempt and one
+    // release per waiter, or fewer if they hand the lock over locally.
+    // A poll may also occur before the subscription is confirmed.
     const polls = woken.filter(({ cause }) => cause === 'poll').length
     expect(evalsha - polls).toBeLessThanOrEqual(2 + 1 + 5 * 2)
     expect(woken.map(({ cause }) => cause)).toContain('message')
   })
 
-  test('fault 79: the end of a write is told twice, and each process that waits looks once', async () => {
+  test('fault 79: releasing a write lock causes one attempt per waiting instance, although it publishes two messages', async () => {
     await using scene = await openScene()
     const holder = scene.holdfast(LONG)
     const others: Holdfast[] = []
@@ -140,7 +140,7 @@ describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2]
     await held.release()
     const first = await Promise.race(waiting)
     await sleep(100)
-    // The release, and one try each.
+    // The release, and one attempt per instance.
     expect((await sent(scene))['evalsha']).toBe(1 + 3)
     controller.abort()
     await Promise.allSettled(waiting)
@@ -148,7 +148,7 @@ describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2]
   })
 })
 
-test('a waiter is woken by the message, not by the end of the TTL', async () => {
+test('a waiter is woken by the release message, not by the TTL', async () => {
   await using scene = await openScene()
   const woken = scene.hear('holdfast:wakeup')
   const holder = scene.holdfast()
@@ -157,16 +157,16 @@ test('a waiter is woken by the message, not by the end of the TTL', async () => 
     const held = await holder.lock(NAME).acquire({ leaseTime: 60_000 })
     woken.length = 0
     const got = holdfast.lock(NAME).using(() => undefined)
-    await eventually(() => woken.some(({ cause }) => cause === 'resync'), 'it listens')
+    await eventually(() => woken.some(({ cause }) => cause === 'resync'), 'the waiter subscribes')
     await sleep(20)
     await held.release()
     await got
     return woken.at(-1)?.cause === 'message'
-  }, 'the message wakes it')
+  }, 'a message wakes the waiter')
   expect(woken.map(({ cause }) => cause)).not.toContain('expiry')
 })
 
-test('a thousand locks with a watchdog cost ten renewals a period', async () => {
+test('renewing 1,000 locks takes about 10 scripts per period', async () => {
   await using scene = await openScene()
   const renewed = scene.hear('holdfast:renew:ok')
   const holdfast = scene.holdfast({ lockWatchdogTimeout: 6_000 })
@@ -179,17 +179,17 @@ test('a thousand locks with a watchdog cost ten renewals a period', async () => 
     await eventually(() => new Set(renewed.map(({ owner }) => owner)).size === 1_000, 'all are renewed')
     return scene.scripts()
   }
-  // The first time, the server does not know the script, and each of the ten is sent twice.
+  // The script is not cached in the first round, so each of the ten batches is sent twice.
   expect(await renewAll()).toBeLessThanOrEqual(24)
   expect(await renewAll()).toBeLessThanOrEqual(12)
   expect(leases.every(({ held }) => held)).toBe(true)
 })
 
-test('locks that are taken one by one are renewed together', async () => {
+test('locks acquired at different times are renewed in shared batches', async () => {
   await using scene = await openScene()
   const renewed = scene.hear('holdfast:renew:ok')
   const holdfast = scene.holdfast({ lockWatchdogTimeout: 3_000 })
-  // Spread over a whole period.
+  // Spread the acquires over a whole renewal period.
   for (let index = 0; index < 300; index++) {
     await holdfast.lock(`name:${index}`).acquire()
     if (index % 3 === 0) await sleep(9)
@@ -198,12 +198,12 @@ test('locks that are taken one by one are renewed together', async () => {
   await scene.forgetCalls()
   await eventually(() => renewed.length >= 900, 'three periods')
   const periods = renewed.length / 300
-  // What is due within a tenth of the period goes along.
+  // A batch includes every lease that is due within a tenth of the period.
   expect((await scene.scripts()) / periods).toBeLessThanOrEqual(12)
 })
 
 test.each(['lock', 'mutex'] as const)(
-  'five hundred waiters of one process for one %s send fewer than five commands a second',
+  '500 waiters for one %s in one process send fewer than 5 commands per second',
   async (family) => {
     await using scene = await openScene()
     const holder = scene.holdfast()
@@ -214,7 +214,7 @@ test.each(['lock', 'mutex'] as const)(
     const waiting = Promise.allSettled(
       Array.from({ length: 500 }, () => holdfast[family](NAME).acquire({ signal: controller.signal })),
     )
-    await eventually(() => holdfast.stats().waiting === 500, 'all of them wait')
+    await eventually(() => holdfast.stats().waiting === 500, 'all calls are waiting')
     const first = await commands(scene)
     const started = performance.now()
     await sleep(3_000)
@@ -228,7 +228,7 @@ test.each(['lock', 'mutex'] as const)(
   },
 )
 
-/** How many commands clients have sent. */
+/** Returns the total number of commands that clients have sent. */
 async function commands(scene: Scene): Promise<number> {
   return Object.values(await sent(scene)).reduce((sum, calls) => sum + calls, 0)
 }

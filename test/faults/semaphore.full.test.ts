@@ -1,4 +1,4 @@
-/** Permits without owners, group H: numbers that go wrong, and waiters that are not told. */
+/** The plain semaphore, whose permits have no owner or lease: wrong counts and missed wake-ups. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import { eventually } from '../support/eventually.js'
@@ -9,7 +9,7 @@ import { about, expected, IDLE, untilHeard } from './support/helpers.js'
 const NAME = 'downloads'
 const CHANNEL = `redisson_sc:{${NAME}}`
 
-test('fault 80: bare permits of a process that was killed are missing until somebody adds them', async () => {
+test('fault 80: semaphore permits of a killed process stay missing until add() restores them', async () => {
   await using scene = await openScene()
   const semaphore = scene.holdfast().semaphore(NAME, { permits: 2 })
   await using child = new Child('takes-permits', [String(scene.port), NAME])
@@ -19,24 +19,24 @@ test('fault 80: bare permits of a process that was killed are missing until some
   expect(await semaphore.available()).toBe(0)
   const waiter = semaphore.acquire()
   await untilHeard(scene, CHANNEL)
-  // What an operator does about it.
+  // An operator restores the permits.
   await scene.holdfast().semaphore(NAME).add(2)
   expect((await waiter).permits).toBe(1)
 })
 
-test('fault 81: a handle of bare permits gives them back once, and not to the next number', async () => {
+test('fault 81: a semaphore grant is released only once, and does not recreate a deleted counter', async () => {
   await using scene = await openScene()
   const semaphore = scene.holdfast().semaphore(NAME, { permits: 2 })
   const [first, second] = [await semaphore.acquire(), await semaphore.acquire()]
   await Promise.all([first.release(), first.release(), first[Symbol.asyncDispose]()])
   expect(await semaphore.available()).toBe(1)
-  // The number is begun anew: what is given back was not taken from this one, but that it is missing can be told.
+  // The counter is deleted, so the release reports 'gone' instead of recreating it.
   await scene.command('DEL', NAME)
   expect(await second.release()).toBe('gone')
   expect(await scene.command('EXISTS', NAME)).toBe(0)
 })
 
-test('fault 82: a hundred starters begin a number of bare permits once', async () => {
+test('fault 82: 100 concurrent callers initialise a semaphore once', async () => {
   await using scene = await openScene()
   const starters = Array.from({ length: 4 }, () => scene.holdfast())
   const grants = await Promise.all(
@@ -50,13 +50,13 @@ test('fault 82: a hundred starters begin a number of bare permits once', async (
   const taken = grants.filter((grant) => grant !== undefined)
   expect(taken).toHaveLength(5)
   expect(await scene.command('GET', NAME)).toBe('0')
-  // None are free, but the number is set: nobody begins it again.
+  // A counter at zero is still initialised.
   expect(await scene.holdfast().semaphore(NAME).trySet(5)).toBe(false)
   await Promise.all(taken.map((grant) => grant.release()))
   expect(await scene.command('GET', NAME)).toBe('5')
 })
 
-test('fault 83: bare permits that nobody has counted are an error at once', async () => {
+test('fault 83: acquiring from an uninitialised semaphore rejects at once', async () => {
   await using scene = await openScene()
   const holdfast = scene.holdfast()
   const semaphore = holdfast.semaphore(NAME)
@@ -69,7 +69,7 @@ test('fault 83: bare permits that nobody has counted are an error at once', asyn
 })
 
 test.each(['one step', 'two steps'] as const)(
-  'fault 84: a waiter for two bare permits gets them, freed in %s',
+  'fault 84: a waiter for two semaphore permits gets them when they are released in %s',
   async (how) => {
     await using scene = await openScene()
     const [ours, theirs] = [scene.holdfast(), scene.holdfast()]
@@ -79,15 +79,18 @@ test.each(['one step', 'two steps'] as const)(
     const wakeups = scene.hear('holdfast:wakeup')
     const waiter = theirs.semaphore(NAME).acquire(2)
     await untilHeard(scene, CHANNEL)
-    await eventually(() => about(wakeups, NAME).some(({ cause }) => cause === 'resync'), 'it has looked')
+    await eventually(
+      () => about(wakeups, NAME).some(({ cause }) => cause === 'resync'),
+      'the waiter retries after subscribing',
+    )
     for (const grant of held) await grant.release()
     expect((await waiter).permits).toBe(2)
-    // A message has woken it, not the time.
+    // A message woke the waiter, not a poll.
     expect(about(wakeups, NAME).at(-1)).toMatchObject({ cause: 'message' })
   },
 )
 
-test('fault 84: large and small requests for bare permits all come to their turn', async () => {
+test('fault 84: large and small semaphore requests from several instances are all served', async () => {
   await using scene = await openScene()
   const holdfasts = [scene.holdfast(), scene.holdfast(), scene.holdfast()]
   await holdfasts[0]?.semaphore(NAME).trySet(3)
@@ -109,7 +112,7 @@ test('fault 84: large and small requests for bare permits all come to their turn
   for (const holdfast of holdfasts) expect(holdfast.stats()).toEqual(IDLE)
 })
 
-test('fault 84: a caller that holds what a larger request waits for gets the rest of its own', async () => {
+test('fault 84: a small semaphore request overtakes a large one that would otherwise deadlock', async () => {
   await using scene = await openScene()
   const semaphore = scene.holdfast().semaphore(NAME, { permits: 3 })
   const held = await semaphore.acquire(2)
@@ -122,14 +125,17 @@ test('fault 84: a caller that holds what a larger request waits for gets the res
   expect((await large).permits).toBe(3)
 })
 
-test('fault 85: bare permits that come free while the subscriber is cut off are found', async () => {
+test('fault 85: a semaphore waiter finds permits released while its subscriber was disconnected', async () => {
   await using scene = await openScene()
   const [ours, theirs] = [scene.holdfast(), scene.holdfast()]
   const held = await theirs.semaphore(NAME, { permits: 1 }).acquire()
   const wakeups = scene.hear('holdfast:wakeup')
   const waiter = ours.semaphore(NAME).acquire()
   await untilHeard(scene, CHANNEL)
-  await eventually(() => about(wakeups, NAME).some(({ cause }) => cause === 'resync'), 'it has looked')
+  await eventually(
+    () => about(wakeups, NAME).some(({ cause }) => cause === 'resync'),
+    'the waiter retries after subscribing',
+  )
   const before = about(wakeups, NAME).length
   await scene.command('CLIENT', 'KILL', 'TYPE', 'pubsub')
   await held.release()
@@ -137,14 +143,17 @@ test('fault 85: bare permits that come free while the subscriber is cut off are 
   expect(about(wakeups, NAME).length).toBeGreaterThan(before)
 })
 
-test('fault 85: a waiter for bare permits that may not subscribe looks by itself', async () => {
+test('fault 85: a semaphore waiter falls back to polling if SUBSCRIBE is refused', async () => {
   await using scene = await openScene()
   await scene.command('ACL', 'SETUSER', 'deaf', 'on', '>secret', '~*', '+@all', 'resetchannels')
   const deaf = scene.holdfast({}, scene.ioredis({ username: 'deaf', password: 'secret' }))
   const diagnoses = scene.hear('holdfast:diagnosis')
   const held = await scene.holdfast().semaphore(NAME, { permits: 1 }).acquire()
   const waiter = deaf.semaphore(NAME).acquire()
-  await eventually(() => diagnoses.some(({ kind }) => kind === 'subscribe-failed'), 'it is told')
+  await eventually(
+    () => diagnoses.some(({ kind }) => kind === 'subscribe-failed'),
+    'the diagnosis is published',
+  )
   await held.release()
   const grant = await waiter
   await grant.release()
@@ -152,7 +161,7 @@ test('fault 85: a waiter for bare permits that may not subscribe looks by itself
   expect(await scene.command('GET', NAME)).toBe('1')
 })
 
-test('fault 88: many waiters for many names of one permit are all served, in the order of their coming', async () => {
+test('fault 88: waiters on 100 semaphores are all served in arrival order', async () => {
   await using scene = await openScene()
   const waits = scene.hear('holdfast:acquire:wait')
   const holdfast = scene.holdfast()
@@ -168,8 +177,8 @@ test('fault 88: many waiters for many names of one permit are all served, in the
       }),
     ),
   )
-  // As long as nobody is known to wait they all try at once, and whoever comes in time is first.
-  await eventually(() => waits.length === calls.length, 'they all wait')
+  // Until a call is known to be waiting, all calls try at once and the order is undefined.
+  await eventually(() => waits.length === calls.length, 'all calls are waiting')
   for (const permits of held) await permits.release()
   await Promise.all(calls)
   const turns = Array.from({ length: 20 }, (_, i) => i)
@@ -177,7 +186,7 @@ test('fault 88: many waiters for many names of one permit are all served, in the
   expect(holdfast.stats()).toEqual(IDLE)
 })
 
-test('fault 90: bare permits whose number was removed, or has expired, are begun anew, or the error is clear', async () => {
+test('fault 90: if the counter disappears, a semaphore waiter recreates it from `permits` or rejects without that option', async () => {
   await using scene = await openScene()
   const [begins, knows] = [scene.holdfast().semaphore(NAME, { permits: 2 }), scene.holdfast().semaphore(NAME)]
   await begins.acquire(2)

@@ -1,4 +1,4 @@
-/** Leases that end, or may have ended, from outside: machines that sleep, processes that are told to end, servers that forget. */
+/** Leases interrupted by machine sleep, a server restart or SIGTERM. */
 import { describe, expect, test } from 'vitest'
 import { Holdfast, ManualClock } from '../../src/index.js'
 import { eventually } from '../support/eventually.js'
@@ -12,7 +12,7 @@ const FAMILIES = ['lock', 'mutex'] as const
 
 describe.each(FAMILIES)('%s', (family) => {
   test.each(['memory', 'redis'] as const)(
-    'after a sleep of the machine nothing is held until it is confirmed (%s)',
+    'after machine sleep, held is false until the store confirms the lease (%s)',
     async (engine) => {
       await using scene = await openScene()
       const clock = new ManualClock()
@@ -30,14 +30,14 @@ describe.each(FAMILIES)('%s', (family) => {
       await eventually(async () => {
         await clock.advance(1)
         return watched.held && timed.held
-      }, 'both are confirmed')
+      }, 'both leases are confirmed')
       expect([watched.signal.aborted, timed.signal.aborted]).toEqual([false, false])
       expect(await watched.release()).toBe('released')
       expect(await timed.release()).toBe('released')
     },
   )
 
-  test('after a sleep of the machine only the answer of the server counts', async () => {
+  test('after machine sleep, held stays false while the confirming renewal is in flight', async () => {
     await using scene = await openScene()
     await teach(scene)
     const proxy = await scene.proxy()
@@ -55,11 +55,11 @@ describe.each(FAMILIES)('%s', (family) => {
     }
     expect(proxy.count(sends('renew'))).toBe(1)
     gate.release()
-    await eventually(() => lease.held, 'it is confirmed')
+    await eventually(() => lease.held, 'the lease is confirmed')
     expect(await lease.release()).toBe('released')
   })
 
-  test('a lease that ended while the machine slept is told as lost', async () => {
+  test('a lease taken over during machine sleep is reported as stolen', async () => {
     await using scene = await openScene()
     const clock = new ManualClock()
     const lost = scene.hear('holdfast:lost')
@@ -69,9 +69,9 @@ describe.each(FAMILIES)('%s', (family) => {
     clock.sleepMachine(60_000)
     await scene.command('DEL', NAME)
     const next = await scene.holdfast()[family](NAME).acquire()
-    // Nobody looks at it: the next tick notices by itself.
+    // The test does not read `held`, so the next watchdog tick must detect the sleep.
     await clock.advance(10_000)
-    await eventually(() => signal.aborted, 'the loss is told')
+    await eventually(() => signal.aborted, 'the loss is reported')
     expect(lost).toEqual([stolenEvent(NAME, lease.owner)])
     expect(lease.held).toBe(false)
     expect(await lease.release()).toBe('stolen')
@@ -79,7 +79,7 @@ describe.each(FAMILIES)('%s', (family) => {
   })
 })
 
-test('after a sleep of the machine leases without a watchdog are asked about, too', async () => {
+test('after machine sleep, leases with a fixed leaseTime are also checked with the server', async () => {
   await using scene = await openScene()
   const clock = new ManualClock()
   const holdfast = scene.holdfast({ clock })
@@ -89,19 +89,19 @@ test('after a sleep of the machine leases without a watchdog are asked about, to
   const { signal } = gone
   await scene.command('DEL', 'another')
   clock.sleepMachine(5_000)
-  // The watchdog's next tick, long before either of them would end.
+  // Advance to the next watchdog tick, long before either fixed lease ends.
   await clock.advance(10_000)
   await eventually(async () => {
     await clock.advance(1)
     return signal.aborted
-  }, 'the loss is told')
+  }, 'the loss is reported')
   expect(signal.reason).toMatchObject({ reason: 'stolen' })
-  await eventually(() => kept.held, 'it is confirmed')
+  await eventually(() => kept.held, 'the lease is confirmed')
   for (const lease of [ticking, kept]) expect(await lease.release()).toBe('released')
 })
 
 describe.each(['ioredis', 'node-redis'] as const)('%s', (library) => {
-  test('a server that comes back without its data is a loss, told at the next renewal', async () => {
+  test('leases are reported as stolen when the server restarts without its data', async () => {
     await using scene = await openScene()
     const lost = scene.hear('holdfast:lost')
     const client = library === 'ioredis' ? scene.ioredis() : await scene.nodeRedis()
@@ -112,20 +112,20 @@ describe.each(['ioredis', 'node-redis'] as const)('%s', (library) => {
     expect(mutex.held).toBe(true)
     await scene.server.restart()
     await scene.reconnect()
-    await eventually(() => !lock.held && !mutex.held, 'the loss is told')
+    await eventually(() => !lock.held && !mutex.held, 'the loss is reported')
     expect(signal.reason).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'stolen' })
     expect(lost.map(({ lock: name, reason }) => `${name} ${reason}`).sort()).toEqual([
       'another stolen',
       `${NAME} stolen`,
     ])
     expect(await scene.command('EXISTS', NAME, 'another')).toBe(0)
-    // The same Holdfast goes on, with scripts that the new server does not know.
+    // The same Holdfast keeps working, although the new server has no scripts cached.
     expect(await holdfast.lock(NAME).using(() => 'done')).toBe('done')
     expect([await lock.release(), await mutex.release()]).toEqual(['stolen', 'stolen'])
   })
 })
 
-test('SIGTERM in the middle of the work: draining waits for it, and so does the next owner', async () => {
+test('close() on SIGTERM lets the callback finish before the next owner acquires', async () => {
   await using scene = await openScene()
   await using child = new Child('draining-worker', [String(scene.port), '10000', '300'])
   await child.printed('working')
@@ -138,7 +138,7 @@ test('SIGTERM in the middle of the work: draining waits for it, and so does the 
   expect(child.lines.slice(3).sort()).toEqual(['HOLDFAST_CLOSED', 'closed'])
 })
 
-test('SIGTERM in the middle of work that outlasts draining: it is told, and nobody enters before it is over', async () => {
+test('a callback that outlasts the drain timeout is aborted, but keeps others out until it ends', async () => {
   await using scene = await openScene()
   await using child = new Child('draining-worker', [String(scene.port), '600', '2300'])
   await child.printed('working')

@@ -1,4 +1,4 @@
-/** Acquires that nobody waits for any more: what is undone, in which order, and what is never sent. */
+/** Compensation for acquires that the caller has abandoned: what is undone, in which order, and what is never sent. */
 import { describe, expect, test } from 'vitest'
 import { ManualClock, type Holdfast } from '../../../src/index.js'
 import { eventually } from '../../support/eventually.js'
@@ -29,7 +29,7 @@ async function behindProxy(
 }
 
 describe.each(CASES)('$family, $library', ({ family, library }) => {
-  test('an acquire that arrives behind its own undoing leaves the lock free', async () => {
+  test('an acquire that arrives after its compensating release leaves the lock free', async () => {
     await using scene = await openScene()
     await teach(scene)
     const [proxy, holdfast] = await behindProxy(scene, library)
@@ -42,9 +42,12 @@ describe.each(CASES)('$family, $library', ({ family, library }) => {
     controller.abort(REASON)
     await expect(got).rejects.toBe(REASON)
     expect(holdfast.stats().compensating).toBe(1)
-    await eventually(() => proxy.count(sends('release')) === 1, 'the undoing is behind the acquire')
+    await eventually(
+      () => proxy.count(sends('release')) === 1,
+      'the compensating release is queued after the acquire',
+    )
 
-    // The undoing goes around over a new link.
+    // The compensating release overtakes the acquire on a new connection.
     proxy.cutClients()
     await untilUndone(holdfast)
     expect(await scene.command('EXISTS', NAME)).toBe(0)
@@ -55,12 +58,12 @@ describe.each(CASES)('$family, $library', ({ family, library }) => {
     const next = await scene.holdfast()[family](NAME).tryAcquire()
     expect(next?.held).toBe(true)
     behind.release()
-    await eventually(async () => (await scene.scripts()) > before + 2, 'the late undoing has run')
+    await eventually(async () => (await scene.scripts()) > before + 2, 'the late release has run')
     expect(await next?.release()).toBe('released')
     expect(holdfast.stats()).toEqual(IDLE)
   })
 
-  test('an acquire given up at its deadline is undone in the order it was sent', async () => {
+  test('an acquire still in flight at waitTime is undone and not resent', async () => {
     await using scene = await openScene()
     await teach(scene)
     const [proxy, holdfast] = await behindProxy(scene, library)
@@ -73,7 +76,7 @@ describe.each(CASES)('$family, $library', ({ family, library }) => {
     expect(proxy.count(sends('acquire'))).toBe(1)
   })
 
-  test('an acquire given up between NOSCRIPT and EVAL is not sent', async () => {
+  test('an acquire aborted before its NOSCRIPT reply is not resent with EVAL', async () => {
     await using scene = await openScene()
     await teach(scene)
     const [proxy, holdfast] = await behindProxy(scene, library)
@@ -94,23 +97,23 @@ describe.each(CASES)('$family, $library', ({ family, library }) => {
     expect(await scene.holdfast()[family](NAME).tryAcquire()).not.toBeNull()
   })
 
-  test('an undoing that overtakes the EVAL of its acquire still ends in a free lock', async () => {
+  test('the lock stays free if the compensating release overtakes the EVAL of its acquire', async () => {
     await using scene = await openScene()
     const [proxy, holdfast] = await behindProxy(scene, library)
     const gate = proxy.holdRequests((request) => request.name === 'EVAL' && sends('acquire')(request))
     const got = expected(holdfast[family](NAME).acquire({ waitTime: 150 }))
     const evaluation = await gate.caught()
     await expect(got).rejects.toMatchObject({ code: 'HOLDFAST_UNAVAILABLE', outcome: 'unknown' })
-    // The acquire is lost on the first link; a copy of it turns up when all is over.
+    // The acquire is lost with its connection, and a duplicate arrives after the compensation.
     gate.drop()
     proxy.cutAll()
     await untilUndone(holdfast)
-    if (evaluation === undefined) throw new Error('nothing was held')
+    if (evaluation === undefined) throw new Error('the proxy held no request')
     await proxy.sendAgain(evaluation)
     expect(await scene.command('EXISTS', NAME)).toBe(0)
   })
 
-  test('forgotten scripts go unnoticed', async () => {
+  test('acquire, extend and release resend their script after SCRIPT FLUSH', async () => {
     await using scene = await openScene()
     const [proxy, holdfast] = await behindProxy(scene, library)
     const lock = holdfast[family](NAME)
@@ -126,11 +129,11 @@ describe.each(CASES)('$family, $library', ({ family, library }) => {
 
 describe.each(FAMILIES)('%s', (family) => {
   const AGES: readonly (readonly [string, (clock: ManualClock) => Promise<void> | void])[] = [
-    ['took longer than its lease', (clock) => clock.advance(9_950)],
-    ['the machine slept over', (clock) => clock.sleepMachine(9_950)],
+    ['took longer than its lease to arrive', (clock) => clock.advance(9_950)],
+    ['expired during machine sleep', (clock) => clock.sleepMachine(9_950)],
   ]
 
-  test.each(AGES)('a grant that %s is given back, and the next one counts', async (_how, age) => {
+  test.each(AGES)('a grant that %s is released and acquired again', async (_how, age) => {
     await using scene = await openScene()
     await teach(scene)
     const clock = new ManualClock()
@@ -147,7 +150,7 @@ describe.each(FAMILIES)('%s', (family) => {
       const lease = await getting
       expect(lease?.held).toBe(true)
       expect(lease?.remaining).toBeGreaterThan(9_000)
-      // An owner that was given back is dead.
+      // The owner id of a released grant is never reused.
       expect(stale?.words).not.toContain(lease?.owner)
       await untilUndone(holdfast)
       const type = family === 'lock' ? 'HKEYS' : 'GET'

@@ -1,4 +1,4 @@
-/** Lease times that are over before anybody can hear of the grant, and servers that cannot be reached. */
+/** Error messages for a lease time shorter than the round trip, and for an unreachable server. */
 import { expect, test } from 'vitest'
 import type { Holdfast, Lease } from '../../../src/index.js'
 import { openScene } from '../support/fixture.js'
@@ -17,7 +17,7 @@ const KINDS: Readonly<Record<string, (holdfast: Holdfast) => Takes>> = {
 }
 
 test.each(Object.keys(KINDS))(
-  'a %s with a leaseTime shorter than the way of the answer is refused with both times, and not called busy',
+  'a %s with a leaseTime below the round-trip time rejects with an error that gives both times',
   async (kind) => {
     await using scene = await openScene()
     const proxy = await scene.proxy()
@@ -35,7 +35,7 @@ test.each(Object.keys(KINDS))(
   },
 )
 
-test('the client’s own words say why there is no connection', async () => {
+test("acquire() includes the client's connection error in its message and cause", async () => {
   await using scene = await openScene()
   const options = { commandTimeout: 500, unavailableAfter: 0 }
   const why = async (client: object): Promise<unknown> =>

@@ -1,4 +1,4 @@
-/** Acquiring, group C: other data under the name, and trouble told apart from a busy lock. */
+/** Errors from an acquire: unrelated data under the name, and failures that must not look like a busy lock. */
 import { expect, test } from 'vitest'
 import { Holdfast, WrongTypeError } from '../../../src/index.js'
 import { eventually } from '../../support/eventually.js'
@@ -15,7 +15,7 @@ interface Data {
 
 const STRING: Data = { what: 'a string', write: ['SET', NAME, 'a value'], read: ['GET', NAME] }
 const HASH: Data = {
-  what: "somebody's hash",
+  what: 'an unrelated hash',
   write: ['HSET', NAME, 'name', 'Ada', 'city', 'London'],
   read: ['HGETALL', NAME],
 }
@@ -28,7 +28,7 @@ test.each([
   { family: 'mutex', ...HASH },
   { family: 'mutex', ...LIST },
 ] as const)(
-  'fault 39: a $family on $what names the key and touches nothing',
+  'fault 39: a $family whose key holds $what rejects with WrongTypeError and leaves the key unchanged',
   async ({ family, write, read }) => {
     await using scene = await openScene()
     await scene.command(...write)
@@ -54,7 +54,7 @@ test.each([
   },
 )
 
-test('fault 39: lock and mutex of one name do not mistake each other', async () => {
+test('fault 39: a lock and a mutex with the same name reject each other with WrongTypeError', async () => {
   await using scene = await openScene()
   const holdfast = scene.holdfast()
   const lease = await holdfast.lock(NAME).acquire()
@@ -65,7 +65,7 @@ test('fault 39: lock and mutex of one name do not mistake each other', async () 
   expect(await plain.release()).toBe('released')
 })
 
-/** What an error looks like to its caller. */
+/** The expected properties of an error. */
 interface Shape {
   readonly code: string
   readonly outcome?: string
@@ -83,7 +83,7 @@ const UNAVAILABLE = 'HOLDFAST_UNAVAILABLE'
 const refused = (cause: RegExp): Shape => ({ code: UNAVAILABLE, outcome: 'not-applied', cause })
 const SILENT: Shape = { code: UNAVAILABLE, outcome: 'unknown' }
 
-/** Each must be known by what the call rejects with. */
+/** The caller must be able to identify each situation from the error. */
 const TROUBLES: readonly Trouble[] = [
   {
     trouble: 'a busy lock',
@@ -91,19 +91,19 @@ const TROUBLES: readonly Trouble[] = [
     shape: { code: 'HOLDFAST_WAIT_TIMEOUT' },
   },
   {
-    trouble: 'a server that stands still',
+    trouble: 'a frozen server',
     make: (scene) => scene.server.pause(),
     undo: (scene) => scene.server.resume(),
     shape: SILENT,
   },
   {
-    trouble: 'a server that holds writes back',
+    trouble: 'a server with paused writes',
     make: (scene) => scene.command('CLIENT', 'PAUSE', 60_000, 'WRITE'),
     undo: (scene) => scene.command('CLIENT', 'UNPAUSE'),
     shape: SILENT,
   },
   {
-    trouble: 'a server that is gone',
+    trouble: 'a killed server',
     make: (scene) => scene.server.kill(),
     shape: { code: UNAVAILABLE, outcome: 'not-applied' },
   },
@@ -113,7 +113,7 @@ const TROUBLES: readonly Trouble[] = [
     shape: refused(/READONLY/),
   },
   {
-    trouble: 'a full server',
+    trouble: 'a server that is out of memory',
     make: async (scene) => {
       await scene.command('SET', 'ballast', 'x'.repeat(2_000_000))
       await scene.command('CONFIG', 'SET', 'maxmemory', '1mb')
@@ -132,44 +132,47 @@ const TROUBLES: readonly Trouble[] = [
     shape: refused(/BUSY/),
   },
   {
-    trouble: 'a user without the right to run scripts',
+    trouble: 'a user without permission to run scripts',
     make: (scene) => scene.command('ACL', 'SETUSER', 'default', '-evalsha', '-eval'),
     shape: refused(/NOPERM/),
   },
   {
-    trouble: 'a user without the right to the key',
+    trouble: 'a user without permission for the key',
     make: (scene) => scene.command('ACL', 'SETUSER', 'default', 'resetkeys', '~others:*'),
     shape: { code: UNAVAILABLE, cause: /NOPERM/ },
   },
   {
-    trouble: 'other data under the name',
+    trouble: 'unrelated data under the name',
     make: (scene) => scene.command('SET', NAME, 'a value'),
     shape: { code: 'HOLDFAST_WRONG_TYPE' },
   },
 ]
 
-test.each(TROUBLES)('fault 40: $trouble is told apart', async ({ make, undo, shape }) => {
-  await using scene = await openScene()
-  const holdfast = scene.holdfast({ commandTimeout: 300, subscriber: 'off' })
-  expect(await holdfast.lock('warm').tryAcquire()).not.toBeNull()
-  await make(scene)
-  try {
-    const error: unknown = await holdfast
-      .lock(NAME)
-      .acquire({ waitTime: 0 })
-      .then(
-        () => undefined,
-        (reason: unknown) => reason,
-      )
-    const { cause, ...rest } = shape
-    expect(error).toMatchObject({ ...rest, lock: NAME })
-    if (cause !== undefined) expect(String((error as Error).cause)).toMatch(cause)
-  } finally {
-    await undo?.(scene)
-  }
-})
+test.each(TROUBLES)(
+  'fault 40: acquire() rejects with a specific error for $trouble',
+  async ({ make, undo, shape }) => {
+    await using scene = await openScene()
+    const holdfast = scene.holdfast({ commandTimeout: 300, subscriber: 'off' })
+    expect(await holdfast.lock('warm').tryAcquire()).not.toBeNull()
+    await make(scene)
+    try {
+      const error: unknown = await holdfast
+        .lock(NAME)
+        .acquire({ waitTime: 0 })
+        .then(
+          () => undefined,
+          (reason: unknown) => reason,
+        )
+      const { cause, ...rest } = shape
+      expect(error).toMatchObject({ ...rest, lock: NAME })
+      if (cause !== undefined) expect(String((error as Error).cause)).toMatch(cause)
+    } finally {
+      await undo?.(scene)
+    }
+  },
+)
 
-test('fault 40: what the server said is told, also when the end of the waiting cuts the last attempt short', async () => {
+test('fault 40: acquire() reports the previous server error if waitTime interrupts the last attempt', async () => {
   await using scene = await openScene()
   const proxy = await scene.proxy()
   const holdfast = scene.holdfast({ subscriber: 'off' }, scene.ioredis({ port: proxy.port }))
@@ -187,7 +190,7 @@ test('fault 40: what the server said is told, also when the end of the waiting c
   await refused
 })
 
-test('fault 40: closing and aborting are told apart', async () => {
+test('fault 40: tryAcquire() rejects with the abort reason when aborted, and with HOLDFAST_CLOSED after close()', async () => {
   await using server = await startRedis()
   const holdfast = await Holdfast.connect(server.url)
   const reason = new Error('enough')
@@ -196,7 +199,7 @@ test('fault 40: closing and aborting are told apart', async () => {
   await expect(holdfast.lock(NAME).tryAcquire()).rejects.toMatchObject({ code: 'HOLDFAST_CLOSED' })
 })
 
-test('fault 40: a client that is closed is told apart', async () => {
+test('fault 40: tryAcquire() on a closed client rejects as unavailable and not applied', async () => {
   await using scene = await openScene()
   const client = scene.ioredis()
   const holdfast = scene.holdfast({}, client)

@@ -1,4 +1,4 @@
-/** Acquiring, group C: commands that run twice, or for nobody. */
+/** Acquires whose reply is lost, so that they run twice or succeed after the caller has given up. */
 import { describe, expect, test } from 'vitest'
 import { UnavailableError } from '../../../src/index.js'
 import {
@@ -15,7 +15,7 @@ import { sends } from '../support/requests.js'
 
 const NAME = 'orders:42'
 
-/** Teaches the server the scripts, so that every call is one EVALSHA. */
+/** Loads the scripts into the server's cache, so that every call is one EVALSHA. */
 async function teach(scene: Scene): Promise<void> {
   const holdfast = scene.holdfast()
   for (const lock of [holdfast.lock('teach'), holdfast.mutex('teach too')]) {
@@ -25,7 +25,7 @@ async function teach(scene: Scene): Promise<void> {
   }
 }
 
-/** A script call whose first key is this one. */
+/** Matches a script call whose first key is `name`. */
 function about(name: string): (request: Request) => boolean {
   return ({ name: command, words }) => command === 'EVALSHA' && words[3] === name
 }
@@ -34,8 +34,8 @@ function answering(name: string): (reply: Reply) => boolean {
   return ({ request }) => request !== undefined && about(name)(request)
 }
 
-describe.each([IOREDIS_5, IOREDIS_6])('$name sends again what got no answer', (variant) => {
-  test('fault 29: an acquire that the client sends twice is freed by one release', async () => {
+describe.each([IOREDIS_5, IOREDIS_6])('$name, which resends unanswered commands', (variant) => {
+  test('fault 29: an acquire that the client sends twice needs only one release', async () => {
     await using scene = await openScene()
     await teach(scene)
     const proxy = await scene.proxy()
@@ -52,7 +52,7 @@ describe.each([IOREDIS_5, IOREDIS_6])('$name sends again what got no answer', (v
   })
 })
 
-test('fault 29: a nested acquire that runs twice counts once', async () => {
+test('fault 29: a nested acquire that runs twice raises the hold count once', async () => {
   await using scene = await openScene()
   await teach(scene)
   const proxy = await scene.proxy()
@@ -61,7 +61,7 @@ test('fault 29: a nested acquire that runs twice counts once', async () => {
   const lease = await lock.acquire()
   proxy.dropReply(answering(NAME))
   const nested = await lock.acquire({ within: lease })
-  // The leases are renewed besides, once the client is linked again.
+  // Count only acquires, because the reconnect also triggers a renewal.
   expect(proxy.count(sends('acquire', NAME))).toBe(3)
   expect(await scene.command('HGETALL', NAME)).toEqual([lease.owner, '2'])
   await nested.release()
@@ -70,7 +70,7 @@ test('fault 29: a nested acquire that runs twice counts once', async () => {
   expect(await scene.command('EXISTS', NAME)).toBe(0)
 })
 
-test('fault 29: an acquire of a mutex that runs twice is granted', async () => {
+test('fault 29: a mutex acquire that runs twice is granted', async () => {
   await using scene = await openScene()
   await teach(scene)
   const proxy = await scene.proxy()
@@ -83,7 +83,7 @@ test('fault 29: an acquire of a mutex that runs twice is granted', async () => {
   expect(await lease.release()).toBe('released')
 })
 
-test('fault 30: what the client gave up and the server then does is undone', async () => {
+test('fault 30: an acquire that the server runs after the client timed out is undone', async () => {
   await using scene = await openScene()
   await teach(scene)
   const holdfast = scene.holdfast({}, scene.ioredis({ commandTimeout: 200 }))
@@ -99,14 +99,14 @@ test('fault 30: what the client gave up and the server then does is undone', asy
   expect(holdfast.stats().compensating).toBe(1)
   await eventually(() => holdfast.stats().compensating === 0, 'the acquire is undone')
   expect(await scene.command('EXISTS', NAME)).toBe(0)
-  // The server did run it: there is a tombstone, and somebody else can have the lock at once.
+  // The server ran both commands: a tombstone exists and the lock is free.
   expect(await scene.command('KEYS', 'redisson_unlock_latch:*')).toHaveLength(1)
   expect(await scene.holdfast().lock(NAME).tryAcquire()).not.toBeNull()
   expect(released).toEqual([])
 })
 
-describe.each([NODE_REDIS_5, NODE_REDIS_6])('$name rejects what got no answer', (variant) => {
-  test('fault 30: an acquire that was done but rejected is undone', async () => {
+describe.each([NODE_REDIS_5, NODE_REDIS_6])('$name, which rejects unanswered commands', (variant) => {
+  test('fault 30: an acquire that was applied but whose reply was lost is undone', async () => {
     await using scene = await openScene()
     await teach(scene)
     const proxy = await scene.proxy()
@@ -127,17 +127,17 @@ describe.each([NODE_REDIS_5, NODE_REDIS_6])('$name rejects what got no answer', 
 })
 
 test.each(['lock', 'mutex'] as const)(
-  'fault 30: a copy of a %s acquire that arrives after it was undone changes nothing',
+  'fault 30: a duplicate %s acquire that arrives after it was undone has no effect',
   async (family) => {
     await using scene = await openScene()
     await teach(scene)
     const proxy = await scene.proxy()
     const holdfast = scene.holdfast({ commandTimeout: 300 }, scene.ioredis({ port: proxy.port }))
-    // The request stays in the network, and the undoing overtakes it over a new link.
+    // The proxy holds the acquire, and the compensating release overtakes it on a new connection.
     const gate = proxy.holdRequests(about(NAME))
     await expect(holdfast[family](NAME).tryAcquire()).rejects.toThrow(UnavailableError)
     const late = gate.held[0]
-    if (late === undefined) throw new Error('nothing was held')
+    if (late === undefined) throw new Error('the proxy held no request')
     gate.drop()
     proxy.cutAll()
     await eventually(() => holdfast.stats().compensating === 0, 'the acquire is undone')

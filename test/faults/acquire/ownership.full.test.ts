@@ -1,4 +1,4 @@
-/** Acquiring, group C: who holds what, and the same lock twice in one call tree. */
+/** Ownership within one process: re-entry, concurrent callers, and the TTL on every key. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import { Holdfast, ManualClock, SelfHeldError, WaitTimeoutError } from '../../../src/index.js'
@@ -7,7 +7,7 @@ import { Door, openScene, watch, type Scene } from '../support/fixture.js'
 
 const NAME = 'orders:42'
 
-test('fault 36: the same lock inside its own callback enters once more', async () => {
+test('fault 36: a lock is re-entered when acquired inside its own callback', async () => {
   await using scene = await openScene()
   const lock = scene.holdfast().lock(NAME)
   const result = await lock.using((outer) =>
@@ -20,7 +20,7 @@ test('fault 36: the same lock inside its own callback enters once more', async (
   expect(await scene.command('EXISTS', NAME)).toBe(0)
 })
 
-test('fault 36: a lock that does not re-enter says so at once', async () => {
+test('fault 36: a non-reentrant lock acquired inside its own callback rejects with SelfHeldError', async () => {
   await using scene = await openScene()
   const holdfast = scene.holdfast()
   for (const lock of [holdfast.mutex('a mutex'), holdfast.lock('a lock', { reentrant: false })]) {
@@ -31,7 +31,7 @@ test('fault 36: a lock that does not re-enter says so at once', async () => {
   }
 })
 
-test('fault 36: waiting for a lock that the caller itself took by acquire names both places', async () => {
+test('fault 36: waiting for a lock that the caller got from acquire() warns with both call sites', async () => {
   await using scene = await openScene()
   const lock = scene.holdfast({ lockWatchdogTimeout: 300 }).lock(NAME)
   const diagnoses = scene.hear('holdfast:diagnosis')
@@ -52,7 +52,7 @@ test('fault 36: waiting for a lock that the caller itself took by acquire names 
   await lease.release()
 })
 
-test('fault 36: a sibling that never ends is not waited for without end', async () => {
+test('fault 36: a nested using() rejects after 30 s if a sibling call never ends', async () => {
   const clock = new ManualClock()
   const holdfast = await Holdfast.connect('memory:', { clock })
   const lock = holdfast.lock(NAME)
@@ -71,7 +71,7 @@ test('fault 36: a sibling that never ends is not waited for without end', async 
   await parent
 })
 
-/** Counts how many are inside at once. */
+/** Tracks the peak number of concurrent callers. */
 class Inside {
   now = 0
   most = 0
@@ -84,7 +84,7 @@ class Inside {
   }
 }
 
-test('fault 37: a hundred callers of one process exclude each other', async () => {
+test('fault 37: 100 callers in one process hold a lock one at a time', async () => {
   await using scene = await openScene()
   const holdfast = scene.holdfast()
   const inside = new Inside()
@@ -100,7 +100,7 @@ test('fault 37: a hundred callers of one process exclude each other', async () =
   expect(works).toBe(100)
 })
 
-test('fault 37: nested uses that run side by side take turns', async () => {
+test('fault 37: concurrent nested using() calls run one at a time', async () => {
   await using scene = await openScene()
   const lock = scene.holdfast().lock(NAME)
   const inside = new Inside()
@@ -117,7 +117,7 @@ test('fault 37: nested uses that run side by side take turns', async () => {
   expect(inside.most).toBe(1)
 })
 
-test('fault 37: a task that outlives its lease competes like anybody', async () => {
+test('fault 37: a task that outlives its parent lease acquires as a new owner', async () => {
   await using scene = await openScene()
   const lock = scene.holdfast().lock(NAME)
   const parentOver = new Door()
@@ -136,7 +136,7 @@ test('fault 37: a task that outlives its lease competes like anybody', async () 
   expect(await detached).not.toBe(parentOwner)
 })
 
-/** Every key with its TTL; -1: none. */
+/** Returns the TTL of every key, or -1 for a key without one. */
 async function ttls(scene: Scene): Promise<ReadonlyMap<string, number>> {
   const keys = (await scene.command('KEYS', '*')) as string[]
   const all = new Map<string, number>()
@@ -150,7 +150,7 @@ async function expectTtls(scene: Scene, keys: number): Promise<void> {
   expect([...all.values()].every((ttl) => ttl > 0)).toBe(true)
 }
 
-test('fault 38: every step leaves a TTL', async () => {
+test('fault 38: every key has a TTL after each lock and mutex operation', async () => {
   await using scene = await openScene()
   const renewed = scene.hear('holdfast:renew:ok')
   const holdfast = scene.holdfast({ lockWatchdogTimeout: 600 })
@@ -180,7 +180,7 @@ test('fault 38: every step leaves a TTL', async () => {
   await expectTtls(scene, 3)
 })
 
-test('fault 38: processes that are killed leave no key without TTL', async () => {
+test('fault 38: a holder killed at a random moment leaves no key without a TTL', async () => {
   await using scene = await openScene()
   let left = 0
   for (let kills = 0; kills < 4; kills++) {
@@ -197,7 +197,7 @@ test('fault 38: processes that are killed leave no key without TTL', async () =>
   expect(left).toBeGreaterThan(0)
 })
 
-test('fault 38: a waiter tells of a holder without TTL', async () => {
+test('fault 38: a waiter publishes a no-ttl diagnosis if the lock has no TTL', async () => {
   await using scene = await openScene()
   const diagnoses = scene.hear('holdfast:diagnosis')
   await scene.command('HSET', NAME, '0a1b2c3d-0002-4000-8000-00000000dead:7', 1)
@@ -205,7 +205,7 @@ test('fault 38: a waiter tells of a holder without TTL', async () => {
   const holdfast = scene.holdfast()
   expect(await holdfast.lock(NAME).tryAcquire({ waitTime: 700 })).toBeNull()
   expect(await holdfast.mutex('a mutex').tryAcquire({ waitTime: 700 })).toBeNull()
-  // The end of the waiting may cut a look short, which is then undone.
+  // `waitTime` may interrupt an attempt, which is then undone.
   const told = diagnoses.filter(({ kind }) => kind !== 'compensating')
   expect(told.map(({ lock, kind }) => [lock, kind])).toEqual([
     [NAME, 'no-ttl'],

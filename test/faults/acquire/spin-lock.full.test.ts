@@ -1,12 +1,12 @@
-/** Acquiring a spin lock, group C: the time that its waiters sleep. */
+/** The backoff of spin lock waiters. */
 import { expect, test } from 'vitest'
 import { constantBackoff, exponentialBackoff, Holdfast, ManualClock } from '../../../src/index.js'
 import { watch } from '../support/fixture.js'
 
 test.each([
-  ['that grows', exponentialBackoff()],
+  ['that grows exponentially', exponentialBackoff()],
   ['longer than waitTime', constantBackoff(60_000)],
-])('fault 32: a back-off %s is cut to the rest of waitTime', async (what, backoff) => {
+])('fault 32: a spin lock backoff %s ends when waitTime is reached', async (what, backoff) => {
   const clock = new ManualClock()
   const store = `memory:fault-32-spin-${what}`
   const holder = await Holdfast.connect(store, { clock })

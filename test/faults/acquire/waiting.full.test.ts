@@ -1,4 +1,4 @@
-/** Acquiring, group C: how long, and what a call ends with. */
+/** How long an acquire waits, and how the wait ends. */
 import { describe, expect, test } from 'vitest'
 import { Holdfast, ManualClock, UnavailableError, WaitTimeoutError } from '../../../src/index.js'
 import { eventually } from '../../support/eventually.js'
@@ -6,11 +6,11 @@ import { openScene, watch } from '../support/fixture.js'
 import { wakeupEvent } from '../../contract/event-fields.js'
 
 const NAME = 'orders:42'
-/** Commands never time out by themselves: only what the caller asked for can end a call. */
+/** Disables the default timeouts, so that only the call's own options can end it. */
 const PATIENT = { commandTimeout: 3_600_000, unavailableAfter: Infinity }
 
 describe.each(['ioredis', 'node-redis'] as const)('with %s', (library) => {
-  test('fault 31: waitTime ends a call while the server is away, and nothing is done later', async () => {
+  test('fault 31: waitTime ends an acquire while the server is down, and the acquire is not sent later', async () => {
     await using scene = await openScene()
     const proxy = await scene.proxy()
     const client =
@@ -31,21 +31,21 @@ describe.each(['ioredis', 'node-redis'] as const)('with %s', (library) => {
     const before = proxy.requests.length
     await scene.server.start()
     await scene.reconnect()
-    // The client's queue is empty once a later call was served.
+    // Once a later call has been answered, the client's offline queue is empty.
     expect(await holdfast.lock('another').tryAcquire()).not.toBeNull()
     const late = proxy.requests.slice(before).filter(({ words }) => words.includes(NAME))
     expect(
       late.filter(({ words }) => !words.some((word) => word.startsWith('redisson_unlock_latch'))),
     ).toEqual([])
-    await eventually(() => holdfast.stats().compensating === 0, 'nothing is left to be undone')
+    await eventually(() => holdfast.stats().compensating === 0, 'compensation has finished')
     expect(await scene.command('EXISTS', NAME)).toBe(0)
   })
 })
 
-test('fault 31: waitTime ends a call on a server that does not answer', async () => {
+test('fault 31: waitTime ends an acquire on a frozen server', async () => {
   await using scene = await openScene()
   const holdfast = scene.holdfast({ ...PATIENT, subscriber: 'off' })
-  // The first grant asks about replicas before anything else.
+  // Warm up, because the first acquire queries the replication state before it sends its script.
   await holdfast.lock(NAME).using(() => undefined)
   scene.server.pause()
   await expect(holdfast.lock(NAME).acquire({ waitTime: 300 })).rejects.toMatchObject({ outcome: 'unknown' })
@@ -54,7 +54,7 @@ test('fault 31: waitTime ends a call on a server that does not answer', async ()
   expect(await scene.command('EXISTS', NAME)).toBe(0)
 })
 
-test('fault 31: without waitTime a server that is away is given up after unavailableAfter', async () => {
+test('fault 31: without waitTime, an acquire on a dead server rejects after unavailableAfter', async () => {
   await using scene = await openScene()
   const holdfast = scene.holdfast({ ...PATIENT, unavailableAfter: 200, commandTimeout: 50 })
   expect(await holdfast.lock(NAME).isLocked()).toBe(false)
@@ -66,7 +66,7 @@ test('fault 31: without waitTime a server that is away is given up after unavail
 })
 
 test.each(['lock', 'mutex'] as const)(
-  'fault 32: the pauses of a waiting %s count against waitTime',
+  'fault 32: the poll intervals of a %s waiter count towards waitTime',
   async (family) => {
     const clock = new ManualClock()
     const holder = await Holdfast.connect(`memory:fault-32-${family}`, { clock })
@@ -82,7 +82,7 @@ test.each(['lock', 'mutex'] as const)(
   },
 )
 
-test('fault 34: waitTime 0 is exactly one try', async () => {
+test('fault 34: waitTime 0 sends exactly one attempt', async () => {
   await using scene = await openScene()
   const holdfast = scene.holdfast()
   const other = scene.holdfast()
@@ -98,7 +98,7 @@ test('fault 34: waitTime 0 is exactly one try', async () => {
   expect(await scene.scripts()).toBe(3)
 })
 
-test('fault 35: a wait that is aborted rejects with the reason and leaves nothing behind', async () => {
+test('fault 35: an aborted acquire rejects with the abort reason and leaves no waiter or subscription', async () => {
   await using scene = await openScene()
   const held = await scene.holdfast().lock(NAME).acquire()
   const holdfast = scene.holdfast()
@@ -110,16 +110,16 @@ test('fault 35: a wait that is aborted rejects with the reason and leaves nothin
   })
   await eventually(
     async () => String(await scene.command('PUBSUB', 'CHANNELS')) !== '',
-    'the first one subscribed',
+    'the first waiter subscribes',
   )
 
-  // The second waits in line, the first one leads.
+  // Abort a queued waiter first, then the one at the head, then the last.
   for (const index of [1, 0, 2]) {
     calls[index]?.controller.abort(reason)
     await expect(calls[index]?.call).rejects.toBe(reason)
   }
-  // An attempt that was under way is undone in the background.
-  await eventually(() => holdfast.stats().compensating === 0, 'nothing is left to be undone')
+  // An attempt that was in flight is undone in the background.
+  await eventually(() => holdfast.stats().compensating === 0, 'compensation has finished')
   expect(holdfast.stats()).toEqual({
     held: 0,
     waiting: 0,
@@ -128,18 +128,21 @@ test('fault 35: a wait that is aborted rejects with the reason and leaves nothin
     compensating: 0,
     queues: 0,
   })
-  await eventually(async () => String(await scene.command('PUBSUB', 'CHANNELS')) === '', 'nobody listens')
+  await eventually(
+    async () => String(await scene.command('PUBSUB', 'CHANNELS')) === '',
+    'no subscriber remains',
+  )
   expect(await held.release()).toBe('released')
   expect(await scene.command('EXISTS', NAME)).toBe(0)
 })
 
-/** Keeps a rejection from counting as unobserved until somebody waits for it. */
+/** Prevents an unhandled rejection before the test awaits the promise. */
 function watchedCall<T>(promise: Promise<T>): Promise<T> {
   promise.catch(() => undefined)
   return promise
 }
 
-test('fault 41: a hundred tries of a busy lock raise no error event', async () => {
+test('fault 41: repeated attempts on a busy lock emit no error, warning or failure event', async () => {
   await using scene = await openScene()
   const client = scene.ioredis()
   const errors: unknown[] = []
@@ -169,15 +172,15 @@ test('fault 41: a hundred tries of a busy lock raise no error event', async () =
   expect(diagnoses.filter(({ kind }) => kind !== 'subscribe-failed' && kind !== 'compensating')).toEqual([])
 })
 
-test('fault 42: by default a waiter outwaits a dead holder', async () => {
+test("fault 42: by default, acquire() waits until a dead holder's key expires", async () => {
   await using scene = await openScene()
-  // A holder that died: it neither renews nor tells anybody.
+  // Simulates a dead holder, which neither renews nor publishes.
   await scene.command('HSET', NAME, '0a1b2c3d-0002-4000-8000-00000000dead:7', 1)
   await scene.command('PEXPIRE', NAME, 1_200)
   const woken = scene.hear('holdfast:wakeup')
   const lease = await scene.holdfast().lock(NAME).acquire()
   expect(lease.held).toBe(true)
   expect(await scene.command('HKEYS', NAME)).toEqual([lease.owner])
-  // At its expiry, not at the next look.
+  // The waiter woke at the expiry, not at its next poll.
   expect(woken.at(-1)).toEqual(wakeupEvent(NAME, 'expiry'))
 })

@@ -1,4 +1,4 @@
-/** The client and Node around it, group K, within one process. */
+/** Calls through each Redis client: frozen servers, reply formats, async context and close(). */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { Redis as Redis6 } from 'ioredis'
 import { describe, expect, test } from 'vitest'
@@ -19,7 +19,7 @@ const NAME = 'orders:42'
 const VARIANTS = [IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2]
 
 describe.each(VARIANTS)('with $name', (variant) => {
-  test('fault 105: every promise settles while the server stands still', async () => {
+  test('fault 105: every call settles while the server is frozen', async () => {
     await using scene = await openScene()
     const client = await open(variant, scene.port)
     scene.atEnd(() => client.destroy())
@@ -49,12 +49,12 @@ describe.each(VARIANTS)('with $name', (variant) => {
 
     scene.server.resume()
     await scene.untilGone('timed')
-    await eventually(() => holdfast.stats().compensating === 0, 'all is undone')
+    await eventually(() => holdfast.stats().compensating === 0, 'compensation has finished')
     expect(await scene.command('EXISTS', NAME)).toBe(0)
     expect((await holdfast.lock(NAME).acquire()).held).toBe(true)
   })
 
-  test('fault 112: the lock works the same whatever form the replies have', async () => {
+  test('fault 112: locks work with RESP2, RESP3 and custom reply types', async () => {
     await using scene = await openScene()
     for (const resp of [2, 3] as const) {
       const client = await open(variant, scene.port, { resp, oddReplies: true })
@@ -66,7 +66,7 @@ describe.each(VARIANTS)('with $name', (variant) => {
         const lease = await lock.acquire()
         expect(await lock.isHeldBy(lease.owner)).toBe(true)
         expect(await lock.remainingTime()).toBeGreaterThan(0)
-        await eventually(() => renewed.some(({ lock: name }) => name === lock.name), 'it is renewed')
+        await eventually(() => renewed.some(({ lock: name }) => name === lock.name), 'the lease is renewed')
         await lease.extend(60_000)
         expect(lease.held).toBe(true)
         expect(await lease.release()).toBe('released')
@@ -94,7 +94,7 @@ describe.each(VARIANTS)('with $name', (variant) => {
   })
 })
 
-test('fault 112: what is no client is refused in the constructor', () => {
+test('fault 112: the constructor rejects a value that is not a client', () => {
   const bad: readonly unknown[] = [{}, null, undefined, 'redis://localhost', 7, Redis6, Promise.resolve({})]
   for (const client of bad)
     expect(() => new Holdfast(client as object)).toThrow(/Expected a client of ioredis/)
@@ -108,36 +108,39 @@ describe.each([IOREDIS_5, IOREDIS_6])('with $name', (variant) => {
       options: { autoResendUnfulfilledCommands: false, maxRetriesPerRequest: null },
     },
     { settings: 'no reconnecting', options: { retryStrategy: null } },
-  ])('fault 106: a command that the client forgets ends with $settings', async ({ options }) => {
-    await using scene = await openScene()
-    const proxy = await scene.proxy()
-    const { Redis } = (await import(variant.module)) as { Redis: typeof Redis6 }
-    const client = new Redis({ port: proxy.port, host: '127.0.0.1', ...options })
-    client.on('error', () => undefined)
-    scene.atEnd(() => {
-      client.disconnect()
-    })
-    const holdfast = scene.holdfast({ commandTimeout: 500 }, client)
-    const lease = await holdfast.lock('held').acquire({ leaseTime: 60_000 })
+  ])(
+    'fault 106: a call whose reply is lost still settles when ioredis is set to $settings',
+    async ({ options }) => {
+      await using scene = await openScene()
+      const proxy = await scene.proxy()
+      const { Redis } = (await import(variant.module)) as { Redis: typeof Redis6 }
+      const client = new Redis({ port: proxy.port, host: '127.0.0.1', ...options })
+      client.on('error', () => undefined)
+      scene.atEnd(() => {
+        client.disconnect()
+      })
+      const holdfast = scene.holdfast({ commandTimeout: 500 }, client)
+      const lease = await holdfast.lock('held').acquire({ leaseTime: 60_000 })
 
-    proxy.dropReply('EVALSHA')
-    await expect(holdfast.lock(NAME).tryAcquire()).rejects.toMatchObject({
-      code: 'HOLDFAST_UNAVAILABLE',
-      outcome: 'unknown',
-    })
-    if ('retryStrategy' in options) {
-      expect(await lease.release()).toBe('unknown')
-      return
-    }
-    proxy.dropReply('EVALSHA')
-    expect(['released', 'unknown']).toContain(await lease.release())
-    await scene.untilGone('held')
-    await eventually(() => holdfast.stats().compensating === 0, 'the acquire is undone')
-    expect(await scene.command('EXISTS', NAME)).toBe(0)
-  })
+      proxy.dropReply('EVALSHA')
+      await expect(holdfast.lock(NAME).tryAcquire()).rejects.toMatchObject({
+        code: 'HOLDFAST_UNAVAILABLE',
+        outcome: 'unknown',
+      })
+      if ('retryStrategy' in options) {
+        expect(await lease.release()).toBe('unknown')
+        return
+      }
+      proxy.dropReply('EVALSHA')
+      expect(['released', 'unknown']).toContain(await lease.release())
+      await scene.untilGone('held')
+      await eventually(() => holdfast.stats().compensating === 0, 'the acquire is undone')
+      expect(await scene.command('EXISTS', NAME)).toBe(0)
+    },
+  )
 })
 
-test("fault 111: the caller's context is there in the callback, after it, and at the loss", async () => {
+test("fault 111: the caller's AsyncLocalStorage context is kept in the callback, after each call and in the abort listener", async () => {
   await using scene = await openScene()
   const context = new AsyncLocalStorage<string>()
   const holdfast = scene.holdfast({ lockWatchdogTimeout: 300 })
@@ -161,18 +164,18 @@ test("fault 111: the caller's context is there in the callback, after it, and at
     await lease.release()
     seen['after release'] = context.getStore()
   })
-  await eventually(() => holdfast.stats().waiting === 1, 'it waits')
+  await eventually(() => holdfast.stats().waiting === 1, 'the call is waiting')
   await context.run('the other one', () => other.release())
   await inContext
   expect(new Set(Object.values(seen))).toEqual(new Set(['request 1']))
   expect(Object.keys(seen)).toHaveLength(5)
-  // The library demands no context, and leaves none behind.
+  // Holdfast needs no context and does not leak one.
   expect(context.getStore()).toBeUndefined()
   const plain = await holdfast.lock('plain').using(() => context.getStore())
   expect(plain).toBeUndefined()
 })
 
-test('fault 115: closing ends waiters, frees what is held, and is told to nobody as an error', async () => {
+test('fault 115: close() rejects waiters, releases held locks and closes only its own connection', async () => {
   await using scene = await openScene()
   const client = scene.ioredis()
   const holdfast = scene.holdfast({ lockWatchdogTimeout: 300 }, client)
@@ -187,8 +190,8 @@ test('fault 115: closing ends waiters, frees what is held, and is told to nobody
   const linksBefore = await links()
   const waiting = names.map((name) => holdfast.lock(`other ${name}`).acquire())
   const endings = Promise.allSettled(waiting)
-  await eventually(() => holdfast.stats().waiting === 10, 'ten wait')
-  await eventually(async () => (await links()) > linksBefore, 'there is a link for messages')
+  await eventually(() => holdfast.stats().waiting === 10, 'ten calls are waiting')
+  await eventually(async () => (await links()) > linksBefore, 'the subscriber connects')
 
   await Promise.all([holdfast.close({ drain: 0 }), holdfast.close(), holdfast[Symbol.asyncDispose]()])
   const closed = { status: 'rejected', reason: { code: 'HOLDFAST_CLOSED' } }
@@ -201,8 +204,8 @@ test('fault 115: closing ends waiters, frees what is held, and is told to nobody
   await expect(holdfast.lock(NAME).acquire()).rejects.toMatchObject({ code: 'HOLDFAST_CLOSED' })
   await expect(holdfast.lock(NAME).tryAcquire()).rejects.toMatchObject({ code: 'HOLDFAST_CLOSED' })
 
-  // The client stays its owner's, the link for messages was ours, and nothing is sent any more.
-  await eventually(async () => (await links()) === linksBefore, 'the link for messages is closed')
+  // The user's client stays open. Only Holdfast's subscriber connection is closed.
+  await eventually(async () => (await links()) === linksBefore, 'the subscriber disconnects')
   expect(await client.ping()).toBe('PONG')
   expect(failed).toEqual([])
   expect(holdfast.stats()).toEqual({
@@ -215,7 +218,7 @@ test('fault 115: closing ends waiters, frees what is held, and is told to nobody
   })
 })
 
-test('fault 115: closing after the client was closed ends as quietly', async () => {
+test('fault 115: close() resolves even if the client was closed first', async () => {
   await using scene = await openScene()
   for (const client of [scene.ioredis(), await scene.nodeRedis()]) {
     const holdfast = scene.holdfast({ commandTimeout: 300 }, client)
@@ -229,7 +232,7 @@ test('fault 115: closing after the client was closed ends as quietly', async () 
   }
 })
 
-test('fault 115: work that runs under a lease is let finish', async () => {
+test('fault 115: close() waits for a running callback and keeps renewing its lease', async () => {
   await using scene = await openScene()
   const holdfast = scene.holdfast({ lockWatchdogTimeout: 300 })
   const renewed = scene.hear('holdfast:renew:ok')
@@ -240,10 +243,10 @@ test('fault 115: work that runs under a lease is let finish', async () => {
     })
     return lease.held
   })
-  await eventually(async () => (await scene.command('EXISTS', NAME)) === 1, 'it is held')
+  await eventually(async () => (await scene.command('EXISTS', NAME)) === 1, 'the lock is held')
   const closed = holdfast.close()
   const before = renewed.length
-  await eventually(() => renewed.length > before + 1, 'it is still renewed')
+  await eventually(() => renewed.length > before + 1, 'the lease is still renewed')
   finish()
   expect(await work).toBe(true)
   await closed

@@ -1,4 +1,4 @@
-/** What may go wrong between the client and Node, from our own thinking (rows I). */
+/** Inferred faults in the Redis client and Node.js (numbers starting with I in the catalogue). */
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import type { Redis } from 'ioredis'
@@ -18,12 +18,12 @@ import { openScene, type Scene } from '../support/fixture.js'
 
 const NAME = 'orders:42'
 
-/** Once the server has done all that the client sent, nothing is held. */
+/** Waits until the server has processed the client's commands, then asserts that nothing is held. */
 async function expectUndone(scene: Scene, holdfast: Holdfast, client?: Redis): Promise<void> {
   await client?.ping()
   await eventually(
     () => holdfast.stats().compensating === 0 && holdfast.stats().pending === 0,
-    'it is undone',
+    'the acquire is undone',
   )
   expect(await scene.command('EXISTS', NAME)).toBe(0)
   expect(holdfast.stats()).toEqual({
@@ -36,7 +36,7 @@ async function expectUndone(scene: Scene, holdfast: Holdfast, client?: Redis): P
   })
 }
 
-test('fault I3: a renewal that is stuck behind the traffic of its link is no longer believed in', async () => {
+test('fault I3: a lease expires if its renewal is stuck behind other traffic, and the late renewal has no effect', async () => {
   await using scene = await openScene()
   const proxy = await scene.proxy()
   const client = scene.ioredis({ port: proxy.port })
@@ -60,19 +60,19 @@ test('fault I3: a renewal that is stuck behind the traffic of its link is no lon
   expect(await scene.command('PTTL', NAME)).toBeLessThanOrEqual(before)
 })
 
-test('fault I3: a renewal that is late is told', async () => {
+test('fault I3: a slow renewal publishes a renewal-late diagnosis', async () => {
   await using scene = await openScene()
   const proxy = await scene.proxy()
   const client = scene.ioredis({ port: proxy.port })
   const diagnoses = scene.hear('holdfast:diagnosis')
   const lease = await scene.holdfast({ lockWatchdogTimeout: 3_000 }, client).lock(NAME).acquire()
   proxy.delayReplies(600, 'EVALSHA')
-  await eventually(() => diagnoses.some(({ kind }) => kind === 'renewal-late'), 'it is told')
+  await eventually(() => diagnoses.some(({ kind }) => kind === 'renewal-late'), 'the diagnosis is published')
   expect(lease.held).toBe(true)
 })
 
 describe.each([IOREDIS_5, IOREDIS_6])('with $name', (variant) => {
-  test('fault I4: an acquire that fell into an open transaction is told, and undone', async () => {
+  test("fault I4: an acquire queued in the user's open MULTI rejects and is undone", async () => {
     await using scene = await openScene()
     const opened = await open(variant, scene.port)
     scene.atEnd(() => opened.destroy())
@@ -89,17 +89,17 @@ describe.each([IOREDIS_5, IOREDIS_6])('with $name', (variant) => {
 })
 
 describe.each([IOREDIS_6, NODE_REDIS_6])('with $name', (variant) => {
-  test('fault I5: a connection that blocks on a list ends the call at its deadline', async () => {
+  test('fault I5: an acquire behind a blocking BLPOP times out and is undone', async () => {
     await using scene = await openScene()
     const client = await open(variant, scene.port)
     scene.atEnd(() => client.destroy())
     const holdfast = scene.holdfast({ commandTimeout: 300 }, client.raw as object)
-    // The first grant asks about replicas before anything else.
+    // Warm up, because the first acquire queries the replication state before it sends its script.
     await holdfast.lock(NAME).using(() => undefined)
     const blocked = client.command('BLPOP', 'jobs', '0')
     await eventually(
       async () => String(await scene.command('INFO', 'clients')).includes('blocked_clients:1'),
-      'it blocks',
+      'BLPOP blocks the connection',
     )
     await expect(holdfast.lock(NAME).tryAcquire()).rejects.toMatchObject({ outcome: 'unknown' })
     await expect(holdfast.lock(NAME).acquire({ waitTime: 200 })).rejects.toMatchObject({ outcome: 'unknown' })
@@ -109,7 +109,7 @@ describe.each([IOREDIS_6, NODE_REDIS_6])('with $name', (variant) => {
   })
 })
 
-test('fault I6: owners differ between copies of a program whose random numbers are equal', async () => {
+test('fault I6: owner ids differ between processes in which Math.random returns the same values', async () => {
   const children = Array.from({ length: 3 }, () => new Child('prints-owners', []))
   try {
     await Promise.all(children.map(({ ended }) => ended))
@@ -122,7 +122,7 @@ test('fault I6: owners differ between copies of a program whose random numbers a
   }
 })
 
-test('fault I6: no acquisition has the owner of another', async () => {
+test('fault I6: every acquire gets a new owner id even if Math.random is constant', async () => {
   const random = Math.random
   Math.random = () => 0.5
   try {
@@ -136,7 +136,7 @@ test('fault I6: no acquisition has the owner of another', async () => {
   }
 })
 
-describe('a signal that aborts', () => {
+describe('aborting the signal', () => {
   const reason = new Error('enough')
   const calls = ['acquire', 'tryAcquire', 'using', 'tryUsing'] as const
   type CallName = (typeof calls)[number]
@@ -158,12 +158,12 @@ describe('a signal that aborts', () => {
     }
   }
 
-  /** Otherwise a call would end before its script is sent by its text. */
+  /** Caches the scripts. Otherwise the aborted call would end after NOSCRIPT, without running. */
   async function teach(holdfast: Holdfast): Promise<void> {
     await holdfast.lock(NAME).using(() => undefined)
   }
 
-  test.each(calls)('fault I7: before %s is called, nothing is sent', async (call) => {
+  test.each(calls)('fault I7: before %s() is called sends no command', async (call) => {
     await using scene = await openScene()
     const client = scene.ioredis()
     const holdfast = scene.holdfast({}, client)
@@ -173,7 +173,7 @@ describe('a signal that aborts', () => {
     await expectUndone(scene, holdfast, client)
   })
 
-  test.each(calls)('fault I7: in the tick of the call of %s, nothing stays', async (call) => {
+  test.each(calls)('fault I7: in the same tick as %s() leaves the lock free', async (call) => {
     await using scene = await openScene()
     const client = scene.ioredis()
     const holdfast = scene.holdfast({}, client)
@@ -185,7 +185,7 @@ describe('a signal that aborts', () => {
     await expectUndone(scene, holdfast, client)
   })
 
-  test('fault I7: while the acquire is on its way, nothing stays', async () => {
+  test('fault I7: while the acquire is in flight leaves the lock free', async () => {
     await using scene = await openScene()
     const client = scene.ioredis()
     const holdfast = scene.holdfast({}, client)
@@ -195,21 +195,21 @@ describe('a signal that aborts', () => {
     const ended = expect(holdfast.lock(NAME).acquire({ signal: controller.signal })).rejects.toBe(reason)
     await eventually(
       async () => String(await scene.command('CLIENT', 'LIST')).includes('cmd=evalsha'),
-      'it is there',
+      'the server receives the acquire',
     )
     controller.abort(reason)
     await ended
     await expectUndone(scene, holdfast, client)
   })
 
-  test('fault I7: in the tick of the grant, the lock is given back or had', async () => {
+  test('fault I7: in the tick of the grant either frees the lock or returns a valid lease', async () => {
     await using scene = await openScene()
     const client = scene.ioredis()
     const holdfast = scene.holdfast({}, client)
     await teach(holdfast)
     const released = scene.hear('holdfast:release')
     const endings: string[] = []
-    // The reply passes through a chain of promises; the abort comes after each link of it once.
+    // The reply passes through a chain of promises. Abort after each step in turn.
     for (let links = 0; links < 30; links++) {
       const controller = new AbortController()
       const call = holdfast.lock(NAME).acquire({ signal: controller.signal })
@@ -242,7 +242,7 @@ describe('a signal that aborts', () => {
     expect([...new Set(endings)]).toEqual(['undone', 'given back', 'had'])
   })
 
-  test('fault I7: just before the grant, the lock is given back', async () => {
+  test('fault I7: just before the reply is read leaves the lock free', async () => {
     await using scene = await openScene()
     const client = scene.ioredis()
     const holdfast = scene.holdfast({}, client)
@@ -256,7 +256,7 @@ describe('a signal that aborts', () => {
     await expectUndone(scene, holdfast, client)
   })
 
-  test('fault I7: after the grant, the lease stays', async () => {
+  test('fault I7: after the grant does not affect the lease', async () => {
     await using scene = await openScene()
     const controller = new AbortController()
     const lease = await scene.holdfast().lock(NAME).acquire({ signal: controller.signal })
@@ -267,7 +267,7 @@ describe('a signal that aborts', () => {
   })
 })
 
-test('fault I9: the disposer of a lease that has expired does not hide the error of the work', async () => {
+test('fault I9: disposing of an expired lease does not hide the error thrown in its scope', async () => {
   const clock = new ManualClock()
   const lock = (await Holdfast.connect('memory:', { clock })).lock(NAME)
   const trouble = new Error('the work failed')
@@ -280,7 +280,7 @@ test('fault I9: the disposer of a lease that has expired does not hide the error
   await expect(work()).rejects.toBe(trouble)
 })
 
-test('fault I10: a lease that was dropped without release ends with maxHold', async () => {
+test('fault I10: a lease that is dropped without a release ends at maxHold', async () => {
   await using scene = await openScene()
   setFlagsFromString('--expose-gc')
   const collect = runInNewContext('gc') as () => void
@@ -301,7 +301,7 @@ test('fault I10: a lease that was dropped without release ends with maxHold', as
 })
 
 describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2])('with $name', (variant) => {
-  test('fault I16: a grant, a renewal and a release are known whatever type integers have', async () => {
+  test('fault I16: acquire, renewal and release work when the client returns integers as other types', async () => {
     await using scene = await openScene()
     for (const resp of [2, 3] as const) {
       const client = await open(variant, scene.port, { resp, oddReplies: true })
@@ -311,7 +311,7 @@ describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2]
       for (const object of [holdfast.lock(NAME), holdfast.mutex('a mutex')]) {
         const before = renewed.length
         const lease = await object.acquire()
-        await eventually(() => renewed.length > before, 'it is renewed')
+        await eventually(() => renewed.length > before, 'the lease is renewed')
         expect(await object.tryAcquire()).toBeNull()
         expect(lease.held).toBe(true)
         expect(await lease.release()).toBe('released')
@@ -320,7 +320,7 @@ describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2]
   })
 })
 
-test('fault I20: what the client flushes with an error of its own is unavailable, with that error as cause', async () => {
+test('fault I20: an acquire that hits maxRetriesPerRequest rejects as unavailable, with the client error as its cause', async () => {
   await using scene = await openScene()
   const proxy = await scene.proxy()
   const holdfast = scene.holdfast({}, scene.ioredis({ port: proxy.port, maxRetriesPerRequest: 1 }))
@@ -340,7 +340,7 @@ test('fault I20: what the client flushes with an error of its own is unavailable
   await expectUndone(scene, holdfast)
 })
 
-test('fault I24: a loss handler that throws harms no other lock', async () => {
+test('fault I24: event and abort listeners that throw do not affect other leases', async () => {
   await using scene = await openScene()
   await using child = new Child('throwing-handlers', [String(scene.port)])
   expect(await child.ended, child.errors).toEqual({ code: 0, signal: null })

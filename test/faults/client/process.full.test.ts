@@ -1,10 +1,10 @@
-/** The client and Node around it, group K: what becomes of the process. */
+/** Holdfast must neither keep a process alive nor crash it. */
 import { expect, test } from 'vitest'
 import { Child } from '../child.js'
 import { openScene } from '../support/fixture.js'
 
 test.each(['ioredis', 'node-redis'])(
-  'fault 109: a process with locks and a closed client of %s ends by itself',
+  'fault 109: a process that still holds locks exits once its %s client is closed',
   async (library) => {
     await using scene = await openScene()
     await scene.command('HSET', 'taken before', '0a1b2c3d-0001-4000-8000-00000000e15e:7', 1)
@@ -12,12 +12,12 @@ test.each(['ioredis', 'node-redis'])(
     expect(await child.ended, child.errors).toEqual({ code: 0, signal: null })
     expect(child.lines).toEqual(['holds and has waited'])
     expect(child.errors).toBe('')
-    // It did not end by freeing them.
+    // The process exited without releasing the locks.
     expect(await scene.command('EXISTS', 'with a watchdog', 'with a lease time')).toBe(2)
   },
 )
 
-test('fault 114: a process lives through the death of its server', async () => {
+test('fault 114: a process survives a server crash and resumes locking after the restart', async () => {
   await using scene = await openScene()
   await scene.command('HSET', 'taken before', '0a1b2c3d-0001-4000-8000-00000000e15e:7', 1)
   await using child = new Child('loses-server', [String(scene.port)], ['--unhandled-rejections=strict'])

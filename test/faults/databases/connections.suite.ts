@@ -1,10 +1,10 @@
-/** Connections that are cut, silent, busy or ended: a lease outlives what it can, and its holder is told in time. */
+/** Connections that are cut, silent, busy or closed. A lease must survive, or its holder must learn of the loss in time. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { eventually } from '../../support/eventually.js'
 import { type Brand, openScene, type Scene } from './fixture.js'
 
-/** Declares the tests. */
+/** Declares the connection tests for one database. */
 export function linkFaults(brand: Brand): void {
   let scene: Scene
   beforeAll(async () => {
@@ -12,32 +12,32 @@ export function linkFaults(brand: Brand): void {
   })
   afterAll(() => scene[Symbol.asyncDispose]())
 
-  /** Until somebody has renewed the lease that is there now. */
+  /** Resolves once the row's expiry has moved forward. */
   const untilRenewed = async (name: string) => {
     const before = await scene.row(name)
     const isLater = async () => ((await scene.row(name))?.untilMs ?? 0) > (before?.untilMs ?? 0)
-    await eventually(isLater, 'it is renewed')
+    await eventually(isLater, 'the lease is renewed')
   }
 
   describe(`on ${brand.name}`, () => {
-    test('S1: a holder whose link is cut on the far side only is told before the next one enters', async () => {
+    test('S1: a holder with a half-open connection loses its lease before the next owner acquires', async () => {
       await (await scene.holdfast().lock('S1').acquire()).release()
       const { cable, url } = await scene.cable()
       const answer = cable.holdReply(/UPDATE|INSERT/)
       const acquiring = scene.holdfast({ lockWatchdogTimeout: 3_000 }, url).lock('S1').acquire()
       await answer.reached
-      // What counts is when it was asked for.
+      // The lease must be timed from the request, not from this delayed reply.
       await sleep(1_000)
       answer.open()
       const lease = await acquiring
       cable.sever()
       const next = await scene.holdfast().lock('S1').acquire()
       expect(lease.held).toBe(false)
-      await eventually(() => lease.signal.aborted, 'it is told')
+      await eventually(() => lease.signal.aborted, 'the lease signal aborts')
       await next.release()
     })
 
-    test('S2: a lease whose connection has gone silent is renewed over another one', async () => {
+    test('S2: a lease is renewed on a new connection when its connection goes silent', async () => {
       const { cable, url } = await scene.cable()
       const holder = scene.holdfast(
         { lockWatchdogTimeout: 6_000, commandTimeout: 1_000, connections: 1 },
@@ -49,7 +49,7 @@ export function linkFaults(brand: Brand): void {
       expect(lease.held).toBe(true)
     })
 
-    test('S3: a lease is kept while the work under it uses up the pool', async () => {
+    test('S3: a lease is renewed while the application uses every connection in its pool', async () => {
       const users = scene.openPool(scene.server.url, brand.poolOf(2))
       const lease = await scene.holdfastOn(users.pool, { lockWatchdogTimeout: 6_000 }).lock('S3').acquire()
       const lent = await Promise.all([users.lend(), users.lend()])
@@ -59,7 +59,7 @@ export function linkFaults(brand: Brand): void {
       await lease.release()
     })
 
-    test('S4: a statement without an answer does not block the next one', async () => {
+    test('S4: an unanswered statement does not block the next one', async () => {
       const { cable, url } = await scene.cable()
       const holdfast = scene.holdfast({ connections: 1, commandTimeout: 1_000 }, url)
       await holdfast.lock('S4').isLocked()
@@ -69,7 +69,7 @@ export function linkFaults(brand: Brand): void {
       expect(await holdfast.lock('S4 next').acquire()).toBeDefined()
     })
 
-    test('S5: connections that the server ends are no error outside of a call, nor in the next one', async () => {
+    test('S5: connections closed by the server cause no uncaught error and do not fail the next call', async () => {
       const errors: unknown[] = []
       const note = (error: unknown) => errors.push(error)
       process.on('uncaughtException', note)
@@ -78,7 +78,7 @@ export function linkFaults(brand: Brand): void {
       // A renewed lease would reconnect at once, and the release would not meet an empty pool.
       const lease = await holdfast.lock('S5').acquire({ leaseTime: 600_000 })
       await brand.endOthers(await scene.console())
-      await eventually(() => cable.open === 0, 'they have ended')
+      await eventually(() => cable.open === 0, 'the connections are closed')
       await lease.release()
       expect(await holdfast.lock('S5').tryAcquire()).not.toBeNull()
       process.off('uncaughtException', note)

@@ -1,9 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect } from 'vitest'
 
-/** Work that nobody may do while somebody else does it. */
+/** A critical section that asserts mutual exclusion. */
 export class Room {
-  /** How often it was done. */
+  /** The number of completed runs. */
   turns = 0
   #inside = 0
 

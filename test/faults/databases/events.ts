@@ -2,7 +2,7 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { onTestFinished } from 'vitest'
 import type { HoldfastEvents } from '../../../src/index.js'
 
-/** What is published on a diagnostics channel from now on, until the test is finished. */
+/** Records the events of a diagnostics channel until the test finishes. */
 export function hear<N extends keyof HoldfastEvents>(name: N): HoldfastEvents[N][] {
   const heard: HoldfastEvents[N][] = []
   const listener = (event: unknown): void => {

@@ -1,4 +1,4 @@
-/** Two must never be in at once, whatever comes between the statements of one. */
+/** Mutual exclusion must hold whatever happens between the statements of one operation. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { systemClock } from '../../../src/util/clock.js'
 import { rowIdOf } from '../../../src/stores/sql/dialects/names.js'
@@ -8,7 +8,7 @@ import { type Brand, openScene, type Scene } from './fixture.js'
 const HOUR_MS = 3_600_000
 const WRITE = /UPDATE|INSERT/
 
-/** Declares the tests. */
+/** Declares the tests of mutual exclusion for one database. */
 export function exclusionFaults(brand: Brand): void {
   let scene: Scene
   beforeAll(async () => {
@@ -16,12 +16,12 @@ export function exclusionFaults(brand: Brand): void {
   })
   afterAll(() => scene[Symbol.asyncDispose]())
 
-  /** For as long as it is so, the lease looks as if it had ended, as with a clock that jumps. */
+  /** Moves the expiry of a row by `ms`, which simulates a jump of the server's clock. */
   const shift = (name: string, ms: number) =>
     scene.query(`UPDATE holdfast_locks SET until_ms = until_ms + ${ms} ${scene.where(name)}`)
 
   describe(`on ${brand.name}`, () => {
-    test('S16: a renewal between the look of another and its write has that write refused', async () => {
+    test('S16: an acquire fails if the holder renews between its read and its write', async () => {
       const lease = await scene.holdfast().fencedLock('S16').acquire()
       const { cable, url } = await scene.cable()
       const other = scene.holdfast({}, url).fencedLock('S16')
@@ -37,7 +37,7 @@ export function exclusionFaults(brand: Brand): void {
       expect(await scene.row('S16')).toEqual(after)
     })
 
-    test('S17: a row that was deleted and made anew between look and write is another one', async () => {
+    test('S17: an acquire fails if the row is deleted and recreated between its read and its write', async () => {
       const first = await scene.holdfast().fencedLock('S17').acquire()
       await first.release()
       const { cable, url } = await scene.cable()
@@ -52,7 +52,7 @@ export function exclusionFaults(brand: Brand): void {
       await expect(lease.extend(HOUR_MS)).resolves.toBeUndefined()
     })
 
-    test('S18: an acquire that arrives after it was given up takes nothing', async () => {
+    test('S18: an acquire whose write arrives after it was aborted does not take the lock', async () => {
       await (await scene.holdfast().lock('S18').acquire()).release()
       const { cable, url } = await scene.cable()
       const late = scene.holdfast({}, url).lock('S18')
@@ -63,7 +63,7 @@ export function exclusionFaults(brand: Brand): void {
       abort.abort(new Error('enough'))
       await expect(acquiring).rejects.toThrow('enough')
       cable.cutClients()
-      await eventually(async () => ((await scene.row('S18'))?.doc ?? '') !== '', 'it was undone')
+      await eventually(async () => ((await scene.row('S18'))?.doc ?? '') !== '', 'the acquire is undone')
       await sweep(scene)
       const before = await scene.row('S18')
       write.open()
@@ -72,7 +72,7 @@ export function exclusionFaults(brand: Brand): void {
       expect(await scene.holdfast().lock('S18').tryAcquire()).not.toBeNull()
     })
 
-    test('S20: a release and the next acquire do not overtake each other', async () => {
+    test('S20: an acquire sent while a release is in flight always runs after it', async () => {
       const lock = scene.holdfast({ handOff: false }).lock('S20')
       let lease = await lock.tryAcquire()
       for (let turn = 0; turn < 1_000; turn++) {
@@ -84,7 +84,7 @@ export function exclusionFaults(brand: Brand): void {
       }
     })
 
-    test('S11: clients whose clocks are an hour apart exclude each other', async () => {
+    test('S11: clients whose clocks differ by an hour exclude each other', async () => {
       const ahead = { ...systemClock, wall: () => systemClock.wall() + HOUR_MS }
       const [here, there] = [scene.holdfast(), scene.holdfast({ clock: ahead })]
       for (const [one, other] of [
@@ -99,14 +99,14 @@ export function exclusionFaults(brand: Brand): void {
       }
     })
 
-    test('S13: an acquire that had to wait for the row is not believed in for longer than it lasts', async () => {
+    test('S13: a lease that waited for a row lock does not outlast its expiry in the database', async () => {
       await (await scene.holdfast().lock('S13').acquire()).release()
       const console = await scene.console()
       await console.query('BEGIN')
       await console.query(`SELECT 1 FROM holdfast_locks ${scene.where('S13')} FOR UPDATE`)
       const { cable, url } = await scene.cable()
       const acquiring = scene.holdfast({}, url).lock('S13').acquire()
-      await eventually(() => cable.count(new RegExp(rowIdOf('S13'))) > 3, 'it has found the row locked')
+      await eventually(() => cable.count(new RegExp(rowIdOf('S13'))) > 3, 'the acquire finds the row locked')
       const [beforeMs, before] = [await scene.now(), performance.now()]
       await eventually(() => performance.now() > before + 300, 'some time has passed')
       const freeMs = await scene.now()
@@ -122,7 +122,7 @@ export function exclusionFaults(brand: Brand): void {
   })
 }
 
-/** What removes rows that have said nothing for long. */
+/** Deletes stale rows, as the periodic cleanup does. */
 async function sweep(scene: Scene): Promise<void> {
   const { dialect } = scene.brand
   const stale = await scene.ask(dialect.listStale(''))

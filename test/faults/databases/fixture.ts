@@ -1,4 +1,4 @@
-/** The stage of a fault on a database: a real server, Holdfasts on it, and a console beside them. */
+/** The fixture for database faults: a real server, Holdfast instances, and a separate connection for the test. */
 import { createPool, type PoolOptions } from 'mysql2'
 import { createConnection } from 'mysql2/promise'
 import pg from 'pg'
@@ -19,22 +19,22 @@ import { startMariadb, startMysql } from '../../support/databases/mysql.js'
 import { startPostgres } from '../../support/databases/postgres.js'
 import type { DatabaseOptions, DatabaseServer } from '../../support/databases/server.js'
 
-/** Another program on the database, with one connection. */
+/** A single connection that acts as another application. */
 export interface Console {
-  /** Rows as lists of columns. */
+  /** Runs a statement and returns each row as an array. */
   query(text: string): Promise<readonly (readonly unknown[])[]>
   end(): Promise<unknown>
 }
 
-/** A pool of the user's. */
+/** A connection pool as an application would pass it to Holdfast. */
 export interface UsersPool {
   readonly pool: object
-  /** Takes one of its connections out, for a statement. */
+  /** Checks out one connection. */
   readonly lend: () => Promise<{ query(text: string): Promise<unknown>; release(): void }>
   readonly end: () => unknown
 }
 
-/** What differs between the databases. */
+/** The statements and settings that differ between the databases. */
 export interface Brand {
   readonly name: 'PostgreSQL' | 'MySQL' | 'MariaDB'
   readonly dialect: Dialect
@@ -43,36 +43,36 @@ export interface Brand {
   readonly openPool: (url: string, settings?: object) => UsersPool
   readonly openConsole: (url: string) => Promise<Console>
   readonly bytes: (hex: string) => string
-  /** A setting of the pool: it has no more connections than these. */
+  /** Returns the pool option that limits its size. */
   readonly poolOf: (size: number) => object
-  /** Statements after which new connections have another isolation level, or time zone. */
+  /** Statements that set the isolation level or time zone of new connections. */
   readonly isolation: (level: string) => string
   readonly zone: (hours: number) => string
-  /** After it new connections commit only when they are told to, if there is such a setting; and as usual again. */
+  /** Statements that turn autocommit off and on for new connections, where the server supports that. */
   readonly manualCommit: string
   readonly usualCommit: string
-  /** After it the server reads statements in another way; and as usual again. */
+  /** Statements that switch to unusual SQL parsing or output, and back. */
   readonly oddMode: string
   readonly usualMode: string
-  /** Makes a user who may do what locks need to the tables that are there. */
+  /** Statements that create a user who can read and write the existing tables, but not create any. */
   readonly plainUser: readonly string[]
-  /** Has the server only read from now on. */
+  /** Statements that make the server read-only. */
   readonly readOnly: readonly string[]
-  /** Settings of a pool that change how statements are written and answered. */
+  /** Pool options that change how statements are encoded and results are decoded. */
   readonly odd: object
-  /** Settings of a pool for a user who logs in for the first time. */
+  /** Pool options needed for a user's first login. */
   readonly firstLogin: object
-  /** Settings of a pool with which the server refuses a write that had to wait for another one. */
+  /** Pool options that make the server refuse a write that had to wait for another one. */
   readonly conflicting: object
-  /** What the scene needs besides locks. */
+  /** Statements that create the extra tables that the tests need. */
   readonly prepare: readonly string[]
-  /** Ends all connections but that of the console. */
+  /** Terminates every connection except the given one. */
   readonly endOthers: (console: Console) => Promise<unknown>
-  /** How many deadlocks the server has met. */
+  /** A query for the number of deadlocks so far. */
   readonly deadlocks: string
-  /** How many statements the server has refused since another transaction had their rows; undefined: it does not count them. */
+  /** A query for the number of statements refused over row locks, if the server counts them. */
   readonly refusals: string | undefined
-  /** How many locking statements are under way: where somebody has locked the row, they wait for it. */
+  /** A query for the number of running statements that may be waiting for a row lock. */
   readonly waiting: string
 }
 
@@ -102,7 +102,7 @@ export const POSTGRES: Brand = {
   usualCommit: 'SELECT 1',
   oddMode: "ALTER DATABASE postgres SET bytea_output = 'escape'",
   usualMode: 'ALTER DATABASE postgres RESET bytea_output',
-  // By its own rule the sign is the other way round.
+  // POSIX time zone offsets have the opposite sign.
   zone: (hours) => `ALTER DATABASE postgres SET timezone = 'X${-hours}'`,
   plainUser: [
     "CREATE ROLE plain LOGIN PASSWORD 'secret'",
@@ -172,14 +172,14 @@ const MYSQL_LIKE = {
     )
     for (const [id] of others) await console.query(`KILL ${Number(id)}`).catch(unlessEnded)
   },
-  // Not all deadlocks: on a busy computer the one that waits may be refused for that before the other one comes.
+  // Includes lock timeouts, because on a loaded machine the waiter may time out before the deadlock forms.
   refusals:
     "SELECT sum(count) FROM information_schema.innodb_metrics WHERE name IN ('lock_deadlocks', 'lock_timeouts')",
   waiting:
     "SELECT count(*) FROM information_schema.processlist WHERE info REGEXP '^(INSERT|UPDATE)|FOR UPDATE$'",
 } satisfies Partial<Brand>
 
-/** Some end by themselves after they were looked for. */
+/** Ignores "Unknown thread id": a connection may close between the listing and the KILL. */
 function unlessEnded(error: unknown): void {
   const { errno } = error as { errno?: number }
   if (errno !== 1094) throw error
@@ -200,7 +200,7 @@ export const MYSQL: Brand = {
   deadlocks: "SELECT count FROM information_schema.innodb_metrics WHERE name = 'lock_deadlocks'",
 }
 
-/** What stands in a row. */
+/** The columns of a lock row. */
 export interface Cells {
   readonly version: number
   readonly untilMs: number
@@ -208,12 +208,12 @@ export interface Cells {
   readonly doc: string
 }
 
-/** Opens a scene on a server of its own. */
+/** Starts a new server and returns a fixture for it. */
 export async function openScene(brand: Brand, options: DatabaseOptions = { fast: true }): Promise<Scene> {
   const server = await brand.start({ ...options, settings: { ...brand.settings, ...options.settings } })
   const scene = new Scene(brand, server, await brand.openConsole(server.url))
   for (const statement of brand.prepare) await scene.query(statement)
-  // The first one makes the table.
+  // The first call creates the table.
   await scene.holdfast().lock('first').isLocked()
   return scene
 }
@@ -224,7 +224,7 @@ function driverOf({ pool }: UsersPool): SqlDriver {
   return driver
 }
 
-/** Everything that is opened through it is closed with it, the last first. */
+/** A database server and everything opened on it. Disposal closes them in reverse order. */
 export class Scene implements AsyncDisposable {
   readonly brand: Brand
   readonly server: DatabaseServer
@@ -238,19 +238,19 @@ export class Scene implements AsyncDisposable {
     this.#console = console
   }
 
-  /** A Holdfast of another process. */
+  /** Returns a Holdfast with its own pool, as a separate process would have. */
   holdfast(options: HoldfastOptions = {}, url = this.server.url, settings: object = {}): Holdfast {
     return this.holdfastOn(this.openPool(url, settings).pool, options)
   }
 
-  /** What a process tells of itself would be a row beside its locks. */
+  /** Returns a Holdfast on `pool`. Identity is off, because the presence record would be an extra row. */
   holdfastOn(pool: object, options: HoldfastOptions = {}): Holdfast {
     const holdfast = new Holdfast(pool, { identity: false, ...options })
     this.atEnd(() => holdfast.close({ drain: 0 }))
     return holdfast
   }
 
-  /** A Holdfast, and the engine below it. */
+  /** Returns a Holdfast together with its engine. */
   engine(
     url = this.server.url,
     options: HoldfastOptions = {},
@@ -273,14 +273,14 @@ export class Scene implements AsyncDisposable {
     return users
   }
 
-  /** A way to the server that can be cut, and the address behind it. */
+  /** Starts a fault-injecting TCP proxy, and returns it with the URL that goes through it. */
   async cable(): Promise<{ readonly cable: Cable; readonly url: string }> {
     const cable = await layCable(this.server.port)
     this.atEnd(() => cable[Symbol.dispose]())
     return { cable, url: this.server.url.replace(`:${this.server.port}/`, `:${cable.port}/`) }
   }
 
-  /** One more program. */
+  /** Opens another independent connection. */
   async console(url = this.server.url): Promise<Console> {
     const console = await this.brand.openConsole(url)
     this.atEnd(() => console.end().catch(() => undefined))
@@ -291,7 +291,7 @@ export class Scene implements AsyncDisposable {
     return this.#console.query(text)
   }
 
-  /** A statement of ours, as Holdfast sends it. */
+  /** Runs one of Holdfast's own queries through its connection layer. */
   async ask<R>(query: Query<R>): Promise<R> {
     const connections = new Connections(driverOf(this.openPool()), {
       maxConnections: 1,
@@ -305,22 +305,22 @@ export class Scene implements AsyncDisposable {
     }
   }
 
-  /** The first column of the first row. */
+  /** Returns the first column of the first row as a number. */
   async number(text: string): Promise<number> {
     return Number((await this.query(text))[0]?.[0])
   }
 
-  /** An address with the name of the plain user. */
+  /** Returns the URL for the unprivileged user. */
   plain(url = this.server.url): string {
     return url.replace('//holdfast:', '//plain:')
   }
 
-  /** The console anew, after the server was restarted. */
+  /** Reopens the test's connection after a server restart. */
   async reconnect(): Promise<void> {
     this.#console = await this.brand.openConsole(this.server.url)
   }
 
-  /** How a statement says which row. */
+  /** Returns the WHERE clause that selects the row of a lock. */
   where(name: string): string {
     return `WHERE id = ${this.brand.bytes(rowIdOf(name))}`
   }
@@ -333,7 +333,7 @@ export class Scene implements AsyncDisposable {
     return { version, untilMs, goneMs, doc: String(row[3]) } as Cells
   }
 
-  /** The server's time, as our statements ask for it. */
+  /** Returns the server's time as Holdfast's statements read it. */
   async now(): Promise<number> {
     return (await this.ask(this.brand.dialect.read([rowIdOf('first')]))).nowMs
   }

@@ -1,4 +1,4 @@
-/** What happens on MySQL and MariaDB only. */
+/** Faults specific to MySQL and MariaDB. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { newDelivery } from '../../../src/engine/engine.js'
 import { rowIdOf } from '../../../src/stores/sql/dialects/names.js'
@@ -7,10 +7,10 @@ import { hear } from './events.js'
 import { Room } from './critical-section.js'
 import { type Brand, openScene, type Scene } from './fixture.js'
 
-/** Summer time ends there on 25 October 2026 at 01:00 UTC. */
+/** Daylight saving time ends in this zone on 25 October 2026 at 01:00 UTC. */
 const BERLIN = 'CET-1CEST,M3.5.0,M10.5.0/3'
 
-/** Declares the tests. */
+/** Declares the InnoDB tests for one database. */
 export function innodbFaults(brand: Brand): void {
   let scene: Scene
   beforeAll(async () => {
@@ -19,7 +19,7 @@ export function innodbFaults(brand: Brand): void {
   afterAll(() => scene[Symbol.asyncDispose]())
 
   describe(`on ${brand.name}`, () => {
-    test('S10: in the hour that the end of summer time repeats, time goes on', async () => {
+    test('S10: the time read from the server keeps increasing when daylight saving time ends', async () => {
       const times = ['2026-10-25T00:30:00Z', '2026-10-25T01:30:00Z'].map((text) => Date.parse(text))
       const look = brand.dialect.read([rowIdOf('first')]).text.replace('(?)', "('')")
       const [seen, local]: [number[], unknown[]] = [[], []]
@@ -33,7 +33,7 @@ export function innodbFaults(brand: Brand): void {
       expect(local).toEqual(['02:30', '02:30'])
     })
 
-    test('S14: taking and freeing one lock from many processes makes no deadlock', async () => {
+    test('S14: 12 instances acquiring and releasing one lock cause no deadlock', async () => {
       const before = await scene.number(brand.deadlocks)
       const ended = performance.now() + 3_000
       const turns = Array.from({ length: 12 }, async () => {
@@ -51,7 +51,7 @@ export function innodbFaults(brand: Brand): void {
       expect(await scene.number(brand.deadlocks)).toBe(before)
     })
 
-    test('S15: two locks that are taken together are tried again after a deadlock', async () => {
+    test('S15: a multi-lock acquire is retried after a deadlock', async () => {
       const names = ['S15 a', 'S15 b'].sort((one, other) => (rowIdOf(one) < rowIdOf(other) ? -1 : 1))
       const holdfast = scene.holdfast()
       const locks = names.map((name) => holdfast.lock(name))
@@ -72,7 +72,7 @@ export function innodbFaults(brand: Brand): void {
       const inserted = `SELECT 1 FROM holdfast_locks ${scene.where(names[0] ?? '')}`
       await eventually(
         async () => (await observer.query(inserted)).length > 0,
-        'it has inserted the first row',
+        'the acquire inserts its first row',
       )
       await console.query(first)
       await console.query('COMMIT')
@@ -80,7 +80,7 @@ export function innodbFaults(brand: Brand): void {
       expect(await refusals()).toBeGreaterThan(before)
     })
 
-    test('S21: a row that somebody has locked keeps no other from being renewed or removed', async () => {
+    test('S21: a row locked by another transaction does not block renewing or deleting other rows', async () => {
       const { holdfast, engine } = scene.engine()
       const names = Array.from({ length: 60 }, (_, i) => `S21-${i}`)
       const leases = await Promise.all(names.map((name) => holdfast.lock(name).acquire()))
@@ -99,7 +99,7 @@ export function innodbFaults(brand: Brand): void {
       expect(await scene.row('S21-0')).toBeUndefined()
     })
 
-    test('S33: callers of one process hear of its own releases, and do not wait for their next look', async () => {
+    test('S33: a release wakes waiters in the same process without a poll', async () => {
       const wakeups = hear('holdfast:wakeup')
       const mutex = scene.holdfast().mutex('S33')
       const room = new Room()
@@ -111,7 +111,7 @@ export function innodbFaults(brand: Brand): void {
   })
 }
 
-/** The server takes its time zone from the process that starts it. */
+/** Starts the server in a time zone, which it inherits from the environment of this process. */
 async function openIn(zone: string, brand: Brand): Promise<Scene> {
   const before = process.env['TZ']
   process.env['TZ'] = zone

@@ -1,4 +1,4 @@
-/** A caller believes only what the synchronous standby has: the primary shows more than that, and may be replaced. */
+/** A call may succeed only once the synchronous standby has its write, because the primary may be replaced. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { Holdfast, type HoldfastOptions, type Lease } from '../../../src/index.js'
 import {
@@ -12,9 +12,9 @@ import type { UsersPool } from './fixture.js'
 export interface ReplicatedSetup {
   readonly title: string
   readonly replication: Replication
-  /** By the name of the client. */
+  /** Pool factories by client name. */
   readonly pools: Readonly<Record<string, (url: string) => Pick<UsersPool, 'pool' | 'end'>>>
-  /** How the wait for a standby that is cut off ends. */
+  /** The ways in which the wait for a disconnected standby can end. */
   readonly endings: readonly (Interruption | 'timeout')[]
 }
 
@@ -143,7 +143,7 @@ export function replicationFaults({ title, replication, pools, endings }: Replic
       (how === 'cancel' ? clients : [firstClient]).map((client) => ({ how, client })),
     )
     for (const { how, client } of rounds)
-      describe(`over ${client}, when the wait for the standby ${HOW[how]}`, () => {
+      describe(`with ${client}, when the wait for the standby ${HOW[how]}`, () => {
         let outcomes: Map<string, unknown>
 
         beforeAll(async () => {
@@ -162,7 +162,7 @@ export function replicationFaults({ title, replication, pools, endings }: Replic
           await closeAll()
         })
 
-        test.each(Object.keys(CHANGES))('S34: %s rejects', (what) => {
+        test.each(Object.keys(CHANGES))('S34: %s rejects with UnavailableError', (what) => {
           expect(outcomes.get(what)).toBe('UnavailableError')
         })
       })

@@ -1,4 +1,4 @@
-/** Rows that others lock, change or deadlock over, and renewals of many. */
+/** Rows that other transactions lock or change, and batched renewals. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { newDelivery } from '../../../src/engine/engine.js'
 import type { Holdfast, Lease } from '../../../src/index.js'
@@ -8,7 +8,7 @@ import { type Brand, openScene, type Scene } from './fixture.js'
 
 const HOUR_MS = 3_600_000
 
-/** Declares the tests. */
+/** Declares the row conflict tests for one database. */
 export function rowFaults(brand: Brand): void {
   let scene: Scene
   beforeAll(async () => {
@@ -17,7 +17,7 @@ export function rowFaults(brand: Brand): void {
   afterAll(() => scene[Symbol.asyncDispose]())
 
   describe(`on ${brand.name}`, () => {
-    test('S15: what the server refuses for a conflict is tried again, in acquire, renewal and release', async () => {
+    test('S15: acquire, extend and release are retried after a write conflict', async () => {
       const { cable, url } = await scene.cable()
       const lock = scene.holdfast({}, url, brand.conflicting).lock('S15')
       await (await lock.acquire()).release()
@@ -27,7 +27,7 @@ export function rowFaults(brand: Brand): void {
       expect(await scene.holdfast().lock('S15').tryAcquire()).not.toBeNull()
     })
 
-    test('S19: a row that somebody else has locked ends calls in time, and leaves nothing behind', async () => {
+    test('S19: an acquire on a row locked by another transaction times out and leaves no statement waiting', async () => {
       await (await scene.holdfast().lock('S19').acquire()).release()
       const console = await scene.console()
       await console.query('BEGIN')
@@ -35,36 +35,42 @@ export function rowFaults(brand: Brand): void {
       const holdfast = scene.holdfast({ commandTimeout: 500, unavailableAfter: 1_000, connections: 1 })
       const code = 'HOLDFAST_UNAVAILABLE'
       await expect(holdfast.lock('S19').acquire()).rejects.toMatchObject({ code })
-      // The connection is free for others, too.
+      // The pool's only connection is available for other locks.
       await (await holdfast.lock('S19 other').acquire({ waitTime: 15_000 })).release()
       await console.query('ROLLBACK')
       const lease = await scene.holdfast().lock('S19').acquire({ waitTime: 15_000 })
       await lease.release()
-      await eventually(async () => (await scene.number(brand.waiting)) === 0, 'nobody waits there any more')
+      await eventually(
+        async () => (await scene.number(brand.waiting)) === 0,
+        'no statement waits for the row',
+      )
     })
 
     test.each([
       ['a read lock', (holdfast: Holdfast) => holdfast.readWriteLock('far reader').read],
       ['a permit', (holdfast: Holdfast) => holdfast.permitSemaphore('far permit', { permits: 5 })],
-    ])('S15: %s is taken, renewed and released although others are always quicker', async (_, of) => {
-      const { cable, url } = await scene.cable()
-      const patient = { commandTimeout: 30_000, lockWatchdogTimeout: HOUR_MS }
-      const [near, far] = [of(scene.holdfast(patient)), of(scene.holdfast(patient, url))]
-      await near.acquire()
-      await (await far.acquire()).release()
-      const overtaken = overtaking(cable, async () => (await near.acquire()).release())
-      const lease = await overtaken<Lease>(() => far.acquire())
-      await overtaken(() => lease.extend(2 * HOUR_MS))
-      expect((await scene.row(lease.lock))?.doc).toContain(lease.owner)
-      expect(lease.held).toBe(true)
-      expect(await overtaken(() => lease.release())).toBe('released')
-      expect((await scene.row(lease.lock))?.doc).not.toContain(lease.owner)
-    })
+    ])(
+      'S15: %s is acquired, extended and released although a rival wins every write conflict',
+      async (_, of) => {
+        const { cable, url } = await scene.cable()
+        const patient = { commandTimeout: 30_000, lockWatchdogTimeout: HOUR_MS }
+        const [near, far] = [of(scene.holdfast(patient)), of(scene.holdfast(patient, url))]
+        await near.acquire()
+        await (await far.acquire()).release()
+        const overtaken = overtaking(cable, async () => (await near.acquire()).release())
+        const lease = await overtaken<Lease>(() => far.acquire())
+        await overtaken(() => lease.extend(2 * HOUR_MS))
+        expect((await scene.row(lease.lock))?.doc).toContain(lease.owner)
+        expect(lease.held).toBe(true)
+        expect(await overtaken(() => lease.release())).toBe('released')
+        expect((await scene.row(lease.lock))?.doc).not.toContain(lease.owner)
+      },
+    )
 
     test.each([
       ['a semaphore', (holdfast: Holdfast) => holdfast.semaphore('far count', { permits: 5 })],
       ["a fair lock's queue", (holdfast: Holdfast) => holdfast.fairLock('far queue')],
-    ])('S15: %s admits a distant caller although nearer ones win every write conflict', async (_, of) => {
+    ])('S15: %s admits a slow caller although a rival wins every write conflict', async (_, of) => {
       const { cable, url } = await scene.cable()
       const patient = { commandTimeout: 30_000, lockWatchdogTimeout: HOUR_MS }
       const [near, far] = [of(scene.holdfast(patient)), of(scene.holdfast(patient, url))]
@@ -79,13 +85,13 @@ export function rowFaults(brand: Brand): void {
         rival,
       )(async () => {
         acquiring = far.acquire()
-        await eventually(async () => (await scene.row(name))?.doc !== before, 'it is in the row')
+        await eventually(async () => (await scene.row(name))?.doc !== before, 'the row lists the slow caller')
       })
       await first.release()
       await (await acquiring)?.release()
     })
 
-    test('S21: one odd lock in a batch leaves the renewal of the others to one statement', async () => {
+    test('S21: one stale row in a renewal batch costs only one extra UPDATE', async () => {
       const { cable, url } = await scene.cable()
       const { holdfast, engine } = scene.engine(url)
       const names = Array.from({ length: 100 }, (_, i) => `S21-${i}`)
@@ -96,7 +102,7 @@ export function rowFaults(brand: Brand): void {
       const holds = leases.map(({ lock: name, owner }) => ({ name, owner }))
       const { results } = await engine.execute({ op: 'lock.renew', holds, ttlMs: HOUR_MS }, newDelivery())
       expect(new Set(results)).toEqual(new Set(['renewed']))
-      // That of all, and that of the odd one.
+      // One UPDATE for the batch and one for the stale row.
       expect(cable.count(/UPDATE/) - writes).toBe(2)
       for (const [i, name] of names.entries()) {
         const { untilMs = 0 } = (await scene.row(name)) ?? {}
@@ -106,7 +112,7 @@ export function rowFaults(brand: Brand): void {
   })
 }
 
-/** Runs calls whose writes each stay on the cable until a rival has written the row, unless the call has locked it. */
+/** Returns a runner that delays each write of a call until a rival has changed the row, unless the call has locked it. */
 function overtaking(cable: Cable, rival: () => Promise<unknown>) {
   // A prepared statement is sent without its text, but each write has its row's JSON in it.
   const write = /UPDATE \S+ FORCE|\{"[a-z]":/
@@ -125,7 +131,7 @@ function overtaking(cable: Cable, rival: () => Promise<unknown>) {
       stop.open()
       stop = cable.holdRequest(write)
     }
-    throw new Error('It is overtaken again and again')
+    throw new Error('The call lost 10 write conflicts without locking the row')
   }
 }
 
@@ -138,7 +144,7 @@ async function collide<T>(scene: Scene, cable: Cable, call: () => Promise<T>): P
   const sent = cable.sent.length
   const calling = call()
   calling.catch(() => undefined)
-  await eventually(() => cable.sent.length > sent + 4, 'it has been refused')
+  await eventually(() => cable.sent.length > sent + 4, 'the call has retried')
   await console.query(`UPDATE holdfast_locks SET version = version + 1 ${where}`)
   await console.query('COMMIT')
   return calling

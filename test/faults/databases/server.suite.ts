@@ -1,22 +1,22 @@
-/** Servers without the table, with few rights, that only read, or that are killed. */
+/** Servers that lack the table, restrict the user, become read-only or are killed. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { eventually } from '../../support/eventually.js'
 import { type Brand, openScene, type Scene } from './fixture.js'
 
 const HOUR_MS = 3_600_000
 
-/** Declares the tests. */
+/** Declares the server failure tests for one database. */
 export function serverFaults(brand: Brand): void {
   let scene: Scene
   beforeAll(async () => {
-    // As durable as users have it.
+    // Keep the default durability settings, because one test kills the server.
     scene = await openScene(brand, {})
     for (const statement of brand.plainUser) await scene.query(statement)
   })
   afterAll(() => scene[Symbol.asyncDispose]())
 
   describe(`on ${brand.name}`, () => {
-    test('S25: twelve processes that miss the table at once all go on', async () => {
+    test('S25: 12 instances that find the table missing at the same time all acquire their locks', async () => {
       const table = 'made_by_twelve'
       const processes = Array.from({ length: 12 }, () => scene.holdfast({ table }))
       const leases = await Promise.all(processes.map((holdfast, i) => holdfast.lock(`S25-${i}`).acquire()))
@@ -24,7 +24,7 @@ export function serverFaults(brand: Brand): void {
       expect(await scene.number(`SELECT count(*) FROM ${table}`)).toBe(12)
     })
 
-    test('S26: who may not make the table is told the statement that does', async () => {
+    test('S26: the error includes the CREATE TABLE statement if Holdfast may not create the table', async () => {
       const holdfast = scene.holdfast({ table: 'nowhere' }, scene.plain(), brand.firstLogin)
       const refusal = holdfast.lock('S26').acquire()
       await expect(refusal).rejects.toThrow(/Create it with:\nCREATE TABLE IF NOT EXISTS .\w+.\..nowhere/)
@@ -34,7 +34,7 @@ export function serverFaults(brand: Brand): void {
       )
     })
 
-    test('S27: after a failover the connections to the old server, which only reads now, are left', async () => {
+    test('S27: after a failover, connections to the read-only old primary are replaced', async () => {
       await using next = await openScene(brand)
       for (const statement of brand.plainUser) await next.query(statement)
       const { cable, url } = await next.cable()
@@ -49,14 +49,14 @@ export function serverFaults(brand: Brand): void {
           return (error as { readonly code?: string }).code
         }
       }
-      // Connections that are there hear of it a little later.
-      await eventually(async () => (await refusal()) === 'HOLDFAST_UNAVAILABLE', 'it only reads')
+      // Existing connections apply the setting after a short delay.
+      await eventually(async () => (await refusal()) === 'HOLDFAST_UNAVAILABLE', 'the server is read-only')
       cable.retarget(scene.server.port)
       const lease = await lock.acquire()
       expect((await scene.row('S27'))?.doc).toContain(lease.owner)
     })
 
-    test('S29: a lock outlives a server that is killed, and its holder renews it', async () => {
+    test('S29: a lock survives a server crash, and its holder can extend it', async () => {
       const lease = await scene.holdfast().lock('S29').acquire()
       await scene.server.kill()
       await scene.server.start()

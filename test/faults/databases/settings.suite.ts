@@ -1,13 +1,13 @@
-/** Servers and pools that are set otherwise than usual. Locks do not notice. */
+/** Unusual server and pool settings must not affect locks. */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
 import type { Holdfast } from '../../../src/index.js'
 import { Room } from './critical-section.js'
 import { type Brand, openScene, type Scene } from './fixture.js'
 
-/** Names that a column with a usual collation takes for equal, or does not take. */
+/** Names that a text column with a common collation would treat as equal, or reject. */
 const NAMES = ['a', 'A', 'é', 'e', 'x', 'x ', 'x\0', 'n'.repeat(1_024), `${'n'.repeat(1_023)}m`]
 
-/** Declares the tests. */
+/** Declares the tests of unusual settings for one database. */
 export function settingFaults(brand: Brand): void {
   let scene: Scene
   beforeAll(async () => {
@@ -39,7 +39,7 @@ export function settingFaults(brand: Brand): void {
       }
     })
 
-    test('S22: a grant is seen by others at once, whatever transaction the pool has open', async () => {
+    test('S22: a grant is visible to other instances at once, even if the pool has an open transaction', async () => {
       await scene.query(brand.manualCommit)
       const users = scene.openPool(undefined, brand.poolOf(1))
       const lent = await users.lend()
@@ -52,10 +52,10 @@ export function settingFaults(brand: Brand): void {
       await scene.query(brand.usualCommit)
     })
 
-    describe.each(['repeatable read', 'serializable'])('at %s', (level) => {
+    describe.each(['repeatable read', 'serializable'])('at isolation level %s', (level) => {
       afterEach(() => scene.query(brand.isolation('read committed')))
 
-      test('S23: many take turns at one lock, and at two together', async () => {
+      test('S23: locks and multi-locks admit 12 callers one at a time', async () => {
         await scene.query(brand.isolation(level))
         const room = new Room()
         const callers = Array.from({ length: 12 }, async (_, i) => {
@@ -70,13 +70,13 @@ export function settingFaults(brand: Brand): void {
       })
     })
 
-    test('S24: each name is a lock of its own, however alike', async () => {
+    test('S24: names that differ only in case, accents or their last character are separate locks', async () => {
       const [one, other] = [scene.holdfast(), scene.holdfast()]
       for (const name of NAMES) expect(await one.lock(name).tryAcquire(), name).not.toBeNull()
       for (const name of NAMES) expect(await other.lock(name).tryAcquire(), name).toBeNull()
     })
 
-    test('S28: settings that change how a client writes and answers do not reach locks', async () => {
+    test('S28: locks work with unusual SQL modes and client result options', async () => {
       await scene.query(brand.oddMode)
       const [one, other] = [1, 2].map(() => scene.holdfast({}, undefined, brand.odd)) as [Holdfast, Holdfast]
       const name = `it's \\' "S28" ? $1 :a %`

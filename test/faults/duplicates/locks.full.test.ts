@@ -1,6 +1,6 @@
 /**
- * Commands that were sent again over a new link, while the bytes of the old link are still on their way: they
- * reach the server after newer commands, and must change nothing.
+ * A client resends a command on a new connection while the original is still in transit. The original then
+ * reaches the server after newer commands, and must have no effect.
  */
 import { describe, expect, test } from 'vitest'
 import type { Holdfast, HoldfastOptions, Lease } from '../../../src/index.js'
@@ -13,7 +13,7 @@ import { sends, teach, type Step } from '../support/requests.js'
 const NAME = 'orders:42'
 const FAMILIES = ['lock', 'mutex'] as const
 
-/** A scene whose server knows the scripts, and a Holdfast behind a proxy: its client sends again by itself. */
+/** A server with the scripts cached, and a Holdfast behind a proxy whose ioredis client resends commands. */
 class Stage implements AsyncDisposable {
   readonly scene: Scene
   readonly proxy: Proxy
@@ -35,8 +35,8 @@ class Stage implements AsyncDisposable {
   }
 
   /**
-   * Runs a call whose command of this step stays on the way over the first link, while its copy over the
-   * next one is answered. Returns the call's result, and what lets the first one arrive.
+   * Runs a call while the proxy holds its `step` command and the resent copy is answered on a new connection.
+   * Returns the call's result and a function that delivers the held command.
    */
   async overtake<T>(step: Step, call: () => Promise<T>): Promise<readonly [T, () => Promise<void>]> {
     const link = this.proxy.accepted
@@ -47,12 +47,12 @@ class Stage implements AsyncDisposable {
     const arrive = async (): Promise<void> => {
       const before = await this.scene.scripts()
       gate.release()
-      await eventually(async () => (await this.scene.scripts()) > before, 'the late copy has run')
+      await eventually(async () => (await this.scene.scripts()) > before, 'the late duplicate has run')
     }
     return [await result, arrive]
   }
 
-  /** Who holds the lock; undefined: nobody. */
+  /** Returns the owner of the lock, or undefined if it is free. */
   async owner(): Promise<unknown> {
     const type = await this.scene.command('TYPE', NAME)
     if (type === 'none') return undefined
@@ -69,7 +69,7 @@ class Stage implements AsyncDisposable {
 }
 
 describe.each(FAMILIES)('%s', (family) => {
-  test('a late acquire does not take the lock again after its release', async () => {
+  test('a late duplicate acquire does not retake a released lock', async () => {
     await using stage = await Stage.open()
     const [lease, arrive] = await stage.overtake('acquire', () => stage.holdfast[family](NAME).acquire())
     expect(stage.proxy.count(sends('acquire'))).toBe(2)
@@ -80,7 +80,7 @@ describe.each(FAMILIES)('%s', (family) => {
     expect(await stage.owner()).toBeUndefined()
   })
 
-  test('a late acquire leaves the next owner alone', async () => {
+  test('a late duplicate acquire does not affect the next owner', async () => {
     await using stage = await Stage.open()
     const [lease, arrive] = await stage.overtake('acquire', () => stage.holdfast[family](NAME).acquire())
     await lease.release()
@@ -91,7 +91,7 @@ describe.each(FAMILIES)('%s', (family) => {
     expect(await stage.owner()).toBeUndefined()
   })
 
-  test('a late acquire of the holder changes nothing', async () => {
+  test("a late duplicate acquire does not change the holder's count or TTL", async () => {
     await using stage = await Stage.open()
     const [lease, arrive] = await stage.overtake('acquire', () => stage.holdfast[family](NAME).acquire())
     await lease.extend(90_000)
@@ -103,7 +103,7 @@ describe.each(FAMILIES)('%s', (family) => {
     expect(await stage.owner()).toBeUndefined()
   })
 
-  test('a late renewal neither makes the key nor touches the next owner', async () => {
+  test("a late duplicate renewal neither recreates the key nor extends the next owner's lease", async () => {
     await using stage = await Stage.open({ lockWatchdogTimeout: 1_800 })
     const renewed = stage.scene.hear('holdfast:renew:ok')
     const lease = await stage.holdfast[family](NAME).acquire()
@@ -122,7 +122,7 @@ describe.each(FAMILIES)('%s', (family) => {
     await next.release()
   })
 
-  test('a late renewal, and a late shorter extension, shorten nothing', async () => {
+  test('a late duplicate renewal or shorter extend() does not reduce the TTL', async () => {
     await using stage = await Stage.open({ lockWatchdogTimeout: 1_800 })
     const renewed = stage.scene.hear('holdfast:renew:ok')
     const lease = await stage.holdfast[family](NAME).acquire()
@@ -137,7 +137,7 @@ describe.each(FAMILIES)('%s', (family) => {
     expect(await lease.release()).toBe('released')
   })
 
-  test('a late release spares the next lease of the same process', async () => {
+  test('a late duplicate release does not free the next lease of the same process', async () => {
     await using stage = await Stage.open()
     const lock = stage.holdfast[family](NAME)
     const lease = await lock.acquire()
@@ -152,7 +152,7 @@ describe.each(FAMILIES)('%s', (family) => {
     expect(await stage.owner()).toBeUndefined()
   })
 
-  test('a late release with a minimum hold spares the next lease', async () => {
+  test('a late duplicate release with minHold does not shorten the next lease', async () => {
     await using stage = await Stage.open()
     const lock = stage.holdfast[family](NAME)
     const lease = await lock.acquire({ minHold: 400 })
@@ -165,14 +165,14 @@ describe.each(FAMILIES)('%s', (family) => {
   })
 })
 
-/** A lock that is held twice, and the inner hold. */
+/** Acquires the lock twice, and returns the outer and inner leases. */
 async function nest(stage: Stage): Promise<readonly [outer: Lease, inner: Lease]> {
   const lock = stage.holdfast.lock(NAME)
   const outer = await lock.acquire()
   return [outer, await lock.acquire({ within: outer })]
 }
 
-test('a late nested acquire does not keep the lock from being freed', async () => {
+test('a late duplicate nested acquire does not prevent the final release', async () => {
   await using stage = await Stage.open()
   const lock = stage.holdfast.lock(NAME)
   const outer = await lock.acquire()
@@ -185,7 +185,7 @@ test('a late nested acquire does not keep the lock from being freed', async () =
   expect(await stage.owner()).toBeUndefined()
 })
 
-test('a late nested acquire does not take the lock again', async () => {
+test('a late duplicate nested acquire does not retake a released lock', async () => {
   await using stage = await Stage.open()
   const lock = stage.holdfast.lock(NAME)
   const outer = await lock.acquire()
@@ -196,7 +196,7 @@ test('a late nested acquire does not take the lock again', async () => {
   expect(await stage.owner()).toBeUndefined()
 })
 
-test('a late leave does not free a lock that was entered again', async () => {
+test('a late duplicate nested release does not free a lock that was re-entered', async () => {
   await using stage = await Stage.open()
   const [outer, inner] = await nest(stage)
   const [outcome, arrive] = await stage.overtake('leave', () => inner.release())
@@ -211,7 +211,7 @@ test('a late leave does not free a lock that was entered again', async () => {
   expect(await stage.owner()).toBeUndefined()
 })
 
-test('a late leave spares the next owner', async () => {
+test("a late duplicate nested release does not change the next owner's hold count", async () => {
   await using stage = await Stage.open()
   const [outer, inner] = await nest(stage)
   const [, arrive] = await stage.overtake('leave', () => inner.release())

@@ -1,4 +1,4 @@
-/** Permits with leases, group H: commands that run twice, late, or for nobody. */
+/** Permit semaphore commands that run twice, late, or after the caller has given up. */
 import { describe, expect, test } from 'vitest'
 import * as scripts from '../../../src/stores/redis/scripts.js'
 import type { Holdfast, HoldfastOptions, PermitSemaphore } from '../../../src/index.js'
@@ -37,13 +37,13 @@ interface Stage {
   readonly scene: Scene
   readonly proxy: Proxy
   readonly holdfast: Holdfast
-  /** Behind the proxy. */
+  /** Connected through the proxy. */
   readonly semaphore: PermitSemaphore
-  /** Straight to the server. */
+  /** Connected directly to the server. */
   readonly other: PermitSemaphore
 }
 
-/** Three permits. */
+/** Creates a semaphore with three permits. */
 async function stage(
   scene: Scene,
   library: (typeof LIBRARIES)[number],
@@ -61,8 +61,8 @@ async function stage(
   return { scene, proxy, holdfast, semaphore, other }
 }
 
-describe.each(LIBRARIES)('%s', (library) => {
-  test('permits whose grant got no answer are taken once, and given back once', async () => {
+describe.each(LIBRARIES)('permit semaphore with %s', (library) => {
+  test('an acquire and a release whose replies are lost are each applied once', async () => {
     await using scene = await openScene()
     const { proxy, semaphore, other, holdfast } = await stage(scene, library)
     proxy.dropReply(answers('acquire'))
@@ -76,7 +76,7 @@ describe.each(LIBRARIES)('%s', (library) => {
     expect(holdfast.stats()).toEqual(IDLE)
   })
 
-  test('an acquire of permits that arrives behind its own undoing takes nothing', async () => {
+  test('an acquire that arrives after it was undone takes no permits', async () => {
     await using scene = await openScene()
     const { proxy, semaphore, other, holdfast } = await stage(scene, library)
     const late = proxy.holdRequests((request) => request.connection === 1 && sends('acquire')(request))
@@ -85,7 +85,7 @@ describe.each(LIBRARIES)('%s', (library) => {
     await late.caught()
     controller.abort(REASON)
     await expect(got).rejects.toBe(REASON)
-    // The undoing goes around over a new link.
+    // The compensating release overtakes the acquire on a new connection.
     proxy.cutClients()
     await untilUndone(holdfast)
     const before = await scene.scripts()
@@ -94,7 +94,7 @@ describe.each(LIBRARIES)('%s', (library) => {
     expect([await other.available(), await other.acquired()]).toEqual([3, 0])
   })
 
-  test('a late copy of a release frees nothing that others took since', async () => {
+  test('a late duplicate release does not free permits that others have acquired since', async () => {
     await using scene = await openScene()
     const { proxy, semaphore, other } = await stage(scene, library)
     const lease = await semaphore.acquire(3)
@@ -108,7 +108,7 @@ describe.each(LIBRARIES)('%s', (library) => {
     expect(await other.total()).toBe(3)
   })
 
-  test('permits given back by their ids, whose reply is lost, were given back', async () => {
+  test('a release by permit id succeeds when its reply is lost', async () => {
     await using scene = await openScene()
     const { proxy, semaphore, other } = await stage(scene, library)
     const { ids } = await other.acquire(3)
@@ -121,7 +121,7 @@ describe.each(LIBRARIES)('%s', (library) => {
     expect([await other.available(), await other.total()]).toEqual([3, 3])
   })
 
-  test('a change of the number whose reply is lost is made once, and answered as if nothing had happened', async () => {
+  test('add(), set() and trySet() are applied once and return normally when the reply is lost', async () => {
     await using scene = await openScene()
     const { proxy, semaphore, other } = await stage(scene, library)
     proxy.dropReply(answers('add'))
@@ -137,7 +137,7 @@ describe.each(LIBRARIES)('%s', (library) => {
     expect(await other.total()).toBe(7)
   })
 
-  test('a late copy of a change of the number changes nothing', async () => {
+  test('a late duplicate of set() or add() has no effect', async () => {
     await using scene = await openScene()
     const { proxy, semaphore, other } = await stage(scene, library)
     await semaphore.set(5)
@@ -151,7 +151,7 @@ describe.each(LIBRARIES)('%s', (library) => {
     expect(await other.total()).toBe(2)
   })
 
-  test('a late copy of a change that was refused, or changed nothing, changes nothing', async () => {
+  test('a late duplicate of a refused or no-op change to the total has no effect', async () => {
     await using scene = await openScene()
     const { proxy, semaphore, other } = await stage(scene, library)
     await semaphore.set(3)
@@ -167,7 +167,7 @@ describe.each(LIBRARIES)('%s', (library) => {
     expect(await scene.command('GET', NAME)).toBeNull()
   })
 
-  test("a late copy of a change of a permit's expiry does not bring it forward again", async () => {
+  test('a late duplicate of updateLeaseTime() does not shorten the permit again', async () => {
     await using scene = await openScene()
     const { proxy, semaphore, other } = await stage(scene, library)
     const { ids } = await other.acquire({ leaseTime: 60_000 })
@@ -182,7 +182,7 @@ describe.each(LIBRARIES)('%s', (library) => {
     expect(await other.remainingTime(id)).toBeGreaterThan(500_000)
   })
 
-  test('a change of the number that was given up is not made later', async () => {
+  test('a set(), add() or updateLeaseTime() that timed out is not applied later', async () => {
     await using scene = await openScene()
     const { proxy, semaphore, other, holdfast } = await stage(scene, library, { commandTimeout: 300 })
     const { ids } = await other.acquire({ leaseTime: 600_000 })
@@ -192,7 +192,7 @@ describe.each(LIBRARIES)('%s', (library) => {
       ['add', () => semaphore.add(9)],
       ['update', () => semaphore.updateLeaseTime(id, 5_000)],
     ] as const) {
-      // Not what the client sends again over its next link.
+      // Hold only the original request, not the copy that the client resends after reconnecting.
       let link: number | undefined
       const late = proxy.holdRequests(
         (request) => sends(step)(request) && (link ??= request.connection) === request.connection,
@@ -200,10 +200,10 @@ describe.each(LIBRARIES)('%s', (library) => {
       const got = expected<unknown>(call())
       await late.caught()
       await expect(got).rejects.toMatchObject({ outcome: 'unknown' })
-      // The undoing goes around over a new link.
+      // The cancellation overtakes the request on a new connection.
       proxy.cutClients()
       await untilUndone(holdfast)
-      // Whatever became of it, this comes after it.
+      // These writes come after the timed-out call, whether or not it was applied.
       await other.set(3)
       await other.updateLeaseTime(id, 600_000)
       const before = await scene.scripts()
@@ -214,7 +214,7 @@ describe.each(LIBRARIES)('%s', (library) => {
     }
   })
 
-  test('a late renewal of permits brings none of them back', async () => {
+  test('a late duplicate renewal does not restore released permits', async () => {
     await using scene = await openScene()
     const { proxy, semaphore, other } = await stage(scene, library)
     const lease = await semaphore.acquire(2)

@@ -1,4 +1,4 @@
-/** Permits and counts without owners: commands that run twice, late, or for nobody, and what they cost. */
+/** Semaphore and latch commands that run twice, late, or after the caller has given up, and their cost. */
 import { describe, expect, test } from 'vitest'
 import * as scripts from '../../../src/stores/redis/scripts.js'
 import type { CountDownLatch, Holdfast, HoldfastOptions, Semaphore } from '../../../src/index.js'
@@ -36,16 +36,16 @@ function answers(step: Step): (reply: Reply) => boolean {
 interface Stage {
   readonly proxy: Proxy
   readonly holdfast: Holdfast
-  /** Behind the proxy. */
+  /** Connected through the proxy. */
   readonly semaphore: Semaphore
   readonly latch: CountDownLatch
-  /** Straight to the server. */
+  /** Connected directly to the server. */
   readonly other: Holdfast
   readonly free: () => Promise<number>
   readonly count: () => Promise<number>
 }
 
-/** Five permits, and a latch of three. */
+/** Creates a semaphore with five permits and a latch with a count of three. */
 async function stage(
   scene: Scene,
   library: (typeof LIBRARIES)[number],
@@ -65,8 +65,8 @@ async function stage(
   return { proxy, holdfast, semaphore, latch, other, free, count }
 }
 
-describe.each(LIBRARIES)('%s', (library) => {
-  test('bare permits whose grant got no answer are taken once, and given back once', async () => {
+describe.each(LIBRARIES)('with %s', (library) => {
+  test('a semaphore acquire and release whose replies are lost are each applied once', async () => {
     await using scene = await openScene()
     const { proxy, semaphore, holdfast, free } = await stage(scene, library)
     proxy.dropReply(answers('acquire'))
@@ -80,7 +80,7 @@ describe.each(LIBRARIES)('%s', (library) => {
     expect(holdfast.stats()).toEqual(IDLE)
   })
 
-  test('an acquire of bare permits that was applied although its caller gave up is undone once', async () => {
+  test('a semaphore acquire applied after its caller aborted is undone exactly once', async () => {
     await using scene = await openScene()
     const { proxy, semaphore, holdfast, free } = await stage(scene, library)
     const answer = proxy.holdReplies(answers('acquire'))
@@ -99,7 +99,7 @@ describe.each(LIBRARIES)('%s', (library) => {
     expect(await free()).toBe(5)
   })
 
-  test('an acquire of bare permits that arrives behind its own undoing takes nothing', async () => {
+  test('a semaphore acquire that arrives after it was undone takes no permits', async () => {
     await using scene = await openScene()
     const { proxy, semaphore, holdfast, free } = await stage(scene, library)
     const late = proxy.holdRequests((request) => request.connection === 1 && sends('acquire')(request))
@@ -108,7 +108,7 @@ describe.each(LIBRARIES)('%s', (library) => {
     await late.caught()
     controller.abort(REASON)
     await expect(got).rejects.toBe(REASON)
-    // The undoing goes around over a new link.
+    // The compensating release overtakes the acquire on a new connection.
     proxy.cutClients()
     await untilUndone(holdfast)
     const before = await scene.scripts()
@@ -117,7 +117,7 @@ describe.each(LIBRARIES)('%s', (library) => {
     expect(await free()).toBe(5)
   })
 
-  test('late copies of what was done with bare permits do nothing', async () => {
+  test('late duplicates of semaphore commands have no effect', async () => {
     await using scene = await openScene()
     const { proxy, semaphore, free, other } = await stage(scene, library)
     const grant = await semaphore.acquire(2)
@@ -131,7 +131,7 @@ describe.each(LIBRARIES)('%s', (library) => {
     expect(await free()).toBe(4)
   })
 
-  test('changes of bare permits whose reply is lost are made once, and answered as if nothing had happened', async () => {
+  test('semaphore updates are applied once and return normally when the reply is lost', async () => {
     await using scene = await openScene()
     const { proxy, semaphore, free } = await stage(scene, library)
     proxy.dropReply(answers('add'))
@@ -147,7 +147,7 @@ describe.each(LIBRARIES)('%s', (library) => {
     expect(await free()).toBe(7)
   })
 
-  test('a count-down whose reply is lost counts once, also the last one', async () => {
+  test('countDown() and trySetCount() are applied once when the reply is lost', async () => {
     await using scene = await openScene()
     const { proxy, latch, count } = await stage(scene, library)
     for (const left of [2, 1, 0]) {
@@ -160,7 +160,7 @@ describe.each(LIBRARIES)('%s', (library) => {
     expect(await count()).toBe(4)
   })
 
-  test('a late copy of a count-down does not count in the next round', async () => {
+  test('a late duplicate countDown() does not affect a recreated latch', async () => {
     await using scene = await openScene()
     const { proxy, latch, other, count } = await stage(scene, library)
     await latch.countDown()
@@ -172,7 +172,7 @@ describe.each(LIBRARIES)('%s', (library) => {
     expect(await count()).toBe(2)
   })
 
-  test('a count-down that is given up is undone: it may be done again', async () => {
+  test('a countDown() that times out is undone, so the caller can repeat it', async () => {
     await using scene = await openScene()
     const { proxy, latch, holdfast, count } = await stage(scene, library, { commandTimeout: 300 })
     const answer = proxy.holdReplies(answers('count-down'))
@@ -187,7 +187,7 @@ describe.each(LIBRARIES)('%s', (library) => {
     expect(await latch.countDown()).toBe(2)
   })
 
-  test('a count-down that is undone late does not reach into the next round', async () => {
+  test('undoing a countDown() late does not affect a recreated latch', async () => {
     await using scene = await openScene()
     const { proxy, latch, other, holdfast, count } = await stage(scene, library, { commandTimeout: 300 })
     const answer = proxy.holdReplies(answers('count-down'))
@@ -202,7 +202,7 @@ describe.each(LIBRARIES)('%s', (library) => {
     expect(await count()).toBe(2)
   })
 
-  test('a number, or a count, whose setting is given up stays, and is not set late', async () => {
+  test('a trySet() or trySetCount() that timed out stays applied, and its late duplicate has no effect', async () => {
     await using scene = await openScene()
     const { proxy, semaphore, latch, holdfast, free, count } = await stage(scene, library, {
       commandTimeout: 300,
@@ -222,7 +222,7 @@ describe.each(LIBRARIES)('%s', (library) => {
     expect(await scene.command('EXISTS', NAME, LATCH)).toBe(0)
   })
 
-  test('a return of bare permits that gets no answer goes on in the background, and counts once', async () => {
+  test('an unanswered semaphore release is retried in the background and applied once', async () => {
     await using scene = await openScene()
     const { proxy, semaphore, holdfast, free } = await stage(scene, library, { commandTimeout: 300 })
     const grant = await semaphore.acquire(2)
@@ -237,22 +237,22 @@ describe.each(LIBRARIES)('%s', (library) => {
   })
 })
 
-test('bare permits cost one script to take and one to give back, free ones all in one write', async () => {
+test('a semaphore acquire and release cost one script each, and concurrent acquires are pipelined', async () => {
   await using scene = await openScene()
   const { proxy, semaphore } = await stage(scene, 'ioredis')
   await scene.forgetCalls()
   await (await semaphore.acquire(2)).release()
   expect(await scene.scripts()).toBe(2)
-  // All five are asked for before the first one is answered.
+  // All five acquires are sent before the first reply arrives.
   const answer = proxy.holdReplies(answers('acquire'))
   const grants = Promise.all(Array.from({ length: 5 }, () => semaphore.acquire()))
-  await eventually(() => proxy.count(sends('acquire')) === 6, 'all have asked')
+  await eventually(() => proxy.count(sends('acquire')) === 6, 'all acquires are sent')
   answer.release()
   await Promise.all((await grants).map((grant) => grant.release()))
   expect((await scene.calls()).get('subscribe')).toBeUndefined()
 })
 
-test('notes of requests carry a TTL, under a name that no other program knows', async () => {
+test('semaphore and latch idempotency records have a TTL and the prefix holdfast_request', async () => {
   await using scene = await openScene()
   const { semaphore, latch } = await stage(scene, 'ioredis')
   await (await semaphore.acquire(2)).release()
@@ -270,7 +270,7 @@ test('notes of requests carry a TTL, under a name that no other program knows', 
   }
 })
 
-test('five hundred waiters of one process for bare permits, or for a latch, send few commands', async () => {
+test('500 semaphore and latch waiters in one process send fewer than 5 scripts in 2 s', async () => {
   await using scene = await openScene()
   const { semaphore, latch, other } = await stage(scene, 'ioredis')
   const held = await other.semaphore(NAME).acquire(5)
@@ -283,8 +283,8 @@ test('five hundred waiters of one process for bare permits, or for a latch, send
     const [, count] = (await scene.command('PUBSUB', 'NUMSUB', channel)) as [string, number]
     return count > 0
   }
-  await eventually(() => heard(`redisson_sc:{${NAME}}`), 'it listens for permits')
-  await eventually(() => heard(`redisson_countdownlatch__channel__{${LATCH}}`), 'it listens for zero')
+  await eventually(() => heard(`redisson_sc:{${NAME}}`), 'the semaphore waiters subscribe')
+  await eventually(() => heard(`redisson_countdownlatch__channel__{${LATCH}}`), 'the latch waiters subscribe')
   await new Promise((resolve) => setTimeout(resolve, 300))
   await scene.forgetCalls()
   await new Promise((resolve) => setTimeout(resolve, 2_000))

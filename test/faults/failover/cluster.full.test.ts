@@ -1,4 +1,4 @@
-/** Faults of groups A, D and E, and guesses, that need a cluster. */
+/** Faults that need a Redis Cluster. */
 import { Cluster } from 'ioredis'
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest'
 import { slotOf } from '../../../src/stores/redis/clients/slot.js'
@@ -10,7 +10,7 @@ import { Crowd, LIBRARIES } from '../support/clients.js'
 import { setTimeout as sleep } from 'node:timers/promises'
 
 const LONG = 180_000
-/** Who waits looks by itself after this time only: what comes earlier came by message. */
+/** Waiters poll only every 25 s, so an earlier wake-up must have come from a message. */
 const PATIENT = { waitTime: 60_000, pollInterval: 25_000 } as const
 
 let cluster: TestCluster
@@ -28,7 +28,7 @@ function join(library: ClientName, options?: HoldfastOptions): Promise<Holdfast>
   return crowd.join(library, { kind: 'cluster', port: cluster.port }, options)
 }
 
-/** How many times nodes have answered with an error of this kind. */
+/** Returns how often the nodes have replied with an error of this kind. */
 async function errors(kind: string): Promise<number> {
   const infos = await Promise.all(cluster.nodes.map((node) => node.send('INFO', 'errorstats')))
   const counts = infos.map((info) =>
@@ -49,18 +49,21 @@ async function heard(name: string): Promise<void> {
   }, `a subscription of ${channel}`)
 }
 
-test.each(LIBRARIES)('fault 14: over %s, the renewals of locks in many slots all arrive', async (library) => {
-  const holdfast = await join(library, { lockWatchdogTimeout: 900 })
-  const names = Array.from({ length: 60 }, (_, i) => `renewed:${String(i)}`)
-  const leases = await Promise.all(names.map((name) => holdfast.lock(name).acquire()))
-  await sleep(2_500)
-  expect(leases.filter(({ held }) => !held)).toEqual([])
-  expect(new Set(await Promise.all(leases.map((lease) => lease.release())))).toEqual(new Set(['released']))
-  expect(await errors('CROSSSLOT')).toBe(0)
-})
+test.each(LIBRARIES)(
+  'fault 14: with %s, locks in many slots are renewed without CROSSSLOT errors',
+  async (library) => {
+    const holdfast = await join(library, { lockWatchdogTimeout: 900 })
+    const names = Array.from({ length: 60 }, (_, i) => `renewed:${String(i)}`)
+    const leases = await Promise.all(names.map((name) => holdfast.lock(name).acquire()))
+    await sleep(2_500)
+    expect(leases.filter(({ held }) => !held)).toEqual([])
+    expect(new Set(await Promise.all(leases.map((lease) => lease.release())))).toEqual(new Set(['released']))
+    expect(await errors('CROSSSLOT')).toBe(0)
+  },
+)
 
 test.each(LIBRARIES)(
-  'fault 47: over %s, a waiter is woken by message after its slot has moved',
+  'fault 47: with %s, a message wakes a waiter after the slot of its lock has migrated',
   async (library) => {
     const name = `moved ${library}`
     const [one, other] = [await join(library), await join(library)]
@@ -79,7 +82,7 @@ test.each(LIBRARIES)(
 )
 
 test.each(LIBRARIES)(
-  'fault 59: over %s, nodes that send everybody to each other get few commands',
+  'fault 59: with %s, an acquire backs off when two nodes redirect to each other',
   async (library) => {
     const name = `nowhere ${library}`
     const slot = slotOf(name)
@@ -89,7 +92,7 @@ test.each(LIBRARIES)(
     const [other] = others
     if (other === undefined) throw new Error('there is one primary only')
     const id = async (node: typeof primary): Promise<string> => String(await node.send('CLUSTER', 'MYID'))
-    // Each says that the other one has the slot.
+    // Each node now claims that the other owns the slot.
     await primary.send('CLUSTER', 'SETSLOT', String(slot), 'NODE', await id(other))
     const before = await errors('MOVED')
     await expect(holdfast.lock(name).acquire({ waitTime: 2_000 })).rejects.toMatchObject({
@@ -105,7 +108,7 @@ test.each(LIBRARIES)(
 )
 
 test.each(LIBRARIES)(
-  'fault 60: over %s, half a slot that has moved keeps others out, and all go on when it is whole',
+  'fault 60: with %s, locks in a half-migrated slot stay exclusive, and waiters proceed after the migration',
   async (library) => {
     const tag = `{half ${library}}`
     const [one, other] = [await join(library), await join(library)]
@@ -114,7 +117,7 @@ test.each(LIBRARIES)(
     const queued = other.fairLock(`${tag}:fair`).acquire({ waitTime: 60_000 })
     const primary = await cluster.primaryOf(slotOf(tag))
     const isQueue = (key: string): boolean => key.includes('queue')
-    await eventually(async () => (await keysOf(primary, tag)).some(isQueue), 'somebody in the queue')
+    await eventually(async () => (await keysOf(primary, tag)).some(isQueue), 'the waiter is queued')
     const migration = await cluster.migrate(slotOf(tag))
     const keys = await keysOf(primary, tag)
     await migration.moveKeys(keys.slice(0, Math.ceil(keys.length / 2)))
@@ -122,7 +125,7 @@ test.each(LIBRARIES)(
     await sleep(1_500)
     expect(reading.settled).toBe(false)
     await migration.end()
-    // One that has met no trouble there, and does not wait for those that have.
+    // Use a new instance, so that the attempt does not queue behind the calls that are already waiting.
     const third = await join(library)
     expect(await third.readWriteLock(`${tag}:rw`).read.tryAcquire()).toBeNull()
     expect(reading.settled).toBe(false)
@@ -151,7 +154,7 @@ async function keysOf(node: { send(...words: string[]): Promise<unknown> }, tag:
 }
 
 test.each(LIBRARIES)(
-  'fault 61: over %s, all keys of every object share a slot, whatever its name',
+  'fault 61: with %s, all keys of an object share one slot for any valid name',
   async (library) => {
     const holdfast = await join(library)
     for (const name of ['a', '{a}b', 'a{b}c', 'ключ', 'two words', 'a:b:c']) {
@@ -164,7 +167,7 @@ test.each(LIBRARIES)(
       await write.using(() => read.using(() => undefined))
       await holdfast.semaphore(`${name}:s`, { permits: 2 }).using(() => undefined)
       await holdfast.permitSemaphore(`${name}:p`, { permits: 2 }).using(2, () => undefined)
-      // A latch with braces is refused.
+      // Latch names must not contain braces.
       const latch = holdfast.countDownLatch(name.replaceAll(/[{}]/g, ''))
       await latch.trySetCount(1)
       await latch.countDown()
@@ -177,7 +180,7 @@ test.each(LIBRARIES)(
 )
 
 test.each(LIBRARIES)(
-  'fault 64: over %s, nodes without the scripts are given them, at every step',
+  'fault 64: with %s, acquire, renewal and release work on nodes whose scripts were flushed',
   async (library) => {
     const name = `flushed ${library}`
     const [one, other] = [await join(library, { lockWatchdogTimeout: 900 }), await join(library)]
@@ -192,7 +195,7 @@ test.each(LIBRARIES)(
     await flush()
     expect(await lease.release()).toBe('released')
     await (await waiting).release()
-    // A node that has never seen them.
+    // Move the slot to a node that has no scripts cached.
     const migration = await cluster.migrate(slotOf(name))
     await migration.to.send('SCRIPT', 'FLUSH')
     await migration.end()
@@ -201,7 +204,7 @@ test.each(LIBRARIES)(
   LONG,
 )
 
-test('fault I1: a client that reads from replicas locks, looks and releases on primaries', async () => {
+test('fault I1: locks use the primaries even if the client is set to read from replicas', async () => {
   const client = new Cluster([{ host: '127.0.0.1', port: cluster.port }], { scaleReads: 'slave' })
   client.on('error', () => undefined)
   const replicas = await cluster.replicasOf(slotOf('read'))
@@ -223,7 +226,7 @@ test('fault I1: a client that reads from replicas locks, looks and releases on p
 })
 
 test.each(LIBRARIES)(
-  'fault I2: over %s, a waiter that listens on another node than the one that publishes is woken',
+  'fault I2: with %s and unsharded pub/sub, a message wakes a waiter on any node',
   async (library) => {
     const options = { shardedPubSub: 'off' } as const
     const names = ['n1', 'n2', 'n3', 'n4'].map((name) => `${name} ${library}`)
@@ -245,7 +248,7 @@ test.each(LIBRARIES)(
 )
 
 test(
-  'fault 63: locking is as good as before after each primary was killed in its turn',
+  'fault 63: locking recovers promptly after each cluster primary is killed in turn',
   async () => {
     await using own = await startCluster()
     await using others = new Crowd()
@@ -266,7 +269,7 @@ test(
         names.map((name) => holdfast.lock(name).using({ waitTime: 60_000 }, () => true)),
       )
       expect((await Promise.all(work)).every(Boolean)).toBe(true)
-      // Not only when a client looks by itself who the primaries are, some 20 s later.
+      // Recovery must not wait for the client's own topology refresh, about 20 s later.
       expect(performance.now() - killedAt).toBeLessThan(5 * (await replaced))
       await primary.start()
       await own.inStep(slot)

@@ -1,4 +1,4 @@
-/** Faults of group E where a primary has replicas. */
+/** Failovers and partitions of a primary with replicas. */
 import { expect, test } from 'vitest'
 import type { Endpoint } from '../../contract/topologies.js'
 import { eventually } from '../../support/eventually.js'
@@ -6,7 +6,7 @@ import { startReplicas, type Replicas } from '../../support/replicas.js'
 import type { RedisServer } from '../../support/server.js'
 import { Crowd, LIBRARIES } from '../support/clients.js'
 
-/** Clients reach the server that is the primary now, as they would behind a name that is moved. */
+/** Returns the endpoint of the current primary. Tests redirect it, as a DNS change would. */
 function entryOf(servers: Replicas): Endpoint {
   return { kind: 'server', port: servers.portOf(servers.primary) }
 }
@@ -17,17 +17,17 @@ function lead(servers: Replicas, from: RedisServer, to: RedisServer): void {
   proxy.cutAll()
 }
 
-/** So rarely does the watchdog renew that whoever is told before hears of it by the new link. */
+/** Renewals are so rare that only the check after a reconnect can detect a loss during a test. */
 const RARELY = { lockWatchdogTimeout: 300_000 } as const
 
 test.each(LIBRARIES)(
-  'fault 56: over %s, a holder whose lock was lost in a failover is told, and harms nobody',
+  'fault 56: with %s, a holder whose lock is lost in a failover is notified and cannot affect the next owner',
   async (library) => {
     await using servers = await startReplicas({ proxied: true })
     await using crowd = new Crowd()
     const before = servers.primary
     const entry = entryOf(servers)
-    // As if nobody had thought of replicas.
+    // Do not wait for replicas, so that the failover can lose the lock.
     const options = { replication: { acks: 0 }, ...RARELY } as const
     const [one, other] = [
       await crowd.join(library, entry, options),
@@ -36,7 +36,7 @@ test.each(LIBRARIES)(
     const first = await servers.loseLatest(() => one.lock('orders').acquire())
     lead(servers, before, servers.primary)
     const second = await other.lock('orders').acquire({ waitTime: 10_000 })
-    await eventually(() => first.signal.aborted, 'the first holder is told')
+    await eventually(() => first.signal.aborted, 'the first holder is notified')
     expect(first.signal.reason).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'stolen' })
     expect(first.held).toBe(false)
     expect(['expired', 'stolen', 'unknown']).toContain(await first.release())
@@ -47,7 +47,7 @@ test.each(LIBRARIES)(
 )
 
 test.each(LIBRARIES)(
-  'fault 57: over %s, a grant that no replica confirms is undone, and the next one is as good as any',
+  'fault 57: with %s, a grant that no replica acknowledges is undone, and a later acquire succeeds',
   async (library) => {
     await using servers = await startReplicas()
     await using crowd = new Crowd()
@@ -56,7 +56,10 @@ test.each(LIBRARIES)(
     await (await mutex.acquire()).release()
     for (const replica of servers.replicas) replica.pause()
     await expect(mutex.tryAcquire()).rejects.toMatchObject({ code: 'HOLDFAST_REPLICATION' })
-    await eventually(async () => (await servers.primary.send('EXISTS', 'orders')) === 0, 'it is undone')
+    await eventually(
+      async () => (await servers.primary.send('EXISTS', 'orders')) === 0,
+      'the grant is undone',
+    )
     for (const replica of servers.replicas) replica.resume()
     const lease = await mutex.acquire({ waitTime: 10_000 })
     expect(await servers.primary.send('HGETALL', 'orders')).toEqual([lease.owner, '1'])
@@ -65,7 +68,7 @@ test.each(LIBRARIES)(
 )
 
 test.each([...LIBRARIES, 'valkey-glide 2'] as const)(
-  'fault 58: over %s, WAIT goes out behind the script on its connection, and that is not the client',
+  'fault 58: with %s, WAIT follows the acquire script on a dedicated connection',
   async (library) => {
     await using servers = await startReplicas({ proxied: true })
     await using crowd = new Crowd()
@@ -80,14 +83,14 @@ test.each([...LIBRARIES, 'valkey-glide 2'] as const)(
       expect(before?.words[0]).toMatch(/^eval/i)
       expect(before?.words).toContain('orders')
     }
-    // The release went over the user's client, on which nothing waits.
+    // The release used the user's client, which never sends WAIT.
     const release = proxy.requests.filter(({ words }) => words.includes('orders')).at(-1)
     expect(waits.map(({ connection }) => connection)).not.toContain(release?.connection)
   },
 )
 
 test.each(LIBRARIES)(
-  'fault 62: over %s, a demoted primary that keeps its links is tried again, within the time that the caller has',
+  'fault 62: with %s, an acquire on a demoted primary retries READONLY errors until waitTime',
   async (library) => {
     await using servers = await startReplicas()
     await using crowd = new Crowd()
@@ -105,14 +108,14 @@ test.each(LIBRARIES)(
       code: 'HOLDFAST_UNAVAILABLE',
       message: expect.stringMatching(/READONLY/) as unknown,
     })
-    await eventually(async () => (await refused()) > 2, 'it is tried again')
+    await eventually(async () => (await refused()) > 2, 'the acquire is retried')
     await primary.send('REPLICAOF', 'NO', 'ONE')
     expect(await (await acquiring).release()).toBe('released')
   },
 )
 
 test.each(LIBRARIES)(
-  'fault 65: over %s, a lock on the old side of a split is told when the split is healed',
+  'fault 65: with %s, a holder on the old primary is notified of its loss when a partition heals',
   async (library) => {
     await using servers = await startReplicas({ proxied: true })
     await using crowd = new Crowd()
@@ -125,14 +128,14 @@ test.each(LIBRARIES)(
     ]
     const [chosen] = servers.replicas
     if (chosen === undefined) throw new Error('there is no replica')
-    // Cut off from the old primary, and made the new one; the old one goes on, and takes a lock.
+    // Promote the replica while the old primary keeps running and grants a lock.
     await chosen.send('REPLICAOF', 'NO', 'ONE')
     const first = await one.lock('orders').acquire()
     expect(first.held).toBe(true)
     expect(await chosen.send('EXISTS', 'orders')).toBe(0)
     await servers.promote(chosen)
     lead(servers, before, chosen)
-    await eventually(() => first.signal.aborted, 'the holder is told')
+    await eventually(() => first.signal.aborted, 'the holder is notified')
     expect(first.signal.reason).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'stolen' })
     expect(await before.send('EXISTS', 'orders')).toBe(0)
     const second = await other.lock('orders').acquire({ waitTime: 10_000 })
@@ -142,7 +145,7 @@ test.each(LIBRARIES)(
 )
 
 test.each(LIBRARIES)(
-  'fault 123: over %s, a token is given again if the replica that took over had not heard of it',
+  'fault 123: with %s, a fencing token is issued again if a failover loses the unreplicated counter',
   async (library) => {
     await using servers = await startReplicas({ proxied: true })
     await using crowd = new Crowd()
@@ -152,10 +155,10 @@ test.each(LIBRARIES)(
     await one.fencedLock('ledger').using(() => undefined)
     const first = await servers.loseLatest(() => one.fencedLock('ledger').acquire())
     lead(servers, before, servers.primary)
-    // An attempt over the broken link might use a token up.
+    // Reconnect first, because an attempt on the broken connection might consume a token.
     expect(await one.fencedLock('ledger').isLocked()).toBe(false)
     const second = await one.fencedLock('ledger').acquire({ waitTime: 20_000 })
     expect(second.token).toBeLessThanOrEqual(first.token)
-    await eventually(() => first.signal.aborted, 'the first holder is told')
+    await eventually(() => first.signal.aborted, 'the first holder is notified')
   },
 )

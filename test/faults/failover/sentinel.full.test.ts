@@ -1,4 +1,4 @@
-/** Faults of groups E and K where Sentinels name the primary. */
+/** Failovers managed by Redis Sentinel. */
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { Redis } from 'ioredis'
 import { Redis as Redis5 } from 'ioredis5'
@@ -23,7 +23,7 @@ function entry(): Endpoint {
 }
 
 test.each(LIBRARIES)(
-  'fault 62: over %s, locking goes on after a planned switch, whatever link is left to the old primary',
+  'fault 62: with %s, held and new locks keep working across a planned Sentinel failover',
   async (library) => {
     await using crowd = new Crowd()
     const holdfast = await crowd.join(library, entry(), { lockWatchdogTimeout: 20_000 })
@@ -35,7 +35,7 @@ test.each(LIBRARIES)(
         try {
           await holdfast.lock(name).using({ waitTime: 60_000 }, () => undefined)
         } catch (error) {
-          // What the old primary granted last has not reached the new one.
+          // The old primary's last grants may not have reached the new one.
           if (!(error instanceof LeaseLostError)) throw error
         }
       }
@@ -56,7 +56,7 @@ test.each(LIBRARIES)(
 )
 
 test.each(LIBRARIES)(
-  'fault 62: over %s, a free lock is had while an old primary that was silent still believes to be one',
+  'fault 62: with %s, a lock can be acquired while the replaced primary still reports itself as master',
   async (library) => {
     await using crowd = new Crowd()
     const holdfast = await crowd.join(library, entry())
@@ -69,16 +69,16 @@ test.each(LIBRARIES)(
       old.resume()
     }
     await holdfast.lock(`free ${library}`).using({ waitTime: 60_000 }, () => undefined)
-    // The Sentinels demote it some 10 s later, and until then its links stay open.
+    // The Sentinels demote the old primary about 10 s later, and its connections stay open until then.
     expect(await old.send('ROLE')).toContain('master')
     await servers.follows(old)
   },
   LONG,
 )
 
-// From 6.1 on it goes on by itself.
+// Uses ioredis 5, because 6.1 and later recover by themselves.
 test(
-  'fault 63: locking goes on when a client that its library has ended in a switch is connected again',
+  'fault 63: locking resumes when an ioredis client that ended during a failover is reconnected',
   async () => {
     const [sentinel] = servers.sentinels
     using proxy = await startProxy({ port: sentinel?.port ?? 0 })
@@ -90,7 +90,7 @@ test(
     const holdfast = new Holdfast(client)
     await holdfast.lock('before').using(() => undefined)
     await eventually(() => proxy.count('SUBSCRIBE') > 0, 'the detector is listening')
-    // While it asks where the primary is, the client hears of the switch, and takes its own attempt for closed.
+    // If the switch is announced while ioredis is looking up the primary, it treats its own attempt as closed.
     const asked = proxy.holdReplies(/get-master-addr-by-name/i)
     const primary = await servers.primary()
     await primary.send('CLIENT', 'KILL', 'ID', await client.client('ID'))
@@ -108,7 +108,7 @@ test(
 )
 
 test(
-  'fault 108: no lock lands in another database when the primary dies under its commands',
+  "fault 108: locks stay in the client's database when the primary is killed under load",
   async () => {
     await (await servers.primary()).send('FLUSHALL')
     const sentinels = servers.sentinels.map(({ port }) => ({ host: HOST, port }))
@@ -125,12 +125,12 @@ test(
     }
     const lanes = ['one', 'two', 'three', 'four'].map((name) => work(name))
     try {
-      await eventually(() => done > 20, 'work under locks')
+      await eventually(() => done > 20, 'callbacks run')
       const before = await servers.primary()
       await before.kill()
       const after = await servers.replaced(before)
       const doneBefore = done
-      await eventually(() => done > doneBefore + 20, 'work under locks, again', LONG)
+      await eventually(() => done > doneBefore + 20, 'callbacks run again', LONG)
       expect(await after.send('INFO', 'keyspace')).not.toMatch(/db0:/)
       await before.start()
       await servers.follows(before)

@@ -1,4 +1,4 @@
-/** What waiting for a fair lock costs: commands that clients send, and who sends them. */
+/** The number of commands that fair lock waiters send. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { describe, expect, test } from 'vitest'
 import { IOREDIS_6, NODE_REDIS_6, open } from '../../stores/redis/clients/variants.js'
@@ -12,7 +12,7 @@ const QUEUE = `redisson_lock_queue:{${NAME}}`
 const DEADLINES = `redisson_lock_timeout:{${NAME}}`
 const LONG = { lockWatchdogTimeout: 3_600_000 }
 
-/** What clients send, in lower case; what a script runs is not among it. */
+/** Records the names of the commands that clients send, in lower case. Commands run by scripts are excluded. */
 async function monitor(scene: Scene): Promise<string[]> {
   const listener = await scene.ioredis().monitor()
   scene.atEnd(() => {
@@ -26,7 +26,7 @@ async function monitor(scene: Scene): Promise<string[]> {
 }
 
 describe.each([IOREDIS_6, NODE_REDIS_6])('with $name', (variant) => {
-  test('a hand-over of the fair lock is one release and one try, besides the message', async () => {
+  test('a fair lock handover costs one release and one attempt', async () => {
     await using scene = await openScene()
     await teach(scene)
     const make = async () => {
@@ -46,11 +46,14 @@ describe.each([IOREDIS_6, NODE_REDIS_6])('with $name', (variant) => {
       waiters.push(
         lock.using(terms, async () => {
           served.push(i)
-          // Long enough for a look that nobody needs.
+          // Long enough for an unnecessary attempt to show up.
           await sleep(30)
         }),
       )
-      await eventually(async () => (await scene.command('LLEN', QUEUE)) === waiters.length, 'it stands there')
+      await eventually(
+        async () => (await scene.command('LLEN', QUEUE)) === waiters.length,
+        'the waiter is queued',
+      )
     }
     await eventually(
       () => woken.filter(({ cause }) => cause === 'resync').length === 5,
@@ -61,21 +64,24 @@ describe.each([IOREDIS_6, NODE_REDIS_6])('with $name', (variant) => {
     await held?.release()
     await Promise.all(waiters)
     expect(served).toEqual([0, 1, 2, 3, 4])
-    // The holder's release; then five times a try and a release.
-    await eventually(() => words.filter((word) => word.startsWith('eval')).length >= 11, 'all is sent')
+    // The holder's release, then an attempt and a release for each of the five waiters.
+    await eventually(
+      () => words.filter((word) => word.startsWith('eval')).length >= 11,
+      'all scripts are sent',
+    )
     await sleep(50)
     expect(words.filter((word) => word.startsWith('eval'))).toHaveLength(11)
   })
 })
 
-test('behind a silent head of the fair queue nobody spins', async () => {
+test('fair lock waiters send no commands while queued behind an unresponsive head', async () => {
   await using scene = await openScene()
   await scene.command('RPUSH', QUEUE, OTHER)
   await scene.command('ZADD', DEADLINES, Date.now() + 60_000, OTHER)
   const locks = Array.from({ length: 5 }, () => scene.holdfast().fairLock(NAME))
   const controller = new AbortController()
   const waiting = Promise.allSettled(locks.map((lock) => lock.acquire({ signal: controller.signal })))
-  await eventually(async () => (await scene.command('LLEN', QUEUE)) === 6, 'all stand behind it')
+  await eventually(async () => (await scene.command('LLEN', QUEUE)) === 6, 'all waiters are queued')
   await sleep(300)
   await scene.forgetCalls()
   await sleep(1_000)
@@ -84,7 +90,7 @@ test('behind a silent head of the fair queue nobody spins', async () => {
   expect(await waiting).toEqual(locks.map(() => ({ status: 'rejected', reason: 'enough' })))
 })
 
-test('only the head of the fair queue looks at the end of a TTL, the others sleep on', async () => {
+test("only the head of a fair lock queue retries when the holder's TTL is due", async () => {
   await using scene = await openScene()
   const holder = scene.holdfast({ lockWatchdogTimeout: 600 })
   const lease = await holder.fairLock(NAME).acquire()
@@ -92,12 +98,15 @@ test('only the head of the fair queue looks at the end of a TTL, the others slee
   const waiting: Promise<unknown>[] = []
   for (const lock of locks) {
     waiting.push(lock.using(() => undefined))
-    await eventually(async () => (await scene.command('LLEN', QUEUE)) === waiting.length, 'it stands there')
+    await eventually(
+      async () => (await scene.command('LLEN', QUEUE)) === waiting.length,
+      'the waiter is queued',
+    )
   }
   await sleep(300)
   const woken = scene.hear('holdfast:wakeup')
-  await eventually(() => woken.length >= 3, 'the head looks')
-  // Each waiter has a lock of the same name, so only the number of looks tells: one waiter's, about every 600 ms.
+  await eventually(() => woken.length >= 3, 'the head retries')
+  // Events do not identify the waiter, so check the rate: one waiter retries about every 600 ms.
   const [before, startMs] = [woken.length, performance.now()]
   await sleep(1_000)
   expect(woken.length - before).toBeLessThanOrEqual((performance.now() - startMs) / 300)

@@ -1,4 +1,4 @@
-/** The fair lock, group F: processes that die in the queue, and the order across those that live. */
+/** Fair lock queues shared by several processes, some of which are killed. */
 import { describe, expect, test } from 'vitest'
 import { eventually } from '../../support/eventually.js'
 import { Child } from '../child.js'
@@ -15,7 +15,7 @@ const keys = async (scene: Scene): Promise<readonly string[]> => {
     : []
 }
 
-test('fault 69: the places of killed processes end by themselves, and nothing is left of them', async () => {
+test('fault 69: the fair lock queue entries of a killed process expire and leave no keys', async () => {
   await using scene = await openScene()
   const holdfast = scene.holdfast({ lockWatchdogTimeout: 600 })
   const lease = await holdfast.fairLock(NAME).acquire()
@@ -25,14 +25,14 @@ test('fault 69: the places of killed processes end by themselves, and nothing is
   await dying.ended
   const next = holdfast.fairLock(NAME).acquire()
   await lease.release()
-  // Twenty places of 40 ms each, after the last TTL that they knew of.
+  // Twenty entries of 40 ms each expire after the last TTL that their waiters saw.
   expect((await next).held).toBe(true)
   expect(await keys(scene)).toEqual([NAME])
   await (await next).release()
   expect(await keys(scene)).toEqual([])
 })
 
-test('fault 69: a process that dies at the head does not take the wake-up with it', async () => {
+test('fault 69: the next waiter gets a fair lock when the process at the head of the queue is killed', async () => {
   await using scene = await openScene()
   const holdfast = scene.holdfast({ lockWatchdogTimeout: 1_000 })
   const lease = await holdfast.fairLock(NAME).acquire()
@@ -41,12 +41,12 @@ test('fault 69: a process that dies at the head does not take the wake-up with i
   dying.kill('SIGKILL')
   await dying.ended
   const next = holdfast.fairLock(NAME).acquire()
-  await eventually(async () => (await queued(scene)) === 2, 'it stands behind the dead one')
+  await eventually(async () => (await queued(scene)) === 2, 'the waiter is queued behind the dead one')
   await lease.release()
   expect((await next).held).toBe(true)
 })
 
-test('fault 69: a killed process does not keep a free lock closed for as long as its places', async () => {
+test('fault 69: a killed process does not block a free fair lock until its queue entries expire', async () => {
   await using scene = await openScene()
   const holdfast = scene.holdfast()
   const lease = await holdfast.fairLock(NAME).acquire()
@@ -60,8 +60,8 @@ test('fault 69: a killed process does not keep a free lock closed for as long as
   expect(await queued(scene)).toBe(0)
 }, 120_000)
 
-describe('order', () => {
-  test('several processes are served in the order of their coming', async () => {
+describe('fair lock order', () => {
+  test('serves waiters from several processes in arrival order', async () => {
     await using scene = await openScene()
     const lease = await scene.holdfast().fairLock(NAME).acquire()
     const children: Child[] = []

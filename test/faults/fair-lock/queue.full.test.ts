@@ -1,4 +1,4 @@
-/** The fair lock's queue, group F: its deadlines, the living in it, and what lost replies do to it. */
+/** The fair lock queue: deadlines, lost entries and lost replies. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { describe, expect, test } from 'vitest'
 import type { FairLock, HoldfastOptions } from '../../../src/index.js'
@@ -21,7 +21,7 @@ async function queue(scene: Scene): Promise<readonly string[]> {
 }
 
 function untilQueued(scene: Scene, count: number): Promise<void> {
-  return eventually(async () => (await queue(scene)).length === count, `${count} stand in the queue`)
+  return eventually(async () => (await queue(scene)).length === count, `${count} waiters are queued`)
 }
 
 async function deadlines(scene: Scene): Promise<readonly number[]> {
@@ -29,7 +29,7 @@ async function deadlines(scene: Scene): Promise<readonly number[]> {
   return Promise.all(owners.map(async (owner) => Number(await scene.command('ZSCORE', DEADLINES, owner))))
 }
 
-/** Calls one lock after the other, each when the one before it stands in the queue. */
+/** Starts the calls in order, each once the previous one is in the queue. */
 async function lineUp<T>(scene: Scene, calls: readonly (() => Promise<T>)[]): Promise<readonly Promise<T>[]> {
   const waiters: Promise<T>[] = []
   for (const call of calls) {
@@ -39,12 +39,12 @@ async function lineUp<T>(scene: Scene, calls: readonly (() => Promise<T>)[]): Pr
   return waiters
 }
 
-test('fault 67: tries that come to nothing do not move the deadlines into the future', async () => {
+test('fault 67: timed-out fair lock attempts do not push back the deadlines of later waiters', async () => {
   await using scene = await openScene()
   const [holder, first, second, third, last] = fairLocks(scene, 5)
   await holder?.acquire({ leaseTime: 30_000 })
   const tries = async (lock: FairLock | undefined): Promise<void> => {
-    // On a busy machine there may be no answer in so short a time: that must leave nothing either.
+    // On a loaded machine the attempt may time out without a reply. That must leave no entry either.
     const once = () => lock?.tryAcquire({ waitTime: 20 }).catch(() => null)
     for (let i = 0; i < 60; i++) expect(await once()).toBeNull()
   }
@@ -54,14 +54,14 @@ test('fault 67: tries that come to nothing do not move the deadlines into the fu
   const waiting = expected(last?.acquire({ waitTime: 60_000 }) ?? Promise.reject(new Error('none')))
   await untilQueued(scene, 1)
   const [deadline = 0] = await deadlines(scene)
-  // Its own wait behind the holder's end, and nothing of the 180 others.
+  // The deadline is the holder's expiry plus this waiter's waitTime. The 180 earlier attempts add nothing.
   const endMs = Date.now() + Number(await scene.command('PTTL', NAME))
   expect(Math.abs(deadline - endMs - 60_000)).toBeLessThan(2_000)
   await holder?.forceRelease()
   await (await waiting).release()
 })
 
-test('fault 68: a waiter that waits longer than its place is kept is served in its turn', async () => {
+test('fault 68: fair lock waiters keep their order when they wait longer than fairLockWaitTimeout', async () => {
   await using scene = await openScene()
   const [holder] = fairLocks(scene, 1, { lockWatchdogTimeout: 600 })
   const lease = await holder?.acquire()
@@ -79,7 +79,7 @@ test('fault 68: a waiter that waits longer than its place is kept is served in i
   expect(served).toEqual([0, 1, 2, 3, 4])
 })
 
-test('fault 68: a waiter whose place was lost stands in the queue again', async () => {
+test('fault 68: a fair lock waiter rejoins the queue if its entry is deleted', async () => {
   await using scene = await openScene()
   const [holder, waiter] = fairLocks(scene, 2)
   const lease = await holder?.acquire()
@@ -93,7 +93,7 @@ test('fault 68: a waiter whose place was lost stands in the queue again', async 
   expect((await waiting)?.owner).toBe(owner)
 })
 
-test('fault 68: when the server has lost everything, a release calls back all who waited', async () => {
+test('fault 68: after FLUSHALL, a fair lock release wakes all former waiters without polling', async () => {
   await using scene = await openScene()
   const locks = fairLocks(scene, 5)
   const lease = await locks[0]?.acquire()
@@ -114,11 +114,11 @@ test('fault 68: when the server has lost everything, a release calls back all wh
   await scene.command('FLUSHALL')
   await lease?.release()
   await Promise.all(waiters)
-  // Not one had to find out by itself.
+  // No waiter had to poll.
   expect(woken.slice(waiters.length).map(({ cause }) => cause)).not.toContain('poll')
 })
 
-test('fault 70: each next one is there when holder after holder dies without a word', async () => {
+test('fault 70: fair lock waiters are served in order when each holder expires without releasing', async () => {
   await using scene = await openScene()
   const locks = fairLocks(scene, 6)
   const first = await locks[0]?.acquire()
@@ -129,18 +129,18 @@ test('fault 70: each next one is there when holder after holder dies without a w
     locks.slice(1).map((lock, i) => async () => {
       const lease = await lock.acquire({ leaseTime: 300 })
       served.push(i)
-      // So that nobody warns of its loss.
+      // Reading `held` suppresses the warning about an unobserved loss.
       return lease.held
     }),
   )
   await first?.release()
   await Promise.all(waiters)
   expect(served).toEqual([0, 1, 2, 3, 4])
-  // By the end of a lease, not by a look now and then.
+  // The waiters woke at the lease expiries, not by polling.
   expect(looks.filter(({ cause }) => cause === 'expiry').length).toBeGreaterThanOrEqual(4)
 })
 
-test('fault 71: with keys and entries that vanish all contenders come through, without an error', async () => {
+test('fault 71: a fair lock stays exclusive and serves every caller while its queue keys are corrupted', async () => {
   await using scene = await openScene()
   const locks = fairLocks(scene, 4)
   let inside = 0
@@ -180,7 +180,7 @@ describe.each(['ioredis', 'node-redis'] as const)('with %s', (library) => {
     return { proxy, holdfast, lock: holdfast.fairLock(NAME) }
   }
 
-  test('fault 69: leaving the queue is repeated until the server has answered', async () => {
+  test('fault 69: leaving the fair lock queue is retried until the server replies', async () => {
     await using scene = await openScene()
     const { proxy, holdfast, lock } = await behindProxy(scene, { commandTimeout: 400 })
     await scene.holdfast().fairLock(NAME).acquire()
@@ -193,7 +193,7 @@ describe.each(['ioredis', 'node-redis'] as const)('with %s', (library) => {
     expect(holdfast.stats()).toEqual(IDLE)
   })
 
-  test('fault 69: a late enqueue behind its own leaving leaves no ghost in the queue', async () => {
+  test('fault 69: an enqueue that arrives after its waiter has left adds no queue entry', async () => {
     await using scene = await openScene()
     const { proxy, holdfast, lock } = await behindProxy(scene)
     const lease = await scene.holdfast().fairLock(NAME).acquire()
@@ -203,7 +203,7 @@ describe.each(['ioredis', 'node-redis'] as const)('with %s', (library) => {
     await late.caught()
     controller.abort(new Error('the caller went away'))
     await expect(got).rejects.toThrow('the caller went away')
-    // The leaving goes around over a new link.
+    // The dequeue overtakes the enqueue on a new connection.
     proxy.cutClients()
     await untilUndone(holdfast)
     const before = await scene.scripts()
@@ -214,7 +214,7 @@ describe.each(['ioredis', 'node-redis'] as const)('with %s', (library) => {
     expect((await scene.holdfast().fairLock(NAME).tryAcquire())?.held).toBe(true)
   })
 
-  test('fault 69: an enqueue without an answer does not block those behind it', async () => {
+  test('fault 69: an unanswered enqueue is undone and does not block later waiters', async () => {
     await using scene = await openScene()
     const { proxy, holdfast, lock } = await behindProxy(scene, { commandTimeout: 200, unavailableAfter: 300 })
     const lease = await scene.holdfast().fairLock(NAME).acquire()
@@ -228,7 +228,7 @@ describe.each(['ioredis', 'node-redis'] as const)('with %s', (library) => {
     expect((await behind).held).toBe(true)
   })
 
-  test('fault 72: a repeated leaving moves those behind it once', async () => {
+  test('fault 72: a duplicate dequeue shifts the deadlines of later waiters only once', async () => {
     await using scene = await openScene()
     const { proxy, holdfast, lock } = await behindProxy(scene, { commandTimeout: 300 })
     const lease = await scene.holdfast().fairLock(NAME).acquire()

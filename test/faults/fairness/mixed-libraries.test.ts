@@ -1,8 +1,8 @@
-/** Two `Holdfast` of one process, as in the middle of a change of clients, share what they want as two processes do. */
+/** Two Holdfast instances in one process, as during a client migration, must share a lock as two processes would. */
 import { test } from 'vitest'
 import { expectShared, pair, turnsOf } from '../support/fairness.js'
 
-test('with a client of each library both have a lock in turn', async () => {
+test('an ioredis instance and a node-redis instance share a lock without starvation', async () => {
   await using neighbours = await pair(['ioredis 6', 'node-redis 6'])
   const locks = neighbours.both.map((holdfast) => holdfast.lock('orders:42'))
   expectShared(await turnsOf(locks, 2))

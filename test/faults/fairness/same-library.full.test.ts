@@ -1,4 +1,4 @@
-/** The same for every object, and for two clients of one library. */
+/** Two Holdfast instances on the same client library must share each kind of object fairly. */
 import { test } from 'vitest'
 import type { Holdfast } from '../../../src/index.js'
 import { LONG_MEMBER_TIMEOUT } from '../../contract/harness.js'
@@ -15,11 +15,11 @@ const OBJECTS: Readonly<Record<string, (holdfast: Holdfast) => Shared>> = {
   semaphore: (holdfast) => holdfast.semaphore('a semaphore', { permits: 1 }),
 }
 
-/** Several locks are taken in rounds, and the pauses between these are longer on a busy machine. */
+/** Generous, because multi-locks acquire in rounds whose pauses grow on a loaded machine. */
 const WITHIN_MS = 120_000
 
 test.each(Object.entries(OBJECTS))(
-  'one caller each has the %s in turn',
+  'two instances with one caller each share a %s without starvation',
   async (name, make) => {
     await using neighbours = await pair(['ioredis 6', 'ioredis 6'])
     expectShared(await turnsOf(neighbours.both.map(make), 1), name)
@@ -27,7 +27,7 @@ test.each(Object.entries(OBJECTS))(
   WITHIN_MS,
 )
 
-test('two callers each have a lock in turn', async () => {
+test('two instances with two callers each share a lock without starvation', async () => {
   await using neighbours = await pair(['node-redis 6', 'node-redis 6'])
   const locks = neighbours.both.map((holdfast) => holdfast.lock('orders:42'))
   expectShared(await turnsOf(locks, 2))

@@ -1,4 +1,4 @@
-/** Takes and frees locks of every kind in every way, without end. Argument: the port. */
+/** Acquires, re-enters, extends and releases locks and mutexes in an endless loop. Argument: port. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Redis } from 'ioredis'
 import { Holdfast } from '../../../src/index.js'

@@ -1,6 +1,6 @@
 /**
- * Works under the lock and closes gracefully on SIGTERM. Arguments: the port, how long to drain, how long the work
- * goes on after the signal. The end of the work is noted in Redis under the key `work`.
+ * Works while holding a lock, and closes gracefully on SIGTERM. Sets the key `work` when the work ends.
+ * Arguments: port, drain timeout in ms, duration of the work after the signal in ms.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Redis } from 'ioredis'

@@ -1,6 +1,6 @@
 /**
- * Stands in the queue of a fair lock. Arguments: the port, how many waiters, how long each place is kept. Prints how
- * many stand there; each one that is served notes its number in the list `served` and then lets go.
+ * Queues waiters on a fair lock, then prints `queued`. Each waiter appends its number to the list `served`.
+ * Arguments: port, number of waiters, `fairLockWaitTimeout`, number of the first waiter.
  */
 import { Redis } from 'ioredis'
 import { Holdfast } from '../../../src/index.js'

@@ -1,7 +1,7 @@
 /**
- * Takes the lock and does nothing about trouble: no listener anywhere. Arguments: the port, the watchdog time-out.
- * SIGUSR2: says whether it holds the lock. SIGHUP: blocks its event loop for two time-outs, then says it.
- * SIGTERM: gives back and ends.
+ * Holds a lock without any error listener. Arguments: port, watchdog timeout in ms.
+ * SIGUSR2 prints `held`. SIGHUP blocks the event loop for two timeouts and then prints `held`.
+ * SIGTERM releases the lock and exits.
  */
 import { Redis } from 'ioredis'
 import { Holdfast } from '../../../src/index.js'

@@ -1,4 +1,4 @@
-/** Takes two permits of three, without a lease time, and holds them. Arguments: the port, the watchdog's time-out. */
+/** Holds two of three permits under the watchdog. Arguments: port, watchdog timeout in ms. */
 import { Redis } from 'ioredis'
 import { Holdfast } from '../../../src/index.js'
 

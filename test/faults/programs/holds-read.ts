@@ -1,4 +1,4 @@
-/** Holds a lock for reading until it is killed. Arguments: the port, the watchdog time-out. */
+/** Holds a read lock until it is killed. Arguments: port, watchdog timeout in ms. */
 import { Redis } from 'ioredis'
 import { Holdfast } from '../../../src/index.js'
 

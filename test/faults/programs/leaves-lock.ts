@@ -1,4 +1,4 @@
-/** Takes locks, waits for one, closes its client, and has nothing more to do. Arguments: the library and the port. */
+/** Acquires two locks, waits for a third, then closes its client without releasing. Arguments: library, port. */
 import { Redis } from 'ioredis'
 import { createClient } from 'redis'
 import { Holdfast } from '../../../src/index.js'

@@ -1,9 +1,9 @@
-/** Goes on using locks while its server goes and comes. Argument: the port. */
+/** Keeps using locks while its server is killed and restarted. Argument: port. */
 import { Redis } from 'ioredis'
 import { Holdfast } from '../../../src/index.js'
 
 const client = new Redis({ port: Number(process.argv[2]) })
-// As small programs do, it has no listener for errors but the client's.
+// Like many small programs, this one listens for errors only on the client.
 client.on('error', () => undefined)
 const holdfast = new Holdfast(client, { lockWatchdogTimeout: 300, commandTimeout: 200 })
 

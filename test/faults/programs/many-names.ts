@@ -1,5 +1,5 @@
 /**
- * Uses a hundred thousand names once each, with time-outs and aborts among them, and says what is left of them.
+ * Uses 100,000 names once each, including timeouts and aborts, then prints the heap growth and stats.
  * Argument: the port. Needs --expose-gc.
  */
 import { Redis } from 'ioredis'
@@ -15,7 +15,7 @@ const other = new Holdfast(client.duplicate())
 
 async function timesOut(name: string): Promise<void> {
   const lease = await other.lock(name).acquire()
-  // On a busy machine the server may not be heard in time, which leaves as little behind.
+  // On a loaded machine the attempt may time out without a reply, which must not leak either.
   const got = await holdfast
     .lock(name)
     .tryAcquire({ waitTime: 5 })
@@ -23,7 +23,7 @@ async function timesOut(name: string): Promise<void> {
       if (error instanceof UnavailableError) return null
       throw error
     })
-  if (got !== null) throw new Error(`${name} was had twice`)
+  if (got !== null) throw new Error(`${name} was granted twice`)
   await lease.release()
 }
 
@@ -38,7 +38,7 @@ async function isAborted(name: string): Promise<void> {
     () => false,
     (error: unknown) => !(error instanceof WaitTimeoutError),
   )
-  if (!failed) throw new Error(`${name} was had twice`)
+  if (!failed) throw new Error(`${name} was granted twice`)
   await lease.release()
 }
 
@@ -61,7 +61,7 @@ async function useAll(from: number, to: number): Promise<void> {
 async function heap(): Promise<number> {
   await eventually(
     () => Object.values(holdfast.stats()).every((count) => count === 0),
-    'nothing is left to do',
+    'background work has finished',
   )
   await eventually(async () => (await client.pubsub('CHANNELS')).length === 0, 'nothing is subscribed')
   for (let times = 0; times < 3; times++) {

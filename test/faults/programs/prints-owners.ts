@@ -1,4 +1,4 @@
-/** Prints the owners of a few leases, in a process whose random numbers are made equal to those of every other one. */
+/** Prints the owner ids of three leases, with `Math.random` replaced by a constant. */
 import { Holdfast } from '../../../src/index.js'
 
 Math.random = () => 0.5

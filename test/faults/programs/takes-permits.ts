@@ -1,4 +1,4 @@
-/** Takes two permits and keeps them. Arguments: the port, and the name. */
+/** Acquires two semaphore permits and never releases them. Arguments: port, semaphore name. */
 import { Redis } from 'ioredis'
 import { Holdfast } from '../../../src/index.js'
 

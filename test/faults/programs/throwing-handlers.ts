@@ -1,4 +1,4 @@
-/** Loses locks under handlers that throw, and says how the others fare. Argument: the port. */
+/** Loses locks whose listeners throw, then prints the state of an unrelated lock. Argument: port. */
 import { subscribe } from 'node:diagnostics_channel'
 import { Redis } from 'ioredis'
 import { Holdfast } from '../../../src/index.js'
@@ -13,7 +13,7 @@ const holdfast = new Holdfast(client, { lockWatchdogTimeout: 300 })
 const [throwing, rejecting, quiet, bystander] = await Promise.all(
   ['throwing', 'rejecting', 'quiet', 'bystander'].map((name) => holdfast.lock(name).acquire()),
 )
-if (!throwing || !rejecting || !quiet || !bystander) throw new Error('four were taken')
+if (!throwing || !rejecting || !quiet || !bystander) throw new Error('expected four leases')
 let renewals = 0
 subscribe('holdfast:renew:ok', () => {
   renewals += 1
@@ -25,7 +25,7 @@ subscribe('holdfast:lost', () => {
 throwing.signal.addEventListener('abort', () => {
   throw new Error('from the signal')
 })
-// As careless programs do: the listener's own promise is nobody's.
+// A common mistake: an async listener whose rejection is never handled.
 const reject = (): unknown => Promise.reject(new Error('from the async signal'))
 rejecting.signal.addEventListener('abort', reject)
 let quietTold = false
@@ -34,9 +34,9 @@ quiet.signal.addEventListener('abort', () => {
 })
 
 await client.del('throwing', 'rejecting', 'quiet')
-await eventually(() => quietTold, 'the one after those that throw is told')
+await eventually(() => quietTold, 'the lease after the throwing ones is notified')
 const before = renewals
-await eventually(() => renewals > before + 5, 'the last one is renewed on')
+await eventually(() => renewals > before + 5, 'the unrelated lease is still renewed')
 console.log(
   JSON.stringify({
     held: bystander.held,

@@ -1,4 +1,4 @@
-/** Several servers, group J: members that fail, hang, answer late, or are not what they seem. */
+/** Red lock members that fail, hang, reply late or are not independent. */
 import { Redis } from 'ioredis'
 import { describe, expect, test } from 'vitest'
 import { Holdfast, QuorumError, type Lease } from '../../../src/index.js'
@@ -11,7 +11,7 @@ import { answers, teach } from '../support/requests.js'
 import { openServers, redOn, type Servers } from '../support/servers.js'
 
 const NAME = 'orders:42'
-/** Far longer than any test: whoever waits for a member that hangs does not come through. */
+/** Longer than any test, so a call that waits for a hung member fails the test. */
 const ENDLESS = { memberTimeout: 3_600_000 }
 
 async function takeAt(servers: Servers, places: readonly number[]): Promise<void> {
@@ -21,12 +21,12 @@ async function takeAt(servers: Servers, places: readonly number[]): Promise<void
   }
 }
 
-/** How many votes a lease relies on. */
+/** Returns the number of members that currently back the lease. */
 function votesOf(lease: Lease): number {
   return lease instanceof HeldQuorumLease ? lease['members'].filter(({ live }) => live).length : 0
 }
 
-test('fault 94: a member that may have granted without our knowing is freed', async () => {
+test('fault 94: a failed red lock attempt releases a member whose reply was lost', async () => {
   await using servers = await openServers(3)
   const proxy = await servers.at(1).proxy()
   const members = [
@@ -38,7 +38,7 @@ test('fault 94: a member that may have granted without our knowing is freed', as
   await Promise.all(servers.scenes.map(teach))
   await takeAt(servers, [2])
   proxy.dropReply(answers('acquire'))
-  // The client cannot ask again.
+  // Prevent the client from resending.
   proxy.refuse()
   const trouble = await red.tryAcquire().catch((error: unknown) => error)
   expect(trouble).toBeInstanceOf(QuorumError)
@@ -52,9 +52,12 @@ test('fault 94: a member that may have granted without our knowing is freed', as
   })
   expect(await servers.count(NAME, [1])).toBe(1)
   await proxy.accept()
-  // Only the key's own TTL of 30 s would free it otherwise.
+  // Without the compensation, the key would remain for its 30 s TTL.
   await servers.untilGone(NAME, [0, 1])
-  await eventually(() => members.every((member) => member.stats().compensating === 0), 'all is undone')
+  await eventually(
+    () => members.every((member) => member.stats().compensating === 0),
+    'compensation has finished',
+  )
 })
 
 const DOWN: readonly (readonly [string, (scene: Scene) => Promise<unknown>])[] = [
@@ -66,20 +69,20 @@ const DOWN: readonly (readonly [string, (scene: Scene) => Promise<unknown>])[] =
       return Promise.resolve()
     },
   ],
-  ['wants a password', (scene) => scene.command('CONFIG', 'SET', 'requirepass', 'secret')],
+  ['requires a password', (scene) => scene.command('CONFIG', 'SET', 'requirepass', 'secret')],
 ]
 
-describe.each(DOWN)('while one of three %s', (_what, fail) => {
-  test('fault 98: a lock is taken, extended and released without it', async () => {
+describe.each(DOWN)('when one of three servers %s', (_what, fail) => {
+  test('fault 98: a red lock is still acquired, extended and released', async () => {
     await using servers = await openServers(3)
     const members = servers.process()
     const red = await redOn(NAME, members, ENDLESS)
     await fail(servers.at(2))
-    // What has not been connected yet is refused by the server.
+    // The password affects only new connections, so test a new client too.
     const fresh = [...members.slice(0, 2), servers.at(2).holdfast()]
     for (const lock of [red, members[0]?.redLock(NAME, fresh, ENDLESS)]) {
       const lease = await lock?.acquire({ waitTime: 20_000 })
-      // A link from before the password goes on: the third may have been the second to grant.
+      // An older connection still works, so the majority may have included the third server.
       await eventually(async () => (await servers.count(NAME, [0, 1])) === 2, 'both others have granted')
       await lease?.extend(60_000)
       expect(lease?.remaining).toBeGreaterThan(50_000)
@@ -89,7 +92,7 @@ describe.each(DOWN)('while one of three %s', (_what, fail) => {
   })
 })
 
-test('fault 98: a member whose host has no address is a vote against', async () => {
+test("fault 98: a red lock is acquired although one member's host name does not resolve", async () => {
   await using servers = await openServers(2)
   const nowhere = new Redis({ host: 'no-such-host.invalid', port: 6379 })
   nowhere.on('error', () => undefined)
@@ -101,7 +104,7 @@ test('fault 98: a member whose host has no address is a vote against', async () 
   await holdfast.close({ drain: 0 })
 })
 
-test('fault 98: of five servers a majority is enough, and less is refused', async () => {
+test('fault 98: a red lock on five servers works with two down, and rejects with three down', async () => {
   await using servers = await openServers(5)
   const red = await servers.red(NAME, {}, { memberTimeout: 300 })
   for (const [place, left] of [
@@ -123,7 +126,7 @@ test('fault 98: of five servers a majority is enough, and less is refused', asyn
   await servers.untilGone(NAME, [3, 4])
 })
 
-test('fault 98: a lease lives as long as a majority of its servers', async () => {
+test('fault 98: a red lock lease stays held until a majority of its servers is lost', async () => {
   await using servers = await openServers(5)
   const red = await servers.red(NAME, { lockWatchdogTimeout: 900 })
   const lease = await red.acquire()
@@ -135,26 +138,26 @@ test('fault 98: a lease lives as long as a majority of its servers', async () =>
   expect(lease.held).toBe(true)
   expect(await servers.count(NAME, [2, 3, 4])).toBe(3)
   await servers.at(2).server.kill()
-  await eventually(() => lease.signal.aborted, 'the loss of the third is told')
+  await eventually(() => lease.signal.aborted, 'the loss is reported after the third server fails')
   expect(lease.signal.reason).toMatchObject({ reason: 'expired', lock: NAME })
   expect(lease.held).toBe(false)
   await lease.release()
   await servers.untilGone(NAME, [3, 4])
 })
 
-test('fault 98: servers that restart without data, one after the other, do not cost a lease', async () => {
+test("fault 98: a red lock lease survives a rolling restart that loses each server's data", async () => {
   await using servers = await openServers(3)
   const red = await servers.red(NAME, { lockWatchdogTimeout: 9_000 })
   const other = await servers.red(NAME, {}, ENDLESS)
   const lease = await red.acquire()
-  // A vote that was taken again counts only when a majority has confirmed itself, which no server can tell.
+  // A re-acquired vote counts only after a majority has confirmed the lease, which is not visible on the servers.
   const isWhole = (): boolean => votesOf(lease) === 3
   await eventually(isWhole, 'all have granted')
   for (const { server } of servers.scenes) {
     await server.restart()
     await eventually(
       async () => isWhole() && (await server.send('EXISTS', NAME)) === 1,
-      'its vote is there again',
+      'the vote is re-acquired',
     )
   }
   expect(await other.tryAcquire()).toBeNull()
@@ -162,18 +165,18 @@ test('fault 98: servers that restart without data, one after the other, do not c
   expect(await lease.release()).toBe('released')
 })
 
-test('fault 99: a server that hangs is not waited for', async () => {
+test('fault 99: a red lock does not wait for hung servers once a majority has replied', async () => {
   await using servers = await openServers(5)
   const red = await servers.red(NAME, { commandTimeout: 3_600_000 }, ENDLESS)
   servers.at(0).server.pause()
   servers.at(3).server.pause()
   for (let turn = 0; turn < 20; turn++) expect(await red.using((lease) => lease.held)).toBe(true)
   await takeAt(servers, [1, 2, 4])
-  // Three say no: that is an answer, whatever the others would say.
+  // Three busy replies decide the result without the hung servers.
   expect(await red.tryAcquire()).toBeNull()
 })
 
-test('fault 99: a server that hangs and has the deciding vote is waited for, and no longer than it may take', async () => {
+test('fault 99: a red lock attempt fails after memberTimeout if the deciding server hangs, and a waiter retries', async () => {
   await using servers = await openServers(5)
   const red = await servers.red(NAME, {}, { memberTimeout: 200 })
   await servers.at(0).server.kill()
@@ -187,12 +190,15 @@ test('fault 99: a server that hangs and has the deciding vote is waited for, and
   expect(seen.settled).toBe(false)
   servers.at(2).server.resume()
   const lease = await waiting
-  await eventually(async () => (await servers.count(NAME, [2, 3, 4])) === 3, 'all that are left have it')
+  await eventually(
+    async () => (await servers.count(NAME, [2, 3, 4])) === 3,
+    'all remaining servers have the key',
+  )
   expect(await lease.release()).toBe('released')
   await servers.untilGone(NAME, [2, 3, 4])
 })
 
-test('fault 101: a member that was never taken does not spoil the release', async () => {
+test('fault 101: releasing a red lock succeeds although one member is held by another owner', async () => {
   await using servers = await openServers(3)
   const red = await servers.red(NAME)
   await takeAt(servers, [1])
@@ -202,7 +208,7 @@ test('fault 101: a member that was never taken does not spoil the release', asyn
   expect(await servers.at(1).command('HGETALL', NAME)).toEqual([OTHER, '1'])
 })
 
-/** The process warnings about members of a lock. */
+/** Records process warnings about red lock members. */
 function hearWarnings(scene: Scene): string[] {
   const heard: string[] = []
   const listener = (warning: Error & { readonly code?: string }): void => {
@@ -213,24 +219,24 @@ function hearWarnings(scene: Scene): string[] {
   return heard
 }
 
-test('fault 102: members that are one server are told', async () => {
+test('fault 102: a red lock warns if two members are the same server', async () => {
   await using servers = await openServers(2)
   const heard = hearWarnings(servers.at(0))
   const members = [servers.at(0).holdfast(), servers.at(1).holdfast(), servers.at(0).holdfast()]
   const red = await redOn(NAME, members)
-  // Both are the same key: one of them is always in the way of the other, or stands for both.
+  // The two members share a key, so the attempt may succeed or fail.
   await red.tryAcquire()
   await eventually(() => heard.length > 0, 'the warning is emitted')
   expect(heard).toEqual([expect.stringContaining(`Members 0 and 2 of lock '${NAME}' are the same server`)])
 })
 
-test('fault 102: members that are a primary and its replica are told', async () => {
+test('fault 102: a red lock warns if two members are a primary and its replica', async () => {
   await using servers = await openServers(3)
   const heard = hearWarnings(servers.at(0))
   await servers.at(1).command('REPLICAOF', '127.0.0.1', servers.at(0).port)
   await eventually(
     async () => String(await servers.at(1).command('INFO', 'replication')).includes('master_link_status:up'),
-    'the replica follows',
+    'the replica is connected',
   )
   const red = await servers.red(NAME)
   expect((await red.acquire({ waitTime: 20_000 })).held).toBe(true)
@@ -239,14 +245,14 @@ test('fault 102: members that are a primary and its replica are told', async () 
   expect(heard[0]).toContain('a primary and its replica')
 })
 
-test('fault 102: members that are independent are not told of', async () => {
+test('fault 102: a red lock does not warn about independent members', async () => {
   await using servers = await openServers(3)
   const heard = hearWarnings(servers.at(0))
   const diagnoses = servers.at(0).hear('holdfast:diagnosis')
   const red = await servers.red(NAME)
   await red.using(() => 0)
   const info = async (place: number) => String(await servers.at(place).command('INFO', 'commandstats'))
-  await eventually(async () => (await info(0)).includes('cmdstat_info'), 'they were asked')
+  await eventually(async () => (await info(0)).includes('cmdstat_info'), 'the servers receive INFO')
   const before = await Promise.all(
     [0, 1, 2].map(async (place) => /cmdstat_info:calls=(\d+)/.exec(await info(place))?.[1]),
   )

@@ -1,4 +1,4 @@
-/** Several servers, group J: what is left of a lease when it is handed over, and how long it lasts. */
+/** The validity of a red lock lease after long waits and slow replies. */
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { ManualClock } from '../../../src/util/clock.js'
@@ -12,7 +12,7 @@ import { openServers, redOn } from '../support/servers.js'
 
 const NAME = 'orders:42'
 
-test('fault 95: what is handed over after a long wait has its time before it', async () => {
+test('fault 95: a red lock granted after a wait longer than leaseTime is still valid', async () => {
   await using servers = await openServers(3)
   const [holder, waiter] = [await servers.red(NAME), await servers.red(NAME)]
   for (let turn = 0; turn < 3; turn++) {
@@ -28,7 +28,7 @@ test('fault 95: what is handed over after a long wait has its time before it', a
   }
 })
 
-test('fault 95: a grant whose time is over before it arrives is given back', async () => {
+test('fault 95: a red lock grant that expires before its replies arrive is released', async () => {
   await using servers = await openServers(3)
   const proxies = await Promise.all(servers.scenes.map((scene) => scene.proxy()))
   const members = proxies.map(({ port }, i) =>
@@ -42,7 +42,7 @@ test('fault 95: a grant whose time is over before it arrives is given back', asy
   expect(await red.tryUsing({ leaseTime: 60_000 }, () => 'in')).toMatchObject({ acquired: true })
 })
 
-test('fault 96: a lease taken after a long wait is renewed from the start', async () => {
+test('fault 96: a red lock acquired after a long wait is renewed', async () => {
   await using servers = await openServers(3)
   const settings = { lockWatchdogTimeout: 1_000 }
   const [holder, waiter] = [await servers.red(NAME, settings), await servers.red(NAME, settings)]
@@ -51,25 +51,25 @@ test('fault 96: a lease taken after a long wait is renewed from the start', asyn
   const work = waiter.using(async (lease) => {
     lease.signal.addEventListener('abort', () => aborted.push(lease.signal.reason))
     const startMs = performance.now()
-    await eventually(() => performance.now() - startMs > 2_500, 'the work goes on')
+    await eventually(() => performance.now() - startMs > 2_500, 'the callback has run for 2.5 s')
     return lease.held
   })
   const startMs = performance.now()
-  await eventually(() => performance.now() - startMs > 1_200, 'it has waited')
+  await eventually(() => performance.now() - startMs > 1_200, 'the waiter has waited for 1.2 s')
   await held.release()
   expect(await work).toBe(true)
   expect(aborted).toEqual([])
 })
 
 interface Delay {
-  /** Until the server executes it, and from there until the answer arrives. */
+  /** The delays of the request and of the reply, in ms. */
   readonly there: number
   readonly back: number
 }
 
 const delay = fc.record({ there: fc.nat({ max: 700 }), back: fc.nat({ max: 700 }) })
 
-/** A lock over three engines whose every answer takes its time. */
+/** Builds a red lock on in-memory engines with the given network delays. */
 function slowRed(delays: readonly Delay[], clockDrift: number) {
   const clock = new ManualClock()
   const stores = delays.map(() => new MemoryStore(clock))
@@ -78,7 +78,7 @@ function slowRed(delays: readonly Delay[], clockDrift: number) {
     const { there, back } = delays[i] ?? { there: 0, back: 0 }
     const wait = (ms: number) => new Promise<void>((resolve) => clock.setTimer(resolve, ms))
     engine.direction = async (_operation, run, delivery) => {
-      // It is on its way from here on.
+      // The request counts as sent from this point.
       delivery.sends += 1
       delivery.firstSentAtMs = clock.now()
       await wait(there)
@@ -98,7 +98,7 @@ function slowRed(delays: readonly Delay[], clockDrift: number) {
   }
 }
 
-test('fault 104: a majority of the servers has the lock for longer than the holder believes', async () => {
+test('fault 104: a majority of servers keeps a red lock for longer than lease.remaining, for any delays', async () => {
   const drifts = fc.constantFrom(0, 0.01, 0.1)
   const leases = fc.integer({ min: 100, max: 1_500 })
   let granted = 0
@@ -111,7 +111,7 @@ test('fault 104: a majority of the servers has the lock for longer than the hold
       if (lease === undefined || lease === null) return
       granted += 1
       expect(lease.remaining).toBeGreaterThan(0)
-      // An answer that comes in later may put the end off.
+      // A late reply may extend the lease.
       for (let left = lease.remaining; left > 0; left = lease.remaining) {
         const endMs = clock.now() + left
         const lasting = stores.filter((store) => {

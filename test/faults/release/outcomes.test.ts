@@ -1,4 +1,4 @@
-/** Ownership and release, group B: what a release tells, and whom it touches. */
+/** The outcomes that release() returns, and that it never affects another owner. */
 import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Worker } from 'node:worker_threads'
@@ -21,14 +21,14 @@ const NAME = 'orders:42'
 const FAMILIES = ['lock', 'mutex'] as const
 type Family = (typeof FAMILIES)[number]
 
-test.each(FAMILIES)('fault 18: a %s lease is given back from any other flow', async (family) => {
+test.each(FAMILIES)('fault 18: a %s lease can be released from another async context', async (family) => {
   await using scene = await openScene()
   const lock = scene.holdfast()[family](NAME)
   const fromTimer = await lock.acquire()
   const outcome = await new Promise((resolve) => setTimeout(() => resolve(fromTimer.release()), 1))
   expect(outcome).toBe('released')
 
-  // Taken in the scope of one lease, given back in the flow of another thread's message.
+  // Acquired inside another lease's callback, and released in the handler of a worker's message.
   const fromMessage = await scene
     .holdfast()
     .lock('around')
@@ -43,7 +43,7 @@ test.each(FAMILIES)('fault 18: a %s lease is given back from any other flow', as
   expect(await scene.command('EXISTS', NAME)).toBe(0)
 })
 
-/** Somebody else's hold under the name. */
+/** Replaces the lock with one held by another owner. */
 async function takeOver(scene: Scene, family: Family): Promise<void> {
   await scene.command('DEL', NAME)
   await scene.command(...(family === 'lock' ? ['HSET', NAME, OTHER, 1] : ['SET', NAME, OTHER]))
@@ -51,7 +51,7 @@ async function takeOver(scene: Scene, family: Family): Promise<void> {
 }
 
 test.each(FAMILIES)(
-  'fault 18: released, expired, stolen and never held are told apart (%s)',
+  'fault 18: a %s distinguishes released, expired, stolen and never acquired leases',
   async (family) => {
     await using scene = await openScene()
     const clock = new ManualClock()
@@ -85,13 +85,13 @@ test.each(FAMILIES)(
     expect(() => lease.assertHeld()).toThrow(expect.objectContaining({ reason: 'stolen' }) as Error)
     await expect(lease.extend(1_000)).rejects.toThrow(LeaseLostError)
 
-    // Of what is not held there is nothing that could be given back.
+    // A failed attempt returns no lease, so there is nothing to release.
     expect(await lock.tryAcquire()).toBeNull()
   },
 )
 
 test.each(['ioredis', 'node-redis'] as const)(
-  'fault 20: a release that comes too late is answered at once (%s)',
+  'fault 20: release() of an expired lease returns without waiting for the server (%s)',
   async (library) => {
     await using scene = await openScene()
     await teach(scene)
@@ -102,14 +102,14 @@ test.each(['ioredis', 'node-redis'] as const)(
     const holdfast = scene.holdfast({ clock }, client)
     const lease = await holdfast.lock(NAME).acquire({ leaseTime: 10_000 })
     await clock.advance(10_000)
-    // Not even an answer of the server is needed.
+    // The release must resolve although the proxy blocks every request.
     const gate = proxy.holdRequests()
     expect(await lease.release()).toBe('expired')
     gate.release()
     await scene.untilGone(NAME)
     expect(proxy.count(sends('release'))).toBe(1)
 
-    // The key is gone earlier than anybody here could know: one round trip tells.
+    // The key is deleted before the lease ends, so the release needs one round trip to find out.
     const early = await holdfast.lock(NAME).acquire({ leaseTime: 10_000 })
     await scene.command('DEL', NAME)
     expect(await early.release()).toBe('stolen')
@@ -118,7 +118,7 @@ test.each(['ioredis', 'node-redis'] as const)(
   },
 )
 
-test('fault 21: endless patience in acquiring is none in giving back', async () => {
+test('fault 21: release() returns after commandTimeout even if the acquire had unlimited waitTime', async () => {
   await using scene = await openScene()
   const holdfast = scene.holdfast({ unavailableAfter: Infinity, commandTimeout: 200 })
   const lock = holdfast.lock(NAME)
@@ -126,7 +126,7 @@ test('fault 21: endless patience in acquiring is none in giving back', async () 
   const held = await holdfast.lock('another').acquire({ waitTime: Infinity })
   const controller = new AbortController()
   const third = await holdfast.lock('a third').acquire({ signal: controller.signal })
-  await eventually(() => !expired.held, 'it is over')
+  await eventually(() => !expired.held, 'the lease expires')
   controller.abort()
 
   scene.server.pause()
@@ -142,28 +142,31 @@ test('fault 21: endless patience in acquiring is none in giving back', async () 
     code: 'HOLDFAST_UNAVAILABLE',
   })
   scene.server.resume()
-  // What got no answer goes on in the background.
+  // Unanswered releases are retried in the background.
   await untilUndone(holdfast)
   for (const name of [NAME, 'another', 'a third']) await scene.untilGone(name)
 })
 
-test.each(FAMILIES)('fault 22: a late release of a %s leaves the next owner alone', async (family) => {
-  await using scene = await openScene()
-  const lock = scene.holdfast()[family](NAME)
-  const late = [
-    await lock.acquire(),
-    await takenAfterRemoval(scene, family, { minHold: 5_000 }),
-    await takenAfterRemoval(scene, family, { leaseTime: 20_000 }),
-  ]
-  await takeOver(scene, family)
-  const image = await scene.command('DUMP', NAME)
-  const messages = scene.hear('holdfast:release')
-  for (const lease of late) expect(await lease.release()).toBe('stolen')
-  expect(messages.map(({ outcome }) => outcome)).toEqual(['stolen', 'stolen', 'stolen'])
-  expect(await scene.command('DUMP', NAME)).toEqual(image)
-  expect(await ttl(scene, NAME)).toBeGreaterThan(55_000)
-  expect(await lock.tryAcquire()).toBeNull()
-})
+test.each(FAMILIES)(
+  "fault 22: releasing a stolen %s leaves the next owner's key unchanged",
+  async (family) => {
+    await using scene = await openScene()
+    const lock = scene.holdfast()[family](NAME)
+    const late = [
+      await lock.acquire(),
+      await takenAfterRemoval(scene, family, { minHold: 5_000 }),
+      await takenAfterRemoval(scene, family, { leaseTime: 20_000 }),
+    ]
+    await takeOver(scene, family)
+    const image = await scene.command('DUMP', NAME)
+    const messages = scene.hear('holdfast:release')
+    for (const lease of late) expect(await lease.release()).toBe('stolen')
+    expect(messages.map(({ outcome }) => outcome)).toEqual(['stolen', 'stolen', 'stolen'])
+    expect(await scene.command('DUMP', NAME)).toEqual(image)
+    expect(await ttl(scene, NAME)).toBeGreaterThan(55_000)
+    expect(await lock.tryAcquire()).toBeNull()
+  },
+)
 
 async function takenAfterRemoval(scene: Scene, family: Family, options: object) {
   await scene.command('DEL', NAME)
@@ -171,7 +174,7 @@ async function takenAfterRemoval(scene: Scene, family: Family, options: object) 
 }
 
 describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2])('with $name', (variant) => {
-  test('fault 23: a release whose reply is lost was a release', async () => {
+  test('fault 23: a release whose reply is lost is retried and returns "released"', async () => {
     await using scene = await openScene()
     await teach(scene)
     const proxy = await scene.proxy()
@@ -189,7 +192,7 @@ describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2]
     expect(holdfast.stats()).toEqual(IDLE)
   })
 
-  test('fault 23: leaving whose reply is lost counts once', async () => {
+  test('fault 23: a nested release whose reply is lost lowers the hold count once', async () => {
     await using scene = await openScene()
     await teach(scene)
     const proxy = await scene.proxy()
@@ -211,7 +214,7 @@ describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2]
   })
 })
 
-test('fault 23: a release that is repeated behind the next owner was a release', async () => {
+test('fault 23: a release retried after the next owner has acquired returns "released" and keeps the new lock', async () => {
   await using scene = await openScene()
   await teach(scene)
   const proxy = await scene.proxy()
@@ -229,41 +232,44 @@ test('fault 23: a release that is repeated behind the next owner was a release',
   expect(await scene.command('HKEYS', NAME)).toEqual([next.owner])
 })
 
-test.each(FAMILIES)('fault 28: held is judged by the clock, isLocked by the server (%s)', async (family) => {
-  await using scene = await openScene()
-  const clock = new ManualClock()
-  const lock = scene.holdfast({ clock })[family](NAME)
-  const lease = await lock.acquire({ leaseTime: 10_000 })
-  // One part in a hundred, and two milliseconds.
-  await clock.advance(10_000 - 102 - 1)
-  expect(lease.held).toBe(true)
-  expect(lease.remaining).toBe(1)
-  await clock.advance(1)
-  expect([lease.held, lease.remaining, lease.holdCount]).toEqual([false, 0, 0])
-  // The server's time did not pass.
-  expect(await lock.isLocked()).toBe(true)
-  expect(await lock.isHeldBy(lease.owner)).toBe(true)
+test.each(FAMILIES)(
+  'fault 28: held follows the local clock, while isLocked() queries the server (%s)',
+  async (family) => {
+    await using scene = await openScene()
+    const clock = new ManualClock()
+    const lock = scene.holdfast({ clock })[family](NAME)
+    const lease = await lock.acquire({ leaseTime: 10_000 })
+    // The drift allowance is 1 % plus 2 ms.
+    await clock.advance(10_000 - 102 - 1)
+    expect(lease.held).toBe(true)
+    expect(lease.remaining).toBe(1)
+    await clock.advance(1)
+    expect([lease.held, lease.remaining, lease.holdCount]).toEqual([false, 0, 0])
+    // Only the manual clock advanced, so the key has not expired on the server.
+    expect(await lock.isLocked()).toBe(true)
+    expect(await lock.isHeldBy(lease.owner)).toBe(true)
 
-  const gone = await scene.holdfast()[family]('another').acquire({ leaseTime: 10_000 })
-  await scene.command('PEXPIRE', 'another', 1)
-  await scene.untilGone('another')
-  expect(gone.held).toBe(true)
-  expect(await scene.holdfast()[family]('another').isLocked()).toBe(false)
-  expect(await scene.holdfast()[family]('another').isHeldBy(gone.owner)).toBe(false)
-})
+    const gone = await scene.holdfast()[family]('another').acquire({ leaseTime: 10_000 })
+    await scene.command('PEXPIRE', 'another', 1)
+    await scene.untilGone('another')
+    expect(gone.held).toBe(true)
+    expect(await scene.holdfast()[family]('another').isLocked()).toBe(false)
+    expect(await scene.holdfast()[family]('another').isHeldBy(gone.owner)).toBe(false)
+  },
+)
 
-test('fault 28: without a word from the server held ends with the lease', async () => {
+test('fault 28: held turns false at the end of the lease while the server is unresponsive', async () => {
   await using scene = await openScene()
   const lease = await scene.holdfast({ commandTimeout: 100 }).lock(NAME).acquire({ leaseTime: 400 })
   scene.server.pause()
   expect(lease.held).toBe(true)
-  await eventually(() => !lease.held, 'it is over')
+  await eventually(() => !lease.held, 'the lease expires')
   await sleep(0)
   expect(lease.signal.reason).toMatchObject({ reason: 'expired' })
   scene.server.resume()
 })
 
-test('fault 28: nested holds are all held, and all over at once', async () => {
+test('fault 28: held and holdCount follow each nested acquire and release', async () => {
   await using scene = await openScene()
   const lock = scene.holdfast().lock(NAME)
   const outer = await lock.acquire()

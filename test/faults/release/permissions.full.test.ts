@@ -1,4 +1,4 @@
-/** Ownership and release, group B: users with few rights. */
+/** Redis users with restricted ACL permissions. */
 import { describe, expect, test } from 'vitest'
 import type { Holdfast } from '../../../src/index.js'
 import { IOREDIS_6, NODE_REDIS_6, open, type Variant } from '../../stores/redis/clients/variants.js'
@@ -10,7 +10,7 @@ import { more, untilUndone } from '../support/helpers.js'
 const NAME = 'app:42'
 const FAMILIES = ['lock', 'mutex'] as const
 
-/** A Holdfast for a user with these rights and no others, but for what the client sends when it connects. */
+/** Returns a Holdfast for a user with only these permissions, plus those that the client's handshake needs. */
 async function holdfastOf(scene: Scene, variant: Variant, rights: readonly string[]): Promise<Holdfast> {
   const ofClients = ['+info', '+client', '+hello']
   await scene.command('ACL', 'SETUSER', 'app', 'reset', 'on', '>secret', ...ofClients, ...rights)
@@ -20,7 +20,7 @@ async function holdfastOf(scene: Scene, variant: Variant, rights: readonly strin
 }
 
 describe.each([IOREDIS_6, NODE_REDIS_6])('with $name', (variant) => {
-  test.each(FAMILIES)('fault 24: a %s needs no more than the documented rights', async (family) => {
+  test.each(FAMILIES)('fault 24: a %s works with only the documented ACL permissions', async (family) => {
     await using scene = await openScene()
     const diagnoses = scene.hear('holdfast:diagnosis')
     const woken = scene.hear('holdfast:wakeup')
@@ -39,12 +39,12 @@ describe.each([IOREDIS_6, NODE_REDIS_6])('with $name', (variant) => {
 
     const waiter = await holdfastOf(scene, variant, documentedRights([family], 'app:*'))
     const waiting = waiter[family](NAME).acquire({ pollInterval: 3_600_000 })
-    await eventually(() => woken.some(({ cause }) => cause === 'resync'), 'the waiter listens')
+    await eventually(() => woken.some(({ cause }) => cause === 'resync'), 'the waiter subscribes')
     expect(await lease.release()).toBe('released')
     await waiting
     expect(await lock.forceRelease()).toBe(true)
 
-    // A tombstone, too, is allowed.
+    // The permissions also allow writing a tombstone.
     await scene.command('CLIENT', 'PAUSE', 200, 'WRITE')
     const undone = holdfast[family]('app:43').tryAcquire({ signal: AbortSignal.timeout(50) })
     await expect(undone).rejects.toThrow(/timeout/)
@@ -56,27 +56,30 @@ describe.each([IOREDIS_6, NODE_REDIS_6])('with $name', (variant) => {
     ])
   })
 
-  test.each(FAMILIES)('fault 24: what a %s may not do is said at its first use', async (family) => {
-    await using scene = await openScene()
-    const rights = documentedRights([family], 'app:*')
-    for (const missing of ['+evalsha', '~app:*', '+exists']) {
-      const holdfast = await holdfastOf(
-        scene,
-        variant,
-        rights.filter((right) => right !== missing),
-      )
-      const error: unknown = await holdfast[family](NAME)
-        .acquire()
-        .catch((reason: unknown) => reason)
-      expect(error, missing).toMatchObject({ code: 'HOLDFAST_UNAVAILABLE', lock: NAME })
-      expect((error as Error).message, missing).toMatch(/NOPERM|can't run this command/)
-      await holdfast.close({ drain: 0 })
-    }
-    expect(await scene.command('EXISTS', NAME)).toBe(0)
-  })
+  test.each(FAMILIES)(
+    "fault 24: acquiring a %s without a required permission reports the server's error",
+    async (family) => {
+      await using scene = await openScene()
+      const rights = documentedRights([family], 'app:*')
+      for (const missing of ['+evalsha', '~app:*', '+exists']) {
+        const holdfast = await holdfastOf(
+          scene,
+          variant,
+          rights.filter((right) => right !== missing),
+        )
+        const error: unknown = await holdfast[family](NAME)
+          .acquire()
+          .catch((reason: unknown) => reason)
+        expect(error, missing).toMatchObject({ code: 'HOLDFAST_UNAVAILABLE', lock: NAME })
+        expect((error as Error).message, missing).toMatch(/NOPERM|can't run this command/)
+        await holdfast.close({ drain: 0 })
+      }
+      expect(await scene.command('EXISTS', NAME)).toBe(0)
+    },
+  )
 
   test.each(FAMILIES)(
-    'fault 25: a %s whose channel is forbidden is freed and found by polling',
+    'fault 25: without channel permissions, a %s is still released and waiters find it by polling',
     async (family) => {
       await using scene = await openScene()
       const diagnoses = scene.hear('holdfast:diagnosis')
@@ -84,9 +87,12 @@ describe.each([IOREDIS_6, NODE_REDIS_6])('with $name', (variant) => {
       const holdfast = await holdfastOf(scene, variant, rights)
       const lock = holdfast[family](NAME)
       const lease = await lock.acquire()
-      // Nothing but a look by itself can tell this waiter.
+      // This waiter can detect the release only by polling.
       const waiting = (await holdfastOf(scene, variant, rights))[family](NAME).acquire()
-      await eventually(() => diagnoses.some(({ kind }) => kind === 'subscribe-failed'), 'it may not listen')
+      await eventually(
+        () => diagnoses.some(({ kind }) => kind === 'subscribe-failed'),
+        'the subscription is refused',
+      )
       expect(await lease.release()).toBe('released')
       expect((await waiting).held).toBe(true)
       expect(diagnoses.map(({ lock: name, kind }) => [name, kind])).toEqual([

@@ -1,4 +1,4 @@
-/** Ownership and release, group B: `using` and disposal, whatever happens inside. */
+/** `using` and `await using` when the attempt fails, the callback throws or the lease is lost. */
 import { expect, test } from 'vitest'
 import { LeaseLostError, type Lease } from '../../../src/index.js'
 import { eventually } from '../../support/eventually.js'
@@ -8,7 +8,7 @@ import { IDLE, OTHER, ttl, untilUndone } from '../support/helpers.js'
 const NAME = 'orders:42'
 const FAMILIES = ['lock', 'mutex'] as const
 
-test('fault 19: nobody can give back what may not have been taken', async () => {
+test('fault 19: the types of tryAcquire() and tryUsing() require a check that the lock was acquired', async () => {
   await using scene = await openScene()
   const holdfast = scene.holdfast()
   const careless = async (): Promise<unknown> => {
@@ -25,30 +25,33 @@ test('fault 19: nobody can give back what may not have been taken', async () => 
   expect(result.value).toBeUndefined()
 })
 
-test.each(FAMILIES)('fault 19: the end of a scope whose try failed frees nothing (%s)', async (family) => {
-  await using scene = await openScene()
-  const lock = scene.holdfast()[family](NAME)
-  const owner = await scene.holdfast()[family](NAME).acquire({ leaseTime: 60_000 })
-  {
-    await using lease = await lock.tryAcquire()
-    expect(lease).toBeNull()
-  }
-  await expect(
-    (async () => {
-      await using lease = await lock.acquire({ waitTime: 0 })
-      return lease
-    })(),
-  ).rejects.toMatchObject({ code: 'HOLDFAST_WAIT_TIMEOUT' })
-  await expect(lock.using({ waitTime: 0 }, () => 'in vain')).rejects.toMatchObject({
-    code: 'HOLDFAST_WAIT_TIMEOUT',
-  })
-  expect(await lock.tryUsing(() => 'in vain')).toEqual({ acquired: false })
-  expect(owner.held).toBe(true)
-  expect(await ttl(scene, NAME)).toBeGreaterThan(50_000)
-  expect(await owner.release()).toBe('released')
-})
+test.each(FAMILIES)(
+  "fault 19: leaving a scope after a failed attempt does not release the holder's %s",
+  async (family) => {
+    await using scene = await openScene()
+    const lock = scene.holdfast()[family](NAME)
+    const owner = await scene.holdfast()[family](NAME).acquire({ leaseTime: 60_000 })
+    {
+      await using lease = await lock.tryAcquire()
+      expect(lease).toBeNull()
+    }
+    await expect(
+      (async () => {
+        await using lease = await lock.acquire({ waitTime: 0 })
+        return lease
+      })(),
+    ).rejects.toMatchObject({ code: 'HOLDFAST_WAIT_TIMEOUT' })
+    await expect(lock.using({ waitTime: 0 }, () => 'in vain')).rejects.toMatchObject({
+      code: 'HOLDFAST_WAIT_TIMEOUT',
+    })
+    expect(await lock.tryUsing(() => 'in vain')).toEqual({ acquired: false })
+    expect(owner.held).toBe(true)
+    expect(await ttl(scene, NAME)).toBeGreaterThan(50_000)
+    expect(await owner.release()).toBe('released')
+  },
+)
 
-test('fault 19: the end of a scope frees what was taken, and never throws', async () => {
+test('fault 19: `await using` releases the lock, and does not throw if the lock was lost', async () => {
   await using scene = await openScene()
   const lock = scene.holdfast().lock(NAME)
   {
@@ -71,7 +74,7 @@ test('fault 19: the end of a scope frees what was taken, and never throws', asyn
 })
 
 test.each(FAMILIES)(
-  'fault 26: an abort inside the work does not keep a %s from being freed',
+  "fault 26: a %s is still released if the caller's signal aborts while it is held",
   async (family) => {
     await using scene = await openScene()
     const holdfast = scene.holdfast()
@@ -80,7 +83,7 @@ test.each(FAMILIES)(
     const reason = new Error('the request went away')
     const work = holdfast[family](NAME).using({ signal }, async (lease) => {
       controller.abort(reason)
-      // It ends the waiting, never the hold.
+      // The signal cancels only the wait, never the hold.
       expect(lease.held).toBe(true)
       expect(lease.signal.aborted).toBe(false)
       expect(await scene.command('EXISTS', NAME)).toBe(1)
@@ -98,7 +101,7 @@ test.each(FAMILIES)(
   },
 )
 
-test('fault 27: the error of the work wins over that of a release without answer', async () => {
+test("fault 27: using() keeps the callback's error or value when the release times out", async () => {
   await using scene = await openScene()
   const holdfast = scene.holdfast({ commandTimeout: 200 })
   const error = new Error('the work failed')
@@ -110,7 +113,7 @@ test('fault 27: the error of the work wins over that of a release without answer
   await expect(failing).rejects.toBe(error)
   scene.server.resume()
   await untilUndone(holdfast)
-  // And a value is not lost over it either.
+  // The return value survives a failed release too.
   const working = holdfast.mutex('another').using(() => {
     scene.server.pause()
     return 'a value'
@@ -122,13 +125,13 @@ test('fault 27: the error of the work wins over that of a release without answer
   expect(await scene.command('EXISTS', NAME, 'another')).toBe(0)
 })
 
-test('fault 27: the error of the work wins over the loss of the lock', async () => {
+test("fault 27: after a loss, using() rejects with the callback's error, or else with LeaseLostError", async () => {
   await using scene = await openScene()
   const lock = scene.holdfast({ lockWatchdogTimeout: 150 }).lock(NAME)
   const error = new Error('the work failed')
   const untilLost = async (lease: Lease): Promise<void> => {
     await scene.command('DEL', NAME)
-    await eventually(() => lease.signal.aborted, 'the loss is told')
+    await eventually(() => lease.signal.aborted, 'the loss is reported')
   }
   const failing = lock.using(async (lease) => {
     await untilLost(lease)
@@ -136,7 +139,7 @@ test('fault 27: the error of the work wins over the loss of the lock', async () 
   })
   await expect(failing).rejects.toBe(error)
 
-  // Work that ended well did so without the lock: that is an error, and carries what it returned.
+  // A callback that succeeds without the lock causes an error that carries its return value.
   const working = lock.using(async (lease) => {
     await untilLost(lease)
     return 'a value'
@@ -145,7 +148,7 @@ test('fault 27: the error of the work wins over the loss of the lock', async () 
   await expect(working).rejects.toThrow(LeaseLostError)
 })
 
-test('fault 27: using waits for the work although the lock is lost', async () => {
+test('fault 27: using() waits for the callback to finish after the lease is lost', async () => {
   await using scene = await openScene()
   const lock = scene.holdfast({ lockWatchdogTimeout: 150 }).lock(NAME)
   const over = new Door()
@@ -157,7 +160,10 @@ test('fault 27: using waits for the work although the lock is lost', async () =>
     ended = true
   })
   const failed = working.catch(() => ended)
-  await eventually(async () => (await scene.command('DEL', NAME)) === 0 && lost.length > 0, 'it is lost')
+  await eventually(
+    async () => (await scene.command('DEL', NAME)) === 0 && lost.length > 0,
+    'the lease is lost',
+  )
   over.open()
   expect(await failed).toBe(true)
 })

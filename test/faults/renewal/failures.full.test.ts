@@ -1,4 +1,4 @@
-/** Renewal, group A: what the watchdog makes of the server's answers, and of none. */
+/** How the watchdog handles renewals that fail, are refused or get no reply. */
 import { expect, test } from 'vitest'
 import type { Holdfast, Lease, LostEvent } from '../../../src/index.js'
 import { eventually } from '../../support/eventually.js'
@@ -8,12 +8,12 @@ import { about, more, OTHER, ttl } from '../support/helpers.js'
 import { answers, sends, teach } from '../support/requests.js'
 import { stolenEvent } from '../../contract/event-fields.js'
 
-// The tests of this file run side by side and hear of each other: every one has names of its own.
+// These tests run concurrently and share diagnostics channels, so each uses its own lock names.
 const LEASE = 1_800
 
 interface Outage {
   readonly outage: string
-  /** Only for a client that rejects what gets no reply, where others send it again. */
+  /** Use node-redis, which rejects a command whose reply is lost. ioredis would resend it. */
   readonly rejects?: true
   readonly begin: (scene: Scene, proxy: Proxy) => Promise<unknown> | undefined
   readonly end: (scene: Scene, proxy: Proxy) => Promise<unknown>
@@ -21,7 +21,7 @@ interface Outage {
 
 const OUTAGES: readonly Outage[] = [
   {
-    outage: 'held-back writes',
+    outage: 'paused writes',
     begin: (scene) => scene.command('CLIENT', 'PAUSE', 60_000, 'WRITE'),
     end: (scene) => scene.command('CLIENT', 'UNPAUSE'),
   },
@@ -39,7 +39,7 @@ const OUTAGES: readonly Outage[] = [
     end: (scene) => scene.command('REPLICAOF', 'NO', 'ONE'),
   },
   {
-    outage: 'a broken link',
+    outage: 'a broken connection',
     begin: (_scene, proxy) => {
       proxy.refuse()
       proxy.cutAll()
@@ -48,7 +48,7 @@ const OUTAGES: readonly Outage[] = [
     end: (_scene, proxy) => proxy.accept(),
   },
   {
-    outage: 'replies that get lost',
+    outage: 'lost replies',
     rejects: true,
     begin: (_scene, proxy) => {
       proxy.dropReply(answers('renew'), 2)
@@ -57,7 +57,7 @@ const OUTAGES: readonly Outage[] = [
     end: () => Promise.resolve(),
   },
   {
-    outage: 'revoked rights',
+    outage: 'revoked permissions',
     begin: (scene) => scene.command('ACL', 'SETUSER', 'default', '-evalsha', '-eval'),
     end: (scene) => scene.command('ACL', 'SETUSER', 'default', '+@all'),
   },
@@ -83,43 +83,46 @@ async function outlives({ outage: name, rejects, begin, end }: Outage): Promise<
   await more(renewed, name, 1)
   expect(await ttl(scene, name)).toBeGreaterThan(LEASE / 2)
   expect(lease.held).toBe(true)
-  // And so it goes on.
+  // Renewal continues after the first success.
   await more(renewed, name, 1)
   expect(about(lost, name)).toEqual([])
   expect(await lease.release()).toBe('released')
 }
 
-test.concurrent.each(OUTAGES)('fault 3: the watchdog outlives $outage', outlives)
+test.concurrent.each(OUTAGES)('fault 3: the watchdog keeps a lease alive through $outage', outlives)
 
-test.concurrent('fault 4: after a loss the next lease of the same lock is renewed', async () => {
-  await using scene = await openScene()
-  const name = 'taken again'
-  const renewed = scene.hear('holdfast:renew:ok')
-  const lost = scene.hear('holdfast:lost')
-  const lock = scene.holdfast({ lockWatchdogTimeout: 900 }).lock(name)
-  const first = await lock.acquire()
-  expect(first.held).toBe(true)
-  await scene.command('DEL', name)
-  await eventually(() => about(lost, name).length === 1, 'the loss is noticed')
+test.concurrent(
+  'fault 4: the watchdog renews a new lease after the previous lease on the lock was lost',
+  async () => {
+    await using scene = await openScene()
+    const name = 'taken again'
+    const renewed = scene.hear('holdfast:renew:ok')
+    const lost = scene.hear('holdfast:lost')
+    const lock = scene.holdfast({ lockWatchdogTimeout: 900 }).lock(name)
+    const first = await lock.acquire()
+    expect(first.held).toBe(true)
+    await scene.command('DEL', name)
+    await eventually(() => about(lost, name).length === 1, 'the loss is noticed')
 
-  const second = await lock.acquire()
-  // Nobody gives the first one back: what it left behind must not stand in the way of the second.
-  expect(first.held).toBe(false)
-  for (let times = 0; times < 9; times++) {
-    await more(renewed, name, 1)
-    expect(await ttl(scene, name)).toBeGreaterThan(0)
-  }
-  expect(about(renewed, name).every(({ owner }) => owner === second.owner)).toBe(true)
-  expect(second.held).toBe(true)
-  expect(about(lost, name)).toHaveLength(1)
-})
+    const second = await lock.acquire()
+    // The first lease is never released. Its leftover state must not block renewal of the second.
+    expect(first.held).toBe(false)
+    for (let times = 0; times < 9; times++) {
+      await more(renewed, name, 1)
+      expect(await ttl(scene, name)).toBeGreaterThan(0)
+    }
+    expect(about(renewed, name).every(({ owner }) => owner === second.owner)).toBe(true)
+    expect(second.held).toBe(true)
+    expect(about(lost, name)).toHaveLength(1)
+  },
+)
 
 interface Ours {
   readonly holdfast: Holdfast
   readonly lease: Lease
   readonly proxy: Proxy
   readonly losses: () => readonly LostEvent[]
-  /** Another lock that is renewed, to count periods by. */
+  /** Waits for this many renewal periods, measured on a second lock. */
   readonly periods: (times: number) => Promise<void>
 }
 
@@ -144,15 +147,15 @@ interface Instead {
 
 const INSTEAD: readonly Instead[] = [
   { what: 'no key', family: 'lock', write: undefined },
-  { what: "somebody else's key", family: 'lock', write: (name) => ['HSET', name, OTHER, 1] },
+  { what: "another owner's key", family: 'lock', write: (name) => ['HSET', name, OTHER, 1] },
   { what: 'another type of key', family: 'lock', write: (name) => ['SET', name, 'a value'] },
   { what: 'no key', family: 'mutex', write: undefined },
-  { what: "somebody else's key", family: 'mutex', write: (name) => ['SET', name, 'another token'] },
+  { what: "another owner's key", family: 'mutex', write: (name) => ['SET', name, 'another token'] },
   { what: 'another type of key', family: 'mutex', write: (name) => ['RPUSH', name, 'a'] },
 ]
 
 test.concurrent.each(INSTEAD)(
-  'fault 7: renewal of a $family that finds $what stops and tells once',
+  'fault 7: renewal of a $family that finds $what stops and reports the loss once',
   async ({ what, family, write }) => {
     await using scene = await openScene()
     const name = `${family}: ${what}`
@@ -166,7 +169,7 @@ test.concurrent.each(INSTEAD)(
     const before = proxy.count(sends('renew', name))
     const image = await scene.command('DUMP', name)
 
-    await eventually(() => losses().length > 0, 'the loss is told')
+    await eventually(() => losses().length > 0, 'the loss is reported')
     await periods(3)
     expect(proxy.count(sends('renew', name)) - before).toBeLessThanOrEqual(1)
     expect(losses()).toEqual([stolenEvent(name, lease.owner)])
@@ -179,18 +182,18 @@ test.concurrent.each(INSTEAD)(
 )
 
 test.concurrent.each(['lock', 'mutex'] as const)(
-  'fault 8: renewal of a %s never takes it again',
+  'fault 8: renewal never re-acquires a %s that expired between two renewals',
   async (family) => {
     await using scene = await openScene()
     const name = `a ${family} with a gap`
     const { lease, losses, periods } = await holdWithWitness(scene, family, name)
     const other = scene.holdfast()[family](name)
-    // Between two renewals the key runs out, and somebody else has it and gives it back.
+    // Between two renewals the key expires, and another owner acquires and releases it.
     await periods(1)
     await scene.command('PEXPIRE', name, 1)
     await (await other.acquire({ pollInterval: 5 })).release()
 
-    await eventually(() => losses().length > 0, 'the gap is told')
+    await eventually(() => losses().length > 0, 'the loss is reported')
     expect(losses()).toEqual([stolenEvent(name, lease.owner)])
     expect(await scene.command('EXISTS', name)).toBe(0)
     await periods(2)
@@ -212,7 +215,7 @@ const SILENCES: readonly Silence[] = [
     end: (scene) => scene.server.resume(),
   },
   {
-    silence: 'a network that swallows all',
+    silence: 'a network that drops all traffic',
     begin: (_scene, proxy) => {
       proxy.blackHole()
     },
@@ -221,12 +224,12 @@ const SILENCES: readonly Silence[] = [
 ]
 
 test.concurrent.each(SILENCES)(
-  'fault 9: with $silence the holder gives up before the server',
+  'fault 9: with $silence, the lease signal aborts before the key expires on the server',
   async ({ silence: name, begin, end }) => {
     await using scene = await openScene()
     const proxy = await scene.proxy()
     const failed = scene.hear('holdfast:renew:failed')
-    // Half of the lease is kept as a reserve, so that the order of both ends can be told on any machine.
+    // The drift allowance is half the lease, so the order of the two expiries is clear even on a slow machine.
     const options = { lockWatchdogTimeout: 1_800, clockDrift: 0.5, commandTimeout: 100 }
     const holdfast = scene.holdfast(options, scene.ioredis({ port: proxy.port }))
     const { signal } = await holdfast.lock(name).acquire()
@@ -235,10 +238,10 @@ test.concurrent.each(SILENCES)(
       signal.addEventListener('abort', resolve)
     })
     end(scene)
-    // Taken over by nobody yet, although no word came from the server since.
+    // The key still exists, so no other owner can have acquired the lock yet.
     expect(await scene.command('EXISTS', name)).toBe(1)
     expect(signal.reason).toMatchObject({ reason: 'expired' })
-    // The softer warnings came before.
+    // Failed renewals were reported while the lease was still valid.
     expect(about(failed, name).length).toBeGreaterThan(0)
     expect(about(failed, name).every(({ slack }) => slack > 0)).toBe(true)
   },

@@ -1,4 +1,4 @@
-/** Renewal, group A: what is renewed, from when, and until when. */
+/** When renewal starts and stops, and which lease time it uses. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import { LeaseLostError, ManualClock } from '../../../src/index.js'
@@ -10,7 +10,7 @@ import { answers, sends, teach } from '../support/requests.js'
 const NAME = 'orders:42'
 const REASON = new Error('the caller went away')
 
-test('fault 3: a renewal that is answered too late counts from its sending', async () => {
+test('fault 3: a renewal answered after its timeout extends the lease from the time it was sent', async () => {
   await using scene = await openScene()
   await teach(scene)
   const proxy = await scene.proxy()
@@ -25,17 +25,17 @@ test('fault 3: a renewal that is answered too late counts from its sending', asy
   await clock.advance(10_000)
   await gate.caught()
   await clock.advance(3_000)
-  await eventually(() => failed.length === 1, 'it is given up')
+  await eventually(() => failed.length === 1, 'the renewal times out')
   expect(lease.remaining).toBe(30_000 - 302 - 13_000)
   gate.release()
-  await eventually(() => renewed.length === 1, 'the answer is there')
+  await eventually(() => renewed.length === 1, 'the late reply arrives')
   expect(lease.remaining).toBe(30_000 - 302 - 3_000)
 })
 
-test('fault 3: a server that answers everything too late still does what it is asked', async () => {
+test('fault 3: extend() and release() take effect even if every reply arrives after the command timeout', async () => {
   await using scene = await openScene()
   const proxy = await scene.proxy()
-  // It has not seen any script but that of the acquire.
+  // The server has cached only the acquire script.
   const lease = await scene
     .holdfast({ commandTimeout: 100 }, scene.ioredis({ port: proxy.port }))
     .lock(NAME)
@@ -45,12 +45,12 @@ test('fault 3: a server that answers everything too late still does what it is a
     await lease.extend(100_000).catch(() => undefined)
     return (await ttl(scene, NAME)) > 60_000
   }, 'the lease is extended')
-  await eventually(() => lease.remaining > 60_000, 'the holder knows')
+  await eventually(() => lease.remaining > 60_000, 'the holder sees the extension')
   expect(await lease.release()).toBe('unknown')
   await scene.untilGone(NAME)
 })
 
-test('fault 6: an acquire that is aborted before it was sent is never sent', async () => {
+test('fault 6: an acquire aborted while the client is disconnected is never sent', async () => {
   await using scene = await openScene()
   const proxy = await scene.proxy()
   const client = scene.ioredis({ port: proxy.port })
@@ -58,7 +58,7 @@ test('fault 6: an acquire that is aborted before it was sent is never sent', asy
   expect(await holdfast.lock(NAME).isLocked()).toBe(false)
   proxy.refuse()
   proxy.cutAll()
-  await eventually(() => client.status !== 'ready', 'the client knows that the link is down')
+  await eventually(() => client.status !== 'ready', 'the client notices the disconnect')
   const controller = new AbortController()
   const got = expected(holdfast.lock(NAME).acquire({ signal: controller.signal }))
   await sleep(10)
@@ -72,7 +72,7 @@ test('fault 6: an acquire that is aborted before it was sent is never sent', asy
 })
 
 test.each(['lock', 'mutex'] as const)(
-  'fault 6: a %s acquire that is aborted in flight is undone and not renewed',
+  'fault 6: a %s acquire aborted in flight is undone and never renewed',
   async (family) => {
     await using scene = await openScene()
     await teach(scene)
@@ -99,10 +99,10 @@ test.each(['lock', 'mutex'] as const)(
   },
 )
 
-/** Aborts so many microtasks after the client has the reply to the acquire: the turn of the grant has a few. */
+/** Microtasks between the client receiving the reply and the abort. Processing a grant takes several. */
 const HOPS = Array.from({ length: 16 }, (_, hops) => hops)
 
-test('fault 6: an abort in the tick of the grant gives the lock back, or comes too late', async () => {
+test('fault 6: an abort in the same tick as the grant either releases the lock or has no effect', async () => {
   await using scene = await openScene()
   await teach(scene)
   const client = scene.ioredis()
@@ -131,7 +131,7 @@ test('fault 6: an abort in the tick of the grant gives the lock back, or comes t
       .then(
         async (lease) => {
           expect(lease.held).toBe(true)
-          // Nobody gets a lock that was not granted before the abort.
+          // A lease is returned only if the grant came before the abort.
           if (grantedBefore >= 0) expect(grantedBefore).toBeGreaterThan(grants)
           expect(await scene.command('HKEYS', NAME)).toEqual([lease.owner])
           await sleep(0)
@@ -148,14 +148,14 @@ test('fault 6: an abort in the tick of the grant gives the lock back, or comes t
     expect(holdfast.stats().held).toBe(0)
     await scene.untilGone(NAME)
   }
-  // Once too late, always too late.
+  // If an abort comes too late, so does every later one.
   expect(ends[0]).toBe('given back')
   expect(ends.at(-1)).toBe('late')
   expect(ends).toEqual([...ends].sort())
 })
 
 test.each(['ioredis', 'node-redis'] as const)(
-  'fault 12: a renewal in flight leaves nothing behind the end of the work (%s)',
+  'fault 12: a renewal in flight when the callback ends leaves no timer or key behind (%s)',
   async (library) => {
     await using scene = await openScene()
     await teach(scene)
@@ -172,14 +172,14 @@ test.each(['ioredis', 'node-redis'] as const)(
     await clock.advance(10_000)
     await gate.caught()
     work.open()
-    await eventually(() => proxy.count(sends('release')) === 1, 'the release is behind the renewal')
+    await eventually(() => proxy.count(sends('release')) === 1, 'the release is queued after the renewal')
     if (library === 'ioredis') gate.release()
-    // This client rejects what was in flight on a link that breaks.
+    // node-redis rejects the commands in flight when the connection breaks.
     else proxy.cutAll()
     await untilSettled(clock, used)
     await used
     await clock.advance(120_000)
-    // Behind whatever else was sent.
+    // This round trip flushes every earlier command.
     expect(await holdfast.lock(NAME).isLocked()).toBe(false)
     expect(proxy.count(sends('renew'))).toBe(1)
     await clock.advance(120_000)
@@ -189,7 +189,7 @@ test.each(['ioredis', 'node-redis'] as const)(
   },
 )
 
-test('fault 12: an extend in flight leaves nothing behind the end of the work', async () => {
+test('fault 12: an extend() in flight when the callback ends rejects and leaves no timer or key behind', async () => {
   await using scene = await openScene()
   await teach(scene)
   const proxy = await scene.proxy()
@@ -212,7 +212,7 @@ test('fault 12: an extend in flight leaves nothing behind the end of the work', 
   expect(await scene.command('EXISTS', NAME)).toBe(0)
 })
 
-test.each(['lock', 'mutex'] as const)('fault 15: every %s lease has its own time', async (family) => {
+test.each(['lock', 'mutex'] as const)('fault 15: each %s lease uses its own lease time', async (family) => {
   await using scene = await openScene()
   const lock = scene.holdfast()[family](NAME)
   const hour = await lock.acquire({ leaseTime: 3_600_000 })
@@ -222,7 +222,7 @@ test.each(['lock', 'mutex'] as const)('fault 15: every %s lease has its own time
   expect(await ttl(scene, NAME)).toBeLessThanOrEqual(30_000)
   await watched.release()
 
-  // Callers side by side on one object.
+  // Concurrent callers that share one lock object.
   const times = [60_000, 10_000, 20_000, undefined]
   const seen = await Promise.all(
     times.map((leaseTime) =>
@@ -237,7 +237,7 @@ test.each(['lock', 'mutex'] as const)('fault 15: every %s lease has its own time
   })
 })
 
-test('fault 15: leaving a nested hold leaves the time alone', async () => {
+test('fault 15: a nested acquire or release never shortens the TTL of the lock', async () => {
   await using scene = await openScene()
   const lock = scene.holdfast().lock(NAME)
   const outer = await lock.acquire({ leaseTime: 10_000 })
@@ -256,7 +256,7 @@ test('fault 15: leaving a nested hold leaves the time alone', async () => {
   expect(await outer.release()).toBe('released')
 })
 
-test('fault 17: maxHold ends the renewal of work that hangs', async () => {
+test('fault 17: maxHold stops renewing a lease whose callback hangs', async () => {
   await using scene = await openScene()
   const proxy = await scene.proxy()
   const holdfast = scene.holdfast({ lockWatchdogTimeout: 600 }, scene.ioredis({ port: proxy.port }))
@@ -271,12 +271,12 @@ test('fault 17: maxHold ends the renewal of work that hangs', async () => {
     }),
   )
   await more(renewed, NAME, 1)
-  await eventually(() => lost.length > 0, 'its time is over')
+  await eventually(() => lost.length > 0, 'maxHold has passed')
   expect(lost).toMatchObject([{ lock: NAME, reason: 'max-hold' }])
   expect(aborts).toEqual([expect.objectContaining({ reason: 'max-hold' })])
   const before = proxy.count(sends('renew'))
 
-  // Nobody gives anything back; the next owner gets it all the same.
+  // The lock is never released, so the next owner gets it when the key expires.
   const next = await scene.holdfast().lock(NAME).acquire({ leaseTime: 60_000 })
   expect(proxy.count(sends('renew'))).toBe(before)
   expect(watch(used).settled).toBe(false)
@@ -286,7 +286,7 @@ test('fault 17: maxHold ends the renewal of work that hangs', async () => {
   expect(next.held).toBe(true)
 })
 
-test('fault 17: maxHold of the Holdfast holds for its leases', async () => {
+test('fault 17: the maxHold option of a Holdfast applies to its leases', async () => {
   const clock = new ManualClock()
   await using scene = await openScene()
   const holdfast = scene.holdfast({ clock, maxHold: 45_000 })
@@ -295,7 +295,7 @@ test('fault 17: maxHold of the Holdfast holds for its leases', async () => {
   const renewed = scene.hear('holdfast:renew:ok')
   for (let times = 1; times <= 4; times++) {
     await clock.advance(10_000)
-    await eventually(() => renewed.length === times, 'it is renewed')
+    await eventually(() => renewed.length === times, 'the lease is renewed')
   }
   await clock.advance(4_999)
   expect(signal.aborted).toBe(false)

@@ -1,4 +1,4 @@
-/** Renewal, group A: many locks at once, odd servers, and trouble without end. */
+/** Renewal of many locks: batching, cluster slots and repeated disruptions. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import type { Holdfast, Lease } from '../../../src/index.js'
@@ -21,12 +21,12 @@ for _, key in ipairs(redis.call('KEYS', ARGV[1])) do
 end
 return shortest`
 
-/** The shortest rest of all locks. */
+/** Returns the smallest TTL among the locks. */
 async function shortestTtl(scene: Scene): Promise<number> {
   return Number(await scene.command('EVAL', SHORTEST_TTL, 0, 'name:*'))
 }
 
-test('fault 13: two thousand locks are renewed in time by few commands', async () => {
+test('fault 13: 2,000 locks are renewed in time, in batches of at most 100', async () => {
   await using scene = await openScene()
   await teach(scene)
   const proxy = await scene.proxy()
@@ -42,13 +42,13 @@ test('fault 13: two thousand locks are renewed in time by few commands', async (
   expect(leases.every(({ held }) => held)).toBe(true)
   const batches = proxy.requests.filter(sends('renew')).map((request) => keysOf(request).length)
   expect(Math.max(...batches)).toBeLessThanOrEqual(100)
-  // Twenty of them make one round; some rounds are split because the locks were taken one after the other.
+  // A full round takes 20 batches. Some rounds are split because the locks were acquired at different times.
   const keys = batches.reduce((sum, size) => sum + size, 0)
   expect(keys).toBeGreaterThanOrEqual(4 * 1_900)
   expect(keys / batches.length).toBeGreaterThan(25)
 })
 
-test('fault 14: renewal goes on behind a single address of a cluster', async () => {
+test('fault 14: locks in different slots are renewed when a standalone client connects to a cluster node', async () => {
   await using scene = await openScene(['--cluster-enabled', 'yes'])
   await scene.command('CLUSTER', 'ADDSLOTSRANGE', 0, 16_383)
   await expect.poll(() => scene.command('CLUSTER', 'INFO'), { timeout: 15_000 }).toMatch(/state:ok/)
@@ -67,7 +67,7 @@ test('fault 14: renewal goes on behind a single address of a cluster', async () 
   }
 })
 
-/** The same trouble in every run. */
+/** A seeded random generator, so that every run injects the same faults. */
 class Dice {
   #state = 20_240_229
 
@@ -77,7 +77,7 @@ class Dice {
   }
 }
 
-/** Each is over within one renewal period. */
+/** Each disruption ends within one renewal period. */
 const TROUBLES: readonly ((scene: Scene) => Promise<unknown>)[] = [
   (scene) => scene.command('CLIENT', 'PAUSE', 200, 'WRITE'),
   (scene) => scene.command('CLIENT', 'PAUSE', 200, 'ALL'),
@@ -92,7 +92,7 @@ const TROUBLES: readonly ((scene: Scene) => Promise<unknown>)[] = [
   },
 ]
 
-test('fault 16: no lock is lost in a soak of small troubles', async () => {
+test('fault 16: no lock is lost during a series of brief pauses, disconnects and script flushes', async () => {
   await using scene = await openScene()
   const lost = scene.hear('holdfast:lost')
   const failed = scene.hear('holdfast:renew:failed')
@@ -106,7 +106,7 @@ test('fault 16: no lock is lost in a soak of small troubles', async () => {
   const all: Lease[] = []
   for (const [index, holdfast] of holdfasts.entries()) {
     all.push(...(await acquireAll(holdfast, names(60, `:${index}`))))
-    // So that there is always a renewal near.
+    // Stagger the instances so that a renewal is always due soon.
     await sleep(220)
   }
   const dice = new Dice()
@@ -121,7 +121,7 @@ test('fault 16: no lock is lost in a soak of small troubles', async () => {
     )
     expect(lost, log.join('\n')).toEqual([])
   }
-  // As long as a lease without any trouble: what went wrong unseen would come out.
+  // Wait one full lease time, so that any undetected failure turns into a loss.
   await more(renewed, 'name:59:0', 3)
   expect(await shortestTtl(scene), log.join('\n')).toBeGreaterThan(0)
   expect(renewed.length).toBeGreaterThan(180)

@@ -1,4 +1,4 @@
-/** Renewal, group A: holders whose process stands still, and what trouble does to a process. */
+/** Holders whose process is blocked or stopped, and processes that must survive a lost lease. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import { eventually } from '../../support/eventually.js'
@@ -11,12 +11,12 @@ const NAME = 'orders:42'
 const LEASE = 900
 const STRICT = ['--unhandled-rejections=strict']
 
-/** A holder in a process of its own. */
+/** Starts a holder in a child process. */
 function startHolder(port: number, lease: number = LEASE): Child {
   return new Child('holds-lock', [String(port), String(lease)], STRICT)
 }
 
-test('fault 1: after a block longer than the lease nothing of it is left', async () => {
+test('fault 1: a lease expires and is not renewed after the event loop was blocked past its end', async () => {
   await using scene = await openScene()
   const proxy = await scene.proxy()
   const holdfast = scene.holdfast({ lockWatchdogTimeout: LEASE }, scene.ioredis({ port: proxy.port }))
@@ -24,17 +24,17 @@ test('fault 1: after a block longer than the lease nothing of it is left', async
   const lease = await holdfast.lock(NAME).acquire()
   const other = await holdfast.lock('another').acquire()
   const { signal } = lease
-  // The next owner, who does not stand still.
+  // The next owner runs in another process, which is not blocked.
   await using second = startHolder(scene.port, 30_000)
   await untilHeard(scene, channelOf(NAME))
 
   const before = proxy.count(sends('renew'))
   block(2 * LEASE)
-  // The clock says so before any timer had its turn.
+  // `held` checks the clock, so it is false before any timer has run.
   expect(other.held).toBe(false)
   expect(() => other.assertHeld()).toThrow(expect.objectContaining({ code: 'HOLDFAST_LEASE_LOST' }) as Error)
   expect(signal.aborted).toBe(false)
-  // A timer that is set after the block comes behind those that are overdue.
+  // A new timer fires after the overdue ones.
   await sleep(0)
   expect(signal.aborted).toBe(true)
   expect(signal.reason).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'expired', lock: NAME })
@@ -48,7 +48,7 @@ test('fault 1: after a block longer than the lease nothing of it is left', async
   expect(await ttl(scene, NAME)).toBeGreaterThan(LEASE)
 })
 
-test('fault 2: a process that was stopped and goes on knows that it lost the lock', async () => {
+test('fault 2: a process resumed after SIGSTOP sees at once that its lease has expired', async () => {
   await using scene = await openScene()
   const proxy = await scene.proxy()
   await using child = startHolder(proxy.port)
@@ -57,10 +57,10 @@ test('fault 2: a process that was stopped and goes on knows that it lost the loc
   const second = await scene.holdfast().lock(NAME).acquire()
   const before = proxy.count(sends('renew'))
 
-  // Asked in its first moment, before the timers that are overdue.
+  // The pending signal makes the child read `held` as soon as it resumes, before its overdue timers run.
   child.kill('SIGUSR2')
   child.kill('SIGCONT')
-  await eventually(() => child.lines.length > 2, 'it was asked')
+  await eventually(() => child.lines.length > 2, 'the child reports `held`')
   expect(child.lines.slice(2)).toEqual(['held false'])
   child.kill('SIGTERM')
   expect(await child.ended).toEqual({ code: 0, signal: null })
@@ -72,14 +72,14 @@ test('fault 2: a process that was stopped and goes on knows that it lost the loc
 
 interface Trouble {
   readonly trouble: string
-  /** Lasts longer than the lease. */
+  /** Causes the disruption, and resolves once the lease is lost. */
   readonly make: (scene: Scene, child: Child) => Promise<unknown>
   readonly outcome: string
 }
 
 const TROUBLES: readonly Trouble[] = [
   {
-    trouble: 'a block (row 1)',
+    trouble: 'a blocked event loop',
     make: (_scene, child) => {
       child.kill('SIGHUP')
       return child.printed('held false')
@@ -87,7 +87,7 @@ const TROUBLES: readonly Trouble[] = [
     outcome: 'expired',
   },
   {
-    trouble: 'a busy server (row 3)',
+    trouble: 'a busy server',
     make: async (scene, child) => {
       await scene.command('CONFIG', 'SET', 'busy-reply-threshold', 10)
       scene.server.send('EVAL', 'while true do end', 0).catch(() => undefined)
@@ -97,7 +97,7 @@ const TROUBLES: readonly Trouble[] = [
     outcome: 'expired',
   },
   {
-    trouble: 'a frozen server (row 9)',
+    trouble: 'a frozen server',
     make: async (scene, child) => {
       scene.server.pause()
       await untilLost(child)
@@ -106,7 +106,7 @@ const TROUBLES: readonly Trouble[] = [
     outcome: 'expired',
   },
   {
-    trouble: 'a removed key (row 7)',
+    trouble: 'a deleted key',
     make: async (scene, child) => {
       await scene.command('DEL', NAME)
       await untilLost(child)
@@ -124,17 +124,17 @@ const TROUBLES: readonly Trouble[] = [
   },
 ]
 
-/** Asks again and again until it says no. */
+/** Polls the child until it reports that it no longer holds the lock. */
 async function untilLost(child: Child): Promise<void> {
   await eventually(async () => {
     child.kill('SIGUSR2')
     await sleep(50)
     return child.lines.includes('held false')
-  }, 'it knows that the lock is lost')
+  }, 'the child reports the loss')
 }
 
 test.concurrent.each(TROUBLES)(
-  'fault 11: a process without listeners lives on through $trouble',
+  'fault 11: a process with no error listeners survives $trouble',
   async (row) => {
     await using scene = await openScene()
     await using child = startHolder(scene.port)

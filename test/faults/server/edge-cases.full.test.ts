@@ -1,4 +1,4 @@
-/** What may go wrong in the server, from our own thinking (rows I). */
+/** Inferred faults in the Redis server (numbers starting with I in the catalogue). */
 import { describe, expect, test } from 'vitest'
 import {
   IOREDIS_5,
@@ -13,7 +13,7 @@ import { channelOf, openScene } from '../support/fixture.js'
 
 const NAME = 'orders:42'
 
-test('fault I13: the holder of a lock that was moved away is told', async () => {
+test('fault I13: a holder is notified of the loss after SWAPDB, MOVE or RENAME of its key', async () => {
   await using scene = await openScene()
   const holdfast = scene.holdfast({ lockWatchdogTimeout: 600 })
   const moves = [
@@ -32,12 +32,12 @@ test('fault I13: the holder of a lock that was moved away is told', async () => 
     expect(await lost).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'stolen' })
     expect(await lease.release()).toBe('stolen')
   }
-  // What was moved is not touched there.
+  // The renamed key is left alone.
   expect(await scene.command('EXISTS', 'another name')).toBe(1)
 })
 
 describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2])('with $name', (variant) => {
-  test('fault I21: a password that changes under a lease is told before the lease ends', async () => {
+  test('fault I21: after a password change, failed renewals are reported and the lease expires', async () => {
     await using scene = await openScene()
     const user = ['ACL', 'SETUSER', 'app', 'on', 'allkeys', 'allchannels', 'allcommands', 'resetpass']
     await scene.command(...user, '>first')
@@ -61,7 +61,7 @@ describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2]
   })
 })
 
-test('fault I21: a lease outlives a short time without access', async () => {
+test('fault I21: a lease survives a brief authentication failure', async () => {
   await using scene = await openScene()
   const user = ['ACL', 'SETUSER', 'app', 'on', 'allkeys', 'allchannels', 'allcommands', 'resetpass']
   await scene.command(...user, '>first')
@@ -77,11 +77,11 @@ test('fault I21: a lease outlives a short time without access', async () => {
   await scene.command('CLIENT', 'KILL', 'USER', 'app')
   await eventually(() => failed.length > 0, 'a renewal has failed')
   await scene.command(...user, '>first')
-  await eventually(() => renewed.length > 0, 'it is renewed again')
+  await eventually(() => renewed.length > 0, 'the lease is renewed again')
   expect(lease.held).toBe(true)
 })
 
-test('fault I22: a subscriber that is cut off for a flood of messages listens again', async () => {
+test('fault I22: a subscriber disconnected for exceeding its output buffer resubscribes', async () => {
   await using scene = await openScene()
   await scene.command('CONFIG', 'SET', 'client-output-buffer-limit', 'pubsub 1k 1k 1')
   const LONG = { lockWatchdogTimeout: 3_600_000 }
@@ -94,12 +94,15 @@ test('fault I22: a subscriber that is cut off for a flood of messages listens ag
   const got = scene.holdfast(LONG).lock(NAME).acquire({ pollInterval: 3_600_000 })
   await eventually(
     async () => (await links()) !== '' && woken.some(({ cause }) => cause === 'resync'),
-    'it listens',
+    'the waiter subscribes',
   )
   const first = await links()
   for (let times = 0; times < 20; times++)
     await scene.command('PUBLISH', channelOf(NAME), 'x'.repeat(100_000))
-  await eventually(async () => !['', first].includes(await links()), 'it listens over another link')
+  await eventually(
+    async () => !['', first].includes(await links()),
+    'the waiter subscribes on a new connection',
+  )
   await held.release()
   expect((await got).held).toBe(true)
 })

@@ -1,4 +1,4 @@
-/** The server and its data, group L: the tokens of fenced locks, and the stores that ask for them. */
+/** Fencing tokens and the guards that check them. */
 import { expect, test } from 'vitest'
 import { RedisGuard } from '../../../src/index.js'
 import { raw } from '../../support/raw.js'
@@ -6,7 +6,7 @@ import { openScene } from '../support/fixture.js'
 
 const NAMES = Array.from({ length: 500 }, (_, i) => `order:${i}`)
 
-test('fault 122: there is one counter a name and nothing else is left, however often it is taken', async () => {
+test('fault 122: fenced locks leave exactly one counter key per name, however often they are acquired', async () => {
   await using scene = await openScene()
   const holdfast = scene.holdfast()
   for (let round = 1; round <= 3; round += 1) {
@@ -19,7 +19,7 @@ test('fault 122: there is one counter a name and nothing else is left, however o
   expect(await scene.command('PTTL', 'redisson_lock_token:{order:0}')).toBe(-1)
 })
 
-test('fault 122: the token is higher after force, expiry and a restart with the data', async () => {
+test('fault 122: the fencing token keeps increasing after forceRelease(), expiry and a restart with persistence', async () => {
   await using scene = await openScene(['--appendonly', 'yes', '--appendfsync', 'always'])
   const lock = scene.holdfast().fencedLock('order')
   const tokens = [(await lock.acquire()).token]
@@ -37,14 +37,14 @@ test('fault 122: the token is higher after force, expiry and a restart with the 
   expect(tokens).toEqual([1, 2, 3, 4])
 })
 
-test('fault 123: what a holder writes after its lease has ended is refused, as soon as the next one has read', async () => {
+test('fault 123: a guard rejects a write with a stale token once the next holder has read', async () => {
   await using scene = await openScene()
   const guard = new RedisGuard(scene.ioredis())
   const account = guard.value('account:42')
   const late = await scene.holdfast().fencedLock('lock:account:42').acquire({ leaseTime: 100 })
   await account.write(late.token, '100')
   expect(await account.read(late.token)).toBe('100')
-  // The late one is stopped here, and asked nothing of its lease before it goes on.
+  // The stale holder pauses here, then writes without checking its lease.
   const next = await scene.holdfast().fencedLock('lock:account:42').acquire()
   expect(await account.read(next.token)).toBe('100')
   await expect(account.write(late.token, '90')).rejects.toMatchObject({

@@ -1,4 +1,4 @@
-/** The server and its data, group L: lost keys, refused writes, clocks. */
+/** Evicted keys, refused writes and wrong clocks. */
 import { rmSync } from 'node:fs'
 import { describe, expect, test } from 'vitest'
 import { Holdfast, ManualClock, type Clock, type Lease } from '../../../src/index.js'
@@ -17,7 +17,7 @@ function lossOf(lease: Lease): Promise<unknown> {
   })
 }
 
-test('fault 116: the holder of an evicted key is told at the next renewal', async () => {
+test('fault 116: a holder is notified of the loss when its key is evicted', async () => {
   await using scene = await openScene()
   const lease = await scene.holdfast(SHORT).lock(NAME).acquire()
   const lost = lossOf(lease)
@@ -25,7 +25,7 @@ test('fault 116: the holder of an evicted key is told at the next renewal', asyn
   await scene.command('CONFIG', 'SET', 'maxmemory', '4mb')
   for (let entry = 0; (await scene.command('EXISTS', NAME)) === 1; entry++)
     await scene.command('SET', `cache:${entry}`, 'x'.repeat(50_000))
-  // Else the next one's key may be the next to go.
+  // Lift the limit so that the next owner's key is not evicted too.
   await scene.command('CONFIG', 'SET', 'maxmemory', '0')
   const other = await scene.holdfast().lock(NAME).acquire({ leaseTime: 60_000 })
   expect(await lost).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'stolen' })
@@ -39,7 +39,7 @@ async function fill(scene: Scene): Promise<void> {
 }
 
 test.each(['lock', 'mutex'] as const)(
-  'fault 117: a full server refuses to grant a %s, but renews and frees it',
+  'fault 117: a server that is out of memory refuses a new %s, but renews and releases a held one',
   async (family) => {
     await using scene = await openScene()
     const renewed = scene.hear('holdfast:renew:ok')
@@ -54,7 +54,7 @@ test.each(['lock', 'mutex'] as const)(
     expect(String((error as Error).cause)).toMatch(/OOM/)
 
     const before = renewed.length
-    await eventually(() => renewed.length > before + 1, 'it is renewed')
+    await eventually(() => renewed.length > before + 1, 'the lease is renewed')
     await lease.extend(60_000)
     expect(failed).toEqual([])
     expect(await lease.release()).toBe('released')
@@ -62,7 +62,7 @@ test.each(['lock', 'mutex'] as const)(
   },
 )
 
-test('fault 117: a nested hold is left on a full server', async () => {
+test('fault 117: a nested hold can be released on a server that is out of memory', async () => {
   await using scene = await openScene()
   const lock = scene.holdfast().lock(NAME)
   await lock.using(async (outer) => {
@@ -74,11 +74,11 @@ test('fault 117: a nested hold is left on a full server', async () => {
   expect(await scene.command('EXISTS', NAME)).toBe(0)
 })
 
-test('fault 117: a release that the server refuses is repeated until it is done', async () => {
+test('fault 117: a release refused with MISCONF is retried until it succeeds', async () => {
   await using scene = await openScene()
   const holdfast = scene.holdfast({ commandTimeout: 300 })
   const lease = await holdfast.lock(NAME).acquire({ leaseTime: 60_000 })
-  // A server that could not save refuses every write.
+  // After a failed save, the server refuses every write.
   rmSync(scene.server.dir, { recursive: true })
   await scene.command('CONFIG', 'SET', 'save', '3600 1')
   await scene.command('BGSAVE')
@@ -95,18 +95,18 @@ test('fault 117: a release that the server refuses is repeated until it is done'
   expect(await scene.command('EXISTS', NAME)).toBe(1)
   await scene.command('CONFIG', 'SET', 'stop-writes-on-bgsave-error', 'no')
   await scene.untilGone(NAME)
-  await eventually(() => holdfast.stats().compensating === 0, 'nothing is left to do')
-  // Otherwise it would try to save when it is stopped.
+  await eventually(() => holdfast.stats().compensating === 0, 'background work has finished')
+  // Otherwise the server would try to save on shutdown.
   await scene.command('CONFIG', 'SET', 'save', '')
 })
 
-test('fault 118: a clock that jumps ahead in the server ends leases, and every holder is told', async () => {
+test("fault 118: every holder is notified when a jump of the server's clock expires its key", async () => {
   await using scene = await openScene()
   const holdfast = scene.holdfast(SHORT)
   const names = Array.from({ length: 20 }, (_, index) => `name:${index}`)
   const leases = await Promise.all(names.map((name) => holdfast.lock(name).acquire()))
   const losses = Promise.all(leases.map(lossOf))
-  // What a jump does: every key expires at once.
+  // Simulate the jump by expiring every key at once.
   await Promise.all(names.map((name) => scene.command('PEXPIRE', name, 1)))
   for (const loss of await losses) expect(loss).toMatchObject({ reason: 'stolen' })
   expect(holdfast.stats().held).toBe(0)
@@ -114,9 +114,9 @@ test('fault 118: a clock that jumps ahead in the server ends leases, and every h
 
 describe.each([
   { what: 'an hour', spoil: ['PEXPIRE', NAME, '3600000'] },
-  { what: 'for ever', spoil: ['PERSIST', NAME] },
-])('a dead holder whose key lives on for $what', ({ spoil }) => {
-  test('fault 118: a waiter does not wait for the TTL', async () => {
+  { what: 'an unlimited time', spoil: ['PERSIST', NAME] },
+])("when a dead holder's key remains for $what", ({ spoil }) => {
+  test('fault 118: a waiter polls instead of sleeping until the TTL ends', async () => {
     await using scene = await openScene()
     const clock = new ManualClock()
     const untilSettled = async (promise: Promise<unknown>, what: string): Promise<void> => {
@@ -127,44 +127,47 @@ describe.each([
       }, what)
     }
     const holdfast = new Holdfast(scene.ioredis(), { clock })
-    scene.atEnd(() => untilSettled(holdfast.close({ drain: 0 }), 'it is closed'))
+    scene.atEnd(() => untilSettled(holdfast.close({ drain: 0 }), 'the instance is closed'))
     const woken = scene.hear('holdfast:wakeup')
     await scene.command('HSET', NAME, '0a1b2c3d-0002-4000-8000-00000000dead:7', 1)
     await scene.command(...spoil)
 
     const got = holdfast.lock(NAME).acquire()
-    await eventually(() => woken.some(({ cause }) => cause === 'resync'), 'it listens')
+    await eventually(() => woken.some(({ cause }) => cause === 'resync'), 'the waiter subscribes')
     await scene.command('DEL', NAME)
-    // In the time that the test has, far less than an hour of the waiter's time passes.
-    await untilSettled(got, 'it has looked for itself')
+    // The manual clock advances by far less than an hour before the test times out.
+    await untilSettled(got, 'the waiter polls')
     expect((await got).held).toBe(true)
     expect(woken.map(({ cause }) => cause)).not.toContain('expiry')
   })
 })
 
-test('fault 119: a key whose TTL never ends is told, and an operator frees it', async () => {
+test('fault 119: a key without a TTL is reported, and forceRelease() frees it for the waiter', async () => {
   await using scene = await openScene()
   const diagnoses = scene.hear('holdfast:diagnosis')
   await scene.command('HSET', NAME, '0a1b2c3d-0002-4000-8000-00000000dead:7', 1)
   const got = scene.holdfast().lock(NAME).acquire({ pollInterval: 3_600_000 })
-  await eventually(() => diagnoses.some(({ kind, lock }) => kind === 'no-ttl' && lock === NAME), 'it is told')
+  await eventually(
+    () => diagnoses.some(({ kind, lock }) => kind === 'no-ttl' && lock === NAME),
+    'the diagnosis is published',
+  )
   const operator = scene.holdfast().lock(NAME)
   expect(await operator.remainingTime()).toBe(Infinity)
   expect(await operator.forceRelease()).toBe(true)
   expect((await got).held).toBe(true)
 })
 
-test('fault 119: a waiter looks for itself at a key whose TTL never ends', async () => {
+test('fault 119: a waiter keeps polling a key that has no TTL', async () => {
   await using scene = await openScene()
   const woken = scene.hear('holdfast:wakeup')
   await scene.command('HSET', NAME, '0a1b2c3d-0002-4000-8000-00000000dead:7', 1)
   const got = scene.holdfast().lock(NAME).acquire({ pollInterval: 100 })
-  await eventually(() => woken.filter(({ cause }) => cause === 'poll').length > 2, 'it has looked')
+  await eventually(() => woken.filter(({ cause }) => cause === 'poll').length > 2, 'the waiter polls')
   await scene.command('DEL', NAME)
   expect((await got).held).toBe(true)
 })
 
-/** The machine's clock, whose wall clock is wrong. */
+/** The system clock with an offset added to its wall time. */
 class SkewedClock implements Clock {
   skewMs: number
 
@@ -194,12 +197,12 @@ class SkewedClock implements Clock {
   }
 }
 
-test('fault 120: clients whose clocks are two minutes apart exclude each other and outwait each other', async () => {
+test('fault 120: clients whose clocks differ by two minutes exclude each other until the lease expires', async () => {
   await using scene = await openScene()
   const [early, late] = [-60_000, 60_000].map((skewMs) =>
     scene.holdfast({ ...SHORT, clock: new SkewedClock(skewMs) }),
   )
-  if (early === undefined || late === undefined) throw new Error('two were made')
+  if (early === undefined || late === undefined) throw new Error('expected two instances')
   for (const [holder, waiter] of [
     [early, late],
     [late, early],
@@ -214,21 +217,21 @@ test('fault 120: clients whose clocks are two minutes apart exclude each other a
   }
 })
 
-test('fault 120: a clock that is set forward takes no lock away', async () => {
+test('fault 120: a lease is confirmed again, not lost, when the wall clock jumps forward', async () => {
   await using scene = await openScene()
   const clock = new SkewedClock(0)
   const renewed = scene.hear('holdfast:renew:ok')
   const lease = await scene.holdfast({ lockWatchdogTimeout: 30_000, clock }).lock(NAME).acquire()
   clock.skewMs = 60_000
-  // It looks like a machine that slept: not held until the server says so, and the server is asked at once.
+  // The jump looks like machine sleep, so `held` is false until an immediate renewal confirms the lease.
   expect(lease.held).toBe(false)
-  await eventually(() => lease.held, 'it is confirmed')
+  await eventually(() => lease.held, 'the lease is confirmed')
   expect(renewed).toHaveLength(1)
   expect(lease.signal.aborted).toBe(false)
   expect(await scene.holdfast().lock(NAME).tryAcquire()).toBeNull()
 })
 
-test('fault 120: a clock that is set back prolongs no belief', async () => {
+test('fault 120: a lease still ends on time when the wall clock jumps back', async () => {
   await using scene = await openScene()
   const clock = new SkewedClock(0)
   const lease = await scene.holdfast({ clock }).lock(NAME).acquire({ leaseTime: 400 })
@@ -239,16 +242,16 @@ test('fault 120: a clock that is set back prolongs no belief', async () => {
   expect(lease.signal.aborted).toBe(true)
 })
 
-test('fault 120: no time of the client goes to the server', async () => {
+test('fault 120: lock and mutex scripts receive no client timestamp', async () => {
   await using scene = await openScene()
   const proxy = await scene.proxy()
   const holdfast = scene.holdfast(SHORT, scene.ioredis({ port: proxy.port }))
   const renewed = scene.hear('holdfast:renew:ok')
   const lease = await holdfast.lock(NAME).acquire()
-  await eventually(() => renewed.length > 0, 'it is renewed')
+  await eventually(() => renewed.length > 0, 'the lease is renewed')
   await lease.release()
   await (await holdfast.mutex(NAME).acquire({ leaseTime: 1_000 })).release()
-  // Owners are left out: their random number may look like anything.
+  // Only numeric arguments are checked, because the random part of an owner id could resemble a timestamp.
   const words = proxy.requests.flatMap(({ name, words: all }) =>
     name.startsWith('EVAL') ? all.slice(3) : [],
   )

@@ -1,13 +1,13 @@
-/** Clients for faults of deployments: one of each library, on anything that tests start. */
+/** Opens Holdfast instances with any client library on any topology. */
 import { CLIENTS, type OpenClient } from '../../contract/clients.js'
 import type { ClientName } from '../../contract/plan.js'
 import type { Endpoint } from '../../contract/topologies.js'
 import { Holdfast, type HoldfastOptions } from '../../../src/index.js'
 
-/** The newest of each library that reaches every topology. */
+/** The newest version of each library that supports every topology. */
 export const LIBRARIES = ['ioredis 6', 'node-redis 6'] as const satisfies readonly ClientName[]
 
-/** Holdfasts over clients of their own, all closed together. */
+/** A group of Holdfast instances, each with its own client, that are closed together. */
 export class Crowd implements AsyncDisposable {
   readonly #made: { readonly holdfast: Holdfast; readonly client: OpenClient }[] = []
 

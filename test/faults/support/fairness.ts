@@ -1,4 +1,4 @@
-/** Two `Holdfast` of one process that want the same, and how often each of them had it. */
+/** Helpers that measure how fairly two Holdfast instances in one process share an object. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect } from 'vitest'
 import type { Holdfast } from '../../../src/index.js'
@@ -8,12 +8,12 @@ import { Crowd } from './clients.js'
 
 const TURNS = 100
 
-/** Something that one at a time can have. */
+/** An object that admits one caller at a time. */
 export interface Shared {
   using(work: () => Promise<void>): Promise<void>
 }
 
-/** How many turns each had when there were so many in all. */
+/** Lets the sides compete for 100 turns, and returns how many each side got. */
 export async function turnsOf(sides: readonly Shared[], callers: number): Promise<readonly number[]> {
   const turns = sides.map(() => 0)
   let left = TURNS
@@ -31,12 +31,12 @@ export async function turnsOf(sides: readonly Shared[], callers: number): Promis
   return turns
 }
 
-/** Half and half would be best; nobody is to have nearly nothing. */
+/** Asserts that each side got more than a tenth of the turns. */
 export function expectShared(turns: readonly number[], name = 'lock'): void {
   expect(Math.min(...turns), `${name}: ${turns.join(' to ')}`).toBeGreaterThan(TURNS / 10)
 }
 
-/** Two, over clients of their own, on one server. */
+/** Starts a server and two Holdfast instances, each with its own client. */
 export async function pair(
   libraries: readonly [ClientName, ClientName],
 ): Promise<AsyncDisposable & { readonly both: Holdfast[] }> {

@@ -1,4 +1,4 @@
-/** The stage of a fault test: a server, clients and Holdfasts on it, and all that was heard from them. */
+/** The fixture for Redis fault tests: a server, its clients and Holdfast instances, and recorded events. */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { Redis, type RedisOptions as IoredisOptions } from 'ioredis'
 import { createClient } from 'redis'
@@ -11,15 +11,15 @@ import type { Value } from '../../support/resp.js'
 
 type NodeRedis = ReturnType<typeof createClient>
 
-/** What was published on a diagnostics channel since {@link Scene.hear}. */
+/** The events published on a diagnostics channel since {@link Scene.hear} was called. */
 export type Heard<N extends keyof HoldfastEvents> = HoldfastEvents[N][]
 
-/** Opens a scene on a server of its own. */
+/** Starts a new Redis server and returns a fixture for it. */
 export async function openScene(args: readonly string[] = []): Promise<Scene> {
   return new Scene(await startRedis({ args }))
 }
 
-/** Everything that is opened through it is closed with it, Holdfasts first. */
+/** A Redis server and everything opened on it. Disposal closes them in reverse order. */
 export class Scene implements AsyncDisposable {
   readonly server: RedisServer
   readonly #endings: (() => unknown)[] = []
@@ -34,7 +34,7 @@ export class Scene implements AsyncDisposable {
     return this.server.port
   }
 
-  /** A client of ioredis with its default settings, but for those given. */
+  /** Returns an ioredis client with default settings, overridden by `options`. */
   ioredis(options: Omit<IoredisOptions, 'replyMapping'> = {}): Redis {
     const client = new Redis({ host: '127.0.0.1', port: this.port, ...options })
     client.on('error', () => undefined)
@@ -44,7 +44,7 @@ export class Scene implements AsyncDisposable {
     return client
   }
 
-  /** A connected client of node-redis with its default settings. */
+  /** Returns a connected node-redis client with default settings. */
   async nodeRedis(port: number = this.port, options: { keyPrefix?: string } = {}): Promise<NodeRedis> {
     const client: NodeRedis = createClient({ socket: { host: '127.0.0.1', port }, ...options })
     client.on('error', () => undefined)
@@ -55,15 +55,15 @@ export class Scene implements AsyncDisposable {
     return client
   }
 
-  /** A Holdfast on a client; without one, on a client of ioredis of its own. */
+  /** Returns a Holdfast on `client`, by default a new ioredis client. */
   holdfast(options: HoldfastOptions = {}, client: object = this.ioredis()): Holdfast {
-    // What a process tells of itself is a key beside its locks, and a command now and then.
+    // Identity is off, because the presence record would add a key and periodic commands.
     const holdfast = new Holdfast(client, { identity: false, ...options })
     this.atEnd(() => holdfast.close({ drain: 0 }))
     return holdfast
   }
 
-  /** A proxy before the server. */
+  /** Starts a fault-injecting proxy in front of the server. */
   async proxy(): Promise<Proxy> {
     const proxy = await startProxy({ port: this.port })
     this.atEnd(() => {
@@ -72,13 +72,13 @@ export class Scene implements AsyncDisposable {
     return proxy
   }
 
-  /** One command over a bare connection. */
+  /** Sends one command on the test's own connection. */
   async command(...words: readonly (string | number)[]): Promise<Value> {
     this.#raw ??= await raw(this.port)
     return this.#raw.command(...words)
   }
 
-  /** The bare connection anew, after the server was restarted or has cut it. */
+  /** Discards the test's connection after a restart or disconnect. The next command opens a new one. */
   async reconnect(): Promise<void> {
     await this.#raw?.[Symbol.asyncDispose]()
     this.#raw = undefined
@@ -101,7 +101,7 @@ export class Scene implements AsyncDisposable {
     await this.command('CONFIG', 'RESETSTAT')
   }
 
-  /** Resolves when that key is gone. */
+  /** Resolves once `key` no longer exists. */
   untilGone(key: string): Promise<void> {
     return eventually(async () => (await this.command('EXISTS', key)) === 0, `${key} is gone`)
   }
@@ -117,7 +117,7 @@ export class Scene implements AsyncDisposable {
     return heard
   }
 
-  /** What is to be ended with the scene; the last first. */
+  /** Registers a cleanup function. They run in reverse order on disposal. */
   atEnd(ending: () => unknown): void {
     this.#endings.push(ending)
   }
@@ -129,12 +129,12 @@ export class Scene implements AsyncDisposable {
   }
 }
 
-/** The channel on which releases of a re-entrant lock are told. */
+/** Returns the channel on which releases of a re-entrant lock are published. */
 export function channelOf(name: string): string {
   return `redisson_lock__channel:{${name}}`
 }
 
-/** A promise and its handles. */
+/** A promise that the test resolves by calling `open()`. */
 export class Door {
   readonly opened: Promise<void>
   #open: () => void = () => undefined
@@ -150,7 +150,7 @@ export class Door {
   }
 }
 
-/** Whether a promise has settled, without waiting for it. */
+/** Returns an object whose `settled` turns true when the promise settles. */
 export function watch(promise: Promise<unknown>): { readonly settled: boolean } {
   const state = { settled: false }
   const done = (): void => {

@@ -1,9 +1,9 @@
-/** What tests of held locks wait for and look at. */
+/** Constants and waiting helpers shared by the Redis fault tests. */
 import type { Holdfast, HoldfastStats, ManualClock } from '../../../src/index.js'
 import { eventually } from '../../support/eventually.js'
 import { watch, type Heard, type Scene } from './fixture.js'
 
-/** A `Holdfast` with nothing to do. */
+/** The stats of an idle Holdfast. */
 export const IDLE: HoldfastStats = {
   held: 0,
   waiting: 0,
@@ -13,32 +13,32 @@ export const IDLE: HoldfastStats = {
   compensating: 0,
 }
 
-/** Another owner, as other programs write it. */
+/** The owner id of another client, in Redisson's format. */
 export const OTHER = '0a1b2c3d-0001-4000-8000-00000000e15e:7'
 
-/** Keeps the event loop busy: no timer and no reply is served meanwhile. */
+/** Blocks the event loop, so that no timer or reply is processed. */
 export function block(ms: number): void {
   const end = performance.now() + ms
   while (performance.now() < end);
 }
 
-/** Keeps a rejection from counting as unobserved until somebody waits for it. */
+/** Prevents an unhandled rejection before the test awaits the promise. */
 export function expected<T>(promise: Promise<T>): Promise<T> {
   promise.catch(() => undefined)
   return promise
 }
 
-/** The rest of a key's life; -2: it is not there. */
+/** Returns the TTL of a key in ms, or -2 if it does not exist. */
 export async function ttl(scene: Scene, key: string): Promise<number> {
   return Number(await scene.command('PTTL', key))
 }
 
-/** The events about this lock. */
+/** Returns the events that concern `lock`. */
 export function about<E extends { readonly lock: string }>(heard: readonly E[], lock: string): readonly E[] {
   return heard.filter((event) => event.lock === lock)
 }
 
-/** Resolves when `times` more events about this lock were heard. */
+/** Resolves once `times` more events for `lock` have been recorded. */
 export function more<N extends 'holdfast:renew:ok' | 'holdfast:renew:failed'>(
   heard: Heard<N>,
   lock: string,
@@ -49,24 +49,24 @@ export function more<N extends 'holdfast:renew:ok' | 'holdfast:renew:failed'>(
   return eventually(() => count() >= before + times, `${times} more renewals of ${lock}`)
 }
 
-/** Resolves when nothing is being undone any more. */
+/** Resolves once all background compensation has finished. */
 export function untilUndone(holdfast: Holdfast): Promise<void> {
-  return eventually(() => holdfast.stats().compensating === 0, 'everything is undone')
+  return eventually(() => holdfast.stats().compensating === 0, 'compensation has finished')
 }
 
-/** Resolves when somebody listens on this channel. */
+/** Resolves once the channel has a subscriber. */
 export function untilHeard(scene: Scene, channel: string): Promise<void> {
   return eventually(async () => {
     const [, count] = (await scene.command('PUBSUB', 'NUMSUB', channel)) as [string, number]
     return count > 0
-  }, `somebody listens on ${channel}`)
+  }, `${channel} has a subscriber`)
 }
 
-/** Lets the clock run slowly while something is waited for. */
+/** Advances the manual clock in small steps until the promise settles. */
 export async function untilSettled(clock: ManualClock, promise: Promise<unknown>): Promise<void> {
   const state = watch(promise)
   await eventually(async () => {
     await clock.advance(5)
     return state.settled
-  }, 'it settles')
+  }, 'the promise settles')
 }

@@ -1,4 +1,4 @@
-/** Which step of a lock a request on the wire is. */
+/** Matchers that identify the lock operation of a request seen by the proxy. */
 import type { Script } from '../../../src/stores/redis/clients/adapter.js'
 import type { ScriptDefinition } from '../../../src/stores/redis/script.js'
 import * as scripts from '../../../src/stores/redis/scripts.js'
@@ -25,10 +25,10 @@ const STEPS = {
   renew: [scripts.lockRenew, scripts.mutexRenew, scripts.readRenew],
 } as const
 
-/** A step of a lock or a mutex. */
+/** An operation of a lock or mutex. `leave` is a nested release, and `abandon` leaves a fair lock's queue. */
 export type Step = keyof typeof STEPS
 
-/** A script call of this step, of any lock or of the one under this key. */
+/** Matches a script call for `step`, optionally only on `key`. */
 export function sends(step: Step, key?: string): (request: Request) => boolean {
   const known = new Set(scriptsOf(STEPS[step]).flatMap(({ sha, source }) => [sha, source]))
   return (request) => {
@@ -37,24 +37,24 @@ export function sends(step: Step, key?: string): (request: Request) => boolean {
   }
 }
 
-/** The reply to a script call of this step. */
+/** Matches the reply to a script call for `step`. */
 export function answers(step: Step, key?: string): (reply: Reply) => boolean {
   const sent = sends(step, key)
   return ({ request }) => request !== undefined && sent(request)
 }
 
-/** The keys of a script call. */
+/** Returns the keys of a script call. */
 export function keysOf({ words }: Request): readonly string[] {
   return words.slice(3, 3 + Number(words[2]))
 }
 
-/** Teaches the server all scripts, so that every step is a single EVALSHA. */
+/** Loads all lock scripts into the server's cache, so that every step is a single EVALSHA. */
 export async function teach(scene: Scene): Promise<void> {
   for (const { source } of scriptsOf(Object.values(STEPS).flat()))
     await scene.command('SCRIPT', 'LOAD', source)
 }
 
-/** For one call, and for many. */
+/** Returns the single and batch variants of the scripts. */
 function scriptsOf(definitions: readonly ScriptDefinition<never, unknown>[]): readonly Script[] {
   return definitions.flatMap(({ script, batch }) => (batch === undefined ? [script] : [script, batch.script]))
 }

@@ -1,14 +1,14 @@
-/** Several independent servers for a lock over all of them. */
+/** Independent Redis servers for red lock tests. */
 import type { Holdfast, HoldfastOptions, RedLock, RedLockOptions } from '../../../src/index.js'
 import { eventually } from '../../support/eventually.js'
 import { openScene, type Scene } from './fixture.js'
 
-/** Opens so many scenes. */
+/** Starts `count` servers. */
 export async function openServers(count: number): Promise<Servers> {
   return new Servers(await Promise.all(Array.from({ length: count }, () => openScene())))
 }
 
-/** One scene a server. */
+/** A group of servers, with one fixture each. */
 export class Servers implements AsyncDisposable {
   readonly scenes: readonly Scene[]
 
@@ -17,24 +17,24 @@ export class Servers implements AsyncDisposable {
     this.scenes = scenes
   }
 
-  /** The scene of a server. */
+  /** Returns the fixture of the server at this index. */
   at(place: number): Scene {
     const scene = this.scenes[place]
     if (scene === undefined) throw new Error(`there is no server ${String(place)}`)
     return scene
   }
 
-  /** A Holdfast on each server, as one process has them. */
+  /** Returns one Holdfast per server, as a single process would have. */
   process(options: HoldfastOptions = {}): readonly Holdfast[] {
     return this.scenes.map((scene) => scene.holdfast(options))
   }
 
-  /** A lock over all of them, connected, as one process has it. */
+  /** Returns a red lock over all servers, on new connected clients. */
   async red(name: string, options: HoldfastOptions = {}, red: RedLockOptions = {}): Promise<RedLock> {
     return redOn(name, this.process(options), red)
   }
 
-  /** How many servers have the key; only of those that answer. */
+  /** Counts the servers that have the key. The caller must list only responsive servers. */
   async count(
     name: string,
     places: readonly number[] = this.scenes.map((_, place) => place),
@@ -43,7 +43,7 @@ export class Servers implements AsyncDisposable {
     return there.filter((one) => one === 1).length
   }
 
-  /** Resolves when these servers have no such key. */
+  /** Resolves once none of the listed servers has the key. */
   untilGone(name: string, places?: readonly number[]): Promise<void> {
     return eventually(async () => (await this.count(name, places)) === 0, `${name} is gone everywhere`)
   }
@@ -54,7 +54,7 @@ export class Servers implements AsyncDisposable {
   }
 }
 
-/** A lock over these members, once all have answered. */
+/** Returns a red lock over these members, once all of them are connected. */
 export async function redOn(
   name: string,
   members: readonly Holdfast[],

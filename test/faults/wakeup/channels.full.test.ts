@@ -1,4 +1,4 @@
-/** Wake-up by messages, group D: many names, prefixes, and connections that only take messages. */
+/** Wake-up channels: many names, key prefixes and the dedicated subscriber connection. */
 import { describe, expect, test } from 'vitest'
 import { Holdfast } from '../../../src/index.js'
 import {
@@ -24,47 +24,50 @@ async function channels(scene: Scene): Promise<number> {
   return ((await scene.command('PUBSUB', 'CHANNELS')) as unknown[]).length
 }
 
-test('fault 48: two thousand contended names share one connection for messages', async () => {
+test('fault 48: waiters on 2,000 locks share one subscriber connection', async () => {
   await using scene = await openScene()
   const holder = scene.holdfast(LONG)
   const holdfast = scene.holdfast(LONG)
   const names = Array.from({ length: 2_000 }, (_, index) => `name:${index}`)
   const held = await Promise.all(names.map((name) => holder.lock(name).acquire()))
   const waiting = names.map((name) => holdfast.lock(name).acquire({ pollInterval: 3_600_000 }))
-  await eventually(async () => (await channels(scene)) === 2_000, 'all of them listen')
+  await eventually(async () => (await channels(scene)) === 2_000, 'all waiters subscribe')
   expect(await subscriberLinks(scene)).toBe(1)
 
   await Promise.all(held.map((lease) => lease.release()))
   const leases = await Promise.all(waiting)
   expect(leases.every(({ held: still }) => still)).toBe(true)
   await Promise.all(leases.map((lease) => lease.release()))
-  await eventually(async () => (await channels(scene)) === 0, 'nobody listens any more')
+  await eventually(async () => (await channels(scene)) === 0, 'no subscriber remains')
   expect(await subscriberLinks(scene)).toBeLessThanOrEqual(1)
 })
 
-test('fault 48: where subscribing is refused, waiters look by themselves', async () => {
+test('fault 48: a waiter falls back to polling if SUBSCRIBE is refused', async () => {
   await using scene = await openScene()
   await scene.command('ACL', 'SETUSER', 'app', 'on', '>secret', 'allkeys', 'allcommands', 'resetchannels')
   const diagnoses = scene.hear('holdfast:diagnosis')
   const held = await scene.holdfast(LONG).lock(NAME).acquire()
   const app = scene.ioredis({ username: 'app', password: 'secret' })
   const got = scene.holdfast(LONG, app).lock(NAME).acquire()
-  await eventually(() => diagnoses.some(({ kind }) => kind === 'subscribe-failed'), 'it is told')
+  await eventually(
+    () => diagnoses.some(({ kind }) => kind === 'subscribe-failed'),
+    'the diagnosis is published',
+  )
   await held.release()
   expect((await got).held).toBe(true)
 })
 
-test('fault 50: a hundred thousand names leave nothing behind', async () => {
+test('fault 50: using 100,000 names leaks no memory, subscriptions or permanent keys', async () => {
   await using scene = await openScene()
   await using child = new Child('many-names', [String(scene.port)], ['--expose-gc'])
   expect(await child.ended, child.errors).toEqual({ code: 0, signal: null })
   const said = JSON.parse(child.lines.at(-1) ?? '') as { grown: number; channels: number; stats: unknown }
-  // Some waited with a subscription; 90,000 names of anything would take more than this.
+  // Some calls subscribed. A leak per name would exceed this limit over 90,000 names.
   expect(said.channels).toBeGreaterThan(0)
   expect(said.grown).toBeLessThan(3_000_000)
   expect(said.stats).toEqual({ held: 0, waiting: 0, contests: 0, pending: 0, compensating: 0, queues: 0 })
   expect(await channels(scene)).toBe(0)
-  // What is left in the server are tombstones, which go by themselves.
+  // Only tombstones remain on the server, and they expire.
   const keys = (await scene.command('KEYS', '*')) as string[]
   expect(keys.filter((key) => !key.startsWith('redisson_unlock_latch:'))).toEqual([])
   for (const key of keys) expect(await scene.command('PTTL', key)).toBeGreaterThan(0)
@@ -72,7 +75,7 @@ test('fault 50: a hundred thousand names leave nothing behind', async () => {
 
 describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_6])('with $name', (variant) => {
   test.each(['lock', 'mutex'] as const)(
-    "fault 53: a client's key prefix and a full name meet on one %s and its messages",
+    'fault 53: a client with a key prefix and one using the full name share a %s and its messages',
     async (family) => {
       await using scene = await openScene()
       const client = await open(variant, scene.port, { keyPrefix: 'p:' })
@@ -89,7 +92,7 @@ describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_6])('with $name', (variant) => {
           expect(await scene.command('EXISTS', `p:${NAME}`)).toBe(1)
           expect(await waiter.tryAcquire()).toBeNull()
           const got = waiter.acquire({ pollInterval: 3_600_000 })
-          await eventually(async () => (await channels(scene)) > 0, 'the waiter listens')
+          await eventually(async () => (await channels(scene)) > 0, 'the waiter subscribes')
           await held.release()
           await (await got).release()
           return woken.at(-1)?.cause === 'message'
@@ -100,7 +103,7 @@ describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_6])('with $name', (variant) => {
 })
 
 describe.each([IOREDIS_5, NODE_REDIS_5])('with $name', (variant) => {
-  test('fault 54: a client that is subscribed is refused at once', async () => {
+  test('fault 54: the constructor rejects a client in subscriber mode', async () => {
     await using scene = await openScene()
     const client = await open(variant, scene.port)
     scene.atEnd(() => client.destroy())
@@ -108,7 +111,7 @@ describe.each([IOREDIS_5, NODE_REDIS_5])('with $name', (variant) => {
     expect(() => new Holdfast(client.raw as object)).toThrow(/subscriber mode/)
   })
 
-  test('fault 54: a client that subscribes later is told apart from a busy lock', async () => {
+  test('fault 54: acquiring rejects as unavailable if the client later enters subscriber mode', async () => {
     await using scene = await openScene()
     const client = await open(variant, scene.port)
     scene.atEnd(() => client.destroy())
@@ -121,19 +124,19 @@ describe.each([IOREDIS_5, NODE_REDIS_5])('with $name', (variant) => {
   })
 })
 
-test('fault 54: messages come over a connection of its own, and the client stays as it is', async () => {
+test("fault 54: Holdfast subscribes on its own connection and leaves the user's client usable", async () => {
   await using scene = await openScene()
   const client = scene.ioredis()
   await scene.holdfast(LONG).lock(NAME).acquire()
   const holdfast = scene.holdfast(LONG, client)
   expect(await holdfast.lock(NAME).tryAcquire({ waitTime: 700 })).toBeNull()
-  await eventually(async () => (await subscriberLinks(scene)) === 1, 'a link for messages')
+  await eventually(async () => (await subscriberLinks(scene)) === 1, 'the subscriber connects')
   const links = String(await scene.command('CLIENT', 'LIST', 'TYPE', 'pubsub'))
   expect(links).not.toContain(`id=${String(await client.client('ID'))} `)
   expect(await client.get('anything')).toBeNull()
 })
 
-test('fault 55: one message for each final release, and for nothing else', async () => {
+test('fault 55: only a final release publishes a message', async () => {
   await using scene = await openScene()
   await using watcher = await raw(scene.port)
   const messages = await watcher.subscribe('*')
@@ -142,13 +145,13 @@ test('fault 55: one message for each final release, and for nothing else', async
   const lock = holdfast.lock(NAME)
 
   const lease = await lock.acquire()
-  await eventually(() => renewed.length >= 2, 'it is renewed')
+  await eventually(() => renewed.length >= 2, 'the lease is renewed')
   await (await lock.acquire({ within: lease })).release()
   await lease.extend(20_000)
   expect(await messages.take()).toEqual([])
   await lease.release()
   expect(await messages.take()).toEqual([{ channel: channelOf(NAME), payload: '0' }])
-  // A minimum hold makes the TTL shorter, and waiters have to know.
+  // A release under `minHold` shortens the TTL, which waiters need to know.
   await (await lock.acquire({ minHold: 20_000 })).release()
   expect(await messages.take()).toEqual([{ channel: channelOf(NAME), payload: '0' }])
 })

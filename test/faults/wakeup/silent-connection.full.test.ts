@@ -1,4 +1,4 @@
-/** Wake-up by messages, group D: a link that is dead without a word, as behind a firewall that has forgotten it. */
+/** Subscriber connections that die silently, as when a firewall drops its state for them. */
 import { expect, test } from 'vitest'
 import type { Holdfast } from '../../../src/index.js'
 import {
@@ -14,21 +14,21 @@ import { eventually } from '../../support/eventually.js'
 import type { Proxy } from '../../support/proxy.js'
 import { openScene } from '../support/fixture.js'
 
-/** Holders live longer than any test, so that no expiry helps out. */
+/** Leases outlast the test, so an expiry cannot wake a waiter. */
 const LONG = { lockWatchdogTimeout: 3_600_000 }
 const NAME = 'orders:42'
-/** The first look by time, which finds what no message told. */
+/** A short poll interval, so that a waiter soon finds a release whose message was lost. */
 const SOON = { pollInterval: 1_000 }
 
 interface Waiting {
   readonly what: string
-  /** Makes others wait; gives what ends that. */
+  /** Blocks waiters, and returns a function that unblocks them. */
   hold(holder: Holdfast): Promise<() => Promise<unknown>>
-  /** Waits, and leaves nothing behind. */
+  /** Waits, then releases anything it acquired. */
   wait(waiter: Holdfast, options: { readonly pollInterval?: number }): Promise<unknown>
 }
 
-/** Not the fair lock: each of its waiters subscribes a channel of its own, so that a dead link shows at once. */
+/** The fair lock is omitted: each waiter subscribes to its own channel, which exposes a dead connection at once. */
 const WAITINGS: readonly Waiting[] = [
   {
     what: 'lock',
@@ -56,7 +56,7 @@ const WAITINGS: readonly Waiting[] = [
       waiter.permitSemaphore(NAME, { permits: 1 }).using(1, options, () => undefined),
   },
   {
-    what: 'bare permit',
+    what: 'plain semaphore permit',
     hold: async (holder) => {
       const permit = await holder.semaphore(NAME, { permits: 1 }).acquire()
       return () => permit.release()
@@ -73,7 +73,7 @@ const WAITINGS: readonly Waiting[] = [
   },
 ]
 
-/** From now on nothing arrives over the links that messages come over; new ones pass. */
+/** Blocks all replies on the current subscriber connections. New connections are unaffected. */
 function silenceMessages(proxy: Proxy): void {
   const links = new Set(proxy.requests.filter(({ name }) => name === 'SUBSCRIBE').map((r) => r.connection))
   proxy.holdReplies(({ connection }) => links.has(connection))
@@ -90,13 +90,16 @@ async function check(variant: Variant, waiting: Waiting): Promise<void> {
   const diagnoses = scene.hear('holdfast:diagnosis')
   const silent = (): number => diagnoses.filter(({ kind }) => kind === 'link-silent').length
 
-  /** Waits once; tells whether it was a message that ended it. */
+  /** Waits once, and returns whether a message ended the wait. */
   const round = async (options: { readonly pollInterval?: number }): Promise<boolean> => {
     const end = await waiting.hold(holder)
     const before = woken.length
     const waited = waiting.wait(waiter, options)
-    await eventually(() => woken.slice(before).some(({ cause }) => cause === 'resync'), 'it listens')
-    // The look after that finds it busy.
+    await eventually(
+      () => woken.slice(before).some(({ cause }) => cause === 'resync'),
+      'the waiter subscribes',
+    )
+    // Let the attempt that follows the subscription fail.
     await new Promise((resolve) => setTimeout(resolve, 200))
     await end()
     await waited
@@ -107,20 +110,20 @@ async function check(variant: Variant, waiting: Waiting): Promise<void> {
 
   silenceMessages(proxy)
   expect(await round(SOON)).toBe(false)
-  await eventually(() => silent() === 1, 'the link is found out')
+  await eventually(() => silent() === 1, 'the silent connection is detected')
   await eventually(() => round(SOON), 'a message wakes the waiter again')
   expect(silent()).toBe(1)
 }
 
 test.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2])(
-  'fault 45: over $name, a link that is dead without a word is replaced after the first release that it does not tell',
+  'fault 45: with $name, a silent subscriber connection is replaced after the first missed release',
   async (variant) => {
     await check(variant, WAITINGS[0] as Waiting)
   },
 )
 
 test.each(WAITINGS.slice(1))(
-  'fault 45: who waits for a $what finds out that the link for messages is dead',
+  'fault 45: a waiter for a $what detects and replaces a silent subscriber connection',
   async (waiting) => {
     await check(IOREDIS_6, waiting)
   },

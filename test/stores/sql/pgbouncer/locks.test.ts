@@ -18,7 +18,7 @@ afterAll(async () => {
   await pooler.stop()
 })
 
-test('S6: behind a pooler that gives each transaction another connection, one is in at a time', async () => {
+test('S6: a lock stays exclusive behind PgBouncer in transaction mode', async () => {
   const room = new Room()
   const callers = Array.from({ length: 6 }, async () => {
     const lock = scene.holdfast({}, pooler.url).lock('S6')
@@ -28,7 +28,7 @@ test('S6: behind a pooler that gives each transaction another connection, one is
   expect(room.turns).toBe(18)
 })
 
-test('S6: messages that a pooler swallows are not waited for', async () => {
+test('S6: a waiter falls back to polling when PgBouncer drops notifications', async () => {
   const [wakeups, diagnoses] = [hear('holdfast:wakeup'), hear('holdfast:diagnosis')]
   const lease = await scene.holdfast({}, pooler.url).lock('S6 messages').acquire()
   const waiting = scene.holdfast({}, pooler.url).lock('S6 messages').acquire()
@@ -40,7 +40,7 @@ test('S6: messages that a pooler swallows are not waited for', async () => {
   expect(wakeups.at(-1)?.cause).toBe('poll')
 })
 
-test("S6: a search_path left on the pooler's connection does not move the table", async () => {
+test('S6: a search_path left on a pooled connection does not change which table is used', async () => {
   await using single = await startPgbouncer({ server: scene.server, settings: { default_pool_size: 1 } })
   const leave = (statement: string) => POSTGRES_CLIENTS.pg(single.url, statement)
   await scene.query('CREATE SCHEMA tenant')

@@ -19,9 +19,13 @@ confirmSuite(() => startPostgres({ fast: true }), { pool: 'pg', connect })
 
 const PROGRAM = fileURLToPath(new URL('../confirm.program.ts', import.meta.url))
 
-test('S31: a holder that stands still before it writes spoils nothing', () => standStill('read'), 60_000)
 test(
-  'S31: a holder that stands still before its commit spoils nothing',
+  'S31: a holder paused past its lease before confirm() cannot commit a stale write',
+  () => standStill('read'),
+  60_000,
+)
+test(
+  'S31: a holder paused between confirm() and COMMIT keeps the next owner out until it commits',
   () => standStill('confirmed'),
   60_000,
 )

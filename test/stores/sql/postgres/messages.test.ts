@@ -15,7 +15,7 @@ beforeAll(async () => {
 })
 afterAll(() => scene[Symbol.asyncDispose]())
 
-test('S9: without waiters a release sends no message', async () => {
+test('S9: a release sends NOTIFY only if there is a waiter', async () => {
   const topic = { family: 'lock', name: 'S9' } as const
   const heard: (string | undefined)[] = []
   const client = new pg.Client(scene.server.url)
@@ -78,7 +78,7 @@ test('a table that was made without the column for messages gives no lock, since
   expect(await scene.number('SELECT count(*) FROM older')).toBe(0)
 })
 
-test('S30: an open transaction does not make a much used lock write to more and more places', async () => {
+test('S30: most updates of a busy lock stay heap-only while an old transaction is open', async () => {
   const old = await scene.console()
   await old.query('BEGIN ISOLATION LEVEL REPEATABLE READ')
   await old.query('SELECT 1 FROM holdfast_locks')
@@ -94,7 +94,7 @@ test('S30: an open transaction does not make a much used lock write to more and 
   expect(Number(onTheirPage)).toBeGreaterThan(Number(all) / 2)
 })
 
-test('S7: messages arrive again after a restart of the server', async () => {
+test('S7: notifications wake a waiter again after a server restart', async () => {
   const lease = await scene.holdfast().lock('S7').acquire()
   const wakeups = hear('holdfast:wakeup')
   const causes = () => wakeups.map(({ cause }) => cause)
@@ -110,7 +110,7 @@ test('S7: messages arrive again after a restart of the server', async () => {
   expect(causes().at(-1)).toBe('message')
 })
 
-test('S7: who began to listen while the server was away is told of a release', async () => {
+test('S7: a subscription started while the server is down receives releases once it is back', async () => {
   const hints: WakeHint[] = []
   await scene.server.kill()
   const subscription = scene
@@ -127,7 +127,7 @@ test('S7: who began to listen while the server was away is told of a release', a
   subscription.close()
 })
 
-test('S8: a server in recovery, which refuses to listen, is not asked again and again', async () => {
+test('S8: LISTEN is retried with backoff while the server is in recovery', async () => {
   const { cable, url } = await scene.cable()
   writeFileSync(join(scene.server.dir, 'data', 'standby.signal'), '')
   await scene.server.restart()

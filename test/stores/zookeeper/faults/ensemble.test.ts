@@ -1,4 +1,4 @@
-/** Three servers, of which one is cut off, silent or killed. */
+/** A three-server ensemble in which one server is partitioned, paused or killed. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import type { Session } from '../../../../src/stores/zookeeper/clients/session.js'
@@ -19,14 +19,14 @@ async function followersOf(ensemble: Ensemble): Promise<DatabaseServer[]> {
   return ensemble.servers.filter((server) => server !== leader)
 }
 
-/** The one that a session is connected to. */
+/** Returns the server that the session is connected to. */
 async function serverOf(session: Session, servers: readonly DatabaseServer[]): Promise<DatabaseServer> {
   for (const server of servers)
     if ((await ask(server.port, 'cons')).includes(`sid=0x${session.id.toString(16)}`)) return server
-  throw new Error('no server has it')
+  throw new Error('no server has the session')
 }
 
-/** The holder is at a server that is lost, and the next one at another. */
+/** Fails the holder's server, and asserts that the lease ends before a waiter on another server acquires. */
 async function handOver(
   lost: DatabaseServer,
   other: DatabaseServer,
@@ -45,7 +45,7 @@ async function handOver(
   await second.release()
 }
 
-test('fault 125: a session goes on at another server when its own is silent', async () => {
+test('fault 125: a session moves to another server when its server stops responding', async () => {
   await using ensemble = await startEnsemble()
   const followers = await followersOf(ensemble)
   const hosts = followers.map(({ port }) => `127.0.0.1:${String(port)}`).join(',')
@@ -63,11 +63,11 @@ test('fault 125: a session goes on at another server when its own is silent', as
   silent.resume()
 })
 
-// When a leader hears of the sessions of other servers is written nowhere, and may change.
+// When a leader learns of activity in its followers' sessions is undocumented, so test every version.
 test.each(ZOOKEEPER_VERSIONS)(
-  'fault 126: on %s, what is proven ends before the session, at a server that is cut off and answers pings',
+  "fault 126: on %s, a session's validity ends before the session expires if its server is partitioned",
   async (version) => {
-    // The slowest leader that is allowed: a session of two ticks. The follower serves for ten seconds more.
+    // The worst allowed case is a session timeout of two ticks. The follower keeps serving for ten more seconds.
     await using ensemble = await startEnsemble({ version, settings: { tickTime: 2_000 } })
     const [follower] = await followersOf(ensemble)
     if (follower === undefined) throw new Error('there is no follower')
@@ -89,7 +89,7 @@ test.each(ZOOKEEPER_VERSIONS)(
 )
 
 test.each(ZOOKEEPER_VERSIONS)(
-  'fault 126: on %s, a holder whose server is cut off from the leader gives up before the next one enters',
+  'fault 126: on %s, a holder on a partitioned follower loses its lease before the next owner acquires',
   async (version) => {
     await using ensemble = await startEnsemble({ ...QUICK, version })
     const [follower] = await followersOf(ensemble)
@@ -98,7 +98,7 @@ test.each(ZOOKEEPER_VERSIONS)(
   },
 )
 
-test('fault 135: a holder at a leader that stands still and is replaced gives up before the next one enters', async () => {
+test('fault 135: a holder on a frozen leader loses its lease before the next owner acquires', async () => {
   await using ensemble = await startEnsemble(QUICK)
   const [follower] = await followersOf(ensemble)
   if (follower === undefined) throw new Error('there is no follower')
@@ -108,7 +108,7 @@ test('fault 135: a holder at a leader that stands still and is replaced gives up
   })
 })
 
-test('fault 137: the place of a dead process ends, though another server leads meanwhile', async () => {
+test('fault 137: the queue node of a dead client expires even if a new leader is elected meanwhile', async () => {
   await using ensemble = await startEnsemble(QUICK)
   const [follower] = await followersOf(ensemble)
   if (follower === undefined) throw new Error('there is no follower')

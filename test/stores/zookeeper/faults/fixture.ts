@@ -1,4 +1,4 @@
-/** A server, somebody who looks at what is on it, and Holdfasts whose links can be hurt. */
+/** The fixture for ZooKeeper faults: a server, an observer session, and Holdfast instances behind proxies. */
 import type { Session } from '../../../../src/stores/zookeeper/clients/session.js'
 import { Holdfast, type HoldfastOptions } from '../../../../src/index.js'
 import { layCable, type Cable } from '../../../support/databases/cable.js'
@@ -8,10 +8,10 @@ import { freePort } from '../../../support/ports.js'
 import { ask, startZookeeper, type ZookeeperOptions } from '../../../support/zookeeper/server.js'
 import { openAt } from '../../../support/zookeeper/session.js'
 
-/** Sessions that end within a test, and still outlive a busy machine. */
+/** A session timeout short enough to expire during a test, but long enough for a loaded machine. */
 export const SHORT = { lockWatchdogTimeout: 3_000 } as const
 
-/** Resolves when the server serves. Nothing waits for its disk, since no test here kills it. */
+/** Starts a server and returns a fixture for it. Fsync is off, because no test kills this server. */
 export async function openScene(options: ZookeeperOptions = {}): Promise<Scene> {
   const server = await startZookeeper({
     ...options,
@@ -20,10 +20,10 @@ export async function openScene(options: ZookeeperOptions = {}): Promise<Scene> 
   return new Scene(server, await openAt(server.url, { timeoutMs: 30_000 }))
 }
 
-/** Tests share it, and may run side by side: each takes its own names. */
+/** A ZooKeeper server shared by concurrent tests, each of which must use its own names. */
 export class Scene implements AsyncDisposable {
   readonly server: DatabaseServer
-  /** Another program, past all cables. */
+  /** A separate session that connects directly, without a proxy. */
   readonly other: Session
   readonly #ends: (() => unknown)[] = []
 
@@ -33,14 +33,14 @@ export class Scene implements AsyncDisposable {
     this.other = other
   }
 
-  /** Closed at the end, at the latest. */
+  /** Connects a Holdfast that is closed with the fixture. */
   async holdfast(options?: HoldfastOptions, url = this.server.url): Promise<Holdfast> {
     const holdfast = await Holdfast.connect(url, options)
     this.#ends.unshift(() => holdfast.close({ drain: 0 }))
     return holdfast
   }
 
-  /** A way to the server that can be hurt. */
+  /** Starts a fault-injecting TCP proxy, and returns it with the URL that goes through it. */
   async cable(): Promise<{ readonly cable: Cable; readonly url: string }> {
     const cable = await layCable(this.server.port)
     this.#ends.push(() => {
@@ -49,13 +49,13 @@ export class Scene implements AsyncDisposable {
     return { cable, url: `zookeeper://127.0.0.1:${String(cable.port)}` }
   }
 
-  /** A Holdfast on a way of its own. */
+  /** Connects a Holdfast through its own proxy. */
   async cabled(options?: HoldfastOptions): Promise<{ readonly holdfast: Holdfast; readonly cable: Cable }> {
     const { cable, url } = await this.cable()
     return { cable, holdfast: await this.holdfast(options, url) }
   }
 
-  /** What is under a name now. */
+  /** Returns the current child nodes of a name. */
   async places(name: string): Promise<readonly string[]> {
     await this.other.sync('/')
     return this.other.children(`/${name}`).then(
@@ -64,13 +64,13 @@ export class Scene implements AsyncDisposable {
     )
   }
 
-  /** Until there are so many. */
+  /** Resolves once the name has exactly `count` child nodes. */
   untilPlaces(name: string, count: number): Promise<void> {
     const isSo = async () => (await this.places(name)).length === count
-    return eventually(isSo, `${String(count)} places under ${name}`)
+    return eventually(isSo, `${String(count)} nodes under ${name}`)
   }
 
-  /** By how many sessions each place under a name is watched. */
+  /** Returns the number of sessions that watch each child node of a name. */
   async watchers(name: string): Promise<ReadonlyMap<string, number>> {
     const told = await ask(this.server.port, 'wchp')
     const found = new Map<string, number>()
@@ -89,7 +89,7 @@ export class Scene implements AsyncDisposable {
   }
 }
 
-/** There is no server at the other end any more, for links of now and for later ones. `retarget` is the way back. */
+/** Makes the server unreachable for current and new connections, until `retarget` is called. */
 export async function strand(cable: Cable): Promise<void> {
   cable.retarget(await freePort())
   cable.cutClients()

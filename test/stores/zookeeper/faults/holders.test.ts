@@ -1,4 +1,4 @@
-/** Who loses a lock with its session, who keeps it, and what each of them is told. */
+/** What happens to holders and waiters when their ZooKeeper connection or session is lost. */
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { eventually } from '../../../support/eventually.js'
 import { openScene, SHORT, strand, type Scene } from './fixture.js'
@@ -9,45 +9,50 @@ beforeAll(async () => {
 })
 afterAll(() => scene[Symbol.asyncDispose]())
 
-test.concurrent('fault 124: a holder whose link is dead gives up before the next one enters', async () => {
-  const { holdfast, cable } = await scene.cabled(SHORT)
-  const lease = await holdfast.lock('124').acquire()
-  const told: string[] = []
-  lease.signal.addEventListener('abort', () => told.push((lease.signal.reason as { reason: string }).reason))
-  const waiting = (await scene.holdfast()).lock('124').acquire()
-  await scene.untilPlaces('124', 2)
-  cable.sever()
-  const next = await waiting
-  expect([told, lease.held, next.held]).toEqual([['expired'], false, true])
-})
-
-test.concurrent('fault 127: a holder that finds no server any more is told without one', async () => {
-  const { holdfast, cable } = await scene.cabled(SHORT)
-  const { signal } = await holdfast.lock('127').acquire()
-  await strand(cable)
-  await eventually(() => signal.aborted, 'the holder is told')
-  expect(signal.reason).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'expired' })
-})
-
 test.concurrent(
-  'fault 128: a holder whose link is lost keeps its lock, and renews it over the next one',
+  'fault 124: a holder with a dead connection loses its lease before the next owner acquires',
   async () => {
-    const { holdfast, cable } = await scene.cabled()
-    const lease = await holdfast.lock('128').acquire()
-    cable.cutClients()
-    await lease.extend(40_000)
-    expect(await (await scene.holdfast()).lock('128').tryAcquire()).toBeNull()
-    expect(await lease.release()).toBe('released')
+    const { holdfast, cable } = await scene.cabled(SHORT)
+    const lease = await holdfast.lock('124').acquire()
+    const told: string[] = []
+    lease.signal.addEventListener('abort', () =>
+      told.push((lease.signal.reason as { reason: string }).reason),
+    )
+    const waiting = (await scene.holdfast()).lock('124').acquire()
+    await scene.untilPlaces('124', 2)
+    cable.sever()
+    const next = await waiting
+    expect([told, lease.held, next.held]).toEqual([['expired'], false, true])
   },
 )
 
 test.concurrent(
-  'fault 131: whatever is asked while no server is there is answered when there is a new session',
+  'fault 127: a holder that cannot reach any server is notified when its lease expires',
+  async () => {
+    const { holdfast, cable } = await scene.cabled(SHORT)
+    const { signal } = await holdfast.lock('127').acquire()
+    await strand(cable)
+    await eventually(() => signal.aborted, 'the holder is notified')
+    expect(signal.reason).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'expired' })
+  },
+)
+
+test.concurrent('fault 128: a holder keeps its lock across a reconnect and can extend it', async () => {
+  const { holdfast, cable } = await scene.cabled()
+  const lease = await holdfast.lock('128').acquire()
+  cable.cutClients()
+  await lease.extend(40_000)
+  expect(await (await scene.holdfast()).lock('128').tryAcquire()).toBeNull()
+  expect(await lease.release()).toBe('released')
+})
+
+test.concurrent(
+  'fault 131: calls made while no server is reachable complete in the new session',
   async () => {
     const { holdfast, cable } = await scene.cabled({ ...SHORT, commandTimeout: 60_000 })
     await holdfast.lock('131').acquire()
     await strand(cable)
-    await eventually(() => cable.open === 0, 'the link is gone')
+    await eventually(() => cable.open === 0, 'the connection is closed')
     const answers = [
       holdfast.lock('131').isLocked(),
       holdfast.lock('131 next').tryAcquire(),
@@ -60,28 +65,25 @@ test.concurrent(
   },
 )
 
-test.concurrent(
-  'fault 132: a place that was taken in the session before is not taken for one of this',
-  async () => {
-    const { holdfast, cable } = await scene.cabled({ ...SHORT, commandTimeout: 60_000 })
-    await holdfast.lock('132').using(() => undefined)
-    const answer = cable.holdReply(/132\/_c_/)
-    const waiting = holdfast.lock('132').acquire()
-    await answer.reached
-    await scene.untilPlaces('132', 1)
-    await strand(cable)
-    const next = await (await scene.holdfast()).lock('132').acquire()
-    cable.retarget(scene.server.port)
-    await scene.untilPlaces('132', 2)
-    await next.release()
-    const lease = await waiting
-    expect(lease.held).toBe(true)
-    expect(await lease.release()).toBe('released')
-  },
-)
+test.concurrent('fault 132: an acquire does not reuse a queue node from an expired session', async () => {
+  const { holdfast, cable } = await scene.cabled({ ...SHORT, commandTimeout: 60_000 })
+  await holdfast.lock('132').using(() => undefined)
+  const answer = cable.holdReply(/132\/_c_/)
+  const waiting = holdfast.lock('132').acquire()
+  await answer.reached
+  await scene.untilPlaces('132', 1)
+  await strand(cable)
+  const next = await (await scene.holdfast()).lock('132').acquire()
+  cable.retarget(scene.server.port)
+  await scene.untilPlaces('132', 2)
+  await next.release()
+  const lease = await waiting
+  expect(lease.held).toBe(true)
+  expect(await lease.release()).toBe('released')
+})
 
 test.concurrent(
-  'fault 133: a waiter whose session has ended is not let in with the place that it had',
+  'fault 133: a waiter whose session expired loses its queue position to a later waiter',
   async () => {
     const { holdfast, cable } = await scene.cabled({ ...SHORT, commandTimeout: 60_000 })
     const [holder, next] = [await scene.holdfast(), await scene.holdfast()]
@@ -104,7 +106,7 @@ test.concurrent(
   },
 )
 
-test.concurrent('fault 134: renewal goes on after answers that never came', async () => {
+test.concurrent('fault 134: renewal continues after two lost replies', async () => {
   const { holdfast, cable } = await scene.cabled(SHORT)
   const { held: before, signal } = await holdfast.lock('134').acquire()
   const place = (await scene.places('134'))[0] ?? ''
@@ -112,7 +114,7 @@ test.concurrent('fault 134: renewal goes on after answers that never came', asyn
     await cable.holdReply(new RegExp(place)).reached
     cable.cutClients()
   }
-  // So much later that nothing of the first grant is left.
+  // After four more renewals, the validity of the original grant has long ended.
   for (let renewals = 0; renewals < 4; renewals++) {
     const renewal = cable.holdRequest(new RegExp(place))
     await renewal.reached
@@ -122,7 +124,7 @@ test.concurrent('fault 134: renewal goes on after answers that never came', asyn
 })
 
 test.concurrent(
-  'fault 138: what hangs keeps its lock no longer than it may, though its session lives on',
+  'fault 138: a hung callback loses its lock after leaseTime although the session stays alive',
   async () => {
     const holdfast = await scene.holdfast()
     let end = (): void => undefined
@@ -137,15 +139,12 @@ test.concurrent(
   },
 )
 
-test.concurrent(
-  'fault 138: the end of a Holdfast is that of its session, and of all that is in it',
-  async () => {
-    const holdfast = await scene.holdfast({ lockWatchdogTimeout: 60_000 })
-    const latch = holdfast.countDownLatch('138 latch')
-    await latch.trySetCount(1)
-    await latch.countDown()
-    expect(await scene.places('138%20latch')).toEqual(['latch'])
-    await holdfast.close()
-    expect(await scene.places('138%20latch')).toEqual([])
-  },
-)
+test.concurrent('fault 138: close() ends the session and removes its ephemeral nodes', async () => {
+  const holdfast = await scene.holdfast({ lockWatchdogTimeout: 60_000 })
+  const latch = holdfast.countDownLatch('138 latch')
+  await latch.trySetCount(1)
+  await latch.countDown()
+  expect(await scene.places('138%20latch')).toEqual(['latch'])
+  await holdfast.close()
+  expect(await scene.places('138%20latch')).toEqual([])
+})

@@ -1,4 +1,4 @@
-/** Places that nobody knows of, that are left behind, or that are taken for something else. */
+/** Queue nodes that are orphaned, left behind or confused with unrelated nodes. */
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { UnavailableError, WaitTimeoutError } from '../../../../src/index.js'
 import { eventually } from '../../../support/eventually.js'
@@ -6,12 +6,12 @@ import { openScene, SHORT, strand, type Scene } from './fixture.js'
 
 let scene: Scene
 beforeAll(async () => {
-  // Usually the server looks for empty parents once a minute.
+  // By default the server removes empty containers only once a minute.
   scene = await openScene({ properties: { 'znode.container.checkIntervalMs': 300 } })
 })
 afterAll(() => scene[Symbol.asyncDispose]())
 
-test('fault 139: a place whose answer was lost is found again, and there is no other', async () => {
+test('fault 139: an acquire whose create reply is lost finds its node and creates no second one', async () => {
   const { holdfast, cable } = await scene.cabled()
   await holdfast.lock('139').using(() => undefined)
   const answer = cable.holdReply(/139\/_c_/)
@@ -26,7 +26,7 @@ test('fault 139: a place whose answer was lost is found again, and there is no o
   expect(await scene.places('139')).toEqual([])
 })
 
-test('fault 140: who gives up without an answer leaves no place behind', async () => {
+test('fault 140: an acquire that times out without a reply leaves no queue node', async () => {
   const { holdfast, cable } = await scene.cabled({ commandTimeout: 500 })
   await holdfast.lock('140').using(() => undefined)
   const answer = cable.holdReply(/140\/_c_/)
@@ -37,7 +37,7 @@ test('fault 140: who gives up without an answer leaves no place behind', async (
   await scene.untilPlaces('140', 0)
 })
 
-test('fault 140: who has waited long enough, or is told to stop, leaves no place behind', async () => {
+test('fault 140: a waiter that times out or is aborted leaves no queue node', async () => {
   const [holder, holdfast] = [await scene.holdfast(), await scene.holdfast()]
   const lease = await holder.lock('140 wait').acquire()
   const waiting = holdfast.lock('140 wait').acquire({ waitTime: 300 })
@@ -53,7 +53,7 @@ test('fault 140: who has waited long enough, or is told to stop, leaves no place
   expect(lease.held).toBe(true)
 })
 
-test('fault 141: a wait that is given up while its grant is on the way holds nothing', async () => {
+test('fault 141: an acquire aborted while its grant is in flight holds nothing', async () => {
   const { holdfast, cable } = await scene.cabled()
   const lease = await (await scene.holdfast()).fencedLock('141').acquire()
   const stop = new AbortController()
@@ -70,7 +70,7 @@ test('fault 141: a wait that is given up while its grant is on the way holds not
   expect(holdfast.stats().held).toBe(0)
 })
 
-test('fault 142: a release that is lost with its link is repeated over the next one', async () => {
+test('fault 142: a release lost with its connection is retried after the reconnect', async () => {
   const { holdfast, cable } = await scene.cabled()
   const lease = await holdfast.lock('142').acquire()
   const [place = ''] = await scene.places('142')
@@ -82,7 +82,7 @@ test('fault 142: a release that is lost with its link is repeated over the next 
   expect(await scene.places('142')).toEqual([])
 })
 
-test('fault 143: a release that comes after others have the lock leaves it to them', async () => {
+test("fault 143: releasing a stolen lock does not delete the next owner's node", async () => {
   const [holdfast, next] = [await scene.holdfast(), await scene.holdfast()]
   const lease = await holdfast.lock('143').acquire()
   const [place = ''] = await scene.places('143')
@@ -93,7 +93,7 @@ test('fault 143: a release that comes after others have the lock leaves it to th
   expect(await later.release()).toBe('released')
 })
 
-test('fault 145: a name with slashes is no place among those of another lock', async () => {
+test('fault 145: a name with a slash does not join the queue of another lock', async () => {
   const [holdfast, next] = [await scene.holdfast(), await scene.holdfast()]
   const inner = await holdfast.lock('145/lock-0000000000').acquire()
   const outer = await next.lock('145').tryAcquire()
@@ -101,24 +101,27 @@ test('fault 145: a name with slashes is no place among those of another lock', a
   expect(await scene.places('145')).toHaveLength(1)
 })
 
-test('fault 145: nodes that are no places are told, and left where they are', async () => {
+test('fault 145: unrelated nodes under a lock cause HOLDFAST_WRONG_TYPE and are left in place', async () => {
   const holdfast = await scene.holdfast()
   await scene.other.create('/145-foreign', Buffer.alloc(0), 'container')
   await scene.other.create('/145-foreign/theirs-latch-0000000000', Buffer.alloc(0), 'ephemeral')
   await expect(holdfast.lock('145-foreign').acquire()).rejects.toMatchObject({ code: 'HOLDFAST_WRONG_TYPE' })
-  await eventually(async () => (await scene.places('145-foreign')).length === 1, 'only theirs is there')
+  await eventually(
+    async () => (await scene.places('145-foreign')).length === 1,
+    'only the unrelated node remains',
+  )
   expect(await scene.places('145-foreign')).toEqual(['theirs-latch-0000000000'])
 })
 
-test('fault 147: nothing is left of a name that nobody uses any more', async () => {
+test('fault 147: the parent node of an unused lock is removed', async () => {
   const holdfast = await scene.holdfast()
   await holdfast.lock('147').using(() => undefined)
   await holdfast.permitSemaphore('147 permits', { permits: 1 }).delete()
   const isThere = async () => (await scene.other.children('/')).names.includes('147')
-  await eventually(async () => !(await isThere()), 'the server has removed it')
+  await eventually(async () => !(await isThere()), 'the server removes the parent node')
 })
 
-test('fault 148: who only looks makes nothing that would stay', async () => {
+test('fault 148: reading or force-releasing an unused name creates no node', async () => {
   const holdfast = await scene.holdfast()
   await holdfast.lock('148').isLocked()
   await holdfast.readWriteLock('148').read.isLocked()
@@ -131,7 +134,7 @@ test('fault 148: who only looks makes nothing that would stay', async () => {
   expect((await scene.other.children('/')).names).not.toContain('148')
 })
 
-test('fault 149: calls end in time while all servers are away', async () => {
+test('fault 149: calls reject with UnavailableError while no server is reachable', async () => {
   const { holdfast, cable } = await scene.cabled({ ...SHORT, commandTimeout: 500, unavailableAfter: 1_000 })
   await holdfast.lock('149').using(() => undefined)
   await strand(cable)

@@ -1,4 +1,4 @@
-/** The client's own part: links that are silent or lost, and sessions that the servers have ended. */
+/** The ZooKeeper client: silent or lost connections, and expired sessions. */
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -17,7 +17,7 @@ beforeAll(async () => {
 })
 afterAll(() => scene[Symbol.asyncDispose]())
 
-/** What is told of a session from now on. */
+/** Records the state changes of a session. */
 function toldOf(session: Session): string[] {
   const told: string[] = []
   session.listen({
@@ -28,7 +28,7 @@ function toldOf(session: Session): string[] {
   return told
 }
 
-test('fault 125: a link that is silent though it is open is left for another one', async () => {
+test('fault 125: a session reconnects when its connection is open but silent', async () => {
   const { cable, url } = await scene.cable()
   await using session = await openAt(url, { timeoutMs: 3_000 })
   const told = toldOf(session)
@@ -38,7 +38,7 @@ test('fault 125: a link that is silent though it is open is left for another one
   expect(told).toEqual(['down', 'up'])
 })
 
-test('fault 128: a session that the servers have ended is over, and not only without a link', async () => {
+test('fault 128: a session distinguishes a lost connection from its expiry on the server', async () => {
   const { cable, url } = await scene.cable()
   await using session = await openAt(url, { timeoutMs: 1_000 })
   const told = toldOf(session)
@@ -56,7 +56,7 @@ test('fault 128: a session that the servers have ended is over, and not only wit
   expect(told).toEqual(['down', 'ended', 'SessionExpired'])
 })
 
-test('fault 129: servers that were set up anew have ended the session, and no other takes its place', async () => {
+test('fault 129: a session ends, and is not silently replaced, when the server restarts without its data', async () => {
   await using fresh = await startZookeeper()
   await using session = await openAt(fresh.url, { timeoutMs: 1_000 })
   const told = toldOf(session)
@@ -68,7 +68,7 @@ test('fault 129: servers that were set up anew have ended the session, and no ot
   expect(told).toEqual(['down', 'SessionExpired'])
 })
 
-test('fault 130: a session outlives a time in which it only has events to read', async () => {
+test('fault 130: a session stays alive while it only receives watch events', async () => {
   await using session = await openAt(scene.server.url, { timeoutMs: 1_000 })
   const { other } = scene
   const told = toldOf(session)
@@ -86,7 +86,7 @@ test('fault 130: a session outlives a time in which it only has events to read',
   expect((await other.getData('/quiet')).stat.ephemeralOwner).toBe(session.id)
 })
 
-test('fault 154: after a new link all is told that was watched, and what happened meanwhile', async () => {
+test('fault 154: watches are restored after a reconnect, and fire for changes made in between', async () => {
   const { cable, url } = await scene.cable()
   await using session = await openAt(url)
   const { other } = scene
@@ -101,7 +101,7 @@ test('fault 154: after a new link all is told that was watched, and what happene
   cable.cutClients()
   await other.delete('/gone')
   await up
-  await eventually(() => told.includes('up') && told.includes('/gone deleted'), 'the session goes on')
+  await eventually(() => told.includes('up') && told.includes('/gone deleted'), 'the session resumes')
   expect(told.slice(0, 2)).toEqual(['down', 'up'])
   await other.delete('/stays')
   await session.sync('/')

@@ -1,4 +1,4 @@
-/** Locks and permits that several hold at once. */
+/** Read locks and permits on ZooKeeper, which have several holders at once. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { eventually } from '../../../support/eventually.js'
@@ -10,36 +10,42 @@ beforeAll(async () => {
 })
 afterAll(() => scene[Symbol.asyncDispose]())
 
-test.concurrent('fault 150: a writer that goes on as a reader lets no other writer in', async () => {
-  const [holdfast, next] = [await scene.holdfast(), await scene.holdfast()]
-  const { read, write } = holdfast.readWriteLock('150')
-  const writing = await write.acquire()
-  let entered = false
-  const waiting = next.readWriteLock('150').write.acquire()
-  void waiting.then(() => (entered = true))
-  await scene.untilPlaces('150', 2)
-  const reading = await writing.run(() => read.acquire())
-  await writing.release()
-  await scene.untilPlaces('150', 2)
-  expect(await next.readWriteLock('150').write.isLocked()).toBe(false)
-  expect([reading.held, entered]).toEqual([true, false])
-  await reading.release()
-  expect((await waiting).held).toBe(true)
-})
-
-test.concurrent('fault 151: a reader whose place is gone is told, and the others stay', async () => {
-  const [holdfast, next] = [await scene.holdfast(SHORT), await scene.holdfast(SHORT)]
-  const lost = await holdfast.readWriteLock('151').read.acquire()
-  const [place = ''] = await scene.places('151')
-  const kept = await next.readWriteLock('151').read.acquire()
-  await scene.other.delete(`/151/${place}`)
-  await eventually(() => lost.signal.aborted, 'the reader is told')
-  expect(lost.signal.reason).toMatchObject({ reason: 'stolen' })
-  expect(kept.held).toBe(true)
-})
+test.concurrent(
+  'fault 150: a waiting writer stays blocked when the holder downgrades to a read lock',
+  async () => {
+    const [holdfast, next] = [await scene.holdfast(), await scene.holdfast()]
+    const { read, write } = holdfast.readWriteLock('150')
+    const writing = await write.acquire()
+    let entered = false
+    const waiting = next.readWriteLock('150').write.acquire()
+    void waiting.then(() => (entered = true))
+    await scene.untilPlaces('150', 2)
+    const reading = await writing.run(() => read.acquire())
+    await writing.release()
+    await scene.untilPlaces('150', 2)
+    expect(await next.readWriteLock('150').write.isLocked()).toBe(false)
+    expect([reading.held, entered]).toEqual([true, false])
+    await reading.release()
+    expect((await waiting).held).toBe(true)
+  },
+)
 
 test.concurrent(
-  'fault 152: permits whose answer was lost are found again, and there are no others',
+  'fault 151: a reader whose node is deleted loses its lease, and other readers keep theirs',
+  async () => {
+    const [holdfast, next] = [await scene.holdfast(SHORT), await scene.holdfast(SHORT)]
+    const lost = await holdfast.readWriteLock('151').read.acquire()
+    const [place = ''] = await scene.places('151')
+    const kept = await next.readWriteLock('151').read.acquire()
+    await scene.other.delete(`/151/${place}`)
+    await eventually(() => lost.signal.aborted, 'the reader is notified')
+    expect(lost.signal.reason).toMatchObject({ reason: 'stolen' })
+    expect(kept.held).toBe(true)
+  },
+)
+
+test.concurrent(
+  'fault 152: a permit acquire whose reply is lost finds its nodes and creates no extra ones',
   async () => {
     const { holdfast, cable } = await scene.cabled()
     const semaphore = holdfast.permitSemaphore('152', { permits: 3 })
@@ -56,7 +62,7 @@ test.concurrent(
   },
 )
 
-test.concurrent('fault 152: permits are looked for until that is answered, too', async () => {
+test.concurrent('fault 152: the lookup of permit nodes is retried if its reply is lost too', async () => {
   const { holdfast, cable } = await scene.cabled()
   const semaphore = holdfast.permitSemaphore('152-twice', { permits: 3 })
   await (await semaphore.acquire()).release()
@@ -72,7 +78,7 @@ test.concurrent('fault 152: permits are looked for until that is answered, too',
   expect(await scene.places('152-twice/leases')).toEqual([])
 })
 
-test.concurrent('fault 152: who gives up without an answer leaves no permits behind', async () => {
+test.concurrent('fault 152: a permit acquire that times out without a reply leaves no nodes', async () => {
   const { holdfast, cable } = await scene.cabled({ commandTimeout: 500 })
   const semaphore = holdfast.permitSemaphore('152-given-up', { permits: 3 })
   await (await semaphore.acquire()).release()
@@ -85,7 +91,7 @@ test.concurrent('fault 152: who gives up without an answer leaves no permits beh
 })
 
 test.concurrent(
-  'fault 152: permits that were granted behind an answer that came too late are given back',
+  'fault 152: a permit waiter whose first reply arrives after the timeout acquires and leaves no extra nodes',
   async () => {
     const { holdfast, cable } = await scene.cabled({ commandTimeout: 500 })
     const first = await (await scene.holdfast()).permitSemaphore('152-late', { permits: 1 }).acquire()
@@ -93,7 +99,7 @@ test.concurrent(
     const answer = cable.holdReply(/152-late\/leases/)
     const waiting = semaphore.acquire()
     await answer.reached
-    // The next attempt stands behind this one, which will find no room.
+    // The next attempt queues behind this one, which will find no free permit.
     await sleep(1_000)
     await first.release()
     answer.open()
@@ -103,11 +109,14 @@ test.concurrent(
   },
 )
 
-test.concurrent('fault 152: permits come back when their process is cut off', async () => {
-  const { holdfast, cable } = await scene.cabled(SHORT)
-  const semaphore = (await scene.holdfast()).permitSemaphore('152 cut', { permits: 1 })
-  const { signal } = await holdfast.permitSemaphore('152 cut', { permits: 1 }).acquire()
-  cable.sever()
-  const next = await semaphore.acquire()
-  expect([signal.aborted, next.held]).toEqual([true, true])
-})
+test.concurrent(
+  'fault 152: the permits of a partitioned client become available after its lease is lost',
+  async () => {
+    const { holdfast, cable } = await scene.cabled(SHORT)
+    const semaphore = (await scene.holdfast()).permitSemaphore('152 cut', { permits: 1 })
+    const { signal } = await holdfast.permitSemaphore('152 cut', { permits: 1 }).acquire()
+    cable.sever()
+    const next = await semaphore.acquire()
+    expect([signal.aborted, next.held]).toEqual([true, true])
+  },
+)

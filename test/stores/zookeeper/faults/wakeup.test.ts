@@ -1,4 +1,4 @@
-/** Who waits is woken in its turn, and nobody else. */
+/** ZooKeeper watches wake only the next waiter, and elections have one leader. */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import type { WakeupEvent } from '../../../../src/index.js'
@@ -11,7 +11,7 @@ beforeAll(async () => {
 })
 afterAll(() => scene[Symbol.asyncDispose]())
 
-/** Why somebody has looked again who waits for a lock. */
+/** Records the causes of the wake-ups for a lock. */
 function causesFor(name: string): string[] {
   const causes: string[] = []
   const note = (message: unknown): void => {
@@ -23,7 +23,7 @@ function causesFor(name: string): string[] {
   return causes
 }
 
-test('fault 153: a waiter does not wait for a place that was gone before it could be watched', async () => {
+test('fault 153: a waiter acquires without polling if its predecessor is deleted before the watch is set', async () => {
   const { holdfast, cable } = await scene.cabled()
   const lease = await (await scene.holdfast()).lock('153').acquire()
   const [place = ''] = await scene.places('153')
@@ -37,7 +37,7 @@ test('fault 153: a waiter does not wait for a place that was gone before it coul
   expect(causes).not.toContain('poll')
 })
 
-test('fault 155: a waiter whose session has ended stands in line again', async () => {
+test('fault 155: a waiter rejoins the queue after its session expires', async () => {
   const { holdfast, cable } = await scene.cabled({ ...SHORT, commandTimeout: 60_000 })
   const lease = await (await scene.holdfast()).lock('155').acquire()
   const waiting = holdfast.lock('155').acquire()
@@ -50,7 +50,7 @@ test('fault 155: a waiter whose session has ended stands in line again', async (
   expect((await waiting).held).toBe(true)
 })
 
-test('fault 157: what nobody waits for any more is watched no longer than its link lasts', async () => {
+test('fault 157: the watches of aborted waiters are not restored after a reconnect', async () => {
   const { holdfast, cable } = await scene.cabled()
   const holder = await scene.holdfast()
   const names = Array.from({ length: 20 }, (_, i) => `157-${String(i)}`)
@@ -59,7 +59,7 @@ test('fault 157: what nobody waits for any more is watched no longer than its li
   const waits = names.map((name) => holdfast.lock(name).acquire({ signal: stop.signal }))
   const watched = async () =>
     (await Promise.all(names.map((name) => scene.watchers(name)))).flatMap((all) => [...all])
-  await eventually(async () => (await watched()).length === names.length, 'all are watched')
+  await eventually(async () => (await watched()).length === names.length, 'all nodes are watched')
   stop.abort()
   await Promise.allSettled(waits)
   for (const name of names) await scene.untilPlaces(name, 1)
@@ -68,7 +68,7 @@ test('fault 157: what nobody waits for any more is watched no longer than its li
   expect(await watched()).toEqual([])
 })
 
-test('fault 158: the end of a holder wakes one waiter, and the others keep their order', async () => {
+test('fault 158: each queue node is watched by one waiter, and waiters are served in order', async () => {
   const crowd = await Promise.all(Array.from({ length: 8 }, () => scene.holdfast()))
   const [first, ...rest] = crowd
   const lease = await first?.lock('158').acquire()
@@ -78,14 +78,17 @@ test('fault 158: the end of a holder wakes one waiter, and the others keep their
     waiting.push(holdfast.lock('158').using(() => void served.push(i)))
     await scene.untilPlaces('158', i + 2)
   }
-  await eventually(async () => (await scene.watchers('158')).size === rest.length, 'all of them sleep')
+  await eventually(
+    async () => (await scene.watchers('158')).size === rest.length,
+    'all waiters have set their watches',
+  )
   expect([...(await scene.watchers('158')).values()]).toEqual(rest.map(() => 1))
   await lease?.release()
   await Promise.all(waiting)
   expect(served).toEqual(rest.map((_, i) => i))
 })
 
-test('fault 159: when a waiter in the middle leaves, the one behind it goes on to wait', async () => {
+test('fault 159: when a waiter in the middle leaves, the next one keeps waiting for the holder', async () => {
   const [holder, middle, last] = [await scene.holdfast(), await scene.holdfast(), await scene.holdfast()]
   const lease = await holder.lock('159').acquire()
   const [place = ''] = await scene.places('159')
@@ -95,18 +98,21 @@ test('fault 159: when a waiter in the middle leaves, the one behind it goes on t
   let entered = false
   const waiting = last.lock('159').acquire()
   void waiting.then(() => (entered = true))
-  await eventually(async () => (await scene.watchers('159')).size === 2, 'both sleep')
+  await eventually(
+    async () => (await scene.watchers('159')).size === 2,
+    'both waiters have set their watches',
+  )
   stop.abort()
   await expect(leaving).rejects.toThrow()
-  // Nobody can tell the server that the one in the middle does not watch any more.
+  // The client cannot remove the middle waiter's watch from the server, so the holder's node has two.
   const watchesHolder = async () => (await scene.watchers('159')).get(`/holdfast/159/${place}`) === 2
-  await eventually(watchesHolder, 'the last one sleeps behind the holder')
+  await eventually(watchesHolder, 'the last waiter watches the holder')
   expect([lease.held, entered]).toEqual([true, false])
   await lease.release()
   expect((await waiting).held).toBe(true)
 })
 
-test('fault 160: a leader that was cut off is followed by one other, and leads again after it only', async () => {
+test('fault 160: a partitioned leader is replaced, and leads again only after its successor resigns', async () => {
   const { holdfast, cable } = await scene.cabled({ ...SHORT, commandTimeout: 60_000 })
   const next = await scene.holdfast()
   const first = await holdfast.leader('160').campaign()
