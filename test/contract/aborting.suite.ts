@@ -6,9 +6,12 @@ import type { LockHarness } from './harness.js'
 
 const reason = new Error('the caller has gone')
 
-/** The caller's signal: it ends the waiting and never the hold. */
+/** Tests the `signal` option, which cancels a wait but never ends a hold. */
 export function aborting({ harness, newLock }: LockHarness): void {
-  /** Whoever aborts has either a lease, which the abort leaves alone, or the reason, and then the lock is free. */
+  /**
+   * Asserts that an aborted call either got a lease that is still held, or rejected with the abort reason and
+   * left the lock free.
+   */
   const expectGrantedOrAborted = async (name: string, attempt: Promise<Lease | null>): Promise<string> => {
     const [outcome] = await Promise.allSettled([harness.env.settled(attempt)])
     if (outcome.status === 'fulfilled') {
@@ -19,7 +22,7 @@ export function aborting({ harness, newLock }: LockHarness): void {
       return 'granted'
     }
     expect(outcome.reason).toBe(reason)
-    await harness.env.until(async () => (await harness.env.read(name)) === undefined, 'it is given back')
+    await harness.env.until(async () => (await harness.env.read(name)) === undefined, 'the lock is released')
     return 'aborted'
   }
 
@@ -28,41 +31,44 @@ export function aborting({ harness, newLock }: LockHarness): void {
     ['tryAcquire', (mine, signal) => mine.tryAcquire({ signal })],
     ['using', (mine, signal) => mine.using({ signal }, () => 0)],
     ['tryUsing', (mine, signal) => mine.tryUsing({ signal }, () => 0)],
-  ])('a signal that has aborted before %s', ([, call]) => {
-    test('rejects with its reason, before any operation', async () => {
+  ])('%s with an already aborted signal', ([, call]) => {
+    test('rejects with the abort reason and sends nothing', async () => {
       const mine = await newLock(harness.uniqueName())
       const before = await harness.env.operationCount()
       await expect(call(mine, AbortSignal.abort(reason))).rejects.toBe(reason)
-      await expect(call(mine, AbortSignal.abort('just words'))).rejects.toBe('just words')
+      await expect(call(mine, AbortSignal.abort('a string reason'))).rejects.toBe('a string reason')
       await expect(call(mine, AbortSignal.abort())).rejects.toMatchObject({ name: 'AbortError' })
       expect(await harness.env.operationCount()).toBe(before)
     })
   })
 
-  // The orders of fault I7 on a lock that is free.
+  // Every ordering of abort and grant on a free lock (fault I7).
   test.for<[string, number, number]>([
-    ['in the tick of the call', 0, 0],
+    ['in the same tick as the call', 0, 0],
     ...[1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 12, 16].map((n): [string, number, number] => [
       `${n} microtasks after the call`,
       n,
       0,
     ]),
-    ...[1, 2, 3, 5].map((n): [string, number, number] => [`${n} turns after the call`, 0, n]),
-  ])('abort %s', async ([, microtasks, macrotasks]) => {
-    const name = harness.uniqueName()
-    const mine = await newLock(name)
-    const controller = new AbortController()
-    // The event is the moment in which the lease becomes the caller's: an abort before it is not too late.
-    const granted = collectEvents('holdfast:acquire:granted', name)
-    const attempt = mine.acquire({ signal: controller.signal })
-    for (let i = 0; i < microtasks; i++) await undefined
-    await eventLoopTurns(macrotasks)
-    controller.abort(reason)
-    const expected = granted.length === 0 ? 'aborted' : 'granted'
-    expect(await expectGrantedOrAborted(name, attempt)).toBe(expected)
-  })
+    ...[1, 2, 3, 5].map((n): [string, number, number] => [`${n} event loop turns after the call`, 0, n]),
+  ])(
+    'an abort %s rejects acquire unless the lock was already granted',
+    async ([, microtasks, macrotasks]) => {
+      const name = harness.uniqueName()
+      const mine = await newLock(name)
+      const controller = new AbortController()
+      // The caller owns the lease once this event is published, so any earlier abort must take effect.
+      const granted = collectEvents('holdfast:acquire:granted', name)
+      const attempt = mine.acquire({ signal: controller.signal })
+      for (let i = 0; i < microtasks; i++) await undefined
+      await eventLoopTurns(macrotasks)
+      controller.abort(reason)
+      const expected = granted.length === 0 ? 'aborted' : 'granted'
+      expect(await expectGrantedOrAborted(name, attempt)).toBe(expected)
+    },
+  )
 
-  test('abort in the tick after the grant leaves the lease alone', async () => {
+  test('an abort immediately after the grant does not affect the lease', async () => {
     const name = harness.uniqueName()
     const mine = await newLock(name)
     const controller = new AbortController()
@@ -73,7 +79,7 @@ export function aborting({ harness, newLock }: LockHarness): void {
     expect(await expectGrantedOrAborted(name, attempt)).toBe('granted')
   })
 
-  test('abort while waiting', async () => {
+  test('an abort rejects a waiting acquire and does not affect the holder', async () => {
     const name = harness.uniqueName()
     const lease = await (await newLock(name)).acquire()
     const mine = await newLock(name)
@@ -87,21 +93,24 @@ export function aborting({ harness, newLock }: LockHarness): void {
     expect(await (await newLock(name)).tryAcquire()).not.toBeNull()
   })
 
-  test.for(['before', 'after'])('abort in the tick of the release, right %s it', async (order) => {
-    const name = harness.uniqueName()
-    const lease = await (await newLock(name)).acquire()
-    const mine = await newLock(name)
-    const controller = new AbortController()
-    const attempt = mine.acquire({ signal: controller.signal })
-    await harness.env.advance(30)
-    if (order === 'before') controller.abort(reason)
-    const released = lease.release()
-    if (order === 'after') controller.abort(reason)
-    expect(await expectGrantedOrAborted(name, attempt)).toBe('aborted')
-    expect(await released).toBe('released')
-  })
+  test.for(['before', 'after'])(
+    "an abort immediately %s the holder's release rejects the waiter and leaves the lock free",
+    async (order) => {
+      const name = harness.uniqueName()
+      const lease = await (await newLock(name)).acquire()
+      const mine = await newLock(name)
+      const controller = new AbortController()
+      const attempt = mine.acquire({ signal: controller.signal })
+      await harness.env.advance(30)
+      if (order === 'before') controller.abort(reason)
+      const released = lease.release()
+      if (order === 'after') controller.abort(reason)
+      expect(await expectGrantedOrAborted(name, attempt)).toBe('aborted')
+      expect(await released).toBe('released')
+    },
+  )
 
-  test('abort in the tick of the wake-up', async () => {
+  test('an abort during the wakeup event rejects the waiter and leaves the lock free', async () => {
     const name = harness.uniqueName()
     const lease = await (await newLock(name)).acquire()
     const mine = await newLock(name)
@@ -115,11 +124,11 @@ export function aborting({ harness, newLock }: LockHarness): void {
     })
     await lease.release()
     const outcome = await expectGrantedOrAborted(name, attempt.promise)
-    // A waiter that is on its way to the server when the release comes needs no wake-up.
+    // If the waiter's attempt is in flight during the release, the attempt succeeds without a wake-up.
     expect(outcome).toBe(causes.length > 0 ? 'aborted' : 'granted')
   })
 
-  test('an abort during the work ends neither the work nor the hold', async () => {
+  test('an abort while the using callback runs does not end the callback or the lease', async () => {
     const name = harness.uniqueName()
     const mine = await newLock(name)
     const controller = new AbortController()
@@ -131,7 +140,7 @@ export function aborting({ harness, newLock }: LockHarness): void {
     expect(seen).toEqual({ held: true, aborted: false, locked: true })
   })
 
-  harness.slow('a call that is over does not listen to the signal any more', async () => {
+  harness.slow('acquire and tryAcquire remove their abort listeners when they settle', async () => {
     const name = harness.uniqueName()
     const mine = await newLock(name)
     const controller = new AbortController()
@@ -154,7 +163,7 @@ export function aborting({ harness, newLock }: LockHarness): void {
     expect(listeners).toBe(0)
   })
 
-  test('one signal ends all calls that it was given to', async () => {
+  test('one signal aborts all calls that share it', async () => {
     const name = harness.uniqueName()
     await (await newLock(name)).acquire()
     const mine = await newLock(name)

@@ -3,10 +3,10 @@ import { collectEvents } from './events.js'
 import { Gate, ConcurrencyGauge, TrackedPromise } from './concurrency.js'
 import { valueWhenHeld, lockOf, OTHER_OWNER, type LockHarness } from './harness.js'
 
-/** `acquire` and `tryAcquire`: who gets the lock, who waits how long, and what the others are told. */
+/** Tests `acquire`, `tryAcquire`, mutual exclusion and the methods that query a lock. */
 export function acquiring({ harness, kind, newLock }: LockHarness): void {
   describe('acquire', () => {
-    test('gives a lease that says what is held', async () => {
+    test('returns a lease with the lock name, owner, hold count and remaining time', async () => {
       const name = harness.uniqueName()
       const mine = await newLock(name)
       const lease = await mine.acquire()
@@ -22,7 +22,7 @@ export function acquiring({ harness, kind, newLock }: LockHarness): void {
       expect(await harness.env.read(name)).toBeUndefined()
     })
 
-    test('waits without a limit until the lock is released', async () => {
+    test('waits until the lock is released if waitTime is not set', async () => {
       const name = harness.uniqueName()
       const first = await (await newLock(name)).acquire()
       const second = new TrackedPromise((await newLock(name)).acquire())
@@ -32,7 +32,7 @@ export function acquiring({ harness, kind, newLock }: LockHarness): void {
       expect((await harness.env.settled(second.promise)).held).toBe(true)
     })
 
-    harness.slow('acquire rejects when waitTime is over, not before, and says who has the lock', async () => {
+    harness.slow('acquire rejects with WaitTimeoutError after waitTime and names the holder', async () => {
       const name = harness.uniqueName()
       const lease = await (await newLock(name)).acquire()
       const startMs = harness.env.now()
@@ -48,12 +48,12 @@ export function acquiring({ harness, kind, newLock }: LockHarness): void {
       })
       const waitedMs = harness.env.now() - startMs
       expect(waitedMs).toBeGreaterThanOrEqual(1_999)
-      // Only a clock of our own is exact.
+      // The upper bound holds only on a manual clock.
       if (!harness.realTime) expect(waitedMs).toBeLessThanOrEqual(2_010)
       expect(lease.held).toBe(true)
     })
 
-    test('with waitTime 0 is one attempt', async () => {
+    test('makes exactly one attempt if waitTime is 0', async () => {
       const name = harness.uniqueName()
       const other = await newLock(name)
       const lease = await (await newLock(name)).acquire({ waitTime: 0 })
@@ -63,7 +63,7 @@ export function acquiring({ harness, kind, newLock }: LockHarness): void {
       expect(lease.held).toBe(true)
     })
 
-    test('is a new owner each time, also in one process', async () => {
+    test('uses a new owner id for each call, even within one process', async () => {
       const name = harness.uniqueName()
       const mine = await newLock(name)
       const lease = await mine.acquire()
@@ -75,7 +75,7 @@ export function acquiring({ harness, kind, newLock }: LockHarness): void {
     })
 
     harness.slow(
-      'acquire takes waitTime and leaseTime from the defaults where the call says nothing',
+      'acquire uses the default waitTime and leaseTime unless the call overrides them',
       async () => {
         const name = harness.uniqueName()
         const mine = await newLock(name, { defaults: { waitTime: 2_500, leaseTime: 5_000 } })
@@ -105,7 +105,7 @@ export function acquiring({ harness, kind, newLock }: LockHarness): void {
   })
 
   describe('tryAcquire', () => {
-    test('does not wait: null while somebody else has the lock, after one operation', async () => {
+    test('returns null after one operation if the lock is held, ignoring the default waitTime', async () => {
       const name = harness.uniqueName()
       const lease = await (await newLock(name)).acquire()
       const other = await newLock(name, { defaults: { waitTime: 60_000 } })
@@ -116,7 +116,7 @@ export function acquiring({ harness, kind, newLock }: LockHarness): void {
       expect(await other.tryAcquire()).toMatchObject({ held: true })
     })
 
-    harness.slow('tryAcquire waits for waitTime, and then gives null', async () => {
+    harness.slow('tryAcquire returns null after waitTime', async () => {
       const name = harness.uniqueName()
       await (await newLock(name)).acquire()
       const startMs = harness.env.now()
@@ -124,7 +124,7 @@ export function acquiring({ harness, kind, newLock }: LockHarness): void {
       expect(harness.env.now() - startMs).toBeGreaterThanOrEqual(1_999)
     })
 
-    test('gets what is released within waitTime', async () => {
+    test('acquires a lock that is released within waitTime', async () => {
       const name = harness.uniqueName()
       const lease = await (await newLock(name)).acquire()
       const attempt = (await newLock(name)).tryAcquire({ waitTime: 20_000 })
@@ -134,8 +134,8 @@ export function acquiring({ harness, kind, newLock }: LockHarness): void {
     })
   })
 
-  describe('one at a time', () => {
-    test('100 calls at once on two Holdfasts: never two inside', async () => {
+  describe('mutual exclusion', () => {
+    test('100 concurrent callers on two Holdfast instances never overlap', async () => {
       const name = harness.uniqueName()
       const locks = [await newLock(name), await newLock(name)]
       const gauge = new ConcurrencyGauge()
@@ -146,7 +146,7 @@ export function acquiring({ harness, kind, newLock }: LockHarness): void {
       expect(await harness.env.read(name)).toBeUndefined()
     })
 
-    test('100 calls at once in one process: never two inside', async () => {
+    test('100 concurrent callers on one Holdfast instance never overlap', async () => {
       const mine = await newLock(harness.uniqueName())
       const gauge = new ConcurrencyGauge()
       const work = () => gauge.run(() => new Promise((resolve) => setImmediate(resolve)))
@@ -154,7 +154,7 @@ export function acquiring({ harness, kind, newLock }: LockHarness): void {
       expect(gauge).toMatchObject({ peak: 1, total: 100 })
     })
 
-    test('locks of different names do not wait for each other', async () => {
+    test('locks with different names do not block each other', async () => {
       const holdfast = await harness.env.holdfast()
       const leases = await Promise.all(
         Array.from({ length: 20 }, () => lockOf(kind, holdfast, harness.uniqueName()).acquire()),
@@ -173,8 +173,8 @@ export function acquiring({ harness, kind, newLock }: LockHarness): void {
     })
   })
 
-  describe('what others see', () => {
-    test('isLocked, isHeldBy, remainingTime', async () => {
+  describe('from another process', () => {
+    test('isLocked, isHeldBy and remainingTime report the current holder', async () => {
       const name = harness.uniqueName()
       const observer = await newLock(name)
       expect(await observer.isLocked()).toBe(false)
@@ -190,7 +190,7 @@ export function acquiring({ harness, kind, newLock }: LockHarness): void {
       expect(await observer.remainingTime()).toBe(Infinity)
     })
 
-    test('forceRelease takes the lock from whoever has it, and says whether there was somebody', async () => {
+    test('forceRelease frees the lock and returns whether it was held', async () => {
       const name = harness.uniqueName()
       const operator = await newLock(name)
       expect(await operator.forceRelease()).toBe(false)
@@ -204,7 +204,7 @@ export function acquiring({ harness, kind, newLock }: LockHarness): void {
       expect(await operator.isHeldBy(next.owner)).toBe(true)
     })
 
-    test('refuses an owner that is none', async () => {
+    test('isHeldBy rejects an owner that is not a non-empty string', async () => {
       const mine = await newLock(harness.uniqueName())
       for (const owner of [undefined, null, '', 7])
         await expect(mine.isHeldBy(owner as unknown as string)).rejects.toThrow(
@@ -213,7 +213,7 @@ export function acquiring({ harness, kind, newLock }: LockHarness): void {
     })
   })
 
-  test('an attempt that finds the lock busy is no error event', async () => {
+  test('tryAcquire on a busy lock does not publish acquire:failed', async () => {
     const name = harness.uniqueName()
     const failed = collectEvents('holdfast:acquire:failed', name)
     await (await newLock(name)).acquire()
@@ -222,16 +222,19 @@ export function acquiring({ harness, kind, newLock }: LockHarness): void {
     expect(failed).toEqual([])
   })
 
-  harness.slow('work that goes on keeps the lock: others wait for as long as it takes', async () => {
-    const name = harness.uniqueName()
-    const gate = new Gate()
-    const mine = await newLock(name, { lockWatchdogTimeout: 3_000 })
-    const work = mine.using(() => gate.opened)
-    const other = await newLock(name)
-    await harness.env.advance(3_100)
-    expect(await other.tryAcquire()).toBeNull()
-    gate.open()
-    await harness.env.settled(work)
-    expect(await other.tryAcquire()).toMatchObject({ held: true })
-  })
+  harness.slow(
+    'the watchdog keeps the lock while a callback runs longer than lockWatchdogTimeout',
+    async () => {
+      const name = harness.uniqueName()
+      const gate = new Gate()
+      const mine = await newLock(name, { lockWatchdogTimeout: 3_000 })
+      const work = mine.using(() => gate.opened)
+      const other = await newLock(name)
+      await harness.env.advance(3_100)
+      expect(await other.tryAcquire()).toBeNull()
+      gate.open()
+      await harness.env.settled(work)
+      expect(await other.tryAcquire()).toMatchObject({ held: true })
+    },
+  )
 }

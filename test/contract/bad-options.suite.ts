@@ -59,7 +59,7 @@ const INVALID_HOLDFAST_OPTIONS: readonly InvalidOption[] = [
   ['watchdogTimeout', 5, 'TypeError', `Unknown key 'watchdogTimeout' in Holdfast options`],
 ]
 
-/** Arguments that are refused, before anything is sent. */
+/** Tests that invalid arguments are rejected before any I/O. */
 export function badOptions({ harness, kind, newLock }: LockHarness): void {
   const expectRejections = async (
     call: (lock: ExclusiveLock, options: AcquireOptions) => Promise<unknown>,
@@ -79,27 +79,34 @@ export function badOptions({ harness, kind, newLock }: LockHarness): void {
     expect(await harness.env.operationCount()).toBe(before)
   }
 
-  describe('bad options are refused with option, bound and value, before any operation, by', () => {
-    test('acquire', () => expectRejections((mine, options) => mine.acquire(options)))
-    test('tryAcquire', () => expectRejections((mine, options) => mine.tryAcquire(options)))
-    test('using', () => expectRejections((mine, options) => mine.using(options, () => 0)))
-    test('tryUsing', () => expectRejections((mine, options) => mine.tryUsing(options, () => 0)))
+  describe('option validation', () => {
+    test('acquire rejects invalid options before any I/O', () =>
+      expectRejections((mine, options) => mine.acquire(options)))
+    test('tryAcquire rejects invalid options before any I/O', () =>
+      expectRejections((mine, options) => mine.tryAcquire(options)))
+    test('using rejects invalid options before any I/O', () =>
+      expectRejections((mine, options) => mine.using(options, () => 0)))
+    test('tryUsing rejects invalid options before any I/O', () =>
+      expectRejections((mine, options) => mine.tryUsing(options, () => 0)))
 
-    test.for(INVALID_HOLDFAST_OPTIONS)('the Holdfast: %s = %s', async ([option, value, error, message]) => {
-      const matcher = expect.stringContaining(message) as string
-      const created = harness.env.holdfast({ [option]: value })
-      await expect(created).rejects.toMatchObject({ name: error, message: matcher })
-    })
+    test.for(INVALID_HOLDFAST_OPTIONS)(
+      'creating a Holdfast with %s = %s fails',
+      async ([option, value, error, message]) => {
+        const matcher = expect.stringContaining(message) as string
+        const created = harness.env.holdfast({ [option]: value })
+        await expect(created).rejects.toMatchObject({ name: error, message: matcher })
+      },
+    )
   })
 
-  test('a minHold that is longer than the leaseTime is refused', async () => {
+  test('acquire rejects a minHold greater than leaseTime', async () => {
     const mine = await newLock(harness.uniqueName(), { defaults: { leaseTime: 100 } })
     const message = 'minHold must not exceed leaseTime (100), but is 101'
     await expect(mine.acquire({ minHold: 101 })).rejects.toThrow(message)
     await expect(mine.acquire({ minHold: 101, leaseTime: 100 })).rejects.toThrow(RangeError)
   })
 
-  test('a callback that is none is refused, before any operation', async () => {
+  test('using and tryUsing reject a callback that is not a function, before any I/O', async () => {
     const mine = await newLock(harness.uniqueName())
     const before = await harness.env.operationCount()
     const notAFunction = 'x' as unknown as () => void
@@ -109,7 +116,7 @@ export function badOptions({ harness, kind, newLock }: LockHarness): void {
     expect(await harness.env.operationCount()).toBe(before)
   })
 
-  test('extend refuses bad times, and the lease goes on', async () => {
+  test('extend rejects invalid durations and keeps the lease', async () => {
     const lease = await (await newLock(harness.uniqueName())).acquire()
     const before = await harness.env.operationCount()
     for (const ms of [0, -1, NaN, Infinity, '5', undefined, null])
@@ -118,7 +125,7 @@ export function badOptions({ harness, kind, newLock }: LockHarness): void {
     expect(lease.held).toBe(true)
   })
 
-  test('the longest times are taken', async () => {
+  test('acquire accepts very large durations', async () => {
     const name = harness.uniqueName()
     const mine = await newLock(name, { maxHold: MAX_MS, unavailableAfter: Infinity })
     const long = { waitTime: MAX_MS, leaseTime: 10 ** 12, maxHold: MAX_MS, pollInterval: MAX_MS }
@@ -131,7 +138,7 @@ export function badOptions({ harness, kind, newLock }: LockHarness): void {
     await harness.env.settled(waiter)
   })
 
-  harness.slow('fractions are rounded up', async () => {
+  harness.slow('fractional durations are rounded up', async () => {
     const name = harness.uniqueName()
     const mine = await newLock(name)
     const lease = await mine.acquire({ leaseTime: 59_999.2 })

@@ -1,10 +1,10 @@
-/** Clients that are kept for the next test: some libraries take a tenth of a second of work for each. */
+/** Reuses clients between tests, because some libraries need 100 ms of CPU time to create one. */
 import type { ClientKind, OpenClient } from './clients.js'
 import type { Endpoint } from './topologies.js'
 
 const MAX_PARALLEL_OPENS = 4
 
-/** The clients of one world. */
+/** The clients of one environment. */
 export class ClientPool {
   readonly #kind: ClientKind
   readonly #endpoint: Endpoint
@@ -16,23 +16,23 @@ export class ClientPool {
     this.#endpoint = endpoint
   }
 
-  /** One that nobody else uses. */
+  /** Returns an unused client, and opens one if necessary. */
   async borrow(): Promise<OpenClient> {
     return this.#free.pop() ?? this.#open()
   }
 
-  /** It is free again, unless it was cut. */
+  /** Returns a client to the pool, unless it was destroyed. */
   release(client: OpenClient): void {
     if (this.#all.has(client)) this.#free.push(client)
   }
 
-  /** Destroys one, whoever uses it. */
+  /** Destroys a client even if it is in use. */
   destroy(client: OpenClient): void {
     this.#all.delete(client)
     client.destroy()
   }
 
-  /** Opens clients until so many are free. */
+  /** Opens clients until `count` are free. */
   async prepare(count: number): Promise<void> {
     while (this.#free.length < count) {
       const missing = Math.min(MAX_PARALLEL_OPENS, count - this.#free.length)

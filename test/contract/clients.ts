@@ -1,4 +1,4 @@
-/** Every kind of client, for every topology that it can reach. */
+/** Opens each supported Redis client on each topology that it supports. */
 import * as redisClient from '@redis/client'
 import { Cluster as Cluster6, Redis as Redis6 } from 'ioredis'
 import { Cluster as Cluster5, Redis as Redis5 } from 'ioredis5'
@@ -9,7 +9,7 @@ import { GlideClient, GlideClusterClient, NodeDiscoveryMode } from '../support/g
 import type { ClientName } from './plan.js'
 import type { Endpoint, Credentials } from './topologies.js'
 
-/** A client that is connected. */
+/** A connected client. */
 export interface OpenClient {
   readonly raw: object
   destroy(): void
@@ -19,13 +19,13 @@ export interface OpenClient {
 export interface ClientKind {
   readonly name: ClientName
   open(endpoint: Endpoint): Promise<OpenClient>
-  /** One that its user keeps for messages, where there is such a thing. */
+  /** Opens a client for the `subscriber` option. Returns undefined if this kind has none for the endpoint. */
   openSubscriber(endpoint: Endpoint): Promise<OpenClient> | undefined
 }
 
 const HOST = '127.0.0.1'
 
-/** By name. */
+/** The client kinds by name. */
 export const CLIENTS: Readonly<Record<ClientName, ClientKind>> = {
   'ioredis 5': ioredis('ioredis 5', {
     Redis: Redis5 as unknown as typeof Redis6,
@@ -72,14 +72,14 @@ function ioredis(name: ClientName, { Redis, Cluster }: Ioredis): ClientKind {
     const client = create(endpoint)
     client.on('error', () => undefined)
     await client.connect()
-    // It connects to each node of a cluster when there is something to ask it, which takes from somebody's short time to wait.
+    // ioredis connects to cluster nodes lazily, which would use up a test's short `waitTime`.
     if ('nodes' in client) await Promise.all(client.nodes('master').map((node) => node.ping()))
     const destroy = (): void => {
       client.disconnect()
     }
     return { raw: client, destroy }
   }
-  // A cluster's messages come on several connections.
+  // A cluster needs several subscriber connections, so one client cannot be supplied.
   return {
     name,
     open,
@@ -119,7 +119,7 @@ function nodeRedis(name: ClientName, library: typeof nodeRedis6): ClientKind {
   }
 }
 
-/** What is used here of any client of the library. */
+/** The methods that node-redis clients, pools, sentinels and clusters share. */
 interface NodeRedisClient {
   readonly isOpen: boolean
   connect(): Promise<unknown>
@@ -144,7 +144,7 @@ function nodeRedisOptions(port: number, secrets: Credentials | undefined): nodeR
 
 function glide(): ClientKind {
   const open = async (endpoint: Endpoint): Promise<OpenClient> => {
-    if (endpoint.kind === 'sentinel') throw new Error('valkey-glide knows no Sentinels')
+    if (endpoint.kind === 'sentinel') throw new Error('valkey-glide does not support Sentinel')
     const secrets = endpoint.kind === 'server' ? glideAuthOptions(endpoint.secrets) : {}
     const options = { addresses: [{ host: HOST, port: endpoint.port }], requestTimeout: 2_000, ...secrets }
     const client =
@@ -164,7 +164,7 @@ function glideAuthOptions(secrets: Credentials | undefined): object {
   const { ca, username, password } = secrets
   return {
     useTLS: true,
-    // It would ask for INFO, which this user may not.
+    // Node discovery sends INFO, which this user may not run.
     nodeDiscoveryMode: NodeDiscoveryMode.Static,
     credentials: { username, password },
     advancedConfiguration: { tlsAdvancedConfiguration: { rootCertificates: ca } },

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest'
 import { expectAllToReject, Gate, eventLoopTurns, TrackedPromise } from './concurrency.js'
 import { lockOf, TRAITS, type LockHarness } from './harness.js'
 
-/** `close`: who is turned away, who may finish, and what is left. */
+/** Tests `close()`: which calls are rejected, which may finish, and what is released. */
 export function closing({ harness, kind }: LockHarness): void {
   const make = async (options?: Parameters<typeof harness.env.holdfast>[0]) => {
     const name = harness.uniqueName()
@@ -12,7 +12,7 @@ export function closing({ harness, kind }: LockHarness): void {
   }
 
   describe('close', () => {
-    test('turns new calls away, before any operation', async () => {
+    test('rejects later calls with ClosedError and sends nothing', async () => {
       const { name, holdfast, lock } = await make()
       await harness.env.settled(holdfast.close())
       const before = await harness.env.operationCount()
@@ -23,7 +23,7 @@ export function closing({ harness, kind }: LockHarness): void {
       expect(await harness.env.operationCount()).toBe(before)
     })
 
-    test('turns waiters away, and those behind them', async () => {
+    test('rejects all waiting calls', async () => {
       const { name, holdfast, lock } = await make()
       const other = await make()
       await lockOf(kind, other.holdfast, name).acquire()
@@ -34,7 +34,7 @@ export function closing({ harness, kind }: LockHarness): void {
       await harness.env.settled(closed)
     })
 
-    test('comes after bad arguments and an aborted signal', async () => {
+    test('does not mask the errors for invalid options or an aborted signal', async () => {
       const { holdfast, lock } = await make()
       await harness.env.settled(holdfast.close())
       const signal = AbortSignal.abort(new Error('gone'))
@@ -42,14 +42,14 @@ export function closing({ harness, kind }: LockHarness): void {
       await expect(lock.acquire({ signal, waitTime: -1 })).rejects.toThrow(RangeError)
     })
 
-    harness.slow('close lets work finish, and renews its lock until then', async () => {
+    harness.slow('close waits for a running callback and keeps renewing its lock', async () => {
       const { name, holdfast, lock } = await make({ lockWatchdogTimeout: 1_500 })
       const gate = new Gate()
       const work = lock.using(async (lease) => {
         await gate.opened
         return lease.held
       })
-      await harness.env.until(() => holdfast.stats().held === 1, 'the work has begun')
+      await harness.env.until(() => holdfast.stats().held === 1, 'the callback has started')
       const closed = new TrackedPromise(holdfast.close({ drain: 60_000 }))
       await harness.env.advance(1_600)
       expect(closed.state).toBe('pending')
@@ -60,13 +60,13 @@ export function closing({ harness, kind }: LockHarness): void {
       expect(await harness.env.read(name)).toBeUndefined()
     })
 
-    test('tells running work at once that it begins, and leaves its lease alone', async () => {
+    test('aborts holdfast.closing immediately, while running callbacks keep their leases', async () => {
       const { name, holdfast, lock } = await make()
       const work = lock.using(async (lease) => {
         await once(holdfast.closing, 'abort')
         return lease.held && !lease.signal.aborted
       })
-      await harness.env.until(() => holdfast.stats().held === 1, 'the work has begun')
+      await harness.env.until(() => holdfast.stats().held === 1, 'the callback has started')
       expect(holdfast.closing.aborted).toBe(false)
       await harness.env.settled(holdfast.close({ drain: 1_000_000 }))
       expect(holdfast.closing.reason).toMatchObject({ code: 'HOLDFAST_CLOSED' })
@@ -75,7 +75,7 @@ export function closing({ harness, kind }: LockHarness): void {
     })
 
     harness.slow(
-      'after drain tells running work, and does not free the lock under it, but after it',
+      "when drain ends, close aborts a running callback's signal but keeps the lock until the callback returns",
       async () => {
         const { name, holdfast, lock } = await make()
         const gate = new Gate()
@@ -87,7 +87,7 @@ export function closing({ harness, kind }: LockHarness): void {
             return 'the value'
           }),
         )
-        await harness.env.until(() => signals.length > 0, 'the work has begun')
+        await harness.env.until(() => signals.length > 0, 'the callback has started')
         await harness.env.settled(holdfast.close({ drain: 30 }))
         expect(signals[0]?.reason).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'closed' })
         expect(await harness.env.read(name)).toBeDefined()
@@ -98,7 +98,7 @@ export function closing({ harness, kind }: LockHarness): void {
       },
     )
 
-    test('is not over before work has released that ends because its lease does', async () => {
+    test('waits for the release of a callback that returns in response to its aborted signal', async () => {
       const { name, holdfast, lock } = await make()
       const work = new TrackedPromise(
         lock.using(async ({ signal }) => {
@@ -106,13 +106,13 @@ export function closing({ harness, kind }: LockHarness): void {
           await eventLoopTurns(50)
         }),
       )
-      await harness.env.until(() => holdfast.stats().held === 1, 'the work has begun')
+      await harness.env.until(() => holdfast.stats().held === 1, 'the callback has started')
       await harness.env.settled(holdfast.close({ drain: 30 }))
       expect(await harness.env.read(name)).toBeUndefined()
       await expect(work.promise).rejects.toMatchObject({ reason: 'closed' })
     })
 
-    test('ends earlier when it is called again with less drain, but not when it is called without', async () => {
+    test('uses the shorter drain of a second call, but ignores a second call without drain', async () => {
       const { holdfast, lock } = await make()
       const lease = await lock.acquire()
       const closed = new TrackedPromise(holdfast.close({ drain: 1_000_000 }))
@@ -120,11 +120,11 @@ export function closing({ harness, kind }: LockHarness): void {
       await harness.env.advance(20)
       expect([closed.state, disposed.state, lease.held]).toEqual(['pending', 'pending', true])
       await harness.env.settled(holdfast.close({ drain: 0 }))
-      await harness.env.until(() => disposed.state === 'fulfilled', 'all of them are over')
+      await harness.env.until(() => disposed.state === 'fulfilled', 'all close() calls resolve')
       expect([closed.state, lease.held]).toEqual(['fulfilled', false])
     })
 
-    test('after drain aborts the leases of acquire() and releases them', async () => {
+    test('aborts and releases leases from acquire() when drain ends', async () => {
       const { name, holdfast, lock } = await make()
       const lease = await lock.acquire()
       const { signal } = lease
@@ -142,11 +142,11 @@ export function closing({ harness, kind }: LockHarness): void {
       })
     })
 
-    test('resolves without delay when nothing is held', async () => {
+    test('does not wait for drain if nothing is held', async () => {
       const { holdfast, lock } = await make()
       await lock.using(() => eventLoopTurns())
       const closed = new TrackedPromise(holdfast.close({ drain: 1_000_000 }))
-      await harness.env.until(() => closed.state === 'fulfilled', 'it is closed')
+      await harness.env.until(() => closed.state === 'fulfilled', 'close() resolves')
     })
 
     test('resolves as soon as the last lease is released', async () => {
@@ -156,10 +156,10 @@ export function closing({ harness, kind }: LockHarness): void {
       await eventLoopTurns()
       expect(closed.state).toBe('pending')
       expect(await lease.release()).toBe('released')
-      await harness.env.until(() => closed.state === 'fulfilled', 'it is closed')
+      await harness.env.until(() => closed.state === 'fulfilled', 'close() resolves')
     })
 
-    test('is idempotent, and the disposer of the Holdfast', async () => {
+    test('can be called repeatedly, including through Symbol.asyncDispose', async () => {
       const { holdfast, lock } = await make()
       await lock.using(() => 0)
       const all = [holdfast.close(), holdfast.close({ drain: 5 }), holdfast[Symbol.asyncDispose]()]
@@ -167,7 +167,7 @@ export function closing({ harness, kind }: LockHarness): void {
       await harness.env.settled(holdfast.close())
     })
 
-    test('refuses a bad drain', async () => {
+    test('rejects an invalid drain and unknown options', async () => {
       const { holdfast } = await make()
       for (const drain of [-1, NaN, Infinity, '1'])
         await expect(holdfast.close({ drain: drain as number })).rejects.toThrow(/drain must be/)
@@ -175,8 +175,8 @@ export function closing({ harness, kind }: LockHarness): void {
     })
   })
 
-  test("leaves the user's client alone", async () => {
-    // Without messages there is no connection of its own.
+  test("close disconnects its own subscriber but leaves the user's client open", async () => {
+    // The test needs a lock type that subscribes to a shared channel.
     if (harness.env.server === undefined || TRAITS[kind].channelPrefix === undefined) return
     const { holdfast, lock } = await make()
     const name = harness.uniqueName()
@@ -184,14 +184,14 @@ export function closing({ harness, kind }: LockHarness): void {
     const waiter = new TrackedPromise(lock.acquire())
     const isConnected = async () => {
       const lines = String(await harness.server.onAllPrimaries('CLIENT', 'LIST')).split('\n')
-      // Sentinels listen too.
+      // Sentinels also subscribe, so ignore their connections.
       return lines.some((line) => line.includes('sub=1') && !line.includes('name=sentinel-'))
     }
     await harness.env.until(isConnected, 'the subscriber is connected')
     await holdfast.close({ drain: 0 })
     await expect(waiter.promise).rejects.toMatchObject({ code: 'HOLDFAST_CLOSED' })
     expect(lease.held).toBe(false)
-    // Its own subscriber is gone, the client still serves another Holdfast.
+    // The Holdfast closed its own subscriber connection, but the user's client still works.
     await harness.env.until(async () => !(await isConnected()), 'the subscriber is closed')
     const again = harness.server.newHoldfastOnSameClient(holdfast)
     expect(await lockOf(kind, again, name).tryAcquire()).not.toBeNull()
@@ -199,9 +199,9 @@ export function closing({ harness, kind }: LockHarness): void {
   })
 }
 
-/** What closing means for the re-entrant lock. */
+/** Tests re-entry during `close()`, for re-entrant locks. */
 export function closingNested({ harness, kind }: LockHarness): void {
-  test('nested use inside running work still enters while draining', async () => {
+  test('a running callback can re-enter its lock while close() drains', async () => {
     const holdfast = await harness.env.holdfast()
     const lock = lockOf(kind, holdfast, harness.uniqueName())
     const gate = new Gate()
@@ -209,7 +209,7 @@ export function closingNested({ harness, kind }: LockHarness): void {
       await gate.opened
       return lock.using((inner) => inner.owner === outer.owner)
     })
-    await harness.env.until(() => holdfast.stats().held === 1, 'the work has begun')
+    await harness.env.until(() => holdfast.stats().held === 1, 'the callback has started')
     const closed = holdfast.close()
     gate.open()
     expect(await harness.env.settled(work)).toBe(true)

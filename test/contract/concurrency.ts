@@ -1,7 +1,7 @@
-/** Small tools for things that happen at the same time. */
+/** Helpers for testing concurrent code. */
 import { expect } from 'vitest'
 
-/** A promise to be opened by hand. */
+/** A promise that the test resolves by calling `open()`. */
 export class Gate {
   readonly opened: Promise<void>
   #open: () => void = () => undefined
@@ -17,7 +17,7 @@ export class Gate {
   }
 }
 
-/** Whether, and how, a promise has settled by now. */
+/** Exposes a promise's state synchronously, and marks its rejection as handled. */
 export class TrackedPromise<T> {
   readonly promise: Promise<T>
   state: 'pending' | 'fulfilled' | 'rejected' = 'pending'
@@ -31,12 +31,15 @@ export class TrackedPromise<T> {
   }
 }
 
-/** Every one of the calls rejects with such an error. All are looked at from the start: none rejects while nobody looks. */
+/**
+ * Asserts that every call rejects with a matching error. Handlers are attached immediately, so no rejection
+ * is unhandled.
+ */
 export async function expectAllToReject(calls: readonly Promise<unknown>[], error: object): Promise<void> {
   await Promise.all(calls.map((call) => expect(call).rejects.toMatchObject(error)))
 }
 
-/** How many were inside at once, at most, and how many came through. */
+/** Records the peak number of concurrent callbacks and the number that completed. */
 export class ConcurrencyGauge {
   peak = 0
   total = 0
@@ -51,7 +54,7 @@ export class ConcurrencyGauge {
   }
 }
 
-/** Some turns of the event loop: promises that need nothing but turns have settled then. */
+/** Waits for `count` turns of the event loop. */
 export async function eventLoopTurns(count = 3): Promise<void> {
   for (let i = 0; i < count; i++) await new Promise((resolve) => setImmediate(resolve))
 }

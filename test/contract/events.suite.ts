@@ -7,7 +7,7 @@ import { objectFields, callFields } from './event-fields.js'
 
 const aDuration = expect.toSatisfy((ms: unknown) => typeof ms === 'number' && ms >= 0) as number
 
-/** The diagnostics channels: what is told when, in exactly these words. */
+/** Tests when diagnostics events are published, and their exact fields. */
 export function events({ harness, kind, newLock }: LockHarness): void {
   const collectAll = (name: string) => {
     const channels: (keyof HoldfastEvents)[] = [
@@ -27,8 +27,8 @@ export function events({ harness, kind, newLock }: LockHarness): void {
   const nonEmpty = (events: Record<string, unknown[]>) =>
     Object.fromEntries(Object.entries(events).filter(([, collected]) => collected.length > 0))
 
-  describe('events tell of', () => {
-    test('a grant and a release', async () => {
+  describe('diagnostics events', () => {
+    test('an uncontended acquire and release publish start, granted and release', async () => {
       const name = harness.uniqueName()
       const collected = collectAll(name)
       const mine = await newLock(name)
@@ -44,7 +44,7 @@ export function events({ harness, kind, newLock }: LockHarness): void {
       })
     })
 
-    harness.slow('events tell of waiting, and its end in vain', async () => {
+    harness.slow('a wait that times out publishes start, wait and timeout events', async () => {
       const name = harness.uniqueName()
       const lease = await (await newLock(name)).acquire()
       const mine = await newLock(name)
@@ -59,15 +59,15 @@ export function events({ harness, kind, newLock }: LockHarness): void {
       })
     })
 
-    test('waiting in line behind another call of the process', async () => {
+    test('a caller queued behind another local caller also publishes a wait event', async () => {
       const name = harness.uniqueName()
       const lease = await (await newLock(name)).acquire()
       const mine = await newLock(name)
       const collected = collectEvents('holdfast:acquire:wait', name)
       const waiters = [mine.acquire(), mine.acquire()]
-      await harness.env.until(() => collected.length > 1, 'both wait')
+      await harness.env.until(() => collected.length > 1, 'both callers wait')
       expect(collected).toHaveLength(2)
-      // Only a fair lock's callers all ask for themselves.
+      // Every fair lock caller sends its own attempt. For other locks only the head of the local queue does.
       if (kind !== 'fair')
         expect(collected).toContainEqual({ ...callFields(name), holder: undefined, holderTtl: undefined })
       expect(collected).toContainEqual({
@@ -79,7 +79,7 @@ export function events({ harness, kind, newLock }: LockHarness): void {
       for (const waiter of waiters) await (await harness.env.settled(waiter)).release()
     })
 
-    test('an abort', async () => {
+    test('an abort publishes aborted, not failed', async () => {
       const name = harness.uniqueName()
       await (await newLock(name)).acquire()
       const mine = await newLock(name)
@@ -95,7 +95,7 @@ export function events({ harness, kind, newLock }: LockHarness): void {
       expect(collected['acquire:failed']).toEqual([])
     })
 
-    test('a failure', async () => {
+    test('an error publishes failed with that error', async () => {
       const name = harness.uniqueName()
       await harness.env.writeUnrelatedData(name, 'list')
       const collected = collectAll(name)
@@ -103,29 +103,32 @@ export function events({ harness, kind, newLock }: LockHarness): void {
       expect(collected['acquire:failed']).toEqual([{ ...callFields(name), waited: aDuration, error }])
     })
 
-    harness.slow('events tell of renewals, with the slack that was left', async () => {
+    harness.slow('each renewal publishes renew:ok with the remaining slack', async () => {
       const name = harness.uniqueName()
       const collected = collectEvents('holdfast:renew:ok', name)
       const mine = await newLock(name, { lockWatchdogTimeout: 1_500 })
       const lease = await mine.acquire()
-      await harness.env.until(() => collected.length >= 2, 'it is renewed')
+      await harness.env.until(() => collected.length >= 2, 'the lease is renewed twice')
       for (const event of collected) {
         expect(event).toEqual({ ...objectFields(name), owner: lease.owner, slack: aDuration })
         expect(event.slack).toBeLessThanOrEqual(1_500)
       }
     })
 
-    harness.slow('events tell of a loss and the outcome of the release after it', async () => {
-      const name = harness.uniqueName()
-      const lease = await (await newLock(name, { lockWatchdogTimeout: 1_500 })).acquire()
-      const collected = collectAll(name)
-      await harness.env.steal(name, OTHER_OWNER, { kind, ttlMs: 60_000 })
-      await harness.env.until(() => !lease.held, 'the loss is found')
-      await lease.release()
-      expect(nonEmpty(collected)).toEqual({
-        lost: [{ ...objectFields(name), owner: lease.owner, reason: 'stolen', held: aDuration }],
-        release: [{ ...objectFields(name), owner: lease.owner, outcome: 'stolen', held: aDuration }],
-      })
-    })
+    harness.slow(
+      "a stolen lock publishes a lost event, then a release event with outcome 'stolen'",
+      async () => {
+        const name = harness.uniqueName()
+        const lease = await (await newLock(name, { lockWatchdogTimeout: 1_500 })).acquire()
+        const collected = collectAll(name)
+        await harness.env.steal(name, OTHER_OWNER, { kind, ttlMs: 60_000 })
+        await harness.env.until(() => !lease.held, 'the loss is detected')
+        await lease.release()
+        expect(nonEmpty(collected)).toEqual({
+          lost: [{ ...objectFields(name), owner: lease.owner, reason: 'stolen', held: aDuration }],
+          release: [{ ...objectFields(name), owner: lease.owner, outcome: 'stolen', held: aDuration }],
+        })
+      },
+    )
   })
 }

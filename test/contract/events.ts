@@ -3,14 +3,14 @@ import type { HoldfastEvents, WakeupEvent } from '../../src/index.js'
 import { TrackedPromise } from './concurrency.js'
 import { addCleanup, type Environment } from './harness.js'
 
-/** Collects the events about one lock until the test is finished. */
+/** Collects a channel's events for one lock until the test ends. */
 export function collectEvents<N extends keyof HoldfastEvents>(channel: N, lock: string): HoldfastEvents[N][] {
   const collected: HoldfastEvents[N][] = []
   onEvent(channel, lock, (event) => collected.push(event))
   return collected
 }
 
-/** Calls back at every event about one lock, in the tick of the event, until the test is finished. */
+/** Calls the listener synchronously for each event about one lock, until the test ends. */
 export function onEvent<N extends keyof HoldfastEvents>(
   channel: N,
   lock: string,
@@ -26,7 +26,7 @@ export function onEvent<N extends keyof HoldfastEvents>(
   })
 }
 
-/** Begins a call that has to wait. Resolves when it was told so. */
+/** Starts a call that must wait, and resolves once it has published `acquire:wait`. */
 export async function startWaiting<T>(
   env: Pick<Environment, 'until'>,
   lock: string,
@@ -34,25 +34,25 @@ export async function startWaiting<T>(
 ): Promise<TrackedPromise<T>> {
   const collected = collectEvents('holdfast:acquire:wait', lock)
   const waiter = new TrackedPromise(call())
-  await env.until(() => collected.length > 0, 'it is told to wait')
+  await env.until(() => collected.length > 0, 'the call is waiting')
   return waiter
 }
 
 /**
- * Resolves when a waiter sleeps until it gets a message: it listens, and has looked once more since then. A release
- * before that is found by the look, whose cause is `resync`. `attempt` is one that the waiter's own Holdfast makes: it
- * is answered after the look.
+ * Resolves once a waiter has subscribed and finished the `resync` attempt that follows. An earlier release
+ * would be found by that attempt instead of by a message. `attempt` must use the waiter's Holdfast, so that
+ * its reply arrives after the reply to the `resync` attempt.
  */
 export async function untilAsleep(
   env: Pick<Environment, 'until' | 'settled'>,
   wakeups: readonly WakeupEvent[],
   attempt: () => Promise<unknown>,
 ): Promise<void> {
-  await env.until(() => wakeups.some(({ cause }) => cause === 'resync'), 'it listens')
+  await env.until(() => wakeups.some(({ cause }) => cause === 'resync'), 'the waiter has subscribed')
   await env.settled(attempt())
 }
 
-/** Collects process warnings of Holdfast that mention a lock, until the test is finished. */
+/** Collects Holdfast's process warnings that mention a lock, until the test ends. */
 export function collectWarnings(lock: string): (Error & { readonly code?: string })[] {
   const collected: Error[] = []
   const listener = (warning: Error) => {

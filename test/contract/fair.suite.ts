@@ -16,7 +16,7 @@ import { waiting } from './waiting.suite.js'
 import { wrongType } from './wrong-type.suite.js'
 import { lockHarness, OTHER_OWNER, type Harness } from './harness.js'
 
-/** All that the fair lock promises. */
+/** Declares the contract of the fair lock. */
 export function fairSuite(harness: Harness): void {
   describe('FairLock', () => {
     const locks = lockHarness(harness, 'fair')
@@ -42,13 +42,13 @@ export function fairSuite(harness: Harness): void {
   })
 }
 
-/** A fair lock of another process. */
+/** Returns `count` fair locks with the same name, each on its own Holdfast. */
 async function locksOf(harness: Harness, name: string, count: number): Promise<FairLock[]> {
   const holdfasts = Array.from({ length: count }, () => harness.env.holdfast())
   return (await Promise.all(holdfasts)).map((holdfast) => holdfast.fairLock(name))
 }
 
-/** Calls one lock after the other, each when the one before it stands in the queue. */
+/** Starts the calls in order, each after the previous one has joined the queue. */
 async function enqueueInOrder(
   harness: Harness,
   name: string,
@@ -60,8 +60,8 @@ async function enqueueInOrder(
 }
 
 function order(harness: Harness): void {
-  describe('processes are served', () => {
-    test('in the order of their coming, whatever the process', async () => {
+  describe('queue order', () => {
+    test('serves waiters in arrival order across processes', async () => {
       const name = harness.uniqueName()
       const locks = await locksOf(harness, name, 3)
       const lease = await locks[0]?.acquire()
@@ -75,7 +75,7 @@ function order(harness: Harness): void {
     })
 
     harness.slow(
-      'a fair lock serves who waits before a newcomer, also one that asks in the tick of the release',
+      'a queued waiter is served before a new caller, even one that arrives in the same tick as the release',
       async () => {
         const name = harness.uniqueName()
         const [holder, waiting, newcomer] = await locksOf(harness, name, 3)
@@ -92,7 +92,7 @@ function order(harness: Harness): void {
       },
     )
 
-    test('one attempt does not stand in the queue', async () => {
+    test('tryAcquire without waitTime does not join the queue', async () => {
       const name = harness.uniqueName()
       const [holder, once, next] = await locksOf(harness, name, 3)
       const lease = await holder?.acquire()
@@ -104,12 +104,12 @@ function order(harness: Harness): void {
 }
 
 function leaving(harness: Harness): void {
-  describe('who gives up leaves the queue, and the others keep their order', () => {
+  describe('leaving the queue', () => {
     test.for([
       ['first', 0],
-      ['in the middle', 1],
+      ['middle', 1],
       ['last', 2],
-    ] as const)('standing %s', async ([, gone]) => {
+    ] as const)('keeps the order of the other waiters when the %s waiter aborts', async ([, gone]) => {
       const name = harness.uniqueName()
       const locks = await locksOf(harness, name, 4)
       const lease = await locks[3]?.acquire()
@@ -127,38 +127,35 @@ function leaving(harness: Harness): void {
       const rest = [0, 1, 2].filter((i) => i !== gone)
       await harness.env.settled(Promise.all(rest.map((i) => waiters[i]?.promise)))
       expect(served).toEqual(rest)
-      // Nobody is left in it.
+      // The queue is empty.
       expect((await locks[3]?.tryAcquire())?.held).toBe(true)
     })
 
-    harness.slow(
-      'who leaves the queue of a fair lock by the end of waitTime, by abort or by closing is gone',
-      async () => {
-        const name = harness.uniqueName()
-        const [holder, impatient, aborted, next] = await locksOf(harness, name, 4)
-        const closed = await harness.env.holdfast()
-        const lease = await holder?.acquire()
-        const controller = new AbortController()
-        const waiters = await enqueueInOrder(harness, name, [
-          async () => impatient?.acquire({ waitTime: 1_000 }),
-          async () => aborted?.acquire({ signal: controller.signal }),
-          () => closed.fairLock(name).acquire(),
-        ])
-        await harness.env.settled(Promise.allSettled([waiters[0]?.promise]))
-        controller.abort(new Error('enough'))
-        await harness.env.settled(closed.close())
-        const outcomes = await harness.env.settled(Promise.allSettled(waiters.map(({ promise }) => promise)))
-        expect(outcomes).toMatchObject([
-          { reason: { code: 'HOLDFAST_WAIT_TIMEOUT', holder: lease?.owner } },
-          { reason: { message: 'enough' } },
-          { reason: { code: 'HOLDFAST_CLOSED' } },
-        ])
-        await lease?.release()
-        expect((await next?.tryAcquire())?.held).toBe(true)
-      },
-    )
+    harness.slow('a waiter leaves the queue when it times out, aborts or its Holdfast closes', async () => {
+      const name = harness.uniqueName()
+      const [holder, impatient, aborted, next] = await locksOf(harness, name, 4)
+      const closed = await harness.env.holdfast()
+      const lease = await holder?.acquire()
+      const controller = new AbortController()
+      const waiters = await enqueueInOrder(harness, name, [
+        async () => impatient?.acquire({ waitTime: 1_000 }),
+        async () => aborted?.acquire({ signal: controller.signal }),
+        () => closed.fairLock(name).acquire(),
+      ])
+      await harness.env.settled(Promise.allSettled([waiters[0]?.promise]))
+      controller.abort(new Error('enough'))
+      await harness.env.settled(closed.close())
+      const outcomes = await harness.env.settled(Promise.allSettled(waiters.map(({ promise }) => promise)))
+      expect(outcomes).toMatchObject([
+        { reason: { code: 'HOLDFAST_WAIT_TIMEOUT', holder: lease?.owner } },
+        { reason: { message: 'enough' } },
+        { reason: { code: 'HOLDFAST_CLOSED' } },
+      ])
+      await lease?.release()
+      expect((await next?.tryAcquire())?.held).toBe(true)
+    })
 
-    test('a head that goes when the lock is free hands the word on', async () => {
+    test('wakes the next waiter if the first waiter aborts during a release', async () => {
       const name = harness.uniqueName()
       const locks = await locksOf(harness, name, 3)
       const startMs = harness.env.now()
@@ -176,14 +173,14 @@ function leaving(harness: Harness): void {
         if (first.status === 'fulfilled') await (first.value as Lease).release()
         await ((await harness.env.settled(next?.promise ?? Promise.resolve())) as Lease).release()
       }
-      // A clock of our own knows that nobody waited for its next look.
+      // On a manual clock, the elapsed time shows that no waiter needed a poll.
       if (!harness.realTime) expect(harness.env.now() - startMs).toBeLessThanOrEqual(1_000)
     })
   })
 }
 
 function longWaits(harness: Harness): void {
-  harness.slow('a waiter that waits longer than its place is kept keeps it', async () => {
+  harness.slow('waiters keep their queue positions for longer than fairLockWaitTimeout', async () => {
     const name = harness.uniqueName()
     const short = { fairLockWaitTimeout: 1_000 }
     const holder = await harness.env.holdfast({ ...short, lockWatchdogTimeout: 2_000 })
@@ -201,53 +198,47 @@ function longWaits(harness: Harness): void {
     expect(served).toEqual([0, 1, 2, 3, 4])
   })
 
-  harness.slow(
-    'each next one is woken by the end of a short lease, when holder after holder dies',
-    async () => {
-      const name = harness.uniqueName()
-      const locks = await locksOf(harness, name, 4)
-      const startMs = harness.env.now()
-      // Until it ends all of them have to stand in the queue.
-      await locks[0]?.acquire({ leaseTime: 2_000 })
-      const calls = [1, 2, 3].map((i) => async () => locks[i]?.acquire({ leaseTime: 400 }))
-      const waiters = await enqueueInOrder(harness, name, calls)
-      for (const waiter of waiters)
-        // So that nobody warns.
-        expect(await harness.env.settled(waiter.promise)).toHaveProperty('lock', name)
-      // Three leases; a clock of our own knows that nobody slept longer.
-      if (!harness.realTime) expect(harness.env.now() - startMs).toBeLessThanOrEqual(2_900)
-    },
-  )
+  harness.slow("each waiter is woken by the previous holder's expiry if no holder releases", async () => {
+    const name = harness.uniqueName()
+    const locks = await locksOf(harness, name, 4)
+    const startMs = harness.env.now()
+    // This lease must last until all waiters have joined the queue.
+    await locks[0]?.acquire({ leaseTime: 2_000 })
+    const calls = [1, 2, 3].map((i) => async () => locks[i]?.acquire({ leaseTime: 400 }))
+    const waiters = await enqueueInOrder(harness, name, calls)
+    for (const waiter of waiters)
+      // Each waiter gets the lock in turn and never releases it.
+      expect(await harness.env.settled(waiter.promise)).toHaveProperty('lock', name)
+    // On a manual clock, the total is three leases, so no waiter overslept.
+    if (!harness.realTime) expect(harness.env.now() - startMs).toBeLessThanOrEqual(2_900)
+  })
 
-  harness.testWithMessages(
-    'a waiter sleeps while the lock is held, and whoever stands behind it',
-    async () => {
-      const name = harness.uniqueName()
-      const [holder, ...others] = await locksOf(harness, name, 4)
-      const lease = await holder?.acquire()
-      const waiters = await enqueueInOrder(
-        harness,
-        name,
-        others.map((lock) => () => lock.using(() => undefined)),
-      )
-      const wakeups = collectEvents('holdfast:wakeup', name)
-      await harness.env.until(async () => {
-        const before = wakeups.length
-        await harness.env.advance(400)
-        return wakeups.length === before
-      }, 'they sleep')
-      await lease?.release()
-      await harness.env.settled(Promise.all(waiters.map(({ promise }) => promise)))
-    },
-  )
+  harness.testWithMessages('queued waiters stop polling while the lock is held', async () => {
+    const name = harness.uniqueName()
+    const [holder, ...others] = await locksOf(harness, name, 4)
+    const lease = await holder?.acquire()
+    const waiters = await enqueueInOrder(
+      harness,
+      name,
+      others.map((lock) => () => lock.using(() => undefined)),
+    )
+    const wakeups = collectEvents('holdfast:wakeup', name)
+    await harness.env.until(async () => {
+      const before = wakeups.length
+      await harness.env.advance(400)
+      return wakeups.length === before
+    }, 'the waiters stop polling')
+    await lease?.release()
+    await harness.env.settled(Promise.all(waiters.map(({ promise }) => promise)))
+  })
 }
 
 function optionsAndInterop(harness: Harness): void {
-  describe('its nature', () => {
+  describe('options and other lock types', () => {
     const make = async (name: string, options?: FairLockOptions) =>
       (await harness.env.holdfast()).fairLock(name, options)
 
-    test('{ reentrant: false } throws SelfHeldError inside its own scope', async () => {
+    test('throws SelfHeldError on nested use if reentrant is false', async () => {
       const lock = await make(harness.uniqueName(), { reentrant: false })
       await lock.using(async () => {
         await expect(lock.acquire()).rejects.toMatchObject({ code: 'HOLDFAST_SELF_HELD' })
@@ -256,12 +247,12 @@ function optionsAndInterop(harness: Harness): void {
       expect((await lock.tryAcquire())?.held).toBe(true)
     })
 
-    test('it excludes the other locks on the same hash', async () => {
+    test('a fair lock and a plain lock with the same name exclude each other', async () => {
       const name = harness.uniqueName()
       const holdfast = await harness.env.holdfast()
       await holdfast.fairLock(name).using(async (outer) => {
         expect(await (await harness.env.holdfast()).lock(name).tryAcquire()).toBeNull()
-        // One name is one lock, whatever the class.
+        // Both lock types share one key, so the plain lock re-enters.
         expect(await holdfast.lock(name).using((inner) => inner.owner === outer.owner)).toBe(true)
       })
       await holdfast.lock(name).using(async () => {
@@ -274,7 +265,7 @@ function optionsAndInterop(harness: Harness): void {
       ['lock', 'fairLock'],
     ] as const
     test.for(harness.messages ? pairs : [])(
-      'the release of a %s wakes who waits for a %s of that name',
+      'releasing a %s wakes a waiter for a %s with the same name',
       async ([one, other]) => {
         const name = harness.uniqueName()
         const [holder, waiting] = [await harness.env.holdfast(), await harness.env.holdfast()]
@@ -288,7 +279,7 @@ function optionsAndInterop(harness: Harness): void {
       },
     )
 
-    test('a release after the lease ran out tells so, and wakes whoever waits', async () => {
+    test("release returns 'stolen' if the key was deleted or has another owner", async () => {
       const name = harness.uniqueName()
       const lock = await make(name)
       const lease = await lock.acquire()
@@ -300,7 +291,7 @@ function optionsAndInterop(harness: Harness): void {
       expect((await harness.env.read(name))?.value).toEqual({ [OTHER_OWNER]: 1 })
     })
 
-    test('bad options are refused before anything is sent', async () => {
+    test('fairLock() throws on invalid options or an empty name', async () => {
       const holdfast = await harness.env.holdfast()
       const name = harness.uniqueName()
       expect(() => holdfast.fairLock(name, { reentrant: 1 } as unknown as FairLockOptions)).toThrow(
@@ -314,11 +305,11 @@ function optionsAndInterop(harness: Harness): void {
   })
 }
 
-/** What a real server sees. */
+/** Tests the subscriptions and commands that a Redis server receives. */
 function channels(harness: Harness): void {
   const channelsOf = (name: string) => harness.server.channels(`redisson_lock__channel:{${name}}*`)
 
-  harness.slow('each waiter listens on a channel of its own, until it has the lock', async () => {
+  harness.slow('each waiter subscribes to its own channel until it gets the lock', async () => {
     if (harness.env.server === undefined) return
     const name = harness.uniqueName()
     const [holder, ...others] = await locksOf(harness, name, 3)
@@ -328,7 +319,7 @@ function channels(harness: Harness): void {
       name,
       others.map((lock) => () => lock.acquire()),
     )
-    await harness.env.until(async () => (await channelsOf(name)).length === 3, 'both are subscribed')
+    await harness.env.until(async () => (await channelsOf(name)).length === 3, 'both waiters are subscribed')
     const subscribed = await channelsOf(name)
     await lease?.release()
     const leases = (await Promise.all([
@@ -340,13 +331,13 @@ function channels(harness: Harness): void {
     ])) as Lease[]
     const common = `redisson_lock__channel:{${name}}`
     const expected = leases.map(({ owner }) => `${common}:${owner}`)
-    // By the common one all are called back when the queue is lost.
+    // The shared channel wakes all waiters if the queue is lost.
     expect(subscribed).toEqual([common, ...expected.sort()])
     await leases[1]?.release()
-    await harness.env.until(async () => (await channelsOf(name)).length === 0, 'none is subscribed')
+    await harness.env.until(async () => (await channelsOf(name)).length === 0, 'no channel is subscribed')
   })
 
-  test('a lock that is free costs two commands and no subscription', async () => {
+  test('using an uncontended lock costs two commands and no subscription', async () => {
     if (harness.env.server === undefined) return
     const name = harness.uniqueName()
     const lock = (await harness.env.holdfast()).fairLock(name)
@@ -356,7 +347,7 @@ function channels(harness: Harness): void {
     expect(await harness.env.operationCount()).toBe(before + 10)
   })
 
-  test("without a subscriber waiters poll: { subscriber: 'off' }", async () => {
+  test("waiters are served in order with subscriber: 'off'", async () => {
     if (harness.env.server === undefined) return
     const name = harness.uniqueName()
     const [holder] = await locksOf(harness, name, 1)

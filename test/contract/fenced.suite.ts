@@ -14,7 +14,7 @@ import { subscribing, waiting } from './waiting.suite.js'
 import { wrongType } from './wrong-type.suite.js'
 import { SHORT_LEASE_MS, lockHarness, type Harness } from './harness.js'
 
-/** All that the fenced lock promises: what a lock does, and tokens. */
+/** Declares the contract of the fenced lock: the common lock tests, plus fencing tokens. */
 export function fencedSuite(harness: Harness): void {
   describe('FencedLock', () => {
     const locks = lockHarness(harness, 'fenced')
@@ -36,15 +36,15 @@ export function fencedSuite(harness: Harness): void {
   })
 }
 
-/** What only the fenced lock does. */
+/** Tests fencing tokens. */
 function tokens(harness: Harness): void {
   const make = async (name = harness.uniqueName()) => {
     const holdfast = await harness.env.holdfast()
     return { name, holdfast, lock: holdfast.fencedLock(name) }
   }
 
-  describe('the token', () => {
-    test('is 0 before the first grant, and one more with each', async () => {
+  describe('the fencing token', () => {
+    test('is 0 before the first grant and increases with each grant', async () => {
       const { name, lock } = await make()
       const other = await make(name)
       expect(await lock.token()).toBe(0)
@@ -58,7 +58,7 @@ function tokens(harness: Harness): void {
       expect(ranked(harness, seen)).toEqual([1, 2, 3])
     })
 
-    test('comes with every way of acquiring', async () => {
+    test('is returned by using, tryUsing and tryAcquire', async () => {
       const { lock } = await make()
       const seen = [
         await lock.using((lease) => lease.token),
@@ -69,7 +69,7 @@ function tokens(harness: Harness): void {
       expect(ranked(harness, seen)).toEqual([1, 2, { acquired: true, value: 3 }, [4, 'released']])
     })
 
-    test('is not spent on a caller that finds the lock taken', async () => {
+    test('does not increase when an attempt fails', async () => {
       const { name, lock } = await make()
       const lease = await lock.acquire()
       const other = await make(name)
@@ -79,7 +79,7 @@ function tokens(harness: Harness): void {
     })
 
     harness.slow(
-      'the token grows over a release, a forced release, an expiry and a removed key',
+      'the token keeps increasing after a release, a forced release, an expiry and a deleted key',
       async () => {
         const { name, lock } = await make()
         const ends: ((lease: FencedLease) => Promise<unknown>)[] = [
@@ -100,7 +100,7 @@ function tokens(harness: Harness): void {
       },
     )
 
-    harness.slow('the token is still there when the lease is lost or released', async () => {
+    harness.slow('lease.token remains readable after the lease is lost or released', async () => {
       const { name, lock } = await make()
       const lost = await lock.acquire({ leaseTime: SHORT_LEASE_MS })
       lost.signal.addEventListener('abort', () => undefined)
@@ -111,7 +111,7 @@ function tokens(harness: Harness): void {
       expect(ranked(harness, [lost.token, released.token])).toEqual([1, 2])
     })
 
-    test('of a nested use is higher, and the leases around it have it from then on', async () => {
+    test('increases on re-entry, and the outer leases then report the new token', async () => {
       const { lock } = await make()
       const seen: number[] = []
       await lock.using(async (outer) => {
@@ -127,7 +127,7 @@ function tokens(harness: Harness): void {
       expect(ranked(harness, seen)).toEqual([1, 2, 2, 3, 3, 3, 3])
     })
 
-    test('is there where a plain use is around, and a plain use inside changes nothing', async () => {
+    test('is issued inside a plain lock of the same name, and a nested plain lock does not increase it', async () => {
       const { name, holdfast, lock } = await make()
       const plain = holdfast.lock(name)
       const seen: number[] = []
@@ -147,7 +147,7 @@ function tokens(harness: Harness): void {
     })
 
     harness.testWithoutSessions(
-      'can be raised to what a store has seen, when the server has lost its counter',
+      'can be raised with raiseToken after the server has lost its counter',
       async () => {
         const { name, lock } = await make()
         const store = new TokenFloor(name)
@@ -157,13 +157,13 @@ function tokens(harness: Harness): void {
         expect(error).toMatchObject({ code: 'HOLDFAST_STALE_TOKEN', floor: 500 })
         expect(await lock.raiseToken((error as StaleTokenError).floor)).toBe(500)
         expect(await attempt()).toBe(501)
-        // Where it is higher already, a stale holder changes nothing.
+        // `raiseToken` never lowers the counter, so a stale holder cannot change it.
         expect(await lock.raiseToken(7)).toBe(501)
         expect(await attempt()).toBe(502)
       },
     )
 
-    test('cannot be raised to what is no token, or leaves no higher one', async () => {
+    test('cannot be raised to an invalid value or to Number.MAX_SAFE_INTEGER', async () => {
       const { lock } = await make()
       const before = await harness.env.operationCount()
       for (const floor of [0, -1, 1.5, Number.MAX_SAFE_INTEGER, 2 ** 53])
@@ -172,7 +172,7 @@ function tokens(harness: Harness): void {
       expect(await harness.env.operationCount()).toBe(before)
     })
 
-    test('of many callers: no two have the same, and it grows in the order of the grants', async () => {
+    test('is unique among concurrent callers and increases in grant order', async () => {
       const { name, lock } = await make()
       const other = await make(name)
       const seen: number[] = []
@@ -184,7 +184,7 @@ function tokens(harness: Harness): void {
     })
   })
 
-  test('shares the lock of the same name with lock() and spinLock()', async () => {
+  test('excludes lock() and spinLock() with the same name', async () => {
     const { name, lock } = await make()
     const other = await harness.env.holdfast()
     const lease = await lock.acquire()
@@ -198,26 +198,29 @@ function tokens(harness: Harness): void {
 
   test.for([
     ['a list', ['RPUSH', 'theirs']],
-    ['a word', ['SET', 'theirs']],
-    ['a number that cannot grow', ['SET', '9007199254740991']],
-    ['a number that is too high to be told', ['SET', '9007199254740993']],
+    ['a non-numeric string', ['SET', 'theirs']],
+    ['the maximum safe integer', ['SET', '9007199254740991']],
+    ['an unsafe integer', ['SET', '9007199254740993']],
     ['a negative number', ['SET', '-1']],
-  ] as const)('%s in the place of the token is WrongTypeError, and stays', async ([, [command, value]]) => {
-    if (harness.env.server === undefined) return
-    const { name, lock } = await make()
-    const key = `redisson_lock_token:{${name}}`
-    await harness.server.command(command, key, value)
-    const before = await harness.server.command('DUMP', key)
-    const wrong = { code: 'HOLDFAST_WRONG_TYPE', lock: name, key }
-    await expect(lock.acquire()).rejects.toMatchObject(wrong)
-    await expect(lock.tryAcquire({ waitTime: 1_000 })).rejects.toMatchObject(wrong)
-    if (value === '9007199254740991') expect(await lock.token()).toBe(Number.MAX_SAFE_INTEGER)
-    else await expect(lock.token()).rejects.toMatchObject(wrong)
-    expect(await harness.env.read(name)).toBeUndefined()
-    expect(await harness.server.command('DUMP', key)).toEqual(before)
-  })
+  ] as const)(
+    'acquire rejects with WrongTypeError if the token key holds %s, and leaves the key unchanged',
+    async ([, [command, value]]) => {
+      if (harness.env.server === undefined) return
+      const { name, lock } = await make()
+      const key = `redisson_lock_token:{${name}}`
+      await harness.server.command(command, key, value)
+      const before = await harness.server.command('DUMP', key)
+      const wrong = { code: 'HOLDFAST_WRONG_TYPE', lock: name, key }
+      await expect(lock.acquire()).rejects.toMatchObject(wrong)
+      await expect(lock.tryAcquire({ waitTime: 1_000 })).rejects.toMatchObject(wrong)
+      if (value === '9007199254740991') expect(await lock.token()).toBe(Number.MAX_SAFE_INTEGER)
+      else await expect(lock.token()).rejects.toMatchObject(wrong)
+      expect(await harness.env.read(name)).toBeUndefined()
+      expect(await harness.server.command('DUMP', key)).toEqual(before)
+    },
+  )
 
-  test('a token that breaks under a holder fails the nested use, and not the hold', async () => {
+  test('a corrupted token key fails a re-entry but does not end the outer lease', async () => {
     if (harness.env.server === undefined) return
     const { name, lock } = await make()
     await lock.using(async (outer) => {
@@ -230,7 +233,9 @@ function tokens(harness: Harness): void {
   })
 }
 
-/** Where tokens are the store's own numbers, only their order counts: the lowest is 1 then, the next one 2. */
+/**
+ * Replaces each token with its rank (1, 2, …) on ZooKeeper, whose tokens increase but are not consecutive.
+ */
 function ranked<T>(harness: Harness, seen: T): T {
   if (!harness.sessions) return seen
   const text = JSON.stringify(seen)

@@ -12,11 +12,14 @@ import { subscribing, waiting } from './waiting.suite.js'
 import { wrongType } from './wrong-type.suite.js'
 import { lockHarness, type Harness } from './harness.js'
 
-/** What locks that are made of several promise like any other, tried on one of one: there all else is equal. */
+/**
+ * Runs the common lock tests on a multi-lock and a red lock with one member, which must behave like a single
+ * lock.
+ */
 export function groupSuite(harness: Harness): void {
-  // A store that is a majority by itself has no red lock.
+  // ZooKeeper replicates by quorum itself, so it has no red lock.
   for (const kind of harness.sessions ? (['multi'] as const) : (['multi', 'red'] as const))
-    describe(`${kind} lock of one`, () => {
+    describe(`${kind} lock with one member`, () => {
       const locks = lockHarness(harness, kind)
       acquiring(locks)
       using(locks)
@@ -29,7 +32,7 @@ export function groupSuite(harness: Harness): void {
       wrongType(locks)
       badOptions(locks)
       events(locks)
-      // Several servers have troubles of their own.
+      // A red lock handles outages differently, because it needs only a majority.
       if (kind === 'multi') outages(locks)
       closingNested(locks)
       harness.declareSlowTests()

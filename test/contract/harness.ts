@@ -1,38 +1,38 @@
-/** Where a contract is tried: an engine, its time, and what other programs see of it and do to it. */
+/** The harness for the contract suites, and the interface of the environments that they run in. */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, beforeAll, describe, onTestFinished, test } from 'vitest'
 import type { CountingLock, ExclusiveLock, Holdfast, HoldfastOptions } from '../../src/index.js'
 import type { Value } from '../support/resp.js'
 
-/** The kinds of lock with one holder. */
+/** The lock types that the common suites test. */
 export type LockKind = 'fair' | 'lock' | 'mutex' | 'fenced' | 'spin' | GroupKind | ReadWriteMode
 
-/** The sides of a read/write lock. What many readers may do at once is no matter of the common suites. */
+/** The modes of a read/write lock. Concurrent readers have their own suite. */
 export type ReadWriteMode = 'read' | 'write'
 
-/** Locks made of several, here of one: they keep all the promises that a single lock makes. */
+/** Composite locks. The common suites test them with one member. */
 export type GroupKind = 'multi' | 'red'
 
-/** Those that re-enter, and count. */
+/** The re-entrant lock types that have a `holdCount` method. */
 export type CountingKind = Exclude<LockKind, 'mutex' | GroupKind>
 
-/** What differs between the kinds, as a test sees it. */
+/** The differences between lock types that affect the tests. */
 export interface LockTraits {
   /** The key is a hash of owners and counts. */
   readonly storedAsHash: boolean
-  /** Waiters are told of each release, and sleep until then. */
+  /** Waiters sleep until a release message arrives instead of polling. */
   readonly wokenByMessage: boolean
-  /** Where releases are told, before the name. */
+  /** The prefix of the shared release channel, if the type has one. */
   readonly channelPrefix: string | undefined
 }
 
 const HASH_LOCK = { storedAsHash: true, wokenByMessage: true, channelPrefix: 'redisson_lock__channel' }
 
-/** The traits of each kind. */
+/** The traits of each lock type. */
 export const TRAITS: Readonly<Record<LockKind, LockTraits>> = {
   lock: HASH_LOCK,
-  // Each waiter has a channel of its own.
+  // Each waiter has its own channel.
   fair: { ...HASH_LOCK, channelPrefix: undefined },
   fenced: HASH_LOCK,
   spin: { storedAsHash: true, wokenByMessage: false, channelPrefix: undefined },
@@ -43,73 +43,76 @@ export const TRAITS: Readonly<Record<LockKind, LockTraits>> = {
   write: { ...HASH_LOCK, channelPrefix: 'redisson_rwlock' },
 }
 
-/** What lies under the name of a lock that is held once. */
+/** Returns the stored value of a lock that `owner` holds once. */
 export function valueWhenHeld(kind: LockKind, owner: string): unknown {
   if (kind === 'read') return { mode: 'read', [owner]: 1 }
   if (kind === 'write') return { mode: 'write', [`${owner}:write`]: 1 }
   return TRAITS[kind].storedAsHash ? { [owner]: 1 } : owner
 }
 
-/** What lies there when another process has taken it: from readers, by writing. */
+/** Returns the stored value after {@link Environment.steal}. A read lock is stolen by a writer. */
 export function valueWhenStolen(kind: LockKind, owner: string): unknown {
   return valueWhenHeld(kind === 'read' ? 'write' : kind, owner)
 }
 
-/** What is stored under a name. */
+/** The value and TTL of a key. */
 export interface StoredEntry {
-  /** Owner → count of a lock, the token of a mutex, or somebody's data. */
+  /** A lock's hold counts by owner, a mutex's owner, or unrelated data. */
   readonly value: unknown
-  /** -1: none. */
+  /** -1 if the key does not expire. */
   readonly ttlMs: number
 }
 
-/** A real server, or several. */
+/** Direct access to the Redis servers of an environment. */
 export interface RedisAccess {
-  /** Somebody else publishes and listens there too. */
+  /** Whether Sentinels also publish and subscribe on these servers. */
   readonly hasSentinelTraffic: boolean
   /** The user may not run INFO, so different names do not share a script. */
   readonly hidesInfo?: boolean | undefined
-  /** A command about a key, to the one that has it. */
+  /** Sends a command to the primary that owns the key. */
   command(name: string, key: string, ...rest: readonly (string | number)[]): Promise<Value>
-  /** A command to every one that takes writes. */
+  /** Sends a command to every primary. */
   onAllPrimaries(...args: readonly (string | number)[]): Promise<readonly Value[]>
-  /** How many connections listen to a channel. */
+  /** Counts the connections that subscribe to a channel. */
   subscriberCount(channel: string): Promise<number>
-  /** The channels that somebody listens to, in order. */
+  /** Returns the subscribed channels that match the pattern, sorted. */
   channels(pattern: string): Promise<readonly string[]>
-  /** Destroys the client of a Holdfast, as its user might. */
+  /** Destroys a Holdfast's client, as an application might. */
   destroyClient(holdfast: Holdfast): void
-  /** A connected client for messages, closed when the test is finished; undefined where users can have none. */
+  /**
+   * Opens a client for the `subscriber` option and closes it when the test ends. Resolves to undefined if the
+   * client kind has none.
+   */
   openSubscriber(): Promise<object | undefined>
-  /** A second Holdfast on the same client. */
+  /** Creates a second Holdfast on the same client. */
   newHoldfastOnSameClient(holdfast: Holdfast): Holdfast
 }
 
-/** A store that all Holdfasts of a world share, and its time. */
+/** A store and its clock, shared by all Holdfast instances in a test. */
 export interface Environment {
-  /** Makes ready for so many Holdfasts at once. */
+  /** Opens enough clients in advance for `count` concurrent Holdfast instances. */
   prepare(count: number): Promise<void>
-  /** The same as a Holdfast of another process; closed when the test is finished. */
+  /** Creates a Holdfast that represents a separate process. It is closed when the test ends. */
   holdfast(options?: HoldfastOptions): Promise<Holdfast>
   now(): number
-  /** Lets (at least) so many milliseconds pass. */
+  /** Advances the manual clock, or sleeps, for at least `ms`. */
   advance(ms: number): Promise<void>
   /** Lets time pass until the promise settles. */
   settled<T>(promise: Promise<T>): Promise<T>
   /** Lets time pass until the condition holds. */
   until(condition: () => boolean | Promise<boolean>, what: string): Promise<void>
-  /** How many operations were executed so far. */
+  /** Returns the number of operations that the store has executed so far. */
   operationCount(): Promise<number>
   read(name: string): Promise<StoredEntry | undefined>
-  /** Another program stores a list, or a hash that is no lock. */
+  /** Writes a list or a hash that is not a lock, as another program would. */
   writeUnrelatedData(name: string, type: 'list' | 'hash'): Promise<void>
-  /** Another process takes the lock, whoever has it, and tells nobody. */
+  /** Overwrites the lock with another owner, without publishing a message. */
   steal(name: string, owner: string, options: { kind: LockKind; ttlMs: number }): Promise<void>
-  /** Removes the key and tells nobody. */
+  /** Deletes the key without publishing a message. */
   remove(name: string): Promise<void>
   persist(name: string): Promise<void>
   readonly server: RedisAccess | undefined
-  /** Ends the world. */
+  /** Closes all connections and stops the servers. */
   end(): Promise<void>
 }
 
@@ -117,7 +120,9 @@ type Cleanup = () => void | Promise<void>
 
 const slowTestCleanups = new AsyncLocalStorage<Cleanup[]>()
 
-/** Calls back when the running test is finished, also where several run at once. */
+/**
+ * Registers a cleanup for the current test. Unlike `onTestFinished`, it also works in concurrent slow tests.
+ */
 export function addCleanup(cleanup: Cleanup): void {
   const cleanups = slowTestCleanups.getStore()
   if (cleanups === undefined) onTestFinished(cleanup)
@@ -133,40 +138,42 @@ async function withCleanups(body: () => Promise<void>): Promise<void> {
   }
 }
 
-/** Most take one or two. */
+/** Most tests create one or two instances. */
 const HOLDFASTS_PER_TEST = 2
 const SETUP_TIMEOUT_MS = 120_000
-/** What each does first is to open connections: all at once, nobody would be answered in time. */
+/** Each test starts by opening connections. If all started together, the replies would be too slow. */
 const START_STAGGER_MS = 20
-/** More than these keep even a quick machine so busy that answers come too late. */
+/** Above this limit, replies are too slow even on a fast machine. */
 const MAX_CONCURRENT_TESTS = 16
 
-/** What is known of a stage's world before it is opened. */
+/** The properties of an environment that are needed to declare tests, before it is opened. */
 interface HarnessOptions {
   readonly realTime: boolean
   readonly cluster?: boolean | undefined
-  /** Whether processes can tell each other of releases. @defaultValue true */
+  /** Whether the store delivers release messages. @defaultValue true */
   readonly messages?: boolean | undefined
-  /** Whether holds end with the session of their process, which only that process can end sooner. @defaultValue false */
+  /** Whether holds are tied to a session, as on ZooKeeper. @defaultValue false */
   readonly sessions?: boolean | undefined
 }
 
-/** How many names were given out, in all worlds of a file: some things are told once for each name. */
+/** Shared by all harnesses in a test file, because some warnings are emitted only once for each name. */
 let nameCount = 0
 
-/** A world for all tests of a file, and shorthands for them. */
+/**
+ * Opens one environment for the enclosing `describe` block, and declares tests that depend on its properties.
+ */
 export class Harness {
   #env: Environment | undefined
   #slow: [name: string, body: () => Promise<void>][] = []
-  /** Nobody can move its clock: nothing is exact there. */
+  /** Whether the environment uses the system clock, so that timings are inexact. */
   readonly realTime: boolean
-  /** Keys have slots there. */
+  /** Whether the store is a Redis Cluster. */
   readonly cluster: boolean
-  /** Processes tell each other of releases; elsewhere they ask again and again. */
+  /** Whether the store delivers release messages. If not, waiters poll. */
   readonly messages: boolean
   /**
-   * Holds end with the session of their process. For how long one was taken is known there only, the end of each is told to
-   * whoever waits, and hold counts are nobody else's affair.
+   * Whether holds are tied to a session, as on ZooKeeper. If so, only the holder's process knows lease times
+   * and hold counts, and waiters are notified whenever a hold ends, even by expiry.
    */
   readonly sessions: boolean
 
@@ -186,41 +193,50 @@ export class Harness {
   }
 
   get env(): Environment {
-    if (this.#env === undefined) throw new Error('outside of a test')
+    if (this.#env === undefined) throw new Error('the environment is only available inside a test')
     return this.#env
   }
 
-  /** The real server, for tests that run only where there is one. */
+  /** The Redis servers. Throws for other stores. */
   get server(): RedisAccess {
     const { server } = this.env
-    if (server === undefined) throw new Error('there is no server')
+    if (server === undefined) throw new Error('this environment has no Redis server')
     return server
   }
 
-  /** For how long a lease is sure, of this time. A session is proven for a part of its time-out, again and again. */
+  /**
+   * Caps an expected `lease.remaining` on ZooKeeper, where a lease is guaranteed for only part of the session
+   * timeout at a time.
+   */
   guaranteedMs(ms: number): number {
     return this.sessions ? Math.min(ms, 18_000) : ms
   }
 
-  /** Declares a test of messages between processes, where there are some. */
+  /** Declares a test only if the store delivers release messages. */
   testWithMessages(name: string, body: () => Promise<void>): void {
     if (this.messages) test(name, body)
   }
 
-  /** Declares a test of locks that are keys: who has one, how often and until when is all written there. */
+  /**
+   * Declares a test only if the store itself records each hold's count and expiry, which ZooKeeper does not.
+   */
   testWithoutSessions(name: string, body: () => Promise<void>): void {
     if (!this.sessions) test(name, body)
   }
 
-  /** Declares a test that waits for most of its time; see {@link declareSlowTests}. */
+  /** Registers a test that spends most of its time waiting; see {@link declareSlowTests}. */
   slow(name: string, body: () => Promise<void>): void {
     this.#slow.push([name, body])
   }
 
-  /** The slow tests declared before: in real time many run at once, so they must not look at the whole server. */
+  /**
+   * Declares the registered slow tests. On the system clock they run concurrently, so they must not inspect
+   * server-wide state.
+   */
   declareSlowTests(): void {
-    // Inside, since what stands in a describe before this one is collected just before this one.
-    describe('in the course of time', () => {
+    // Read the list inside the callback: Vitest runs `describe` callbacks later, in order, so earlier blocks
+    // have registered their tests only by then.
+    describe('slow tests', () => {
       const slow = this.#slow
       this.#slow = []
       const runs: Promise<void>[] = []
@@ -241,22 +257,22 @@ export class Harness {
     })
   }
 
-  /** A name that no other test uses. */
+  /** Returns a name that no other test uses. */
   uniqueName(): string {
     nameCount += 1
     return `contract:${nameCount}`
   }
 }
 
-/** A stage for one kind of lock. */
+/** A harness bound to one lock type. */
 export interface LockHarness {
   readonly harness: Harness
   readonly kind: LockKind
-  /** A lock on a Holdfast of its own. */
+  /** Creates a lock on a new Holdfast. */
   readonly newLock: (name: string, options?: HoldfastOptions) => Promise<ExclusiveLock>
 }
 
-/** The stage for one kind of lock. */
+/** Binds a harness to one lock type. */
 export function lockHarness(harness: Harness, kind: LockKind): LockHarness {
   const lock = async (name: string, options?: HoldfastOptions) =>
     lockOf(kind, await harness.env.holdfast(options), name)
@@ -264,12 +280,12 @@ export function lockHarness(harness: Harness, kind: LockKind): LockHarness {
 }
 
 /**
- * For locks over servers of which none hangs. By itself an attempt waits for a member for a part of the lease time only,
- * and a single one fails where many tests begin at once.
+ * Red lock options for tests in which no server hangs. The default `memberTimeout` is a fraction of the lease
+ * time, which is too short when many tests start together.
  */
 export const LONG_MEMBER_TIMEOUT = { memberTimeout: 10_000 } as const
 
-/** The lock of a kind. */
+/** Returns a lock of the given type. */
 export function lockOf(kind: LockKind, holdfast: Holdfast, name: string): ExclusiveLock {
   switch (kind) {
     case 'mutex':
@@ -283,7 +299,7 @@ export function lockOf(kind: LockKind, holdfast: Holdfast, name: string): Exclus
   }
 }
 
-/** The same for those that re-enter. */
+/** Returns a re-entrant lock of the given type. */
 export function countingLockOf(kind: CountingKind, holdfast: Holdfast, name: string): CountingLock {
   switch (kind) {
     case 'lock':
@@ -301,13 +317,13 @@ export function countingLockOf(kind: CountingKind, holdfast: Holdfast, name: str
   }
 }
 
-/** A lease time that a test can wait for, and that is not over before the grant is answered, whatever else the machine does. */
+/** A lease that is short enough to wait for, but outlasts the grant's round trip on a busy machine. */
 export const SHORT_LEASE_MS = 600
 
-/** An owner as another process would have one. */
+/** An owner id that belongs to no Holdfast in the test. */
 export const OTHER_OWNER = '1c6e9b0a-0d7c-4f55-8a56-0f6c1f1f2f3f:57'
 
-/** Closes it when the test is finished, and then what is under it. */
+/** Closes the Holdfast when the test ends, and then calls `after`. */
 export function closeAfterTest(env: Environment, holdfast: Holdfast, after?: () => void): Holdfast {
   addCleanup(async () => {
     await env.settled(holdfast.close({ drain: 0 }))

@@ -6,7 +6,7 @@ import type { Harness } from './harness.js'
 
 const IDLE = { held: 0, waiting: 0, contests: 0, pending: 0, compensating: 0, queues: 0 }
 
-/** All that the latch promises. */
+/** Declares the contract of the countdown latch. */
 export function latchSuite(harness: Harness): void {
   describe('CountDownLatch', () => {
     counting(harness)
@@ -19,13 +19,13 @@ export function latchSuite(harness: Harness): void {
   })
 }
 
-/** A latch on a Holdfast of its own. */
+/** Returns a latch on a new Holdfast. */
 async function latchOf(harness: Harness, name: string): Promise<CountDownLatch> {
   return (await harness.env.holdfast()).countDownLatch(name)
 }
 
 function counting(harness: Harness): void {
-  test('is set once, counted down, and gone at zero', async () => {
+  test('trySetCount sets the count once, and countDown deletes the key at zero', async () => {
     const name = harness.uniqueName()
     const [one, other] = [await latchOf(harness, name), await latchOf(harness, name)]
     expect(one.name).toBe(name)
@@ -39,7 +39,7 @@ function counting(harness: Harness): void {
     expect(await other.trySetCount(5)).toBe(true)
   })
 
-  test('with a ttl it is forgotten: what a run that died has left does not last', async () => {
+  test('a count set with a ttl expires, so that a new count can be set', async () => {
     const name = harness.uniqueName()
     const latch = await latchOf(harness, name)
     expect(await latch.trySetCount(5, { ttl: 50_000 })).toBe(true)
@@ -50,11 +50,11 @@ function counting(harness: Harness): void {
     const brief = await latchOf(harness, harness.uniqueName())
     expect(await brief.trySetCount(5, { ttl: 200 })).toBe(true)
     const nextRun = async () => brief.trySetCount(10)
-    await harness.env.until(nextRun, 'the next run sets its own')
+    await harness.env.until(nextRun, 'a new count can be set')
     expect(await brief.getCount()).toBe(10)
   })
 
-  test('an open one stays open', async () => {
+  test('countDown on an open latch returns 0 and stores nothing', async () => {
     const name = harness.uniqueName()
     const latch = await latchOf(harness, name)
     expect(await latch.getCount()).toBe(0)
@@ -62,7 +62,7 @@ function counting(harness: Harness): void {
     expect(await harness.env.read(name)).toBeUndefined()
   })
 
-  test('a count of zero is open, and does not keep the next one from being set', async () => {
+  test('trySetCount(0) leaves the latch open and does not block a later count', async () => {
     const name = harness.uniqueName()
     const latch = await latchOf(harness, name)
     expect(await latch.trySetCount(0)).toBe(true)
@@ -75,7 +75,7 @@ function counting(harness: Harness): void {
     expect(await latch.getCount()).toBe(2)
   })
 
-  test('is deleted once', async () => {
+  test('delete returns true only if the latch existed', async () => {
     const latch = await latchOf(harness, harness.uniqueName())
     await latch.trySetCount(3)
     expect(await latch.delete()).toBe(true)
@@ -83,7 +83,7 @@ function counting(harness: Harness): void {
     expect(await latch.getCount()).toBe(0)
   })
 
-  test('many count down at once, each once', async () => {
+  test('concurrent countDown calls each decrement exactly once', async () => {
     const name = harness.uniqueName()
     const all = await Promise.all([1, 2, 3].map(() => latchOf(harness, name)))
     await all[0]?.trySetCount(30)
@@ -95,13 +95,13 @@ function counting(harness: Harness): void {
 }
 
 function waiting(harness: Harness): void {
-  test('a latch that is open, or was never set, lets everybody through at once', async () => {
+  test('wait resolves immediately if the count was never set', async () => {
     const latch = await latchOf(harness, harness.uniqueName())
     await harness.env.settled(latch.wait())
     expect(await harness.env.settled(latch.tryWait())).toBe(true)
   })
 
-  test('all waiters of all processes are told', async () => {
+  test('reaching zero wakes all waiters in all processes', async () => {
     const name = harness.uniqueName()
     const [one, other] = [await latchOf(harness, name), await latchOf(harness, name)]
     await one.trySetCount(1)
@@ -114,7 +114,7 @@ function waiting(harness: Harness): void {
     await harness.env.settled(Promise.all(waits.map(({ promise }) => promise)))
   })
 
-  test('deleting lets them go', async () => {
+  test('delete wakes all waiters', async () => {
     const name = harness.uniqueName()
     const [one, other] = [await latchOf(harness, name), await latchOf(harness, name)]
     await one.trySetCount(9)
@@ -124,18 +124,23 @@ function waiting(harness: Harness): void {
     expect(await harness.env.settled(Promise.all(waits))).toEqual([undefined, undefined, true])
   })
 
-  harness.slow('waitTime ends the waiting for a latch', async () => {
-    const name = harness.uniqueName()
-    const latch = await latchOf(harness, name)
-    await latch.trySetCount(2)
-    expect(await harness.env.settled(latch.tryWait())).toBe(false)
-    expect(await harness.env.settled(latch.tryWait({ waitTime: 2_000 }))).toBe(false)
-    const error: unknown = await harness.env.settled(latch.wait({ waitTime: 2_000 })).catch((e: unknown) => e)
-    expect(error).toMatchObject({ code: 'HOLDFAST_WAIT_TIMEOUT', lock: name })
-    expect(String(error)).toMatch(/2 to go.*2000 ms/)
-  })
+  harness.slow(
+    'after waitTime, tryWait returns false and wait rejects with the remaining count',
+    async () => {
+      const name = harness.uniqueName()
+      const latch = await latchOf(harness, name)
+      await latch.trySetCount(2)
+      expect(await harness.env.settled(latch.tryWait())).toBe(false)
+      expect(await harness.env.settled(latch.tryWait({ waitTime: 2_000 }))).toBe(false)
+      const error: unknown = await harness.env
+        .settled(latch.wait({ waitTime: 2_000 }))
+        .catch((e: unknown) => e)
+      expect(error).toMatchObject({ code: 'HOLDFAST_WAIT_TIMEOUT', lock: name })
+      expect(String(error)).toMatch(/2 to go.*2000 ms/)
+    },
+  )
 
-  test('round after round', async () => {
+  test('can be set and counted down repeatedly', async () => {
     const name = harness.uniqueName()
     const [one, other] = [await latchOf(harness, name), await latchOf(harness, name)]
     for (let round = 0; round < 20; round++) {
@@ -146,9 +151,9 @@ function waiting(harness: Harness): void {
     }
   })
 
-  // A session always hears.
+  // A ZooKeeper session always receives notifications.
   if (!harness.sessions)
-    harness.slow('without messages it looks by itself', async () => {
+    harness.slow("a waiter detects an open latch by polling with subscriber: 'off'", async () => {
       const name = harness.uniqueName()
       const polling = (await harness.env.holdfast({ subscriber: 'off' })).countDownLatch(name)
       await polling.trySetCount(1)
@@ -161,7 +166,7 @@ function waiting(harness: Harness): void {
 }
 
 function cancellation(harness: Harness): void {
-  test('an abort ends the waiting with its reason, before any I/O if it was there before', async () => {
+  test('wait rejects with the abort reason, and sends nothing if the signal was already aborted', async () => {
     const latch = await latchOf(harness, harness.uniqueName())
     await latch.trySetCount(1)
     const controller = new AbortController()
@@ -182,7 +187,7 @@ function cancellation(harness: Harness): void {
     await harness.env.settled(second.promise)
   })
 
-  test('closing ends the waiting', async () => {
+  test('close() rejects waiters and later calls', async () => {
     const holdfast = await harness.env.holdfast()
     const latch = holdfast.countDownLatch(harness.uniqueName())
     await latch.trySetCount(1)
@@ -204,7 +209,7 @@ function badCounts(harness: Harness): void {
     [NaN, TypeError, 'count must be a number, but is NaN'],
     ['3', TypeError, 'count must be a number, but is the string "3"'],
     [undefined, TypeError, 'count must be a number, but is undefined'],
-  ] as const)('a count of %s is refused before any I/O', async (value, kind, message) => {
+  ] as const)('trySetCount rejects a count of %s before any I/O', async (value, kind, message) => {
     const latch = await latchOf(harness, harness.uniqueName())
     const before = await harness.env.operationCount()
     const call = latch.trySetCount(value as number)
@@ -213,7 +218,7 @@ function badCounts(harness: Harness): void {
     expect(await harness.env.operationCount()).toBe(before)
   })
 
-  test('wrong options are refused before any I/O', async () => {
+  test('rejects invalid options before any I/O', async () => {
     const latch = await latchOf(harness, harness.uniqueName())
     const before = await harness.env.operationCount()
     await expect(latch.wait({ waitTime: NaN })).rejects.toThrow('waitTime must be a number')
@@ -230,29 +235,32 @@ function badCounts(harness: Harness): void {
 }
 
 function unrelatedData(harness: Harness): void {
-  test.each(['list', 'hash'] as const)('a %s under the name is named and left alone', async (type) => {
-    const name = harness.uniqueName()
-    const latch = await latchOf(harness, name)
-    await harness.env.writeUnrelatedData(name, type)
-    const before = await harness.env.read(name)
-    for (const call of [
-      () => latch.trySetCount(1),
-      () => latch.countDown(),
-      () => latch.getCount(),
-      () => latch.wait(),
-      () => latch.tryWait(),
-      () => latch.delete(),
-    ])
-      await expect(harness.env.settled<unknown>(call())).rejects.toMatchObject({
-        code: 'HOLDFAST_WRONG_TYPE',
-        key: name,
-      })
-    expect(await harness.env.read(name)).toEqual(before)
-  })
+  test.each(['list', 'hash'] as const)(
+    'every method rejects with WrongTypeError if the key holds an unrelated %s, and leaves it unchanged',
+    async (type) => {
+      const name = harness.uniqueName()
+      const latch = await latchOf(harness, name)
+      await harness.env.writeUnrelatedData(name, type)
+      const before = await harness.env.read(name)
+      for (const call of [
+        () => latch.trySetCount(1),
+        () => latch.countDown(),
+        () => latch.getCount(),
+        () => latch.wait(),
+        () => latch.tryWait(),
+        () => latch.delete(),
+      ])
+        await expect(harness.env.settled<unknown>(call())).rejects.toMatchObject({
+          code: 'HOLDFAST_WRONG_TYPE',
+          key: name,
+        })
+      expect(await harness.env.read(name)).toEqual(before)
+    },
+  )
 }
 
 function events(harness: Harness): void {
-  harness.testWithMessages('tells what it does', async () => {
+  harness.testWithMessages('publishes start, wait, granted, timeout and wakeup events', async () => {
     const name = harness.uniqueName()
     const collected = {
       start: collectEvents('holdfast:acquire:start', name),

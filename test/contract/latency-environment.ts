@@ -1,4 +1,4 @@
-/** Stores with near and distant clients, for the starvation contract. */
+/** Environments with low-latency (near) and high-latency (distant) clients, for the starvation tests. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, beforeAll } from 'vitest'
 import { pause } from '../../src/util/clock.js'
@@ -12,17 +12,17 @@ import { TrackedPromise } from './concurrency.js'
 const ONE_WAY_MS = 10
 /** Only limits how long a failing test runs on a manual clock. */
 const GIVE_UP_MS = 120_000
-/** A slow server is no outage in these tests. */
+/** Long timeouts, so that a slow server does not count as an outage. */
 const LONG_TIMEOUTS = { commandTimeout: 20_000, unavailableAfter: 120_000 }
 
-/** A client that is far from the store. */
+/** A client with added network latency. */
 export interface DistantClient {
   readonly holdfast: Holdfast
   /** Drops all its traffic from now on, as if its machine had failed. */
   fail(): void
 }
 
-/** The clients and the time of one test. Each client stands for a process. */
+/** The clients and the clock of one test. Each client represents a process. */
 export interface LatencyEnvironment extends AsyncDisposable {
   near(): Promise<Holdfast>
   distant(): Promise<DistantClient>
@@ -31,7 +31,7 @@ export interface LatencyEnvironment extends AsyncDisposable {
   run<T>(promise: Promise<T>): Promise<T>
 }
 
-/** The engine, through which a test can write what another process would. */
+/** Returns a Holdfast's engine, so that a test can write what another process would. */
 export function engineOf(holdfast: Holdfast): Engine {
   const lock = holdfast.lock('any')
   if (!(lock instanceof PlainLeaseLock)) throw new TypeError('expected a PlainLeaseLock')
@@ -45,8 +45,9 @@ interface Server {
 }
 
 /**
- * Sites on one real server. A distant client connects through a delaying proxy. Its address therefore differs,
- * so it gets none of the turns that instances of one process give each other.
+ * Starts one server and returns a factory of environments on it. A distant client connects through a delaying
+ * proxy. Its address therefore differs, so it is exempt from the fairness rules between instances in one
+ * process.
  */
 export function latencyEnvironmentsOn(start: () => Promise<Server>): () => LatencyEnvironment {
   let server: Server
@@ -95,7 +96,7 @@ export function latencyEnvironmentsOn(start: () => Promise<Server>): () => Laten
   }
 }
 
-/** A site on the memory engine, with a manual clock. */
+/** Returns an environment on the memory engine, with a manual clock. */
 export function memoryLatencyEnvironment(): LatencyEnvironment {
   const clock = new ManualClock()
   const url = `memory:${crypto.randomUUID()}`

@@ -5,7 +5,7 @@ import { collectEvents } from './events.js'
 import { TrackedPromise } from './concurrency.js'
 import { SHORT_LEASE_MS, type Harness } from './harness.js'
 
-/** One leader among all who campaign. */
+/** Declares the contract of leader election. */
 export function leaderSuite(harness: Harness): void {
   describe('Leader', () => {
     terms(harness)
@@ -25,7 +25,7 @@ function leaderFactory(harness: Harness) {
 function terms(harness: Harness): void {
   const make = leaderFactory(harness)
 
-  test('one leads, the other waits until it resigns, and has a higher token', async () => {
+  test('a second candidate waits until the leader resigns, and gets a higher token', async () => {
     const { name, leader } = await make()
     const other = await make(name)
     const first = await leader.campaign()
@@ -39,7 +39,7 @@ function terms(harness: Harness): void {
   })
 
   test.for(['resign', 'release', Symbol.asyncDispose] as const)(
-    '%s aborts the signal before the release',
+    "%s aborts the term's signal before releasing the lock",
     async (end) => {
       const term = await (await make()).leader.campaign()
       const heldAtAbort: boolean[] = []
@@ -50,7 +50,7 @@ function terms(harness: Harness): void {
     },
   )
 
-  test('a listener of the signal may resign too', async () => {
+  test('resign can be called again from an abort listener', async () => {
     const term = await (await make()).leader.campaign()
     const inner = new Promise((resolve) =>
       term.signal.addEventListener('abort', () => resolve(term.resign())),
@@ -58,7 +58,7 @@ function terms(harness: Harness): void {
     expect([await term.resign(), await inner]).toEqual(['released', 'released'])
   })
 
-  test('a signal that is first read later gives the first cause', async () => {
+  test('a signal first read after the term ended has the earliest abort reason', async () => {
     const { holdfast, leader } = await make()
     const resigned = await leader.campaign()
     await resigned.resign()
@@ -72,7 +72,7 @@ function terms(harness: Harness): void {
     ])
   })
 
-  test('waits as long as it is told to, or until its signal aborts', async () => {
+  test('campaign rejects after waitTime or when its signal aborts', async () => {
     const { name, leader } = await make()
     const other = await make(name)
     await leader.campaign()
@@ -86,7 +86,7 @@ function terms(harness: Harness): void {
     await expect(waiting.promise).rejects.toThrow('enough')
   })
 
-  test('refuses what is no option of waiting, before any operation', async () => {
+  test('campaign, run and observe reject invalid options before any I/O', async () => {
     const { leader } = await make()
     const before = await harness.env.operationCount()
     for (const bad of [{ leaseTime: 5_000 }, { waitTime: -1 }, { pollInterval: 0 }]) {
@@ -100,7 +100,7 @@ function terms(harness: Harness): void {
     expect(await harness.env.operationCount()).toBe(before)
   })
 
-  test('is the fenced lock of that name, and lets it in again inside', async () => {
+  test('a term holds the fenced lock of the same name, which the callback can re-enter', async () => {
     const { name, holdfast, leader } = await make()
     const other = await make(name)
     await leader.run(async (term) => {
@@ -109,7 +109,7 @@ function terms(harness: Harness): void {
     })
   })
 
-  harness.slow('nobody is told that a candidate waits for long: it is there to wait', async () => {
+  harness.slow('a waiting candidate does not trigger a long-wait diagnosis', async () => {
     const { name, leader } = await make()
     const other = await make(name, { longWait: 50 })
     const received = collectEvents('holdfast:diagnosis', name)
@@ -122,7 +122,7 @@ function terms(harness: Harness): void {
     expect(received.filter(({ kind }) => kind === 'long-wait')).toHaveLength(1)
   })
 
-  harness.slow('a term goes on, whatever the defaults of locks are', async () => {
+  harness.slow('campaign ignores the default leaseTime and waitTime', async () => {
     const { name, leader } = await make(undefined, {
       lockWatchdogTimeout: SHORT_LEASE_MS * 2,
       defaults: { leaseTime: SHORT_LEASE_MS, waitTime: 10 },
@@ -140,13 +140,13 @@ function running(harness: Harness): void {
   const make = leaderFactory(harness)
 
   describe('run', () => {
-    test('resigns when the callback has settled, and gives what it gave', async () => {
+    test('resigns when the callback settles, and returns its result or error', async () => {
       const { leader } = await make()
       expect(await leader.run(({ token }) => token)).toBeGreaterThan(0)
       const failing = leader.run({ waitTime: 1_000 }, () => {
-        throw new Error('of the work')
+        throw new Error('the work failed')
       })
-      await expect(failing).rejects.toThrow('of the work')
+      await expect(failing).rejects.toThrow('the work failed')
       expect(await leader.current()).toBeUndefined()
     })
 
@@ -164,7 +164,7 @@ function running(harness: Harness): void {
       },
     )
 
-    test('rejects in a standby at close(), without the hint about a missing await', async () => {
+    test('rejects a waiting candidate on close(), without the hint about a missing await', async () => {
       const { name, leader } = await make()
       const standby = await make(name)
       await leader.campaign()
@@ -174,7 +174,7 @@ function running(harness: Harness): void {
       expect(String(await run)).not.toContain('await')
     })
 
-    test('campaigns again after a loss, and runs the callback once more', async () => {
+    test('campaigns again after losing leadership and reruns the callback', async () => {
       const { name, holdfast, leader } = await make(undefined, { lockWatchdogTimeout: 1_500 })
       const terms: Term[] = []
       const work = leader.run(async (term) => {
@@ -183,7 +183,7 @@ function running(harness: Harness): void {
         await once(term.signal, 'abort')
         throw new Error('interrupted')
       })
-      await harness.env.until(() => terms.length === 1, 'it leads')
+      await harness.env.until(() => terms.length === 1, 'the candidate is the leader')
       await holdfast.fencedLock(name).forceRelease()
       expect(await harness.env.settled(work)).toBe('done')
       const [lost, last] = terms.map(({ token }) => token)
@@ -191,7 +191,7 @@ function running(harness: Harness): void {
       expect(terms[0]?.signal.reason).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'stolen' })
     })
 
-    test('does not take a value for good that came after the loss', async () => {
+    test('discards a value that the callback returns after leadership was lost', async () => {
       const { name, holdfast, leader } = await make(undefined, { lockWatchdogTimeout: 1_500 })
       const seen: number[] = []
       const work = leader.run(async ({ token, signal }) => {
@@ -199,25 +199,25 @@ function running(harness: Harness): void {
         if (seen.length === 1) await once(signal, 'abort')
         return token
       })
-      await harness.env.until(() => seen.length === 1, 'it leads')
+      await harness.env.until(() => seen.length === 1, 'the candidate is the leader')
       await holdfast.fencedLock(name).forceRelease()
       expect(await harness.env.settled(work)).toBe(seen[1])
     })
 
-    test('tells its callback at once that the Holdfast closes, and the next one leads as soon as it has ended', async () => {
+    test("aborts the term's signal on close(), and the next candidate leads once the callback returns", async () => {
       const { name, holdfast, leader } = await make()
       const other = await make(name)
       const reasons: unknown[] = []
       const work = leader.run(async ({ signal, held }) => {
         await once(signal, 'abort')
         reasons.push(signal.reason, held)
-        return 'in order'
+        return 'stopped cleanly'
       })
-      await harness.env.until(() => holdfast.stats().held === 1, 'it leads')
+      await harness.env.until(() => holdfast.stats().held === 1, 'the candidate is the leader')
       const next = other.leader.campaign()
-      // Without the signal the drain would have to be over first.
+      // If close() did not abort the term's signal, the test would wait for the whole drain.
       const closed = holdfast.close({ drain: 1_000_000 })
-      expect(await harness.env.settled(work)).toBe('in order')
+      expect(await harness.env.settled(work)).toBe('stopped cleanly')
       expect((await harness.env.settled(next)).held).toBe(true)
       await harness.env.settled(closed)
       expect(reasons).toMatchObject([{ code: 'HOLDFAST_CLOSED' }, true])
@@ -229,7 +229,7 @@ function running(harness: Harness): void {
 function observing(harness: Harness): void {
   const make = leaderFactory(harness)
 
-  test('tells who leads, with the token of the term', async () => {
+  test("current() returns the leader's owner, token and process", async () => {
     const { name, leader } = await make()
     const other = await make(name)
     expect(await other.leader.current()).toBeUndefined()
@@ -242,7 +242,7 @@ function observing(harness: Harness): void {
     })
   })
 
-  test('observers hear who leads, at once and after each change', async () => {
+  test('observe() yields the current leader and then each change', async () => {
     const { name, leader } = await make()
     const observer = await make(name)
     const controller = new AbortController()
@@ -256,7 +256,7 @@ function observing(harness: Harness): void {
     const untilObserved = (token: number | undefined) =>
       harness.env.until(
         () => received.length > 0 && received.at(-1)?.token === token,
-        `it tells of ${String(token)}`,
+        `observe() yields the token ${String(token)}`,
       )
     await untilObserved(undefined)
     for (let terms = 1; terms <= 2; terms += 1) {
@@ -272,7 +272,7 @@ function observing(harness: Harness): void {
     await idle(observer.holdfast)
   })
 
-  test('closing ends the observing', async () => {
+  test('close() rejects a pending observe() iteration', async () => {
     const { holdfast, leader } = await make()
     const changes = leader.observe()
     expect(await changes.next()).toEqual({ value: undefined, done: false })
@@ -282,6 +282,6 @@ function observing(harness: Harness): void {
   })
 
   async function idle(holdfast: Holdfast): Promise<void> {
-    await harness.env.until(() => holdfast.stats().queues === 0, 'nothing is left')
+    await harness.env.until(() => holdfast.stats().queues === 0, "the observer's queue is removed")
   }
 }

@@ -5,12 +5,12 @@ import { eventLoopTurns } from './concurrency.js'
 import { SHORT_LEASE_MS, OTHER_OWNER, valueWhenStolen, type LockHarness } from './harness.js'
 import { stolenEvent } from './event-fields.js'
 
-/** What a lease tells and does from its grant to its end. */
+/** Tests a lease from its grant to its release or loss. */
 export function leases({ harness, kind, newLock }: LockHarness): void {
   const theirs = valueWhenStolen(kind, OTHER_OWNER)
 
   describe('release', () => {
-    test('is idempotent: the same answer again, and nothing is sent', async () => {
+    test('returns the same result when repeated, without sending another command', async () => {
       const name = harness.uniqueName()
       const mine = await newLock(name)
       const lease = await mine.acquire()
@@ -24,7 +24,7 @@ export function leases({ harness, kind, newLock }: LockHarness): void {
       expect(next.held).toBe(true)
     })
 
-    harness.slow("a release after expiry tells 'expired' and leaves the next holder alone", async () => {
+    harness.slow("release returns 'expired' after expiry and does not affect the next holder", async () => {
       const name = harness.uniqueName()
       const lease = await (await newLock(name)).acquire({ leaseTime: SHORT_LEASE_MS })
       const next = await harness.env.settled((await newLock(name)).acquire({ leaseTime: 60_000 }))
@@ -36,14 +36,14 @@ export function leases({ harness, kind, newLock }: LockHarness): void {
       expect(next.held).toBe(true)
     })
 
-    harness.slow("a release after expiry tells 'expired' when nobody has it either", async () => {
+    harness.slow("release returns 'expired' after expiry even if the lock is free", async () => {
       const name = harness.uniqueName()
       const lease = await (await newLock(name)).acquire({ leaseTime: SHORT_LEASE_MS })
       await harness.env.until(async () => (await harness.env.read(name)) === undefined, 'the key expires')
       expect(await lease.release()).toBe('expired')
     })
 
-    test("tells 'stolen' when somebody else has the lock, and leaves it alone", async () => {
+    test("returns 'stolen' if another owner holds the lock, and does not release it", async () => {
       const name = harness.uniqueName()
       const lease = await (await newLock(name)).acquire()
       await harness.env.steal(name, OTHER_OWNER, { kind, ttlMs: 60_000 })
@@ -51,7 +51,7 @@ export function leases({ harness, kind, newLock }: LockHarness): void {
       expect(await harness.env.read(name)).toMatchObject({ value: theirs })
     })
 
-    test("tells 'stolen' when the key was removed before its time", async () => {
+    test("returns 'stolen' if the key was deleted before it expired", async () => {
       const name = harness.uniqueName()
       const lease = await (await newLock(name)).acquire()
       await harness.env.remove(name)
@@ -59,7 +59,7 @@ export function leases({ harness, kind, newLock }: LockHarness): void {
       expect(await harness.env.read(name)).toBeUndefined()
     })
 
-    test("tells 'stolen' when other data is under the name, and leaves it alone", async () => {
+    test("returns 'stolen' if the key holds unrelated data, and leaves the data unchanged", async () => {
       const name = harness.uniqueName()
       const lease = await (await newLock(name)).acquire()
       await harness.env.writeUnrelatedData(name, 'list')
@@ -67,11 +67,11 @@ export function leases({ harness, kind, newLock }: LockHarness): void {
       expect(await harness.env.read(name)).toEqual({ value: ['theirs'], ttlMs: -1 })
     })
 
-    harness.slow('release stops the watchdog: the key is not touched any more', async () => {
+    harness.slow("release stops the watchdog's renewals", async () => {
       const name = harness.uniqueName()
       const lease = await (await newLock(name, { lockWatchdogTimeout: 600 })).acquire()
       await lease.release()
-      // It may have been renewed before.
+      // Renewals before the release are allowed.
       const renewed = collectEvents('holdfast:renew:ok', name)
       await harness.env.advance(700)
       expect(renewed).toEqual([])
@@ -79,7 +79,7 @@ export function leases({ harness, kind, newLock }: LockHarness): void {
     })
   })
 
-  harness.slow('a loss by expiry: the signal aborts, held is false, assertHeld throws', async () => {
+  harness.slow('when a lease expires, its signal aborts, held is false and assertHeld throws', async () => {
     const name = harness.uniqueName()
     const lease = await (await newLock(name)).acquire({ leaseTime: SHORT_LEASE_MS })
     const { signal } = lease
@@ -101,17 +101,17 @@ export function leases({ harness, kind, newLock }: LockHarness): void {
     const mine = await newLock(name, { lockWatchdogTimeout: 300 })
     const lease = await mine.acquire({ leaseTime: SHORT_LEASE_MS })
     await harness.env.until(() => !lease.held, 'the lease expires')
-    // A session has to be proven for it.
+    // On ZooKeeper, confirming the session also counts as a renewal.
     if (!harness.sessions) expect(renewed).toEqual([])
   })
 
   const thefts: [string, (name: string) => Promise<void>][] = [
-    ['somebody else has the lock', (name) => harness.env.steal(name, OTHER_OWNER, { kind, ttlMs: 60_000 })],
-    ['the key was removed', (name) => harness.env.remove(name)],
-    ['other data is under the name', (name) => harness.env.writeUnrelatedData(name, 'list')],
+    ['another owner holds the lock', (name) => harness.env.steal(name, OTHER_OWNER, { kind, ttlMs: 60_000 })],
+    ['the key was deleted', (name) => harness.env.remove(name)],
+    ['the key holds unrelated data', (name) => harness.env.writeUnrelatedData(name, 'list')],
   ]
   for (const [what, steal] of thefts) {
-    harness.slow(`a loss is told at the next renewal when ${what}`, async () => {
+    harness.slow(`the next renewal reports the lease as stolen if ${what}`, async () => {
       const name = harness.uniqueName()
       const lost = collectEvents('holdfast:lost', name)
       const lease = await (await newLock(name, { lockWatchdogTimeout: 3_000 })).acquire()
@@ -126,19 +126,19 @@ export function leases({ harness, kind, newLock }: LockHarness): void {
     })
   }
 
-  harness.slow('a signal that is first looked at after the loss has aborted', async () => {
+  harness.slow('a signal first read after the lease expired is already aborted', async () => {
     const lease = await (await newLock(harness.uniqueName())).acquire({ leaseTime: SHORT_LEASE_MS })
     await harness.env.until(() => !lease.held, 'the lease expires')
     expect(lease.signal.aborted).toBe(true)
     expect(lease.signal.reason).toMatchObject({ reason: 'expired' })
   })
 
-  harness.slow('a lease taken after a loss is renewed like any other', async () => {
+  harness.slow('a lease acquired after an earlier one was lost is renewed normally', async () => {
     const name = harness.uniqueName()
     const mine = await newLock(name, { lockWatchdogTimeout: 1_500 })
     const first = await mine.acquire()
     await harness.env.remove(name)
-    await harness.env.until(() => first.signal.aborted, 'the loss is told')
+    await harness.env.until(() => first.signal.aborted, 'the loss is reported')
     const second = await mine.acquire()
     await harness.env.advance(1_600)
     expect(second.held).toBe(true)
@@ -146,7 +146,7 @@ export function leases({ harness, kind, newLock }: LockHarness): void {
   })
 
   describe('after a release', () => {
-    harness.slow('after a release the signal does not abort, but assertHeld throws', async () => {
+    harness.slow('after a release, the signal does not abort but assertHeld throws', async () => {
       const lease = await (await newLock(harness.uniqueName())).acquire({ leaseTime: SHORT_LEASE_MS })
       const { signal } = lease
       await lease.release()
@@ -158,14 +158,14 @@ export function leases({ harness, kind, newLock }: LockHarness): void {
       }).toThrow(expect.objectContaining({ code: 'HOLDFAST_NOT_HELD', name: 'NotHeldError' }))
     })
 
-    test('it is not held from the call on', async () => {
+    test('lease.held is false without waiting for the reply', async () => {
       const lease = await (await newLock(harness.uniqueName())).acquire()
       const released = lease.release()
       expect(lease).toMatchObject({ held: false, remaining: 0, holdCount: 0 })
       await released
     })
 
-    test('nothing can be run in it or extended', async () => {
+    test('run and extend reject with NotHeldError', async () => {
       const lease = await (await newLock(harness.uniqueName())).acquire()
       await lease.release()
       await expect(lease.run(() => 0)).rejects.toMatchObject({ code: 'HOLDFAST_NOT_HELD' })
@@ -174,7 +174,7 @@ export function leases({ harness, kind, newLock }: LockHarness): void {
   })
 
   describe('extend', () => {
-    test('makes the lease last at least so long from now', async () => {
+    test('makes the lease last at least the given time from now', async () => {
       const name = harness.uniqueName()
       const lease = await (await newLock(name)).acquire({ leaseTime: 5_000 })
       await lease.extend(60_000)
@@ -182,7 +182,7 @@ export function leases({ harness, kind, newLock }: LockHarness): void {
       expect((await harness.env.read(name))?.ttlMs).toBeGreaterThan(50_000)
     })
 
-    test('never shortens', async () => {
+    test('never shortens the lease', async () => {
       const name = harness.uniqueName()
       const lease = await (await newLock(name)).acquire({ leaseTime: 60_000 })
       await lease.extend(1)
@@ -190,7 +190,7 @@ export function leases({ harness, kind, newLock }: LockHarness): void {
       expect((await harness.env.read(name))?.ttlMs).toBeGreaterThan(50_000)
     })
 
-    harness.slow('extend ends the watchdog', async () => {
+    harness.slow('extend stops automatic renewal', async () => {
       const name = harness.uniqueName()
       const lease = await (await newLock(name, { lockWatchdogTimeout: 1_500 })).acquire()
       const renewed = collectEvents('holdfast:renew:ok', name)
@@ -201,7 +201,7 @@ export function leases({ harness, kind, newLock }: LockHarness): void {
       expect(await lease.release()).toBe('expired')
     })
 
-    test('finds out that the lease was stolen', async () => {
+    test('rejects with LeaseLostError if the lock was stolen', async () => {
       const name = harness.uniqueName()
       const lease = await (await newLock(name)).acquire()
       const { signal } = lease
@@ -220,7 +220,7 @@ export function leases({ harness, kind, newLock }: LockHarness): void {
       expect(stored?.ttlMs).toBeLessThanOrEqual(10_000)
     })
 
-    harness.slow('extend is too late after expiry, also when nobody has taken the lock', async () => {
+    harness.slow('extend rejects after expiry even if the lock is free', async () => {
       const name = harness.uniqueName()
       const lease = await (await newLock(name)).acquire({ leaseTime: SHORT_LEASE_MS })
       await harness.env.until(() => !lease.held, 'the lease expires')
@@ -231,7 +231,7 @@ export function leases({ harness, kind, newLock }: LockHarness): void {
 
   describe('minHold', () => {
     harness.slow(
-      'minHold: a release before its time leaves the lock closed for the rest of it, without renewal',
+      'a release before minHold keeps the lock held until minHold ends, without renewal',
       async () => {
         const name = harness.uniqueName()
         const renewed = collectEvents('holdfast:renew:ok', name)
@@ -248,7 +248,7 @@ export function leases({ harness, kind, newLock }: LockHarness): void {
       },
     )
 
-    test('a release after its time frees at once', async () => {
+    test('a release after minHold frees the lock immediately', async () => {
       const name = harness.uniqueName()
       const lease = await (await newLock(name)).acquire({ minHold: 20, leaseTime: 60_000 })
       await harness.env.advance(30)
@@ -256,7 +256,7 @@ export function leases({ harness, kind, newLock }: LockHarness): void {
       expect(await harness.env.read(name)).toBeUndefined()
     })
 
-    test('is kept by using, also when the work fails', async () => {
+    test('applies even if the using callback fails', async () => {
       const name = harness.uniqueName()
       const mine = await newLock(name)
       const work = mine.using({ minHold: 40_000 }, () => Promise.reject(new Error('the work failed')))
@@ -265,7 +265,7 @@ export function leases({ harness, kind, newLock }: LockHarness): void {
       expect(await mine.tryAcquire()).toBeNull()
     })
 
-    test('minHoldOnError: false frees at once when the work fails, and only then', async () => {
+    test('is skipped with minHoldOnError: false only if the callback fails', async () => {
       const name = harness.uniqueName()
       const mine = await newLock(name)
       const options = { minHold: 40_000, minHoldOnError: false }
@@ -277,7 +277,7 @@ export function leases({ harness, kind, newLock }: LockHarness): void {
       expect((await harness.env.read(name))?.ttlMs).toBeGreaterThan(30_000)
     })
 
-    test('what fails inside gives up its own minHold, and not that of the work around it', async () => {
+    test('of the outer call still applies if a nested call with minHoldOnError: false fails', async () => {
       const name = harness.uniqueName()
       const mine = await newLock(name)
       await mine.using({ minHold: 40_000 }, async () => {
@@ -292,7 +292,7 @@ export function leases({ harness, kind, newLock }: LockHarness): void {
     })
   })
 
-  harness.slow('maxHold ends the renewal and tells it; the lock is freed by the release', async () => {
+  harness.slow('maxHold aborts the signal, and the lock stays held until it is released', async () => {
     const name = harness.uniqueName()
     const mine = await newLock(name)
     const lease = await mine.acquire({ maxHold: 100 })
@@ -304,18 +304,15 @@ export function leases({ harness, kind, newLock }: LockHarness): void {
     expect(await harness.env.read(name)).toBeUndefined()
   })
 
-  harness.slow(
-    'maxHold: without a release the server frees the lock within one watchdog time-out',
-    async () => {
-      const name = harness.uniqueName()
-      const mine = await newLock(name, { lockWatchdogTimeout: 1_000, maxHold: 100 })
-      const lease = await mine.acquire()
-      await harness.env.settled((await newLock(name)).acquire())
-      expect(lease.signal.reason).toMatchObject({ reason: 'max-hold' })
-    },
-  )
+  harness.slow('after maxHold, a lock that is never released expires on the server', async () => {
+    const name = harness.uniqueName()
+    const mine = await newLock(name, { lockWatchdogTimeout: 1_000, maxHold: 100 })
+    const lease = await mine.acquire()
+    await harness.env.settled((await newLock(name)).acquire())
+    expect(lease.signal.reason).toMatchObject({ reason: 'max-hold' })
+  })
 
-  harness.slow('maxHold of a call wins over that of the Holdfast', async () => {
+  harness.slow("a call's maxHold overrides the Holdfast's maxHold", async () => {
     const name = harness.uniqueName()
     const mine = await newLock(name, { maxHold: 50 })
     const lease = await mine.acquire({ maxHold: Infinity })
@@ -323,7 +320,7 @@ export function leases({ harness, kind, newLock }: LockHarness): void {
     expect(lease.held).toBe(true)
   })
 
-  harness.slow('a lost lease that nobody looked at is a process warning, once', async () => {
+  harness.slow('losing a lease that the caller never checked emits one process warning', async () => {
     const name = harness.uniqueName()
     const warnings = collectWarnings(name)
     await (await newLock(name)).acquire({ leaseTime: SHORT_LEASE_MS })
@@ -343,18 +340,18 @@ export function leases({ harness, kind, newLock }: LockHarness): void {
     ],
   ]
   for (const [what, access] of accessors)
-    harness.slow(`a lost lease is no process warning once ${what} was looked at`, async () => {
+    harness.slow(`losing a lease emits no process warning if the caller used lease.${what}`, async () => {
       const name = harness.uniqueName()
       const warnings = collectWarnings(name)
       const lost = collectEvents('holdfast:lost', name)
       const lease = await (await newLock(name)).acquire({ leaseTime: SHORT_LEASE_MS })
       access(lease)
-      await harness.env.until(() => lost.length > 0, 'the loss is told')
+      await harness.env.until(() => lost.length > 0, 'the loss is reported')
       await eventLoopTurns()
       expect(warnings).toEqual([])
     })
 
-  harness.slow('a lease that was released in time is no process warning', async () => {
+  harness.slow('a lease released before it expires emits no process warning', async () => {
     const name = harness.uniqueName()
     const warnings = collectWarnings(name)
     const lease = await (await newLock(name)).acquire({ leaseTime: SHORT_LEASE_MS })

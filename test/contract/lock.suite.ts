@@ -13,7 +13,7 @@ import { subscribing, waiting } from './waiting.suite.js'
 import { wrongType } from './wrong-type.suite.js'
 import { lockHarness, type Harness } from './harness.js'
 
-/** All that the re-entrant lock promises. */
+/** Declares the contract of the re-entrant lock. */
 export function lockSuite(harness: Harness): void {
   describe('Lock', () => {
     const locks = lockHarness(harness, 'lock')

@@ -4,10 +4,10 @@ import { sharedStore, type MemoryStore } from '../../src/stores/memory/store.js'
 import { closeAfterTest, TRAITS, type LockKind, type StoredEntry, type Environment } from './harness.js'
 
 const STEP_MS = 10
-/** No wait in these tests is longer. */
+/** An upper bound for every wait in these tests. */
 const GIVE_UP_MS = 300_000
 
-/** The memory engine on a clock that the tests move. */
+/** Returns an environment on the memory engine, with a manual clock. */
 export function memoryEnvironment(defaults: HoldfastOptions = {}): Promise<Environment> {
   const clock = new ManualClock()
   const name = `contract:${crypto.randomUUID()}`
@@ -38,7 +38,7 @@ export function memoryEnvironment(defaults: HoldfastOptions = {}): Promise<Envir
         open = false
       }
       promise.then(done, done)
-      // Most are settled without any time.
+      // Most promises settle without the clock moving.
       await clock.advance(0)
       await until(() => !open, 'the promise settles')
       return promise

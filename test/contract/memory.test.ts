@@ -15,7 +15,7 @@ describe('on the memory engine', () => {
 })
 
 describe('on the memory engine', () => {
-  // The clock is exact, so the bound is too: one second, and a few holds.
+  // The manual clock allows a tight bound: one second plus a few holds.
   starvationSuite({ open: memoryLatencyEnvironment, overtakenMs: 1_800 })
 })
 

@@ -14,22 +14,22 @@ const LOCK_TYPES: readonly (readonly [string, LockFactory])[] = [
   ['read lock', (holdfast, name) => holdfast.readWriteLock(name).read],
 ]
 
-/** Those that are not everywhere. */
+/** Lock types that ZooKeeper does not support. */
 const LOCK_TYPES_WITHOUT_SESSIONS: typeof LOCK_TYPES = [
   ['spin lock', (holdfast, name) => holdfast.spinLock(name)],
   ['mutex', (holdfast, name) => holdfast.mutex(name)],
 ]
 
-/** All that several locks as one promise. */
+/** Declares the contract of the multi-lock. */
 export function multiLockSuite(harness: Harness): void {
   const threeNames = () => [harness.uniqueName(), harness.uniqueName(), harness.uniqueName()] as const
   const settled = <T>(promise: Promise<T>) => harness.env.settled(promise)
-  /** A multi-lock on three re-entrant locks, on a Holdfast of its own. */
+  /** Returns a multi-lock of three re-entrant locks on a new Holdfast. */
   const newMultiLock = async (lockNames: readonly [string, string, string] = threeNames()) => {
     const holdfast = await harness.env.holdfast()
     return {
       holdfast,
-      those: lockNames,
+      lockNames,
       multi: holdfast.multiLock(lockNames.map((name) => holdfast.lock(name))),
     }
   }
@@ -47,8 +47,8 @@ export function multiLockSuite(harness: Harness): void {
   })
 
   function allOrNothing(): void {
-    test('takes all, under one owner, and releases all', async () => {
-      const { multi, those: lockNames } = await newMultiLock()
+    test('acquires all members with one owner and releases them together', async () => {
+      const { multi, lockNames } = await newMultiLock()
       const lease = await multi.acquire()
       expect(lease).toMatchObject({ held: true, holdCount: 1, lock: lockNames.join(' + ') })
       for (const name of lockNames)
@@ -69,38 +69,38 @@ export function multiLockSuite(harness: Harness): void {
     })
 
     for (const busy of [0, 1, 2])
-      test(`takes none while somebody else has number ${busy}`, async () => {
-        const { multi, those: lockNames } = await newMultiLock()
+      test(`acquires no member if member ${busy} is held by another owner`, async () => {
+        const { multi, lockNames } = await newMultiLock()
         const name = lockNames[busy] ?? ''
         await harness.env.steal(name, OTHER_OWNER, { kind: 'lock', ttlMs: 60_000 })
         expect(await multi.tryAcquire()).toBeNull()
         const onlyTheirs = async () =>
           (await stored(lockNames)).every((one, i) => (one !== undefined) === (i === busy))
-        await harness.env.until(onlyTheirs, 'the others are free')
+        await harness.env.until(onlyTheirs, 'the other members are free')
         await expect(multi.acquire({ waitTime: 0 })).rejects.toMatchObject({
           code: 'HOLDFAST_WAIT_TIMEOUT',
           holder: OTHER_OWNER,
         })
       })
 
-    test('waits for those that are taken, and leaves the others free meanwhile', async () => {
-      const { multi, those: lockNames } = await newMultiLock()
+    test('leaves the other members free while waiting for a busy one', async () => {
+      const { multi, lockNames } = await newMultiLock()
       const other = await harness.env.holdfast()
       const theirs = await other.lock(lockNames[2]).acquire()
       const waiting = new TrackedPromise(multi.acquire())
       await harness.env.advance(60)
-      // An attempt may be under way.
+      // An attempt in flight may hold the other locks briefly.
       const onlyTheirs = async () =>
         (await stored(lockNames)).every((one, i) => (one !== undefined) === (i === 2))
-      await harness.env.until(onlyTheirs, 'the others are free')
+      await harness.env.until(onlyTheirs, 'the other members are free')
       expect(waiting.state).toBe('pending')
       await theirs.release()
       const lease = await settled(waiting.promise)
       expect(lease.held).toBe(true)
     })
 
-    harness.slow('MultiLock: nothing is left of an attempt whose time is over', async () => {
-      const { multi, those: lockNames, holdfast } = await newMultiLock()
+    harness.slow('a timed-out attempt leaves no member held and no local state', async () => {
+      const { multi, lockNames, holdfast } = await newMultiLock()
       const other = await harness.env.holdfast()
       await other.lock(lockNames[1]).acquire()
       expect(await settled(multi.tryAcquire({ waitTime: 1_000 }))).toBeNull()
@@ -115,18 +115,18 @@ export function multiLockSuite(harness: Harness): void {
       })
     })
 
-    test('a list of somebody else under one of the names stops it, and stays as it is', async () => {
-      const { multi, those: lockNames } = await newMultiLock()
+    test("rejects with WrongTypeError if a member's key holds a list, and releases the other members", async () => {
+      const { multi, lockNames } = await newMultiLock()
       await harness.env.writeUnrelatedData(lockNames[1], 'list')
       await expect(multi.acquire()).rejects.toMatchObject({ code: 'HOLDFAST_WRONG_TYPE', lock: lockNames[1] })
-      // What was taken before is given back in the background.
+      // Members that were already acquired are released in the background.
       const left = async (): Promise<string> =>
         (await stored(lockNames)).map((one) => (one ? '+' : '-')).join('')
       await harness.env.until(async () => (await left()) === '-+-', 'only the list is left')
     })
 
-    test('tells each name once, and the whole', async () => {
-      const { multi, those: lockNames } = await newMultiLock()
+    test('publishes one release event for each member and one for the multi-lock', async () => {
+      const { multi, lockNames } = await newMultiLock()
       const granted = collectEvents('holdfast:acquire:granted', multi.name)
       const released = collectEvents('holdfast:release', multi.name)
       const each = lockNames.map((name) => collectEvents('holdfast:release', name))
@@ -141,11 +141,11 @@ export function multiLockSuite(harness: Harness): void {
       const [here, there] = [await harness.env.holdfast(), await harness.env.holdfast()]
       const lockNames = lockTypes.map(() => harness.uniqueName())
       const locks = lockTypes.map(([, make], i) => make(i % 2 === 0 ? here : there, lockNames[i] ?? ''))
-      return { here, there, locks, multi: here.multiLock(locks), those: lockNames }
+      return { here, there, locks, multi: here.multiLock(locks), lockNames }
     }
 
-    test('takes locks of every kind, and of several Holdfasts', async () => {
-      const { multi, locks, those: lockNames } = await mixed()
+    test('acquires locks of every type from several Holdfast instances', async () => {
+      const { multi, locks, lockNames } = await mixed()
       const lease = await settled(multi.acquire())
       expect(await Promise.all(locks.map((lock) => lock.isLocked()))).toEqual(locks.map(() => true))
       expect(await multi.isHeldBy(lease.owner)).toBe(true)
@@ -153,7 +153,7 @@ export function multiLockSuite(harness: Harness): void {
       expect(await stored(lockNames)).toEqual(lockNames.map(() => undefined))
     })
 
-    test('takes a lock that is given twice, through two Holdfasts of one server', async () => {
+    test('acquires a lock that is listed twice through two Holdfast instances on one server', async () => {
       const [name, other] = threeNames()
       const [one, two] = [await harness.env.holdfast(), await harness.env.holdfast()]
       const multi = one.multiLock([one.lock(name), one.lock(other), two.lock(name)])
@@ -161,29 +161,29 @@ export function multiLockSuite(harness: Harness): void {
       expect(await stored([name, other])).toEqual([undefined, undefined])
     })
 
-    test('the lease of a fenced lock among them has its token', async () => {
+    test('exposes the token of a fenced member in lease.leases', async () => {
       const { multi } = await mixed()
       const lease = await settled(multi.acquire())
       expect(lease.leases[2]).toMatchObject({ token: expect.any(Number) as number, held: true })
     })
 
     for (const [i, [kind, make]] of lockTypes.entries())
-      test(`takes none while somebody else has the ${kind}`, async () => {
-        const { multi, those: lockNames } = await mixed()
+      test(`acquires no member if the ${kind} is held by another owner`, async () => {
+        const { multi, lockNames } = await mixed()
         const other = await harness.env.holdfast()
-        // A reader is kept out by a writer.
+        // Only a writer blocks a reader.
         const name = lockNames[i] ?? ''
         await (kind === 'read lock' ? other.readWriteLock(name).write : make(other, name)).acquire()
         expect(await settled(multi.tryAcquire())).toBeNull()
-        // What an attempt without an answer may have taken is given back after it.
+        // Members that an unanswered attempt may have acquired are released after the call returns.
         const rest = async () => (await stored(lockNames)).filter((_, index) => index !== i)
         await harness.env.until(
           async () => (await rest()).every((one) => one === undefined),
-          'the rest is free',
+          'the other members are free',
         )
       })
 
-    test('of multi-locks takes their locks, each once', async () => {
+    test('flattens nested multi-locks and acquires each lock once', async () => {
       const holdfast = await harness.env.holdfast()
       const lockNames = threeNames()
       const lock = (index: number) => holdfast.lock(lockNames[index] ?? '')
@@ -199,8 +199,8 @@ export function multiLockSuite(harness: Harness): void {
       expect(await lease.release()).toBe('released')
     })
 
-    test('of plain locks under one of them keeps others out, and the other way round', async () => {
-      const { multi, those: lockNames } = await newMultiLock()
+    test("blocks a plain lock on a member's name until it is released", async () => {
+      const { multi, lockNames } = await newMultiLock()
       const other = await harness.env.holdfast()
       const lease = await multi.acquire()
       expect(await other.lock(lockNames[0]).tryAcquire()).toBeNull()
@@ -210,8 +210,8 @@ export function multiLockSuite(harness: Harness): void {
   }
 
   function nesting(): void {
-    test('enters what the calling code holds, and takes the rest', async () => {
-      const { multi, those: lockNames, holdfast } = await newMultiLock()
+    test('re-enters the members that the caller holds and acquires the rest', async () => {
+      const { multi, lockNames, holdfast } = await newMultiLock()
       await holdfast.lock(lockNames[1]).using(async (outer) => {
         await multi.using(async (lease) => {
           expect((await harness.env.read(lockNames[1]))?.value).toEqual({ [outer.owner]: 2 })
@@ -223,8 +223,8 @@ export function multiLockSuite(harness: Harness): void {
       expect(await stored(lockNames)).toEqual([undefined, undefined, undefined])
     })
 
-    test('is entered by its own kind and by each of its locks', async () => {
-      const { multi, those: lockNames, holdfast } = await newMultiLock()
+    test('can be re-entered as a whole or through one member', async () => {
+      const { multi, lockNames, holdfast } = await newMultiLock()
       await multi.using(async (lease) => {
         expect(await multi.tryUsing((again) => again.holdCount)).toEqual({ acquired: true, value: 2 })
         expect(await holdfast.lock(lockNames[2]).tryUsing((again) => again.holdCount)).toEqual({
@@ -235,8 +235,8 @@ export function multiLockSuite(harness: Harness): void {
       })
     })
 
-    test('explicitly, by within: the whole, or one of its locks', async () => {
-      const { multi, those: lockNames, holdfast } = await newMultiLock()
+    test('within re-enters the multi-lock or one member, and rejects an unrelated lease', async () => {
+      const { multi, lockNames, holdfast } = await newMultiLock()
       const lease = await multi.acquire()
       expect(await multi.using({ within: lease }, (again) => again.holdCount)).toBe(2)
       const [first] = lease.leases
@@ -245,8 +245,8 @@ export function multiLockSuite(harness: Harness): void {
       await expect(multi.acquire({ within: unrelated })).rejects.toThrow(/within must be a lease of/)
     })
 
-    test('siblings inside take turns, whatever the order of their locks', async () => {
-      const { multi, those: lockNames, holdfast } = await newMultiLock()
+    test('concurrent nested multi-locks run one at a time, regardless of member order', async () => {
+      const { multi, lockNames, holdfast } = await newMultiLock()
       const gauge = new ConcurrencyGauge()
       const orders = [lockNames, [...lockNames].reverse(), [lockNames[1], lockNames[2]]]
       const work = multi.using(() =>
@@ -265,7 +265,7 @@ export function multiLockSuite(harness: Harness): void {
 
   function combinedLease(): void {
     harness.slow(
-      'MultiLock: the loss of one is the loss of all; the others stay closed until the release',
+      'losing one member ends the lease, and the other members stay held until the release',
       async () => {
         const lockNames = threeNames()
         const holdfast = await harness.env.holdfast({ lockWatchdogTimeout: 1_500 })
@@ -288,20 +288,20 @@ export function multiLockSuite(harness: Harness): void {
       },
     )
 
-    harness.slow('MultiLock: after a loss the rest is not renewed any more', async () => {
+    harness.slow('the other members are not renewed after one member is lost', async () => {
       const lockNames = threeNames()
       const holdfast = await harness.env.holdfast({ lockWatchdogTimeout: 1_000 })
       const multi = holdfast.multiLock(lockNames.map((name) => holdfast.lock(name)))
       const lease = await multi.acquire()
       await harness.env.remove(lockNames[0])
-      await harness.env.until(() => !lease.held, 'it is lost')
+      await harness.env.until(() => !lease.held, 'the lease is lost')
       await harness.env.until(
         async () => (await harness.env.read(lockNames[2])) === undefined,
-        'the rest expires',
+        'the other members expire',
       )
     })
 
-    harness.slow('MultiLock: without a lease time all are renewed', async () => {
+    harness.slow('all members are renewed if leaseTime is not set', async () => {
       const lockNames = threeNames()
       const holdfast = await harness.env.holdfast({ lockWatchdogTimeout: 1_000 })
       const multi = holdfast.multiLock(lockNames.map((name) => holdfast.lock(name)))
@@ -311,16 +311,16 @@ export function multiLockSuite(harness: Harness): void {
       expect((await stored(lockNames)).every((one) => one !== undefined)).toBe(true)
     })
 
-    test('extend makes all last', async () => {
-      const { multi, those: lockNames } = await newMultiLock()
+    test('extend extends every member', async () => {
+      const { multi, lockNames } = await newMultiLock()
       const lease = await multi.acquire({ leaseTime: 5_000 })
       await lease.extend(60_000)
       expect(lease.remaining).toBeGreaterThan(harness.guaranteedMs(50_000))
       for (const one of await stored(lockNames)) expect(one?.ttlMs).toBeGreaterThan(50_000)
     })
 
-    test('extend finds out that one was stolen', async () => {
-      const { multi, those: lockNames } = await newMultiLock()
+    test('extend rejects with LeaseLostError if a member was stolen', async () => {
+      const { multi, lockNames } = await newMultiLock()
       const lease = await multi.acquire({ leaseTime: 5_000 })
       await harness.env.steal(lockNames[2], OTHER_OWNER, { kind: 'lock', ttlMs: 60_000 })
       await expect(lease.extend(60_000)).rejects.toMatchObject({
@@ -330,18 +330,18 @@ export function multiLockSuite(harness: Harness): void {
       expect(lease.held).toBe(false)
     })
 
-    test('releases all though one is not ours any more, and tells the worst', async () => {
-      const { multi, those: lockNames } = await newMultiLock()
+    test("release returns 'stolen' if one member was stolen, and still releases the others", async () => {
+      const { multi, lockNames } = await newMultiLock()
       const lease = await multi.acquire()
       await harness.env.steal(lockNames[0], OTHER_OWNER, { kind: 'lock', ttlMs: 60_000 })
       expect(await lease.release()).toBe('stolen')
       expect(await stored(lockNames)).toMatchObject([{ value: { [OTHER_OWNER]: 1 } }, undefined, undefined])
     })
 
-    harness.slow('MultiLock: the lease time begins when the last one is taken', async () => {
+    harness.slow('leaseTime starts when the last member is acquired', async () => {
       const lockNames = threeNames()
       const [mine, other] = [await harness.env.holdfast(), await harness.env.holdfast()]
-      // Of two kinds, so that no script takes all at once.
+      // Use two lock types, so that no single script acquires both.
       const sorted = [...lockNames].sort()
       const second = (holdfast: Holdfast) =>
         harness.sessions ? holdfast.fencedLock(sorted[1] ?? '') : holdfast.mutex(sorted[1] ?? '')
@@ -356,15 +356,15 @@ export function multiLockSuite(harness: Harness): void {
       expect((await harness.env.read(sorted[0] ?? ''))?.ttlMs).toBeLessThanOrEqual(2_000)
     })
 
-    test('minHold closes all for the rest of it', async () => {
-      const { multi, those: lockNames } = await newMultiLock()
+    test('minHold keeps every member held after an early release', async () => {
+      const { multi, lockNames } = await newMultiLock()
       const lease = await multi.acquire({ minHold: 40_000 })
       expect(await lease.release()).toBe('released')
       for (const one of await stored(lockNames)) expect(one?.ttlMs).toBeGreaterThan(30_000)
     })
 
-    test('minHoldOnError: false frees all at once when the work fails', async () => {
-      const { multi, those: lockNames } = await newMultiLock()
+    test('minHoldOnError: false frees every member immediately if the callback fails', async () => {
+      const { multi, lockNames } = await newMultiLock()
       const work = multi.using({ minHold: 40_000, minHoldOnError: false }, () =>
         Promise.reject(new Error('no')),
       )
@@ -372,8 +372,8 @@ export function multiLockSuite(harness: Harness): void {
       expect(await stored(lockNames)).toEqual([undefined, undefined, undefined])
     })
 
-    test('isLocked, isHeldBy, remainingTime, forceRelease are about all', async () => {
-      const { multi, those: lockNames, holdfast } = await newMultiLock()
+    test('isLocked, isHeldBy, remainingTime and forceRelease consider all members', async () => {
+      const { multi, lockNames, holdfast } = await newMultiLock()
       expect([await multi.isLocked(), await multi.remainingTime()]).toEqual([false, 0])
       const one = await holdfast.lock(lockNames[1]).acquire({ leaseTime: 9_000 })
       expect([await multi.isLocked(), await multi.isHeldBy(one.owner)]).toEqual([true, false])
@@ -385,7 +385,7 @@ export function multiLockSuite(harness: Harness): void {
   }
 
   function validation(): void {
-    test('refuses an empty list, and what is no lock', async () => {
+    test('multiLock() throws on an empty list or a value that is not a lock', async () => {
       const holdfast = await harness.env.holdfast()
       expect(() => holdfast.multiLock([])).toThrow(RangeError)
       const bad: unknown[] = [
@@ -401,7 +401,7 @@ export function multiLockSuite(harness: Harness): void {
       for (const locks of bad) expect(() => holdfast.multiLock(locks as ExclusiveLock[])).toThrow(TypeError)
     })
 
-    test('refuses two kinds of lock under one name', async () => {
+    test('multiLock() throws if two lock types share a name', async () => {
       const holdfast = await harness.env.holdfast()
       const name = harness.uniqueName()
       const { read, write } = holdfast.readWriteLock(name)
@@ -409,7 +409,7 @@ export function multiLockSuite(harness: Harness): void {
       expect(() => holdfast.multiLock([holdfast.lock(name), holdfast.fencedLock(name)])).toThrow(RangeError)
     })
 
-    test('of a lock that does not re-enter throws inside of it', async () => {
+    test('throws SelfHeldError on nested use if a member is not re-entrant', async () => {
       const holdfast = await harness.env.holdfast()
       const name = harness.uniqueName()
       const plain = holdfast.lock(name, { reentrant: false })
@@ -422,48 +422,48 @@ export function multiLockSuite(harness: Harness): void {
   }
 
   function progress(): void {
-    harness.slow('MultiLock: overlapping sets of many callers: all get through, one at a time', async () => {
-      const lockNames = [...threeNames(), harness.uniqueName()]
-      const holdfasts = [
-        await harness.env.holdfast(),
-        await harness.env.holdfast(),
-        await harness.env.holdfast(),
-      ]
-      const gauges = new Map(lockNames.map((name) => [name, new ConcurrencyGauge()]))
-      const enterAll = (sets: readonly string[]): Promise<unknown> =>
-        sets.reduceRight<() => Promise<unknown>>(
-          (inner, name) => async () => gauges.get(name)?.run(inner),
-          () => eventLoopTurns(2),
-        )()
-      const callers = Array.from({ length: 24 }, async (_, i) => {
-        const holdfast = holdfasts[i % 3] ?? holdfasts[0]
-        const [one = '', two = ''] = [lockNames[i % 4], lockNames[(i + 1 + (i % 2)) % 4]]
-        const locks = (i % 3 === 0 ? [one, two] : [two, one]).map((name) => holdfast?.lock(name))
-        await holdfast?.multiLock(locks as ExclusiveLock[]).using(() => enterAll([one, two]))
-      })
-      await settled(Promise.all(callers))
-      for (const gauge of gauges.values()) expect(gauge.peak).toBe(1)
-    })
-
     harness.slow(
-      'MultiLock: nested multi-locks with overlapping sets, in a circle, get through',
+      'callers with overlapping member sets all finish and never hold a member at the same time',
       async () => {
-        const lockNames = threeNames()
-        const callers = lockNames.map(async (_, i) => {
-          const holdfast = await harness.env.holdfast()
-          const lock = (index: number) => holdfast.lock(lockNames[index % 3] ?? '')
-          const pair = (from: number) => holdfast.multiLock([lock(from + 1), lock(from)])
-          for (let round = 0; round < 5; round++)
-            await pair(i).using(async () => {
-              await eventLoopTurns()
-              // It wants one more; what it has, its neighbours want.
-              const more: Lease | null = await pair(i + 1).tryAcquire({ waitTime: 1_000 })
-              await more?.release()
-            })
+        const lockNames = [...threeNames(), harness.uniqueName()]
+        const holdfasts = [
+          await harness.env.holdfast(),
+          await harness.env.holdfast(),
+          await harness.env.holdfast(),
+        ]
+        const gauges = new Map(lockNames.map((name) => [name, new ConcurrencyGauge()]))
+        const enterAll = (sets: readonly string[]): Promise<unknown> =>
+          sets.reduceRight<() => Promise<unknown>>(
+            (inner, name) => async () => gauges.get(name)?.run(inner),
+            () => eventLoopTurns(2),
+          )()
+        const callers = Array.from({ length: 24 }, async (_, i) => {
+          const holdfast = holdfasts[i % 3] ?? holdfasts[0]
+          const [one = '', two = ''] = [lockNames[i % 4], lockNames[(i + 1 + (i % 2)) % 4]]
+          const locks = (i % 3 === 0 ? [one, two] : [two, one]).map((name) => holdfast?.lock(name))
+          await holdfast?.multiLock(locks as ExclusiveLock[]).using(() => enterAll([one, two]))
         })
         await settled(Promise.all(callers))
-        expect(await stored(lockNames)).toEqual([undefined, undefined, undefined])
+        for (const gauge of gauges.values()) expect(gauge.peak).toBe(1)
       },
     )
+
+    harness.slow('nested multi-locks whose members overlap in a cycle all finish', async () => {
+      const lockNames = threeNames()
+      const callers = lockNames.map(async (_, i) => {
+        const holdfast = await harness.env.holdfast()
+        const lock = (index: number) => holdfast.lock(lockNames[index % 3] ?? '')
+        const pair = (from: number) => holdfast.multiLock([lock(from + 1), lock(from)])
+        for (let round = 0; round < 5; round++)
+          await pair(i).using(async () => {
+            await eventLoopTurns()
+            // Request one more lock while holding locks that the other callers need.
+            const more: Lease | null = await pair(i + 1).tryAcquire({ waitTime: 1_000 })
+            await more?.release()
+          })
+      })
+      await settled(Promise.all(callers))
+      expect(await stored(lockNames)).toEqual([undefined, undefined, undefined])
+    })
   }
 }

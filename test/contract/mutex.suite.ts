@@ -14,7 +14,7 @@ import { subscribing, waiting } from './waiting.suite.js'
 import { wrongType } from './wrong-type.suite.js'
 import { lockHarness, type Harness } from './harness.js'
 
-/** All that the mutex promises. */
+/** Declares the contract of the mutex. */
 export function mutexSuite(harness: Harness): void {
   describe('Mutex', () => {
     const mutexes = lockHarness(harness, 'mutex')
@@ -35,9 +35,9 @@ export function mutexSuite(harness: Harness): void {
   })
 }
 
-/** What only the mutex does. */
+/** Tests the behaviour that differs from the other locks. */
 function mutexSpecifics(harness: Harness): void {
-  test('does not re-enter: nested use throws SelfHeldError', async () => {
+  test('throws SelfHeldError on nested use', async () => {
     const name = harness.uniqueName()
     const holdfast = await harness.env.holdfast()
     const mutex = holdfast.mutex(name)
@@ -52,22 +52,25 @@ function mutexSpecifics(harness: Harness): void {
     expect(await harness.env.read(name)).toBeUndefined()
   })
 
-  test('meets holders that tell nobody by polling from 20 ms on, not only by messages', async () => {
+  test('a waiter polls, so it detects a release by a library that publishes no message', async () => {
     const name = harness.uniqueName()
     const holdfast = await harness.env.holdfast()
     await harness.env.steal(name, 'a token of another library', { kind: 'mutex', ttlMs: 60_000 })
     const wakeups = collectEvents('holdfast:wakeup', name)
     const startMs = harness.env.now()
     const waiter = holdfast.mutex(name).acquire()
-    await harness.env.until(() => wakeups.filter(({ cause }) => cause === 'poll').length > 2, 'it polls')
+    await harness.env.until(
+      () => wakeups.filter(({ cause }) => cause === 'poll').length > 2,
+      'the waiter polls',
+    )
     await harness.env.remove(name)
     expect((await harness.env.settled(waiter)).held).toBe(true)
     expect(wakeups.at(-1)?.cause).toBe('poll')
-    // Only a clock of our own is exact: three pauses that begin with 20 ms, and one more.
+    // The bound holds only on a manual clock: four poll intervals, starting at 20 ms.
     if (!harness.realTime) expect(harness.env.now() - startMs).toBeLessThanOrEqual(400)
   })
 
-  test('is the lock that SET NX PX and compare-and-delete make', async () => {
+  test('stores the owner as a string with a TTL, compatible with SET NX PX locks', async () => {
     const name = harness.uniqueName()
     const holdfast = await harness.env.holdfast()
     const lease = await holdfast.mutex(name).acquire({ leaseTime: 9_000 })

@@ -3,28 +3,28 @@ import { startWaiting } from './events.js'
 import { lockOf, type LockHarness } from './harness.js'
 
 const UNUSUAL_NAMES: readonly (readonly [what: string, name: string])[] = [
-  ['letters of many scripts', 'замок/鎖/قفل'],
+  ['non-Latin letters', 'замок/鎖/قفل'],
   ['an emoji of several code points', 'lock 👩‍🔧'],
   ['spaces and control characters', ' a\tb\r\nc\0d '],
   ['braces', 'orders:{42}:total'],
   ['empty braces', '{}orders'],
   ['an open brace', 'orders{42'],
-  ['braces the wrong way round', '}orders{'],
+  ['reversed braces', '}orders{'],
   ['glob characters', 'orders*[a-z]?'],
   ['quotes and backslashes', `it's "so"\\`],
-  ['only a digit', '0'],
+  ['a single digit', '0'],
   ['1024 bytes', 'x'.repeat(1_024)],
   ['1024 bytes in 256 characters', '🔒'.repeat(256)],
-  ['the name of a derived key', 'redisson_lock__channel:{orders}'],
+  ['the prefix of a derived key', 'redisson_lock__channel:{orders}'],
 ]
 
-/** Nobody can tell where their derived keys would be. */
+/** These names have no usable hash tag, so their derived keys could map to other cluster slots. */
 const BAD_IN_CLUSTERS: ReadonlySet<string> = new Set(['{}orders', 'orders{42', '}orders{'])
 
-/** Names: which are good, which are refused, and what becomes of them in the engine. */
+/** Tests which lock names are accepted and how they map to keys. */
 export function names({ harness, kind, newLock }: LockHarness): void {
-  describe.for(UNUSUAL_NAMES)('a name of %s', ([, name]) => {
-    test('excludes, wakes and is released like any other', async () => {
+  describe.for(UNUSUAL_NAMES)('a lock name with %s', ([, name]) => {
+    test('supports acquiring, waiting and releasing, unless a cluster rejects the name', async () => {
       if (harness.cluster && BAD_IN_CLUSTERS.has(name)) {
         await expect(newLock(name)).rejects.toThrow(/cannot be used in a cluster/)
         return
@@ -53,21 +53,21 @@ export function names({ harness, kind, newLock }: LockHarness): void {
     ['1025 bytes', 'x'.repeat(1_025), /must not exceed 1024 bytes in UTF-8, but has 1025/],
     ['1026 bytes in 342 characters', '鎖'.repeat(342), /but has 1026/],
     ['a lone surrogate', 'a\ud800', /valid Unicode/],
-  ])('%s is refused as a name', async ([, name, message]) => {
+  ])('rejects %s as a lock name', async ([, name, message]) => {
     const holdfast = await harness.env.holdfast()
     const make = () => lockOf(kind, holdfast, name as string)
     expect(make).toThrow(message)
     expect(make).toThrow(typeof name === 'string' ? RangeError : TypeError)
   })
 
-  test('names that look alike are different locks', async () => {
+  test('similar names refer to different locks', async () => {
     const base = harness.uniqueName()
     const holdfast = await harness.env.holdfast()
     const alike = [base, `${base} `, `${base}:1`, base.toUpperCase(), `{${base}}`, 'é', 'e\u0301']
     for (const name of alike) expect(await lockOf(kind, holdfast, name).tryAcquire()).not.toBeNull()
   })
 
-  test('keyPrefix is put before the mapped name, and the lock keeps the name that was given', async () => {
+  test('the key is keyPrefix plus the mapped name, while lock.name stays unchanged', async () => {
     const name = harness.uniqueName()
     const mine = await newLock(name, { keyPrefix: 'shop:', nameMapper: (given) => `${given}/mapped` })
     expect(mine.name).toBe(name)
@@ -82,7 +82,7 @@ export function names({ harness, kind, newLock }: LockHarness): void {
     expect((await harness.env.settled(waiter.promise)).held).toBe(true)
   })
 
-  test('a mapped name must be good too', async () => {
+  test('rejects an invalid name returned by nameMapper', async () => {
     const maps = [() => '', () => 'x'.repeat(1_025), () => 7 as unknown as string]
     for (const nameMapper of maps)
       await expect(newLock('orders', { nameMapper })).rejects.toThrow(
@@ -90,7 +90,7 @@ export function names({ harness, kind, newLock }: LockHarness): void {
       )
   })
 
-  test('a lock object costs nothing until it is used', async () => {
+  test('creating a lock object sends nothing and keeps no state', async () => {
     const holdfast = await harness.env.holdfast()
     const before = await harness.env.operationCount()
     for (let i = 0; i < 1_000; i++) lockOf(kind, holdfast, harness.uniqueName())

@@ -3,9 +3,9 @@ import { collectEvents } from './events.js'
 import { expectAllToReject, Gate } from './concurrency.js'
 import { lockOf, type LockHarness } from './harness.js'
 
-/** A server that does not answer, and a client that is gone: what callers are told. Only where there is a server. */
+/** Tests an unresponsive server and a destroyed client. The tests return early unless the store is Redis. */
 export function outages({ harness, kind, newLock }: LockHarness): void {
-  /** Scripts wait until `resume`; plain reads go on. */
+  /** Blocks scripts and writes until `resume`. Plain reads still work. */
   const pause = async () => {
     onTestFinished(() => resume())
     await harness.server.onAllPrimaries('CLIENT', 'PAUSE', 20_000, 'WRITE')
@@ -17,13 +17,13 @@ export function outages({ harness, kind, newLock }: LockHarness): void {
     harness.env.until(async () => (await harness.env.read(name)) === undefined, `${name} is free`)
 
   describe('when the server does not answer', () => {
-    test("a release tells 'unknown' after the command time-out, and is done in the background", async () => {
+    test("release returns 'unknown' after commandTimeout and completes in the background", async () => {
       if (harness.env.server === undefined) return
       const name = harness.uniqueName()
       const holdfast = await harness.env.holdfast({ commandTimeout: 100 })
       const lease = await lockOf(kind, holdfast, name).acquire()
-      // An attempt that was not answered in time may have to be undone before.
-      await harness.env.until(() => holdfast.stats().compensating === 0, 'nothing else is to be done')
+      // An attempt that timed out earlier may still need to be undone.
+      await harness.env.until(() => holdfast.stats().compensating === 0, 'earlier compensation has finished')
       const diagnoses = collectEvents('holdfast:diagnosis', name)
       await pause()
       expect(await lease.release()).toBe('unknown')
@@ -32,10 +32,10 @@ export function outages({ harness, kind, newLock }: LockHarness): void {
       expect(holdfast.stats()).toMatchObject({ held: 0, compensating: 1 })
       await resume()
       await untilFree(name)
-      await harness.env.until(() => holdfast.stats().compensating === 0, 'nothing is left to be done')
+      await harness.env.until(() => holdfast.stats().compensating === 0, 'all compensation has finished')
     })
 
-    test("using gives the callback's value or error all the same", async () => {
+    test("using still returns the callback's value or error", async () => {
       if (harness.env.server === undefined) return
       const name = harness.uniqueName()
       const mine = await newLock(name, { commandTimeout: 100 })
@@ -55,19 +55,20 @@ export function outages({ harness, kind, newLock }: LockHarness): void {
       await untilFree(name)
     })
 
-    test('an acquire rejects with UnavailableError, and what may have been taken is given back', async () => {
+    test('acquire rejects with UnavailableError, and a late grant is released', async () => {
       if (harness.env.server === undefined) return
       const name = harness.uniqueName()
-      // Long enough for a busy machine to send them: what was not sent is known to have taken nothing.
+      // The timeouts let even a busy machine send the attempts. An unsent attempt would not have an unknown
+      // outcome.
       const mine = await newLock(name, { commandTimeout: 500, unavailableAfter: 600 })
-      // Of what could not even be sent it is known that nothing was taken.
+      // Wait for the connection, so that the attempts are really sent.
       await harness.env.until(
         () =>
           mine
             .isLocked()
             .then(() => true)
             .catch(() => false),
-        'it is connected',
+        'the client is connected',
       )
       await pause()
       await expectAllToReject([mine.tryAcquire(), mine.acquire({ waitTime: 300 }), mine.acquire()], {
@@ -78,10 +79,10 @@ export function outages({ harness, kind, newLock }: LockHarness): void {
       })
       await resume()
       const other = await newLock(name)
-      await harness.env.until(async () => (await other.tryAcquire()) !== null, 'it is given back')
+      await harness.env.until(async () => (await other.tryAcquire()) !== null, 'the lock is released')
     })
 
-    test('a look rejects with UnavailableError', async () => {
+    test('isLocked, remainingTime and forceRelease reject with UnavailableError', async () => {
       if (harness.env.server === undefined) return
       const mine = await newLock(harness.uniqueName(), { commandTimeout: 60 })
       await pause()
@@ -89,7 +90,7 @@ export function outages({ harness, kind, newLock }: LockHarness): void {
       await expectAllToReject(queries, { code: 'HOLDFAST_UNAVAILABLE' })
     })
 
-    test('a lease ends by itself at its deadline; failed renewals are told before', async () => {
+    test('a lease publishes renew:failed and then expires at its deadline', async () => {
       if (harness.env.server === undefined) return
       const name = harness.uniqueName()
       const failed = collectEvents('holdfast:renew:failed', name)
@@ -105,7 +106,7 @@ export function outages({ harness, kind, newLock }: LockHarness): void {
       expect(failed[0]?.error).toBeInstanceOf(Error)
     })
 
-    test('extend rejects with UnavailableError, and the lease goes on until its deadline', async () => {
+    test('extend rejects with UnavailableError and the lease stays held', async () => {
       if (harness.env.server === undefined) return
       const lease = await (
         await newLock(harness.uniqueName(), { commandTimeout: 60 })
@@ -115,7 +116,7 @@ export function outages({ harness, kind, newLock }: LockHarness): void {
       expect(lease.held).toBe(true)
     })
 
-    test('an abort ends the waiting at once', async () => {
+    test('an abort rejects pending calls without waiting for the server', async () => {
       if (harness.env.server === undefined) return
       const name = harness.uniqueName()
       const mine = await newLock(name)
@@ -134,12 +135,12 @@ export function outages({ harness, kind, newLock }: LockHarness): void {
       await resume()
       await harness.env.until(
         async () => (await (await newLock(name)).tryAcquire()) !== null,
-        'it is given back',
+        'the lock is released',
       )
     })
   })
 
-  test('when the client is gone, calls reject and a release does not', async () => {
+  test('after the client is destroyed, new calls reject but a running using call still returns its value', async () => {
     if (harness.env.server === undefined) return
     const name = harness.uniqueName()
     const holdfast = await harness.env.holdfast({ commandTimeout: 100 })
@@ -149,7 +150,7 @@ export function outages({ harness, kind, newLock }: LockHarness): void {
       await gate.opened
       return 'the value'
     })
-    await harness.env.until(() => holdfast.stats().held === 1, 'the work has begun')
+    await harness.env.until(() => holdfast.stats().held === 1, 'the callback has started')
     harness.server.destroyClient(holdfast)
     gate.open()
     expect(await work).toBe('the value')
@@ -157,13 +158,13 @@ export function outages({ harness, kind, newLock }: LockHarness): void {
     await expectAllToReject([mine.acquire(), mine.tryAcquire(), mine.isLocked()], unavailable)
   })
 
-  test('when the client is gone, closing does not wait for what only it could have done', async () => {
+  test('after the client is destroyed, close() does not wait for releases that cannot be sent', async () => {
     if (harness.env.server === undefined) return
     const holdfast = await harness.env.holdfast({ commandTimeout: 600_000 })
     const lease = await lockOf(kind, holdfast, harness.uniqueName()).acquire()
     harness.server.destroyClient(holdfast)
     await holdfast.close({ drain: 0 })
     expect(lease.held).toBe(false)
-    await harness.env.until(() => holdfast.stats().compensating === 0, 'nothing is tried any more')
+    await harness.env.until(() => holdfast.stats().compensating === 0, 'compensation has stopped')
   })
 }

@@ -3,14 +3,14 @@ import { collectEvents } from './events.js'
 import type { SemaphoreFactory } from './permits.suite.js'
 import { SHORT_LEASE_MS, type Harness } from './harness.js'
 
-/** How long permits are held, and how their holders learn that they are not any more. */
+/** Tests how long permits are held and how the holder learns of their loss. */
 export function permitLeases(harness: Harness, semaphore: SemaphoreFactory): void {
-  describe('the lease of permits', () => {
-    harness.slow('with a lease time ends by itself, for its holder first', async () => {
+  describe('a permit lease', () => {
+    harness.slow('a lease with leaseTime expires and its permits become available', async () => {
       const mine = await semaphore(harness.uniqueName(), { permits: 2 })
       const lease = await mine.acquire(2, { leaseTime: SHORT_LEASE_MS })
       const { signal } = lease
-      await harness.env.until(() => signal.aborted, 'the holder is told')
+      await harness.env.until(() => signal.aborted, 'the signal aborts')
       expect(signal.reason).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'expired' })
       await harness.env.until(async () => (await mine.available()) === 2, 'the permits are back')
       expect(lease.held).toBe(false)
@@ -18,32 +18,32 @@ export function permitLeases(harness: Harness, semaphore: SemaphoreFactory): voi
       expect([await mine.available(), await mine.total()]).toEqual([2, 2])
     })
 
-    harness.slow('without one is kept by the watchdog', async () => {
+    harness.slow('a lease without leaseTime is renewed by the watchdog', async () => {
       const mine = await semaphore(harness.uniqueName(), { permits: 3 }, { lockWatchdogTimeout: 900 })
       const lease = await mine.acquire(2)
       const renewed = collectEvents('holdfast:renew:ok', mine.name)
-      // Each comes after a third of the time-out.
-      await harness.env.until(() => renewed.length > 5, 'it is renewed again and again')
+      // The watchdog renews every third of `lockWatchdogTimeout`.
+      await harness.env.until(() => renewed.length > 5, 'the lease is renewed six times')
       expect(lease.held).toBe(true)
       expect(await mine.acquired()).toBe(2)
       expect(await lease.release()).toBe('released')
       expect(await mine.available()).toBe(3)
     })
 
-    harness.slow('is lost when somebody gives one of its permits back', async () => {
+    harness.slow('a lease is lost if another process releases one of its permits', async () => {
       const name = harness.uniqueName()
       const mine = await semaphore(name, { permits: 3 }, { lockWatchdogTimeout: 900 })
       const lease = await mine.acquire(2)
       const { signal } = lease
       const [id = ''] = lease.ids
       await (await semaphore(name)).release(id)
-      await harness.env.until(() => signal.aborted, 'the holder is told')
+      await harness.env.until(() => signal.aborted, 'the signal aborts')
       expect(signal.reason).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'stolen' })
       expect(await lease.release()).toBe('stolen')
-      await harness.env.until(async () => (await mine.available()) === 3, 'the other permit comes back, too')
+      await harness.env.until(async () => (await mine.available()) === 3, 'the other permit is released too')
     })
 
-    test('is lost at once when its own process gives one of its permits back, and no other lease is', async () => {
+    test('is lost immediately if its own process releases one of its permits by id, without affecting other leases', async () => {
       const mine = await semaphore(harness.uniqueName(), { permits: 4 })
       const [lease, other] = [await mine.acquire(2), await mine.acquire()]
       const { signal } = lease
@@ -52,14 +52,14 @@ export function permitLeases(harness: Harness, semaphore: SemaphoreFactory): voi
       expect([lease.held, other.held]).toEqual([false, true])
       expect(signal.reason).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'stolen' })
       await expect(mine.releaseAll([...other.ids, id])).rejects.toMatchObject({ code: 'HOLDFAST_NOT_HELD' })
-      await harness.env.until(() => other.held, 'the engine says that it is still out')
+      await harness.env.until(() => other.held, 'the engine confirms that the other lease is still held')
       expect(await mine.tryRelease([...other.ids, id])).toBe(1)
       expect(other.held).toBe(false)
       expect(await lease.release()).toBe('stolen')
-      await harness.env.until(async () => (await mine.available()) === 4, 'the other permit comes back, too')
+      await harness.env.until(async () => (await mine.available()) === 4, 'the other permit is released too')
     })
 
-    test('ends sooner when its own process says so, for its holder first', async () => {
+    test('expires early if its own process shortens it with updateLeaseTime', async () => {
       const mine = await semaphore(harness.uniqueName(), { permits: 2 }, { lockWatchdogTimeout: 30_000 })
       for (const options of [{}, { leaseTime: 60_000 }]) {
         const lease = await mine.acquire(options)
@@ -67,13 +67,13 @@ export function permitLeases(harness: Harness, semaphore: SemaphoreFactory): voi
         const { signal } = lease
         expect(await mine.updateLeaseTime(id, 200)).toBe(true)
         expect(lease.remaining).toBeLessThan(200)
-        await harness.env.until(() => signal.aborted, 'the holder is told')
+        await harness.env.until(() => signal.aborted, 'the signal aborts')
         expect(signal.reason).toMatchObject({ reason: 'expired' })
         await harness.env.until(async () => (await mine.available()) === 2, 'the permit is back')
       }
     })
 
-    test('says stolen when it is released after somebody else did', async () => {
+    test("returns 'stolen' from release if another process has released its permits", async () => {
       const name = harness.uniqueName()
       const mine = await semaphore(name, { permits: 3 })
       const lease = await mine.acquire(2)
@@ -82,7 +82,7 @@ export function permitLeases(harness: Harness, semaphore: SemaphoreFactory): voi
       expect(await mine.available()).toBe(3)
     })
 
-    test('can be extended, and is not shortened by that', async () => {
+    test('can be extended but never shortened by extend', async () => {
       const mine = await semaphore(harness.uniqueName(), { permits: 1 })
       const lease = await mine.acquire({ leaseTime: 30_000 })
       const [id = ''] = lease.ids
@@ -94,16 +94,16 @@ export function permitLeases(harness: Harness, semaphore: SemaphoreFactory): voi
       expect(await mine.remainingTime(id)).toBeGreaterThan(80_000)
     })
 
-    harness.slow('ends with maxHold', async () => {
+    harness.slow('maxHold ends a lease and its permit becomes available', async () => {
       const mine = await semaphore(harness.uniqueName(), { permits: 1 }, { lockWatchdogTimeout: 900 })
       const lease = await mine.acquire({ maxHold: 400 })
       const { signal } = lease
-      await harness.env.until(() => signal.aborted, 'the holder is told')
+      await harness.env.until(() => signal.aborted, 'the signal aborts')
       expect(signal.reason).toMatchObject({ reason: 'max-hold' })
       await harness.env.until(async () => (await mine.available()) === 1, 'the permit is back')
     })
 
-    harness.slow('a look is right right after an expiry, without any other call', async () => {
+    harness.slow('queries exclude expired permits without waiting for a write', async () => {
       const name = harness.uniqueName()
       const mine = await semaphore(name, { permits: 5 })
       const { ids } = await mine.acquire(3, { leaseTime: SHORT_LEASE_MS })
@@ -115,7 +115,7 @@ export function permitLeases(harness: Harness, semaphore: SemaphoreFactory): voi
       expect([await mine.available(), await mine.total()]).toEqual([4, 5])
     })
 
-    test('shows no more than its name and owner in logs', async () => {
+    test('serialises to JSON with only the lock name and owner', async () => {
       const mine = await semaphore(harness.uniqueName(), { permits: 1 })
       const lease = await mine.acquire()
       expect(JSON.parse(JSON.stringify(lease))).toEqual({ lock: mine.name, owner: lease.owner })

@@ -63,7 +63,7 @@ const CALLS: readonly (readonly [what: string, call: Call, bad: readonly Invalid
   ['using', (s, value) => s.using(value, () => 1), [...NOT_POSITIVE, ...INVALID_OPTIONS]],
   ['tryUsing', (s, value) => s.tryUsing(1, value, () => 1), INVALID_OPTIONS],
   [
-    'using without work',
+    'using without a callback',
     (s, value) => s.using(value),
     [
       [1, 'TypeError'],
@@ -74,7 +74,7 @@ const CALLS: readonly (readonly [what: string, call: Call, bad: readonly Invalid
   ['remainingTime', (s, value) => s.remainingTime(value), INVALID_IDS],
   ['updateLeaseTime', (s, value) => s.updateLeaseTime(value, 5), INVALID_IDS],
   [
-    'updateLeaseTime by',
+    'updateLeaseTime (duration)',
     (s, value) => s.updateLeaseTime(ID, value),
     [
       [undefined, 'TypeError'],
@@ -92,10 +92,10 @@ const CALLS: readonly (readonly [what: string, call: Call, bad: readonly Invalid
   ['add', (s, value) => s.add(value), [...NOT_INTEGERS, [undefined, 'TypeError'], [0, 'RangeError']]],
 ]
 
-/** What is refused before any command, and what is in the way. */
+/** Tests that the permit semaphore rejects invalid arguments and keys that hold unrelated data. */
 export function permitValidation(harness: Harness, semaphore: SemaphoreFactory): void {
-  describe('bad input', () => {
-    test.for(CALLS)('%s refuses it before any command', async ([, call, bad]) => {
+  describe('validation', () => {
+    test.for(CALLS)('%s rejects invalid arguments before any I/O', async ([, call, bad]) => {
       const mine = await semaphore(harness.uniqueName(), { permits: 3 })
       const before = await harness.env.operationCount()
       for (const [value, name] of bad)
@@ -103,7 +103,7 @@ export function permitValidation(harness: Harness, semaphore: SemaphoreFactory):
       expect(await harness.env.operationCount()).toBe(before)
     })
 
-    test('as does the making of one', async () => {
+    test('permitSemaphore() throws on an invalid name or options', async () => {
       const holdfast = await harness.env.holdfast()
       for (const [value, name] of NOT_POSITIVE)
         expect(() => holdfast.permitSemaphore('x', { permits: value as never })).toThrow(
@@ -115,7 +115,7 @@ export function permitValidation(harness: Harness, semaphore: SemaphoreFactory):
     })
   })
 
-  test("somebody's data under the name is told and left alone", async () => {
+  test('methods reject with WrongTypeError if the key holds unrelated data, and leave it unchanged', async () => {
     const mine = await semaphore(harness.uniqueName(), { permits: 3 })
     await harness.env.writeUnrelatedData(mine.name, 'list')
     const before = await harness.env.read(mine.name)

@@ -6,14 +6,14 @@ import { permitLeases } from './permits-leases.suite.js'
 import { Gate, ConcurrencyGauge, eventLoopTurns, TrackedPromise } from './concurrency.js'
 import { SHORT_LEASE_MS, type Harness } from './harness.js'
 
-/** A semaphore on a Holdfast of its own. */
+/** Creates a permit semaphore on a new Holdfast. */
 export type SemaphoreFactory = (
   name: string,
   options?: PermitSemaphoreOptions,
   holdfast?: HoldfastOptions,
 ) => Promise<PermitSemaphore>
 
-/** All that the semaphore with leases promises. */
+/** Declares the contract of the permit semaphore. */
 export function permitsSuite(harness: Harness): void {
   describe('PermitSemaphore', () => {
     const semaphore: SemaphoreFactory = async (name, options, holdfast) =>
@@ -32,7 +32,7 @@ export function permitsSuite(harness: Harness): void {
 
 function acquiring(harness: Harness, semaphore: SemaphoreFactory): void {
   describe('acquire', () => {
-    test('gives a lease that says which permits are held', async () => {
+    test('returns a lease with the ids of its permits', async () => {
       const name = harness.uniqueName()
       const mine = await semaphore(name, { permits: 3 })
       const lease = await mine.acquire(2)
@@ -51,7 +51,7 @@ function acquiring(harness: Harness, semaphore: SemaphoreFactory): void {
       expect([await mine.available(), await mine.acquired(), await mine.total()]).toEqual([3, 0, 3])
     })
 
-    test('gives as many as there are, to whoever asks, and no more', async () => {
+    test('grants permits to any process until none are left', async () => {
       const name = harness.uniqueName()
       const [mine, theirs] = [await semaphore(name, { permits: 3 }), await semaphore(name)]
       const leases = [await mine.acquire(), await theirs.acquire(), await mine.acquire({ waitTime: 0 })]
@@ -61,7 +61,7 @@ function acquiring(harness: Harness, semaphore: SemaphoreFactory): void {
       expect(await theirs.tryAcquire()).not.toBeNull()
     })
 
-    test('takes all or none', async () => {
+    test('takes all requested permits or none', async () => {
       const mine = await semaphore(harness.uniqueName(), { permits: 3 })
       await mine.acquire(2)
       expect(await mine.tryAcquire(2)).toBeNull()
@@ -69,7 +69,7 @@ function acquiring(harness: Harness, semaphore: SemaphoreFactory): void {
       expect((await mine.tryAcquire(1))?.ids).toHaveLength(1)
     })
 
-    test('is one command, also where it sets the number', async () => {
+    test('costs one command, even if it also initialises the total', async () => {
       const mine = await semaphore(harness.uniqueName(), { permits: 3 })
       const before = await harness.env.operationCount()
       await mine.acquire()
@@ -77,7 +77,7 @@ function acquiring(harness: Harness, semaphore: SemaphoreFactory): void {
       expect((await harness.env.operationCount()) - before).toBe(2)
     })
 
-    test('of a semaphore without a number fails at once and leaves nothing behind', async () => {
+    test('rejects with NotInitialisedError if no total is set, and stores nothing', async () => {
       const mine = await semaphore(harness.uniqueName())
       const error = { name: 'NotInitialisedError', code: 'HOLDFAST_NOT_INITIALISED', lock: mine.name }
       await expect(mine.acquire()).rejects.toMatchObject(error)
@@ -86,7 +86,7 @@ function acquiring(harness: Harness, semaphore: SemaphoreFactory): void {
       expect(await harness.env.read(mine.name)).toBeUndefined()
     })
 
-    test('inside another takes another permit', async () => {
+    test('takes another permit when nested, instead of re-entering', async () => {
       const mine = await semaphore(harness.uniqueName(), { permits: 2 })
       const available = await mine.using(() =>
         mine.using(async (lease) => [lease.holdCount, await mine.available()]),
@@ -94,7 +94,7 @@ function acquiring(harness: Harness, semaphore: SemaphoreFactory): void {
       expect(available).toEqual([1, 0])
     })
 
-    test('never lets more in than there are permits', async () => {
+    test('never admits more callers than there are permits', async () => {
       const name = harness.uniqueName()
       const processes = await Promise.all([1, 2, 3].map(() => semaphore(name, { permits: 2 })))
       const gauge = new ConcurrencyGauge()
@@ -110,7 +110,7 @@ function acquiring(harness: Harness, semaphore: SemaphoreFactory): void {
       expect(await processes[0]?.available()).toBe(2)
     })
 
-    test('tells what happened to those who listen', async () => {
+    test('publishes granted, timeout and release events', async () => {
       const mine = await semaphore(harness.uniqueName(), { permits: 1 })
       const granted = collectEvents('holdfast:acquire:granted', mine.name)
       const timeout = collectEvents('holdfast:acquire:timeout', mine.name)
@@ -126,10 +126,10 @@ function acquiring(harness: Harness, semaphore: SemaphoreFactory): void {
 }
 
 function totals(harness: Harness, semaphore: SemaphoreFactory): void {
-  describe('the number of permits', () => {
+  describe('the permit total', () => {
     const counts = async (mine: PermitSemaphore) => [await mine.available(), await mine.total()]
 
-    test('is set by whoever comes first', async () => {
+    test('is set by the first trySet and ignores later values', async () => {
       const name = harness.uniqueName()
       const mine = await semaphore(name)
       expect(await counts(mine)).toEqual([0, 0])
@@ -141,11 +141,11 @@ function totals(harness: Harness, semaphore: SemaphoreFactory): void {
       expect(await counts(late)).toEqual([4, 5])
     })
 
-    test('that the option gives counts as soon as it is asked for', async () => {
+    test('defaults to the permits option before the first acquire', async () => {
       expect(await counts(await semaphore(harness.uniqueName(), { permits: 4 }))).toEqual([4, 4])
     })
 
-    test('can be changed under permits that are out', async () => {
+    test('can be changed with set and add while permits are held', async () => {
       const mine = await semaphore(harness.uniqueName(), { permits: 3 })
       const lease = await mine.acquire(2)
       await mine.set(5)
@@ -162,7 +162,7 @@ function totals(harness: Harness, semaphore: SemaphoreFactory): void {
       expect(await mine.tryAcquire()).toBeNull()
     })
 
-    test('can be as large as numbers are exact, and no larger with what is out', async () => {
+    test('is limited to the safe integer range, including held permits', async () => {
       const max = Number.MAX_SAFE_INTEGER
       const mine = await semaphore(harness.uniqueName())
       await mine.trySet(max)
@@ -181,7 +181,7 @@ function totals(harness: Harness, semaphore: SemaphoreFactory): void {
       expect(await counts(mine)).toEqual([max, max])
     })
 
-    test('bounds what can be asked for, whatever it began with', async () => {
+    test('limits the size of a request, even after set changes it', async () => {
       const mine = await semaphore(harness.uniqueName(), { permits: 3 })
       const tooMany = {
         name: 'RangeError',
@@ -195,14 +195,14 @@ function totals(harness: Harness, semaphore: SemaphoreFactory): void {
       expect(await mine.tryAcquire(4)).toBeNull()
     })
 
-    test('that differs from the option is told, once, and so is how to change it', async () => {
+    test('triggers one warning if it differs from the permits option', async () => {
       const name = harness.uniqueName()
       await (await (await semaphore(name, { permits: 8 })).acquire()).release()
       const warnings = collectWarnings(name)
       const late = await semaphore(name, { permits: 2 })
       await late.using(() => undefined)
       await late.using(() => undefined)
-      await harness.env.until(() => warnings.length > 0, 'it is told')
+      await harness.env.until(() => warnings.length > 0, 'the warning is emitted')
       expect(warnings).toMatchObject([{ code: 'HOLDFAST_PERMITS' }])
       expect(warnings[0]?.message).toContain(
         `'${name}' has 8 permits in all, not the 2 given in the permits option`,
@@ -211,7 +211,7 @@ function totals(harness: Harness, semaphore: SemaphoreFactory): void {
       expect(await late.total()).toBe(2)
     })
 
-    test('refuses more than there are where only the option was raised; but none at all are a pause', async () => {
+    test('is not raised by the permits option; a larger request rejects, but waits if the total is 0', async () => {
       const name = harness.uniqueName()
       await (await semaphore(name)).trySet(8)
       const late = await semaphore(name, { permits: 16 })
@@ -227,7 +227,7 @@ function totals(harness: Harness, semaphore: SemaphoreFactory): void {
       expect((await harness.env.settled(waiter.promise)).ids).toHaveLength(12)
     })
 
-    test('can be deleted at any time: what is out counts when it begins anew', async () => {
+    test('accounts for held permits when it is deleted and recreated', async () => {
       const name = harness.uniqueName()
       const mine = await semaphore(name, { permits: 3 })
       const lease = await mine.acquire(2)
@@ -246,7 +246,7 @@ function totals(harness: Harness, semaphore: SemaphoreFactory): void {
         expect(await harness.server.command('EXISTS', `{${name}}:timeout`)).toBe(0)
     })
 
-    test('lets waiters in when it is raised', async () => {
+    test('wakes waiters when it is raised', async () => {
       const name = harness.uniqueName()
       const [mine, other] = [await semaphore(name, { permits: 1 }), await semaphore(name)]
       await mine.acquire({ leaseTime: 600_000 })
@@ -255,7 +255,7 @@ function totals(harness: Harness, semaphore: SemaphoreFactory): void {
       await mine.set(2)
       await harness.env.until(
         () => waiters.filter(({ state }) => state === 'fulfilled').length === 1,
-        'one of them got a permit',
+        'one waiter has a permit',
       )
       await mine.add(1)
       await harness.env.settled(Promise.all(waiters.map(({ promise }) => promise)))
@@ -265,7 +265,7 @@ function totals(harness: Harness, semaphore: SemaphoreFactory): void {
 
 function waiting(harness: Harness, semaphore: SemaphoreFactory): void {
   describe('waiters', () => {
-    harness.testWithMessages('are woken by a release, long before anything expires', async () => {
+    harness.testWithMessages('are woken by the release message', async () => {
       const name = harness.uniqueName()
       const mine = await semaphore(name, { permits: 1 })
       const first = await mine.acquire({ leaseTime: 600_000 })
@@ -279,7 +279,7 @@ function waiting(harness: Harness, semaphore: SemaphoreFactory): void {
       expect(wakeups.at(-1)).toMatchObject({ cause: 'message' })
     })
 
-    test('for several permits are woken by releases of one each', async () => {
+    test('that need several permits are served after several single releases', async () => {
       const name = harness.uniqueName()
       const mine = await semaphore(name, { permits: 2 })
       const leases = [await mine.acquire(), await mine.acquire()]
@@ -289,7 +289,7 @@ function waiting(harness: Harness, semaphore: SemaphoreFactory): void {
       expect((await harness.env.settled(both.promise)).ids).toHaveLength(2)
     })
 
-    test('of one process are served in the order of their coming', async () => {
+    test('in one process are served in arrival order', async () => {
       const name = harness.uniqueName()
       const mine = await semaphore(name, { permits: 1 })
       const lease = await mine.acquire()
@@ -304,7 +304,7 @@ function waiting(harness: Harness, semaphore: SemaphoreFactory): void {
       expect(order).toEqual([0, 1, 2])
     })
 
-    test('for few go past one for more than there is, whose permits their callers may hold', async () => {
+    test('that need few permits overtake a larger request, so nested calls do not deadlock', async () => {
       const name = harness.uniqueName()
       const mine = await semaphore(name, { permits: 3 })
       const inside = new Gate()
@@ -319,7 +319,7 @@ function waiting(harness: Harness, semaphore: SemaphoreFactory): void {
       expect((await harness.env.settled(large)).ids).toHaveLength(3)
     })
 
-    test('of one process all go on by one message that has room for all', async () => {
+    test('in one process are all served by one release of enough permits', async () => {
       const name = harness.uniqueName()
       const holder = await semaphore(name, { permits: 5 })
       const all = await holder.acquire(5)
@@ -330,7 +330,7 @@ function waiting(harness: Harness, semaphore: SemaphoreFactory): void {
       expect(await harness.env.settled(Promise.all(waiters))).toHaveLength(5)
     })
 
-    harness.slow('take what has expired, without any message', async () => {
+    harness.slow('a waiter gets an expired permit without a release message', async () => {
       const name = harness.uniqueName()
       const mine = await semaphore(name, { permits: 1 })
       const lease = await mine.acquire({ leaseTime: SHORT_LEASE_MS })
@@ -339,11 +339,11 @@ function waiting(harness: Harness, semaphore: SemaphoreFactory): void {
       expect(next.held).toBe(true)
       expect(lease.held).toBe(false)
       const waitedMs = harness.env.now() - startMs
-      // Only a clock of our own is exact.
+      // The upper bound holds only on a manual clock.
       if (!harness.realTime) expect(waitedMs).toBeLessThanOrEqual(SHORT_LEASE_MS + 20)
     })
 
-    harness.slow('give up when waitTime is over, not before', async () => {
+    harness.slow('acquire rejects with WaitTimeoutError after waitTime and takes no permits', async () => {
       const name = harness.uniqueName()
       const mine = await semaphore(name, { permits: 3 })
       await mine.acquire(2)
@@ -358,7 +358,7 @@ function waiting(harness: Harness, semaphore: SemaphoreFactory): void {
       expect(await mine.available()).toBe(1)
     })
 
-    test('that leave take nothing along, and let the next one in', async () => {
+    test('that abort take no permits and do not block the next waiter', async () => {
       const name = harness.uniqueName()
       const mine = await semaphore(name, { permits: 2 })
       const lease = await mine.acquire()
@@ -377,8 +377,8 @@ function waiting(harness: Harness, semaphore: SemaphoreFactory): void {
 }
 
 function cancellation(harness: Harness, semaphore: SemaphoreFactory): void {
-  describe('the end of a call', () => {
-    test('an abort before it costs no command', async () => {
+  describe('cancellation and close', () => {
+    test('an already aborted signal rejects the call without any I/O', async () => {
       const mine = await semaphore(harness.uniqueName(), { permits: 1 })
       const before = await harness.env.operationCount()
       const signal = AbortSignal.abort(new Error('too late'))
@@ -387,7 +387,7 @@ function cancellation(harness: Harness, semaphore: SemaphoreFactory): void {
       expect(await harness.env.operationCount()).toBe(before)
     })
 
-    test('closing ends the waiting and refuses what comes later', async () => {
+    test('close() rejects waiters and later calls', async () => {
       const name = harness.uniqueName()
       await (await semaphore(name, { permits: 1 })).acquire()
       const holdfast = await harness.env.holdfast()
@@ -403,7 +403,7 @@ function cancellation(harness: Harness, semaphore: SemaphoreFactory): void {
       await expect(mine.trySet(1)).rejects.toMatchObject(closed)
     })
 
-    test('closing gives back what is held', async () => {
+    test('close() releases held permits', async () => {
       const name = harness.uniqueName()
       const other = await semaphore(name, { permits: 3 })
       const holdfast = await harness.env.holdfast()
@@ -414,7 +414,7 @@ function cancellation(harness: Harness, semaphore: SemaphoreFactory): void {
       expect(await other.available()).toBe(3)
     })
 
-    test('everything is 0 when idle', async () => {
+    test('stats() returns to zero after all permits are released', async () => {
       const holdfast = await harness.env.holdfast()
       const mine = holdfast.permitSemaphore(harness.uniqueName(), { permits: 1 })
       const lease = await mine.acquire()
@@ -437,7 +437,7 @@ function cancellation(harness: Harness, semaphore: SemaphoreFactory): void {
 
 function using(harness: Harness, semaphore: SemaphoreFactory): void {
   describe('using', () => {
-    test('takes any of its forms', async () => {
+    test('accepts an optional permit count and optional options', async () => {
       const mine = await semaphore(harness.uniqueName(), { permits: 5 })
       const count = ({ ids }: { readonly ids: readonly string[] }) => ids.length
       expect(await mine.using(count)).toBe(1)
@@ -451,13 +451,13 @@ function using(harness: Harness, semaphore: SemaphoreFactory): void {
       expect(await mine.available()).toBe(5)
     })
 
-    test('gives back when the callback throws, whose error wins', async () => {
+    test('releases the permit and rethrows if the callback throws', async () => {
       const mine = await semaphore(harness.uniqueName(), { permits: 1 })
       await expect(mine.using(() => Promise.reject(new Error('broken')))).rejects.toThrow('broken')
       expect(await mine.available()).toBe(1)
     })
 
-    test('rejects when the permit was lost meanwhile, and hands over what the work gave', async () => {
+    test("rejects with LeaseLostError, carrying the callback's value, if the permit was lost", async () => {
       const name = harness.uniqueName()
       const [mine, other] = [await semaphore(name, { permits: 1 }), await semaphore(name)]
       const work = mine.using(async ({ ids: [id = ''] }) => {
@@ -467,7 +467,7 @@ function using(harness: Harness, semaphore: SemaphoreFactory): void {
       await expect(work).rejects.toMatchObject({ code: 'HOLDFAST_LEASE_LOST', value: 'done' })
     })
 
-    test('await using gives back at the end of the block', async () => {
+    test('await using releases the permit at the end of the block', async () => {
       const mine = await semaphore(harness.uniqueName(), { permits: 1 })
       {
         await using lease = await mine.acquire()
@@ -480,8 +480,8 @@ function using(harness: Harness, semaphore: SemaphoreFactory): void {
 }
 
 function byId(harness: Harness, semaphore: SemaphoreFactory): void {
-  describe('permits by their ids', () => {
-    test('are given back from elsewhere, once', async () => {
+  describe('operations by permit id', () => {
+    test('another process can release a permit, but only once', async () => {
       const name = harness.uniqueName()
       const [mine, other] = [await semaphore(name, { permits: 3 }), await semaphore(name)]
       const { ids } = await mine.acquire(3)
@@ -497,7 +497,7 @@ function byId(harness: Harness, semaphore: SemaphoreFactory): void {
       expect(await mine.available()).toBe(3)
     })
 
-    test('all that are out can be given back, and are counted', async () => {
+    test('tryRelease releases the permits that are still held and returns their count', async () => {
       const name = harness.uniqueName()
       const [mine, other] = [await semaphore(name, { permits: 3 }), await semaphore(name)]
       const { ids } = await mine.acquire(3)
@@ -507,7 +507,7 @@ function byId(harness: Harness, semaphore: SemaphoreFactory): void {
       expect([await mine.available(), await mine.total()]).toEqual([3, 3])
     })
 
-    test('that are unknown change nothing', async () => {
+    test('an unknown id changes nothing', async () => {
       const mine = await semaphore(harness.uniqueName(), { permits: 3 })
       await mine.trySet(3)
       const unknown = 'ab'.repeat(16)
@@ -518,10 +518,10 @@ function byId(harness: Harness, semaphore: SemaphoreFactory): void {
       expect(await mine.available()).toBe(3)
     })
 
-    test('get another expiry, sooner or later', async () => {
+    test("updateLeaseTime can lengthen and shorten a permit's lease", async () => {
       const name = harness.uniqueName()
       const mine = await semaphore(name, { permits: 1 })
-      // Where holds belong to sessions, only the holder's own process can say when.
+      // On ZooKeeper, only the holder's process can change a permit's expiry.
       const other = harness.sessions ? mine : await semaphore(name)
       const { ids } = await mine.acquire({ leaseTime: 60_000 })
       const [id = ''] = ids
@@ -533,7 +533,7 @@ function byId(harness: Harness, semaphore: SemaphoreFactory): void {
       }
     })
 
-    test('a release from elsewhere lets a waiter in', async () => {
+    test('a release by another process wakes a waiter', async () => {
       const name = harness.uniqueName()
       const [mine, other] = [await semaphore(name, { permits: 1 }), await semaphore(name)]
       const { ids } = await mine.acquire()

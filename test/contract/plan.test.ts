@@ -1,7 +1,7 @@
 import { describe, expect, it, test } from 'vitest'
 import { CLIENT_NAMES, OBJECT_NAMES, PLAN, REACH, SAMPLE, TOPOLOGY_NAMES } from './plan.js'
 
-/** Every cell of the table, as the three names that it stands for. */
+/** Every cell of the plan, with its object, client and topology. */
 const cells = OBJECT_NAMES.flatMap((object) =>
   CLIENT_NAMES.map((client, column) => ({ object, client, topology: PLAN[object][column] })),
 )
@@ -10,8 +10,8 @@ function pairs(one: readonly string[], other: readonly string[]): readonly strin
   return one.flatMap((first) => other.map((second) => `${first} and ${second}`))
 }
 
-describe('the plan of the short form', () => {
-  it('has each object meet each client, where that client can be', () => {
+describe('the contract test plan', () => {
+  it('pairs each object with each client, on a topology that the client supports', () => {
     expect(Object.keys(PLAN)).toEqual(OBJECT_NAMES)
     for (const object of OBJECT_NAMES) expect(PLAN[object]).toHaveLength(CLIENT_NAMES.length)
     const reached = cells.filter(({ client, topology }) =>
@@ -20,19 +20,19 @@ describe('the plan of the short form', () => {
     expect(reached).toEqual(cells)
   })
 
-  it('has each object on each topology', () => {
+  it('runs each object on each topology', () => {
     const met = new Set(cells.map(({ object, topology }) => `${object} and ${String(topology)}`))
     expect(pairs(OBJECT_NAMES, TOPOLOGY_NAMES).filter((pair) => !met.has(pair))).toEqual([])
   })
 
-  it('has each client on each topology that it reaches', () => {
+  it('runs each client on each topology that it supports', () => {
     const met = new Set(cells.map(({ client, topology }) => `${client} and ${String(topology)}`))
     const wanted = CLIENT_NAMES.flatMap((client) => pairs([client], REACH[client]))
     expect(wanted.filter((pair) => !met.has(pair))).toEqual([])
   })
 })
 
-test('the sample of the quick run has each object, each client and each topology', () => {
+test('the quick run covers each object, each client and each topology', () => {
   const sampled = cells.filter(({ object, client }) => SAMPLE[object] === client)
   expect(sampled.map(({ object }) => object)).toEqual(OBJECT_NAMES)
   expect(new Set(sampled.map(({ client }) => client))).toEqual(new Set(CLIENT_NAMES))

@@ -1,18 +1,20 @@
-/** Which object is tried over which client on which topology. Data only; `plan.test.ts` proves that no pair is missing. */
+/**
+ * Assigns a topology to each pair of object and Redis client. `plan.test.ts` checks that every pair is
+ * covered.
+ */
 
-/** Where servers are. Locks over independent servers have those of their own. */
+/** The Redis topologies. Red lock tests start their own independent servers. */
 export const TOPOLOGY_NAMES = ['single', 'replicas', 'sentinel', 'cluster', 'secure'] as const
 
-/** One of them. */
 export type TopologyName = (typeof TOPOLOGY_NAMES)[number]
 
 const EVERYWHERE = TOPOLOGY_NAMES
-/** A pool is a client of one server. */
+/** A pool connects to a single server. */
 const ONE_SERVER = ['single', 'replicas', 'secure'] as const
-/** One that knows no Sentinels. */
+/** For clients without Sentinel support. */
 const NO_SENTINEL = ['single', 'replicas', 'cluster', 'secure'] as const
 
-/** What each client can reach. */
+/** The topologies that each client supports. */
 export const REACH = {
   'ioredis 5': EVERYWHERE,
   'ioredis 6': EVERYWHERE,
@@ -23,13 +25,13 @@ export const REACH = {
   'valkey-glide 2': NO_SENTINEL,
 } as const satisfies Readonly<Record<string, readonly TopologyName[]>>
 
-/** A client library in one version, or one kind of client of it. */
+/** A client library and major version, or its pooled variant. */
 export type ClientName = keyof typeof REACH
 
-/** All of them. */
+/** All client names, in the column order of {@link PLAN}. */
 export const CLIENT_NAMES = Object.keys(REACH) as readonly ClientName[]
 
-/** The objects, each with all that it promises. */
+/** The objects that have a contract suite. */
 export const OBJECT_NAMES = [
   'lock',
   'mutex',
@@ -46,7 +48,6 @@ export const OBJECT_NAMES = [
   'latch',
 ] as const
 
-/** One of them. */
 export type ObjectName = (typeof OBJECT_NAMES)[number]
 
 /**

@@ -1,4 +1,4 @@
-/** The child of process.test.ts: does one thing and must then end by itself. */
+/** The child process of process.test.ts. It runs one scenario and must then exit on its own. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Redis } from 'ioredis'
 import { Holdfast } from '../../src/index.js'

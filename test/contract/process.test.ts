@@ -1,4 +1,4 @@
-/** What keeps a process alive, and what does not: seen from outside. */
+/** Tests what keeps a process alive, using child processes. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
@@ -12,7 +12,7 @@ interface ExitResult {
   readonly output: string
 }
 
-/** Runs a part of the program until it ends by itself. */
+/** Runs one scenario in a child process and waits for it to exit. */
 async function run(scenario: string, url = ''): Promise<ExitResult> {
   const flags = ['--import', 'tsx', '--unhandled-rejections=strict', '--no-warnings']
   const child = spawn(process.execPath, [...flags, program, scenario, url], {
@@ -31,30 +31,32 @@ beforeAll(async () => {
 afterAll(() => server.stop())
 
 describe.concurrent('a process', () => {
-  test('does not stay for a lease that is renewed', async ({ expect: here }) => {
+  test('exits while it holds a renewed lease', async ({ expect: here }) => {
     here(await run('hold')).toEqual({ code: 0, output: 'held\n' })
   })
 
-  test('stays for a call that waits, and then ends', async ({ expect: here }) => {
+  test('stays alive while a call waits, and then exits', async ({ expect: here }) => {
     here(await run('wait')).toEqual({ code: 0, output: 'held\nHOLDFAST_WAIT_TIMEOUT\n' })
   })
 
-  test('stays for close until its drain is over', async ({ expect: here }) => {
+  test('stays alive until close() has drained', async ({ expect: here }) => {
     here(await run('close')).toEqual({ code: 0, output: 'held\nclosed\n' })
   })
 
-  test('does not stay for the subscriber and the timers of a Holdfast whose client was closed', async ({
+  test("exits after its clients are closed, despite Holdfast's subscriber and timers", async ({
     expect: here,
   }) => {
     here(await run('subscriber', server.url)).toEqual({ code: 0, output: 'waited\nheld\n' })
   })
 
-  test('does not end before the work under a lock of connect() is done', async ({ expect: here }) => {
+  test('stays alive until a using callback and close() finish, with Holdfast.connect()', async ({
+    expect: here,
+  }) => {
     here(await run('connect', server.url)).toEqual({ code: 0, output: 'worked\nclosed\n' })
   })
 })
 
-test('a lease of a process that has ended is freed by the server', async () => {
+test('a lock held by a process that exits remains on the server with a TTL', async () => {
   await run('leave', server.url)
   expect(await server.send('EXISTS', 'left')).toBe(1)
   expect(await server.send('PTTL', 'left')).toBeGreaterThan(0)

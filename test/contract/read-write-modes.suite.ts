@@ -4,7 +4,7 @@ import { collectEvents } from './events.js'
 import { expectAllToReject, Gate, TrackedPromise } from './concurrency.js'
 import { OTHER_OWNER, type Harness } from './harness.js'
 
-/** Reads inside writes, writes inside reads, and what each side says of itself. */
+/** Tests nested reads and writes, and the methods whose result depends on the mode. */
 export function readWriteModes(harness: Harness): void {
   const make = async (
     name = harness.uniqueName(),
@@ -16,7 +16,7 @@ export function readWriteModes(harness: Harness): void {
   const valueOf = async (name: string) => (await harness.env.read(name))?.value
 
   describe('a read inside a read', () => {
-    test('enters once more, and leaves as often', async () => {
+    test('increments the hold count, and its release decrements it', async () => {
       const { name, read } = await make()
       await read.using(async (outer) => {
         await read.using(async (inner) => {
@@ -30,7 +30,7 @@ export function readWriteModes(harness: Harness): void {
       expect(await valueOf(name)).toBeUndefined()
     })
 
-    test('may go on beside another inside the same', async () => {
+    test('can run concurrently with another nested read', async () => {
       const { read } = await make()
       const gates = [new Gate(), new Gate()]
       await read.using(async () => {
@@ -44,7 +44,7 @@ export function readWriteModes(harness: Harness): void {
       })
     })
 
-    test('keeps the lock when the outer one ends first', async () => {
+    test('keeps the lock if the outer read is released first', async () => {
       const { name, read } = await make()
       const outer = await read.acquire()
       const inner = await outer.run(() => read.acquire())
@@ -57,7 +57,7 @@ export function readWriteModes(harness: Harness): void {
 
   describe('a read inside a write (downgrade)', () => {
     harness.testWithMessages(
-      'is let in as the same owner, and goes on when the write is released first; other readers are woken',
+      "uses the writer's owner and outlives the write, whose release wakes other readers",
       async () => {
         const { name, read, write } = await make()
         const other = await make(name)
@@ -66,8 +66,8 @@ export function readWriteModes(harness: Harness): void {
           const waiting = [other.read.acquire(), other.read.acquire()]
           const writer = new TrackedPromise(other.write.acquire())
           const subscribed = () => wakeups.filter(({ cause }) => cause === 'resync').length >= 2
-          await harness.env.until(subscribed, 'both sides listen')
-          // Answered after the looks that come with that.
+          await harness.env.until(subscribed, 'the readers and the writer have subscribed')
+          // These replies arrive after those to the attempts that the subscriptions triggered.
           expect([await other.read.tryAcquire(), await other.write.tryAcquire()]).toEqual([null, null])
           const reading = await read.acquire()
           expect(reading.owner).toBe(writing.owner)
@@ -90,7 +90,7 @@ export function readWriteModes(harness: Harness): void {
       },
     )
 
-    test('may end before the write, and come again, each time as one owner', async () => {
+    test('can be released and acquired repeatedly, with a new owner after the first time', async () => {
       const { name, read, write } = await make()
       const other = await make(name)
       await write.using(async (writing) => {
@@ -103,14 +103,14 @@ export function readWriteModes(harness: Harness): void {
           })
           expect(await valueOf(name)).toEqual({ mode: 'write', [`${writing.owner}:write`]: 1 })
         }
-        // An owner that was ended is dead: only the first read has the name of the writer.
+        // An owner id cannot be reused after its release, so only the first read shares the writer's id.
         expect(owners[0]).toBe(writing.owner)
         expect(new Set(owners).size).toBe(3)
       })
       expect(await valueOf(name)).toBeUndefined()
     })
 
-    test('may be several at once, each of which keeps the lock', async () => {
+    test('can be acquired twice concurrently, and the lock is held until both are released', async () => {
       const { name, read, write } = await make()
       await write.using(async (writing) => {
         const [one, two] = await Promise.all([read.acquire(), read.acquire()])
@@ -123,7 +123,7 @@ export function readWriteModes(harness: Harness): void {
       expect(await valueOf(name)).toBeUndefined()
     })
 
-    test('does not stand in line behind readers and writers of its process', async () => {
+    test('does not queue behind waiting readers and writers in the same process', async () => {
       const { read, write } = await make()
       const writing = await write.acquire()
       const waiting = [new TrackedPromise(read.acquire()), new TrackedPromise(write.acquire())]
@@ -135,7 +135,7 @@ export function readWriteModes(harness: Harness): void {
       })
     })
 
-    test('by the option within, or in lease.run', async () => {
+    test('works through the within option and through lease.run', async () => {
       const { read, write } = await make()
       const writing = await write.acquire()
       expect(await read.tryAcquire()).toBeNull()
@@ -146,21 +146,21 @@ export function readWriteModes(harness: Harness): void {
       expect([reading.held, second.held]).toEqual([true, true])
     })
 
-    test('with a waitTime of its own, and while the Holdfast is draining', async () => {
+    test('succeeds with a waitTime while close() drains', async () => {
       const { read, write, holdfast } = await make()
       const gate = new Gate()
       const work = write.using(async () => {
         await gate.opened
         return read.using({ waitTime: 1_000 }, () => 'read')
       })
-      await harness.env.until(() => holdfast.stats().held === 1, 'it writes')
+      await harness.env.until(() => holdfast.stats().held === 1, 'the write lock is held')
       const closed = holdfast.close()
       gate.open()
       expect(await harness.env.settled(work)).toBe('read')
       await harness.env.settled(closed)
     })
 
-    harness.slow('a read inside a write that was lost competes like anyone', async () => {
+    harness.slow('a read inside a stolen write lock waits like any other caller', async () => {
       const { name, read, write } = await make()
       const lease = await write.acquire()
       await harness.env.steal(name, OTHER_OWNER, { kind: 'write', ttlMs: 60_000 })
@@ -173,7 +173,7 @@ export function readWriteModes(harness: Harness): void {
       })
     })
 
-    harness.slow('a read inside a write is renewed when the write is gone', async () => {
+    harness.slow('a read inside a write is still renewed after the write is released', async () => {
       const { name, read, write } = await make(undefined, { lockWatchdogTimeout: 900 })
       await write.using(async (writing) => {
         const reading = await read.acquire()
@@ -187,7 +187,7 @@ export function readWriteModes(harness: Harness): void {
   })
 
   describe('a write inside a read (upgrade)', () => {
-    test('is refused at once by every method, and nothing is sent', async () => {
+    test('rejects with UpgradeError from every method and sends nothing', async () => {
       const { name, read, write } = await make()
       await read.using(async (reading) => {
         const before = await harness.env.operationCount()
@@ -204,7 +204,7 @@ export function readWriteModes(harness: Harness): void {
       })
     })
 
-    test('enters the write that is around both', async () => {
+    test('re-enters an enclosing write, but only while that write is held', async () => {
       const { name, read, write } = await make()
       await write.using(async (writing) => {
         await read.using(async () => {
@@ -219,7 +219,7 @@ export function readWriteModes(harness: Harness): void {
       expect(await valueOf(name)).toBeUndefined()
     })
 
-    test('does not matter for other names, and after the read', async () => {
+    test('is allowed for another lock name, or after the read is released', async () => {
       const { read, write, holdfast } = await make()
       await read.using(async (reading) => {
         expect(await holdfast.readWriteLock(harness.uniqueName()).write.using(() => 'other')).toBe('other')
@@ -228,17 +228,20 @@ export function readWriteModes(harness: Harness): void {
       })
     })
 
-    harness.slow('a write behind a bare read of the same process waits, and is told who reads', async () => {
-      const { read, write } = await make()
-      const reading = await read.acquire()
-      await expect(harness.env.settled(write.acquire({ waitTime: 2_000 }))).rejects.toMatchObject({
-        code: 'HOLDFAST_WAIT_TIMEOUT',
-        holder: reading.owner,
-      })
-    })
+    harness.slow(
+      'a write outside the scope of a local read waits, and its timeout error names the reader',
+      async () => {
+        const { read, write } = await make()
+        const reading = await read.acquire()
+        await expect(harness.env.settled(write.acquire({ waitTime: 2_000 }))).rejects.toMatchObject({
+          code: 'HOLDFAST_WAIT_TIMEOUT',
+          holder: reading.owner,
+        })
+      },
+    )
   })
 
-  describe('what each side says', () => {
+  describe('queries', () => {
     const lockState = async ({ read, write }: ReadWriteLock) => [
       await read.isLocked(),
       await read.holdCount(),
@@ -246,9 +249,9 @@ export function readWriteModes(harness: Harness): void {
       await write.holdCount(),
     ]
 
-    test('free, read, written, written and read, read again', async () => {
+    test('isLocked, holdCount, isHeldBy and remainingTime report each mode separately', async () => {
       const lock = await make()
-      // Hold counts are known to the holder's process everywhere, and sometimes to no other.
+      // On ZooKeeper, only the holder's process knows the hold counts.
       const observer = harness.sessions ? lock : await make(lock.name)
       expect(await lockState(observer)).toEqual([false, 0, false, 0])
       expect([await observer.read.remainingTime(), await observer.write.remainingTime()]).toEqual([0, 0])
@@ -282,7 +285,7 @@ export function readWriteModes(harness: Harness): void {
   })
 
   describe('forceRelease', () => {
-    test('of each side is only for its own mode', async () => {
+    test('frees only holds of its own mode', async () => {
       const { name, read, write } = await make()
       const observer = await make(name)
       expect([await observer.read.forceRelease(), await observer.write.forceRelease()]).toEqual([
@@ -302,7 +305,7 @@ export function readWriteModes(harness: Harness): void {
       expect(await valueOf(name)).toBeUndefined()
     })
 
-    test('takes all readers away, and wakes a writer', async () => {
+    test('on the read lock removes all readers and wakes a writer', async () => {
       const { name, read } = await make()
       const other = await make(name)
       const readers = [await read.acquire(), await other.read.acquire()]
@@ -313,7 +316,7 @@ export function readWriteModes(harness: Harness): void {
       for (const reader of readers) expect(await reader.release()).toBe('stolen')
     })
 
-    test('of a write leaves the read inside of it', async () => {
+    test('on the write lock keeps a read that is nested in the write', async () => {
       const { name, read, write } = await make()
       const observer = await make(name)
       await write.acquire().then((writing) =>
@@ -332,7 +335,7 @@ export function readWriteModes(harness: Harness): void {
   })
 
   describe('minHold', () => {
-    test('of a reader keeps writers out for the rest of it, not readers', async () => {
+    test('on a released read blocks writers but not readers', async () => {
       const { name, read } = await make()
       const other = await make(name)
       const lease = await read.acquire({ minHold: 60_000 })
@@ -347,7 +350,7 @@ export function readWriteModes(harness: Harness): void {
       expect(await other.write.tryAcquire()).not.toBeNull()
     })
 
-    test('of a writer keeps everybody out for the rest of it', async () => {
+    test('on a released write blocks readers and writers', async () => {
       const { name, write } = await make()
       const other = await make(name)
       const lease = await write.acquire({ minHold: 60_000 })
@@ -359,7 +362,7 @@ export function readWriteModes(harness: Harness): void {
       expect(await other.read.tryAcquire()).not.toBeNull()
     })
 
-    test('of a writer with a read inside keeps writers out, not readers, and no longer than that', async () => {
+    test('on a released write with a nested read blocks only writers, until minHold ends', async () => {
       const { name, read, write } = await make()
       const other = await make(name)
       await write.using({ minHold: 10_000 }, async (writing) => {
@@ -377,7 +380,7 @@ export function readWriteModes(harness: Harness): void {
       expect(await other.write.tryAcquire()).not.toBeNull()
     })
 
-    test('of a writer that is over before a read inside it leaves the lock to readers, and then free', async () => {
+    test('on a write has no effect once it has passed, so releasing the nested read frees the lock', async () => {
       const { name, read, write } = await make()
       const other = await make(name)
       const writing = await write.acquire({ minHold: 200 })
@@ -390,9 +393,9 @@ export function readWriteModes(harness: Harness): void {
     })
   })
 
-  describe("somebody else's data", () => {
+  describe('unrelated data in the key', () => {
     test.for(['list', 'hash'] as const)(
-      'a %s is WrongTypeError for reading, and stays as it is',
+      'the read lock rejects with WrongTypeError if the key holds a %s, and leaves it unchanged',
       async (type) => {
         const { name, read } = await make()
         await harness.env.writeUnrelatedData(name, type)
@@ -415,7 +418,7 @@ export function readWriteModes(harness: Harness): void {
       },
     )
 
-    test('nor is a plain lock of that name one', async () => {
+    test('both modes reject with WrongTypeError while a plain lock with the same name is held', async () => {
       const { name, read, write, holdfast } = await make()
       const plain = await holdfast.lock(name).acquire()
       for (const call of [
@@ -429,21 +432,21 @@ export function readWriteModes(harness: Harness): void {
     })
   })
 
-  harness.slow('a reader whose key is removed is told at the next renewal', async () => {
+  harness.slow('the next renewal reports a read lease as stolen if the key was deleted', async () => {
     const { name, read } = await make(undefined, { lockWatchdogTimeout: 900 })
     const lease = await read.acquire()
     const { signal } = lease
     await harness.env.remove(name)
-    await harness.env.until(() => signal.aborted, 'it is told')
+    await harness.env.until(() => signal.aborted, 'the signal aborts')
     expect(signal.reason).toMatchObject({ reason: 'stolen' })
   })
 
-  test('an abort after the grant gives the read lock back', async () => {
+  test('an abort while the attempt is in flight leaves the read lock free', async () => {
     const { name, read } = await make()
     const controller = new AbortController()
     const call = read.acquire({ signal: controller.signal })
     controller.abort(new Error('gone'))
     await expect(call).rejects.toThrow('gone')
-    await harness.env.until(async () => (await valueOf(name)) === undefined, 'it is free')
+    await harness.env.until(async () => (await valueOf(name)) === undefined, 'the lock is free')
   })
 }

@@ -5,7 +5,7 @@ import { wakeupCauseIgnoringPolls, collectEvents, untilAsleep, startWaiting } fr
 import { Gate, ConcurrencyGauge, eventLoopTurns, TrackedPromise } from './concurrency.js'
 import { SHORT_LEASE_MS, OTHER_OWNER, type Harness } from './harness.js'
 
-/** Readers among themselves, and who goes first of a process. */
+/** Tests concurrent readers, the key's TTL, and the order of readers and writers within a process. */
 export function concurrentReaders(harness: Harness): void {
   const make = async (name: string, options?: HoldfastOptions): Promise<ReadWriteLock> =>
     (await harness.env.holdfast(options)).readWriteLock(name)
@@ -13,7 +13,7 @@ export function concurrentReaders(harness: Harness): void {
   const ttlOf = async (name: string) => (await harness.env.read(name))?.ttlMs ?? -2
 
   describe('readers', () => {
-    test('hold the lock together, each as an owner of its own, and a writer waits for the last', async () => {
+    test('share the lock with separate owners, and a writer waits for the last one', async () => {
       const name = harness.uniqueName()
       const [one, other] = [await make(name), await make(name)]
       const readers = [await one.read.acquire(), await one.read.acquire(), await other.read.acquire()]
@@ -36,14 +36,14 @@ export function concurrentReaders(harness: Harness): void {
       expect(await harness.env.read(name)).toBeUndefined()
     })
 
-    test('of one process go out together: nobody waits, and each costs one operation, or shares it', async () => {
+    test('in one process acquire concurrently, with at most one operation each', async () => {
       const name = harness.uniqueName()
       const { read } = await make(name)
       await (await read.acquire()).release()
       const waits = collectEvents('holdfast:acquire:wait', name)
       const before = await harness.env.operationCount()
       const leases = await Promise.all(Array.from({ length: 64 }, () => read.acquire()))
-      // Where calls share commands the first goes at once, and the others by 32 at most.
+      // With batching, the first call is sent alone and the rest in batches of up to 32.
       expect([64, 3]).toContain((await harness.env.operationCount()) - before)
       expect(waits).toEqual([])
       await releaseAll(leases)
@@ -51,7 +51,7 @@ export function concurrentReaders(harness: Harness): void {
     })
 
     harness.testWithMessages(
-      'of one process that wait all come in when the writer goes, by a few operations each',
+      "waiting in one process are all admitted by the writer's release, with about one operation each",
       async () => {
         const name = harness.uniqueName()
         const writer = await (await make(name)).write.acquire()
@@ -64,19 +64,19 @@ export function concurrentReaders(harness: Harness): void {
         wakeups.length = 0
         const before = await harness.env.operationCount()
         await writer.release()
-        await harness.env.until(() => gauge.peak === 32, 'all are inside')
-        // Not one after the other, each by looking for himself.
+        await harness.env.until(() => gauge.peak === 32, 'all readers hold the lock')
+        // The readers are woken together and do not each poll.
         const polls = wakeups.filter(({ cause }) => cause === 'poll' || cause === 'expiry')
-        // The head may still be without messages, if the way to the server is slow.
+        // On a slow connection the head may poll once before its subscription is active.
         expect(polls.length).toBeLessThanOrEqual(1)
-        // The release, one or two attempts of the head, and one of each.
+        // One release, one or two attempts by the head, and one attempt for each other reader.
         expect((await harness.env.operationCount()) - before).toBeLessThan(45)
         gate.open()
         await harness.env.settled(Promise.all(work))
       },
     )
 
-    test('of one process that wait come in beside a reader that another process let in first', async () => {
+    test('waiting in one process join a reader that another process admitted first', async () => {
       const name = harness.uniqueName()
       const [one, other] = [await make(name), await make(name)]
       const writer = await one.write.acquire()
@@ -90,7 +90,7 @@ export function concurrentReaders(harness: Harness): void {
     })
 
     harness.slow(
-      'readers wait each for no longer than its own waitTime, and are told who writes',
+      'each waiting reader times out after its own waitTime, and the error names the writer',
       async () => {
         const name = harness.uniqueName()
         const writer = await (await make(name)).write.acquire()
@@ -111,22 +111,25 @@ export function concurrentReaders(harness: Harness): void {
       },
     )
 
-    test.for(['the first', 'another'] as const)('go on waiting when %s of them is aborted', async (who) => {
-      const name = harness.uniqueName()
-      const writer = await (await make(name)).write.acquire()
-      const { read } = await make(name)
-      const controllers = [new AbortController(), new AbortController(), new AbortController()]
-      const readers = controllers.map(({ signal }) => read.acquire({ signal }))
-      await harness.env.advance(40)
-      const gone = who === 'the first' ? 0 : 1
-      controllers[gone]?.abort(new Error('gone'))
-      await expect(harness.env.settled<unknown>(readers[gone] ?? Promise.resolve())).rejects.toThrow('gone')
-      await writer.release()
-      const rest = await harness.env.settled(Promise.all(readers.filter((_, i) => i !== gone)))
-      expect(rest.map(({ held }) => held)).toEqual([true, true])
-    })
+    test.for(['the first reader', 'a later reader'] as const)(
+      'keep waiting when %s is aborted',
+      async (who) => {
+        const name = harness.uniqueName()
+        const writer = await (await make(name)).write.acquire()
+        const { read } = await make(name)
+        const controllers = [new AbortController(), new AbortController(), new AbortController()]
+        const readers = controllers.map(({ signal }) => read.acquire({ signal }))
+        await harness.env.advance(40)
+        const gone = who === 'the first reader' ? 0 : 1
+        controllers[gone]?.abort(new Error('gone'))
+        await expect(harness.env.settled<unknown>(readers[gone] ?? Promise.resolve())).rejects.toThrow('gone')
+        await writer.release()
+        const rest = await harness.env.settled(Promise.all(readers.filter((_, i) => i !== gone)))
+        expect(rest.map(({ held }) => held)).toEqual([true, true])
+      },
+    )
 
-    test('and writers that wait are turned away by closing, and nothing is left of them', async () => {
+    test('and writers that are waiting are rejected by close() and leave no local state', async () => {
       const name = harness.uniqueName()
       await (await make(name)).write.acquire()
       const holdfast = await harness.env.holdfast()
@@ -147,8 +150,8 @@ export function concurrentReaders(harness: Harness): void {
     })
   })
 
-  describe('the time of the lock', () => {
-    test('is that of the longest hold; when that one leaves, that of those that remain', async () => {
+  describe("the key's TTL", () => {
+    test('follows the longest remaining read hold', async () => {
       const name = harness.uniqueName()
       const { read } = await make(name)
       const long = await read.acquire({ leaseTime: 60_000 })
@@ -163,7 +166,7 @@ export function concurrentReaders(harness: Harness): void {
       await middle.release()
     })
 
-    test('is not cut by a reader that leaves inside a write', async () => {
+    test('is not shortened when a read nested in a write is released', async () => {
       const name = harness.uniqueName()
       const { read, write } = await make(name)
       await write.using({ leaseTime: 60_000 }, async () => {
@@ -173,14 +176,14 @@ export function concurrentReaders(harness: Harness): void {
     })
 
     harness.slow(
-      'a reader with a leaseTime never believes longer than one watchdog time-out, and goes on being confirmed',
+      'a reader with a long leaseTime is confirmed periodically, and remaining stays below lockWatchdogTimeout',
       async () => {
         const name = harness.uniqueName()
         const { read } = await make(name, { lockWatchdogTimeout: 900 })
         const renewals = collectEvents('holdfast:renew:ok', name)
         const lease = await read.acquire({ leaseTime: 60_000 })
         expect(lease.remaining).toBeLessThan(900)
-        await harness.env.until(() => renewals.length > 3, 'it is confirmed')
+        await harness.env.until(() => renewals.length > 3, 'the lease is confirmed four times')
         expect(lease.held).toBe(true)
         expect(lease.remaining).toBeLessThan(900)
         expect(await ttlOf(name)).toBeGreaterThan(40_000)
@@ -188,16 +191,16 @@ export function concurrentReaders(harness: Harness): void {
       },
     )
 
-    harness.slow('a reader with a leaseTime ends with it', async () => {
+    harness.slow('a read lease expires after its leaseTime', async () => {
       const { read } = await make(harness.uniqueName(), { lockWatchdogTimeout: 900 })
       const lease = await read.acquire({ leaseTime: 1_500 })
       const { signal } = lease
-      await harness.env.until(() => signal.aborted, 'it ends')
+      await harness.env.until(() => signal.aborted, 'the lease expires')
       expect(signal.reason).toMatchObject({ reason: 'expired' })
       expect(await lease.release()).toBe('expired')
     })
 
-    harness.slow('extend of a reader reaches further than one watchdog time-out', async () => {
+    harness.slow('extend can lengthen a read lease beyond lockWatchdogTimeout', async () => {
       const name = harness.uniqueName()
       const { read } = await make(name, { lockWatchdogTimeout: 900 })
       const lease = await read.acquire()
@@ -208,22 +211,25 @@ export function concurrentReaders(harness: Harness): void {
       expect(lease.held).toBe(true)
     })
 
-    harness.slow('a reader that ran out does not keep a writer out once the others have left', async () => {
+    harness.slow('an expired reader does not block a writer after the other readers release', async () => {
       const name = harness.uniqueName()
       const [one, other] = [await make(name), await make(name)]
       const dead = await one.read.acquire({ leaseTime: SHORT_LEASE_MS })
       const { signal } = dead
       const alive = await other.read.acquire()
-      await harness.env.until(() => signal.aborted, 'it ran out')
-      // For the server it ends a little later.
-      await harness.env.until(async () => !(await other.read.isHeldBy(dead.owner)), 'it is out')
+      await harness.env.until(() => signal.aborted, 'the lease expires')
+      // The hold expires on the server slightly later than on the client.
+      await harness.env.until(
+        async () => !(await other.read.isHeldBy(dead.owner)),
+        'the hold expires on the server',
+      )
       await alive.release()
       expect(await other.write.tryAcquire()).not.toBeNull()
     })
   })
 
-  describe('who goes first in one process', () => {
-    test('a writer is not kept out by readers of its own process that never leave a gap', async () => {
+  describe('ordering of readers and writers', () => {
+    test('a writer is not starved by overlapping readers in its own process', async () => {
       const name = harness.uniqueName()
       const { read, write } = await make(name)
       const seen = { reads: 0, writing: false }
@@ -236,7 +242,7 @@ export function concurrentReaders(harness: Harness): void {
         }
       }
       const readers = [stream(), eventLoopTurns(2).then(stream), eventLoopTurns(4).then(stream)]
-      await harness.env.until(() => seen.reads > 3, 'they read')
+      await harness.env.until(() => seen.reads > 3, 'the readers are running')
       const writer = write.using(() => {
         seen.writing = true
       })
@@ -244,9 +250,9 @@ export function concurrentReaders(harness: Harness): void {
       expect(seen.writing).toBe(true)
     })
 
-    test('a reader that comes while a writer waits and readers hold has to wait, tryAcquire gets null; then it comes in', async () => {
+    test('a new reader waits behind a waiting writer in the same process, and its tryAcquire returns null', async () => {
       const name = harness.uniqueName()
-      // As a request that has nothing to do with the others.
+      // Simulates an unrelated request in the same process.
       const inUnrelatedContext = AsyncLocalStorage.snapshot()
       const { read, write } = await make(name)
       const inside = await read.acquire()
@@ -263,7 +269,7 @@ export function concurrentReaders(harness: Harness): void {
       expect((await harness.env.settled(late.promise)).held).toBe(true)
     })
 
-    test('whoever reads already may read once more, although a writer waits, and no read counts as waiting for oneself', async () => {
+    test('a caller that holds a read lease can read again while a writer waits, without a diagnosis', async () => {
       const name = harness.uniqueName()
       const { read, write } = await make(name)
       const first = await read.acquire()
@@ -279,7 +285,7 @@ export function concurrentReaders(harness: Harness): void {
     })
 
     if (harness.sessions)
-      test('readers of other processes wait for a writer that came before them', async () => {
+      test('a reader waits behind an earlier writer from another process', async () => {
         const name = harness.uniqueName()
         const theirs = await (await make(name)).read.acquire()
         const { write } = await make(name)
@@ -294,7 +300,7 @@ export function concurrentReaders(harness: Harness): void {
       })
 
     harness.testWithoutSessions(
-      'readers are not held back for ever by a writer that cannot come in',
+      'a writer that is blocked by another process does not delay local readers indefinitely',
       async () => {
         const name = harness.uniqueName()
         const theirs = await (await make(name)).read.acquire()
@@ -311,7 +317,7 @@ export function concurrentReaders(harness: Harness): void {
       },
     )
 
-    test('nor by a writer that gives up', async () => {
+    test('a waiting reader proceeds when the writer ahead of it aborts', async () => {
       const name = harness.uniqueName()
       const inUnrelatedContext = AsyncLocalStorage.snapshot()
       const { read, write } = await make(name)
@@ -328,32 +334,29 @@ export function concurrentReaders(harness: Harness): void {
       expect(inside.held).toBe(true)
     })
 
-    test.for([1, 2])(
-      'a reader that waits comes in between writers that never leave a gap (%i)',
-      async (streams) => {
-        const name = harness.uniqueName()
-        const { read, write } = await make(name)
-        const seen = { writes: 0, reading: false }
-        const stream = async () => {
-          while (!seen.reading && seen.writes < 1_000) {
-            const lease = await write.acquire()
-            seen.writes += 1
-            await eventLoopTurns(2)
-            // Not awaited: the next attempt goes out right behind the release.
-            void lease.release()
-          }
+    test.for([1, 2])('a reader is not starved by %i local writer(s) acquiring in a loop', async (streams) => {
+      const name = harness.uniqueName()
+      const { read, write } = await make(name)
+      const seen = { writes: 0, reading: false }
+      const stream = async () => {
+        while (!seen.reading && seen.writes < 1_000) {
+          const lease = await write.acquire()
+          seen.writes += 1
+          await eventLoopTurns(2)
+          // Not awaited, so the next attempt is sent immediately after the release.
+          void lease.release()
         }
-        const writers = Array.from({ length: streams }, stream)
-        await harness.env.until(() => seen.writes > 3, 'they write')
-        const reader = read.using(() => {
-          seen.reading = true
-        })
-        await harness.env.settled(Promise.all([reader, ...writers]))
-        expect(seen.writes).toBeLessThan(500)
-      },
-    )
+      }
+      const writers = Array.from({ length: streams }, stream)
+      await harness.env.until(() => seen.writes > 3, 'the writers are running')
+      const reader = read.using(() => {
+        seen.reading = true
+      })
+      await harness.env.settled(Promise.all([reader, ...writers]))
+      expect(seen.writes).toBeLessThan(500)
+    })
 
-    test('closing ends readers that are held back', async () => {
+    test('close() rejects readers that wait behind a writer', async () => {
       const name = harness.uniqueName()
       const inUnrelatedContext = AsyncLocalStorage.snapshot()
       const holdfast = await harness.env.holdfast()
@@ -370,25 +373,22 @@ export function concurrentReaders(harness: Harness): void {
     })
   })
 
-  harness.slow(
-    'a reader that waits for another one of its process is not held back for long by a writer',
-    async () => {
-      const name = harness.uniqueName()
-      // As an HTTP call to the same process, a queue, or a DataLoader.
-      const inUnrelatedContext = AsyncLocalStorage.snapshot()
-      const { read, write } = await make(name, { lockWatchdogTimeout: 60_000 })
-      const report = await read.acquire()
-      const writer = await startWaiting(harness.env, name, () => write.acquire())
-      await harness.env.advance(80)
-      const sinceMs = harness.env.now()
-      const price = await harness.env.settled(inUnrelatedContext(() => read.acquire()))
-      expect(harness.env.now() - sinceMs).toBeLessThan(30_000)
-      await releaseAll([price, report])
-      await (await harness.env.settled(writer.promise)).release()
-    },
-  )
+  harness.slow('a waiting writer only briefly delays a reader that a current reader depends on', async () => {
+    const name = harness.uniqueName()
+    // Simulates an HTTP call to the same process, a job queue or a DataLoader.
+    const inUnrelatedContext = AsyncLocalStorage.snapshot()
+    const { read, write } = await make(name, { lockWatchdogTimeout: 60_000 })
+    const report = await read.acquire()
+    const writer = await startWaiting(harness.env, name, () => write.acquire())
+    await harness.env.advance(80)
+    const sinceMs = harness.env.now()
+    const price = await harness.env.settled(inUnrelatedContext(() => read.acquire()))
+    expect(harness.env.now() - sinceMs).toBeLessThan(30_000)
+    await releaseAll([price, report])
+    await (await harness.env.settled(writer.promise)).release()
+  })
 
-  harness.slow('a stranger that writes keeps readers out until it expires', async () => {
+  harness.slow("a reader is woken when another process's write lock expires", async () => {
     const cause = await wakeupCauseIgnoringPolls(async () => {
       const name = harness.uniqueName()
       const { read } = await make(name)

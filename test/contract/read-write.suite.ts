@@ -15,7 +15,7 @@ import { subscribing, waiting } from './waiting.suite.js'
 import { wrongType } from './wrong-type.suite.js'
 import { lockHarness, type Harness } from './harness.js'
 
-/** All that the read/write lock promises. */
+/** Declares the contract of the read/write lock. */
 export function readWriteSuite(harness: Harness): void {
   describe('ReadWriteLock.write', () => {
     const writes = lockHarness(harness, 'write')
@@ -36,7 +36,7 @@ export function readWriteSuite(harness: Harness): void {
     harness.declareSlowTests()
   })
 
-  // The other suites are about one holder at a time.
+  // The other common tests assume a single holder, so they do not apply to readers.
   describe('ReadWriteLock.read', () => {
     const reads = lockHarness(harness, 'read')
     badOptions(reads)

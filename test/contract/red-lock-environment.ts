@@ -1,4 +1,4 @@
-/** Several independent servers, or engines, for locks over all of them. */
+/** Environments with several independent servers or memory stores, for the red lock tests. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { FREE } from '../../src/engine/model/state.js'
 import { sharedStore } from '../../src/stores/memory/store.js'
@@ -9,21 +9,21 @@ import type { ClientKind } from './clients.js'
 import { ClientPool } from './client-pool.js'
 import { addCleanup } from './harness.js'
 
-/** What is stored under a name on one server: owner → count. */
+/** The hold count of each owner of a lock on one server. */
 export type HoldCounts = Readonly<Record<string, number>>
 
-/** So many stores, and their time. */
+/** Several independent stores and their clock. */
 export interface RedLockEnvironment {
-  /** A Holdfast on each, as one process has them; closed when the test is finished. */
+  /** Returns one Holdfast for each store, as one process would have. They are closed when the test ends. */
   newProcess(options?: HoldfastOptions): Promise<readonly Holdfast[]>
   advance(ms: number): Promise<void>
   settled<T>(promise: Promise<T>): Promise<T>
   until(condition: () => boolean | Promise<boolean>, what: string): Promise<void>
-  /** What each has under the name. */
+  /** Reads the lock from each store. */
   read(name: string): Promise<readonly (HoldCounts | undefined)[]>
-  /** Another process takes the lock there, whoever has it, and tells nobody. */
+  /** Overwrites the lock on one store with another owner, without publishing a message. */
   steal(serverIndex: number, name: string, owner: string): Promise<void>
-  /** Removes the key there and tells nobody. */
+  /** Deletes the key on one store without publishing a message. */
   remove(serverIndex: number, name: string): Promise<void>
   readonly servers: readonly RedisServer[] | undefined
   end(): Promise<void>
@@ -32,7 +32,7 @@ export interface RedLockEnvironment {
 const STEP_MS = 10
 const GIVE_UP_MS = 300_000
 
-/** Memory engines on one clock that the tests move. */
+/** Returns an environment of memory stores that share one manual clock. */
 export function redLockMemoryEnvironment(size: number): Promise<RedLockEnvironment> {
   const clock = new ManualClock()
   const ids = Array.from({ length: size }, () => `red:${crypto.randomUUID()}`)
@@ -86,7 +86,7 @@ export function redLockMemoryEnvironment(size: number): Promise<RedLockEnvironme
   })
 }
 
-/** Real servers, and a client library. */
+/** Starts `size` Redis servers and connects to them with the given client. */
 export async function redLockRedisEnvironment(kind: ClientKind, size: number): Promise<RedLockEnvironment> {
   const servers = await Promise.all(Array.from({ length: size }, () => startRedis()))
   const pools = servers.map(({ port }) => new ClientPool(kind, { kind: 'server', port }))

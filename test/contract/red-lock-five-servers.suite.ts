@@ -5,7 +5,7 @@ import { LONG_MEMBER_TIMEOUT, OTHER_OWNER } from './harness.js'
 const MINORITY = [0, 3]
 const THIRD_SERVER = 4
 
-/** Where the majority lies with five servers; all else is the same as with three. */
+/** Tests the majority threshold with five servers. The three-server suite covers everything else. */
 export function redLockFiveServersSuite(openEnvironment: () => Promise<RedLockEnvironment>): void {
   let env: RedLockEnvironment
   beforeAll(async () => {
@@ -20,8 +20,8 @@ export function redLockFiveServersSuite(openEnvironment: () => Promise<RedLockEn
     return first.redLock(name, members, LONG_MEMBER_TIMEOUT)
   }
 
-  describe('RedLock over five', () => {
-    test('is had while somebody else has two of them, and not with three', async () => {
+  describe('RedLock on five servers', () => {
+    test('is acquired if another owner holds two servers, but not three', async () => {
       const red = await newRedLock('five:busy')
       for (const serverIndex of MINORITY) await env.steal(serverIndex, 'five:busy', OTHER_OWNER)
       const lease = await red.acquire({ waitTime: 20_000 })
@@ -30,11 +30,11 @@ export function redLockFiveServersSuite(openEnvironment: () => Promise<RedLockEn
       expect(await red.tryAcquire()).toBeNull()
     })
 
-    test('outlives the loss of two, and is lost with the third', async () => {
+    test('survives the loss of two servers and is lost with the third', async () => {
       const lease = await (await newRedLock('five:lost')).acquire()
       const isEverywhere = async (): Promise<boolean> =>
         (await env.read('five:lost')).every((counts) => counts !== undefined)
-      await env.until(isEverywhere, 'all have voted')
+      await env.until(isEverywhere, 'all servers hold the lock')
       for (const serverIndex of MINORITY) await env.steal(serverIndex, 'five:lost', OTHER_OWNER)
       await env.advance(1_100)
       expect(lease.held).toBe(true)

@@ -6,17 +6,17 @@ import { ConcurrencyGauge, eventLoopTurns, TrackedPromise } from './concurrency.
 import { SHORT_LEASE_MS, LONG_MEMBER_TIMEOUT, OTHER_OWNER } from './harness.js'
 
 /**
- * Many times what a vote needs to count once it was taken, also for a nested hold, which looks whether the one around it
- * has it again.
+ * Ample time for a newly acquired vote to be confirmed. A nested hold takes longer, because it first waits
+ * for the outer hold to regain the vote.
  */
 const VOTE_CONFIRMATION_MS = 600
 
-/** All that a lock over three servers promises. */
+/** Declares the contract of a red lock on three servers. */
 export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>): void {
   let opened: RedLockEnvironment | undefined
   let count = 0
   const env = (): RedLockEnvironment => {
-    if (opened === undefined) throw new Error('outside of a test')
+    if (opened === undefined) throw new Error('the environment is only available inside a test')
     return opened
   }
   const newName = () => `red:${(count += 1)}`
@@ -31,7 +31,10 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
   const taken = async (name: string) => (await env().read(name)).map((one) => one !== undefined)
   const untilTaken = (name: string, expected: readonly boolean[]) =>
     env().until(async () => String(await taken(name)) === String(expected), `taken: ${String(expected)}`)
-  /** A vote that was taken counts when a majority has confirmed itself since, which nothing tells from outside. */
+  /**
+   * A new vote counts only after a majority has been confirmed again. That is not observable, so this waits a
+   * fixed time.
+   */
   const untilAllVotesCount = async (name: string) => {
     await untilTaken(name, ALL)
     await env().advance(VOTE_CONFIRMATION_MS)
@@ -53,7 +56,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
   })
 
   function majority(): void {
-    test('takes all servers under one owner, and releases all', async () => {
+    test('acquires all servers with one owner and releases them all', async () => {
       const name = newName()
       const red = await newRedLock(name)
       const held = await red.acquire()
@@ -66,7 +69,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       await untilTaken(name, NONE)
     })
 
-    test('is a new owner each time', async () => {
+    test('uses a new owner id for each acquire', async () => {
       const red = await newRedLock(newName())
       const first = await red.acquire()
       await first.release()
@@ -75,7 +78,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
     })
 
     for (const serverIndex of [0, 1, 2])
-      test(`is had although somebody else has it on server ${serverIndex}, and leaves that alone`, async () => {
+      test(`is acquired while another owner holds server ${serverIndex}, and leaves that hold unchanged`, async () => {
         const name = newName()
         await env().steal(serverIndex, name, OTHER_OWNER)
         const red = await newRedLock(name)
@@ -88,19 +91,19 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
         expect((await env().read(name))[serverIndex]).toEqual({ [OTHER_OWNER]: 1 })
       })
 
-    test('is not had when somebody else has two of three; the third is given back', async () => {
+    test('is not acquired if another owner holds two of three servers, and releases the third', async () => {
       const name = newName()
       await env().steal(0, name, OTHER_OWNER)
       await env().steal(1, name, OTHER_OWNER)
       const { members: all, red } = await setUp(name)
       expect(await env().settled(red.tryAcquire())).toBeNull()
-      // The third vote may still be on its way, and is given back when it is here.
+      // The third vote may still be in flight. It is released when its reply arrives.
       const isQuiet = (): boolean =>
         all.every((one) => {
           const { waiting, pending, compensating } = one.stats()
           return waiting + pending + compensating === 0
         })
-      await env().until(isQuiet, 'nothing is on its way')
+      await env().until(isQuiet, 'no command is in flight')
       await untilTaken(name, [true, true, false])
       await expect(env().settled(red.acquire({ waitTime: 0 }))).rejects.toMatchObject({
         code: 'HOLDFAST_WAIT_TIMEOUT',
@@ -108,7 +111,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       })
     })
 
-    test('shuts out, and is shut out by, plain locks on a majority', async () => {
+    test('blocks plain locks with the same name, and is blocked by them only on a majority', async () => {
       const name = newName()
       const { red, members } = await setUp(name)
       const [one, two] = (await env().newProcess()).map((holdfast) => holdfast.lock(name))
@@ -126,7 +129,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
   }
 
   function contention(): void {
-    test('waits for its holder, and is woken by the release', async () => {
+    test('a waiter is woken by the release message', async () => {
       const name = newName()
       const held = await newRedLock(name).then((red) => red.acquire())
       const red = await newRedLock(name)
@@ -141,7 +144,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       await next.release()
     })
 
-    test('waits no longer than waitTime, and leaves nothing behind', async () => {
+    test('times out after waitTime and leaves no local state', async () => {
       const name = newName()
       const held = await newRedLock(name).then((red) => red.acquire())
       const { red, members } = await setUp(name)
@@ -158,7 +161,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       await held.release()
     })
 
-    test('ends its waiting when the signal aborts', async () => {
+    test('rejects a waiter whose signal aborts', async () => {
       const name = newName()
       await newRedLock(name).then((red) => red.acquire())
       const red = await newRedLock(name)
@@ -169,7 +172,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       await expect(env().settled(waiting)).rejects.toThrow('gone')
     })
 
-    test('callers of three processes: never two inside, and all get through', async () => {
+    test('callers in three processes all finish and never overlap', async () => {
       const name = newName()
       const reds = [await newRedLock(name), await newRedLock(name), await newRedLock(name)]
       const gauge = new ConcurrencyGauge()
@@ -181,7 +184,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       await untilTaken(name, NONE)
     })
 
-    test('an attempt that took a minority only sets off no others', async () => {
+    test('releasing a minority of votes does not keep waking other waiters', async () => {
       const name = newName()
       await env().steal(0, name, OTHER_OWNER)
       await env().steal(1, name, OTHER_OWNER)
@@ -189,8 +192,9 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       const wakeups = collectEvents('holdfast:wakeup', name)
       const controller = new AbortController()
       const ends = Promise.allSettled(waiting.map((red) => red.acquire({ signal: controller.signal })))
-      await env().until(() => wakeups.length > 0, 'one of them looks again')
-      // Once it listens, each gives the third one back once more and tells it.
+      await env().until(() => wakeups.length > 0, 'a waiter retries')
+      // After subscribing, each waiter acquires and releases the third server once more, which publishes a
+      // message.
       await env().advance(1_000)
       const before = wakeups.length
       await env().advance(1_000)
@@ -201,7 +205,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
   }
 
   function lease(): void {
-    test('outlives the loss of one server', async () => {
+    test('survives the loss of one server', async () => {
       const name = newName()
       const red = await newRedLock(name, { lockWatchdogTimeout: 2_000 })
       const held = await red.acquire()
@@ -213,7 +217,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       expect(await held.release()).toBe('released')
     })
 
-    test('takes a lost vote again, so that it outlives the next loss, too', async () => {
+    test('reacquires a lost vote, so it survives successive single losses', async () => {
       const name = newName()
       const red = await newRedLock(name, { lockWatchdogTimeout: 2_000 })
       const other = await newRedLock(name)
@@ -230,7 +234,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       await untilTaken(name, NONE)
     })
 
-    test('takes a vote that it could not have at first, once that is free', async () => {
+    test('acquires an initially busy server once that server is free', async () => {
       const name = newName()
       await env().steal(0, name, OTHER_OWNER)
       const held = await newRedLock(name, { lockWatchdogTimeout: 2_000 }).then((red) => red.acquire())
@@ -245,7 +249,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       await untilTaken(name, NONE)
     })
 
-    test('is not put together again after it was freed by force', async () => {
+    test('is not reacquired after forceRelease', async () => {
       const name = newName()
       const red = await newRedLock(name, { lockWatchdogTimeout: 2_000 })
       const held = await red.acquire()
@@ -257,7 +261,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       expect(await held.release()).toBe('stolen')
     })
 
-    test('is lost with the second of three, once', async () => {
+    test('publishes one lost event when two of three votes are lost', async () => {
       const name = newName()
       const lost = collectEvents('holdfast:lost', name)
       const red = await newRedLock(name, { lockWatchdogTimeout: 2_000 })
@@ -273,7 +277,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       await untilTaken(name, [false, false, true])
     })
 
-    test('with a lease time ends by itself, and is not renewed', async () => {
+    test('expires after leaseTime without being renewed', async () => {
       const name = newName()
       const red = await newRedLock(name)
       const held = await red.acquire({ leaseTime: SHORT_LEASE_MS })
@@ -283,7 +287,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       expect(await held.release()).toBe('expired')
     })
 
-    test('extend lasts on a majority, also where one server has lost it', async () => {
+    test('extend succeeds if only one server has lost the lock', async () => {
       const name = newName()
       const red = await newRedLock(name)
       const held = await red.acquire({ leaseTime: 5_000 })
@@ -294,7 +298,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       expect(await held.release()).toBe('released')
     })
 
-    test('extend throws LeaseLostError when a majority has lost it', async () => {
+    test('extend rejects with LeaseLostError if a majority has lost the lock', async () => {
       const name = newName()
       const red = await newRedLock(name)
       const held = await red.acquire({ leaseTime: 5_000 })
@@ -305,7 +309,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       expect(held.held).toBe(false)
     })
 
-    test('minHold closes a majority for the rest of it', async () => {
+    test('minHold keeps the lock held after an early release', async () => {
       const name = newName()
       const red = await newRedLock(name)
       const held = await red.acquire({ minHold: 40_000 })
@@ -313,7 +317,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       expect(await env().settled(red.tryAcquire())).toBeNull()
     })
 
-    test('maxHold ends it', async () => {
+    test("maxHold aborts the lease's signal", async () => {
       const name = newName()
       const red = await newRedLock(name)
       const held = await red.acquire({ maxHold: 100 })
@@ -322,7 +326,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       expect(await held.release()).toBe('released')
     })
 
-    test('using tells a loss that its work did not notice', async () => {
+    test('using rejects with LeaseLostError if the release finds that a majority was lost', async () => {
       const name = newName()
       const red = await newRedLock(name)
       const work = red.using(async () => {
@@ -336,7 +340,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
   }
 
   function inside(): void {
-    test('is entered once more inside', async () => {
+    test('re-enters with the same owner', async () => {
       const name = newName()
       const { red } = await setUp(name)
       await red.using(async (outer) => {
@@ -348,7 +352,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       await untilTaken(name, NONE)
     })
 
-    test('is entered, and held, by way of votes that were taken again', async () => {
+    test('supports re-entry after every vote was lost and reacquired', async () => {
       const name = newName()
       const { red, members } = await setUp(name, { lockWatchdogTimeout: 2_000 })
       const loseAll = async (): Promise<void> => {
@@ -365,8 +369,8 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
         await red.using(async (inner) => {
           expect(inner.owner).toBe(outer.owner)
           await loseAll()
-          await env().until(() => inner.holdCount === 2, 'it has a majority of the new votes, too')
-          // On one server it is the lock of that name.
+          await env().until(() => inner.holdCount === 2, 'the nested lease holds a majority of the new votes')
+          // On each server, the vote is the plain lock with the same name.
           expect(await members[1]?.lock(name).using(({ owner }) => owner)).toBe(outer.owner)
           expect(inner.held && outer.held).toBe(true)
         })
@@ -376,7 +380,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       await untilTaken(name, NONE)
     })
 
-    test('is entered by way of a vote that joined while the work ran', async () => {
+    test('re-enters using a vote that was acquired while the callback ran', async () => {
       const name = newName()
       const { red } = await setUp(name, { lockWatchdogTimeout: 2_000 })
       await env().steal(0, name, OTHER_OWNER)
@@ -391,7 +395,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       await untilTaken(name, [false, true, false])
     })
 
-    test('nested use gets in while others of the process wait', async () => {
+    test('re-enters ahead of waiters in the same process', async () => {
       const name = newName()
       const { red } = await setUp(name)
       const order: string[] = []
@@ -404,7 +408,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       expect(order).toEqual(['nested', 'other'])
     })
 
-    test('explicitly, by within', async () => {
+    test('within re-enters the lock and rejects an unrelated lease', async () => {
       const name = newName()
       const { red, first } = await setUp(name)
       const held = await red.acquire()
@@ -413,7 +417,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       await expect(red.acquire({ within: unrelated })).rejects.toThrow(/within must be a lease of/)
     })
 
-    test('siblings inside take turns', async () => {
+    test('concurrent nested calls run one at a time', async () => {
       const name = newName()
       const { red } = await setUp(name)
       const gauge = new ConcurrencyGauge()
@@ -424,10 +428,10 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       expect(gauge).toMatchObject({ peak: 1, total: 3 })
     })
 
-    test('is one of the locks of a multi-lock', async () => {
+    test('can be a member of a multi-lock', async () => {
       const [name, other] = [newName(), newName()]
       const { red, first, members } = await setUp(name)
-      // The same one again: it is taken once.
+      // The red lock is listed twice but acquired once.
       const multi = first.multiLock([
         first.lock(other),
         red,
@@ -443,7 +447,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
   }
 
   function queries(): void {
-    test('isLocked, isHeldBy, remainingTime, forceRelease say what a majority says', async () => {
+    test('isLocked, isHeldBy, remainingTime and forceRelease follow the majority', async () => {
       const name = newName()
       const red = await newRedLock(name)
       expect([await red.isLocked(), await red.remainingTime(), await red.forceRelease()]).toEqual([
@@ -466,7 +470,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
   }
 
   function members(): void {
-    test('refuses an empty list, one Holdfast twice, what is none, and unknown options', async () => {
+    test('redLock() throws on empty, duplicate or invalid members and on invalid options', async () => {
       const { first, members } = await setUp(newName())
       expect(() => first.redLock('x', [])).toThrow(RangeError)
       expect(() => first.redLock('x', [first, first])).toThrow(RangeError)
@@ -478,7 +482,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       expect(() => first.redLock('x', members, { timeout: 5 } as object)).toThrow(/Unknown key 'timeout'/)
     })
 
-    test('warns once when two of them are one server', async () => {
+    test('warns once if two members use the same server', async () => {
       const name = newName()
       const [first, second] = [await env().newProcess(), await env().newProcess()]
       const pair = [first[0], second[0], first[1]].filter((one) => one !== undefined)
@@ -486,7 +490,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       const warnings = collectWarnings(name)
       const red = pair[0]?.redLock(name, pair)
       expect(await env().settled(Promise.resolve(red?.tryAcquire()))).toBeDefined()
-      await env().until(() => warnings.length > 0, 'it is told')
+      await env().until(() => warnings.length > 0, 'the warning is emitted')
       await red?.tryAcquire()
       await env().advance(50)
       expect(warnings).toMatchObject([{ name: 'HoldfastWarning', code: 'HOLDFAST_MEMBERS' }])
@@ -498,7 +502,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       ])
     })
 
-    test('works over one server, as in development: the work is not told that it lost the lock', async () => {
+    test('works if all members use one server, as in development', async () => {
       const name = newName()
       const [first, second, third] = [
         (await env().newProcess())[0],
@@ -512,7 +516,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       expect(await red?.isLocked()).toBe(false)
     })
 
-    test('says that an even number does not pay', async () => {
+    test('publishes a diagnosis for an even number of members', async () => {
       const name = newName()
       const { members, first } = await setUp(name)
       const diagnoses = collectEvents('holdfast:diagnosis', name)
@@ -521,7 +525,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       await held.release()
     })
 
-    test('is closed with the Holdfast that made it', async () => {
+    test('rejects waiters and later calls when the Holdfast that created it closes', async () => {
       const name = newName()
       const { red, first } = await setUp(name)
       const other = await newRedLock(name)

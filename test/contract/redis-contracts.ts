@@ -1,4 +1,4 @@
-/** The contracts over one client: where the plan says, or everywhere. */
+/** Runs the contract suites on one Redis client, on the planned topologies or on all of them. */
 import { describe } from 'vitest'
 import { CLIENTS, type ClientKind } from './clients.js'
 import { CLIENT_NAMES, OBJECT_NAMES, PLAN, REACH, RED_SAMPLE, SAMPLE } from './plan.js'
@@ -11,32 +11,32 @@ import { SUITES } from './suites.js'
 import { TOPOLOGIES } from './topologies.js'
 import { Harness, type Environment } from './harness.js'
 
-/** With HOLDFAST_MATRIX=full every object is tried on every topology that the client reaches. */
+/** With HOLDFAST_MATRIX=full, every object runs on every topology that the client supports. */
 const isFull = process.env['HOLDFAST_MATRIX'] === 'full'
 
-/** Which of them a file has: the sample of the quick run, or all others. */
+/** Selects the tests of the quick run (`sample`) or the remaining ones (`rest`). */
 export type Share = 'sample' | 'rest'
 
-/** Declares the tests. */
+/** Declares the planned tests for the named client. */
 export function declareRedisContracts(name: ClientName, share: Share): void {
   declareContractsFor(CLIENTS[name], share)
 }
 
-/** Declares the tests that the plan has for the name of this kind of client. */
+/** Declares the tests that the plan lists under `client.name`. */
 export function declareContractsFor(client: ClientKind, share: Share): void {
   const { name } = client
   for (const topology of REACH[name]) {
     const planned = isFull ? OBJECT_NAMES : plannedFor(name, topology)
     const objects = planned.filter((object) => isSampled(object, name, topology) === (share === 'sample'))
     if (objects.length === 0) continue
-    describe(`${topology}, over ${name}`, () => {
+    describe(`${topology} topology with ${name}`, () => {
       const open = (): Promise<Environment> => redisEnvironment(client, TOPOLOGIES[topology])
       const harness = new Harness(open, { realTime: true, cluster: topology === 'cluster' })
       for (const object of objects) SUITES[object](harness)
     })
   }
   if ((name === RED_SAMPLE) !== (share === 'sample')) return
-  describe(`independent servers, over ${name}`, () => {
+  describe(`independent servers with ${name}`, () => {
     redLockSuite(() => redLockRedisEnvironment(client, 3))
     redLockFiveServersSuite(() => redLockRedisEnvironment(client, 5))
   })

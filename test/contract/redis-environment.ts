@@ -20,17 +20,17 @@ const QUIET_MS = 10
 
 type Command = readonly (string | number)[]
 
-/** Real servers and a client library. */
+/** Starts a Redis deployment and returns an environment that uses the given client. */
 export async function redisEnvironment(
   kind: ClientKind,
   start: () => Promise<Deployment>,
 ): Promise<Environment> {
   const deployment = await start()
-  const view = await AdminClient.of(deployment)
+  const admin = await AdminClient.of(deployment)
   const stock = new ClientPool(kind, deployment.entry)
   const clients = new WeakMap<Holdfast, OpenClient>()
   const env: Environment = {
-    server: redisAccess({ kind, deployment, admin: view, pool: stock, clients }),
+    server: redisAccess({ kind, deployment, admin, pool: stock, clients }),
     prepare: (count) => stock.prepare(count),
     holdfast: async (options) => {
       const client = await stock.borrow()
@@ -41,7 +41,7 @@ export async function redisEnvironment(
         clients.set(holdfast, client)
         return holdfast
       } catch (error) {
-        // Bad options: nobody has used it.
+        // The constructor rejected the options, so the client is unused.
         stock.release(client)
         throw error
       }
@@ -52,21 +52,21 @@ export async function redisEnvironment(
     },
     until: eventually,
     settled: (promise) => promise,
-    operationCount: () => view.operationCount(),
-    read: (key) => read(view.connectionFor(key), key),
+    operationCount: () => admin.operationCount(),
+    read: (key) => read(admin.connectionFor(key), key),
     writeUnrelatedData: (key, type) =>
-      view.replace(key, type === 'list' ? ['RPUSH', key, 'theirs'] : ['HSET', key, 'item:42', '3']),
+      admin.replace(key, type === 'list' ? ['RPUSH', key, 'theirs'] : ['HSET', key, 'item:42', '3']),
     steal: (key, owner, { kind: lock, ttlMs }) =>
-      view.replace(key, writeCommand(key, valueWhenStolen(lock, owner)), ['PEXPIRE', key, ttlMs]),
+      admin.replace(key, writeCommand(key, valueWhenStolen(lock, owner)), ['PEXPIRE', key, ttlMs]),
     remove: async (key) => {
-      await view.connectionFor(key).send('DEL', key)
+      await admin.connectionFor(key).send('DEL', key)
     },
     persist: async (key) => {
-      await view.connectionFor(key).send('PERSIST', key)
+      await admin.connectionFor(key).send('PERSIST', key)
     },
     end: async () => {
       stock.close()
-      view.close()
+      admin.close()
       await deployment[Symbol.asyncDispose]()
     },
   }
@@ -84,17 +84,17 @@ interface RedisAccessDependencies {
 function redisAccess({
   kind,
   deployment,
-  admin: view,
+  admin,
   pool: stock,
   clients,
 }: RedisAccessDependencies): RedisAccess {
   return {
     hasSentinelTraffic: deployment.hasSentinelTraffic,
     hidesInfo: deployment.hidesInfo,
-    command: (name, key, ...rest) => view.connectionFor(key).send(name, key, ...rest),
-    onAllPrimaries: (...args) => view.onAllPrimaries(args),
-    subscriberCount: (channel) => view.subscriberCount(channel),
-    channels: (pattern) => view.channels(pattern),
+    command: (name, key, ...rest) => admin.connectionFor(key).send(name, key, ...rest),
+    onAllPrimaries: (...args) => admin.onAllPrimaries(args),
+    subscriberCount: (channel) => admin.subscriberCount(channel),
+    channels: (pattern) => admin.channels(pattern),
     openSubscriber: async () => {
       const client = await kind.openSubscriber(deployment.entry)
       if (client === undefined) return undefined
@@ -111,7 +111,7 @@ function redisAccess({
   }
 }
 
-/** Connections of our own to every server. */
+/** Direct connections to every server, for inspecting and changing data without Holdfast. */
 class AdminClient {
   readonly #deployment: Deployment
   readonly #primaries: readonly Link[]
@@ -131,11 +131,11 @@ class AdminClient {
 
   connectionFor(key: string): Link {
     const connection = this.#primaries[this.#deployment.primaryIndexOf(key)]
-    if (connection === undefined) throw new Error(`nobody has ${key}`)
+    if (connection === undefined) throw new Error(`no primary serves the key ${key}`)
     return connection
   }
 
-  /** In one step: nobody finds the key gone in between. */
+  /** Replaces the key in a transaction, so that no client sees it missing. */
   async replace(key: string, ...commands: readonly Command[]): Promise<void> {
     const connection = this.connectionFor(key)
     const steps = [['MULTI'], ['DEL', key], ...commands, ['EXEC']]
@@ -146,7 +146,9 @@ class AdminClient {
     return Promise.all(this.#primaries.map((connection) => connection.send(...args)))
   }
 
-  /** What was run when all is quiet: a test before may have left something to be done. */
+  /**
+   * Returns the operation count once it is stable, because an earlier test may still have commands in flight.
+   */
   async operationCount(): Promise<number> {
     for (let count = await this.#scriptCount(); ;) {
       await sleep(QUIET_MS)
@@ -156,7 +158,9 @@ class AdminClient {
     }
   }
 
-  /** One that a server had to be given the text of counts once; commands of the server's own that do the same count, too. */
+  /**
+   * Counts script calls and native compare-and-delete commands. A retry after NOSCRIPT is not counted twice.
+   */
   async #scriptCount(): Promise<number> {
     const infos = await this.onAllPrimaries(['INFO', 'commandstats', 'errorstats'])
     return infos.map((info) => countScriptCalls(String(info))).reduce((sum, count) => sum + count, 0)

@@ -13,7 +13,9 @@ import {
   type Harness,
 } from './harness.js'
 
-/** Re-entry follows the call tree: `using` and `lease.run` open a scope in which the same lock re-enters. */
+/**
+ * Tests re-entry. `using` and `lease.run` open an async scope in which the same lock can be acquired again.
+ */
 export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
   const make = async (
     options?: HoldfastOptions,
@@ -28,7 +30,7 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
     ]
 
   describe('nested use', () => {
-    test('enters as the same owner, once more, and leaves as often', async () => {
+    test('re-enters with the same owner and counts each hold', async () => {
       const { name, lock } = await make()
       await lock.using(async (outer) => {
         expect(await countOf(name, outer.owner)).toBe(1)
@@ -52,7 +54,7 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
       expect(await lock.holdCount()).toBe(0)
     })
 
-    test('of any lock object of that name, by any method, also after timers and events', async () => {
+    test('re-enters through any lock object with the same name, by any method, and from setImmediate', async () => {
       const { name, holdfast, lock } = await make()
       await lock.using(async (outer) => {
         await eventLoopTurns()
@@ -74,7 +76,7 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
       })
     })
 
-    test('is about the mapped name', async () => {
+    test('re-enters if two names map to the same key', async () => {
       const name = harness.uniqueName()
       const holdfast = await harness.env.holdfast({ nameMapper: () => name })
       await countingLockOf(kind, holdfast, 'one').using(async (outer) => {
@@ -84,7 +86,7 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
       })
     })
 
-    test('does not reach to other names, nor to another Holdfast', async () => {
+    test('does not re-enter for another name or another Holdfast', async () => {
       const { name, holdfast, lock } = await make()
       const other = await harness.env.holdfast()
       await lock.using(async (outer) => {
@@ -95,18 +97,15 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
       })
     })
 
-    harness.slow(
-      'nested use does not begin outside of a scope: acquire() is always a new owner',
-      async () => {
-        const { lock } = await make()
-        const lease = await lock.acquire()
-        expect(await lock.tryAcquire()).toBeNull()
-        expect(await harness.env.settled(lock.tryAcquire({ waitTime: 2_000 }))).toBeNull()
-        await lease.release()
-      },
-    )
+    harness.slow('acquire() outside a scope does not re-enter a lock that the process holds', async () => {
+      const { lock } = await make()
+      const lease = await lock.acquire()
+      expect(await lock.tryAcquire()).toBeNull()
+      expect(await harness.env.settled(lock.tryAcquire({ waitTime: 2_000 }))).toBeNull()
+      await lease.release()
+    })
 
-    test('with a leaseTime of its own makes the hold last at least so long', async () => {
+    test('with its own leaseTime extends the hold but never shortens it', async () => {
       const { name, lock } = await make()
       await lock.using({ leaseTime: 20_000 }, async (outer) => {
         await lock.using({ leaseTime: 60_000 }, () => 0)
@@ -119,7 +118,7 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
     })
 
     harness.slow(
-      'nested use without a leaseTime inside a lease with one is renewed for as long as it lasts',
+      'a nested call without leaseTime is renewed while it runs, even inside a fixed lease',
       async () => {
         const { lock } = await make({ lockWatchdogTimeout: 1_500 })
         const outer = await lock.acquire({ leaseTime: 1_400 })
@@ -130,12 +129,12 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
             expect(await lock.isHeldBy(outer.owner)).toBe(true)
           })
         })
-        await harness.env.until(() => !outer.held, 'nobody renews it any more')
+        await harness.env.until(() => !outer.held, 'the outer lease expires')
         expect(await outer.release()).toBe('expired')
       },
     )
 
-    test('keeps the asynchronous context of the user', async () => {
+    test("preserves the caller's AsyncLocalStorage context", async () => {
       const context = new AsyncLocalStorage<number>()
       const { lock } = await make()
       await context.run(1, () =>
@@ -148,7 +147,7 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
   })
 
   describe('lease.run', () => {
-    test('opens the scope of a lease that was taken by acquire()', async () => {
+    test('lets its callback re-enter a lock taken with acquire()', async () => {
       const { lock } = await make()
       const lease = await lock.acquire()
       const value = await lease.run(async () => {
@@ -161,7 +160,7 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
       expect(await lease.release()).toBe('released')
     })
 
-    test("gives the callback's error", async () => {
+    test("rejects with the callback's error and keeps the lease", async () => {
       const { lock } = await make()
       const lease = await lock.acquire()
       const failing = lease.run(() => {
@@ -171,7 +170,7 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
       expect(lease.held).toBe(true)
     })
 
-    harness.slow('lease.run cannot be entered when the lease is lost', async () => {
+    harness.slow('lease.run rejects with LeaseLostError after the lease expires', async () => {
       const { lock } = await make()
       const lease = await lock.acquire({ leaseTime: SHORT_LEASE_MS })
       await harness.env.until(() => !lease.held, 'the lease expires')
@@ -182,8 +181,8 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
     })
   })
 
-  describe('siblings inside one lease', () => {
-    test('take turns, in the order in which they came', async () => {
+  describe('concurrent nested calls', () => {
+    test('run one at a time in call order', async () => {
       const { name, lock } = await make()
       const gauge = new ConcurrencyGauge()
       const order: number[] = []
@@ -204,7 +203,7 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
       expect(order).toEqual([0, 1, 2, 3, 4, 5])
     })
 
-    test('enter their own children without waiting for the next sibling', async () => {
+    test('can nest further without waiting for each other', async () => {
       const { lock } = await make()
       const order: string[] = []
       const sibling = (name: string) =>
@@ -217,7 +216,7 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
       expect(order).toEqual(['a in', 'a child 3', 'a out', 'b in', 'b child 3', 'b out'])
     })
 
-    test('get null from tryAcquire, and what waitTime and signal say', async () => {
+    test('respect tryAcquire, waitTime and signal while another nested call runs', async () => {
       const { lock } = await make()
       await lock.using(async () => {
         const gate = new Gate()
@@ -242,7 +241,7 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
     })
 
     test.for([0, 1, 2, 3, 4, 5, 6, 8])(
-      'whose acquire is aborted on its way (after %d microtasks) let the next one in',
+      'do not block the next call if aborted after %d microtasks',
       async (microtasks) => {
         const { name, lock } = await make()
         await lock.using(async (outer) => {
@@ -257,12 +256,12 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
           expect(next.holdCount).toBe(2)
           await next.release()
         })
-        await harness.env.until(async () => (await harness.env.read(name)) === undefined, 'it is free')
+        await harness.env.until(async () => (await harness.env.read(name)) === undefined, 'the lock is free')
       },
     )
 
     harness.slow(
-      'siblings that wait for themselves without a waitTime are told so after one watchdog time-out',
+      'a second nested acquire() without waitTime rejects with SelfHeldError after lockWatchdogTimeout',
       async () => {
         const { lock } = await make({ lockWatchdogTimeout: 1_500 })
         const startMs = harness.env.now()
@@ -281,15 +280,15 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
     )
   })
 
-  describe('children that outlive their parent', () => {
-    test('keep the lock, and the last one frees it', async () => {
+  describe('nested calls that outlive the outer lease', () => {
+    test('keep the lock until the last one releases it', async () => {
       const { name, lock } = await make()
       const gate = new Gate()
       const children: Promise<unknown>[] = []
       const parent = await lock.acquire()
       await parent.run(async () => {
         children.push(lock.using((lease) => gate.opened.then(() => lease.held)))
-        await harness.env.until(() => parent.holdCount === 2, 'the child is inside')
+        await harness.env.until(() => parent.holdCount === 2, 'the nested call holds the lock')
         expect(await lock.holdCount()).toBe(2)
       })
       expect(await parent.release()).toBe('still-held')
@@ -301,20 +300,17 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
       expect(await harness.env.read(name)).toBeUndefined()
     })
 
-    harness.slow(
-      'children that outlive their parent keep the watchdog of their own, and of nobody else',
-      async () => {
-        const { lock } = await make({ lockWatchdogTimeout: 1_500 })
-        const parent = await lock.acquire({ leaseTime: 1_400 })
-        const child = await lock.acquire({ within: parent })
-        await parent.release()
-        await harness.env.advance(1_600)
-        expect(child.held).toBe(true)
-        expect(await child.release()).toBe('released')
-      },
-    )
+    harness.slow('a nested lease is still renewed after its fixed outer lease is released', async () => {
+      const { lock } = await make({ lockWatchdogTimeout: 1_500 })
+      const parent = await lock.acquire({ leaseTime: 1_400 })
+      const child = await lock.acquire({ within: parent })
+      await parent.release()
+      await harness.env.advance(1_600)
+      expect(child.held).toBe(true)
+      expect(await child.release()).toBe('released')
+    })
 
-    test('and begin after its release compete like anybody else', async () => {
+    test('wait as a new owner if they start after the outer release', async () => {
       const { name, lock } = await make()
       const gate = new Gate()
       const detached: Promise<Lease>[] = []
@@ -333,14 +329,14 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
       )
     })
 
-    test('and wait inside while it is released compete from then on', async () => {
+    test('wait as a new owner if they were still queued at the outer release', async () => {
       const { lock } = await make()
       const parent = await lock.acquire()
       const [gate, late] = [new Gate(), new Gate()]
       const attempts: Promise<unknown>[] = []
       await parent.run(async () => {
         attempts.push(lock.using(() => gate.opened))
-        await harness.env.until(() => parent.holdCount === 2, 'the first is inside')
+        await harness.env.until(() => parent.holdCount === 2, 'the first nested call holds the lock')
         attempts.push(lock.using((lease) => lease.owner))
         attempts.push(late.opened.then(() => lock.tryAcquire()))
         await eventLoopTurns()
@@ -356,8 +352,8 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
     })
   })
 
-  describe('within', () => {
-    test('re-enters where no scope reaches', async () => {
+  describe('the within option', () => {
+    test('re-enters outside any async scope', async () => {
       const { name, lock } = await make()
       const lease = await lock.acquire()
       const inner = await lock.acquire({ within: lease })
@@ -371,7 +367,7 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
       expect(await inner.release()).toBe('released')
     })
 
-    test('is refused for what is no lease of this lock', async () => {
+    test('rejects a value that is not a lease of this lock, and a non-re-entrant lock', async () => {
       const { holdfast, lock } = await make()
       const lease = await holdfast.lock(harness.uniqueName()).acquire()
       await expect(lock.acquire({ within: lease })).rejects.toThrow(TypeError)
@@ -384,13 +380,13 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
       await expect(nonReentrant.acquire({ within: mine })).rejects.toThrow(/does not re-enter/)
     })
 
-    test('is refused for a lease of another Holdfast', async () => {
+    test('rejects a lease from another Holdfast', async () => {
       const { name, lock } = await make()
       const otherLease = await countingLockOf(kind, await harness.env.holdfast(), name).acquire()
       await expect(lock.acquire({ within: otherLease, waitTime: 0 })).rejects.toThrow(TypeError)
     })
 
-    harness.slow('within is refused when the lease was released or lost', async () => {
+    harness.slow('within rejects a lease that was released or lost', async () => {
       const { lock } = await make()
       const lease = await lock.acquire()
       await lease.release()
@@ -401,27 +397,30 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
     })
   })
 
-  describe('loss inside a scope', () => {
-    harness.testWithoutSessions('is found by the nested acquire, and told to every lease, once', async () => {
-      const { name, lock } = await make()
-      const lost = collectEvents('holdfast:lost', name)
-      const work = lock.using(async (outer) => {
-        const inner = await lock.acquire()
-        const signals = [outer.signal, inner.signal]
-        await harness.env.steal(name, OTHER_OWNER, { kind, ttlMs: 60_000 })
-        await expect(lock.acquire({ within: inner })).rejects.toMatchObject({
-          code: 'HOLDFAST_LEASE_LOST',
-          reason: 'stolen',
+  describe('losing the lock during nested use', () => {
+    harness.testWithoutSessions(
+      'is detected by a nested acquire, aborts every lease and publishes one event',
+      async () => {
+        const { name, lock } = await make()
+        const lost = collectEvents('holdfast:lost', name)
+        const work = lock.using(async (outer) => {
+          const inner = await lock.acquire()
+          const signals = [outer.signal, inner.signal]
+          await harness.env.steal(name, OTHER_OWNER, { kind, ttlMs: 60_000 })
+          await expect(lock.acquire({ within: inner })).rejects.toMatchObject({
+            code: 'HOLDFAST_LEASE_LOST',
+            reason: 'stolen',
+          })
+          expect(signals.map(({ aborted }) => aborted)).toEqual([true, true])
+          expect(await inner.release()).toBe('stolen')
         })
-        expect(signals.map(({ aborted }) => aborted)).toEqual([true, true])
-        expect(await inner.release()).toBe('stolen')
-      })
-      await expect(work).rejects.toMatchObject({ reason: 'stolen' })
-      expect(lost).toHaveLength(1)
-      expect(await harness.env.read(name)).toMatchObject({ value: valueWhenStolen(kind, OTHER_OWNER) })
-    })
+        await expect(work).rejects.toMatchObject({ reason: 'stolen' })
+        expect(lost).toHaveLength(1)
+        expect(await harness.env.read(name)).toMatchObject({ value: valueWhenStolen(kind, OTHER_OWNER) })
+      },
+    )
 
-    harness.testWithoutSessions('is found by leaving', async () => {
+    harness.testWithoutSessions('is detected by a nested release', async () => {
       const { name, lock } = await make()
       const outer = await lock.acquire()
       const { signal } = outer
@@ -432,12 +431,12 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
       expect(await outer.release()).toBe('stolen')
     })
 
-    test('sends siblings that wait for their turn to compete at once', async () => {
+    test('makes queued nested calls compete as new owners', async () => {
       const { name, lock } = await make()
       const gate = new Gate()
       const work = lock.using(async (outer) => {
         const inside = lock.using(() => gate.opened)
-        await harness.env.until(() => outer.holdCount === 2, 'the sibling is inside')
+        await harness.env.until(() => outer.holdCount === 2, 'the first nested call holds the lock')
         const waiting = lock.acquire()
         await eventLoopTurns()
         await harness.env.remove(name)
@@ -451,7 +450,7 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
       await expect(work).rejects.toMatchObject({ reason: 'stolen' })
     })
 
-    harness.slow('a loss ends the scope: nested use competes like anybody else', async () => {
+    harness.slow('a nested call after the outer lease expired acquires as a new owner', async () => {
       const { name, lock } = await make()
       const work = lock.using({ leaseTime: SHORT_LEASE_MS }, async (outer) => {
         await harness.env.until(() => outer.signal.aborted, 'the lease expires')
@@ -464,7 +463,7 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
     })
   })
 
-  describe('a lock that does not re-enter', () => {
+  describe('a non-re-entrant lock', () => {
     test('throws SelfHeldError inside its own scope', async () => {
       const { name, holdfast } = await make()
       const nonReentrant = holdfast.lock(name, { reentrant: false })
@@ -482,8 +481,8 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
       expect(await harness.env.read(name)).toBeUndefined()
     })
 
-    test('also inside the scope of a lock that does', async () => {
-      // A read/write lock is another lock, whatever its name.
+    test('throws SelfHeldError inside a re-entrant lock of the same name, but not the other way round', async () => {
+      // A read/write lock does not share its key with a plain lock.
       if (kind === 'read' || kind === 'write') return
       const { name, holdfast, lock } = await make()
       const nonReentrant = holdfast.lock(name, { reentrant: false })
@@ -499,7 +498,7 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
   })
 
   harness.slow(
-    'waiting for what the process itself took by acquire() is warned of after one watchdog time-out, with both lines',
+    "waiting for the caller's own acquire() lease emits a self-wait warning with both call sites",
     async () => {
       const { name, lock } = await make({ lockWatchdogTimeout: 1_500 })
       const diagnoses = collectEvents('holdfast:diagnosis', name)
@@ -520,7 +519,7 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
     },
   )
 
-  harness.slow('a wait behind work in a callback, which knows its scope, is no reason to warn', async () => {
+  harness.slow('waiting for a lock held by an unrelated using callback emits no warning', async () => {
     const { name, lock } = await make({ lockWatchdogTimeout: 1_500 })
     const warnings = collectWarnings(name)
     const gate = new Gate()

@@ -5,7 +5,7 @@ import type { Harness } from './harness.js'
 const MAX_PERMITS = Number.MAX_SAFE_INTEGER
 const work = (): number => 0
 
-/** Numbers, options and arguments of a semaphore that are refused, before anything is sent. */
+/** Tests that the semaphore rejects invalid arguments before any I/O. */
 export function semaphoreValidation(harness: Harness): void {
   badNumbers(harness)
   badArgumentOrder(harness)
@@ -26,7 +26,7 @@ function badNumbers(harness: Harness): void {
     [2n, TypeError, 'permits must be a number, but is 2'],
   ] as const
 
-  test.each(WRONG)('%s permits are refused before any I/O', async (value, kind, message) => {
+  test.each(WRONG)('rejects a permit count of %s before any I/O', async (value, kind, message) => {
     const holdfast = await harness.env.holdfast()
     const semaphore = holdfast.semaphore(harness.uniqueName(), { permits: 1 })
     const permits = value as number
@@ -44,7 +44,7 @@ function badNumbers(harness: Harness): void {
     expect(await harness.env.operationCount()).toBe(before)
   })
 
-  test('what may be zero or negative, and what else is wrong', async () => {
+  test('rejects invalid arguments to add, trySet, acquire, using and semaphore() before any I/O', async () => {
     const holdfast = await harness.env.holdfast()
     const semaphore = holdfast.semaphore(harness.uniqueName())
     const before = await harness.env.operationCount()
@@ -69,7 +69,7 @@ function badNumbers(harness: Harness): void {
   })
 }
 
-/** A call that the types do not allow. */
+/** Calls a method with arguments that its type does not allow. */
 function callUntyped(
   semaphore: Semaphore,
   name: keyof Semaphore,
@@ -90,7 +90,7 @@ function badArgumentOrder(harness: Harness): void {
     ['wait options must be an object, but are null', [3, null]],
   ]
 
-  test.each(WRONG)('arguments in a wrong order are refused before any I/O: %s', async (message, given) => {
+  test.each(WRONG)('rejects misplaced arguments before any I/O: %s', async (message, given) => {
     const semaphore = (await harness.env.holdfast()).semaphore(harness.uniqueName(), { permits: 3 })
     const before = await harness.env.operationCount()
     for (const [name, args] of [
@@ -107,7 +107,7 @@ function badArgumentOrder(harness: Harness): void {
   })
 
   test.each([[[work, 3]], [[work, {}]], [[3, work, {}]], [[]]])(
-    'a callback that does not come last is refused before any I/O',
+    'using and tryUsing reject if the callback is not the last argument',
     async (given) => {
       const semaphore = (await harness.env.holdfast()).semaphore(harness.uniqueName(), { permits: 3 })
       const before = await harness.env.operationCount()
@@ -121,7 +121,7 @@ function badArgumentOrder(harness: Harness): void {
 }
 
 function tooMany(harness: Harness): void {
-  test('more permits than the object knows of are refused before any I/O, not waited for', async () => {
+  test('rejects a request above the permits option, and waits if the option is not set', async () => {
     const name = harness.uniqueName()
     const holdfast = await harness.env.holdfast()
     const [semaphore, open] = [holdfast.semaphore(name, { permits: 3 }), holdfast.semaphore(name)]
@@ -136,7 +136,7 @@ function tooMany(harness: Harness): void {
       await expect(call()).rejects.toBeInstanceOf(RangeError)
     }
     expect(await harness.env.operationCount()).toBe(before)
-    // Without the option nobody knows what the number may come to.
+    // Without the `permits` option the total is unknown, so a large request waits.
     await (await semaphore.acquire(3)).release()
     expect(await open.tryAcquire(4)).toBeNull()
     const waiter = open.acquire(4)

@@ -8,7 +8,7 @@ import type { Harness } from './harness.js'
 const IDLE = { held: 0, waiting: 0, contests: 0, pending: 0, compensating: 0, queues: 0 }
 const MAX_PERMITS = Number.MAX_SAFE_INTEGER
 
-/** All that the semaphore promises. */
+/** Declares the contract of the semaphore. */
 export function semaphoreSuite(harness: Harness): void {
   describe('Semaphore', () => {
     acquiring(harness)
@@ -23,7 +23,7 @@ export function semaphoreSuite(harness: Harness): void {
   })
 }
 
-/** A semaphore on a Holdfast of its own. */
+/** Returns a semaphore on a new Holdfast. */
 async function semaphoreOf(harness: Harness, name: string, options?: SemaphoreOptions): Promise<Semaphore> {
   return (await harness.env.holdfast()).semaphore(name, options)
 }
@@ -31,7 +31,7 @@ async function semaphoreOf(harness: Harness, name: string, options?: SemaphoreOp
 const storedCount = async (harness: Harness, name: string) => (await harness.env.read(name))?.value
 
 function acquiring(harness: Harness): void {
-  test('takes permits, all or none, and gives them back', async () => {
+  test('acquires all requested permits or none, and release returns them', async () => {
     const name = harness.uniqueName()
     const semaphore = await semaphoreOf(harness, name, { permits: 3 })
     const grant = await semaphore.acquire(2)
@@ -44,7 +44,7 @@ function acquiring(harness: Harness): void {
     expect(await storedCount(harness, name)).toBe('3')
   })
 
-  test('gives back once, however often it is asked', async () => {
+  test('returns the permits only once if release is called repeatedly', async () => {
     const semaphore = await semaphoreOf(harness, harness.uniqueName(), { permits: 3 })
     const grant = await semaphore.acquire(2)
     const outcomes = await Promise.all([grant.release(), grant.release()])
@@ -53,18 +53,18 @@ function acquiring(harness: Harness): void {
     expect(await semaphore.available()).toBe(3)
   })
 
-  test('is one for all who name it, whoever began it', async () => {
+  test('shares one counter between processes, initialised by the first acquire', async () => {
     const name = harness.uniqueName()
     const [one, other] = [await semaphoreOf(harness, name, { permits: 2 }), await semaphoreOf(harness, name)]
     await expect(other.acquire()).rejects.toMatchObject({ code: 'HOLDFAST_NOT_INITIALISED', lock: name })
     await one.acquire()
     expect(await other.tryAcquire()).not.toBeNull()
     expect(await one.tryAcquire()).toBeNull()
-    // Whoever comes later with another number has no say.
+    // A later `permits` option does not change an existing counter.
     expect(await (await semaphoreOf(harness, name, { permits: 50 })).tryAcquire()).toBeNull()
   })
 
-  test('a number that nobody has set is an error at once, not a wait', async () => {
+  test('rejects with NotInitialisedError instead of waiting if the counter is not set', async () => {
     const semaphore = await semaphoreOf(harness, harness.uniqueName())
     for (const call of [
       () => semaphore.acquire(),
@@ -76,7 +76,7 @@ function acquiring(harness: Harness): void {
       await expect(call()).rejects.toMatchObject({ name: 'NotInitialisedError' })
   })
 
-  harness.slow('a semaphore gives one permit where only options are given', async () => {
+  harness.slow('acquire requests one permit if only options are passed', async () => {
     const semaphore = await semaphoreOf(harness, harness.uniqueName(), { permits: 1 })
     const grant = await semaphore.acquire({ waitTime: 1_000 })
     expect(grant.permits).toBe(1)
@@ -90,7 +90,7 @@ function acquiring(harness: Harness): void {
     expect(await semaphore.acquire(undefined, {})).toMatchObject({ permits: 1 })
   })
 
-  test('begun by many at once it has its number once', async () => {
+  test('initialises the counter once under concurrent first calls', async () => {
     const name = harness.uniqueName()
     const all = await Promise.all(
       Array.from({ length: 5 }, async () => semaphoreOf(harness, name, { permits: 5 })),
@@ -102,7 +102,7 @@ function acquiring(harness: Harness): void {
     expect(await storedCount(harness, name)).toBe('0')
   })
 
-  test('what is not there any more takes nothing back', async () => {
+  test("release returns 'gone' and writes nothing if the counter was deleted or replaced", async () => {
     const name = harness.uniqueName()
     const semaphore = await semaphoreOf(harness, name, { permits: 3 })
     const grants = [await semaphore.acquire(), await semaphore.acquire()] as const
@@ -118,7 +118,7 @@ function acquiring(harness: Harness): void {
 }
 
 function counter(harness: Harness): void {
-  test('can be deleted, which wakes whoever waits for permits that a dead process had', async () => {
+  test('delete wakes a waiter for permits that were never released', async () => {
     const name = harness.uniqueName()
     await (await semaphoreOf(harness, name, { permits: 1 })).acquire()
     const mine = await semaphoreOf(harness, name, { permits: 1 })
@@ -131,21 +131,21 @@ function counter(harness: Harness): void {
     expect(await other.delete()).toBe(false)
   })
 
-  test('a larger number than the option says is told, once', async () => {
+  test('warns once if the stored counter exceeds the permits option', async () => {
     const name = harness.uniqueName()
     await (await (await semaphoreOf(harness, name, { permits: 8 })).acquire()).release()
     const warnings = collectWarnings(name)
     const late = await semaphoreOf(harness, name, { permits: 2 })
     await late.using(() => undefined)
     await late.using(() => undefined)
-    await harness.env.until(() => warnings.length > 0, 'it is told')
+    await harness.env.until(() => warnings.length > 0, 'the warning is emitted')
     expect(warnings).toMatchObject([{ code: 'HOLDFAST_PERMITS' }])
     expect(warnings[0]?.message).toContain(
       `'${name}' has at least 8 permits in all, not the 2 given in the permits option`,
     )
   })
 
-  test('trySet sets once, with a TTL if one is given', async () => {
+  test('trySet sets the counter only once, with an optional TTL', async () => {
     const [name, brief] = [harness.uniqueName(), harness.uniqueName()]
     const semaphore = await semaphoreOf(harness, name)
     expect(await semaphore.available()).toBe(0)
@@ -157,7 +157,7 @@ function counter(harness: Harness): void {
     expect(ttlMs).toSatisfy((ms: number) => ms > 0 && ms <= 50_000)
   })
 
-  test('add changes the number, below zero too; the TTL stays, also when it is drained', async () => {
+  test('add can make the counter negative, and add and drain keep its TTL', async () => {
     const name = harness.uniqueName()
     const semaphore = await semaphoreOf(harness, name)
     await semaphore.trySet(3, { ttl: 50_000 })
@@ -172,7 +172,7 @@ function counter(harness: Harness): void {
     expect(ttlMs).toSatisfy((ms: number) => ms > 0 && ms <= 50_000)
   })
 
-  test('bare releases, as Java has them', async () => {
+  test('release adds permits without a grant, and releaseIfExists only to an existing counter', async () => {
     const name = harness.uniqueName()
     const semaphore = await semaphoreOf(harness, name)
     expect(await semaphore.releaseIfExists(2)).toBe(false)
@@ -183,7 +183,7 @@ function counter(harness: Harness): void {
     expect(await storedCount(harness, name)).toBe('4')
   })
 
-  test('with `permits` a missing number counts as that many, and a release does not make another', async () => {
+  test('with the permits option, a missing counter counts as full and release does not create it', async () => {
     const name = harness.uniqueName()
     const semaphore = await semaphoreOf(harness, name, { permits: 5 })
     expect(await semaphore.available()).toBe(5)
@@ -196,7 +196,7 @@ function counter(harness: Harness): void {
     expect(await storedCount(harness, name)).toBe('7')
   })
 
-  test('the number does not leave what can be counted exactly', async () => {
+  test('add and release reject if the counter would exceed Number.MAX_SAFE_INTEGER', async () => {
     const semaphore = await semaphoreOf(harness, harness.uniqueName())
     await semaphore.trySet(MAX_PERMITS)
     expect(await semaphore.available()).toBe(MAX_PERMITS)
@@ -207,7 +207,7 @@ function counter(harness: Harness): void {
 }
 
 function usingPermits(harness: Harness): void {
-  test('using takes, runs, and gives back, also when the callback throws', async () => {
+  test('using holds the permits during the callback and releases them even if it throws', async () => {
     const name = harness.uniqueName()
     const semaphore = await semaphoreOf(harness, name, { permits: 3 })
     expect(await semaphore.using((grant) => grant.permits)).toBe(1)
@@ -218,7 +218,7 @@ function usingPermits(harness: Harness): void {
     expect(await storedCount(harness, name)).toBe('3')
   })
 
-  harness.slow('tryUsing of a semaphore says whether it ran', async () => {
+  harness.slow('tryUsing reports whether the callback ran', async () => {
     const semaphore = await semaphoreOf(harness, harness.uniqueName(), { permits: 1 })
     expect(await semaphore.tryUsing(() => 'done')).toEqual({ acquired: true, value: 'done' })
     const nested = semaphore.using(() => semaphore.tryUsing(1, { waitTime: 2_000 }, () => 'never'))
@@ -226,7 +226,7 @@ function usingPermits(harness: Harness): void {
     expect(inner).toEqual({ acquired: false })
   })
 
-  test('never more at once than there are permits', async () => {
+  test('never admits more callers than there are permits', async () => {
     const name = harness.uniqueName()
     const gauge = new ConcurrencyGauge()
     const [one, other] = [await semaphoreOf(harness, name, { permits: 4 }), await semaphoreOf(harness, name)]
@@ -242,7 +242,7 @@ function usingPermits(harness: Harness): void {
 }
 
 function waitingForPermits(harness: Harness): void {
-  test('a waiter gets what another process gives back', async () => {
+  test('a waiter gets a permit that another process releases', async () => {
     const name = harness.uniqueName()
     const [one, other] = [await semaphoreOf(harness, name, { permits: 1 }), await semaphoreOf(harness, name)]
     const grant = await one.acquire()
@@ -253,7 +253,7 @@ function waitingForPermits(harness: Harness): void {
     expect(await harness.env.settled(waiter.promise)).toMatchObject({ permits: 1 })
   })
 
-  test('a waiter for several is woken by one release, and by steps', async () => {
+  test('a waiter for several permits is served once enough have been released', async () => {
     const name = harness.uniqueName()
     const [one, other] = [await semaphoreOf(harness, name, { permits: 4 }), await semaphoreOf(harness, name)]
     const grants = [await one.acquire(2), await one.acquire(), await one.acquire()] as const
@@ -271,7 +271,7 @@ function waitingForPermits(harness: Harness): void {
     expect(await harness.env.settled(again.promise)).toMatchObject({ permits: 4 })
   })
 
-  test('a smaller request goes past one that does not fit', async () => {
+  test('a small request overtakes a larger one that cannot be served yet', async () => {
     const semaphore = await semaphoreOf(harness, harness.uniqueName(), { permits: 2 })
     const held = await semaphore.acquire()
     const large = new TrackedPromise(semaphore.acquire(2))
@@ -282,7 +282,7 @@ function waitingForPermits(harness: Harness): void {
     expect(await harness.env.settled(large.promise)).toMatchObject({ permits: 2 })
   })
 
-  test('in the order of their coming', async () => {
+  test('serves waiters in one process in arrival order', async () => {
     const name = harness.uniqueName()
     const semaphore = await semaphoreOf(harness, name, { permits: 1 })
     const held = await semaphore.acquire()
@@ -294,7 +294,7 @@ function waitingForPermits(harness: Harness): void {
     expect(order).toEqual([0, 1, 2, 3, 4, 5, 6, 7, 8, 9])
   })
 
-  test('permits that are added, or set, wake waiters', async () => {
+  test('add and release wake waiters', async () => {
     const name = harness.uniqueName()
     const [one, other] = [await semaphoreOf(harness, name), await semaphoreOf(harness, name)]
     await one.trySet(0)
@@ -308,7 +308,7 @@ function waitingForPermits(harness: Harness): void {
     expect(await harness.env.settled(bare)).toMatchObject({ permits: 4 })
   })
 
-  harness.slow('waitTime ends the waiting for permits, with what was seen', async () => {
+  harness.slow('acquire rejects after waitTime and reports how many permits were free', async () => {
     const name = harness.uniqueName()
     const semaphore = await semaphoreOf(harness, name, { permits: 2 })
     await semaphore.acquire()
@@ -319,7 +319,7 @@ function waitingForPermits(harness: Harness): void {
     expect(await harness.env.settled(semaphore.tryAcquire(2, { waitTime: 2_000 }))).toBeNull()
   })
 
-  test('a number that is removed under waiters ends the waiting', async () => {
+  test('waiters reject with NotInitialisedError if the counter is deleted', async () => {
     const name = harness.uniqueName()
     const semaphore = await semaphoreOf(harness, name)
     await semaphore.trySet(0)
@@ -330,7 +330,7 @@ function waitingForPermits(harness: Harness): void {
       await expect(harness.env.settled(promise)).rejects.toMatchObject({ code: 'HOLDFAST_NOT_INITIALISED' })
   })
 
-  harness.slow('a message that is lost costs no more than the next look', async () => {
+  harness.slow("a waiter detects a release by polling with subscriber: 'off'", async () => {
     const name = harness.uniqueName()
     const holdfast = await harness.env.holdfast({ subscriber: 'off' })
     const one = await semaphoreOf(harness, name, { permits: 1 })
@@ -343,7 +343,7 @@ function waitingForPermits(harness: Harness): void {
 }
 
 function cancellation(harness: Harness): void {
-  test('an abort ends the waiting with its reason, before any I/O if it was there before', async () => {
+  test('acquire rejects with the abort reason, and sends nothing if the signal was already aborted', async () => {
     const name = harness.uniqueName()
     const semaphore = await semaphoreOf(harness, name, { permits: 1 })
     const held = await semaphore.acquire()
@@ -365,7 +365,7 @@ function cancellation(harness: Harness): void {
     expect(await semaphore.available()).toBe(1)
   })
 
-  test('an abort in the tick of the grant gives the permits back', async () => {
+  test('an abort while the attempt is in flight returns the permits', async () => {
     const name = harness.uniqueName()
     const semaphore = await semaphoreOf(harness, name, { permits: 1 })
     const controller = new AbortController()
@@ -374,18 +374,18 @@ function cancellation(harness: Harness): void {
     await expect(harness.env.settled(call)).rejects.toThrow('at once')
     await harness.env.until(
       async () => [undefined, '1'].includes((await storedCount(harness, name)) as never),
-      'free',
+      'the permit is available',
     )
     expect(await harness.env.settled(semaphore.acquire())).toMatchObject({ permits: 1 })
   })
 
-  test('closing ends waiters and lets work finish', async () => {
+  test('close() rejects waiters and waits for running callbacks', async () => {
     const name = harness.uniqueName()
     const holdfast = await harness.env.holdfast()
     const semaphore = holdfast.semaphore(name, { permits: 1 })
     const gate = new Gate()
     const work = new TrackedPromise(semaphore.using(() => gate.opened))
-    await harness.env.until(() => holdfast.stats().held === 1, 'the work runs')
+    await harness.env.until(() => holdfast.stats().held === 1, 'the callback has started')
     const waiter = new TrackedPromise(semaphore.acquire())
     const closed = new TrackedPromise(holdfast.close())
     await expect(harness.env.settled(waiter.promise)).rejects.toMatchObject({ code: 'HOLDFAST_CLOSED' })
@@ -398,7 +398,7 @@ function cancellation(harness: Harness): void {
       await expect(call()).rejects.toMatchObject({ code: 'HOLDFAST_CLOSED' })
   })
 
-  test('leaves nothing behind in the process', async () => {
+  test('stats() returns to zero after all calls finish', async () => {
     const holdfast = await harness.env.holdfast()
     const semaphore = holdfast.semaphore(harness.uniqueName(), { permits: 2 })
     await harness.env.settled(
@@ -409,62 +409,68 @@ function cancellation(harness: Harness): void {
 }
 
 function unrelatedData(harness: Harness): void {
-  test.each(['list', 'hash'] as const)('a %s under the name is named and left alone', async (type) => {
-    const name = harness.uniqueName()
-    const semaphore = await semaphoreOf(harness, name, { permits: 1 })
-    await harness.env.writeUnrelatedData(name, type)
-    const before = await harness.env.read(name)
-    for (const call of [
-      () => semaphore.acquire(),
-      () => semaphore.tryAcquire(1, { waitTime: 1_000 }),
-      () => semaphore.release(),
-      () => semaphore.releaseIfExists(),
-      () => semaphore.add(-1),
-      () => semaphore.drain(),
-      () => semaphore.trySet(1),
-      () => semaphore.available(),
-    ])
-      await expect(call()).rejects.toMatchObject({ code: 'HOLDFAST_WRONG_TYPE', key: name, lock: name })
-    expect(await harness.env.read(name)).toEqual(before)
-  })
+  test.each(['list', 'hash'] as const)(
+    'methods reject with WrongTypeError if the key holds an unrelated %s, and leave it unchanged',
+    async (type) => {
+      const name = harness.uniqueName()
+      const semaphore = await semaphoreOf(harness, name, { permits: 1 })
+      await harness.env.writeUnrelatedData(name, type)
+      const before = await harness.env.read(name)
+      for (const call of [
+        () => semaphore.acquire(),
+        () => semaphore.tryAcquire(1, { waitTime: 1_000 }),
+        () => semaphore.release(),
+        () => semaphore.releaseIfExists(),
+        () => semaphore.add(-1),
+        () => semaphore.drain(),
+        () => semaphore.trySet(1),
+        () => semaphore.available(),
+      ])
+        await expect(call()).rejects.toMatchObject({ code: 'HOLDFAST_WRONG_TYPE', key: name, lock: name })
+      expect(await harness.env.read(name)).toEqual(before)
+    },
+  )
 }
 
 function events(harness: Harness): void {
-  harness.testWithMessages('tells what it does', async () => {
-    const name = harness.uniqueName()
-    const collected = {
-      start: collectEvents('holdfast:acquire:start', name),
-      wait: collectEvents('holdfast:acquire:wait', name),
-      granted: collectEvents('holdfast:acquire:granted', name),
-      timeout: collectEvents('holdfast:acquire:timeout', name),
-      aborted: collectEvents('holdfast:acquire:aborted', name),
-      failed: collectEvents('holdfast:acquire:failed', name),
-      wakeup: collectEvents('holdfast:wakeup', name),
-      release: collectEvents('holdfast:release', name),
-    }
-    const [semaphore, other] = [
-      await semaphoreOf(harness, name, { permits: 2 }),
-      await semaphoreOf(harness, name),
-    ]
-    await expect(other.acquire()).rejects.toThrow()
-    const grant = await semaphore.acquire(2)
-    const waiter = other.acquire(2)
-    await untilAsleep(harness.env, collected.wakeup, () => other.tryAcquire(2))
-    await grant.release()
-    await harness.env.settled(waiter)
-    await harness.env.settled(other.tryAcquire(1, { waitTime: 500 }))
-    const controller = new AbortController()
-    const aborted = new TrackedPromise(other.acquire(1, { signal: controller.signal }))
-    controller.abort(new Error('no'))
-    await expect(harness.env.settled(aborted.promise)).rejects.toThrow('no')
-    expect(collected.release).toMatchObject([{ owner: collected.granted[0]?.owner, outcome: 'released' }])
-    expect(collected.release[0]?.held).toBeGreaterThanOrEqual(0)
-    expect(collected.start).toHaveLength(6)
-    expect(collected.wait.length).toBeGreaterThanOrEqual(2)
-    expect(collected.granted.map(({ holdCount }) => holdCount)).toEqual([2, 2])
-    expect(collected.timeout).toHaveLength(2)
-    expect(collected.aborted).toMatchObject([{ reason: { message: 'no' } }])
-    expect(collected.failed).toMatchObject([{ error: { code: 'HOLDFAST_NOT_INITIALISED' } }])
-    expect(collected.wakeup.map(({ cause }) => cause)).toContain('message')
-  })
+  harness.testWithMessages(
+    'publishes diagnostics events for grants, waits, timeouts, aborts, failures and releases',
+    async () => {
+      const name = harness.uniqueName()
+      const collected = {
+        start: collectEvents('holdfast:acquire:start', name),
+        wait: collectEvents('holdfast:acquire:wait', name),
+        granted: collectEvents('holdfast:acquire:granted', name),
+        timeout: collectEvents('holdfast:acquire:timeout', name),
+        aborted: collectEvents('holdfast:acquire:aborted', name),
+        failed: collectEvents('holdfast:acquire:failed', name),
+        wakeup: collectEvents('holdfast:wakeup', name),
+        release: collectEvents('holdfast:release', name),
+      }
+      const [semaphore, other] = [
+        await semaphoreOf(harness, name, { permits: 2 }),
+        await semaphoreOf(harness, name),
+      ]
+      await expect(other.acquire()).rejects.toThrow()
+      const grant = await semaphore.acquire(2)
+      const waiter = other.acquire(2)
+      await untilAsleep(harness.env, collected.wakeup, () => other.tryAcquire(2))
+      await grant.release()
+      await harness.env.settled(waiter)
+      await harness.env.settled(other.tryAcquire(1, { waitTime: 500 }))
+      const controller = new AbortController()
+      const aborted = new TrackedPromise(other.acquire(1, { signal: controller.signal }))
+      controller.abort(new Error('no'))
+      await expect(harness.env.settled(aborted.promise)).rejects.toThrow('no')
+      expect(collected.release).toMatchObject([{ owner: collected.granted[0]?.owner, outcome: 'released' }])
+      expect(collected.release[0]?.held).toBeGreaterThanOrEqual(0)
+      expect(collected.start).toHaveLength(6)
+      expect(collected.wait.length).toBeGreaterThanOrEqual(2)
+      expect(collected.granted.map(({ holdCount }) => holdCount)).toEqual([2, 2])
+      expect(collected.timeout).toHaveLength(2)
+      expect(collected.aborted).toMatchObject([{ reason: { message: 'no' } }])
+      expect(collected.failed).toMatchObject([{ error: { code: 'HOLDFAST_NOT_INITIALISED' } }])
+      expect(collected.wakeup.map(({ cause }) => cause)).toContain('message')
+    },
+  )
 }

@@ -16,7 +16,7 @@ import { waiting } from './waiting.suite.js'
 import { wrongType } from './wrong-type.suite.js'
 import { lockHarness, type Harness } from './harness.js'
 
-/** All that the spin lock promises: what a lock does, without a message. */
+/** Declares the contract of the spin lock: the common lock tests without pub/sub, plus backoff. */
 export function spinSuite(harness: Harness): void {
   describe('SpinLock', () => {
     const locks = lockHarness(harness, 'spin')
@@ -38,7 +38,7 @@ export function spinSuite(harness: Harness): void {
   })
 }
 
-/** A policy that notes what it is asked. */
+/** A backoff policy that counts its calls. */
 class RecordingPolicy implements BackoffPolicy {
   sequences = 0
   pauses = 0
@@ -54,9 +54,9 @@ class RecordingPolicy implements BackoffPolicy {
   }
 }
 
-/** Nothing is published and nobody subscribes. */
+/** Tests that a spin lock neither publishes nor subscribes. */
 function noPubSub(harness: Harness): void {
-  test('no channel is subscribed and nothing is published, by waiting, release and force', async () => {
+  test('waiting, release and forceRelease neither subscribe nor publish', async () => {
     if (harness.env.server === undefined) return
     const name = harness.uniqueName()
     const lock = (await harness.env.holdfast()).spinLock(name)
@@ -81,7 +81,7 @@ function noPubSub(harness: Harness): void {
     return [...info.matchAll(calls)].map(([, ...rest]) => rest)
   }
 
-  test('a waiter of a plain lock on the same name is not told, but polls as it was asked to', async () => {
+  test('a waiter for a plain lock with the same name gets no message and detects the release by polling', async () => {
     const name = harness.uniqueName()
     const lease = await (await harness.env.holdfast()).spinLock(name).acquire()
     const wakeups = collectEvents('holdfast:wakeup', name)
@@ -93,7 +93,7 @@ function noPubSub(harness: Harness): void {
   })
 }
 
-/** The pauses between attempts. */
+/** Tests the delays between attempts. */
 function backoff(harness: Harness): void {
   const heldByOther = async (policy?: BackoffPolicy) => {
     const name = harness.uniqueName()
@@ -103,7 +103,7 @@ function backoff(harness: Harness): void {
   }
 
   harness.slow(
-    'a free spin lock asks no policy; each call that waits has a sequence of its own',
+    'each waiting call starts its own backoff sequence, and calls that do not wait start none',
     async () => {
       const policy = new RecordingPolicy(() => 50)
       const { name, lease, lock } = await heldByOther(policy)
@@ -122,31 +122,31 @@ function backoff(harness: Harness): void {
     },
   )
 
-  test('in one process the callers queue, and only the head spins', async () => {
+  test('callers in one process queue, and only the first one polls', async () => {
     const policy = new RecordingPolicy(() => 5)
     const { name, lease, lock } = await heldByOther(policy)
     const order: number[] = []
     const waiters = [0, 1, 2, 3].map((i) => lock.using(() => order.push(i)))
     const wakeups = collectEvents('holdfast:wakeup', name)
-    await harness.env.until(() => wakeups.length > 3, 'the head tries again')
+    await harness.env.until(() => wakeups.length > 3, 'the first waiter retries')
     expect(policy.sequences).toBe(1)
     await lease.release()
     await harness.env.settled(Promise.all(waiters))
     expect(order).toEqual([0, 1, 2, 3])
   })
 
-  harness.slow('a pause never overruns waitTime: one deadline for everything', async () => {
+  harness.slow('a backoff delay does not extend the wait beyond waitTime', async () => {
     const { lock } = await heldByOther(constantBackoff(60_000))
     const startMs = harness.env.now()
     const attempt = new TrackedPromise(lock.tryAcquire({ waitTime: 2_000 }))
     expect(await harness.env.settled(attempt.promise)).toBeNull()
     const tookMs = harness.env.now() - startMs
     expect(tookMs).toBeGreaterThanOrEqual(1_999)
-    // Only a clock of our own is exact.
+    // The upper bound holds only on a manual clock.
     if (!harness.realTime) expect(tookMs).toBeLessThanOrEqual(2_010)
   })
 
-  test('the end of the waiting ends a pause: by abort and by closing', async () => {
+  test('an abort or close() interrupts a backoff delay', async () => {
     const { name } = await heldByOther()
     const holdfast = await harness.env.holdfast()
     const lock = holdfast.spinLock(name, { backoff: constantBackoff(60_000) })
@@ -162,21 +162,21 @@ function backoff(harness: Harness): void {
     await harness.env.settled(closing)
   })
 
-  test('pollInterval bounds the pauses', async () => {
+  test('pollInterval caps the backoff delay', async () => {
     const { name, lease, lock } = await heldByOther(constantBackoff(60_000))
     const wakeups = collectEvents('holdfast:wakeup', name)
     const waiter = lock.acquire({ pollInterval: 10 })
-    await harness.env.until(() => wakeups.length > 2, 'it polls')
+    await harness.env.until(() => wakeups.length > 2, 'the waiter polls')
     await lease.release()
     await harness.env.settled(waiter)
   })
 
-  test('the default tries soon, and again and again', async () => {
+  test('the default backoff polls repeatedly', async () => {
     const { name, lease, lock } = await heldByOther()
     const before: number = await harness.env.operationCount()
     const wakeups = collectEvents('holdfast:wakeup', name)
     const waiter = lock.acquire()
-    await harness.env.until(() => wakeups.length >= 6, 'six pauses are over')
+    await harness.env.until(() => wakeups.length >= 6, 'the waiter has polled six times')
     expect((await harness.env.operationCount()) - before).toBeGreaterThanOrEqual(6)
     expect(new Set(wakeups.map(({ cause }) => cause))).toEqual(new Set(['poll']))
     await lease.release()
@@ -184,34 +184,34 @@ function backoff(harness: Harness): void {
   })
 
   test.for([
-    ['no number', '5', TypeError],
-    ['nothing', undefined, TypeError],
+    ['a string', '5', TypeError],
+    ['undefined', undefined, TypeError],
     ['NaN', NaN, TypeError],
     ['0', 0, RangeError],
     ['a negative number', -1, RangeError],
     ['Infinity', Infinity, RangeError],
-  ] as const)('a policy that answers with %s fails the call that waits', async ([, answer, kind]) => {
+  ] as const)('acquire rejects if the backoff policy returns %s', async ([, answer, kind]) => {
     const { lock } = await heldByOther(new RecordingPolicy(() => answer))
     await expect(harness.env.settled(lock.acquire())).rejects.toThrow(kind)
     await expect(harness.env.settled(lock.acquire())).rejects.toThrow('A back-off must be')
   })
 
-  test('what a policy throws reaches the caller, and the next one in line goes on', async () => {
+  test('an error from the backoff policy rejects that call, and the next waiter continues', async () => {
     const { lease, lock } = await heldByOther(
       new RecordingPolicy((pauses) => {
-        if (pauses === 1) throw new Error('no idea')
+        if (pauses === 1) throw new Error('the policy failed')
         return 5
       }),
     )
     const failing = lock.acquire()
     const waiting = lock.acquire()
-    await expect(harness.env.settled(failing)).rejects.toThrow('no idea')
+    await expect(harness.env.settled(failing)).rejects.toThrow('the policy failed')
     await eventLoopTurns(10)
     await lease.release()
     expect((await harness.env.settled(waiting)).held).toBe(true)
   })
 
-  test('a policy has to be one', async () => {
+  test('rejects a backoff option that is not a valid policy', async () => {
     const holdfast = await harness.env.holdfast()
     for (const backoff of [null, 5, 'exponential', {}, { sequence: 1 }])
       expect(() => holdfast.spinLock('x', { backoff: backoff as never })).toThrow(TypeError)

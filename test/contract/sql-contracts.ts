@@ -1,4 +1,4 @@
-/** The contracts on a database, each over one client library. */
+/** Runs the contract suites on a SQL database. */
 import { createPool } from 'mysql2'
 import pg from 'pg'
 import { describe } from 'vitest'
@@ -8,7 +8,7 @@ import { sqlEnvironment } from './sql-environment.js'
 import { SUITES } from './suites.js'
 import { Harness } from './harness.js'
 
-/** Makes a pool of a client library; only its settings are used. */
+/** Creates a client library's pool. Holdfast reads only its connection settings. */
 export type OpenPool = (url: string) => { readonly pool: object; readonly end: () => unknown }
 
 export const POOLS = {
@@ -27,18 +27,18 @@ export const POOLS = {
   },
 } satisfies Record<string, OpenPool>
 
-/** What differs between the databases, and what is tried. */
+/** The options that adapt the suites to a database. */
 export interface SqlContractOptions {
   readonly openPool: OpenPool
-  /** Whether it tells waiters of releases. */
+  /** Whether the database notifies waiters of releases. */
   readonly messages: boolean
   readonly objects?: readonly ObjectName[]
 }
 
-/** A database has means of its own to watch data. */
+/** `watch` is not supported on SQL databases. */
 const OBJECTS = OBJECT_NAMES.filter((name) => name !== 'watch')
 
-/** Declares the contracts of these objects. Each Holdfast has connections of its own there. */
+/** Declares the contract suites. Each Holdfast opens its own connections. */
 export function declareSqlContracts(
   title: string,
   start: () => Promise<DatabaseServer>,

@@ -18,16 +18,16 @@ import { eventually } from '../support/eventually.js'
 import { toStoredEntry, heldValue } from './memory-environment.js'
 import { addCleanup, closeAfterTest, type Environment } from './harness.js'
 
-/** A database, and how users come to it. */
+/** A running database and a way to connect to it. */
 export interface SqlDeployment extends AsyncDisposable {
-  /** A pool of a client library. Holdfast only reads its settings. */
+  /** Creates a client library's pool. Holdfast reads only its connection settings. */
   openPool(): { readonly pool: object; readonly end: () => unknown }
 }
 
-/** What another program has stored: no text of ours. */
+/** Documents that Holdfast did not write and cannot decode. */
 const UNRELATED_DATA = { list: '["theirs"]', hash: '"item:42"' }
 
-/** A real database, on which every Holdfast has connections of its own. */
+/** Starts a database and returns an environment in which each Holdfast has its own connections. */
 export async function sqlEnvironment(
   start: () => Promise<SqlDeployment>,
   defaults: HoldfastOptions = {},
@@ -74,7 +74,7 @@ export async function sqlEnvironment(
 
 type Columns = ReturnType<typeof encode>
 
-/** Another program, with a connection of its own. */
+/** A separate connection for inspecting and changing rows without Holdfast. */
 class AdminClient {
   readonly #connections: Connections
   readonly #dialect: Dialect
@@ -83,7 +83,7 @@ class AdminClient {
 
   constructor({ pool, end }: ReturnType<SqlDeployment['openPool']>) {
     const driver = sqlDriverOf(pool)
-    if (driver === undefined) throw new Error('no pool')
+    if (driver === undefined) throw new Error('the pool is not from a supported SQL client')
     this.#connections = new Connections(driver, { maxConnections: 1, timeoutMs: 10_000, clock: systemClock })
     this.#dialect =
       driver.dialect === 'postgres' ? postgresDialect('"holdfast_locks"') : mysqlDialect('`holdfast_locks`')
@@ -126,7 +126,7 @@ class AdminClient {
   }
 }
 
-/** Of all engines in this process; what processes tell of themselves is no operation on an object. */
+/** Counts the operations of all SQL engines in this process, except those on presence records. */
 function countOperations(): () => number {
   const { calls } = vi.spyOn(SqlEngine.prototype, 'execute').mock
   return () => calls.filter(([{ op }]) => !op.startsWith('presence.')).length

@@ -1,4 +1,4 @@
-/** A leader's standby whose connection to the store is cut for longer than `unavailableAfter`. */
+/** Tests a waiting leader candidate whose connection is down for longer than `unavailableAfter`. */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { Holdfast } from '../../src/index.js'
 import { eventually } from '../support/eventually.js'
@@ -10,7 +10,7 @@ interface Server extends AsyncDisposable {
   readonly url: string
 }
 
-/** Declares the tests, on one server. */
+/** Declares the standby tests on the server that `start` returns. */
 export function standbySuite(start: () => Promise<Server>): void {
   let server: Server
   beforeAll(async () => {
@@ -31,7 +31,7 @@ export function standbySuite(start: () => Promise<Server>): void {
     return { holdfast, proxy }
   }
 
-  test('standbys outlast an outage, unless waitTime or signal ends their wait', async () => {
+  test('leader.run keeps waiting through an outage, unless waitTime or signal ends the wait', async () => {
     await using direct = await Holdfast.connect(server.url)
     const term = await direct.leader('standby').campaign()
     const [early, late] = await Promise.all([connect(), connect()])
@@ -40,14 +40,14 @@ export function standbySuite(start: () => Promise<Server>): void {
     for (const { proxy } of [early, late]) proxy.close()
     await term.resign()
 
-    // Only `connect` has reached the store for these.
+    // For these calls, only `Holdfast.connect` has reached the store so far.
     const stop = new AbortController()
     const leader = late.holdfast.leader('standby')
     const limited = leader.run({ waitTime: 200 }, () => 0)
     await expect(limited).rejects.toMatchObject({ code: 'HOLDFAST_UNAVAILABLE' })
     const started = new TrackedPromise(leader.run(({ token }) => token))
     const aborted = new TrackedPromise(leader.run({ signal: stop.signal }, () => 0))
-    // Plain calls that begin later give up, which shows that the outage has been long enough.
+    // A later `campaign()` rejects, which shows that the outage has exceeded `unavailableAfter`.
     for (const { holdfast } of [early, late])
       await expect(holdfast.leader('standby').campaign()).rejects.toMatchObject({
         code: 'HOLDFAST_UNAVAILABLE',

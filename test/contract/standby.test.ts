@@ -8,7 +8,7 @@ import { TrackedPromise } from './concurrency.js'
 
 standbySuite(() => startRedis())
 
-test("with the user's client, a standby outlasts outages only after the store has answered once", async ({
+test('with a user-supplied client, leader.run waits through an outage only if the store has answered before', async ({
   onTestFinished,
 }) => {
   const port = await freePort()

@@ -11,7 +11,7 @@ import type { AcquireWaitEvent, Holdfast, WaitOptions } from '../../src/index.js
 import { engineOf, type DistantClient, type LatencyEnvironment } from './latency-environment.js'
 
 const HOLD_MS = 100
-/** The promised second, and an allowance for a busy machine. */
+/** The guaranteed bound of one second, plus an allowance for a busy machine. */
 const OVERTAKEN_MS = 4_000
 /** A reservation lasts 2 s. This many refusals, `HOLD_MS` apart, would mean that it had to expire. */
 const REFUSALS = 15
@@ -28,7 +28,7 @@ interface Acquirable {
 
 type Make = (holdfast: Holdfast, name: string) => Acquirable
 
-/** One way to ask for an object. */
+/** One kind of request for a lock or semaphore. */
 interface Request {
   readonly make: Make
   readonly family: Topic['family']
@@ -65,7 +65,7 @@ type RequestName = keyof typeof REQUESTS
 
 const requestOf = (name: RequestName): Request => REQUESTS[name]
 
-/** A distant waiter beside rivals that acquire in a loop. */
+/** A waiter that competes with rivals acquiring in a loop. */
 interface ContentionCase {
   readonly waiter: RequestName
   readonly rival: RequestName
@@ -101,7 +101,7 @@ const SHARED = [
   { large: 'all leased permits', small: 'one leased permit' },
 ] as const
 
-/** What differs between the stores. */
+/** The options that adapt the suite to a store. */
 export interface StarvationOptions {
   readonly open: () => LatencyEnvironment
   /** Rivals may overtake for as many grants as fit into this time. @defaultValue `OVERTAKEN_MS` */
@@ -115,11 +115,11 @@ export interface StarvationOptions {
 let nameCount = 0
 const newName = () => `starvation:${(nameCount += 1)}`
 
-/** Declares the tests. */
+/** Declares the starvation tests for one store. */
 export function starvationSuite(options: StarvationOptions): void {
   const { open, ordered = false, only = () => true } = options
   const applies = (name: RequestName) => only(name) && !(ordered && requestOf(name).unordered === true)
-  /** Runs the body on a site of its own. */
+  /** Declares a test that runs in a new environment. */
   const scenario = (title: string, body: (env: LatencyEnvironment) => Promise<void>): void => {
     test(title, { timeout: 120_000 }, async () => {
       await using env = open()
@@ -127,7 +127,7 @@ export function starvationSuite(options: StarvationOptions): void {
     })
   }
   // The slowest tests start first.
-  describe.concurrent('no caller starves', () => {
+  describe.concurrent('starvation freedom', () => {
     for (const pair of SHARED.filter(({ large }) => applies(large))) declareShared(scenario, pair, ordered)
     if (applies('write')) declareBacklog(scenario, options)
     for (const contention of CONTENTION_CASES.filter(({ waiter }) => applies(waiter)))
@@ -158,12 +158,12 @@ function declareContention(
     const warmUp = async () => (await object.acquire()).release()
     return countOvertakingGrants(env, { waiter: object, rivals, limit, holdMs, warmUp })
   }
-  const beside = `beside loops of '${rival}' (callers: ${callers.join(' + ')}, ${holdMs} ms each)`
-  scenario(`a distant waiter for '${waiter}' is served ${beside}`, async (env) => {
+  const beside = `while rivals acquire '${rival}' in a loop (callers: ${callers.join(' + ')}, ${holdMs} ms each)`
+  scenario(`a high-latency waiter for '${waiter}' is served ${beside}`, async (env) => {
     expect(await count(env, false)).toBeLessThan(limit)
   })
   if (waiter === rival) return
-  scenario(`a waiter for '${waiter}' in their own process is served ${beside}`, async (env) => {
+  scenario(`a waiter for '${waiter}' in a rival's process is served ${beside}`, async (env) => {
     expect(await count(env, true)).toBeLessThan(limit)
   })
 }
@@ -176,21 +176,24 @@ function declareBacklog(
   // In a queue of nodes each process has one node at a time, so processes alternate. The rival is also served
   // while the next node is being created, which the usual allowance covers.
   const limit = (ordered ? backlog : 0) + overtakenMs / HOLD_MS
-  scenario(`all of ${backlog} callers of a distant process are served beside a loop`, async (env) => {
-    const name = newName()
-    const [near, distant] = await Promise.all([env.near(), env.distant()])
-    const lock = distant.holdfast.lock(name)
-    // Too long for a hand-over within the process.
-    const turn = () => lock.using(() => env.sleep(15))
-    const all = {
-      acquire: async () => {
-        await Promise.all(Array.from({ length: backlog }, turn))
-        return { release: () => Promise.resolve() }
-      },
-    }
-    const race = { waiter: all, rivals: [near.lock(name)], limit, holdMs: HOLD_MS, warmUp: turn }
-    expect(await countOvertakingGrants(env, race)).toBeLessThan(limit)
-  })
+  scenario(
+    `all ${backlog} callers in a high-latency process are served while a rival acquires in a loop`,
+    async (env) => {
+      const name = newName()
+      const [near, distant] = await Promise.all([env.near(), env.distant()])
+      const lock = distant.holdfast.lock(name)
+      // Too long for a hand-over within the process.
+      const turn = () => lock.using(() => env.sleep(15))
+      const all = {
+        acquire: async () => {
+          await Promise.all(Array.from({ length: backlog }, turn))
+          return { release: () => Promise.resolve() }
+        },
+      }
+      const race = { waiter: all, rivals: [near.lock(name)], limit, holdMs: HOLD_MS, warmUp: turn }
+      expect(await countOvertakingGrants(env, race)).toBeLessThan(limit)
+    },
+  )
 }
 
 interface Race {
@@ -275,14 +278,17 @@ async function standoff(
 
 function declareShared(scenario: Scenario, pair: (typeof SHARED)[number], ordered: boolean): void {
   const { large, small } = pair
-  scenario(`a waiter for '${large}' gives way if a holder depends on a held-back '${small}'`, async (env) => {
-    const { hold, newcomer, waiting } = await standoff(env, pair)
-    await (await newcomer.acquire()).release()
-    await hold.release()
-    expect(await waiting).toBeDefined()
-  })
+  scenario(
+    `a waiter for '${large}' eventually admits a request for '${small}' that the holder depends on`,
+    async (env) => {
+      const { hold, newcomer, waiting } = await standoff(env, pair)
+      await (await newcomer.acquire()).release()
+      await hold.release()
+      expect(await waiting).toBeDefined()
+    },
+  )
 
-  scenario(`a waiter for '${large}' that gives up holds back nobody`, async (env) => {
+  scenario(`an aborted waiter for '${large}' stops blocking smaller requests`, async (env) => {
     const { newcomer, waiting, giveUp } = await standoff(env, pair)
     giveUp()
     expect(await waiting).toBeUndefined()
@@ -294,7 +300,7 @@ function declareShared(scenario: Scenario, pair: (typeof SHARED)[number], ordere
 
   // A dead writer's queue node lasts as long as its session.
   if (!ordered || large !== 'write')
-    scenario(`a dead waiter for '${large}' stops holding back others`, async (env) => {
+    scenario(`a crashed waiter for '${large}' stops blocking smaller requests`, async (env) => {
       const { newcomer, distant } = await standoff(env, pair)
       distant.fail()
       // Shorter than a ZooKeeper session, whose end would also remove the reservation.
@@ -302,23 +308,27 @@ function declareShared(scenario: Scenario, pair: (typeof SHARED)[number], ordere
     })
 
   if (large !== 'write') {
-    scenario(`'${small}' passes a waiter for '${large}' only in the same process`, async (env) => {
-      const { name, hold, newcomer, distant, waiting } = await standoff(env, pair)
-      const local = requestOf(small).make(distant.holdfast, name)
-      // Without rounds, a local grant needs a gap, which also admits the other process.
-      for (let [turns, exclusive] = [0, 0]; exclusive < 3; turns++) {
-        expect(turns, 'local grants').toBeLessThan(150)
-        const grant = await local.acquire()
-        const other = await newcomer.tryAcquire()
-        exclusive = other === null ? exclusive + 1 : 0
-        await Promise.all([grant.release(), other?.release()])
-      }
-      await hold.release()
-      expect(await waiting).toBeDefined()
-    })
+    scenario(
+      `a request for '${small}' overtakes a waiter for '${large}' only from the same process`,
+      async (env) => {
+        const { name, hold, newcomer, distant, waiting } = await standoff(env, pair)
+        const local = requestOf(small).make(distant.holdfast, name)
+        // Unless the reservation admits local callers, a local grant needs a gap that also admits the other
+        // process.
+        for (let [turns, exclusive] = [0, 0]; exclusive < 3; turns++) {
+          expect(turns, 'local grants').toBeLessThan(150)
+          const grant = await local.acquire()
+          const other = await newcomer.tryAcquire()
+          exclusive = other === null ? exclusive + 1 : 0
+          await Promise.all([grant.release(), other?.release()])
+        }
+        await hold.release()
+        expect(await waiting).toBeDefined()
+      },
+    )
     return
   }
-  scenario('a reader re-enters while a writer holds back other readers', async (env) => {
+  scenario('a reader can re-enter while a waiting writer blocks other readers', async (env) => {
     const { name, holder, hold, waiting } = await standoff(env, pair)
     const nested = await holder.readWriteLock(name).read.tryAcquire({ within: hold as never })
     expect(nested).not.toBeNull()
@@ -366,7 +376,7 @@ function declareSingleAttempt(scenario: Scenario, which: RequestName): void {
 
 function declareReentry(scenario: Scenario, applies: (name: RequestName) => boolean): void {
   for (const which of (['lock', 'fenced lock', 'read', 'write'] as const).filter(applies))
-    scenario(`a reservation does not hold back the re-entry of '${which}'`, async (env) => {
+    scenario(`a reservation does not block re-entry of '${which}'`, async (env) => {
       const name = newName()
       const holdfast = await env.near()
       const lock = REQUESTS[which].make(holdfast, name)

@@ -1,4 +1,3 @@
-/** What is tried of each object. */
 import { fairSuite } from './fair.suite.js'
 import { fencedSuite } from './fenced.suite.js'
 import { groupSuite } from './group.suite.js'
@@ -15,7 +14,7 @@ import { spinSuite } from './spin.suite.js'
 import { watchSuite } from './watch.suite.js'
 import type { Harness } from './harness.js'
 
-/** By the name of the object. */
+/** The contract suite of each object. */
 export const SUITES: Readonly<Record<ObjectName, (harness: Harness) => void>> = {
   lock: lockSuite,
   mutex: mutexSuite,

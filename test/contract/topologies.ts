@@ -1,4 +1,4 @@
-/** The topologies that contracts are tried on. None of them changes while they are. */
+/** The Redis topologies for the contract tests. None of them fails over or reshards during a test. */
 import { slotOf } from '../../src/stores/redis/clients/slot.js'
 import { makeCertificates } from '../support/access.js'
 import { startCluster } from '../support/cluster.js'
@@ -7,35 +7,35 @@ import { PRIMARY_NAME, startWatched } from '../support/sentinel.js'
 import { startRedis, type RedisServer } from '../support/server.js'
 import type { TopologyName } from './plan.js'
 
-/** What clients have to know. */
+/** The address and credentials that a client needs to connect. */
 export type Endpoint =
   | { readonly kind: 'server'; readonly port: number; readonly secrets?: Credentials }
   | { readonly kind: 'sentinel'; readonly ports: readonly number[]; readonly name: string }
   | { readonly kind: 'cluster'; readonly port: number }
 
-/** For a server with TLS that lets only its users in. */
+/** The credentials for a server that requires TLS and an ACL user. */
 export interface Credentials {
   readonly ca: string
   readonly username: string
   readonly password: string
 }
 
-/** Servers that were started, as contracts look at them. */
+/** The running servers of one topology. */
 export interface Deployment extends AsyncDisposable {
   readonly entry: Endpoint
-  /** Those that take writes. */
+  /** The servers that accept writes. */
   readonly primaries: readonly RedisServer[]
-  /** Those that clients may listen to for messages. */
+  /** The servers on which clients may subscribe. */
   readonly pubSubNodes: readonly RedisServer[]
-  /** Somebody else publishes there too. */
+  /** Whether Sentinels also publish on these servers. */
   readonly hasSentinelTraffic: boolean
   /** The user may not run INFO, so different names do not share a script. */
   readonly hidesInfo?: boolean | undefined
-  /** The place in `primaries` of the one that has a key. */
+  /** Returns the index in `primaries` of the server that owns the key. */
   primaryIndexOf(key: string): number
 }
 
-/** By name. */
+/** The function that starts each topology. */
 export const TOPOLOGIES: Readonly<Record<TopologyName, () => Promise<Deployment>>> = {
   single,
   replicas,
@@ -57,7 +57,7 @@ async function replicas(): Promise<Deployment> {
 async function secure(): Promise<Deployment> {
   const tls = await makeCertificates()
   const user = { username: 'holdfast', password: 'of the application' }
-  // Without CONFIG, keys are watched by polling.
+  // The user may run CONFIG GET, because watches fall back to polling without it.
   const commands = ['+@all', '-@admin', '-@dangerous', '+config|get']
   const rules = ['on', `>${user.password}`, '~*', '&*', ...commands]
   const server = await startRedis({

@@ -4,7 +4,7 @@ import { LeaseLostError, type ExclusiveLock, type Lease } from '../../src/index.
 import { Gate, eventLoopTurns, TrackedPromise } from './concurrency.js'
 import { SHORT_LEASE_MS, OTHER_OWNER, valueWhenStolen, type LockHarness } from './harness.js'
 
-/** Runs work under the lock, by either method, and gives the work's value. */
+/** Runs a callback with `using` or `tryUsing` and returns its value. */
 type Runner = <T>(lock: ExclusiveLock, work: (lease: Lease) => T | PromiseLike<T>) => Promise<T>
 
 const runners: readonly (readonly [name: string, run: Runner])[] = [
@@ -20,10 +20,10 @@ const runners: readonly (readonly [name: string, run: Runner])[] = [
   ],
 ]
 
-/** `using` and `tryUsing`: acquire, run, release, and whose error wins. */
+/** Tests `using` and `tryUsing`, including which error takes precedence. */
 export function using({ harness, kind, newLock }: LockHarness): void {
   describe.for(runners)('%s', ([method, run]) => {
-    test('gives what the callback returns, and has released by then', async () => {
+    test("releases the lock and then returns the callback's value", async () => {
       const name = harness.uniqueName()
       const mine = await newLock(name)
       const seen = await run(mine, async (lease) => {
@@ -35,7 +35,7 @@ export function using({ harness, kind, newLock }: LockHarness): void {
       expect(await run(mine, () => 'at once')).toBe('at once')
     })
 
-    test('releases when the callback throws or rejects, and gives its error', async () => {
+    test('releases the lock and rethrows if the callback throws or rejects', async () => {
       const name = harness.uniqueName()
       const mine = await newLock(name)
       const error = new Error('the work failed')
@@ -49,7 +49,7 @@ export function using({ harness, kind, newLock }: LockHarness): void {
     })
 
     harness.slow(
-      `${method} on loss aborts the signal and still waits for the callback; then rejects with its value`,
+      `${method} aborts the signal on loss, waits for the callback, then rejects with LeaseLostError carrying its value`,
       async () => {
         const name = harness.uniqueName()
         const gate = new Gate()
@@ -62,9 +62,9 @@ export function using({ harness, kind, newLock }: LockHarness): void {
             return 'the value'
           }),
         )
-        await harness.env.until(() => signals.length === 1, 'the work has begun')
+        await harness.env.until(() => signals.length === 1, 'the callback has started')
         await harness.env.steal(name, OTHER_OWNER, { kind, ttlMs: 60_000 })
-        await harness.env.until(() => signals[0]?.aborted === true, 'the loss is told')
+        await harness.env.until(() => signals[0]?.aborted === true, 'the loss is reported')
         await harness.env.advance(30)
         expect(work.state).toBe('pending')
         gate.open()
@@ -82,7 +82,7 @@ export function using({ harness, kind, newLock }: LockHarness): void {
       },
     )
 
-    test("the callback's own error wins over the loss", async () => {
+    test("rejects with the callback's error even if the lease was also lost", async () => {
       const name = harness.uniqueName()
       const mine = await newLock(name)
       const work = run(mine, async () => {
@@ -92,7 +92,7 @@ export function using({ harness, kind, newLock }: LockHarness): void {
       await expect(work).rejects.toThrow('the work failed')
     })
 
-    test('a loss that only the release finds is told too', async () => {
+    test('rejects with LeaseLostError if the release detects the loss', async () => {
       const name = harness.uniqueName()
       const mine = await newLock(name)
       const work = run(mine, async () => {
@@ -102,14 +102,14 @@ export function using({ harness, kind, newLock }: LockHarness): void {
       await expect(work).rejects.toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'stolen', value: 7 })
     })
 
-    test('the callback may release by itself', async () => {
+    test('allows the callback to release the lease', async () => {
       const name = harness.uniqueName()
       const mine = await newLock(name)
       expect(await run(mine, (lease) => lease.release())).toBe('released')
       expect(await harness.env.read(name)).toBeUndefined()
     })
 
-    test("keeps the caller's asynchronous context", async () => {
+    test("preserves the caller's AsyncLocalStorage context", async () => {
       const context = new AsyncLocalStorage<string>()
       const name = harness.uniqueName()
       const mine = await newLock(name)
@@ -132,7 +132,7 @@ export function using({ harness, kind, newLock }: LockHarness): void {
     expect(runs).toBe(0)
     await lease.release()
     let done: unknown
-    // A fair lock's place is left in the background, and keeps others out until then.
+    // A fair lock removes its queue entry in the background, and the entry blocks other callers until then.
     await harness.env.until(async () => {
       const result = await other.tryUsing(work)
       done = result
@@ -141,17 +141,20 @@ export function using({ harness, kind, newLock }: LockHarness): void {
     expect(done).toEqual({ acquired: true, value: 1 })
   })
 
-  harness.slow('using rejects with WaitTimeoutError and does not run the callback', async () => {
-    const name = harness.uniqueName()
-    await (await newLock(name)).acquire()
-    const other = await newLock(name)
-    const work = other.using({ waitTime: 2_000 }, () => {
-      throw new Error('must not run')
-    })
-    await expect(harness.env.settled(work)).rejects.toMatchObject({ code: 'HOLDFAST_WAIT_TIMEOUT' })
-  })
+  harness.slow(
+    'using rejects with WaitTimeoutError after waitTime and does not run the callback',
+    async () => {
+      const name = harness.uniqueName()
+      await (await newLock(name)).acquire()
+      const other = await newLock(name)
+      const work = other.using({ waitTime: 2_000 }, () => {
+        throw new Error('must not run')
+      })
+      await expect(harness.env.settled(work)).rejects.toMatchObject({ code: 'HOLDFAST_WAIT_TIMEOUT' })
+    },
+  )
 
-  test('await using releases at the end of the block', async () => {
+  test('await using releases the lock at the end of the block', async () => {
     const name = harness.uniqueName()
     const mine = await newLock(name)
     {
@@ -178,19 +181,16 @@ export function using({ harness, kind, newLock }: LockHarness): void {
     expect(await work()).toBe('done')
   })
 
-  harness.slow(
-    'listeners of the signal run in the context of the code that looked at the signal',
-    async () => {
-      const context = new AsyncLocalStorage<string>()
-      const name = harness.uniqueName()
-      const mine = await newLock(name)
-      const contexts: unknown[] = []
-      await context.run('the request', async () => {
-        const lease = await mine.acquire({ leaseTime: SHORT_LEASE_MS })
-        lease.signal.addEventListener('abort', () => contexts.push(context.getStore()))
-      })
-      await harness.env.until(() => contexts.length > 0, 'the loss is told')
-      expect(contexts).toEqual(['the request'])
-    },
-  )
+  harness.slow('abort listeners run in the async context that read lease.signal', async () => {
+    const context = new AsyncLocalStorage<string>()
+    const name = harness.uniqueName()
+    const mine = await newLock(name)
+    const contexts: unknown[] = []
+    await context.run('the request', async () => {
+      const lease = await mine.acquire({ leaseTime: SHORT_LEASE_MS })
+      lease.signal.addEventListener('abort', () => contexts.push(context.getStore()))
+    })
+    await harness.env.until(() => contexts.length > 0, 'the loss is reported')
+    expect(contexts).toEqual(['the request'])
+  })
 }

@@ -5,30 +5,36 @@ import { eventLoopTurns, TrackedPromise } from './concurrency.js'
 import { lockOf, TRAITS, type LockHarness } from './harness.js'
 import { wakeupEvent } from './event-fields.js'
 
-/** A mutex polls beside its messages. After so many looks its pauses are longer than a release takes to be heard of. */
+/**
+ * A mutex polls even while subscribed. After this many wake-ups, its poll interval exceeds the latency of a
+ * message.
+ */
 const MUTEX_POLLS = 8
-/** So many looks in the time that a test waits for something: only a `pollInterval` of its own makes them. */
+/** Only an explicit `pollInterval` produces this many polls before the test gives up. */
 const POLLS = 4
 
-/** Whether waiters of this kind are told of releases there. */
+/** Whether this lock type's waiters rely on release messages in this environment. */
 function isWokenByMessage({ harness, kind }: LockHarness): boolean {
   return harness.messages && TRAITS[kind].wokenByMessage
 }
 
-/** Resolves when a waiter sleeps, so that only the next release wakes it, and by its message where there is one. */
+/**
+ * Resolves when the waiter is asleep, so that the next release wakes it by message if the store sends one.
+ */
 async function untilWaiterSleeps(locks: LockHarness, wakeups: readonly WakeupEvent[], mine: ExclusiveLock) {
   const { harness, kind } = locks
-  if (kind === 'mutex') await harness.env.until(() => wakeups.length >= MUTEX_POLLS, 'its pauses are long')
+  if (kind === 'mutex')
+    await harness.env.until(() => wakeups.length >= MUTEX_POLLS, 'the poll interval has grown')
   if (isWokenByMessage(locks)) await untilAsleep(harness.env, wakeups, () => mine.tryAcquire())
-  else await harness.env.until(() => wakeups.length > 0, 'it waits')
+  else await harness.env.until(() => wakeups.length > 0, 'the waiter has polled')
 }
 
-/** The queue of a process, and how waiters learn that the lock may be free. */
+/** Tests the local queue of waiters and what wakes them. */
 export function waiting(locks: LockHarness): void {
   const { harness, kind, newLock } = locks
 
-  describe('callers of one process wait in line', () => {
-    test('and get the lock in the order in which they came', async () => {
+  describe('waiters in one process', () => {
+    test('get the lock in arrival order', async () => {
       const name = harness.uniqueName()
       const mine = await newLock(name)
       const lease = await mine.acquire()
@@ -45,7 +51,7 @@ export function waiting(locks: LockHarness): void {
       expect(order).toEqual([0, 1, 2, 3, 4])
     })
 
-    test('through any of their lock objects', async () => {
+    test('share one queue across lock objects with the same name', async () => {
       const name = harness.uniqueName()
       const holdfast = await harness.env.holdfast()
       const order: number[] = []
@@ -59,7 +65,7 @@ export function waiting(locks: LockHarness): void {
       expect(order).toEqual([0, 1, 2, 3])
     })
 
-    test('and a newcomer joins the tail, also in the tick of the release', async () => {
+    test('are served before a caller that arrives in the same tick as the release', async () => {
       const name = harness.uniqueName()
       const mine = await newLock(name)
       const lease = await mine.acquire()
@@ -72,7 +78,7 @@ export function waiting(locks: LockHarness): void {
       expect(order).toEqual(['waiter', 'newcomer'])
     })
 
-    harness.slow('callers of one process wait each for no longer than its own waitTime', async () => {
+    harness.slow('each waiter in a process times out after its own waitTime', async () => {
       const name = harness.uniqueName()
       const lease = await (await newLock(name)).acquire()
       const mine = await newLock(name)
@@ -91,10 +97,10 @@ export function waiting(locks: LockHarness): void {
     })
 
     test.for([
-      ['head', 0, [1, 2]],
+      ['first', 0, [1, 2]],
       ['middle', 1, [0, 2]],
-      ['tail', 2, [0, 1]],
-    ] as const)('and keep their order when the %s goes', async ([, gone, rest]) => {
+      ['last', 2, [0, 1]],
+    ] as const)('keep their order when the %s one aborts', async ([, gone, rest]) => {
       const name = harness.uniqueName()
       const lease = await (await newLock(name)).acquire()
       const mine = await newLock(name)
@@ -109,7 +115,7 @@ export function waiting(locks: LockHarness): void {
       expect(order).toEqual(rest)
     })
 
-    test('a head that goes in the tick of the release does not take the wake-up with it', async () => {
+    test('are still served if the first one aborts in the same tick as the release', async () => {
       const name = harness.uniqueName()
       const lease = await (await newLock(name)).acquire()
       const mine = await newLock(name)
@@ -124,7 +130,7 @@ export function waiting(locks: LockHarness): void {
       expect((await harness.env.settled(next)).held).toBe(true)
     })
 
-    test('nothing is left of them afterwards', async () => {
+    test('leave no local state after timing out or aborting', async () => {
       const name = harness.uniqueName()
       const holdfast = await harness.env.holdfast()
       const mine = lockOf(kind, holdfast, name)
@@ -135,7 +141,7 @@ export function waiting(locks: LockHarness): void {
         mine.acquire({ waitTime: 30 }),
         mine.tryAcquire({ waitTime: 40 }),
       ].map((attempt) => new TrackedPromise<Lease | null>(attempt))
-      // Each waiter of a fair lock has a queue of its own, once it is told to wait.
+      // Each fair lock waiter gets its own local queue after its first attempt.
       expect(holdfast.stats()).toMatchObject({
         held: 1,
         waiting: 3,
@@ -145,8 +151,8 @@ export function waiting(locks: LockHarness): void {
       controller.abort()
       await harness.env.settled(Promise.allSettled(waiters.map(({ promise }) => promise)))
       await lease.release()
-      // What those who gave up leave behind may be taken back over other connections.
-      await harness.env.until(() => holdfast.stats().compensating === 0, 'nothing is left to be done')
+      // Cleanup for the cancelled waiters may still be running on other connections.
+      await harness.env.until(() => holdfast.stats().compensating === 0, 'all compensation has finished')
       expect(holdfast.stats()).toEqual({
         held: 0,
         waiting: 0,
@@ -158,8 +164,8 @@ export function waiting(locks: LockHarness): void {
     })
   })
 
-  describe('a waiter is woken', () => {
-    test('by the message of the release', async () => {
+  describe('a waiter', () => {
+    test('is woken by the release message', async () => {
       const name = harness.uniqueName()
       const lease = await (await newLock(name)).acquire()
       const wakeups = collectEvents('holdfast:wakeup', name)
@@ -172,7 +178,7 @@ export function waiting(locks: LockHarness): void {
       else expect(['message', 'poll']).toContain(wakeups.at(-1)?.cause)
     })
 
-    test('by the message of a forced release', async () => {
+    test('is woken by the message from forceRelease', async () => {
       const name = harness.uniqueName()
       await (await newLock(name)).acquire()
       const wakeups = collectEvents('holdfast:wakeup', name)
@@ -184,39 +190,36 @@ export function waiting(locks: LockHarness): void {
       if (isWokenByMessage(locks)) expect(wakeups.at(-1)?.cause).toBe('message')
     })
 
-    harness.slow(
-      "a waiter is woken by the end of the holder's TTL, when the holder is gone without a word",
-      async () => {
-        const outlast = async () => {
-          const name = harness.uniqueName()
-          const lease = await (await newLock(name)).acquire({ leaseTime: 1_500 })
-          const wakeups = collectEvents('holdfast:wakeup', name)
-          const next = await harness.env.settled((await newLock(name)).acquire())
-          expect(lease.held).toBe(false)
-          expect(next.held).toBe(true)
-          return wakeups.at(-1)?.cause
-        }
-        if (isWokenByMessage(locks))
-          expect(await wakeupCauseIgnoringPolls(outlast)).toBe(harness.sessions ? 'message' : 'expiry')
-        else await outlast()
-      },
-    )
+    harness.slow("a waiter is woken when the holder's lease expires without a release", async () => {
+      const outlast = async () => {
+        const name = harness.uniqueName()
+        const lease = await (await newLock(name)).acquire({ leaseTime: 1_500 })
+        const wakeups = collectEvents('holdfast:wakeup', name)
+        const next = await harness.env.settled((await newLock(name)).acquire())
+        expect(lease.held).toBe(false)
+        expect(next.held).toBe(true)
+        return wakeups.at(-1)?.cause
+      }
+      if (isWokenByMessage(locks))
+        expect(await wakeupCauseIgnoringPolls(outlast)).toBe(harness.sessions ? 'message' : 'expiry')
+      else await outlast()
+    })
 
-    test('by its own pollInterval, when the key is gone without a message', async () => {
+    test('detects a deleted key by polling at its pollInterval', async () => {
       const name = harness.uniqueName()
       await (await newLock(name)).acquire()
       const wakeups = collectEvents('holdfast:wakeup', name)
       const waiter = (await newLock(name)).acquire({ pollInterval: 30 })
       const polls = (): number => wakeups.filter(({ cause }) => cause === 'poll').length
-      await harness.env.until(() => polls() >= POLLS, 'it polls again and again')
+      await harness.env.until(() => polls() >= POLLS, 'the waiter polls repeatedly')
       await harness.env.remove(name)
       await harness.env.settled(waiter)
       // What listening begins with is a look of its own, which comes when the connection is there.
       if (!harness.sessions) expect(['poll', 'resync']).toContain(wakeups.at(-1)?.cause)
     })
 
-    test('by a look within five seconds, when all messages are lost', async () => {
-      // Real seconds are not worth it: the clock is the same code everywhere.
+    test('detects a deleted key within five seconds without any message', async () => {
+      // Skipped on Redis to save five seconds: the poll schedule is the same for every store.
       if (harness.env.server !== undefined) return
       const name = harness.uniqueName()
       const startMs = harness.env.now()
@@ -229,21 +232,28 @@ export function waiting(locks: LockHarness): void {
     })
   })
 
-  harness.slow('a waiter that has subscribed sleeps; a mutex also polls', async () => {
-    const name = harness.uniqueName()
-    const lease = await (await newLock(name)).acquire()
-    const wakeups = collectEvents('holdfast:wakeup', name)
-    const waiter = (await newLock(name)).acquire()
-    const staysAsleep = async () => {
-      const before = wakeups.length
-      await harness.env.advance(400)
-      return wakeups.length === before
-    }
-    if (isWokenByMessage(locks)) await harness.env.until(staysAsleep, 'it sleeps')
-    else await harness.env.until(() => wakeups.filter(({ cause }) => cause === 'poll').length > 5, 'it polls')
-    await lease.release()
-    await harness.env.settled(waiter)
-  })
+  harness.slow(
+    'a waiter stops polling once subscribed, unless its lock type or store relies on polling',
+    async () => {
+      const name = harness.uniqueName()
+      const lease = await (await newLock(name)).acquire()
+      const wakeups = collectEvents('holdfast:wakeup', name)
+      const waiter = (await newLock(name)).acquire()
+      const staysAsleep = async () => {
+        const before = wakeups.length
+        await harness.env.advance(400)
+        return wakeups.length === before
+      }
+      if (isWokenByMessage(locks)) await harness.env.until(staysAsleep, 'the waiter stops polling')
+      else
+        await harness.env.until(
+          () => wakeups.filter(({ cause }) => cause === 'poll').length > 5,
+          'the waiter polls',
+        )
+      await lease.release()
+      await harness.env.settled(waiter)
+    },
+  )
 
   test('a release that comes between the attempt and the confirmed subscription is not missed', async () => {
     const name = harness.uniqueName()
@@ -258,7 +268,7 @@ export function waiting(locks: LockHarness): void {
   })
 
   harness.testWithoutSessions(
-    'a holder without a TTL is diagnosed once, and met when it is gone',
+    'a lock held without a TTL triggers one no-ttl diagnosis, and is acquired once its key is deleted',
     async () => {
       const name = harness.uniqueName()
       await (await newLock(name)).acquire()
@@ -266,7 +276,7 @@ export function waiting(locks: LockHarness): void {
       const diagnoses = collectEvents('holdfast:diagnosis', name)
       const attempt = new TrackedPromise((await newLock(name)).acquire({ pollInterval: 10 }))
       const noTtlDiagnoses = () => diagnoses.filter((diagnosis) => diagnosis.kind !== 'members')
-      await harness.env.until(() => noTtlDiagnoses().length > 0, 'the diagnosis is made')
+      await harness.env.until(() => noTtlDiagnoses().length > 0, 'the diagnosis is published')
       await harness.env.advance(40)
       expect(noTtlDiagnoses()).toMatchObject([{ lock: name, kind: 'no-ttl' }])
       await harness.env.remove(name)
@@ -275,13 +285,13 @@ export function waiting(locks: LockHarness): void {
   )
 }
 
-/** The same on a real server: subscriptions, and life without them. */
+/** Tests the subscriptions of waiters on a Redis server, and waiting without a subscriber. */
 export function subscribing(locks: LockHarness): void {
   const { harness, kind, newLock } = locks
   const channelOf = (name: string) => `${TRAITS[kind].channelPrefix}:{${name}}`
   const subscribers = (name: string) => harness.server.subscriberCount(channelOf(name))
 
-  harness.slow('waiters of one process share one subscription, which ends with them', async () => {
+  harness.slow('waiters in one process share one subscription, which ends with the last waiter', async () => {
     if (harness.env.server === undefined) return
     const name = harness.uniqueName()
     const lease = await (await newLock(name)).acquire()
@@ -295,7 +305,7 @@ export function subscribing(locks: LockHarness): void {
     await harness.env.until(async () => (await subscribers(name)) === 0, 'the channel is unsubscribed')
   })
 
-  test('a lock that is free costs no subscription', async () => {
+  test('using an uncontended lock costs two commands and no subscription', async () => {
     if (harness.env.server === undefined) return
     const name = harness.uniqueName()
     const mine = await newLock(name)
@@ -305,7 +315,7 @@ export function subscribing(locks: LockHarness): void {
     expect(await harness.env.operationCount()).toBe(before + 10)
   })
 
-  test('messages may come over a client of the user, which stays open', async () => {
+  test('a user-supplied subscriber delivers release messages and stays open after close()', async () => {
     if (harness.env.server === undefined) return
     const name = harness.uniqueName()
     const subscriber = await harness.server.openSubscriber()
@@ -324,18 +334,18 @@ export function subscribing(locks: LockHarness): void {
     const again = await newLock(name, { subscriber })
     const held = await again.acquire()
     const next = again.acquire()
-    await harness.env.until(async () => (await subscribers(name)) === 1, 'it is still open')
+    await harness.env.until(async () => (await subscribers(name)) === 1, 'the subscriber subscribes again')
     await held.release()
     await (await next).release()
   })
 
-  test("without a subscriber waiters poll: { subscriber: 'off' }", async () => {
+  test("waiters poll with subscriber: 'off'", async () => {
     if (harness.env.server === undefined) return
     const name = harness.uniqueName()
     const lease = await (await newLock(name)).acquire()
     const wakeups = collectEvents('holdfast:wakeup', name)
     const waiter = (await newLock(name, { subscriber: 'off' })).acquire()
-    await harness.env.until(() => wakeups.length > 0, 'it polls')
+    await harness.env.until(() => wakeups.length > 0, 'the waiter polls')
     await lease.release()
     expect((await waiter).held).toBe(true)
     expect(await subscribers(name)).toBe(0)

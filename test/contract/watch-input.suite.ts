@@ -39,7 +39,7 @@ const INVALID_OPTIONS: readonly InvalidInput[] = [
   [null, 'TypeError', 'watch options must be an object, but are null'],
 ]
 
-/** Bad input is refused before anything is sent. */
+/** Tests that `watch` rejects invalid input before any I/O. */
 export function watchInput(harness: Harness): void {
   const expectThrows = async (call: () => unknown, error: string, message: string): Promise<void> => {
     const before = await harness.env.operationCount()
@@ -53,17 +53,17 @@ export function watchInput(harness: Harness): void {
     expect(await harness.env.operationCount()).toBe(before)
   }
 
-  test.each(INVALID_KEYS)('refuses to watch %j: %s, %s', async (keys, error, message) => {
+  test.each(INVALID_KEYS)('throws for the keys %j: %s, %s', async (keys, error, message) => {
     const holdfast = await harness.env.holdfast()
     await expectThrows(() => holdfast.watch(keys as WatchKeys), error, message)
   })
 
-  test.each(INVALID_OPTIONS)('refuses the options %j: %s, %s', async (options, error, message) => {
+  test.each(INVALID_OPTIONS)('throws for the options %j: %s, %s', async (options, error, message) => {
     const holdfast = await harness.env.holdfast()
     await expectThrows(() => holdfast.watch('a', options as WatchOptions), error, message)
   })
 
-  test('tells of a name that was most likely meant as a pattern, unless there is such a key', async () => {
+  test('warns once if a key looks like a pattern, unless that key exists', async () => {
     const name = `${harness.uniqueName()}:*`
     const warnings = collectWarnings(name)
     const holdfast = await harness.env.holdfast()
@@ -74,7 +74,7 @@ export function watchInput(harness: Harness): void {
     }
     await watched([name, harness.uniqueName()])
     await watched(name)
-    await harness.env.until(() => warnings.length > 0, 'it is told')
+    await harness.env.until(() => warnings.length > 0, 'the warning is emitted')
     expect(warnings).toMatchObject([{ code: 'HOLDFAST_WATCH' }])
     expect(warnings[0]?.message).toContain(`watch({ pattern: '${name}' })`)
     const existing = `${harness.uniqueName()}:*`
@@ -84,7 +84,7 @@ export function watchInput(harness: Harness): void {
     expect(silent).toEqual([])
   })
 
-  test('refuses events that there are not, and an iteration under a lock', async () => {
+  test('throws on unknown event names, and on iterating a watch that has the under option', async () => {
     const holdfast = await harness.env.holdfast()
     const watch = holdfast.watch(harness.uniqueName())
     expect(() => watch.on('changed' as 'change', () => 0)).toThrow('There is no event changed')

@@ -3,17 +3,17 @@ import type { Change, WatchOptions } from '../../src/index.js'
 import { Gate } from './concurrency.js'
 import type { LoggedWatch, WatchFixture } from './watch.suite.js'
 
-/** `under`: handlers in one process only. */
+/** Tests the `under` option, which runs callbacks only in the process that holds a lock. */
 export function watchUnder(fixture: WatchFixture): void {
   const { harness } = fixture
-  /** A process with a watch under the lock of this name. */
+  /** Starts a watch under the named lock on a new Holdfast. */
   const member = async (key: string, lockName: string, options: WatchOptions = {}): Promise<LoggedWatch> => {
     const holdfast = await harness.env.holdfast({ lockWatchdogTimeout: 900 })
     return fixture.watch(key, { under: holdfast.lock(lockName), ...options }, holdfast)
   }
 
-  describe('under a lock', () => {
-    test('runs callbacks in the process that holds it, and the next one goes on from there', async () => {
+  describe('with the under option', () => {
+    test('runs callbacks only in the lock holder, and the next holder continues after it', async () => {
       const [key, lock] = [harness.uniqueName(), harness.uniqueName()]
       await fixture.put(key, 'one')
       const first = await member(key, lock)
@@ -23,14 +23,14 @@ export function watchUnder(fixture: WatchFixture): void {
       await fixture.put(key, 'two')
       await fixture.expectLog(first.log, `change ${key}`)
       await harness.env.settled(first.watch.close())
-      await harness.env.until(() => second.watch.mode === fixture.mode, 'the second one leads')
+      await harness.env.until(() => second.watch.mode === fixture.mode, 'the second watch holds the lock')
       await fixture.put(key, 'three')
       await fixture.expectLog(second.log, `change ${key}`)
       expect(first.log.lines).toEqual([`change ${key}`])
       expect([...first.log.errors, ...second.log.errors]).toEqual([])
     })
 
-    test('hands what happened while nobody held it to the next holder', async () => {
+    test('delivers changes made while the lock was free to the next holder', async () => {
       const [key, other, lock] = [harness.uniqueName(), harness.uniqueName(), harness.uniqueName()]
       await fixture.put(key, 'one')
       await fixture.put(other, 'one', 2_000)
@@ -41,12 +41,12 @@ export function watchUnder(fixture: WatchFixture): void {
       await fixture.put(key, 'two')
       await harness.env.until(
         async () => (await harness.env.read(other)) === undefined,
-        'the other one expires',
+        'the other key expires',
       )
       const second = await fixture.watch([key, other], {
         under: (await harness.env.holdfast()).lock(lock),
       })
-      await harness.env.until(() => second.log.lines.length === 2, 'both are told')
+      await harness.env.until(() => second.log.lines.length === 2, 'both changes are delivered')
       expect(second.log.lines.sort()).toEqual([`change ${key}`, `expire ${other}`])
       await harness.env.settled(second.watch.close())
       const third = await fixture.watch([key, other], { under: (await harness.env.holdfast()).lock(lock) })
@@ -55,7 +55,7 @@ export function watchUnder(fixture: WatchFixture): void {
     })
 
     if (!harness.cluster)
-      test('does the same for the keys of a pattern', async () => {
+      test('delivers changes to pattern keys made while the lock was free to the next holder', async () => {
         const [base, lock] = [harness.uniqueName(), harness.uniqueName()]
         const watch = async () =>
           fixture.watch({ pattern: `${base}:*` }, { under: (await harness.env.holdfast()).lock(lock) })
@@ -66,11 +66,11 @@ export function watchUnder(fixture: WatchFixture): void {
         await fixture.put(`${base}:c`, 'one')
         await harness.env.remove(`${base}:a`)
         const second = await watch()
-        await harness.env.until(() => second.log.lines.length === 2, 'both are told')
+        await harness.env.until(() => second.log.lines.length === 2, 'both changes are delivered')
         expect(second.log.lines.sort()).toEqual([`create ${base}:c`, `delete ${base}:a`])
       })
 
-    test('a change whose handler did not come to its end when the lock was lost is handled by the next', async () => {
+    test('redelivers a change to the next holder if the lock was lost during its callback', async () => {
       const [key, lock] = [harness.uniqueName(), harness.uniqueName()]
       await fixture.put(key, 'one')
       const gate = new Gate()
@@ -83,24 +83,25 @@ export function watchUnder(fixture: WatchFixture): void {
       })
       const second = await member(key, lock)
       await fixture.put(key, 'two')
-      await harness.env.until(() => begun.length === 1, 'the first one has begun')
+      await harness.env.until(() => begun.length === 1, 'the first callback has started')
       expect(begun[0]?.signal.aborted).toBe(false)
       await harness.env.settled((await harness.env.holdfast()).lock(lock).forceRelease())
       await fixture.expectLog(second.log, `change ${key}`)
-      await harness.env.until(() => begun[0]?.signal.aborted === true, 'the first one is told of the loss')
+      await harness.env.until(() => begun[0]?.signal.aborted === true, "the first callback's signal aborts")
       await fixture.put(key, 'three')
       await fixture.expectLog(second.log, `change ${key}`, `change ${key}`)
       gate.open()
-      await harness.env.until(() => first.watch.mode === 'waiting', 'the first one waits')
-      // What the first one has come to an end with since is older than what the second one has handled.
+      await harness.env.until(() => first.watch.mode === 'waiting', 'the first watch waits for the lock')
+      // The first watch's callback finished late, so its checkpoint must not replace the second watch's newer
+      // one.
       await harness.env.settled(second.watch.close())
-      await harness.env.until(() => first.watch.mode === fixture.mode, 'the first one leads again')
+      await harness.env.until(() => first.watch.mode === fixture.mode, 'the first watch holds the lock again')
       expect(begun).toHaveLength(1)
       await fixture.put(key, 'four')
-      await harness.env.until(() => begun.length === 2, 'it handles the next change')
+      await harness.env.until(() => begun.length === 2, 'the first watch handles the next change')
     })
 
-    test('a handler that fails has had its turn', async () => {
+    test('does not redeliver a change whose callback threw', async () => {
       const [key, lock] = [harness.uniqueName(), harness.uniqueName()]
       const failing = await member(key, lock, {
         onChange: () => {
@@ -108,14 +109,14 @@ export function watchUnder(fixture: WatchFixture): void {
         },
       })
       await fixture.put(key, 'one')
-      await harness.env.until(() => failing.log.errors.length === 1, 'it has failed')
+      await harness.env.until(() => failing.log.errors.length === 1, 'the callback has thrown')
       await harness.env.settled(failing.watch.close())
       const second = await member(key, lock)
       await fixture.put(key, 'two')
       await fixture.expectLog(second.log, `change ${key}`)
     })
 
-    test('the lock re-enters in its callbacks', async () => {
+    test('lets callbacks re-enter the lock', async () => {
       const [key, lock] = [harness.uniqueName(), harness.uniqueName()]
       const holdfast = await harness.env.holdfast()
       const counts: number[] = []
@@ -128,7 +129,7 @@ export function watchUnder(fixture: WatchFixture): void {
         holdfast,
       )
       await fixture.put(key, 'one')
-      await harness.env.until(() => counts.length === 1, 'it was called')
+      await harness.env.until(() => counts.length === 1, 'the callback has run')
       expect(counts).toEqual([2])
     })
   })

@@ -6,7 +6,7 @@ import { watchInput } from './watch-input.suite.js'
 import { watchUnder } from './watch-under-lock.suite.js'
 import { addCleanup, type Harness } from './harness.js'
 
-/** What a watch told, in words. */
+/** Records the changes and errors that a watch reports. */
 export class ChangeLog {
   readonly lines: string[] = []
   readonly changes: Change[] = []
@@ -17,7 +17,7 @@ export class ChangeLog {
     this.lines.push(`${change.created ? 'create' : change.event} ${change.key}`)
   }
 
-  /** The options that fill it. */
+  /** The watch options that write to this log. */
   readonly callbacks: WatchOptions = {
     onChange: this.onAny,
     onDelete: this.onAny,
@@ -26,13 +26,13 @@ export class ChangeLog {
   }
 }
 
-/** A watch and what it told. */
+/** A watch and the log of its changes. */
 export interface LoggedWatch {
   readonly watch: Watch
   readonly log: ChangeLog
 }
 
-/** Shorthands for tests of watching in one mode. */
+/** Helpers for testing watches in one mode. */
 export class WatchFixture {
   readonly harness: Harness
   readonly mode: WatchMode
@@ -42,30 +42,30 @@ export class WatchFixture {
     this.mode = mode
   }
 
-  /** The options by which a watch gets into the mode, with times that a test can wait for. */
+  /** The options that select the mode, with a short interval. */
   get options(): WatchOptions {
     const polls = this.mode === 'polling'
     return { interval: 50, ...(polls && this.harness.env.server === undefined && { notifications: 'off' }) }
   }
 
-  /** A watch that has taken its first look, on a Holdfast of its own. */
+  /** Starts a watch, by default on a new Holdfast, and waits for its first snapshot. */
   async watch(keys: WatchKeys, options: WatchOptions = {}, holdfast?: Holdfast): Promise<LoggedWatch> {
     const log = new ChangeLog()
     const on = holdfast ?? (await this.harness.env.holdfast())
     const watch = on.watch(keys, { ...this.options, ...log.callbacks, ...options })
     addCleanup(() => this.harness.env.settled(watch.close()))
     await this.harness.env.settled(watch.ready)
-    return { watch, log: log }
+    return { watch, log }
   }
 
-  /** Another program stores a text. */
+  /** Writes a string value, as another program would. */
   async put(key: string, value: string, ttlMs = 3_600_000): Promise<void> {
     const { env } = this.harness
     if (env.server === undefined) await env.steal(key, value, { kind: 'mutex', ttlMs })
     else await env.server.command('SET', key, value, 'PX', ttlMs)
   }
 
-  /** Waits until these lines, and no others, stand in the log. */
+  /** Waits for as many log lines as expected, then asserts that they match. */
   async expectLog({ lines }: ChangeLog, ...expected: readonly string[]): Promise<void> {
     await this.harness.env.until(
       () => lines.length >= expected.length,
@@ -74,19 +74,21 @@ export class WatchFixture {
     expect(lines).toEqual(expected)
   }
 
-  /** Resolves when a look at this key, and with it at whatever was done before, was surely taken. */
+  /**
+   * Changes a watched key and waits for its report, which proves that a snapshot includes all earlier writes.
+   */
   async untilSnapshot(log: ChangeLog, watchedKey: string): Promise<void> {
     const before = log.lines.length
     await this.put(watchedKey, `look ${String(this.harness.env.now())}`)
-    await this.harness.env.until(() => log.lines.length > before, 'a look was taken')
+    await this.harness.env.until(() => log.lines.length > before, 'the watch has taken a snapshot')
   }
 }
 
-/** All that watching promises, in both modes. */
+/** Declares the contract of `watch`, with notifications and with polling. */
 export function watchSuite(harness: Harness): void {
-  // Nodes of a cluster tell of their own keys only.
+  // A cluster node sends notifications only for its own keys, so watches always poll there.
   const modes = harness.cluster ? (['polling'] as const) : (['notifications', 'polling'] as const)
-  describe.each(modes)('watch by %s', (mode) => {
+  describe.each(modes)('watch using %s', (mode) => {
     const fixture = new WatchFixture(harness, mode)
     const configure = async (flags: string) =>
       harness.env.server?.onAllPrimaries('CONFIG', 'SET', 'notify-keyspace-events', flags)
@@ -108,10 +110,10 @@ export function watchSuite(harness: Harness): void {
 function reporting(fixture: WatchFixture): void {
   const { harness, mode } = fixture
 
-  test('tells of changes, new keys, removals and expiry, and how it learns of them', async () => {
+  test('reports changed, deleted, created and expired keys', async () => {
     const key = harness.uniqueName()
     await fixture.put(key, 'one')
-    const { watch, log: log } = await fixture.watch(key)
+    const { watch, log } = await fixture.watch(key)
     expect(watch.mode).toBe(mode)
     await fixture.put(key, 'two')
     await fixture.expectLog(log, `change ${key}`)
@@ -131,10 +133,10 @@ function reporting(fixture: WatchFixture): void {
     expect(log.changes[2]?.ttl).toBeLessThanOrEqual(1_000)
   })
 
-  test('tells nothing of the same value once more, of another time to live, and of other keys', async () => {
+  test('ignores rewrites of the same value, TTL changes and unwatched keys', async () => {
     const [key, second, other] = [harness.uniqueName(), harness.uniqueName(), harness.uniqueName()]
     await fixture.put(key, 'one')
-    const { log: log } = await fixture.watch([key, second])
+    const { log } = await fixture.watch([key, second])
     await harness.env.persist(key)
     await fixture.put(key, 'one')
     await fixture.put(other, 'x')
@@ -143,29 +145,29 @@ function reporting(fixture: WatchFixture): void {
     expect(log.lines).toEqual([`create ${second}`, `change ${second}`])
   })
 
-  test('watches values of any type, and a change of type', async () => {
+  test('reports a change to a non-string value', async () => {
     const key = harness.uniqueName()
     await harness.env.writeUnrelatedData(key, 'hash')
-    const { log: log } = await fixture.watch([key, key])
+    const { log } = await fixture.watch([key, key])
     if (harness.env.server !== undefined) await harness.env.server.command('HSET', key, 'item:42', '4')
     else await harness.env.writeUnrelatedData(key, 'list')
     await fixture.expectLog(log, `change ${key}`)
   })
 
-  test('does not take the end of a long life for an expiry', async () => {
+  test('reports a key deleted long before its expiry as delete, not expire', async () => {
     const key = harness.uniqueName()
     await fixture.put(key, 'one', 60_000)
-    const { log: log } = await fixture.watch(key)
+    const { log } = await fixture.watch(key)
     await harness.env.remove(key)
     await fixture.expectLog(log, `delete ${key}`)
   })
 
-  test('takes another interval while it runs', async () => {
+  test('accepts a new interval while running and rejects an invalid one', async () => {
     const key = harness.uniqueName()
-    const { watch, log: log } = await fixture.watch(key, { interval: 3_600_000 })
+    const { watch, log } = await fixture.watch(key, { interval: 3_600_000 })
     expect(watch.interval).toBe(3_600_000)
     if (mode === 'notifications') {
-      // A check is due at once.
+      // In this mode a write would be reported immediately, so there is no delay to assert.
       await harness.env.remove(key)
     } else {
       await fixture.put(key, 'one')
@@ -176,16 +178,16 @@ function reporting(fixture: WatchFixture): void {
     expect(watch.interval).toBe(20)
     await harness.env.advance(100)
     await fixture.put(key, 'two')
-    await harness.env.until(() => log.lines.length > 0, 'it is told')
+    await harness.env.until(() => log.lines.length > 0, 'the change is reported')
     expect(() => (watch.interval = 9)).toThrow(RangeError)
     expect(() => (watch.interval = NaN)).toThrow(TypeError)
     expect(watch.interval).toBe(20)
   })
 
-  test('watches the keys of locks, and is not disturbed by their renewal', async () => {
+  test("reports a lock's acquire and release but not its renewals", async () => {
     const name = harness.uniqueName()
     const holdfast = await harness.env.holdfast({ lockWatchdogTimeout: 900 })
-    const { log: log } = await fixture.watch(name, {}, holdfast)
+    const { log } = await fixture.watch(name, {}, holdfast)
     const lease = await holdfast.lock(name).acquire()
     await fixture.expectLog(log, `create ${name}`)
     await harness.env.advance(700)
@@ -193,7 +195,7 @@ function reporting(fixture: WatchFixture): void {
     await fixture.expectLog(log, `create ${name}`, `delete ${name}`)
   })
 
-  test('says so when it polls', async () => {
+  test('publishes a watch-polling diagnosis only when it falls back to polling', async () => {
     const key = harness.uniqueName()
     const diagnoses = collectEvents('holdfast:diagnosis', `'${key}'`)
     await fixture.watch(key, mode === 'polling' ? { notifications: 'auto' } : {})
@@ -205,11 +207,11 @@ function reporting(fixture: WatchFixture): void {
 function patterns(fixture: WatchFixture): void {
   const { harness } = fixture
 
-  test('watches all keys that fit a pattern, also those that come later', async () => {
+  test('reports all keys that match a pattern, including keys created later', async () => {
     const base = harness.uniqueName()
     await fixture.put(`${base}:a`, 'one')
     await fixture.put(`${base}:b1`, 'one')
-    const { log: log } = await fixture.watch({ pattern: `${base}:[ac]*` })
+    const { log } = await fixture.watch({ pattern: `${base}:[ac]*` })
     await fixture.put(`${base}:b2`, 'one')
     await fixture.put(`${base}:c`, 'one')
     await fixture.expectLog(log, `create ${base}:c`)
@@ -218,26 +220,26 @@ function patterns(fixture: WatchFixture): void {
     await harness.env.remove(`${base}:c`)
     await fixture.expectLog(log, `create ${base}:c`, `change ${base}:a`, `delete ${base}:c`)
     await fixture.put(`${base}:c`, 'three', 1_000)
-    await harness.env.until(() => log.lines.at(-1) === `expire ${base}:c`, 'it expires')
+    await harness.env.until(() => log.lines.at(-1) === `expire ${base}:c`, 'the key expires')
     expect(log.lines.slice(3)).toEqual([`create ${base}:c`, `expire ${base}:c`])
   })
 
-  test('watches hundreds of keys', async () => {
+  test('reports changes to 300 keys, by name and by pattern', async () => {
     const base = harness.uniqueName()
     const keys = Array.from({ length: 300 }, (_, i) => `${base}:${String(i)}`)
     for (const key of keys) await fixture.put(key, 'one')
     const byName = await fixture.watch(keys)
     const byPattern = await fixture.watch({ pattern: `${base}:*` })
     for (const key of keys) await fixture.put(key, 'two')
-    for (const { log: log } of [byName, byPattern]) {
-      await harness.env.until(() => log.lines.length >= 300, 'all are told')
+    for (const { log } of [byName, byPattern]) {
+      await harness.env.until(() => log.lines.length >= 300, 'all changes are reported')
       expect(log.lines.sort()).toEqual(keys.map((key) => `change ${key}`).sort())
     }
   })
 }
 
 function noPatterns({ harness }: WatchFixture): void {
-  test('refuses patterns on a cluster', async () => {
+  test('rejects patterns on a cluster', async () => {
     const holdfast = await harness.env.holdfast()
     expect(() => holdfast.watch({ pattern: `${harness.uniqueName()}:*` })).toThrow(
       /cannot be watched in a cluster/,
@@ -248,7 +250,7 @@ function noPatterns({ harness }: WatchFixture): void {
 function callbacks(fixture: WatchFixture): void {
   const { harness } = fixture
 
-  test('calls several callbacks in order, and tells onError what one throws or rejects with', async () => {
+  test('calls callbacks in order and passes their errors to onError', async () => {
     const key = harness.uniqueName()
     const calls: string[] = []
     const failures: unknown[] = []
@@ -270,7 +272,7 @@ function callbacks(fixture: WatchFixture): void {
     const fourth = (): void => void calls.push('fourth')
     expect(watch.on('change', fourth)).toBe(watch)
     await fixture.put(key, 'one')
-    await harness.env.until(() => calls.length === 4 && failures.length === 2, 'all are called')
+    await harness.env.until(() => calls.length === 4 && failures.length === 2, 'all callbacks have run')
     expect(calls).toEqual(['first', 'second', 'third', 'fourth'])
     expect(failures).toEqual([
       ['first', key],
@@ -278,11 +280,11 @@ function callbacks(fixture: WatchFixture): void {
     ])
     expect(watch.off('change', fourth)).toBe(watch)
     await fixture.put(key, 'two')
-    await harness.env.until(() => calls.length === 7 && failures.length === 4, 'they are called again')
+    await harness.env.until(() => calls.length === 7 && failures.length === 4, 'the callbacks have run again')
     expect(calls.slice(4)).toEqual(['first', 'second', 'third'])
   })
 
-  test('lets a slow callback hold up its own key only, and keeps the order', async () => {
+  test('delays only later changes of the same key while a callback is slow', async () => {
     const [slow, quick] = [harness.uniqueName(), harness.uniqueName()]
     const gate = new Gate()
     const lines: string[] = []
@@ -295,17 +297,17 @@ function callbacks(fixture: WatchFixture): void {
       onDelete: ({ key }) => lines.push(`delete ${key}`),
     })
     await fixture.put(slow, 'one')
-    await harness.env.until(() => lines.length === 1, 'the slow one has begun')
+    await harness.env.until(() => lines.length === 1, 'the slow callback has started')
     await harness.env.remove(slow)
     await fixture.put(quick, 'one')
-    await harness.env.until(() => lines.length === 3, 'the quick one is done')
+    await harness.env.until(() => lines.length === 3, 'the quick callback has finished')
     expect(lines).toEqual([`begin ${slow}`, `begin ${quick}`, `end ${quick}`])
     gate.open()
-    await harness.env.until(() => lines.length === 5, 'the slow one is done')
+    await harness.env.until(() => lines.length === 5, 'the slow callback has finished')
     expect(lines.slice(3)).toEqual([`end ${slow}`, `delete ${slow}`])
   })
 
-  test('merges the changes of a key when the buffer is full, and drops none of the newest', async () => {
+  test("merges a key's changes when the buffer is full and keeps the latest", async () => {
     const [key, other] = [harness.uniqueName(), harness.uniqueName()]
     const gate = new Gate()
     const seen: Change[] = []
@@ -325,10 +327,10 @@ function callbacks(fixture: WatchFixture): void {
     const untilSnapshot = async (): Promise<void> => {
       const before = snapshots
       await fixture.put(other, `look ${String(before)}`)
-      await harness.env.until(() => snapshots > before, 'a look was taken')
+      await harness.env.until(() => snapshots > before, 'the watch has taken a snapshot')
     }
     await fixture.put(key, 'one')
-    await harness.env.until(() => seen.length === 1, 'it is called')
+    await harness.env.until(() => seen.length === 1, 'the callback has run')
     for (const value of ['two', 'three', 'four']) {
       await fixture.put(key, value)
       await untilSnapshot()
@@ -336,7 +338,7 @@ function callbacks(fixture: WatchFixture): void {
     await harness.env.remove(key)
     await untilSnapshot()
     gate.open()
-    await harness.env.until(() => seen.length === 2, 'it is called again')
+    await harness.env.until(() => seen.length === 2, 'the callback has run again')
     expect(seen[1]).toMatchObject({ event: 'delete', merged: 3 })
   })
 }
@@ -351,11 +353,11 @@ function iterating(fixture: WatchFixture): void {
     return watch
   }
 
-  test('gives changes to for await, from the start of the watch on, until the loop is left', async () => {
+  test('yields all changes since the watch started to for await, and ends when the loop exits', async () => {
     const key = harness.uniqueName()
     const watch = await plain(key)
     const log = new ChangeLog()
-    // They tell when this watch has looked.
+    // These callbacks show when the watch has seen each change.
     watch.on('change', log.onAny).on('delete', log.onAny)
     await fixture.put(key, 'one')
     await fixture.expectLog(log, `create ${key}`)
@@ -374,7 +376,7 @@ function iterating(fixture: WatchFixture): void {
     expect(watch.mode).toBe('ended')
   })
 
-  test('gives the same changes to several iterations', async () => {
+  test('yields the same changes to several iterators, and ends with the last one', async () => {
     const key = harness.uniqueName()
     const watch = await plain(key)
     const [one, two] = [watch[Symbol.asyncIterator](), watch[Symbol.asyncIterator]()]
@@ -392,7 +394,7 @@ function iterating(fixture: WatchFixture): void {
 function termination(fixture: WatchFixture): void {
   const { harness } = fixture
 
-  test('ends with close: iterations end, nothing is told any more, running callbacks are waited for', async () => {
+  test('close() ends iterators, stops reporting and waits for running callbacks', async () => {
     const key = harness.uniqueName()
     const gate = new Gate()
     const calls: string[] = []
@@ -405,7 +407,7 @@ function termination(fixture: WatchFixture): void {
     })
     const next = watch[Symbol.asyncIterator]()
     await fixture.put(key, 'one')
-    await harness.env.until(() => calls.length === 1, 'it is called')
+    await harness.env.until(() => calls.length === 1, 'the callback has run')
     await harness.env.settled(next.next())
     const waiting = next.next()
     let closed = false
@@ -421,10 +423,10 @@ function termination(fixture: WatchFixture): void {
     expect(watch.mode).toBe('ended')
   })
 
-  test('ends with its signal, whose reason an iteration rejects with', async () => {
+  test('ends when its signal aborts, and a pending iteration rejects with the reason', async () => {
     const key = harness.uniqueName()
     const controller = new AbortController()
-    const { watch, log: log } = await fixture.watch(key, { signal: controller.signal })
+    const { watch, log } = await fixture.watch(key, { signal: controller.signal })
     const next = watch[Symbol.asyncIterator]()
     const waiting = next.next()
     const reason = new Error('enough')
@@ -437,7 +439,7 @@ function termination(fixture: WatchFixture): void {
     expect(log.lines).toEqual([])
   })
 
-  test('ends with its Holdfast', async () => {
+  test('ends with ClosedError when its Holdfast closes', async () => {
     const key = harness.uniqueName()
     const holdfast = await harness.env.holdfast()
     const { watch } = await fixture.watch(key, {}, holdfast)
@@ -448,7 +450,7 @@ function termination(fixture: WatchFixture): void {
     expect(() => holdfast.watch(key)).toThrow(expect.objectContaining({ code: 'HOLDFAST_CLOSED' }) as Error)
   })
 
-  test('with an aborted signal nothing is sent', async () => {
+  test('sends nothing if its signal is already aborted', async () => {
     const holdfast = await harness.env.holdfast()
     const before = await harness.env.operationCount()
     const watch = holdfast.watch(harness.uniqueName(), { signal: AbortSignal.abort('why not') })

@@ -14,10 +14,10 @@ const calls: readonly (readonly [name: string, call: (lock: ExclusiveLock) => Pr
   ['forceRelease', (lock) => lock.forceRelease()],
 ]
 
-/** Somebody's data under the lock's name: said clearly, and never touched. */
+/** Tests that unrelated data in the lock's key causes `WrongTypeError` and is never modified. */
 export function wrongType({ harness, kind, newLock }: LockHarness): void {
-  describe.for(['list', 'hash'] as const)('a %s of somebody else under the name', (type) => {
-    test('is WrongTypeError for every call, and stays as it is', async () => {
+  describe.for(['list', 'hash'] as const)("with an unrelated %s in the lock's key", (type) => {
+    test('every method rejects with WrongTypeError and leaves the data unchanged', async () => {
       const name = harness.uniqueName()
       await harness.env.writeUnrelatedData(name, type)
       const before = await harness.env.read(name)
@@ -33,7 +33,7 @@ export function wrongType({ harness, kind, newLock }: LockHarness): void {
       expect(await harness.env.read(name)).toEqual(before)
     })
 
-    test('that comes while a caller waits ends the waiting', async () => {
+    test('a waiter rejects if the data appears while it waits', async () => {
       const name = harness.uniqueName()
       await (await newLock(name)).acquire()
       const waiter = (await newLock(name)).acquire({ pollInterval: 20 })
@@ -44,7 +44,7 @@ export function wrongType({ harness, kind, newLock }: LockHarness): void {
     })
   })
 
-  test('the other kind of lock under the name is wrong too', async () => {
+  test('every method rejects with WrongTypeError while an incompatible lock type holds the name', async () => {
     const name = harness.uniqueName()
     const holdfast = await harness.env.holdfast()
     const lease = await lockOf(otherThan(kind, harness.sessions), holdfast, name).acquire()
@@ -59,7 +59,7 @@ export function wrongType({ harness, kind, newLock }: LockHarness): void {
   })
 
   const sides = kind === 'read' || kind === 'write' ? [] : (['read', 'write'] as const)
-  test.for(sides)('so is a read/write lock, while it is held to %s', async (side) => {
+  test.for(sides)('every method rejects with WrongTypeError while a %s lock holds the name', async (side) => {
     const name = harness.uniqueName()
     const lease = await (await harness.env.holdfast()).readWriteLock(name)[side].acquire()
     const mine = await newLock(name)
@@ -72,7 +72,7 @@ export function wrongType({ harness, kind, newLock }: LockHarness): void {
     expect(await harness.env.settled(mine.using(() => 'free'))).toBe('free')
   })
 
-  test('the key in the error is the one in the engine', async () => {
+  test('WrongTypeError.key includes the keyPrefix', async () => {
     const name = harness.uniqueName()
     await harness.env.writeUnrelatedData(`shop:${name}`, 'list')
     const mine = await newLock(name, { keyPrefix: 'shop:' })
@@ -80,7 +80,7 @@ export function wrongType({ harness, kind, newLock }: LockHarness): void {
   })
 }
 
-/** A lock of another kind. Where there are sessions there is no mutex. */
+/** Returns an incompatible lock type. ZooKeeper has no mutex, so a read/write lock is used there. */
 function otherThan(kind: LockKind, sessions: boolean): LockKind {
   if (sessions) return kind === 'read' || kind === 'write' ? 'lock' : 'write'
   return TRAITS[kind].storedAsHash ? 'mutex' : 'lock'

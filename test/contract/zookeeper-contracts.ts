@@ -1,4 +1,4 @@
-/** The contracts on ZooKeeper. */
+/** Runs the contract suites on ZooKeeper. */
 import { describe } from 'vitest'
 import { startZookeeper } from '../support/zookeeper/server.js'
 import type { ObjectName } from './plan.js'
@@ -6,7 +6,7 @@ import { SUITES } from './suites.js'
 import { Harness } from './harness.js'
 import { zookeeperEnvironment } from './zookeeper-environment.js'
 
-/** Declares the contracts of these objects. Each Holdfast has a session of its own there. */
+/** Declares the contract suites for these objects. Each Holdfast has its own session. */
 export function declareZookeeperContracts(version: string, objects: readonly ObjectName[]): void {
   const start = () => startZookeeper({ version, properties: { 'zookeeper.forceSync': 'no' } })
   describe(`ZooKeeper ${version}`, () => {

@@ -16,12 +16,12 @@ import { eventually } from '../support/eventually.js'
 import { openAt } from '../support/zookeeper/session.js'
 import { closeAfterTest, type LockKind, type StoredEntry, type Environment } from './harness.js'
 
-/** What another program has stored below the name. */
+/** The names of unrelated child nodes under a lock's znode. */
 const UNRELATED_NODES = { list: 'theirs', hash: 'item:42' }
 const FOREVER_MS = -1
 const KINDS = ['lock', 'read', 'write'] as const
 
-/** A real ensemble, on which every Holdfast has a session of its own. */
+/** Starts ZooKeeper and returns an environment in which each Holdfast has its own session. */
 export async function zookeeperEnvironment(
   start: () => Promise<DatabaseServer>,
   defaults: HoldfastOptions = {},
@@ -43,9 +43,9 @@ export async function zookeeperEnvironment(
     operationCount: () => Promise.resolve(engines.operations),
     read: (name) => admin.read(name, engines),
     writeUnrelatedData: (name, type) => admin.store(name, type),
-    steal: (name, owner, options) => admin.take(name, owner, options),
+    steal: (name, owner, options) => admin.steal(name, owner, options),
     remove: (name) => admin.clear(name),
-    // A place has no time of its own that could be taken from it.
+    // A queue node has no TTL to remove.
     persist: () => Promise.resolve(),
     end: async () => {
       await admin.close()
@@ -55,11 +55,11 @@ export async function zookeeperEnvironment(
   return env
 }
 
-/** Another program, with a session of its own. */
+/** A separate session for inspecting and changing znodes without Holdfast. */
 class AdminClient {
   readonly #session: Session
   readonly #adapter: SessionAdapter
-  /** When others than the Holdfasts of this process end what they hold. */
+  /** The expiry of each hold that `steal` created. */
   readonly #expiryByOwner = new Map<string, number>()
 
   constructor(session: Session) {
@@ -79,7 +79,7 @@ class AdminClient {
     const { holding } = holdersAndWaiters(queue.nodes)
     const [first] = holding
     if (first === undefined) return undefined
-    const owners = await Promise.all(holding.map((place) => this.#adapter.readOwner(place)))
+    const owners = await Promise.all(holding.map((node) => this.#adapter.readOwner(node)))
     const holds = await engines.inspectHolds(name, owners[0] ?? '')
     const value: Record<string, unknown> = first.kind === 'lock' ? {} : { mode: first.kind }
     holding.forEach(({ kind }, i) => {
@@ -97,13 +97,17 @@ class AdminClient {
     await this.#clearQueue(name)
   }
 
-  async take(name: string, owner: string, { kind, ttlMs }: { kind: LockKind; ttlMs: number }): Promise<void> {
+  async steal(
+    name: string,
+    owner: string,
+    { kind, ttlMs }: { kind: LockKind; ttlMs: number },
+  ): Promise<void> {
     await this.clear(name)
     const id = crypto.randomUUID()
-    const { node: place } = await this.#adapter.enqueue({ name, owner, id, kind: queueEntryKindOf(kind) })
+    const { node } = await this.#adapter.enqueue({ name, owner, id, kind: queueEntryKindOf(kind) })
     this.#expiryByOwner.set(owner, performance.now() + ttlMs)
     if (ttlMs < 2 ** 31)
-      setTimeout(() => void this.#adapter.deleteNode(place).catch(() => undefined), ttlMs).unref()
+      setTimeout(() => void this.#adapter.deleteNode(node).catch(() => undefined), ttlMs).unref()
   }
 
   async clear(name: string): Promise<void> {
@@ -128,27 +132,30 @@ class AdminClient {
   }
 
   async #clearQueue(name: string): Promise<void> {
-    const { nodes: places } = await this.#adapter.listQueue(name, true)
-    await Promise.all(places.map((place) => this.#adapter.deleteNode(place)))
+    const { nodes } = await this.#adapter.listQueue(name, true)
+    await Promise.all(nodes.map((node) => this.#adapter.deleteNode(node)))
   }
 }
 
 function queueEntryKindOf(kind: LockKind): QueueEntryKind {
-  // Readers are robbed by a writer.
+  // A read lock is stolen by a writer.
   return kind === 'read' || kind === 'write' ? 'write' : 'lock'
 }
 
-/** All engines of this process. What they hold ends by their own clock, so only they can say when. */
+/**
+ * Spies on all ZooKeeper engines in this process. Lease times are local to the holder's engine, so only that
+ * engine can report them.
+ */
 class EngineSpy {
   operations = 0
-  /** By what the owners of their locks begin with. */
+  /** The engines by the client id that prefixes their owner ids. */
   readonly #byClient = new Map<string, ZooKeeperEngine>()
   readonly #ownOperations = new WeakSet<Operation>()
-  /** Whoever had to stand in line takes the place back by a release, which nobody has asked for. */
+  /** Queued owners. Their release only removes a queue node, so it does not count as an operation. */
   readonly #queued = new Set<string>()
 
   constructor() {
-    // Called with the engine that it belongs to, further down.
+    // The mock below calls the original method with the correct `this`.
     const { value: execute } = Object.getOwnPropertyDescriptor(ZooKeeperEngine.prototype, 'execute') as {
       value: (this: ZooKeeperEngine, operation: Operation, delivery: Delivery) => Promise<unknown>
     }
@@ -173,7 +180,7 @@ class EngineSpy {
     })
   }
 
-  /** What the engine says that has the owner: how long, and how often. */
+  /** Returns the TTL and hold counts that the owner's engine reports. */
   async inspectHolds(
     name: string,
     owner: string,
@@ -184,7 +191,7 @@ class EngineSpy {
     for (const kind of engine?.connected === true ? KINDS : []) {
       const operation = { op: `${kind}.inspect`, name } as const
       this.#ownOperations.add(operation)
-      // It may be closed by now.
+      // The engine may already be closed.
       const seen = await engine?.execute(operation, newDelivery()).catch(() => undefined)
       if (seen?.outcome !== 'held' || !seen.holders.has(owner) || seen.ttlMs < 0) continue
       counts[kind] = seen.holders.get(owner) ?? 0
