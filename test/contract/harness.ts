@@ -274,9 +274,9 @@ export interface LockHarness {
 
 /** Binds a harness to one lock type. */
 export function lockHarness(harness: Harness, kind: LockKind): LockHarness {
-  const lock = async (name: string, options?: HoldfastOptions) =>
+  const newLock = async (name: string, options?: HoldfastOptions) =>
     lockOf(kind, await harness.env.holdfast(options), name)
-  return { harness, kind, newLock: lock }
+  return { harness, kind, newLock }
 }
 
 /**

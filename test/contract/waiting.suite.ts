@@ -1,8 +1,9 @@
 import { describe, expect, test } from 'vitest'
-import type { ExclusiveLock, Lease, WakeupEvent } from '../../src/index.js'
+import type { ExclusiveLock, Holdfast, Lease, WakeupEvent } from '../../src/index.js'
 import { wakeupCauseIgnoringPolls, collectEvents, untilAsleep } from './events.js'
-import { eventLoopTurns, TrackedPromise } from './concurrency.js'
+import { eventLoopTurns, Gate, TrackedPromise } from './concurrency.js'
 import { lockOf, TRAITS, type LockHarness } from './harness.js'
+import { engineOf } from './latency-environment.js'
 import { wakeupEvent } from './event-fields.js'
 
 /**
@@ -27,6 +28,38 @@ async function untilWaiterSleeps(locks: LockHarness, wakeups: readonly WakeupEve
     await harness.env.until(() => wakeups.length >= MUTEX_POLLS, 'the poll interval has grown')
   if (isWokenByMessage(locks)) await untilAsleep(harness.env, wakeups, () => mine.tryAcquire())
   else await harness.env.until(() => wakeups.length > 0, 'the waiter has polled')
+}
+
+/** Whether this lock type's waiters subscribe to release messages in this environment. */
+function subscribes({ harness, kind }: LockHarness): boolean {
+  return harness.messages && kind !== 'spin'
+}
+
+/**
+ * Stalls a waiter between a failed attempt and the confirmation of its subscription, and drops its messages. The
+ * waiter cannot poll while the attempt's reply is withheld. `resume` delivers the confirmation and then the reply.
+ */
+function stallBeforeSubscribed(holdfast: Holdfast): { isStalled: () => boolean; resume: () => void } {
+  const engine = engineOf(holdfast)
+  const [execute, subscribe] = [engine.execute.bind(engine), engine.subscribe.bind(engine)]
+  const gate = new Gate()
+  let confirmed: Promise<boolean> | undefined
+  let stalled = false
+  engine.subscribe = (topic) => {
+    const subscription = subscribe(topic, () => undefined)
+    confirmed = gate.opened.then(() => subscription.live)
+    return { live: confirmed, close: () => subscription.close() }
+  }
+  engine.execute = async (operation, delivery) => {
+    const reply = await execute(operation, delivery)
+    if (confirmed !== undefined && operation.op.endsWith('.acquire')) {
+      stalled = true
+      await confirmed
+      await eventLoopTurns()
+    }
+    return reply
+  }
+  return { isStalled: () => stalled, resume: () => gate.open() }
 }
 
 /** Tests the local queue of waiters and what wakes them. */
@@ -210,12 +243,19 @@ export function waiting(locks: LockHarness): void {
       await (await newLock(name)).acquire()
       const wakeups = collectEvents('holdfast:wakeup', name)
       const waiter = (await newLock(name)).acquire({ pollInterval: 30 })
+      // The confirmation of the subscription causes an attempt of its own, which must not be the one that succeeds.
+      if (subscribes(locks))
+        await harness.env.until(
+          () => wakeups.some(({ cause }) => cause === 'resync'),
+          'the waiter has subscribed',
+        )
+      wakeups.length = 0
       const polls = (): number => wakeups.filter(({ cause }) => cause === 'poll').length
       await harness.env.until(() => polls() >= POLLS, 'the waiter polls repeatedly')
       await harness.env.remove(name)
       await harness.env.settled(waiter)
-      // What listening begins with is a look of its own, which comes when the connection is there.
-      if (!harness.sessions) expect(['poll', 'resync']).toContain(wakeups.at(-1)?.cause)
+      // On ZooKeeper, deleting the holder's node notifies the waiter.
+      if (!harness.sessions) expect(wakeups.at(-1)?.cause).toBe('poll')
     })
 
     test('detects a deleted key within five seconds without any message', async () => {
@@ -255,7 +295,22 @@ export function waiting(locks: LockHarness): void {
     },
   )
 
-  test('a release that comes between the attempt and the confirmed subscription is not missed', async () => {
+  if (subscribes(locks))
+    test('a waiter retries when its subscription is confirmed, so it detects an earlier release without polling', async () => {
+      const name = harness.uniqueName()
+      const lease = await (await newLock(name)).acquire()
+      const holdfast = await harness.env.holdfast({ commandTimeout: 20_000 })
+      const { isStalled, resume } = stallBeforeSubscribed(holdfast)
+      const waiter = lockOf(kind, holdfast, name).acquire()
+      await harness.env.until(isStalled, 'an attempt has failed while the subscription is unconfirmed')
+      await lease.release()
+      const wakeups = collectEvents('holdfast:wakeup', name)
+      resume()
+      expect((await harness.env.settled(waiter)).held).toBe(true)
+      expect(wakeups.map(({ cause }) => cause)).toEqual(['resync'])
+    })
+
+  test('a waiter gets a lock that is released within a few event loop turns of its call', async () => {
     const name = harness.uniqueName()
     const [holder, waiter] = [await newLock(name), await newLock(name)]
     for (let i = 0; i < 20; i++) {
