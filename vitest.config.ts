@@ -1,7 +1,7 @@
 import { fileURLToPath } from 'node:url'
 import { defineConfig } from 'vitest/config'
 import { BaseSequencer, type TestSpecification } from 'vitest/node'
-import { todaysSources } from './test/compat/releases/todays-sources.js'
+import { todaysSources } from './test/compat/releases/current-sources.js'
 import { BINDINGS } from './test/contract/bindings.js'
 import { writeBindings } from './tools/test/write-bindings.mjs'
 

@@ -4,7 +4,7 @@ import type { CountDownLatch } from '../../../src/index.js'
 import { PeerLatch } from '../imitation/count-down-latch.js'
 import { JavaLatch, reference } from './support/java-objects.js'
 import { watch } from './support/pending.js'
-import type { Scene, Stage } from './support/stage.js'
+import type { Scene, Stage } from './support/fixture.js'
 
 interface Sides {
   readonly java: JavaLatch

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { describe, expect } from 'vitest'
 import { ensureRedissonPeer, REDISSON_VERSIONS } from '../../../tools/servers/redisson-peer.mjs'
-import type { Scene, Stage } from './support/stage.js'
+import type { Scene, Stage } from './support/fixture.js'
 
 const root = fileURLToPath(new URL('../../..', import.meta.url))
 const page = readFileSync(join(root, 'docs/redisson.md'), 'utf8')

@@ -3,11 +3,11 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { describe, expect } from 'vitest'
 import type { CountingLock, ExclusiveLock, Holdfast, Lease } from '../../../src/index.js'
 import { eventually } from '../../support/eventually.js'
-import { expectPeace } from './support/contest.js'
+import { expectPeace } from './support/contention.js'
 import { JavaLock } from './support/java-objects.js'
 import { JavaError } from './support/java-peer.js'
 import { watch } from './support/pending.js'
-import { AGES_MS, WATCHDOG_MS, type Scene, type Stage } from './support/stage.js'
+import { AGES_MS, WATCHDOG_MS, type Scene, type Stage } from './support/fixture.js'
 
 /** One kind of lock on both sides. */
 export interface LockKind {

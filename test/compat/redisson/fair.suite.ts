@@ -6,7 +6,7 @@ import { eventually } from '../../support/eventually.js'
 import { both, exclusiveSuite, javaLock, type LockKind } from './exclusive.suite.js'
 import { JavaLock, reference } from './support/java-objects.js'
 import { watch } from './support/pending.js'
-import { AGES_MS, type Scene, type Stage } from './support/stage.js'
+import { AGES_MS, type Scene, type Stage } from './support/fixture.js'
 
 const FAIR: LockKind = {
   title: 'FairLock and getFairLock',

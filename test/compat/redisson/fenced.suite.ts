@@ -1,9 +1,9 @@
 /** The fenced lock, between Java and Node: one row of tokens for both. */
 import { describe, expect } from 'vitest'
 import { exclusiveSuite, type LockKind } from './exclusive.suite.js'
-import { expectPeace, tokensOf } from './support/contest.js'
+import { expectPeace, tokensOf } from './support/contention.js'
 import { JavaLock, reference } from './support/java-objects.js'
-import type { Scene, Stage } from './support/stage.js'
+import type { Scene, Stage } from './support/fixture.js'
 
 const FENCED: LockKind = {
   title: 'FencedLock and getFencedLock',

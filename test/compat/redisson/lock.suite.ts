@@ -4,7 +4,7 @@ import { exclusiveSuite, both, javaLock, type LockKind } from './exclusive.suite
 import { JavaLock, reference } from './support/java-objects.js'
 import { JavaError } from './support/java-peer.js'
 import { watch } from './support/pending.js'
-import { AGES_MS, WATCHDOG_MS, type Stage } from './support/stage.js'
+import { AGES_MS, WATCHDOG_MS, type Stage } from './support/fixture.js'
 
 const LOCK: LockKind = {
   title: 'Lock and getLock',

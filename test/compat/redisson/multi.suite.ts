@@ -2,10 +2,10 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { describe, expect } from 'vitest'
 import type { Holdfast, MultiLock } from '../../../src/index.js'
-import { expectPeace } from './support/contest.js'
+import { expectPeace } from './support/contention.js'
 import { JavaLock, multiReference, reference } from './support/java-objects.js'
 import { watch } from './support/pending.js'
-import { AGES_MS, WATCHDOG_MS, type Scene, type Stage } from './support/stage.js'
+import { AGES_MS, WATCHDOG_MS, type Scene, type Stage } from './support/fixture.js'
 
 interface Sides {
   readonly java: JavaLock

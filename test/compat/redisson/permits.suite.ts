@@ -3,10 +3,10 @@ import { describe, expect } from 'vitest'
 import type { PermitSemaphore } from '../../../src/index.js'
 import { PeerPermits } from '../imitation/permit-semaphore.js'
 import { eventually } from '../../support/eventually.js'
-import { expectPeace } from './support/contest.js'
+import { expectPeace } from './support/contention.js'
 import { JavaPermits, reference } from './support/java-objects.js'
 import { watch } from './support/pending.js'
-import { AGES_MS, WATCHDOG_MS, type Scene, type Stage } from './support/stage.js'
+import { AGES_MS, WATCHDOG_MS, type Scene, type Stage } from './support/fixture.js'
 
 interface Sides {
   readonly java: JavaPermits

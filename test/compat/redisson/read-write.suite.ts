@@ -4,10 +4,10 @@ import { describe, expect } from 'vitest'
 import type { ReadWriteLock } from '../../../src/index.js'
 import { eventually } from '../../support/eventually.js'
 import { exclusiveSuite, type LockKind } from './exclusive.suite.js'
-import { expectPeace } from './support/contest.js'
+import { expectPeace } from './support/contention.js'
 import { JavaLock, reference } from './support/java-objects.js'
 import { watch } from './support/pending.js'
-import { AGES_MS, EFFORT, WATCHDOG_MS, type Scene, type Stage } from './support/stage.js'
+import { AGES_MS, EFFORT, WATCHDOG_MS, type Scene, type Stage } from './support/fixture.js'
 
 const WRITE: LockKind = {
   title: 'ReadWriteLock.write and writeLock',

@@ -4,10 +4,10 @@ import { afterAll, beforeAll, describe, expect } from 'vitest'
 import type { Holdfast, RedLock } from '../../../src/index.js'
 import { eventually } from '../../support/eventually.js'
 import { startRedis, type RedisServer } from '../../support/server.js'
-import { expectPeace } from './support/contest.js'
+import { expectPeace } from './support/contention.js'
 import { JavaLock, multiReference, onServer, reference } from './support/java-objects.js'
 import { watch } from './support/pending.js'
-import { AGES_MS, WATCHDOG_MS, type Scene, type Stage } from './support/stage.js'
+import { AGES_MS, WATCHDOG_MS, type Scene, type Stage } from './support/fixture.js'
 
 const PLACES = [0, 1, 2]
 const ALL = [true, true, true]

@@ -2,10 +2,10 @@
 import { describe, expect } from 'vitest'
 import type { Semaphore } from '../../../src/index.js'
 import { PeerSemaphore } from '../imitation/semaphore.js'
-import { expectPeace } from './support/contest.js'
+import { expectPeace } from './support/contention.js'
 import { JavaSemaphore, reference } from './support/java-objects.js'
 import { watch } from './support/pending.js'
-import { AGES_MS, type Scene, type Stage } from './support/stage.js'
+import { AGES_MS, type Scene, type Stage } from './support/fixture.js'
 
 interface Sides {
   readonly java: JavaSemaphore

@@ -3,7 +3,7 @@ import { describe, expect } from 'vitest'
 import { both, exclusiveSuite, type LockKind } from './exclusive.suite.js'
 import { reference } from './support/java-objects.js'
 import { watch } from './support/pending.js'
-import { AGES_MS, type Stage } from './support/stage.js'
+import { AGES_MS, type Stage } from './support/fixture.js'
 
 const SPIN: LockKind = {
   title: 'SpinLock and getSpinLock',

@@ -11,7 +11,7 @@ import { redSuite } from './red.suite.js'
 import { readWriteSuite } from './read-write.suite.js'
 import { semaphoreSuite } from './semaphore.suite.js'
 import { spinSuite } from './spin.suite.js'
-import { Stage } from './support/stage.js'
+import { Stage } from './support/fixture.js'
 import { wireSuite } from './wire.suite.js'
 
 const SUITES: readonly ((stage: Stage) => void)[] = [

@@ -21,7 +21,7 @@ import {
   reference,
 } from './support/java-objects.js'
 import { watch } from './support/pending.js'
-import { AGES_MS, WATCHDOG_MS, type Scene, type Stage } from './support/stage.js'
+import { AGES_MS, WATCHDOG_MS, type Scene, type Stage } from './support/fixture.js'
 
 const OWNER = 'e6f1c3a2-58d4-4c7b-9a83-6b0f0d2c7d11:91'
 const LEASE = 60_000

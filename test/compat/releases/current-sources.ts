@@ -12,15 +12,15 @@ const [tests, sources] = [join(RELEASE_FOLDER, 'test') + sep, join(RELEASE_FOLDE
 /** What tests of the release import from its `src` comes from ours. */
 export function todaysSources(): Plugin {
   return {
-    name: 'holdfast:todays-sources',
+    name: 'holdfast:current-sources',
     enforce: 'pre',
     resolveId(source, importer) {
       if (importer?.startsWith(tests) !== true || !source.startsWith('.')) return undefined
       const file = resolve(dirname(importer), source)
       if (!file.startsWith(sources)) return undefined
-      if (file !== join(sources, 'index.js')) return join(here, 'inside.ts')
+      if (file !== join(sources, 'index.js')) return join(here, 'internals.ts')
       return importer.startsWith(golden)
-        ? join(here, 'locks-only.ts')
+        ? join(here, 'without-identity.ts')
         : resolve(here, '../../../src/index.ts')
     },
   }

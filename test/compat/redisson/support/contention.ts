@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { expect } from 'vitest'
 import type { Raw } from '../../../support/raw.js'
 import type { CanaryKind } from './java-peer.js'
-import { EFFORT, type Scene } from './stage.js'
+import { EFFORT, type Scene } from './fixture.js'
 
 /** One stay inside. */
 export interface Stay {
