@@ -1,7 +1,7 @@
 import { fileURLToPath } from 'node:url'
 import { defineConfig } from 'vitest/config'
 import { BaseSequencer, type TestSpecification } from 'vitest/node'
-import { todaysSources } from './test/compat/releases/current-sources.js'
+import { currentSources } from './test/compat/releases/current-sources.js'
 import { BINDINGS } from './test/contract/bindings.js'
 import { writeBindings } from './tools/test/write-bindings.mjs'
 
@@ -106,7 +106,7 @@ export default defineConfig({
       {
         extends: true,
         resolve: sources,
-        plugins: [todaysSources()],
+        plugins: [currentSources()],
         test: {
           name: 'releases',
           include: ['test/compat/releases/**/*.test.ts'],

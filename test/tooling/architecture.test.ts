@@ -16,7 +16,7 @@ interface Import {
 }
 
 /** A folder with more is two rooms. */
-const MOST_FILES = 16
+const MAX_FILES = 16
 
 const libraries = /^(ioredis|iovalkey|redis|@redis\/|@valkey\/)/
 const sqlLibraries = /^(pg|postgres|mysql2|mariadb)$/
@@ -99,7 +99,7 @@ describe('the sources', () => {
   it('lie in folders of which none has too many', () => {
     const sizes = new Map<string, number>()
     for (const file of files) sizes.set(dirname(file), (sizes.get(dirname(file)) ?? 0) + 1)
-    expect([...sizes].filter(([, size]) => size > MOST_FILES)).toEqual([])
+    expect([...sizes].filter(([, size]) => size > MAX_FILES)).toEqual([])
   })
 
   it('import down the layers only', () => {
@@ -116,8 +116,8 @@ describe('the sources', () => {
       .filter(({ inside }) => inside)
       .map(({ from, to }) => [join('/', dirname(from), '/'), join('/', dirname(to), '/')] as const)
       .filter(([from, to]) => !from.startsWith(to) && !to.startsWith(from))
-    const ways = new Set(folders.map((pair) => pair.join(' ')))
-    expect([...ways].filter((way) => ways.has(way.split(' ').reverse().join(' ')))).toEqual([])
+    const edges = new Set(folders.map((pair) => pair.join(' ')))
+    expect([...edges].filter((edge) => edges.has(edge.split(' ').reverse().join(' ')))).toEqual([])
   })
 
   it('have no import cycle, types included', () => {

@@ -49,7 +49,7 @@ function build(...args: string[]): { status: number | null; errors: string } {
 }
 
 /** What the tool says about the good script after one replacement in it. */
-function complaint(from: string, to: string): string {
+function buildError(from: string, to: string): string {
   expect(GOOD).toContain(from)
   write(
     'lock/take',
@@ -151,7 +151,7 @@ describe('--check', () => {
   })
 })
 
-const HEADERS: readonly (readonly [from: string, to: string, complaint: string])[] = [
+const HEADERS: readonly (readonly [from: string, to: string, buildError: string])[] = [
   ['-- Takes it.\n', '', 'the header has no description'],
   ['-- KEYS: lock\n', '', 'the header has no KEYS line'],
   ['-- KEYS: lock', '-- KEYS:', 'a script needs at least one key'],
@@ -177,13 +177,13 @@ const HEADERS: readonly (readonly [from: string, to: string, complaint: string])
 
 describe('bad headers', () => {
   test.each(HEADERS)('%j → %j: %s', (from, to, expected) => {
-    expect(complaint(from, to)).toContain(expected)
+    expect(buildError(from, to)).toContain(expected)
   })
 
   test('a batched script whose include reads the keys of the whole command', () => {
     write('include/first', 'local function first()\n  return KEYS[1]\nend\n')
     expect(
-      complaint(
+      buildError(
         'holder:string\nlocal lock = KEYS[1]',
         'holder:string\n-- INCLUDE: first\n-- BATCH: 8\nlocal lock = first()',
       ),
@@ -192,12 +192,12 @@ describe('bad headers', () => {
 
   test('no RETURNS at all', () => {
     expect(
-      complaint('-- RETURNS 1: granted\n-- RETURNS 0: busy ttlMs:integer holder:string\n', ''),
+      buildError('-- RETURNS 1: granted\n-- RETURNS 0: busy ttlMs:integer holder:string\n', ''),
     ).toContain('the header has no RETURNS line')
   })
 })
 
-const BODIES: readonly (readonly [from: string, to: string, complaint: string])[] = [
+const BODIES: readonly (readonly [from: string, to: string, buildError: string])[] = [
   ['KEYS[1]', 'KEYS[2]', 'lua/lock/take.lua:6: KEYS[2] is not declared in the header'],
   ['ARGV[1]', 'ARGV[3]', 'lua/lock/take.lua:9: ARGV[3] is not declared in the header'],
   ['ARGV[1]', 'ARGV[2]', 'ARGV[1] (owner) is never used'],
@@ -225,7 +225,7 @@ const BODIES: readonly (readonly [from: string, to: string, complaint: string])[
 
 describe('bad bodies', () => {
   test.each(BODIES)('%j → %j: %s', (from, to, expected) => {
-    expect(complaint(from, to)).toContain(expected)
+    expect(buildError(from, to)).toContain(expected)
   })
 
   test('all problems of all scripts are told in one go', () => {

@@ -14,7 +14,7 @@ afterEach(() => {
 })
 
 /** A program in a folder of its own. */
-function place(program: string, ...path: string[]): string {
+function writeProgram(program: string, ...path: string[]): string {
   const home = join(folder, ...path)
   mkdirSync(home, { recursive: true })
   writeFileSync(join(home, program), '#!/bin/sh\n', { mode: 0o755 })
@@ -23,10 +23,10 @@ function place(program: string, ...path: string[]): string {
 
 describe('the search for databases', () => {
   it('takes the folder that is named, then the path, then the cache', () => {
-    const named = place('mariadbd', 'named')
-    const onPath = place('mariadbd', 'path')
+    const named = writeProgram('mariadbd', 'named')
+    const onPath = writeProgram('mariadbd', 'path')
     const env = { PATH: `${join(folder, 'none')}:${onPath}`, HOLDFAST_CACHE: join(folder, 'cache') }
-    const kept = place('mariadbd', 'cache', `mariadb-11.8-${process.arch}`, 'root', 'usr', 'sbin')
+    const kept = writeProgram('mariadbd', 'cache', `mariadb-11.8-${process.arch}`, 'root', 'usr', 'sbin')
     expect(findDatabase('mariadb', { ...env, HOLDFAST_MARIADB: named })).toBe(named)
     expect(findDatabase('mariadb', env)).toBe(onPath)
     expect(findDatabase('mariadb-11.8', env)).toBe(kept)
@@ -34,9 +34,9 @@ describe('the search for databases', () => {
   })
 
   it('does not take a MariaDB by the name of MySQL for one', () => {
-    const mariadb = place('mariadbd', 'mariadb')
+    const mariadb = writeProgram('mariadbd', 'mariadb')
     symlinkSync(join(mariadb, 'mariadbd'), join(mariadb, 'mysqld'))
-    const mysql = place('mysqld', 'mysql')
+    const mysql = writeProgram('mysqld', 'mysql')
     expect(findDatabase('mysql', { PATH: `${mariadb}:${mysql}` })).toBe(mysql)
   })
 

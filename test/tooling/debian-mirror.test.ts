@@ -4,8 +4,8 @@ import { mirrorOf, sourceFor } from '../../tools/servers/debian-mirror.mjs'
 const SOURCES = '/etc/apt/sources.list.d/debian.sources'
 
 /** One line as apt prints it: origin, label, code name, entry and address. */
-function list(...words: readonly [string, string, string, string, string]): string {
-  return `${words.join('\t')}\n`
+function list(...fields: readonly [string, string, string, string, string]): string {
+  return `${fields.join('\t')}\n`
 }
 
 const DOCKER = list(

@@ -16,7 +16,7 @@ afterEach(() => {
 })
 
 /** A program by the name of redis-server in a folder of its own. */
-function place(...path: string[]): string {
+function writeProgram(...path: string[]): string {
   const home = join(folder, ...path)
   mkdirSync(home, { recursive: true })
   writeFileSync(join(home, 'redis-server'), '#!/bin/sh\n', { mode: 0o755 })
@@ -25,21 +25,21 @@ function place(...path: string[]): string {
 
 describe('the search for a redis-server', () => {
   it('takes the one that is named, before all others', () => {
-    const named = place('named')
-    place('path')
+    const named = writeProgram('named')
+    writeProgram('path')
     expect(findRedisServer({ HOLDFAST_REDIS_SERVER: named, PATH: join(folder, 'path') })).toBe(named)
   })
 
   it('takes the first one on the path, before the cache', () => {
-    const first = place('first')
-    place('second')
-    place('cache', `redis-server-${process.arch}`)
+    const first = writeProgram('first')
+    writeProgram('second')
+    writeProgram('cache', `redis-server-${process.arch}`)
     const path = [join(folder, 'none'), join(folder, 'first'), join(folder, 'second')].join(':')
     expect(findRedisServer({ PATH: path, HOLDFAST_CACHE: join(folder, 'cache') })).toBe(first)
   })
 
   it('passes over a server that is older than 7.0', async () => {
-    const [old, recent] = [place('old'), place('recent')]
+    const [old, recent] = [writeProgram('old'), writeProgram('recent')]
     appendFileSync(old, 'echo Redis server v=6.0.16 sha=0\n')
     appendFileSync(recent, 'echo Redis server v=7.0.15 sha=0\n')
     expect(await ensureRedisServer({ PATH: [old, recent].map(dirname).join(':') })).toBe(recent)

@@ -23,7 +23,7 @@ afterEach(() => {
 })
 
 /** A program in the cache that says which version it is. */
-function place(name: ServerName, program: string, version: string): string {
+function writeProgram(name: ServerName, program: string, version: string): string {
   const home = join(folder, `${name}-${process.arch}`)
   mkdirSync(home, { recursive: true })
   writeFileSync(join(home, program), `#!/bin/sh\necho 'Server v=${version} sha=0'\n`, { mode: 0o755 })
@@ -33,7 +33,7 @@ function place(name: ServerName, program: string, version: string): string {
 describe('servers of other versions', () => {
   it('are looked for in the cache only, each in a place of its own', async () => {
     const env = { HOLDFAST_CACHE: folder, PATH: process.env['PATH'] }
-    const valkey = place('valkey-8.1', 'valkey-server', '8.1.1')
+    const valkey = writeProgram('valkey-8.1', 'valkey-server', '8.1.1')
     expect(SERVER_NAMES.map((name) => findServer(name, env)).filter((path) => path !== undefined)).toEqual([
       valkey,
     ])
@@ -54,7 +54,7 @@ describe('servers of other versions', () => {
       HOLDFAST_CACHE: folder,
       HOLDFAST_DEBIAN_MIRROR: 'http://127.0.0.1:9/debian',
     }
-    place('redis-8.0', 'redis-server', '8.0.2')
+    writeProgram('redis-8.0', 'redis-server', '8.0.2')
     const run = spawnSync(process.execPath, [TOOL, 'redis-8.0', 'valkey-9'], { env, encoding: 'utf8' })
     expect(run.stdout).toMatch(
       /^redis-8\.0 +8\.0\.2 +\/.*redis-server\nvalkey-9 +MISSING no valkey-9 found, /,

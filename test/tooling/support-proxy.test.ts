@@ -6,7 +6,7 @@ import { startRedis, type RedisServer } from '../support/server.js'
 
 let server: RedisServer
 let proxy: Proxy
-let links: Link[]
+let connections: Link[]
 
 beforeAll(async () => {
   server = await startRedis()
@@ -15,17 +15,17 @@ afterAll(() => server.stop())
 beforeEach(async () => {
   await server.send('FLUSHALL')
   proxy = await startProxy({ port: server.port })
-  links = []
+  connections = []
 })
 afterEach(() => {
-  for (const link of links) link.close()
+  for (const connection of connections) connection.close()
   proxy.close()
 })
 
 async function open(port = proxy.port): Promise<Link> {
-  const link = await Link.open(port)
-  links.push(link)
-  return link
+  const connection = await Link.open(port)
+  connections.push(connection)
+  return connection
 }
 
 /** Follows a promise without waiting for it. */
@@ -43,20 +43,20 @@ const get = (key: string): Promise<unknown> => server.send('GET', key)
 describe('a proxy before a server that it does not understand', () => {
   it('takes each piece for a request, and what follows for its answer', async () => {
     using foreign = await startProxy({ port: server.port, foreign: true })
-    const link = await open(foreign.port)
-    expect(await link.send('SET', 'a', '1')).toBe('OK')
+    const connection = await open(foreign.port)
+    expect(await connection.send('SET', 'a', '1')).toBe('OK')
     expect(foreign.count(/SET[^]*a/)).toBe(1)
     foreign.dropReply(/INCR/)
-    await expect(link.send('INCR', 'a')).rejects.toThrow()
+    await expect(connection.send('INCR', 'a')).rejects.toThrow()
     expect(await get('a')).toBe('2')
   })
 })
 
 describe('a proxy', () => {
   it('loses replies, and cuts the server alone, without a word to the client', async () => {
-    const [link, other] = [await open(), await open()]
+    const [connection, other] = [await open(), await open()]
     proxy.loseReplies('INCR')
-    const lost = watch(link.send('INCR', 'a'))
+    const lost = watch(connection.send('INCR', 'a'))
     await eventually(async () => (await get('a')) === '1', 'the request has arrived')
     expect(await other.send('GET', 'a')).toBe('1')
     proxy.cutServers()
@@ -66,11 +66,11 @@ describe('a proxy', () => {
   })
 
   it('passes commands and replies, and counts them', async () => {
-    const link = await open()
+    const connection = await open()
     const replies = await Promise.all([
-      link.send('SET', 'a', '1'),
-      link.send('GET', 'a'),
-      link.send('GET', 'b'),
+      connection.send('SET', 'a', '1'),
+      connection.send('GET', 'a'),
+      connection.send('GET', 'b'),
     ])
     expect(replies).toEqual(['OK', '1', null])
     expect(proxy.count()).toBe(3)
@@ -82,16 +82,16 @@ describe('a proxy', () => {
   it('passes large values and many connections', async () => {
     const big = 'x'.repeat(300_000)
     const several = await Promise.all([open(), open(), open()])
-    await Promise.all(several.map((link, i) => link.send('SET', `big${i}`, big)))
+    await Promise.all(several.map((connection, i) => connection.send('SET', `big${i}`, big)))
     expect(await several[0].send('GET', 'big2')).toBe(big)
     expect(proxy.connections).toBe(3)
   })
 
   it('swallows everything as a black hole, with the sockets open', async () => {
-    const link = await open()
-    await link.send('PING')
+    const connection = await open()
+    await connection.send('PING')
     proxy.blackHole()
-    const lost = watch(link.send('SET', 'a', '1'))
+    const lost = watch(connection.send('SET', 'a', '1'))
     const newcomer = watch((await open()).send('PING'))
     await eventually(() => proxy.count() === 3, 'both requests arrived')
     expect(await get('a')).toBeNull()
@@ -104,18 +104,22 @@ describe('a proxy', () => {
   })
 
   it('delays requests, and what comes behind them', async () => {
-    const link = await open()
+    const connection = await open()
     proxy.delayRequests(100, 'SET')
     const begun = performance.now()
-    await Promise.all([link.send('SET', 'a', '1'), link.send('SET', 'b', '1'), link.send('PING')])
+    await Promise.all([
+      connection.send('SET', 'a', '1'),
+      connection.send('SET', 'b', '1'),
+      connection.send('PING'),
+    ])
     expect(performance.now() - begun).toBeGreaterThanOrEqual(99)
   })
 
   it('delays replies after the server has executed the request', async () => {
-    const link = await open()
+    const connection = await open()
     proxy.delayReplies(100)
     const begun = performance.now()
-    const reply = watch(link.send('SET', 'a', '1'))
+    const reply = watch(connection.send('SET', 'a', '1'))
     await eventually(async () => (await get('a')) === '1', 'executed')
     await eventually(() => reply.state === 'resolved OK', 'answered')
     expect(performance.now() - begun).toBeGreaterThanOrEqual(99)
@@ -136,9 +140,9 @@ describe('a proxy', () => {
   })
 
   it('lets go one at a time, or loses what it holds', async () => {
-    const link = await open()
+    const connection = await open()
     const gate = proxy.holdRequests('INCR')
-    const replies = [1, 2, 3].map(() => watch(link.send('INCR', 'n')))
+    const replies = [1, 2, 3].map(() => watch(connection.send('INCR', 'n')))
     await gate.caught()
     gate.releaseNext()
     await gate.caught(2)
@@ -150,9 +154,9 @@ describe('a proxy', () => {
   })
 
   it('delivers a held request after its client has gone', async () => {
-    const link = await open()
+    const connection = await open()
     const gate = proxy.holdRequests('SET')
-    const sent = watch(link.send('SET', 'a', 'late'))
+    const sent = watch(connection.send('SET', 'a', 'late'))
     await gate.caught()
     proxy.cutClients()
     await eventually(() => sent.state.startsWith('rejected'), 'the client is told')
@@ -162,10 +166,10 @@ describe('a proxy', () => {
   })
 
   it('holds replies by the request that they answer', async () => {
-    const link = await open()
+    const connection = await open()
     const gate = proxy.holdReplies('INCR')
-    const before = watch(link.send('GET', 'n'))
-    const held = watch(link.send('INCR', 'n'))
+    const before = watch(connection.send('GET', 'n'))
+    const held = watch(connection.send('INCR', 'n'))
     await gate.caught()
     await eventually(() => before.state === 'resolved null', 'the reply before it has come')
     expect(held.state).toBe('pending')
@@ -175,57 +179,57 @@ describe('a proxy', () => {
   })
 
   it('holds published messages, which answer nothing', async () => {
-    const link = await open()
-    await link.send('SUBSCRIBE', 'news')
+    const connection = await open()
+    await connection.send('SUBSCRIBE', 'news')
     const gate = proxy.holdReplies((reply) => reply.request === undefined)
     await server.send('PUBLISH', 'news', 'hello')
     const message = await gate.caught()
     expect(message?.value).toEqual(['message', 'news', 'hello'])
-    const behind = watch(link.send('PING'))
+    const behind = watch(connection.send('PING'))
     await eventually(() => proxy.count('PING') === 1, 'the next request arrived')
     expect(behind.state).toBe('pending')
   })
 
   it('cuts both sides instead of the reply, after the server has executed', async () => {
-    const link = await open()
+    const connection = await open()
     proxy.dropReply('INCR')
-    await expect(link.send('INCR', 'n')).rejects.toThrow('closed')
+    await expect(connection.send('INCR', 'n')).rejects.toThrow('closed')
     expect(await get('n')).toBe('1')
     expect(await (await open()).send('INCR', 'n')).toBe(2)
   })
 
   it('cuts both sides before the server gets the request', async () => {
-    const link = await open()
+    const connection = await open()
     proxy.dropRequest('INCR')
-    await expect(link.send('INCR', 'n')).rejects.toThrow('closed')
+    await expect(connection.send('INCR', 'n')).rejects.toThrow('closed')
     expect(await get('n')).toBeNull()
   })
 
   it('refuses new connections and keeps the open ones', async () => {
-    const link = await open()
-    await link.send('PING')
+    const connection = await open()
+    await connection.send('PING')
     proxy.refuse()
     await expect(Link.open(proxy.port)).rejects.toThrow('ECONNREFUSED')
-    expect(await link.send('PING')).toBe('PONG')
+    expect(await connection.send('PING')).toBe('PONG')
     await proxy.accept()
     expect(await (await open()).send('PING')).toBe('PONG')
   })
 
   it('sends a late copy over a fresh connection, in the same database', async () => {
-    const link = await open()
-    await link.send('SELECT', 3)
-    await link.send('INCR', 'n')
+    const connection = await open()
+    await connection.send('SELECT', 3)
+    await connection.send('INCR', 'n')
     const request = proxy.requests.find(({ name }) => name === 'INCR')
     if (request === undefined) throw new Error('the request was not seen')
     expect(await proxy.sendAgain(request)).toBe(2)
-    expect(await link.send('GET', 'n')).toBe('2')
+    expect(await connection.send('GET', 'n')).toBe('2')
   })
 
   it('passes the end of either side on', async () => {
-    const link = await open()
-    await link.send('PING')
+    const connection = await open()
+    await connection.send('PING')
     await server.send('CLIENT', 'KILL', 'TYPE', 'normal', 'SKIPME', 'yes')
     await eventually(() => proxy.connections === 0, 'the client side was closed')
-    await expect(link.send('PING')).rejects.toThrow('closed')
+    await expect(connection.send('PING')).rejects.toThrow('closed')
   })
 })

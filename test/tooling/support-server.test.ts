@@ -42,16 +42,16 @@ describe('a server for tests', () => {
 
   it('answers nobody while it is paused', async () => {
     const server = await start()
-    const link = await Link.open(server.port)
+    const connection = await Link.open(server.port)
     server.pause()
     const replies: unknown[] = []
-    const reply = link.send('PING').then((value) => replies.push(value))
+    const reply = connection.send('PING').then((value) => replies.push(value))
     await new Promise((resolve) => setTimeout(resolve, 50))
     expect(replies).toEqual([])
     server.resume()
     await reply
     expect(replies).toEqual(['PONG'])
-    link.close()
+    connection.close()
   })
 
   it('comes back empty, or with its data', async () => {

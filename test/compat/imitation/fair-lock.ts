@@ -1,6 +1,6 @@
 /** Redisson's fair lock in one Java thread. Its time is what the caller says it is: a client's clock, epoch ms. */
 import type { Raw } from '../../support/raw.js'
-import { FAIR_WAIT, LATCH_TTL, maybeNumber, prefixed, run, texts, WATCHDOG_TIMEOUT } from './wire.js'
+import { FAIR_WAIT_MS, LATCH_TTL_MS, maybeNumber, prefixed, run, texts, WATCHDOG_TIMEOUT_MS } from './wire.js'
 
 // KEYS: lock, queue, deadlines, in all of these.
 const PURGE = `
@@ -15,7 +15,7 @@ local function purge(now)
     redis.call('LPOP', queue)
   end
 end
-local function tellHead(publish, channel)
+local function notifyHead(publish, channel)
   local head = redis.call('LINDEX', queue, 0)
   if head then redis.call(publish, channel .. ':' .. head, '0') end
 end`
@@ -69,7 +69,7 @@ local latch = redis.call('GET', KEYS[5])
 if latch ~= false then return tonumber(latch) end
 purge(now)
 if redis.call('EXISTS', lock) == 0 then
-  tellHead(publish, KEYS[4])
+  notifyHead(publish, KEYS[4])
   redis.call('SET', KEYS[5], '1', 'PX', latchTtl)
   return 1
 end
@@ -81,14 +81,14 @@ if redis.call('HINCRBY', lock, owner, -1) > 0 then
 end
 redis.call('DEL', lock)
 redis.call('SET', KEYS[5], '1', 'PX', latchTtl)
-tellHead(publish, KEYS[4])
+notifyHead(publish, KEYS[4])
 return 1`
 
 // KEYS: …, base channel. ARGV: now, PUBLISH.
 const FORCE_UNLOCK = `${PURGE}
 purge(ARGV[1])
 if redis.call('DEL', lock) == 0 then return 0 end
-tellHead(ARGV[2], KEYS[4])
+notifyHead(ARGV[2], KEYS[4])
 return 1`
 
 // KEYS: queue, deadlines. ARGV: owner, wait.
@@ -103,7 +103,7 @@ redis.call('LREM', KEYS[1], 0, ARGV[1])
 return false`
 
 /** How a fair acquire is called. */
-export interface FairTerms {
+export interface FairLockCallOptions {
   /** The caller's clock. */
   readonly now?: number
   readonly leaseMs?: number
@@ -142,17 +142,17 @@ export class PeerFairLock {
   }
 
   /** `tryLock()`: undefined acquired, 1 busy. Does not queue. */
-  tryOnce(terms: FairTerms = {}): Promise<number | undefined> {
-    return this.#enter(TRY_ONCE, terms)
+  tryOnce(options: FairLockCallOptions = {}): Promise<number | undefined> {
+    return this.#enter(TRY_ONCE, options)
   }
 
   /** `lock`, `tryLock(wait)`: undefined acquired; else how long to wait, and it has queued. */
-  tryWaiting(terms: FairTerms = {}): Promise<number | undefined> {
-    return this.#enter(TRY_WAITING, terms)
+  tryWaiting(options: FairLockCallOptions = {}): Promise<number | undefined> {
+    return this.#enter(TRY_WAITING, options)
   }
 
   /** A waiter gives up. */
-  async acquireFailed(waitMs: number = FAIR_WAIT): Promise<void> {
+  async acquireFailed(waitMs: number = FAIR_WAIT_MS): Promise<void> {
     const keys = [this.queueKey, this.deadlinesKey]
     await run(this.#raw, { script: ACQUIRE_FAILED, keys, args: [this.owner, waitMs] })
   }
@@ -160,10 +160,10 @@ export class PeerFairLock {
   /** 1 released (also when nobody held it), 0 still held, undefined somebody else's. */
   async unlock(
     requestId: string,
-    { now = Date.now(), leaseMs = WATCHDOG_TIMEOUT }: FairTerms = {},
+    { now = Date.now(), leaseMs = WATCHDOG_TIMEOUT_MS }: FairLockCallOptions = {},
   ): Promise<number | undefined> {
     const keys = [...this.#keys, prefixed('redisson_lock__channel', this.name), this.latch(requestId)]
-    const args = [leaseMs, this.owner, now, 'PUBLISH', LATCH_TTL]
+    const args = [leaseMs, this.owner, now, 'PUBLISH', LATCH_TTL_MS]
     const reply = await run(this.#raw, { script: UNLOCK, keys, args })
     await this.#raw.command('DEL', this.latch(requestId))
     return maybeNumber(reply)
@@ -193,7 +193,7 @@ export class PeerFairLock {
 
   async #enter(
     script: string,
-    { now = Date.now(), leaseMs = WATCHDOG_TIMEOUT, waitMs = FAIR_WAIT }: FairTerms,
+    { now = Date.now(), leaseMs = WATCHDOG_TIMEOUT_MS, waitMs = FAIR_WAIT_MS }: FairLockCallOptions,
   ): Promise<number | undefined> {
     const args = [leaseMs, this.owner, now, waitMs, this.#refusal]
     return maybeNumber(await run(this.#raw, { script, keys: this.#keys, args }))

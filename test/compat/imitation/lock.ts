@@ -1,6 +1,6 @@
 /** Redisson's locks with one holder and no queue, in one Java thread. */
 import type { Raw } from '../../support/raw.js'
-import { LATCH_TTL, maybeNumber, prefixed, run, WATCHDOG_TIMEOUT } from './wire.js'
+import { LATCH_TTL_MS, maybeNumber, prefixed, run, WATCHDOG_TIMEOUT_MS } from './wire.js'
 
 const TRY_ACQUIRE = `
 local free = redis.call('EXISTS', KEYS[1]) == 0
@@ -56,7 +56,7 @@ end
 return held`
 
 /** What an unlock may say about itself. */
-export interface UnlockTerms {
+export interface UnlockOptions {
   /** The TTL after a partial unlock. */
   readonly leaseMs?: number
   /** Leaves out the last step, as after a lost reply. */
@@ -87,7 +87,7 @@ export class PeerLock {
   }
 
   /** Undefined: acquired. A number: held by somebody else, for so many milliseconds more (-1: for ever). */
-  async tryAcquire(leaseMs: number = WATCHDOG_TIMEOUT): Promise<number | undefined> {
+  async tryAcquire(leaseMs: number = WATCHDOG_TIMEOUT_MS): Promise<number | undefined> {
     const call = { script: TRY_ACQUIRE, keys: [this.name], args: [leaseMs, this.owner] }
     return maybeNumber(await run(this.raw, call))
   }
@@ -95,10 +95,10 @@ export class PeerLock {
   /** One logical unlock: 1 released, 0 still held, undefined when the caller holds nothing. */
   async unlock(
     requestId: string,
-    { leaseMs = WATCHDOG_TIMEOUT, keepLatch = false }: UnlockTerms = {},
+    { leaseMs = WATCHDOG_TIMEOUT_MS, keepLatch = false }: UnlockOptions = {},
   ): Promise<number | undefined> {
     const keys = [this.name, this.channel, this.latch(requestId)]
-    const args = ['0', leaseMs, this.owner, this.publish, LATCH_TTL]
+    const args = ['0', leaseMs, this.owner, this.publish, LATCH_TTL_MS]
     const reply = await run(this.raw, { script: UNLOCK, keys, args })
     if (!keepLatch) await this.raw.command('DEL', this.latch(requestId))
     return maybeNumber(reply)
@@ -110,7 +110,7 @@ export class PeerLock {
   }
 
   /** The watchdog's step. */
-  async renew(ttlMs: number = WATCHDOG_TIMEOUT): Promise<boolean> {
+  async renew(ttlMs: number = WATCHDOG_TIMEOUT_MS): Promise<boolean> {
     const reply = await run(this.raw, { script: RENEW, keys: [this.name], args: [ttlMs, this.owner] })
     return Array.isArray(reply) && reply[0] === 1
   }
@@ -136,7 +136,7 @@ export class PeerLock {
 export class PeerNonReentrantLock extends PeerLock {
   static readonly refusal = 'NON_REENTRANT_REACQUIRE'
 
-  override async tryAcquire(leaseMs: number = WATCHDOG_TIMEOUT): Promise<number | undefined> {
+  override async tryAcquire(leaseMs: number = WATCHDOG_TIMEOUT_MS): Promise<number | undefined> {
     const args = [leaseMs, this.owner, PeerNonReentrantLock.refusal]
     return maybeNumber(await run(this.raw, { script: TRY_ACQUIRE_ONCE_ONLY, keys: [this.name], args }))
   }
@@ -154,7 +154,7 @@ export class PeerFencedLock extends PeerLock {
   }
 
   /** [-1, token] when acquired, else [TTL, -1]. */
-  async acquireWithToken(leaseMs: number = WATCHDOG_TIMEOUT): Promise<readonly [number, number]> {
+  async acquireWithToken(leaseMs: number = WATCHDOG_TIMEOUT_MS): Promise<readonly [number, number]> {
     const call = {
       script: TRY_ACQUIRE_WITH_TOKEN,
       keys: [this.name, this.tokenKey],
@@ -166,7 +166,7 @@ export class PeerFencedLock extends PeerLock {
   }
 
   /** Without looking at the token, which grows all the same. */
-  override async tryAcquire(leaseMs: number = WATCHDOG_TIMEOUT): Promise<number | undefined> {
+  override async tryAcquire(leaseMs: number = WATCHDOG_TIMEOUT_MS): Promise<number | undefined> {
     const [ttl, token] = await this.acquireWithToken(leaseMs)
     return token > 0 ? undefined : ttl
   }

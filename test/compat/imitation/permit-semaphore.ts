@@ -112,7 +112,7 @@ if expiry == '${NO_LEASE}' then return -1 end
 return tonumber(expiry) - tonumber(now)`
 
 /** How permits are asked for. */
-export interface PermitTerms {
+export interface PermitRequest {
   /** The caller's clock. */
   readonly now?: number
   /** Omitted: none. */
@@ -154,7 +154,7 @@ export class PeerPermits {
     now = Date.now(),
     leaseMs,
     ids = [permitId()],
-  }: PermitTerms = {}): Promise<PermitReply> {
+  }: PermitRequest = {}): Promise<PermitReply> {
     const expiry = leaseMs === undefined ? NO_LEASE : now + leaseMs
     const reply = await this.#run(TRY_ACQUIRE, now, [expiry, ...ids])
     if (reply === 'OK') return { ids }

@@ -1,6 +1,6 @@
 /** Redisson's read-write lock in one Java thread. */
 import type { Raw } from '../../support/raw.js'
-import { LATCH_TTL, maybeNumber, prefixed, run, suffixed, WATCHDOG_TIMEOUT } from './wire.js'
+import { LATCH_TTL_MS, maybeNumber, prefixed, run, suffixed, WATCHDOG_TIMEOUT_MS } from './wire.js'
 
 // ARGV: lease, owner, writer. KEYS: lock, hold prefix.
 const READ_ACQUIRE = `
@@ -153,7 +153,7 @@ export class PeerReadWriteLock {
   }
 
   /** Undefined: acquired; else the holder's TTL. */
-  async read(leaseMs: number = WATCHDOG_TIMEOUT): Promise<number | undefined> {
+  async read(leaseMs: number = WATCHDOG_TIMEOUT_MS): Promise<number | undefined> {
     const keys = [this.name, this.#holds]
     return maybeNumber(
       await run(this.#raw, { script: READ_ACQUIRE, keys, args: [leaseMs, this.owner, this.writer] }),
@@ -161,7 +161,7 @@ export class PeerReadWriteLock {
   }
 
   /** Undefined: acquired; else the holder's TTL. */
-  async write(leaseMs: number = WATCHDOG_TIMEOUT): Promise<number | undefined> {
+  async write(leaseMs: number = WATCHDOG_TIMEOUT_MS): Promise<number | undefined> {
     const call = { script: WRITE_ACQUIRE, keys: [this.name], args: [leaseMs, this.writer] }
     return maybeNumber(await run(this.#raw, call))
   }
@@ -169,28 +169,32 @@ export class PeerReadWriteLock {
   /** 1 the lock is free, 0 it is still held, undefined nothing was held. */
   unlockRead(requestId: string): Promise<number | undefined> {
     const keys = [this.name, this.channel, this.#holds, this.#keyPrefix, this.latch(requestId)]
-    return this.#unlock(requestId, READ_UNLOCK, keys, [this.owner, 'PUBLISH', LATCH_TTL])
+    return this.#unlock(requestId, READ_UNLOCK, keys, [this.owner, 'PUBLISH', LATCH_TTL_MS])
   }
 
   /** 1 this write lock is free, 0 it is still held, undefined nothing was held. */
-  unlockWrite(requestId: string, leaseMs: number = WATCHDOG_TIMEOUT): Promise<number | undefined> {
+  unlockWrite(requestId: string, leaseMs: number = WATCHDOG_TIMEOUT_MS): Promise<number | undefined> {
     const keys = [this.name, this.channel, this.latch(requestId)]
-    return this.#unlock(requestId, WRITE_UNLOCK, keys, [leaseMs, this.writer, 'PUBLISH', LATCH_TTL])
+    return this.#unlock(requestId, WRITE_UNLOCK, keys, [leaseMs, this.writer, 'PUBLISH', LATCH_TTL_MS])
   }
 
   forceUnlock(mode: 'read' | 'write'): Promise<boolean> {
     const args = [mode, mode === 'read' ? '0' : '1', 'PUBLISH']
-    return this.#did({ script: FORCE_UNLOCK, keys: [this.name, this.channel], args })
+    return this.#succeeds({ script: FORCE_UNLOCK, keys: [this.name, this.channel], args })
   }
 
   /** The watchdog's step for the read holds of this owner. */
-  renewRead(ttlMs: number = WATCHDOG_TIMEOUT): Promise<boolean> {
-    return this.#did({ script: RENEW_READ, keys: [this.name, this.#keyPrefix], args: [ttlMs, this.owner] })
+  renewRead(ttlMs: number = WATCHDOG_TIMEOUT_MS): Promise<boolean> {
+    return this.#succeeds({
+      script: RENEW_READ,
+      keys: [this.name, this.#keyPrefix],
+      args: [ttlMs, this.owner],
+    })
   }
 
   /** The watchdog's step for the write hold of this owner. */
-  renewWrite(ttlMs: number = WATCHDOG_TIMEOUT): Promise<boolean> {
-    return this.#did({ script: RENEW_WRITE, keys: [this.name], args: [ttlMs, this.writer] })
+  renewWrite(ttlMs: number = WATCHDOG_TIMEOUT_MS): Promise<boolean> {
+    return this.#succeeds({ script: RENEW_WRITE, keys: [this.name], args: [ttlMs, this.writer] })
   }
 
   get #holds(): string {
@@ -201,7 +205,7 @@ export class PeerReadWriteLock {
     return this.name.includes('{') ? this.name : `{${this.name}}`
   }
 
-  async #did(call: Parameters<typeof run>[1]): Promise<boolean> {
+  async #succeeds(call: Parameters<typeof run>[1]): Promise<boolean> {
     return (await run(this.#raw, call)) === 1
   }
 

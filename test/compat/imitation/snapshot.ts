@@ -3,7 +3,7 @@ import type { Message, Messages, Raw } from '../../support/raw.js'
 import type { Value } from '../../support/resp.js'
 
 /** One key. */
-export interface Kept {
+export interface StoredKey {
   /** string, hash, list or zset. */
   readonly type: string
   /** A text, texts, fields, or members with their scores (those that are no text in hex). */
@@ -13,9 +13,9 @@ export interface Kept {
 }
 
 /** Everything that is there, by key. */
-export type Dump = Readonly<Record<string, Kept>>
+export type Dump = Readonly<Record<string, StoredKey>>
 
-const LOOK = `
+const DUMP_SCRIPT = `
 local function readable(bytes)
   if not bytes:find('[^ -~]') then return bytes end
   return (bytes:gsub('.', function(byte) return string.format('%02x', byte:byte()) end))
@@ -40,7 +40,7 @@ return seen`
 
 /** Everything on the server whose key contains the text. */
 export async function dump(raw: Raw, containing = ''): Promise<Dump> {
-  const keys = items(await raw.command('EVAL', LOOK, 0)).map(kept)
+  const keys = items(await raw.command('EVAL', DUMP_SCRIPT, 0)).map(parseKey)
   return Object.fromEntries(keys.filter(([key]) => key.includes(containing)))
 }
 
@@ -50,7 +50,7 @@ export async function serverTime(raw: Raw): Promise<number> {
   return (seconds ?? NaN) * 1000 + Math.floor((micros ?? NaN) / 1000)
 }
 
-function kept(item: Value): readonly [string, Kept] {
+function parseKey(item: Value): readonly [string, StoredKey] {
   const [key, type, expiresAt, value = []] = items(item)
   const time = Number(expiresAt)
   const entry = {
@@ -62,10 +62,10 @@ function kept(item: Value): readonly [string, Kept] {
 }
 
 function read(type: string, value: Value): unknown {
-  const words = items(value).map(String)
-  if (type === 'string') return words[0]
-  if (type === 'list') return words
-  const pairs = words.flatMap((word, i) => (i % 2 === 0 ? [[word, words[i + 1] ?? ''] as const] : []))
+  const strings = items(value).map(String)
+  if (type === 'string') return strings[0]
+  if (type === 'list') return strings
+  const pairs = strings.flatMap((item, i) => (i % 2 === 0 ? [[item, strings[i + 1] ?? ''] as const] : []))
   return Object.fromEntries(type === 'zset' ? pairs.map(([member, score]) => [member, Number(score)]) : pairs)
 }
 
@@ -74,7 +74,7 @@ function items(value: Value): readonly Value[] {
 }
 
 /** A key as golden tests write it down: its TTL in ms, or 'none'. */
-export interface Golden {
+export interface KeySnapshot {
   readonly type: string
   readonly value: unknown
   readonly ttl: number | 'none'
@@ -83,14 +83,14 @@ export interface Golden {
 /** What one step left behind. */
 export interface Step<R> {
   readonly reply: R
-  readonly keys: Readonly<Record<string, Golden>>
+  readonly keys: Readonly<Record<string, KeySnapshot>>
   readonly messages: readonly Message[]
 }
 
 // The server's time is cut to milliseconds, and cached for a while.
-const CLOCK_MS = 2
+const CLOCK_TOLERANCE_MS = 2
 /** TTLs in golden tests are multiples of this. */
-const GRAIN_MS = 500
+const TTL_STEP_MS = 500
 
 /**
  * Does one thing at a time and writes down what is there then. A TTL is the multiple of half a second that the key
@@ -99,18 +99,18 @@ const GRAIN_MS = 500
 export class Recorder {
   readonly raw: Raw
   readonly #messages: Messages
-  readonly #about: string
+  readonly #nameFilter: string
   readonly #known = new Map<string, { readonly expiresAt: number; readonly ttl: number }>()
 
-  private constructor(raw: Raw, messages: Messages, about: string) {
+  private constructor(raw: Raw, messages: Messages, nameFilter: string) {
     this.raw = raw
     this.#messages = messages
-    this.#about = about
+    this.#nameFilter = nameFilter
   }
 
   /** Of everything, or of the keys and channels that have this text in their name. */
-  static async on(raw: Raw, about = ''): Promise<Recorder> {
-    return new Recorder(raw, await raw.subscribe('*'), about)
+  static async on(raw: Raw, nameFilter = ''): Promise<Recorder> {
+    return new Recorder(raw, await raw.subscribe('*'), nameFilter)
   }
 
   close(): void {
@@ -130,12 +130,14 @@ export class Recorder {
     const start = await serverTime(this.raw)
     const reply = await action()
     const end = await serverTime(this.raw)
-    const keys = Object.entries(await dump(this.raw, this.#about)).map(
+    const keys = Object.entries(await dump(this.raw, this.#nameFilter)).map(
       ([key, { type, value, expiresAt }]) =>
         [key, { type, value, ttl: this.#ttl(key, expiresAt, { start, end }) }] as const,
     )
-    const told = (await this.#messages.take()).filter(({ channel }) => channel.includes(this.#about))
-    return { reply, keys: Object.fromEntries(keys), messages: told }
+    const published = (await this.#messages.take()).filter(({ channel }) =>
+      channel.includes(this.#nameFilter),
+    )
+    return { reply, keys: Object.fromEntries(keys), messages: published }
   }
 
   /** An unchanged time of death keeps the TTL under which it was first seen, however slow the test is. */
@@ -147,30 +149,30 @@ export class Recorder {
     if (expiresAt === undefined) return 'none'
     const known = this.#known.get(key)
     if (known?.expiresAt === expiresAt) return known.ttl
-    const rounded = Math.ceil((expiresAt - end - CLOCK_MS) / GRAIN_MS) * GRAIN_MS
-    const ttl = rounded <= expiresAt - start + CLOCK_MS ? rounded : expiresAt - start
+    const rounded = Math.ceil((expiresAt - end - CLOCK_TOLERANCE_MS) / TTL_STEP_MS) * TTL_STEP_MS
+    const ttl = rounded <= expiresAt - start + CLOCK_TOLERANCE_MS ? rounded : expiresAt - start
     this.#known.set(key, { expiresAt, ttl })
     return ttl
   }
 }
 
 /** A hash as {@link Step.keys} has it. */
-export function hash(value: Readonly<Record<string, string | number>>, ttl: Golden['ttl']): Golden {
+export function hash(value: Readonly<Record<string, string | number>>, ttl: KeySnapshot['ttl']): KeySnapshot {
   const texts = Object.entries(value).map(([field, count]) => [field, String(count)])
   return { type: 'hash', value: Object.fromEntries(texts) as unknown, ttl }
 }
 
 /** A string as {@link Step.keys} has it. */
-export function text(value: string | number, ttl: Golden['ttl']): Golden {
+export function text(value: string | number, ttl: KeySnapshot['ttl']): KeySnapshot {
   return { type: 'string', value: String(value), ttl }
 }
 
 /** A list as {@link Step.keys} has it. */
-export function list(...value: readonly string[]): Golden {
+export function list(...value: readonly string[]): KeySnapshot {
   return { type: 'list', value, ttl: 'none' }
 }
 
 /** A sorted set as {@link Step.keys} has it. */
-export function zset(value: Readonly<Record<string, number>>, ttl: Golden['ttl'] = 'none'): Golden {
+export function zset(value: Readonly<Record<string, number>>, ttl: KeySnapshot['ttl'] = 'none'): KeySnapshot {
   return { type: 'zset', value, ttl }
 }

@@ -6,11 +6,11 @@ import type { Raw } from '../../support/raw.js'
 import type { Value } from '../../support/resp.js'
 
 /** What Redisson takes where the caller gives no lease. */
-export const WATCHDOG_TIMEOUT = 30_000
+export const WATCHDOG_TIMEOUT_MS = 30_000
 /** The life of an unlock latch. */
-export const LATCH_TTL = 16_000
+export const LATCH_TTL_MS = 16_000
 /** The wait of a fair waiter that gives none. */
-export const FAIR_WAIT = 300_000
+export const FAIR_WAIT_MS = 300_000
 /** The score of a permit without a lease. */
 export const NO_LEASE = '922337203685477'
 
@@ -25,14 +25,14 @@ export function suffixed(name: string, suffix: string): string {
 }
 
 /** A script of ours, with its keys and arguments. */
-export interface Call {
+export interface ScriptCall {
   readonly script: string
   readonly keys: readonly string[]
   readonly args: readonly (string | number)[]
 }
 
 /** Runs it. Rejects with the server's words. */
-export function run(raw: Raw, { script, keys, args }: Call): Promise<Value> {
+export function run(raw: Raw, { script, keys, args }: ScriptCall): Promise<Value> {
   return raw.command('EVAL', script, keys.length, ...keys, ...args)
 }
 

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { describe, expect, test } from 'vitest'
 import type { CountingLock, Holdfast, Lease } from '../../../src/index.js'
 import { PeerFencedLock, PeerLock, PeerNonReentrantLock, PeerSpinLock } from '../imitation/lock.js'
-import { hash, text, type Golden } from '../imitation/snapshot.js'
+import { hash, text, type KeySnapshot } from '../imitation/snapshot.js'
 import { prefixed } from '../imitation/wire.js'
 import { eventually } from '../../support/eventually.js'
 import type { Raw } from '../../support/raw.js'
@@ -21,7 +21,7 @@ interface Kind {
   readonly reentrant: boolean
   readonly tells: boolean
   /** What else is there after so many grants. */
-  readonly beside: (name: string, grants: number) => Readonly<Record<string, Golden>>
+  readonly beside: (name: string, grants: number) => Readonly<Record<string, KeySnapshot>>
 }
 
 const KINDS: readonly Kind[] = [

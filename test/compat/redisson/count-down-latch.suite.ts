@@ -3,8 +3,8 @@ import { describe, expect } from 'vitest'
 import type { CountDownLatch } from '../../../src/index.js'
 import { PeerLatch } from '../imitation/count-down-latch.js'
 import { JavaLatch, reference } from './support/java-objects.js'
-import { watch } from './support/pending.js'
-import type { Scene, Stage } from './support/fixture.js'
+import { trackSettled } from './support/pending.js'
+import type { TestScope, RedissonFixture } from './support/fixture.js'
 
 interface Sides {
   readonly java: JavaLatch
@@ -13,10 +13,10 @@ interface Sides {
 }
 
 /** Declares the tests of the latch. */
-export function latchSuite(stage: Stage): void {
+export function latchSuite(fixture: RedissonFixture): void {
   describe('CountDownLatch and getCountDownLatch', () => {
-    stage.test('one count for both, set once', async (scene) => {
-      const { java, node } = await sides(scene)
+    fixture.test('one count for both, set once', async (scope) => {
+      const { java, node } = await sides(scope)
       expect(await java.trySetCount(3)).toBe(true)
       expect(await node.trySetCount(5)).toBe(false)
       expect(await node.countDown()).toBe(2)
@@ -32,31 +32,31 @@ export function latchSuite(stage: Stage): void {
       expect(await java.trySetCount(2)).toBe(false)
     })
 
-    stage.test('Node counts down to zero: all who wait in Java and in Node go', async (scene) => {
-      const { node, waiters } = await waiting(scene, 2)
+    fixture.test('Node counts down to zero: all who wait in Java and in Node go', async (scope) => {
+      const { node, waiters } = await waiting(scope, 2)
       expect(await node.countDown()).toBe(1)
       expect(waiters.map(({ settled }) => settled)).toEqual([false, false, false, false])
       await node.countDown()
       await Promise.all(waiters.map(({ promise }) => promise))
     })
 
-    stage.test('Java counts down to zero: all who wait in Java and in Node go', async (scene) => {
-      const { java, waiters } = await waiting(scene, 1)
+    fixture.test('Java counts down to zero: all who wait in Java and in Node go', async (scope) => {
+      const { java, waiters } = await waiting(scope, 1)
       await java.countDown()
       await Promise.all(waiters.map(({ promise }) => promise))
     })
 
     // Java's await looks at the count once, and then sleeps until a message, with no time limit.
-    stage.test('Node deletes it: all who wait in Java and in Node go, by its message', async (scene) => {
-      const { node, waiters } = await waiting(scene, 7)
+    fixture.test('Node deletes it: all who wait in Java and in Node go, by its message', async (scope) => {
+      const { node, waiters } = await waiting(scope, 7)
       expect(await node.delete()).toBe(true)
       await Promise.all(waiters.map(({ promise }) => promise))
     })
 
-    stage.test(
+    fixture.test(
       'a latch that Node has deleted, or set to zero, is set anew by Java, and shut',
-      async (scene) => {
-        const { java, node } = await sides(scene)
+      async (scope) => {
+        const { java, node } = await sides(scope)
         await node.trySetCount(2)
         expect(await node.delete()).toBe(true)
         expect(await java.trySetCount(1)).toBe(true)
@@ -71,22 +71,25 @@ export function latchSuite(stage: Stage): void {
       },
     )
 
-    stage.test('a count of zero that Java has stored is open, and Node sets the next one', async (scene) => {
-      const { java, node } = await sides(scene)
-      expect(await java.trySetCount(0)).toBe(true)
-      expect(await java.trySetCount(1)).toBe(false)
-      await node.wait()
-      expect(await node.trySetCount(1)).toBe(true)
-      expect(await java.awaitFor(50)).toBe(false)
-      await java.countDown()
-      await node.wait()
-    })
+    fixture.test(
+      'a count of zero that Java has stored is open, and Node sets the next one',
+      async (scope) => {
+        const { java, node } = await sides(scope)
+        expect(await java.trySetCount(0)).toBe(true)
+        expect(await java.trySetCount(1)).toBe(false)
+        await node.wait()
+        expect(await node.trySetCount(1)).toBe(true)
+        expect(await java.awaitFor(50)).toBe(false)
+        await java.countDown()
+        await node.wait()
+      },
+    )
 
-    stage.test('Java deletes it, which tells its own waiters nothing: those of Node go', async (scene) => {
-      const { java, node, channel } = await sides(scene)
+    fixture.test('Java deletes it, which tells its own waiters nothing: those of Node go', async (scope) => {
+      const { java, node, channel } = await sides(scope)
       await java.trySetCount(2)
       const inNode = node.wait()
-      await scene.untilHeardBy(1, channel)
+      await scope.untilSubscribers(1, channel)
       expect(await java.delete()).toBe(true)
       await inNode
     })
@@ -94,26 +97,26 @@ export function latchSuite(stage: Stage): void {
 }
 
 /** Two waiters on each side of a latch with a count. */
-async function waiting(scene: Scene, count: number) {
-  const { java, node, channel } = await sides(scene)
+async function waiting(scope: TestScope, count: number) {
+  const { java, node, channel } = await sides(scope)
   expect(await node.trySetCount(count)).toBe(true)
-  const other = (await scene.holdfast()).countDownLatch(scene.name)
-  const latches = ['one', 'two'].map((title) => javaLatch(scene, title))
+  const other = (await scope.holdfast()).countDownLatch(scope.name)
+  const latches = ['one', 'two'].map((title) => javaLatch(scope, title))
   const waits = [...latches.map((latch) => latch.await()), node.wait(), other.wait()]
-  const waiters = waits.map((wait) => watch(wait))
+  const waiters = waits.map((wait) => trackSettled(wait))
   for (const { thread } of latches) await thread.untilAsleep()
-  await scene.untilHeardBy(3, channel)
+  await scope.untilSubscribers(3, channel)
   return { java, node, channel, waiters }
 }
 
-async function sides(scene: Scene): Promise<Sides> {
+async function sides(scope: TestScope): Promise<Sides> {
   return {
-    java: javaLatch(scene),
-    node: (await scene.holdfast()).countDownLatch(scene.name),
-    channel: new PeerLatch(scene.link, scene.name).channel,
+    java: javaLatch(scope),
+    node: (await scope.holdfast()).countDownLatch(scope.name),
+    channel: new PeerLatch(scope.connection, scope.name).channel,
   }
 }
 
-function javaLatch(scene: Scene, thread?: string): JavaLatch {
-  return new JavaLatch(scene.thread(thread), reference('getCountDownLatch', scene.name))
+function javaLatch(scope: TestScope, thread?: string): JavaLatch {
+  return new JavaLatch(scope.thread(thread), reference('getCountDownLatch', scope.name))
 }

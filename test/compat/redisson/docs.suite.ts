@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { describe, expect } from 'vitest'
 import { ensureRedissonPeer, REDISSON_VERSIONS } from '../../../tools/servers/redisson-peer.mjs'
-import type { Scene, Stage } from './support/fixture.js'
+import type { TestScope, RedissonFixture } from './support/fixture.js'
 
 const root = fileURLToPath(new URL('../../..', import.meta.url))
 const page = readFileSync(join(root, 'docs/redisson.md'), 'utf8')
@@ -22,37 +22,37 @@ const SECTIONS = {
 } as const
 
 /** Declares the tests of the page. */
-export function docsSuite(stage: Stage): void {
+export function docsSuite(fixture: RedissonFixture): void {
   describe('docs/redisson.md', () => {
-    stage.test('both programs add what they should', async (scene) => {
+    fixture.test('both programs add what they should', async (scope) => {
       const folder = mkdtempSync(join(tmpdir(), 'holdfast-docs-'))
-      scene.atEnd(() => {
+      scope.onCleanup(() => {
         rmSync(folder, { recursive: true, force: true })
       })
       // The page has one name and one number: each version has a server of its own, and this one test uses them.
-      const url = `redis://127.0.0.1:${stage.parts.server.port}`
-      const outputs = await Promise.all([runJava(stage, folder, url), runNode(folder, url)])
+      const url = `redis://127.0.0.1:${fixture.resources.server.port}`
+      const outputs = await Promise.all([runJava(fixture, folder, url), runNode(folder, url)])
       expect(outputs).toEqual([
         { code: 0, output: expect.any(String) as string },
         { code: 0, output: '' },
       ])
-      expect(await scene.link.command('GET', 'stock:42')).toBe('200')
+      expect(await scope.connection.command('GET', 'stock:42')).toBe('200')
     })
 
     for (const [type, titles] of Object.entries(SECTIONS))
-      stage.test(`the table has all methods of ${type}`, async (scene) => {
-        expect(await missing(scene, type, titles)).toEqual([])
+      fixture.test(`the table has all methods of ${type}`, async (scope) => {
+        expect(await missing(scope, type, titles)).toEqual([])
       })
 
-    stage.test('all factories of locks and synchronizers are there, or said not to be', async (scene) => {
-      const factories = (await scene.thread().methods('RedissonClient')).filter((name) =>
+    fixture.test('all factories of locks and synchronizers are there, or said not to be', async (scope) => {
+      const factories = (await scope.thread().methods('RedissonClient')).filter((name) =>
         /(Lock|Semaphore|Latch|Limiter|IdGenerator)$/.test(name),
       )
       expect(factories).toContain('getLock')
       expect(factories.filter((name) => !new RegExp(`\\b${name}\\b`).test(page))).toEqual([])
     })
 
-    stage.test('names the versions', () => {
+    fixture.test('names the versions', () => {
       for (const version of REDISSON_VERSIONS) expect(page).toContain(version)
       return Promise.resolve()
     })
@@ -60,15 +60,19 @@ export function docsSuite(stage: Stage): void {
 }
 
 /** Methods that these sections do not mention. */
-async function missing(scene: Scene, type: string, titles: readonly string[]): Promise<readonly string[]> {
+async function missing(
+  scope: TestScope,
+  type: string,
+  titles: readonly string[],
+): Promise<readonly string[]> {
   const text = titles.map(section).join()
   const lacks = (name: string): boolean => !new RegExp(`\\b${name}\\b`).test(text)
-  const names = await scene.thread().methods(type).catch(absent)
+  const names = await scope.thread().methods(type).catch(emptyIfClassMissing)
   return names.filter(lacks)
 }
 
 /** An interface that this version does not have. */
-function absent(error: unknown): readonly string[] {
+function emptyIfClassMissing(error: unknown): readonly string[] {
   if (String(error).includes('ClassNotFound')) return []
   throw error
 }
@@ -81,13 +85,13 @@ function section(title: string): string {
 
 /** The one piece of code in this language. */
 function code(language: 'java' | 'ts'): string {
-  const pieces = page.split(`\n\`\`\`${language}\n`).slice(1)
-  const [piece, ...more] = pieces.map((rest) => rest.slice(0, rest.indexOf('\n```')))
-  if (piece === undefined || more.length > 0) throw new Error(`docs/redisson.md: one ${language} program`)
-  return piece
+  const blocks = page.split(`\n\`\`\`${language}\n`).slice(1)
+  const [block, ...more] = blocks.map((rest) => rest.slice(0, rest.indexOf('\n```')))
+  if (block === undefined || more.length > 0) throw new Error(`docs/redisson.md: one ${language} program`)
+  return block
 }
 
-function runJava({ version }: Stage, folder: string, url: string): Promise<Ending> {
+function runJava({ version }: RedissonFixture, folder: string, url: string): Promise<ExitResult> {
   const { java, args } = ensureRedissonPeer(version)
   const file = join(folder, 'CountStock.java')
   writeFileSync(file, code('java'))
@@ -95,19 +99,19 @@ function runJava({ version }: Stage, folder: string, url: string): Promise<Endin
   return run(java, [...args.slice(0, -1), file], url)
 }
 
-function runNode(folder: string, url: string): Promise<Ending> {
+function runNode(folder: string, url: string): Promise<ExitResult> {
   const file = join(folder, 'count-stock.mts')
   writeFileSync(file, code('ts'))
   symlinkSync(join(root, 'node_modules'), join(folder, 'node_modules'))
   return run(process.execPath, ['--import', 'tsx', file], url)
 }
 
-interface Ending {
+interface ExitResult {
   readonly code: number | null
   readonly output: string
 }
 
-function run(command: string, args: readonly string[], url: string): Promise<Ending> {
+function run(command: string, args: readonly string[], url: string): Promise<ExitResult> {
   const child = spawn(command, args, { cwd: root, env: { ...process.env, REDIS_URL: url } })
   let output = ''
   for (const stream of [child.stdout, child.stderr])

@@ -1,9 +1,9 @@
 /** The fenced lock, between Java and Node: one row of tokens for both. */
 import { describe, expect } from 'vitest'
 import { exclusiveSuite, type LockKind } from './exclusive.suite.js'
-import { expectPeace, tokensOf } from './support/contention.js'
+import { expectSafeContention, tokensOf } from './support/contention.js'
 import { JavaLock, reference } from './support/java-objects.js'
-import type { Scene, Stage } from './support/fixture.js'
+import type { TestScope, RedissonFixture } from './support/fixture.js'
 
 const FENCED: LockKind = {
   title: 'FencedLock and getFencedLock',
@@ -15,12 +15,12 @@ const FENCED: LockKind = {
 }
 
 /** Declares the tests of the fenced lock. */
-export function fencedSuite(stage: Stage): void {
-  exclusiveSuite(stage, FENCED)
-  if (!stage.since(FENCED.since)) return
+export function fencedSuite(fixture: RedissonFixture): void {
+  exclusiveSuite(fixture, FENCED)
+  if (!fixture.since(FENCED.since)) return
   describe('FencedLock and getFencedLock, the tokens', () => {
-    stage.test('they grow with every grant, whoever gets it', async (scene) => {
-      const { java, node } = await fenced(scene)
+    fixture.test('they grow with every grant, whoever gets it', async (scope) => {
+      const { java, node } = await fenced(scope)
       expect(await java.lockAndGetToken()).toBe(1)
       expect(await node.tryAcquire()).toBeNull()
       await java.unlock()
@@ -32,35 +32,35 @@ export function fencedSuite(stage: Stage): void {
       expect(await node.token()).toBe(3)
     })
 
-    stage.test('they survive expiry, force from either side and a plain lock() of Java', async (scene) => {
-      const { java, node } = await fenced(scene)
+    fixture.test('they survive expiry, force from either side and a plain lock() of Java', async (scope) => {
+      const { java, node } = await fenced(scope)
       await node.acquire({ leaseTime: 60_000 })
       await java.forceUnlock()
       expect(await java.lockAndGetToken()).toBe(2)
       await node.forceRelease()
       // Another thread: Java goes on to renew what it does not know to be lost.
-      await new JavaLock(scene.thread('other'), FENCED.reference(scene.name)).lock(300)
+      await new JavaLock(scope.thread('other'), FENCED.reference(scope.name)).lock(300)
       const lease = await node.acquire({ leaseTime: 60_000 })
       expect(lease.token).toBe(4)
     })
 
-    stage.test('in the order of entry they are in ascending order', async (scene) => {
-      const { node } = await fenced(scene)
-      await expectPeace(scene, {
-        java: [{ reference: FENCED.reference(scene.name), kind: 'fenced' }],
+    fixture.test('in the order of entry they are in ascending order', async (scope) => {
+      const { node } = await fenced(scope)
+      await expectSafeContention(scope, {
+        java: [{ reference: FENCED.reference(scope.name), kind: 'fenced' }],
         node: [{ enter: () => node.acquire(), kind: 'fenced' }],
       })
-      const tokens = await tokensOf(scene)
+      const tokens = await tokensOf(scope)
       expect(tokens.length).toBeGreaterThan(0)
       expect(tokens).toEqual([...new Set(tokens)].sort((one, other) => one - other))
     })
   })
 }
 
-async function fenced(scene: Scene) {
-  const holdfast = await scene.holdfast()
+async function fenced(scope: TestScope) {
+  const holdfast = await scope.holdfast()
   return {
-    java: new JavaLock(scene.thread(), FENCED.reference(scene.name)),
-    node: holdfast.fencedLock(scene.name),
+    java: new JavaLock(scope.thread(), FENCED.reference(scope.name)),
+    node: holdfast.fencedLock(scope.name),
   }
 }

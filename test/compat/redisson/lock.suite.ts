@@ -3,8 +3,8 @@ import { describe, expect } from 'vitest'
 import { exclusiveSuite, both, javaLock, type LockKind } from './exclusive.suite.js'
 import { JavaLock, reference } from './support/java-objects.js'
 import { JavaError } from './support/java-peer.js'
-import { watch } from './support/pending.js'
-import { AGES_MS, WATCHDOG_MS, type Stage } from './support/fixture.js'
+import { trackSettled } from './support/pending.js'
+import { VERY_LONG_MS, WATCHDOG_MS, type RedissonFixture } from './support/fixture.js'
 
 const LOCK: LockKind = {
   title: 'Lock and getLock',
@@ -27,82 +27,82 @@ const NON_REENTRANT: LockKind = {
 const channel = (name: string) => `redisson_lock__channel:{${name}}`
 
 /** Declares the tests of the lock. */
-export function lockSuite(stage: Stage): void {
-  exclusiveSuite(stage, LOCK)
-  exclusiveSuite(stage, NON_REENTRANT)
+export function lockSuite(fixture: RedissonFixture): void {
+  exclusiveSuite(fixture, LOCK)
+  exclusiveSuite(fixture, NON_REENTRANT)
   describe('Lock and getLock, more of it', () => {
-    messages(stage)
-    endings(stage)
-    names(stage)
-    if (stage.since('4.4.0')) withoutReentry(stage)
+    messages(fixture)
+    interruptions(fixture)
+    names(fixture)
+    if (fixture.since('4.4.0')) withoutReentry(fixture)
   })
 }
 
-function messages(stage: Stage): void {
-  stage.test(
+function messages(fixture: RedissonFixture): void {
+  fixture.test(
     'each release is told once, by 0, on the channel that Java uses; a partial one is not',
-    async (scene) => {
-      const { java, node } = await both(scene, LOCK)
-      const heard = await scene.hear(channel(scene.name))
+    async (scope) => {
+      const { java, node } = await both(scope, LOCK)
+      const received = await scope.recordMessages(channel(scope.name))
       await java.lock(60_000)
       await java.lock(60_000)
       await java.unlock()
-      expect(await heard.take()).toEqual([])
+      expect(await received.take()).toEqual([])
       await java.unlock()
-      expect(await heard.take()).toEqual([{ channel: channel(scene.name), payload: '0' }])
+      expect(await received.take()).toEqual([{ channel: channel(scope.name), payload: '0' }])
       await node.using(() => node.using(async () => undefined))
-      expect(await heard.take()).toEqual([{ channel: channel(scene.name), payload: '0' }])
+      expect(await received.take()).toEqual([{ channel: channel(scope.name), payload: '0' }])
     },
   )
 
-  stage.test('a forced release wakes waiters on the other side', async (scene) => {
-    const { java, node } = await both(scene, LOCK)
-    const first = await node.acquire({ leaseTime: AGES_MS })
-    const waiter = javaLock(scene, LOCK, 'waiter')
-    const inJava = watch(waiter.lock(AGES_MS))
+  fixture.test('a forced release wakes waiters on the other side', async (scope) => {
+    const { java, node } = await both(scope, LOCK)
+    const first = await node.acquire({ leaseTime: VERY_LONG_MS })
+    const waiter = javaLock(scope, LOCK, 'waiter')
+    const inJava = trackSettled(waiter.lock(VERY_LONG_MS))
     await waiter.thread.untilAsleep()
     expect(await node.forceRelease()).toBe(true)
     await inJava.promise
-    const inNode = watch(node.acquire({ pollInterval: AGES_MS }))
-    await scene.untilHeardBy(1, channel(scene.name))
+    const inNode = trackSettled(node.acquire({ pollInterval: VERY_LONG_MS }))
+    await scope.untilSubscribers(1, channel(scope.name))
     expect(await java.forceUnlock()).toBe(true)
     await (await inNode.promise).release()
     expect(await first.release()).toBe('stolen')
   })
 
-  stage.test('one release, several waiters on both sides: all get their turn', async (scene) => {
-    const { node } = await both(scene, LOCK)
-    const lease = await node.acquire({ leaseTime: AGES_MS })
+  fixture.test('one release, several waiters on both sides: all get their turn', async (scope) => {
+    const { node } = await both(scope, LOCK)
+    const lease = await node.acquire({ leaseTime: VERY_LONG_MS })
     const java = [1, 2, 3].map(async (i) => {
-      const lock = javaLock(scene, LOCK, `waiter-${i}`)
-      await lock.lock(AGES_MS)
+      const lock = javaLock(scope, LOCK, `waiter-${i}`)
+      await lock.lock(VERY_LONG_MS)
       await lock.unlock()
     })
     const callers = [1, 2, 3].map(() =>
-      node.using({ leaseTime: AGES_MS, pollInterval: AGES_MS }, async () => undefined),
+      node.using({ leaseTime: VERY_LONG_MS, pollInterval: VERY_LONG_MS }, async () => undefined),
     )
-    await scene.untilHeardBy(2, channel(scene.name))
+    await scope.untilSubscribers(2, channel(scope.name))
     await lease.release()
     await Promise.all([...java, ...callers])
     expect(await node.isLocked()).toBe(false)
   })
 }
 
-function endings(stage: Stage): void {
-  stage.test('Java is killed: what its watchdog kept is free after the time-out', async (scene) => {
-    const { node } = await both(scene, LOCK)
-    const other = await scene.otherJava()
-    await new JavaLock(other.thread('doomed'), LOCK.reference(scene.name)).lock()
+function interruptions(fixture: RedissonFixture): void {
+  fixture.test('Java is killed: what its watchdog kept is free after the time-out', async (scope) => {
+    const { node } = await both(scope, LOCK)
+    const other = await scope.otherJava()
+    await new JavaLock(other.thread('doomed'), LOCK.reference(scope.name)).lock()
     expect(await node.tryAcquire()).toBeNull()
     await other.kill()
-    expect(await scene.ttl()).toBeLessThanOrEqual(WATCHDOG_MS)
-    await (await node.acquire({ waitTime: AGES_MS })).release()
+    expect(await scope.ttl()).toBeLessThanOrEqual(WATCHDOG_MS)
+    await (await node.acquire({ waitTime: VERY_LONG_MS })).release()
   })
 
-  stage.test('a Java waiter is interrupted: it leaves, and Node goes on', async (scene) => {
-    const { java, node } = await both(scene, LOCK)
+  fixture.test('a Java waiter is interrupted: it leaves, and Node goes on', async (scope) => {
+    const { java, node } = await both(scope, LOCK)
     const lease = await node.acquire()
-    const waiting = watch(java.lockInterruptibly())
+    const waiting = trackSettled(java.lockInterruptibly())
     await java.thread.untilAsleep()
     await java.thread.interrupt()
     await expect(waiting.promise).rejects.toMatchObject({ className: 'InterruptedException' })
@@ -110,56 +110,56 @@ function endings(stage: Stage): void {
     expect(await java.isLocked()).toBe(false)
   })
 
-  stage.test('a Node waiter is aborted: it leaves, and Java goes on', async (scene) => {
-    const { java, node } = await both(scene, LOCK)
-    await java.lock(AGES_MS)
+  fixture.test('a Node waiter is aborted: it leaves, and Java goes on', async (scope) => {
+    const { java, node } = await both(scope, LOCK)
+    await java.lock(VERY_LONG_MS)
     const abort = new AbortController()
-    const waiting = watch(node.acquire({ signal: abort.signal }))
-    await scene.untilHeardBy(1, channel(scene.name))
+    const waiting = trackSettled(node.acquire({ signal: abort.signal }))
+    await scope.untilSubscribers(1, channel(scope.name))
     abort.abort(new Error('enough'))
     await expect(waiting.promise).rejects.toThrow('enough')
     await java.unlock()
     expect(await java.tryLock()).toBe(true)
   })
 
-  stage.test(
+  fixture.test(
     'a lease of Node that is longer than its Java predecessor keeps its whole TTL',
-    async (scene) => {
-      const { java, node } = await both(scene, LOCK)
+    async (scope) => {
+      const { java, node } = await both(scope, LOCK)
       await java.lock(1_000)
-      const lease = await node.acquire({ leaseTime: AGES_MS })
-      expect(await java.remainTimeToLive()).toBeGreaterThan(AGES_MS / 2)
-      await lease.extend(2 * AGES_MS)
-      expect(await java.remainTimeToLive()).toBeGreaterThan(AGES_MS)
+      const lease = await node.acquire({ leaseTime: VERY_LONG_MS })
+      expect(await java.remainTimeToLive()).toBeGreaterThan(VERY_LONG_MS / 2)
+      await lease.extend(2 * VERY_LONG_MS)
+      expect(await java.remainTimeToLive()).toBeGreaterThan(VERY_LONG_MS)
     },
   )
 }
 
 const NAMES = ['{a}b', 'a{b}c{d}', 'with:colons:in', 'with spaces', 'näme ☃', 'a.*[b]?', 'my{lock', 'my}lock']
 
-function names(stage: Stage): void {
-  for (const odd of NAMES) {
-    stage.test(`the name ${JSON.stringify(odd)}: one lock, one channel`, async (scene) => {
-      const name = `${odd}${scene.name}`
-      const java = new JavaLock(scene.thread(), reference('getLock', name))
-      const node = (await scene.holdfast()).lock(name)
-      const lease = await node.acquire({ leaseTime: AGES_MS })
+function names(fixture: RedissonFixture): void {
+  for (const unusualName of NAMES) {
+    fixture.test(`the name ${JSON.stringify(unusualName)}: one lock, one channel`, async (scope) => {
+      const name = `${unusualName}${scope.name}`
+      const java = new JavaLock(scope.thread(), reference('getLock', name))
+      const node = (await scope.holdfast()).lock(name)
+      const lease = await node.acquire({ leaseTime: VERY_LONG_MS })
       expect(await java.tryLock()).toBe(false)
-      const inJava = watch(java.lock(AGES_MS))
+      const inJava = trackSettled(java.lock(VERY_LONG_MS))
       await java.thread.untilAsleep()
       await lease.release()
       await inJava.promise
-      const inNode = watch(node.acquire({ pollInterval: AGES_MS }))
-      await scene.untilHeardBy(1, name.includes('{') ? `redisson_lock__channel:${name}` : channel(name))
+      const inNode = trackSettled(node.acquire({ pollInterval: VERY_LONG_MS }))
+      await scope.untilSubscribers(1, name.includes('{') ? `redisson_lock__channel:${name}` : channel(name))
       await java.unlock()
       await inNode.promise
     })
   }
 }
 
-function withoutReentry(stage: Stage): void {
-  stage.test('nobody enters twice without re-entry: each side says so in its own words', async (scene) => {
-    const { java, node } = await both(scene, NON_REENTRANT)
+function withoutReentry(fixture: RedissonFixture): void {
+  fixture.test('nobody enters twice without re-entry: each side says so in its own words', async (scope) => {
+    const { java, node } = await both(scope, NON_REENTRANT)
     await java.lock(60_000)
     await expect(java.tryLock()).rejects.toBeInstanceOf(JavaError)
     await expect(java.lock()).rejects.toMatchObject({ className: 'IllegalMonitorStateException' })
@@ -169,12 +169,12 @@ function withoutReentry(stage: Stage): void {
     expect(await java.tryLock()).toBe(true)
   })
 
-  stage.test('with and without re-entry exclude each other, and wake each other', async (scene) => {
-    const { java } = await both(scene, NON_REENTRANT)
-    const node = (await scene.holdfast()).lock(scene.name)
-    await java.lock(AGES_MS)
-    const waiting = watch(node.acquire({ pollInterval: AGES_MS }))
-    await scene.untilHeardBy(1, channel(scene.name))
+  fixture.test('with and without re-entry exclude each other, and wake each other', async (scope) => {
+    const { java } = await both(scope, NON_REENTRANT)
+    const node = (await scope.holdfast()).lock(scope.name)
+    await java.lock(VERY_LONG_MS)
+    const waiting = trackSettled(node.acquire({ pollInterval: VERY_LONG_MS }))
+    await scope.untilSubscribers(1, channel(scope.name))
     await java.unlock()
     const lease = await waiting.promise
     expect(await java.tryLock()).toBe(false)

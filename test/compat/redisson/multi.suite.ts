@@ -2,10 +2,10 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { describe, expect } from 'vitest'
 import type { Holdfast, MultiLock } from '../../../src/index.js'
-import { expectPeace } from './support/contention.js'
+import { expectSafeContention } from './support/contention.js'
 import { JavaLock, multiReference, reference } from './support/java-objects.js'
-import { watch } from './support/pending.js'
-import { AGES_MS, WATCHDOG_MS, type Scene, type Stage } from './support/fixture.js'
+import { trackSettled } from './support/pending.js'
+import { VERY_LONG_MS, WATCHDOG_MS, type TestScope, type RedissonFixture } from './support/fixture.js'
 
 interface Sides {
   readonly java: JavaLock
@@ -15,10 +15,10 @@ interface Sides {
 }
 
 /** Declares the tests of the multi-lock. */
-export function multiSuite(stage: Stage): void {
+export function multiSuite(fixture: RedissonFixture): void {
   describe('MultiLock and getMultiLock', () => {
-    stage.test('Java holds both: Node gets neither, nor the two as one', async (scene) => {
-      const { java, node, names, holdfast } = await sides(scene)
+    fixture.test('Java holds both: Node gets neither, nor the two as one', async (scope) => {
+      const { java, node, names, holdfast } = await sides(scope)
       await java.lock()
       expect(await node.tryAcquire()).toBeNull()
       for (const name of names) expect(await holdfast.lock(name).tryAcquire()).toBeNull()
@@ -26,70 +26,73 @@ export function multiSuite(stage: Stage): void {
       expect(await node.tryAcquire()).not.toBeNull()
     })
 
-    stage.test('Node holds both: Java gets neither, nor the two as one', async (scene) => {
-      const { java, node, names } = await sides(scene)
-      const lease = await node.acquire({ leaseTime: AGES_MS })
+    fixture.test('Node holds both: Java gets neither, nor the two as one', async (scope) => {
+      const { java, node, names } = await sides(scope)
+      const lease = await node.acquire({ leaseTime: VERY_LONG_MS })
       expect(await java.tryLock()).toBe(false)
-      for (const name of names) expect(await single(scene, name).tryLock()).toBe(false)
+      for (const name of names) expect(await single(scope, name).tryLock()).toBe(false)
       expect(await lease.release()).toBe('released')
       expect(await java.tryLock()).toBe(true)
     })
 
-    stage.test('one of them is taken: all or nothing on both sides', async (scene) => {
-      const { java, node, names, holdfast } = await sides(scene)
+    fixture.test('one of them is taken: all or nothing on both sides', async (scope) => {
+      const { java, node, names, holdfast } = await sides(scope)
       const [first, second] = names
-      await single(scene, second, 'other').lock(AGES_MS)
+      await single(scope, second, 'other').lock(VERY_LONG_MS)
       expect(await node.tryAcquire()).toBeNull()
-      expect(await scene.ttl(first)).toBe(-2)
-      await single(scene, second, 'other').unlock()
-      const lease = await holdfast.lock(second).acquire({ leaseTime: AGES_MS })
+      expect(await scope.ttl(first)).toBe(-2)
+      await single(scope, second, 'other').unlock()
+      const lease = await holdfast.lock(second).acquire({ leaseTime: VERY_LONG_MS })
       expect(await java.tryLock()).toBe(false)
-      expect(await scene.ttl(first)).toBe(-2)
+      expect(await scope.ttl(first)).toBe(-2)
       await lease.release()
       expect(await java.tryLock()).toBe(true)
     })
 
-    stage.test('each waits for the other', async (scene) => {
-      const { java, node } = await sides(scene)
-      await java.tryLock(0, AGES_MS)
-      const inNode = watch(node.acquire({ leaseTime: AGES_MS }))
+    fixture.test('each waits for the other', async (scope) => {
+      const { java, node } = await sides(scope)
+      await java.tryLock(0, VERY_LONG_MS)
+      const inNode = trackSettled(node.acquire({ leaseTime: VERY_LONG_MS }))
       await sleep(100)
       expect(inNode.settled).toBe(false)
       await java.unlock()
       const lease = await inNode.promise
-      const inJava = watch(java.tryLock(AGES_MS / 2, AGES_MS))
+      const inJava = trackSettled(java.tryLock(VERY_LONG_MS / 2, VERY_LONG_MS))
       await sleep(100)
       expect(inJava.settled).toBe(false)
       await lease.release()
       expect(await inJava.promise).toBe(true)
     })
 
-    stage.test('kept by the watchdogs, and lost as one when Java takes a member by force', async (scene) => {
-      const { java, node, names } = await sides(scene)
-      const lease = await node.acquire()
-      await sleep(1.3 * WATCHDOG_MS)
-      expect([lease.held, await java.tryLock()]).toEqual([true, false])
-      const lost = new Promise((resolve) => {
-        lease.signal.addEventListener('abort', resolve, { once: true })
-      })
-      await single(scene, names[1]).forceUnlock()
-      await lost
-      expect(lease.held).toBe(false)
-      expect(await lease.release()).toBe('stolen')
-      expect(await java.tryLock()).toBe(true)
-    })
+    fixture.test(
+      'kept by the watchdogs, and lost as one when Java takes a member by force',
+      async (scope) => {
+        const { java, node, names } = await sides(scope)
+        const lease = await node.acquire()
+        await sleep(1.3 * WATCHDOG_MS)
+        expect([lease.held, await java.tryLock()]).toEqual([true, false])
+        const lost = new Promise((resolve) => {
+          lease.signal.addEventListener('abort', resolve, { once: true })
+        })
+        await single(scope, names[1]).forceUnlock()
+        await lost
+        expect(lease.held).toBe(false)
+        expect(await lease.release()).toBe('stolen')
+        expect(await java.tryLock()).toBe(true)
+      },
+    )
 
-    stage.test(
+    fixture.test(
       'Java and Node with the two in the opposite order, and single ones between: always progress',
-      async (scene) => {
-        const { java, holdfast, names } = await sides(scene)
+      async (scope) => {
+        const { java, holdfast, names } = await sides(scope)
         const [first, second] = names
         const opposite = holdfast.multiLock([holdfast.lock(second), holdfast.lock(first)])
-        await expectPeace(scene, {
+        await expectSafeContention(scope, {
           java: [{ reference: java.reference, kind: 'alone' }],
           node: [
-            { enter: () => opposite.acquire({ leaseTime: AGES_MS }), kind: 'alone' },
-            { enter: () => holdfast.lock(first).acquire({ leaseTime: AGES_MS }), kind: 'alone' },
+            { enter: () => opposite.acquire({ leaseTime: VERY_LONG_MS }), kind: 'alone' },
+            { enter: () => holdfast.lock(first).acquire({ leaseTime: VERY_LONG_MS }), kind: 'alone' },
           ],
         })
       },
@@ -97,17 +100,17 @@ export function multiSuite(stage: Stage): void {
   })
 }
 
-async function sides(scene: Scene): Promise<Sides> {
-  const names = [scene.name, `${scene.name}:2`] as const
-  const holdfast = await scene.holdfast()
+async function sides(scope: TestScope): Promise<Sides> {
+  const names = [scope.name, `${scope.name}:2`] as const
+  const holdfast = await scope.holdfast()
   return {
     names,
     holdfast,
-    java: new JavaLock(scene.thread(), multiReference(names.map((name) => reference('getLock', name)))),
+    java: new JavaLock(scope.thread(), multiReference(names.map((name) => reference('getLock', name)))),
     node: holdfast.multiLock(names.map((name) => holdfast.lock(name))),
   }
 }
 
-function single(scene: Scene, name: string, thread = 'single'): JavaLock {
-  return new JavaLock(scene.thread(thread), reference('getLock', name))
+function single(scope: TestScope, name: string, thread = 'single'): JavaLock {
+  return new JavaLock(scope.thread(thread), reference('getLock', name))
 }

@@ -4,10 +4,16 @@ import { describe, expect } from 'vitest'
 import type { ReadWriteLock } from '../../../src/index.js'
 import { eventually } from '../../support/eventually.js'
 import { exclusiveSuite, type LockKind } from './exclusive.suite.js'
-import { expectPeace } from './support/contention.js'
+import { expectSafeContention } from './support/contention.js'
 import { JavaLock, reference } from './support/java-objects.js'
-import { watch } from './support/pending.js'
-import { AGES_MS, EFFORT, WATCHDOG_MS, type Scene, type Stage } from './support/fixture.js'
+import { trackSettled } from './support/pending.js'
+import {
+  VERY_LONG_MS,
+  ITERATION_FACTOR,
+  WATCHDOG_MS,
+  type TestScope,
+  type RedissonFixture,
+} from './support/fixture.js'
 
 const WRITE: LockKind = {
   title: 'ReadWriteLock.write and writeLock',
@@ -25,20 +31,20 @@ interface Sides {
 }
 
 /** Declares the tests of the read-write lock. */
-export function readWriteSuite(stage: Stage): void {
-  exclusiveSuite(stage, WRITE)
+export function readWriteSuite(fixture: RedissonFixture): void {
+  exclusiveSuite(fixture, WRITE)
   describe('ReadWriteLock and getReadWriteLock, both sides of it', () => {
-    together(stage)
-    wakeUps(stage)
-    handOvers(stage)
-    downgrades(stage)
-    renewals(stage)
-    stage.test('readers and writers of Java and Node: no writer meets anybody', async (scene) => {
-      const { node } = await sides(scene)
+    sharedReads(fixture)
+    wakeUps(fixture)
+    handOffs(fixture)
+    downgrades(fixture)
+    renewals(fixture)
+    fixture.test('readers and writers of Java and Node: no writer meets anybody', async (scope) => {
+      const { node } = await sides(scope)
       const [readLock, writeLock] = (['readLock', 'writeLock'] as const).map((part) =>
-        reference('getReadWriteLock', scene.name, part),
+        reference('getReadWriteLock', scope.name, part),
       )
-      await expectPeace(scene, {
+      await expectSafeContention(scope, {
         java: [
           { reference: readLock ?? '', kind: 'shared' },
           { reference: writeLock ?? '', kind: 'alone' },
@@ -52,26 +58,26 @@ export function readWriteSuite(stage: Stage): void {
   })
 }
 
-async function sides(scene: Scene, thread?: string): Promise<Sides> {
-  return { node: (await scene.holdfast()).readWriteLock(scene.name), ...javaSides(scene, thread) }
+async function sides(scope: TestScope, thread?: string): Promise<Sides> {
+  return { node: (await scope.holdfast()).readWriteLock(scope.name), ...javaSides(scope, thread) }
 }
 
-function javaSides(scene: Scene, thread?: string): { readonly read: JavaLock; readonly write: JavaLock } {
-  const one = scene.thread(thread)
+function javaSides(scope: TestScope, thread?: string): { readonly read: JavaLock; readonly write: JavaLock } {
+  const one = scope.thread(thread)
   return {
-    read: new JavaLock(one, reference('getReadWriteLock', scene.name, 'readLock')),
-    write: new JavaLock(one, reference('getReadWriteLock', scene.name, 'writeLock')),
+    read: new JavaLock(one, reference('getReadWriteLock', scope.name, 'readLock')),
+    write: new JavaLock(one, reference('getReadWriteLock', scope.name, 'writeLock')),
   }
 }
 
-const channelOf = ({ name }: Scene) => `redisson_rwlock:{${name}}`
+const channelOf = ({ name }: TestScope) => `redisson_rwlock:{${name}}`
 
-function together(stage: Stage): void {
-  stage.test(
+function sharedReads(fixture: RedissonFixture): void {
+  fixture.test(
     'Java and Node read at once; no writer of either gets in before the last one is gone',
-    async (scene) => {
-      const { node, read } = await sides(scene)
-      const { write } = javaSides(scene, 'writer')
+    async (scope) => {
+      const { node, read } = await sides(scope)
+      const { write } = javaSides(scope, 'writer')
       await read.lock(60_000)
       const lease = await node.read.acquire({ leaseTime: 60_000 })
       expect(await node.write.tryAcquire()).toBeNull()
@@ -86,33 +92,33 @@ function together(stage: Stage): void {
     },
   )
 
-  stage.test("Node's reader leaves first: Java's holds on, with its own time", async (scene) => {
-    const { node, read } = await sides(scene)
+  fixture.test("Node's reader leaves first: Java's holds on, with its own time", async (scope) => {
+    const { node, read } = await sides(scope)
     await read.lock(60_000)
-    const lease = await node.read.acquire({ leaseTime: AGES_MS })
-    expect(await scene.ttl()).toBeGreaterThan(AGES_MS / 2)
+    const lease = await node.read.acquire({ leaseTime: VERY_LONG_MS })
+    expect(await scope.ttl()).toBeGreaterThan(VERY_LONG_MS / 2)
     await lease.release()
-    expect(await scene.ttl()).toSatisfy((ms: number) => ms > 0 && ms <= 60_000)
+    expect(await scope.ttl()).toSatisfy((ms: number) => ms > 0 && ms <= 60_000)
     expect(await read.isHeldByCurrentThread()).toBe(true)
     expect(await node.write.tryAcquire()).toBeNull()
     await read.unlock()
     expect(await node.write.tryAcquire()).not.toBeNull()
   })
 
-  stage.test("Java's reader leaves first: Node's holds on, with its own time", async (scene) => {
-    const { node, read } = await sides(scene)
+  fixture.test("Java's reader leaves first: Node's holds on, with its own time", async (scope) => {
+    const { node, read } = await sides(scope)
     const lease = await node.read.acquire({ leaseTime: 60_000 })
-    await read.lock(AGES_MS)
+    await read.lock(VERY_LONG_MS)
     await read.unlock()
-    expect(await scene.ttl()).toSatisfy((ms: number) => ms > 0 && ms <= 60_000)
+    expect(await scope.ttl()).toSatisfy((ms: number) => ms > 0 && ms <= 60_000)
     expect(await node.read.isHeldBy(lease.owner)).toBe(true)
     expect(await lease.release()).toBe('released')
-    expect(await scene.ttl()).toBe(-2)
+    expect(await scope.ttl()).toBe(-2)
   })
 
-  stage.test('readers inside twice on either side', async (scene) => {
-    const { node, read } = await sides(scene)
-    const { write } = javaSides(scene, 'writer')
+  fixture.test('readers inside twice on either side', async (scope) => {
+    const { node, read } = await sides(scope)
+    const { write } = javaSides(scope, 'writer')
     await read.lock(60_000)
     await read.lock(60_000)
     await node.read.using(() =>
@@ -126,24 +132,24 @@ function together(stage: Stage): void {
   })
 }
 
-function wakeUps(stage: Stage): void {
-  stage.test("Node's writer hears when Java's last reader leaves", async (scene) => {
-    const { node, read } = await sides(scene)
-    await read.lock(AGES_MS)
-    const waiting = watch(node.write.acquire({ pollInterval: AGES_MS }))
-    await scene.untilHeardBy(1, channelOf(scene))
+function wakeUps(fixture: RedissonFixture): void {
+  fixture.test("Node's writer hears when Java's last reader leaves", async (scope) => {
+    const { node, read } = await sides(scope)
+    await read.lock(VERY_LONG_MS)
+    const waiting = trackSettled(node.write.acquire({ pollInterval: VERY_LONG_MS }))
+    await scope.untilSubscribers(1, channelOf(scope))
     expect(waiting.settled).toBe(false)
     await read.unlock()
     expect(await (await waiting.promise).release()).toBe('released')
   })
 
-  stage.test("Java's writer hears when Node's last reader leaves", async (scene) => {
-    const { node, write } = await sides(scene)
+  fixture.test("Java's writer hears when Node's last reader leaves", async (scope) => {
+    const { node, write } = await sides(scope)
     const leases = [
-      await node.read.acquire({ leaseTime: AGES_MS }),
-      await node.read.acquire({ leaseTime: AGES_MS }),
+      await node.read.acquire({ leaseTime: VERY_LONG_MS }),
+      await node.read.acquire({ leaseTime: VERY_LONG_MS }),
     ]
-    const waiting = watch(write.lock(AGES_MS))
+    const waiting = trackSettled(write.lock(VERY_LONG_MS))
     await write.thread.untilAsleep()
     await leases[0]?.release()
     await sleep(50)
@@ -152,23 +158,23 @@ function wakeUps(stage: Stage): void {
     await waiting.promise
   })
 
-  stage.test("all readers of Node hear Java's writer leave", async (scene) => {
-    const { node, write } = await sides(scene)
-    await write.lock(AGES_MS)
+  fixture.test("all readers of Node hear Java's writer leave", async (scope) => {
+    const { node, write } = await sides(scope)
+    await write.lock(VERY_LONG_MS)
     const waiting = [1, 2, 3].map(() =>
-      watch(node.read.acquire({ leaseTime: AGES_MS, pollInterval: AGES_MS })),
+      trackSettled(node.read.acquire({ leaseTime: VERY_LONG_MS, pollInterval: VERY_LONG_MS })),
     )
-    await scene.untilHeardBy(1, channelOf(scene))
+    await scope.untilSubscribers(1, channelOf(scope))
     await write.unlock()
     const leases = await Promise.all(waiting.map(({ promise }) => promise))
     expect(leases.map(({ held }) => held)).toEqual([true, true, true])
   })
 
-  stage.test("all readers of Java hear Node's writer leave", async (scene) => {
-    const { node } = await sides(scene)
-    const lease = await node.write.acquire({ leaseTime: AGES_MS })
-    const readers = [1, 2, 3].map((i) => javaSides(scene, `reader-${i}`).read)
-    const waiting = readers.map((read) => watch(read.lock(AGES_MS)))
+  fixture.test("all readers of Java hear Node's writer leave", async (scope) => {
+    const { node } = await sides(scope)
+    const lease = await node.write.acquire({ leaseTime: VERY_LONG_MS })
+    const readers = [1, 2, 3].map((i) => javaSides(scope, `reader-${i}`).read)
+    const waiting = readers.map((read) => trackSettled(read.lock(VERY_LONG_MS)))
     for (const { thread } of readers) await thread.untilAsleep()
     expect(waiting.map(({ settled }) => settled)).toEqual([false, false, false])
     await lease.release()
@@ -176,14 +182,14 @@ function wakeUps(stage: Stage): void {
   })
 }
 
-function handOvers(stage: Stage): void {
+function handOffs(fixture: RedissonFixture): void {
   for (const side of ['readLock', 'writeLock'] as const) {
-    stage.test(`${side}: whenever Node's write ends, Java's waiter hears it`, async (scene) => {
-      const { node } = await sides(scene)
-      const java = new JavaLock(scene.thread(), reference('getReadWriteLock', scene.name, side))
-      for (let i = 0; i < 300 * EFFORT; i++) {
-        const lease = await node.write.acquire({ leaseTime: AGES_MS })
-        const waiting = watch(java.lock(AGES_MS).then(() => java.unlock()))
+    fixture.test(`${side}: whenever Node's write ends, Java's waiter hears it`, async (scope) => {
+      const { node } = await sides(scope)
+      const java = new JavaLock(scope.thread(), reference('getReadWriteLock', scope.name, side))
+      for (let i = 0; i < 300 * ITERATION_FACTOR; i++) {
+        const lease = await node.write.acquire({ leaseTime: VERY_LONG_MS })
+        const waiting = trackSettled(java.lock(VERY_LONG_MS).then(() => java.unlock()))
         // Java is just about to sleep, or not quite yet.
         await busyFor(Math.random() * 3)
         await lease.release()
@@ -202,16 +208,16 @@ async function busyFor(ms: number): Promise<void> {
   while (performance.now() < endMs) await nextTurn()
 }
 
-function downgrades(stage: Stage): void {
-  stage.test(
+function downgrades(fixture: RedissonFixture): void {
+  fixture.test(
     "Node goes from writing to reading: Java's readers hear it and join, its writers do not",
-    async (scene) => {
-      const { node, read } = await sides(scene)
-      const { write } = javaSides(scene, 'writer')
-      const writing = await node.write.acquire({ leaseTime: AGES_MS })
-      const reading = await writing.run(() => node.read.acquire({ leaseTime: AGES_MS }))
-      const joining = watch(read.lock(AGES_MS))
-      await scene.untilHeardBy(1, channelOf(scene))
+    async (scope) => {
+      const { node, read } = await sides(scope)
+      const { write } = javaSides(scope, 'writer')
+      const writing = await node.write.acquire({ leaseTime: VERY_LONG_MS })
+      const reading = await writing.run(() => node.read.acquire({ leaseTime: VERY_LONG_MS }))
+      const joining = trackSettled(read.lock(VERY_LONG_MS))
+      await scope.untilSubscribers(1, channelOf(scope))
       await sleep(50)
       expect(joining.settled).toBe(false)
       expect(await writing.release()).toBe('released')
@@ -223,42 +229,45 @@ function downgrades(stage: Stage): void {
     },
   )
 
-  stage.test("Java goes from writing to reading: Node's readers join, its writers do not", async (scene) => {
-    const { node, read, write } = await sides(scene)
-    await write.lock(AGES_MS)
-    await read.lock(AGES_MS)
-    // Java tells nobody.
-    const joining = watch(node.read.acquire({ leaseTime: AGES_MS, pollInterval: 100 }))
-    await scene.untilHeardBy(1, channelOf(scene))
-    expect(joining.settled).toBe(false)
-    await write.unlock()
-    const lease = await joining.promise
-    expect(await node.write.tryAcquire()).toBeNull()
-    await read.unlock()
-    expect(lease.held).toBe(true)
-    expect(await lease.release()).toBe('released')
-    expect(await scene.ttl()).toBe(-2)
-  })
+  fixture.test(
+    "Java goes from writing to reading: Node's readers join, its writers do not",
+    async (scope) => {
+      const { node, read, write } = await sides(scope)
+      await write.lock(VERY_LONG_MS)
+      await read.lock(VERY_LONG_MS)
+      // Java tells nobody.
+      const joining = trackSettled(node.read.acquire({ leaseTime: VERY_LONG_MS, pollInterval: 100 }))
+      await scope.untilSubscribers(1, channelOf(scope))
+      expect(joining.settled).toBe(false)
+      await write.unlock()
+      const lease = await joining.promise
+      expect(await node.write.tryAcquire()).toBeNull()
+      await read.unlock()
+      expect(lease.held).toBe(true)
+      expect(await lease.release()).toBe('released')
+      expect(await scope.ttl()).toBe(-2)
+    },
+  )
 }
 
-function renewals(stage: Stage): void {
-  stage.test("Java's watchdog cuts the time of all readers; Node's lease outlives it", async (scene) => {
-    const node = (await scene.holdfast()).readWriteLock(scene.name)
-    const java = await scene.otherJava()
+function renewals(fixture: RedissonFixture): void {
+  fixture.test("Java's watchdog cuts the time of all readers; Node's lease outlives it", async (scope) => {
+    const node = (await scope.holdfast()).readWriteLock(scope.name)
+    const java = await scope.otherJava()
     const lease = await node.read.acquire({ leaseTime: 60_000 })
-    await new JavaLock(java.thread('reader'), reference('getReadWriteLock', scene.name, 'readLock')).lock()
-    await eventually(async () => (await scene.ttl()) <= WATCHDOG_MS, "Java's renewal has cut the TTL")
+    await new JavaLock(java.thread('reader'), reference('getReadWriteLock', scope.name, 'readLock')).lock()
+    await eventually(async () => (await scope.ttl()) <= WATCHDOG_MS, "Java's renewal has cut the TTL")
     await java.kill()
     await sleep(1.5 * WATCHDOG_MS)
-    expect(await javaSides(scene).write.tryLock()).toBe(false)
+    expect(await javaSides(scope).write.tryLock()).toBe(false)
     expect(lease.held).toBe(true)
     expect(await node.read.isHeldBy(lease.owner)).toBe(true)
     expect(await lease.release()).toBe('released')
-    expect(await javaSides(scene).write.tryLock()).toBe(true)
+    expect(await javaSides(scope).write.tryLock()).toBe(true)
   })
 
-  stage.test('readers of both under their watchdogs', async (scene) => {
-    const { node, read } = await sides(scene)
+  fixture.test('readers of both under their watchdogs', async (scope) => {
+    const { node, read } = await sides(scope)
     await read.lock()
     const lease = await node.read.acquire()
     await sleep(1.6 * WATCHDOG_MS)
@@ -268,8 +277,8 @@ function renewals(stage: Stage): void {
     await read.unlock()
   })
 
-  stage.test("Node's force on the readers takes Java's hold, and Java's takes Node's", async (scene) => {
-    const { node, read } = await sides(scene)
+  fixture.test("Node's force on the readers takes Java's hold, and Java's takes Node's", async (scope) => {
+    const { node, read } = await sides(scope)
     await read.lock()
     expect(await node.read.forceRelease()).toBe(true)
     expect(await read.isHeldByCurrentThread()).toBe(false)

@@ -4,185 +4,188 @@ import { afterAll, beforeAll, describe, expect } from 'vitest'
 import type { Holdfast, RedLock } from '../../../src/index.js'
 import { eventually } from '../../support/eventually.js'
 import { startRedis, type RedisServer } from '../../support/server.js'
-import { expectPeace } from './support/contention.js'
+import { expectSafeContention } from './support/contention.js'
 import { JavaLock, multiReference, onServer, reference } from './support/java-objects.js'
-import { watch } from './support/pending.js'
-import { AGES_MS, WATCHDOG_MS, type Scene, type Stage } from './support/fixture.js'
+import { trackSettled } from './support/pending.js'
+import { VERY_LONG_MS, WATCHDOG_MS, type TestScope, type RedissonFixture } from './support/fixture.js'
 
-const PLACES = [0, 1, 2]
+const SERVER_INDEXES = [0, 1, 2]
 const ALL = [true, true, true]
 const NONE = [false, false, false]
 /** For a member that hangs: none does, but on a busy machine an answer may take longer than is right for a lock. */
-const PATIENCE_MS = 20_000
+const MEMBER_TIMEOUT_MS = 20_000
 
 /** Three servers, and the places of Java's clients for them. */
-interface Field {
+interface ServerGroup {
   readonly servers: readonly RedisServer[]
-  readonly places: readonly number[]
+  readonly clientIndexes: readonly number[]
 }
 
 interface Sides {
-  readonly field: Field
+  readonly group: ServerGroup
   readonly java: JavaLock
   readonly node: RedLock
   readonly members: readonly Holdfast[]
 }
 
 /** Declares the tests of the lock over several servers. */
-export function redSuite(stage: Stage): void {
+export function redSuite(fixture: RedissonFixture): void {
   describe('RedLock and getRedLock', () => {
-    let open: Field | undefined
+    let open: ServerGroup | undefined
     beforeAll(async () => {
-      open = await openField(stage)
+      open = await openGroup(fixture)
     })
     afterAll(async () => {
-      if (open !== undefined) await closeField(stage, open)
+      if (open !== undefined) await closeGroup(fixture, open)
     })
-    const field = (): Field => {
+    const group = (): ServerGroup => {
       if (open === undefined) throw new Error('outside of a test')
       return open
     }
-    held(stage, field)
-    handedOver(stage, field)
-    oneDown(stage)
+    held(fixture, group)
+    handOffs(fixture, group)
+    oneDown(fixture)
   })
 }
 
-async function openField({ parts: { java } }: Stage): Promise<Field> {
-  const servers = await Promise.all(PLACES.map(() => startRedis()))
-  return { servers, places: await Promise.all(servers.map(({ port }) => java.open(port))) }
+async function openGroup({ resources: { java } }: RedissonFixture): Promise<ServerGroup> {
+  const servers = await Promise.all(SERVER_INDEXES.map(() => startRedis()))
+  return { servers, clientIndexes: await Promise.all(servers.map(({ port }) => java.open(port))) }
 }
 
-async function closeField({ parts: { java } }: Stage, { servers, places }: Field): Promise<void> {
-  await Promise.all(places.map((place) => java.close(place)))
+async function closeGroup(
+  { resources: { java } }: RedissonFixture,
+  { servers, clientIndexes }: ServerGroup,
+): Promise<void> {
+  await Promise.all(clientIndexes.map((index) => java.close(index)))
   await Promise.all(servers.map((server) => server.stop()))
 }
 
-async function sides(scene: Scene, field: Field): Promise<Sides> {
-  const { servers, places } = field
-  const members = await Promise.all(servers.map(({ port }) => scene.holdfast({}, port)))
+async function sides(scope: TestScope, group: ServerGroup): Promise<Sides> {
+  const { servers, clientIndexes } = group
+  const members = await Promise.all(servers.map(({ port }) => scope.holdfast({}, port)))
   const [first] = members
   if (first === undefined) throw new Error('there is no server')
   const ref = multiReference(
-    places.map((place) => onServer(place, reference('getLock', scene.name))),
+    clientIndexes.map((index) => onServer(index, reference('getLock', scope.name))),
     'getRedLock',
   )
   return {
-    field,
+    group,
     members,
-    java: new JavaLock(scene.thread(), ref),
-    node: first.redLock(scene.name, members, { memberTimeout: PATIENCE_MS }),
+    java: new JavaLock(scope.thread(), ref),
+    node: first.redLock(scope.name, members, { memberTimeout: MEMBER_TIMEOUT_MS }),
   }
 }
 
 /** Java's lock of that name on one of the servers, as another thread has it. */
-function single(scene: Scene, { field }: Sides, place: number): JavaLock {
-  const ref = onServer(field.places[place] ?? NaN, reference('getLock', scene.name))
-  return new JavaLock(scene.thread('single'), ref)
+function single(scope: TestScope, { group }: Sides, index: number): JavaLock {
+  const ref = onServer(group.clientIndexes[index] ?? NaN, reference('getLock', scope.name))
+  return new JavaLock(scope.thread('single'), ref)
 }
 
 /** On which servers somebody has the lock. */
-function taken({ name }: Scene, { servers }: Field): Promise<boolean[]> {
+function taken({ name }: TestScope, { servers }: ServerGroup): Promise<boolean[]> {
   return Promise.all(servers.map(async (server) => (await server.send('EXISTS', name)) === 1))
 }
 
-function untilTaken(scene: Scene, field: Field, places: readonly boolean[]): Promise<void> {
+function untilTaken(scope: TestScope, group: ServerGroup, clientIndexes: readonly boolean[]): Promise<void> {
   return eventually(
-    async () => String(await taken(scene, field)) === String(places),
-    `taken: ${String(places)}`,
+    async () => String(await taken(scope, group)) === String(clientIndexes),
+    `taken: ${String(clientIndexes)}`,
   )
 }
 
-function held(stage: Stage, field: () => Field): void {
-  stage.test('Java holds it: Node gets neither it nor the lock on any server', async (scene) => {
-    const both = await sides(scene, field())
+function held(fixture: RedissonFixture, group: () => ServerGroup): void {
+  fixture.test('Java holds it: Node gets neither it nor the lock on any server', async (scope) => {
+    const both = await sides(scope, group())
     const { java, node, members } = both
-    await java.lock(AGES_MS)
+    await java.lock(VERY_LONG_MS)
     expect(await node.tryAcquire()).toBeNull()
-    for (const member of members) expect(await member.lock(scene.name).tryAcquire()).toBeNull()
+    for (const member of members) expect(await member.lock(scope.name).tryAcquire()).toBeNull()
     await java.unlock()
-    await untilTaken(scene, both.field, NONE)
+    await untilTaken(scope, both.group, NONE)
     const lease = await node.tryAcquire()
     expect(lease?.held).toBe(true)
-    await untilTaken(scene, both.field, ALL)
+    await untilTaken(scope, both.group, ALL)
   })
 
-  stage.test('Node holds it: Java gets neither it nor the lock on any server', async (scene) => {
-    const both = await sides(scene, field())
+  fixture.test('Node holds it: Java gets neither it nor the lock on any server', async (scope) => {
+    const both = await sides(scope, group())
     const { java, node } = both
-    const lease = await node.acquire({ leaseTime: AGES_MS })
-    expect(await java.tryLock(0, AGES_MS)).toBe(false)
-    await untilTaken(scene, both.field, ALL)
-    for (const place of PLACES) expect(await single(scene, both, place).tryLock()).toBe(false)
+    const lease = await node.acquire({ leaseTime: VERY_LONG_MS })
+    expect(await java.tryLock(0, VERY_LONG_MS)).toBe(false)
+    await untilTaken(scope, both.group, ALL)
+    for (const index of SERVER_INDEXES) expect(await single(scope, both, index).tryLock()).toBe(false)
     expect(await lease.release()).toBe('released')
-    expect(await java.tryLock(0, AGES_MS)).toBe(true)
-    expect(await taken(scene, both.field)).toEqual(ALL)
+    expect(await java.tryLock(0, VERY_LONG_MS)).toBe(true)
+    expect(await taken(scope, both.group)).toEqual(ALL)
   })
 
-  stage.test('one server is taken by somebody: a majority is enough for either', async (scene) => {
-    const both = await sides(scene, field())
+  fixture.test('one server is taken by somebody: a majority is enough for either', async (scope) => {
+    const both = await sides(scope, group())
     const { java, node } = both
-    await single(scene, both, 1).lock(AGES_MS)
-    expect(await java.tryLock(0, AGES_MS)).toBe(true)
+    await single(scope, both, 1).lock(VERY_LONG_MS)
+    expect(await java.tryLock(0, VERY_LONG_MS)).toBe(true)
     expect(await node.tryAcquire()).toBeNull()
     await java.unlock()
-    await untilTaken(scene, both.field, [false, true, false])
-    const lease = await node.acquire({ leaseTime: AGES_MS })
-    expect(await java.tryLock(0, AGES_MS)).toBe(false)
+    await untilTaken(scope, both.group, [false, true, false])
+    const lease = await node.acquire({ leaseTime: VERY_LONG_MS })
+    expect(await java.tryLock(0, VERY_LONG_MS)).toBe(false)
     expect(await lease.release()).toBe('released')
   })
 
-  stage.test('two servers are taken: neither gets it, and neither leaves anything', async (scene) => {
-    const both = await sides(scene, field())
-    for (const place of [0, 2]) await single(scene, both, place).lock(AGES_MS)
+  fixture.test('two servers are taken: neither gets it, and neither leaves anything', async (scope) => {
+    const both = await sides(scope, group())
+    for (const index of [0, 2]) await single(scope, both, index).lock(VERY_LONG_MS)
     expect(await both.node.tryAcquire()).toBeNull()
-    expect(await both.java.tryLock(0, AGES_MS)).toBe(false)
-    await untilTaken(scene, both.field, [true, false, true])
+    expect(await both.java.tryLock(0, VERY_LONG_MS)).toBe(false)
+    await untilTaken(scope, both.group, [true, false, true])
   })
 
-  stage.test('kept by the watchdogs; lost when Java takes two of the servers by force', async (scene) => {
-    const both = await sides(scene, field())
+  fixture.test('kept by the watchdogs; lost when Java takes two of the servers by force', async (scope) => {
+    const both = await sides(scope, group())
     const lease = await both.node.acquire()
     await sleep(1.3 * WATCHDOG_MS)
     expect([lease.held, await both.java.tryLock()]).toEqual([true, false])
-    await single(scene, both, 0).forceUnlock()
-    await single(scene, both, 1).forceUnlock()
+    await single(scope, both, 0).forceUnlock()
+    await single(scope, both, 1).forceUnlock()
     await eventually(() => lease.signal.aborted, 'the loss is seen')
     expect(['stolen', 'expired']).toContain(await lease.release())
-    await untilTaken(scene, both.field, NONE)
+    await untilTaken(scope, both.group, NONE)
     expect(await both.java.tryLock()).toBe(true)
   })
 }
 
-function handedOver(stage: Stage, field: () => Field): void {
-  stage.test('each waits for the other, and hears it', async (scene) => {
-    const both = await sides(scene, field())
+function handOffs(fixture: RedissonFixture, group: () => ServerGroup): void {
+  fixture.test('each waits for the other, and hears it', async (scope) => {
+    const both = await sides(scope, group())
     const { java, node } = both
-    await java.lock(AGES_MS)
-    const inNode = watch(node.acquire({ leaseTime: AGES_MS, pollInterval: AGES_MS }))
-    await untilHeard(scene, both.field)
+    await java.lock(VERY_LONG_MS)
+    const inNode = trackSettled(node.acquire({ leaseTime: VERY_LONG_MS, pollInterval: VERY_LONG_MS }))
+    await untilSubscribed(scope, both.group)
     expect(inNode.settled).toBe(false)
     await java.unlock()
     const lease = await inNode.promise
-    const inJava = watch(java.tryLock(AGES_MS / 2, AGES_MS))
+    const inJava = trackSettled(java.tryLock(VERY_LONG_MS / 2, VERY_LONG_MS))
     await sleep(100)
     expect(inJava.settled).toBe(false)
     await lease.release()
     expect(await inJava.promise).toBe(true)
   })
 
-  stage.test('Java and Node in turn: nobody meets anybody', async (scene) => {
-    const both = await sides(scene, field())
-    await expectPeace(scene, {
+  fixture.test('Java and Node in turn: nobody meets anybody', async (scope) => {
+    const both = await sides(scope, group())
+    await expectSafeContention(scope, {
       java: [{ reference: both.java.reference, kind: 'alone' }],
-      node: [{ enter: () => both.node.acquire({ leaseTime: AGES_MS }), kind: 'alone' }],
-      leaseMs: AGES_MS,
+      node: [{ enter: () => both.node.acquire({ leaseTime: VERY_LONG_MS }), kind: 'alone' }],
+      leaseMs: VERY_LONG_MS,
     })
   })
 }
 
 /** Waits until somebody listens to the lock's channel on each server. */
-function untilHeard({ name }: Scene, { servers }: Field): Promise<void> {
+function untilSubscribed({ name }: TestScope, { servers }: ServerGroup): Promise<void> {
   const channel = `redisson_lock__channel:{${name}}`
   return eventually(async () => {
     const replies = await Promise.all(servers.map((server) => server.send('PUBSUB', 'NUMSUB', channel)))
@@ -190,22 +193,22 @@ function untilHeard({ name }: Scene, { servers }: Field): Promise<void> {
   }, 'somebody listens on each server')
 }
 
-function oneDown(stage: Stage): void {
-  stage.test('a server is down: the other two decide, for both, and hand over', async (scene) => {
-    const field = await openField(stage)
-    scene.atEnd(() => closeField(stage, field))
-    const both = await sides(scene, field)
+function oneDown(fixture: RedissonFixture): void {
+  fixture.test('a server is down: the other two decide, for both, and hand over', async (scope) => {
+    const group = await openGroup(fixture)
+    scope.onCleanup(() => closeGroup(fixture, group))
+    const both = await sides(scope, group)
     const { java, node } = both
-    await java.lock(AGES_MS)
-    await field.servers[2]?.stop()
+    await java.lock(VERY_LONG_MS)
+    await group.servers[2]?.stop()
     expect(await node.tryAcquire()).toBeNull()
-    const waiting = watch(node.acquire({ leaseTime: AGES_MS }))
+    const waiting = trackSettled(node.acquire({ leaseTime: VERY_LONG_MS }))
     await sleep(100)
     expect(waiting.settled).toBe(false)
     await java.unlock()
     const lease = await waiting.promise
-    expect(await java.tryLock(0, AGES_MS)).toBe(false)
-    const inJava = watch(java.tryLock(AGES_MS / 2, AGES_MS))
+    expect(await java.tryLock(0, VERY_LONG_MS)).toBe(false)
+    const inJava = trackSettled(java.tryLock(VERY_LONG_MS / 2, VERY_LONG_MS))
     await sleep(100)
     expect(inJava.settled).toBe(false)
     expect(await lease.release()).toBe('released')

@@ -2,8 +2,8 @@
 import { describe, expect } from 'vitest'
 import { both, exclusiveSuite, type LockKind } from './exclusive.suite.js'
 import { reference } from './support/java-objects.js'
-import { watch } from './support/pending.js'
-import { AGES_MS, type Stage } from './support/fixture.js'
+import { trackSettled } from './support/pending.js'
+import { VERY_LONG_MS, type RedissonFixture } from './support/fixture.js'
 
 const SPIN: LockKind = {
   title: 'SpinLock and getSpinLock',
@@ -15,22 +15,22 @@ const SPIN: LockKind = {
 }
 
 /** Declares the tests of the spin lock. */
-export function spinSuite(stage: Stage): void {
-  exclusiveSuite(stage, SPIN)
+export function spinSuite(fixture: RedissonFixture): void {
+  exclusiveSuite(fixture, SPIN)
   describe('SpinLock and getSpinLock, the waiting', () => {
-    stage.test('to and fro, ages before the leases end, without a message', async (scene) => {
-      const { java, node } = await both(scene, SPIN)
-      const heard = await scene.hear(`redisson_lock__channel:{${scene.name}}`)
-      await java.lock(AGES_MS)
-      const inNode = watch(node.acquire({ leaseTime: AGES_MS }))
+    fixture.test('to and fro, ages before the leases end, without a message', async (scope) => {
+      const { java, node } = await both(scope, SPIN)
+      const received = await scope.recordMessages(`redisson_lock__channel:{${scope.name}}`)
+      await java.lock(VERY_LONG_MS)
+      const inNode = trackSettled(node.acquire({ leaseTime: VERY_LONG_MS }))
       expect(inNode.settled).toBe(false)
       await java.unlock()
       const lease = await inNode.promise
-      const inJava = watch(java.lock(AGES_MS))
+      const inJava = trackSettled(java.lock(VERY_LONG_MS))
       await lease.release()
       await inJava.promise
       await java.unlock()
-      expect(await heard.take()).toEqual([])
+      expect(await received.take()).toEqual([])
     })
   })
 }

@@ -11,10 +11,10 @@ import { redSuite } from './red.suite.js'
 import { readWriteSuite } from './read-write.suite.js'
 import { semaphoreSuite } from './semaphore.suite.js'
 import { spinSuite } from './spin.suite.js'
-import { Stage } from './support/fixture.js'
+import { RedissonFixture } from './support/fixture.js'
 import { wireSuite } from './wire.suite.js'
 
-const SUITES: readonly ((stage: Stage) => void)[] = [
+const SUITES: readonly ((fixture: RedissonFixture) => void)[] = [
   wireSuite,
   lockSuite,
   fairSuite,
@@ -32,7 +32,7 @@ const SUITES: readonly ((stage: Stage) => void)[] = [
 /** Declares all tests with one version of Redisson. */
 export function interopWith(version: string): void {
   describe.concurrent(`Redisson ${version}`, () => {
-    const stage = new Stage(version)
-    for (const suite of SUITES) suite(stage)
+    const fixture = new RedissonFixture(version)
+    for (const suite of SUITES) suite(fixture)
   })
 }

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { Holdfast } from '../../../src/index.js'
-import { begin, holdfast, PROGRAM } from '../../e2e/cli/shell.js'
+import { startHoldfast, holdfast, PROGRAM } from '../../e2e/cli/shell.js'
 import { freePort } from '../../support/ports.js'
 import { startRedis, type RedisServer } from '../../support/server.js'
 import { surfaceOf, type Surface } from './cli-surface.js'
@@ -103,8 +103,8 @@ describe('exit codes', () => {
   })
 
   test.for(['observe', 'top'])('143: holdfast %s is terminated', async (command) => {
-    const running = begin(server.url, '--url', server.url, '--json', command, 'nothing')
-    await running.writes('\n', 60_000)
+    const running = startHoldfast(server.url, '--url', server.url, '--json', command, 'nothing')
+    await running.waitForOutput('\n', 60_000)
     running.kill('SIGTERM')
     expect(await running.ended).toMatchObject({ code: 143 })
   })

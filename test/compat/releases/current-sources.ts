@@ -10,7 +10,7 @@ const golden = join(RELEASE_FOLDER, 'test', 'golden') + sep
 const [tests, sources] = [join(RELEASE_FOLDER, 'test') + sep, join(RELEASE_FOLDER, 'src') + sep]
 
 /** What tests of the release import from its `src` comes from ours. */
-export function todaysSources(): Plugin {
+export function currentSources(): Plugin {
   return {
     name: 'holdfast:current-sources',
     enforce: 'pre',

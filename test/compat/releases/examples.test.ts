@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { afterAll, expect, test } from 'vitest'
 import { examplesIn, runExample } from '../../../tools/test/examples.mjs'
 import { ensureRelease } from '../../../tools/test/release.mjs'
-import { HASTY_EXAMPLES } from './exceptions.js'
+import { TIMING_SENSITIVE_EXAMPLES } from './exceptions.js'
 
 const release = ensureRelease()
 // Beside the release, whose own package would be found from within it.
@@ -15,8 +15,8 @@ afterAll(() => {
 })
 
 // One after the other: some let a moment pass for a lock to be taken, which must be enough on a busy machine too.
-const steady = examplesIn(folder).filter((file) => !Object.hasOwn(HASTY_EXAMPLES, file))
-test.for(steady)('%s', async (file) => {
+const reliable = examplesIn(folder).filter((file) => !Object.hasOwn(TIMING_SENSITIVE_EXAMPLES, file))
+test.for(reliable)('%s', async (file) => {
   const { code, output } = await runExample(file, folder)
   expect(code, output).toBe(0)
 })

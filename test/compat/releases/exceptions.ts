@@ -10,27 +10,27 @@ interface Exceptions {
    */
   readonly changed: Readonly<Record<string, string>>
   /** By a part of their name: what cannot be told on a busy machine. They do not run. */
-  readonly hasty: Readonly<Record<string, string>>
+  readonly timingSensitive: Readonly<Record<string, string>>
   /** Whole groups, by their name, for the same reason. */
-  readonly hastyGroups?: Readonly<Record<string, string>>
+  readonly timingSensitiveGroups?: Readonly<Record<string, string>>
 }
 
-const RENEWED = 'a lease of 1.8 to 3 s ends when the process has to stand still for that long'
+const SHORT_LEASE = 'a lease of 1.8 to 3 s ends when the process has to stand still for that long'
 
-const LISTENS =
+const ASSUMES_SUBSCRIBED =
   'it takes for granted that a waiter has subscribed, and looked once more, 20 ms after its first wake-up'
-const OUTSIDE =
+const CHECK_OUTSIDE_TRANSACTION =
   'it calls `check` outside of a transaction, which guards nothing: the answer was wrong, and is now an error'
 
 /** Files that are not named have none. */
 export const EXCEPTIONS: Readonly<Record<string, Exceptions>> = {
   'contract/ioredis6': {
     changed: {},
-    hasty: {
-      'by the message of the release': LISTENS,
-      'by the message of a forced release': LISTENS,
+    timingSensitive: {
+      'by the message of the release': ASSUMES_SUBSCRIBED,
+      'by the message of a forced release': ASSUMES_SUBSCRIBED,
     },
-    hastyGroups: {
+    timingSensitiveGroups: {
       'in the course of time':
         'all of its tests run at once, with leases and waits of 40 to 1,000 ms. They run in memory, where the tests move ' +
         'the clock. One of them tries nothing there, and is of the past: a fair waiter listens on the common channel, too',
@@ -38,40 +38,40 @@ export const EXCEPTIONS: Readonly<Record<string, Exceptions>> = {
   },
   'postgres/sql-guard': {
     changed: {
-      'keep resources apart, and tell tokens apart up to 2^53−1': OUTSIDE,
-      'go by the name of the table': OUTSIDE,
+      'keep resources apart, and tell tokens apart up to 2^53−1': CHECK_OUTSIDE_TRANSACTION,
+      'go by the name of the table': CHECK_OUTSIDE_TRANSACTION,
     },
-    hasty: {},
+    timingSensitive: {},
   },
   'golden/fair-lock': {
     changed: {
       'held without a queue: the key of the lock, and after the release nothing':
         'the release also tells those who wait for a plain lock of that name: one message more, on the channel of plain locks',
     },
-    hasty: {},
+    timingSensitive: {},
   },
   'golden/locks': {
     changed: {},
-    hasty: {
-      'three periods of renewal': RENEWED,
-      'a Java program takes it by force': RENEWED,
+    timingSensitive: {
+      'three periods of renewal': SHORT_LEASE,
+      'a Java program takes it by force': SHORT_LEASE,
       'a lost message costs no more than the pause between two looks':
         'it takes for granted that a waiter listens before it looks by itself',
     },
   },
   'golden/read-write-lock': {
     changed: {},
-    hasty: {
-      'our renewal raises our own holds only': RENEWED,
-      'its renewal cuts the time of all to its own': RENEWED,
-      'force from its side': RENEWED,
+    timingSensitive: {
+      'our renewal raises our own holds only': SHORT_LEASE,
+      'its renewal cuts the time of all to its own': SHORT_LEASE,
+      'force from its side': SHORT_LEASE,
       'a reader of its own that died': 'its lease of 300 ms may end before ours begins',
     },
   },
 }
 
 /** Examples that cannot be told from broken ones on a busy machine. */
-export const HASTY_EXAMPLES: Readonly<Record<string, string>> = {
+export const TIMING_SENSITIVE_EXAMPLES: Readonly<Record<string, string>> = {
   'cache-rebuild.ts':
     'its readers, in two clients, leave the writer of a third no gap where each read takes long',
   'graceful-shutdown.ts': 'it ends itself 100 ms after its start, by when it must have its lock',

@@ -5,7 +5,7 @@ import { ensureRelease } from '../../../tools/test/release.mjs'
 
 export type Library = typeof today
 
-export const TODAY: Library = today
+export const CURRENT: Library = today
 
 /** Loads the release's own sources from the git history. No build is involved. */
 export async function libraryOf(commit: string): Promise<Library> {

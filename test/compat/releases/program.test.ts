@@ -2,16 +2,16 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { complaintsAbout } from '../../e2e/package/compiler.js'
+import { compileErrors } from '../../e2e/package/compiler.js'
 import { startRedis } from '../../support/server.js'
 import { programFolder, runProgram, SOURCE } from './run-program.js'
 
 test("a program written for c80bc81 compiles against today's declarations", () => {
   const folder = programFolder()
   writeFileSync(join(folder, 'program.ts'), SOURCE)
-  expect(
-    complaintsAbout(folder, ['program.ts'], { module: 'nodenext', moduleResolution: 'nodenext' }),
-  ).toEqual([])
+  expect(compileErrors(folder, ['program.ts'], { module: 'nodenext', moduleResolution: 'nodenext' })).toEqual(
+    [],
+  )
 })
 
 test("a program written for c80bc81 runs on today's build", async () => {

@@ -24,24 +24,28 @@ const exclusive: Readonly<Record<string, today.ExclusiveLock>> = {
 }
 
 /** Counts who is inside, on the server, where all processes are counted. */
-async function inside(name: string, most: number): Promise<void> {
+async function checkHolderCount(name: string, maxHolders: number): Promise<void> {
   const count = await redis.incr(`inside:${name}`)
-  if (count > most) console.log(`${name}: ${count} are inside`)
+  if (count > maxHolders) console.log(`${name}: ${count} are inside`)
   await redis.decr(`inside:${name}`)
 }
 
 async function round(): Promise<void> {
-  for (const [name, lock] of Object.entries(exclusive)) await lock.using(() => inside(name, 1))
+  for (const [name, lock] of Object.entries(exclusive)) await lock.using(() => checkHolderCount(name, 1))
   await holdfast.readWriteLock('read-write').read.using(async () => {
     if (Number(await redis.get('inside:write')) > 0) console.log('read: a writer is inside')
   })
   await holdfast.fencedLock('fenced').using(async ({ token }) => {
-    await inside('fenced', 1)
+    await checkHolderCount('fenced', 1)
     const before = Number(await redis.getset('token', token))
     if (before >= token) console.log(`fenced: token ${token} after ${before}`)
   })
-  await holdfast.semaphore('semaphore', { permits: PERMITS }).using(() => inside('semaphore', PERMITS))
-  await holdfast.permitSemaphore('permits', { permits: PERMITS }).using(() => inside('permits', PERMITS))
+  await holdfast
+    .semaphore('semaphore', { permits: PERMITS })
+    .using(() => checkHolderCount('semaphore', PERMITS))
+  await holdfast
+    .permitSemaphore('permits', { permits: PERMITS })
+    .using(() => checkHolderCount('permits', PERMITS))
 }
 
 process.stdin.resume()

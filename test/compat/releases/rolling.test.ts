@@ -8,14 +8,14 @@ import { ensureRelease } from '../../../tools/test/release.mjs'
 import { eventually } from '../../support/eventually.js'
 import { startRedis } from '../../support/server.js'
 
-const [RELEASE, TODAY] = [ensureRelease(), join(import.meta.dirname, '../../..')].map((folder) =>
+const [RELEASE, CURRENT] = [ensureRelease(), join(import.meta.dirname, '../../..')].map((folder) =>
   join(folder, 'src/index.ts'),
 ) as [string, string]
 const PROGRAM = join(import.meta.dirname, 'rolling.program.ts')
 /** For each process, in the company of each other one. */
 const ROUNDS = 3
 /** Only says when to give up. */
-const WITHIN_MS = 100_000
+const TIMEOUT_MS = 100_000
 
 /** A process. It is killed when the test is finished. */
 class Member {
@@ -48,20 +48,20 @@ class Member {
   }
 }
 
-async function goAround(members: readonly Member[]): Promise<void> {
-  const wanted = members.map((member) => member.rounds + ROUNDS)
-  const done = () => members.every((member, i) => member.rounds >= (wanted[i] ?? 0))
-  await eventually(done, `all go around:\n${members.map(({ errors }) => errors).join('\n')}`, WITHIN_MS)
+async function untilMoreRounds(members: readonly Member[]): Promise<void> {
+  const targets = members.map((member) => member.rounds + ROUNDS)
+  const done = () => members.every((member, i) => member.rounds >= (targets[i] ?? 0))
+  await eventually(done, `all go around:\n${members.map(({ errors }) => errors).join('\n')}`, TIMEOUT_MS)
 }
 
 test('nobody meets anybody inside, nobody is kept out, and tokens only grow', async () => {
   await using server = await startRedis()
   const members = [new Member(RELEASE, server.port), new Member(RELEASE, server.port)]
-  await goAround(members)
+  await untilMoreRounds(members)
   // On to today, and back again, as when something else was wrong with the deployment.
-  for (const module of [TODAY, TODAY, RELEASE]) {
+  for (const module of [CURRENT, CURRENT, RELEASE]) {
     members.push(new Member(module, server.port))
-    await goAround(members)
+    await untilMoreRounds(members)
     await members.shift()?.leave()
   }
   for (const member of members) await member.leave()

@@ -6,12 +6,12 @@ import { createConnection } from 'mysql2/promise'
 import pg from 'pg'
 import { assert, describe, expect, onTestFinished, test } from 'vitest'
 import type { ExclusiveLock, Holdfast, LockInUse, SqlQuery } from '../../../src/index.js'
-import { libraryOf, TODAY, type Library } from './libraries.js'
+import { libraryOf, CURRENT, type Library } from './libraries.js'
 import { RedisStore, ServerStore, type Store } from './stores.js'
 
-const AGES_MS = 600_000
-const HELD = { leaseTime: AGES_MS }
-const WAITING = { leaseTime: AGES_MS, pollInterval: AGES_MS }
+const VERY_LONG_MS = 600_000
+const HELD = { leaseTime: VERY_LONG_MS }
+const WAITING = { leaseTime: VERY_LONG_MS, pollInterval: VERY_LONG_MS }
 
 const LOCKS: Readonly<Record<string, (holdfast: Holdfast, name: string) => ExclusiveLock>> = {
   lock: (holdfast, name) => holdfast.lock(name),
@@ -50,10 +50,10 @@ export async function sharedObjectsSuite(commit: string, store: Store): Promise<
   const release = await libraryOf(commit)
   const missing = [...MISSING[store.kind], ...(ADDED_AFTER[commit] ?? [])]
   describe(`${commit} first, then today`, () => {
-    declareTests(store, missing, [release, TODAY])
+    declareTests(store, missing, [release, CURRENT])
   })
   describe(`today first, then ${commit}`, () => {
-    declareTests(store, missing, [TODAY, release])
+    declareTests(store, missing, [CURRENT, release])
   })
 }
 
@@ -87,9 +87,9 @@ function declareTests(
       const lease = await mine.acquire(HELD)
       expect(await theirs.tryAcquire()).toBeNull()
       expect(await theirs.isHeldBy(lease.owner)).toBe(true)
-      expect(await theirs.remainingTime()).toBeGreaterThan(AGES_MS / 2)
+      expect(await theirs.remainingTime()).toBeGreaterThan(VERY_LONG_MS / 2)
       const waiting = theirs.acquire(WAITING)
-      if (kind !== 'spin lock') await store.waitedFor(name)
+      if (kind !== 'spin lock') await store.untilWaiters(name)
       expect(await lease.release()).toBe('released')
       const next = await waiting
       expect(await mine.isHeldBy(next.owner)).toBe(true)
@@ -105,7 +105,7 @@ function declareTests(
     for (const [i, library] of [second, first, second, first].entries()) {
       const lock = (await store.holdfast(library)).fairLock(name)
       waiting.push(lock.using(WAITING, () => order.push(i)))
-      await store.waitedFor(name, i + 1)
+      await store.untilWaiters(name, i + 1)
     }
     await lease.release()
     await Promise.all(waiting)
@@ -138,8 +138,8 @@ function declareTests(
     const [mine, theirs] = await both()
     const term = await mine.leader(name).campaign()
     expect(await theirs.leader(name).current()).toMatchObject({ owner: term.owner, token: term.token })
-    const campaign = theirs.leader(name).campaign({ pollInterval: AGES_MS })
-    await store.waitedFor(name)
+    const campaign = theirs.leader(name).campaign({ pollInterval: VERY_LONG_MS })
+    await store.untilWaiters(name)
     expect(await term.resign()).toBe('released')
     expect((await campaign).token).toBeGreaterThan(term.token)
   })
@@ -175,7 +175,7 @@ function declareTests(
     const readers = [await mine?.read.acquire(HELD), await theirs?.read.acquire(HELD)]
     expect(await mine?.write.tryAcquire()).toBeNull()
     const waiting = theirs?.write.acquire(WAITING)
-    await store.waitedFor(name)
+    await store.untilWaiters(name)
     await readers[1]?.release()
     expect(await theirs?.write.isLocked()).toBe(false)
     await readers[0]?.release()
@@ -188,7 +188,7 @@ function declareTests(
     const writer = await theirs?.write.acquire(HELD)
     expect(await mine?.read.tryAcquire()).toBeNull()
     const reading = mine?.read.acquire(WAITING)
-    await store.waitedFor(name)
+    await store.untilWaiters(name)
     await writer?.release()
     expect((await reading)?.held).toBe(true)
   })
@@ -220,7 +220,7 @@ function declareTests(
     const lease = await mine?.acquire(HELD)
     expect(await theirs?.tryAcquire()).toBeNull()
     const waiting = theirs?.acquire(WAITING)
-    await store.waitedFor(name)
+    await store.untilWaiters(name)
     expect(await lease?.release()).toBe('released')
     expect(await mine?.isHeldBy((await waiting)?.owner ?? '')).toBe(true)
   })
@@ -231,8 +231,8 @@ function declareTests(
     const taken = await mine?.acquire(2)
     expect(await theirs?.available()).toBe(1)
     expect(await theirs?.tryAcquire(2)).toBeNull()
-    const waiting = theirs?.acquire(2, { pollInterval: AGES_MS })
-    await store.waitedFor(name)
+    const waiting = theirs?.acquire(2, { pollInterval: VERY_LONG_MS })
+    await store.untilWaiters(name)
     expect(await taken?.release()).toBe('released')
     expect((await waiting)?.permits).toBe(2)
     expect(await mine?.drain()).toBe(1)
@@ -261,11 +261,11 @@ function declareTests(
     expect(await theirs?.acquired()).toBe(2)
     // On ZooKeeper only the holding process can change the time of a permit.
     if (store.kind !== 'zookeeper') {
-      expect(await theirs?.updateLeaseTime(id, 3 * AGES_MS)).toBe(true)
-      expect(await mine?.remainingTime(id)).toBeGreaterThan(2 * AGES_MS)
+      expect(await theirs?.updateLeaseTime(id, 3 * VERY_LONG_MS)).toBe(true)
+      expect(await mine?.remainingTime(id)).toBeGreaterThan(2 * VERY_LONG_MS)
     }
     const waiting = theirs?.acquire(WAITING)
-    await store.waitedFor(name)
+    await store.untilWaiters(name)
     await mine?.release(other)
     expect((await waiting)?.ids).toHaveLength(1)
     await theirs?.release(id)
@@ -277,8 +277,8 @@ function declareTests(
     const [mine, theirs] = (await both()).map((holdfast) => holdfast.countDownLatch(name))
     expect(await mine?.trySetCount(2)).toBe(true)
     expect(await theirs?.trySetCount(3)).toBe(false)
-    const waiting = [mine, theirs].map((latch) => latch?.wait({ pollInterval: AGES_MS }))
-    await store.waitedFor(name, 2)
+    const waiting = [mine, theirs].map((latch) => latch?.wait({ pollInterval: VERY_LONG_MS }))
+    await store.untilWaiters(name, 2)
     expect([await theirs?.countDown(), await mine?.countDown()]).toEqual([1, 0])
     await Promise.all(waiting)
     expect(await theirs?.getCount()).toBe(0)

@@ -15,13 +15,13 @@ export interface Store {
   /** Closed when the test ends. Each `member`, from 0 to 2, has its own data, for red locks. */
   holdfast(library: Library, member?: number): Promise<Holdfast>
   /** Resolves when this many instances wait for the object. */
-  waitedFor(name: string, count?: number): Promise<void>
+  untilWaiters(name: string, count?: number): Promise<void>
 }
 
 /** Every option that changes stored names. */
 const OPTIONS: HoldfastOptions = { keyPrefix: 'app:', nameMapper: (name) => `${name}:mapped` }
 /** Only limits how long a failing test takes. */
-const GIVE_UP_MS = 45_000
+const TIMEOUT_MS = 45_000
 
 function closedAfterTest(holdfast: Holdfast): Holdfast {
   onTestFinished(() => holdfast.close({ drain: 0 }))
@@ -59,14 +59,14 @@ export class RedisStore implements Store {
   }
 
   /** Counts the subscribers of the object's channels, whatever those are called. */
-  async waitedFor(name: string, count = 1): Promise<void> {
+  async untilWaiters(name: string, count = 1): Promise<void> {
     const subscribed = async (): Promise<boolean> => {
       const channels = (await this.server().send('PUBSUB', 'CHANNELS', `*${name}:*`)) as readonly string[]
       const counts = (await this.server().send('PUBSUB', 'NUMSUB', ...channels)) as readonly unknown[]
       const sum = counts.reduce<number>((all, word, i) => (i % 2 === 0 ? all : all + Number(word)), 0)
       return sum >= count
     }
-    await eventually(subscribed, `${count} subscribe to ${name}`, GIVE_UP_MS)
+    await eventually(subscribed, `${count} subscribe to ${name}`, TIMEOUT_MS)
   }
 }
 
@@ -100,9 +100,9 @@ export class ServerStore implements Store {
   }
 
   /** Counts the calls whose first attempt found the object busy. */
-  async waitedFor(name: string, count = 1): Promise<void> {
+  async untilWaiters(name: string, count = 1): Promise<void> {
     const waiting = () => this.#waits.filter((lock) => lock.includes(name)).length >= count
-    await eventually(waiting, `${count} wait for ${name}`, GIVE_UP_MS)
+    await eventually(waiting, `${count} wait for ${name}`, TIMEOUT_MS)
     if (this.kind === 'postgres') await this.#listening(name)
   }
 
@@ -110,7 +110,7 @@ export class ServerStore implements Store {
   async #listening(name: string): Promise<void> {
     const query = `SELECT 1 FROM holdfast_locks WHERE name LIKE '%${name}%' AND wait_ms > 0`
     const marked = async () => (await POSTGRES_CLIENTS.pg(this.url, query)).length > 0
-    await eventually(marked, `the row of ${name} is marked as awaited`, GIVE_UP_MS)
+    await eventually(marked, `the row of ${name} is marked as awaited`, TIMEOUT_MS)
     // A new connection usually takes longer than the retry. If not, the test checks less but still passes.
     await marked()
   }

@@ -7,23 +7,25 @@ import { EXCEPTIONS, hideAddedFields } from './exceptions.js'
 /** Declares the tests of one of its files, named by its path in `test` without the ending. */
 export function suiteOfRelease(file: string): void {
   describe(file, async () => {
-    heedExceptions(file)
+    applyExceptions(file)
     hideAddedFields(file)
     await import(join(ensureRelease(), 'test', `${file}.test.ts`))
   })
 }
 
-function heedExceptions(file: string): void {
-  const { changed = {}, hasty = {}, hastyGroups = {} } = EXCEPTIONS[file] ?? {}
+function applyExceptions(file: string): void {
+  const { changed = {}, timingSensitive = {}, timingSensitiveGroups = {} } = EXCEPTIONS[file] ?? {}
   const reasonFor = (name: string): string | undefined =>
-    Object.entries(hasty).find(([words]) => name.includes(words))?.[1]
+    Object.entries(timingSensitive).find(([fragment]) => name.includes(fragment))?.[1]
   test('has all tests that exceptions speak of', ({ task }) => {
     const all = task.suite?.tasks ?? []
     const names = testsIn(all)
-    const isTest = (words: string): boolean => names.some((name) => name.includes(words))
-    expect(Object.keys({ ...changed, ...hasty }).filter((words) => !isTest(words))).toEqual([])
+    const isTest = (fragment: string): boolean => names.some((name) => name.includes(fragment))
+    expect(Object.keys({ ...changed, ...timingSensitive }).filter((fragment) => !isTest(fragment))).toEqual(
+      [],
+    )
     // Now, since a group begins its tests before any of them could be skipped.
-    for (const name of Object.keys(hastyGroups)) expect(leaveOut(all, name)).toBeGreaterThan(0)
+    for (const name of Object.keys(timingSensitiveGroups)) expect(skipGroups(all, name)).toBeGreaterThan(0)
   })
   beforeEach(({ task, skip }) => {
     if (Object.hasOwn(changed, task.name)) Object.assign(task, { fails: true })
@@ -33,14 +35,14 @@ function heedExceptions(file: string): void {
 }
 
 /** Leaves out all groups of that name, and counts them. */
-function leaveOut(tasks: readonly RunnerTask[], name: string): number {
+function skipGroups(tasks: readonly RunnerTask[], name: string): number {
   let count = 0
   for (const task of tasks) {
     if (task.type !== 'suite') continue
     if (task.name === name) {
       task.mode = 'skip'
       count += 1
-    } else count += leaveOut(task.tasks, name)
+    } else count += skipGroups(task.tasks, name)
   }
   return count
 }

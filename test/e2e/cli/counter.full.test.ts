@@ -4,12 +4,12 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { startRedis, type RedisServer } from '../../support/server.js'
-import { begin } from './shell.js'
+import { startHoldfast } from './shell.js'
 
 const SHELLS = 60
-const EVERY = 7
-const AT_ONCE = 12
-const PATIENCE_MS = 200_000
+const KILL_EVERY = 7
+const CONCURRENCY = 12
+const TIMEOUT_MS = 200_000
 
 let server: RedisServer
 let folder: string
@@ -28,20 +28,20 @@ test('the sum is right', { timeout: 300_000 }, async () => {
   writeFileSync(journal, '')
   // What was written counts, and is noted in the same breath: whoever is killed before has done nothing.
   const add = `n=$(cat ${number}); sleep 0.05; echo $((n + 1)) >${number}.$$; mv ${number}.$$ ${number}; echo "$((n + 1))" >>${journal}`
-  const one = async (i: number): Promise<void> => {
-    const shell = begin(server.url, 'run', '--lease', '3', 'sum', '--', 'sh', '-c', `echo in; ${add}`)
-    if (i % EVERY === 0) {
-      await shell.writes('in', PATIENCE_MS)
+  const runShell = async (i: number): Promise<void> => {
+    const shell = startHoldfast(server.url, 'run', '--lease', '3', 'sum', '--', 'sh', '-c', `echo in; ${add}`)
+    if (i % KILL_EVERY === 0) {
+      await shell.waitForOutput('in', TIMEOUT_MS)
       shell.kill('SIGKILL')
     }
     await shell.ended
   }
-  const lanes = Array.from({ length: AT_ONCE }, async (_, lane) => {
-    for (let i = lane; i < SHELLS; i += AT_ONCE) await one(i)
+  const lanes = Array.from({ length: CONCURRENCY }, async (_, lane) => {
+    for (let i = lane; i < SHELLS; i += CONCURRENCY) await runShell(i)
   })
   await Promise.all(lanes)
   const steps = readFileSync(journal, 'utf8').trimEnd().split('\n').map(Number)
-  expect(steps.length).toBeGreaterThanOrEqual(Math.floor(SHELLS - SHELLS / EVERY) - 1)
+  expect(steps.length).toBeGreaterThanOrEqual(Math.floor(SHELLS - SHELLS / KILL_EVERY) - 1)
   // Between the move and the note a killed one may have ended: then a number is missing, but none comes twice.
   expect(steps).toEqual([...new Set(steps)].sort((a, b) => a - b))
   expect(Number(readFileSync(number, 'utf8'))).toBe(Math.max(...steps))

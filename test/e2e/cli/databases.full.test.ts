@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { startPostgres } from '../../support/databases/postgres.js'
 import type { DatabaseServer } from '../../support/databases/server.js'
-import { begin, holdfast } from './shell.js'
+import { startHoldfast, holdfast } from './shell.js'
 
 let server: DatabaseServer
 beforeAll(async () => {
@@ -10,13 +10,13 @@ beforeAll(async () => {
 })
 afterAll(() => server[Symbol.asyncDispose]())
 
-const type = (...words: readonly string[]) => holdfast(server.url, ...words)
+const type = (...argv: readonly string[]) => holdfast(server.url, ...argv)
 
 test('on PostgreSQL commands run under locks, which can be seen and taken away', async () => {
   expect(await type('run', 'code', '--', 'sh', '-c', 'exit 7')).toMatchObject({ code: 7, err: '' })
   const script = 'trap "exit 0" TERM; echo in; while :; do sleep 0.1; done'
-  const holder = begin(server.url, 'run', '--lease', '6', 'busy', '--', 'sh', '-c', script)
-  await holder.writes('in')
+  const holder = startHoldfast(server.url, 'run', '--lease', '6', 'busy', '--', 'sh', '-c', script)
+  await holder.waitForOutput('in')
   expect(await type('run', '-n', 'busy', '--', 'echo', 'no')).toMatchObject({ code: 1, out: '' })
   expect((await type('ls')).out).toMatch(/^busy\tlock\tsh@\S+, pid \d+\t/)
   expect(await type('free', '--yes', 'busy')).toMatchObject({ code: 0 })

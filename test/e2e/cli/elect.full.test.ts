@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { eventually } from '../../support/eventually.js'
 import { startRedis, type RedisServer } from '../../support/server.js'
-import { begin, type Running } from './shell.js'
+import { startHoldfast, type RunningProcess } from './shell.js'
 
 let server: RedisServer
 beforeAll(async () => {
@@ -13,13 +13,18 @@ afterAll(() => server.stop())
 
 const LEADS = /term (\d+)/
 
-function candidates(name: string, lease: string): readonly Running[] {
+function candidates(name: string, lease: string): readonly RunningProcess[] {
   const script = 'trap "exit 0" TERM; echo "term $HOLDFAST_TOKEN"; while :; do sleep 0.05; done'
-  return [1, 2, 3].map(() => begin(server.url, 'elect', name, '--lease', lease, '--', 'sh', '-c', script))
+  return [1, 2, 3].map(() =>
+    startHoldfast(server.url, 'elect', name, '--lease', lease, '--', 'sh', '-c', script),
+  )
 }
 
 /** The one that leads, of those that have not led. */
-async function next(all: readonly Running[], before: readonly Running[]): Promise<Running> {
+async function next(
+  all: readonly RunningProcess[],
+  before: readonly RunningProcess[],
+): Promise<RunningProcess> {
   const leading = () => all.find((one) => !before.includes(one) && LEADS.test(one.out))
   await eventually(() => leading() !== undefined, 'another one leads')
   const found = leading()
@@ -33,8 +38,8 @@ test.for([
   ['SIGKILL', '3'],
 ] as const)('after %s another process leads, with a higher token', async ([signal, lease]) => {
   const all = candidates(signal, lease)
-  const observer = begin(server.url, 'observe', signal, '--json')
-  const led: Running[] = []
+  const observer = startHoldfast(server.url, 'observe', signal, '--json')
+  const led: RunningProcess[] = []
   while (led.length < all.length) {
     const leader = await next(all, led)
     expect(all.filter((one) => !led.includes(one) && LEADS.test(one.out))).toEqual([leader])
@@ -43,7 +48,7 @@ test.for([
     await leader.ended
   }
   expect(led.map(({ out }) => Number(LEADS.exec(out)?.[1]))).toEqual([1, 2, 3])
-  await observer.writes('"token":3')
+  await observer.waitForOutput('"token":3')
   observer.kill('SIGTERM')
   expect(await observer.ended).toMatchObject({ code: 143 })
 })
@@ -51,13 +56,13 @@ test.for([
 test('who has lost a term campaigns again, and runs its command anew', async () => {
   const script =
     'trap "exit 0" TERM; trap "echo reloaded" HUP; echo "term $HOLDFAST_TOKEN"; [ "$HOLDFAST_TOKEN" = 2 ] && exit 4; while :; do sleep 0.05; done'
-  const leader = begin(server.url, 'elect', 'again', '--lease', '3', '--', 'sh', '-c', script)
+  const leader = startHoldfast(server.url, 'elect', 'again', '--lease', '3', '--', 'sh', '-c', script)
   // The log on stderr names the term before the command has set its traps.
   await eventually(() => leader.out.includes('term 1'), 'the command runs')
   // A reload is not a request to end.
   leader.kill('SIGHUP')
-  await leader.writes('reloaded')
-  const freed = begin(server.url, 'free', '--yes', 'again')
+  await leader.waitForOutput('reloaded')
+  const freed = startHoldfast(server.url, 'free', '--yes', 'again')
   expect(await freed.ended).toMatchObject({ code: 0 })
   expect(await leader.ended).toMatchObject({ code: 4, out: 'term 1\nreloaded\nterm 2\n' })
   expect(leader.err.match(/^holdfast: .*/gm)).toEqual([
@@ -70,21 +75,21 @@ test('who has lost a term campaigns again, and runs its command anew', async () 
 test('a standby that has never led waits through an outage that ends a waiting run', async () => {
   await using store = await startRedis()
   await store.send('HSET', 'outage', `${randomUUID()}:1`, '1')
-  const standby = begin(store.url, 'elect', '-v', 'outage', '--', 'echo', 'leads')
-  await standby.writes('Campaigning')
-  const waiter = begin(store.url, 'run', '-v', 'outage', '--', 'true')
-  await waiter.writes('Waiting')
+  const standby = startHoldfast(store.url, 'elect', '-v', 'outage', '--', 'echo', 'leads')
+  await standby.waitForOutput('Campaigning')
+  const waiter = startHoldfast(store.url, 'run', '-v', 'outage', '--', 'true')
+  await waiter.waitForOutput('Waiting')
   await store.stop()
   expect(await waiter.ended).toMatchObject({ code: 69 })
   await using restarted = await startRedis({ port: store.port })
-  await standby.writes('leads', 60_000)
+  await standby.waitForOutput('leads', 60_000)
   expect(await standby.ended).toMatchObject({ code: 0 })
   expect(await restarted.send('EXISTS', 'outage')).toBe(0)
 }, 120_000)
 
 test('a standby without the permission to lead exits', async () => {
   await server.send('ACL', 'SETUSER', 'other', 'on', '>pw', '~other:*', '&*', '+@all')
-  const standby = begin(server.url.replace('//', '//other:pw@'), 'elect', 'forbidden', '--', 'true')
+  const standby = startHoldfast(server.url.replace('//', '//other:pw@'), 'elect', 'forbidden', '--', 'true')
   expect(await standby.ended).toMatchObject({ code: 69 })
 })
 
@@ -92,10 +97,10 @@ test('who is told to end while a term is lost does not campaign again', async ()
   const script =
     'n=0; trap "n=\\$((n + 1)); echo asked \\$n; [ \\$n = 2 ] && exit 0" TERM; echo "term $HOLDFAST_TOKEN"; while :; do sleep 0.05; done'
   const lease = ['--lease', '12', '--grace', '5'] as const
-  const leader = begin(server.url, 'elect', 'leaving', ...lease, '--', 'sh', '-c', script)
-  await leader.writes('term 1')
-  expect(await begin(server.url, 'free', '--yes', 'leaving').ended).toMatchObject({ code: 0 })
-  await leader.writes('asked 1')
+  const leader = startHoldfast(server.url, 'elect', 'leaving', ...lease, '--', 'sh', '-c', script)
+  await leader.waitForOutput('term 1')
+  expect(await startHoldfast(server.url, 'free', '--yes', 'leaving').ended).toMatchObject({ code: 0 })
+  await leader.waitForOutput('asked 1')
   leader.kill('SIGTERM')
   expect(await leader.ended).toMatchObject({ code: 76, out: 'term 1\nasked 1\nasked 2\n' })
 })

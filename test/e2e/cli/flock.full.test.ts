@@ -9,7 +9,14 @@ import { rulesFor } from '../../support/acl-page.js'
 import { eventually } from '../../support/eventually.js'
 import { startProxy } from '../../support/proxy.js'
 import { startRedis, type RedisServer } from '../../support/server.js'
-import { begin, holdfast, onTerminal, PROGRAM, watched, type Answer } from './shell.js'
+import {
+  startHoldfast,
+  holdfast,
+  onTerminal,
+  PROGRAM,
+  startInNewSession,
+  type CommandResult,
+} from './shell.js'
 
 const HOLDFAST = `"${process.execPath}" "${PROGRAM}"`
 
@@ -24,9 +31,10 @@ afterAll(async () => {
   await server.stop()
 })
 
-const withoutTerminal = (script: string): Promise<Answer> => watched('bash', ['-c', script], server.url).ended
-const withTerminal = (script: string): Promise<Answer> => onTerminal(server.url, script).ended
-const run = (...words: readonly string[]) => holdfast(server.url, 'run', ...words)
+const withoutTerminal = (script: string): Promise<CommandResult> =>
+  startInNewSession('bash', ['-c', script], server.url).ended
+const withTerminal = (script: string): Promise<CommandResult> => onTerminal(server.url, script).ended
+const run = (...argv: readonly string[]) => holdfast(server.url, 'run', ...argv)
 
 /** Runs a script with each of the two programs as its function `locked`, and returns their common output. */
 async function sameAsFlock(script: string, shell = withoutTerminal): Promise<string> {
@@ -85,8 +93,8 @@ test.for([
 ] as const)('shared pipes stay blocking under holdfast %s', async ([args, output]) => {
   await server.send('HSET', 'pipe', `${randomUUID()}:1`, '1')
   const script = `exec < <(:) > >(cat) 2> >(cat >&2); exec ${HOLDFAST} ${args}`
-  const waiter = watched('bash', ['-c', script], server.url)
-  await waiter.writes(output)
+  const waiter = startInNewSession('bash', ['-c', script], server.url)
+  await waiter.waitForOutput(output)
   for (const fd of [0, 1, 2]) {
     const [, flags] = /^flags:\s*(\d+)/m.exec(readFileSync(`/proc/${waiter.pid}/fdinfo/${fd}`, 'utf8')) ?? []
     expect(flags).toBeDefined()
@@ -143,16 +151,30 @@ describe('a nested holdfast', () => {
 
   test('waits for the same name under another prefix', async () => {
     await run('f', '--prefix', 'other:', '--min-hold', '10m', '--', 'true')
-    const outer = begin(server.url, 'run', 'f', '-c', `exec ${HOLDFAST} run -v f --prefix other: -- echo ran`)
-    await outer.writes("Waiting for 'f'")
+    const outer = startHoldfast(
+      server.url,
+      'run',
+      'f',
+      '-c',
+      `exec ${HOLDFAST} run -v f --prefix other: -- echo ran`,
+    )
+    await outer.waitForOutput("Waiting for 'f'")
     await holdfast(server.url, 'free', '-y', 'other:f')
     expect(await outer.ended).toMatchObject({ code: 0, out: 'ran\n' })
   })
 })
 
 test('a busy lock names the --holder, its host and its pid, even without waiting', async () => {
-  const holder = begin(server.url, 'run', 'named', '--holder', 'backup', '-c', 'echo in; read -r line')
-  await holder.writes('in')
+  const holder = startHoldfast(
+    server.url,
+    'run',
+    'named',
+    '--holder',
+    'backup',
+    '-c',
+    'echo in; read -r line',
+  )
+  await holder.waitForOutput('in')
   expect((await run('-nv', 'named', '--', 'true')).err).toMatch(
     new RegExp(`held by backup@\\S+, pid ${holder.pid}\n$`),
   )
@@ -195,7 +217,7 @@ test('busy permits are reported without holders if the scan for them gets no ans
   await holder.permitSemaphore('crowded', { permits: 1 }).acquire()
   using proxy = await startProxy({ port: server.port })
   const scan = proxy.holdRequests(/^SCAN /i)
-  const busy = begin(proxy.url, 'run', '-nv', '-E', '75', 'crowded', '--permits', '1', '--', 'true')
+  const busy = startHoldfast(proxy.url, 'run', '-nv', '-E', '75', 'crowded', '--permits', '1', '--', 'true')
   await scan.caught()
   expect(await busy.ended).toMatchObject({ code: 75, err: "holdfast: 'crowded' is busy\n" })
 })
@@ -204,7 +226,7 @@ test('reading the holder of a busy lock does not scan, and TERM ends it', async 
   await server.send('HSET', 'slow', `${randomUUID()}:1`, '1')
   using proxy = await startProxy({ port: server.port })
   const lookup = proxy.holdRequests(/^(SCAN|GET) /i)
-  const busy = begin(proxy.url, 'run', '-nv', 'slow', '--', 'true')
+  const busy = startHoldfast(proxy.url, 'run', '-nv', 'slow', '--', 'true')
   await lookup.caught()
   busy.kill('SIGTERM')
   expect.soft(await busy.ended).toMatchObject({ code: 143, err: '' })

@@ -7,7 +7,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { Holdfast } from '../../../src/index.js'
 import { eventually } from '../../support/eventually.js'
 import { startRedis, type RedisServer } from '../../support/server.js'
-import { begin, holdfast, isThere, onTerminal, PROGRAM, Running } from './shell.js'
+import { startHoldfast, holdfast, isAlive, onTerminal, PROGRAM, RunningProcess } from './shell.js'
 
 const LEASE = ['--lease', '3', '--grace', '1'] as const
 
@@ -22,62 +22,62 @@ afterAll(async () => {
   await server.stop()
 })
 
-interface Stubborn {
+interface CommandOptions {
   readonly url: string
   readonly lease: readonly string[]
   readonly script: string
 }
 
-const STUBBORN = 'trap "echo asked" TERM; echo "pid $$"; while :; do sleep 0.1; done'
+const IGNORES_TERM = 'trap "echo asked" TERM; echo "pid $$"; while :; do sleep 0.1; done'
 
 /** A command that tells its process id, and does not care for TERM. */
-async function stubborn(
+async function startIgnoringTerm(
   name: string,
-  { url = server.url, lease = LEASE, script = STUBBORN }: Partial<Stubborn> = {},
-): Promise<{ readonly shell: Running; readonly pid: number }> {
-  const shell = begin(url, 'run', ...lease, name, '--', 'sh', '-c', script)
-  await shell.writes('pid')
+  { url = server.url, lease = LEASE, script = IGNORES_TERM }: Partial<CommandOptions> = {},
+): Promise<{ readonly shell: RunningProcess; readonly pid: number }> {
+  const shell = startHoldfast(url, 'run', ...lease, name, '--', 'sh', '-c', script)
+  await shell.waitForOutput('pid')
   return { shell, pid: Number(/pid (\d+)/.exec(shell.out)?.[1]) }
 }
 
 /** Takes the lock as soon as it can be had, and tells whether the command is still there then. */
-async function meets(name: string, pid: number): Promise<boolean> {
-  return observer.lock(name).using(() => isThere(pid))
+async function isAliveAtNextAcquire(name: string, pid: number): Promise<boolean> {
+  return observer.lock(name).using(() => isAlive(pid))
 }
 
 describe('the command is gone before the next holder enters', () => {
   test.for(['SIGKILL', 'SIGSTOP'] as const)('when %s hits whoever renews the lock', async (signal) => {
-    const { shell, pid } = await stubborn(signal)
+    const { shell, pid } = await startIgnoringTerm(signal)
     shell.kill(signal)
-    expect(await meets(signal, pid)).toBe(false)
+    expect(await isAliveAtNextAcquire(signal, pid)).toBe(false)
     shell.kill('SIGKILL')
   })
 
   test('when a terminal stops its guardian, and whoever renews the lock', async () => {
     // Only jobs of a shell are stopped.
-    const job = `set -m; holdfast run --lease 3 job -- sh -c '${STUBBORN}' & wait`
+    const job = `set -m; holdfast run --lease 3 job -- sh -c '${IGNORES_TERM}' & wait`
     const shell = onTerminal(server.url, job)
-    await shell.writes('pid')
+    await shell.waitForOutput('pid')
     const pid = Number(/pid (\d+)/.exec(shell.out)?.[1])
     const guardian = Number(await parentOf(Number(await parentOf(pid))))
     for (const signal of ['SIGTSTP', 'SIGTTIN', 'SIGTTOU'] as const) process.kill(guardian, signal)
     const renewing = Number(await parentOf(guardian))
     process.kill(renewing, 'SIGSTOP')
-    expect(await meets('job', pid)).toBe(false)
+    expect(await isAliveAtNextAcquire('job', pid)).toBe(false)
     process.kill(renewing, 'SIGKILL')
   })
 
   test.for([
-    ['timeout', `timeout 60 sh -c '${STUBBORN}'; true`],
+    ['timeout', `timeout 60 sh -c '${IGNORES_TERM}'; true`],
     // Its command is in a session of its own, and is asked to end by way of both.
     [
       'another holdfast',
       `"${process.execPath}" "${PROGRAM}" run inner -- sh -c 'echo "pid $$"; sleep 60'; true`,
     ],
   ] as const)('when it works in a group that %s has made', async ([name, script]) => {
-    const { shell, pid } = await stubborn(name, { script, lease: ['--lease', '6'] })
+    const { shell, pid } = await startIgnoringTerm(name, { script, lease: ['--lease', '6'] })
     shell.kill('SIGKILL')
-    expect(await meets(name, pid)).toBe(false)
+    expect(await isAliveAtNextAcquire(name, pid)).toBe(false)
   })
 
   test('when whoever renews the lock is killed before it has heard that the command runs', async () => {
@@ -85,7 +85,7 @@ describe('the command is gone before the next holder enters', () => {
     const untilMs = Number(process.hrtime.bigint()) / 1e6 + 60_000
     const order = {
       file: 'sh',
-      args: ['-c', STUBBORN],
+      args: ['-c', IGNORES_TERM],
       env: { PATH: process.env['PATH'] },
       descriptors: [],
       foreground: false,
@@ -99,53 +99,53 @@ describe('the command is gone before the next holder enters', () => {
         console.log('stopped ' + child.pid)
         child.send(${JSON.stringify({ tell: 'start', order })}, () => process.kill(process.pid, 'SIGKILL'))
       }, 1_000)`
-    const child = new Running(spawn(process.execPath, ['-e', parent], { stdio: 'pipe' }))
+    const child = new RunningProcess(spawn(process.execPath, ['-e', parent], { stdio: 'pipe' }))
     await once(child.child, 'exit')
-    await child.writes('stopped')
+    await child.waitForOutput('stopped')
     process.kill(Number(/stopped (\d+)/.exec(child.out)?.[1]), 'SIGCONT')
     // Its output ends with the last who can write there.
     const { out } = await child.ended
     const [, pid] = /pid (\d+)/.exec(out) ?? []
-    expect(pid === undefined || !isThere(Number(pid))).toBe(true)
+    expect(pid === undefined || !isAlive(Number(pid))).toBe(true)
   })
 
   test.for(['SIGKILL', 'SIGSTOP'] as const)('when %s hits the process group of holdfast', async (signal) => {
-    const { shell, pid } = await stubborn(`group ${signal}`)
+    const { shell, pid } = await startIgnoringTerm(`group ${signal}`)
     process.kill(-shell.pid, signal)
-    expect(await meets(`group ${signal}`, pid)).toBe(false)
+    expect(await isAliveAtNextAcquire(`group ${signal}`, pid)).toBe(false)
     shell.kill('SIGKILL')
   })
 
   test('when KILL hits that group in the foreground of a terminal', async () => {
     // The shell outlives the job, so that no hangup ends the command.
-    const job = `set -m; holdfast run --lease 3 foreground -- sh -c '${STUBBORN}'; sleep 60`
+    const job = `set -m; holdfast run --lease 3 foreground -- sh -c '${IGNORES_TERM}'; sleep 60`
     const shell = onTerminal(server.url, job)
-    await shell.writes('pid')
+    await shell.waitForOutput('pid')
     const pid = Number(/pid (\d+)/.exec(shell.out)?.[1])
     // Two shells are between the command and its guardian.
     let guardian = pid
     for (let level = 0; level < 3; level++) guardian = Number(await parentOf(guardian))
     const [, , group] = readFileSync(`/proc/${guardian}/stat`, 'utf8').split(') ').at(-1)?.split(' ') ?? []
     process.kill(-Number(group), 'SIGKILL')
-    expect(await meets('foreground', pid)).toBe(false)
+    expect(await isAliveAtNextAcquire('foreground', pid)).toBe(false)
   })
 
   test('when its guardian is killed', async () => {
-    const { shell, pid } = await stubborn('guardian')
+    const { shell, pid } = await startIgnoringTerm('guardian')
     const guardian = Number(await parentOf(Number(await parentOf(pid))))
     process.kill(guardian, 'SIGKILL')
     expect(await shell.ended).toMatchObject({ code: 70 })
-    expect(await meets('guardian', pid)).toBe(false)
+    expect(await isAliveAtNextAcquire('guardian', pid)).toBe(false)
   })
 
   test('when the server is away for too long, and the code tells of the loss', async () => {
     await using away = await startRedis()
-    const { shell, pid } = await stubborn('away', {
+    const { shell, pid } = await startIgnoringTerm('away', {
       url: away.url,
       lease: ['--lease', '8', '--grace', '3'],
     })
     away.pause()
-    await eventually(() => !isThere(pid), 'it is gone')
+    await eventually(() => !isAlive(pid), 'it is gone')
     away.resume()
     expect(await away.send('PTTL', 'away')).toBeGreaterThan(0)
     const { code, out, err } = await shell.ended
@@ -156,8 +156,8 @@ describe('the command is gone before the next holder enters', () => {
 
 test('a guardian that is killed while the lock is awaited is replaced', async () => {
   const lease = await observer.lock('awaited').acquire()
-  const waiter = begin(server.url, 'run', '-v', 'awaited', '--', 'echo', 'ran')
-  await waiter.writes('Waiting')
+  const waiter = startHoldfast(server.url, 'run', '-v', 'awaited', '--', 'echo', 'ran')
+  await waiter.waitForOutput('Waiting')
   const children = () => readFileSync(`/proc/${waiter.pid}/task/${waiter.pid}/children`, 'utf8')
   expect(children()).toMatch(/^\d+ $/)
   process.kill(Number(children()), 'SIGKILL')
@@ -168,8 +168,8 @@ test('a guardian that is killed while the lock is awaited is replaced', async ()
 
 test('a command that ends in order after a loss is told of as lost all the same', async () => {
   const script = 'trap "exit 0" TERM; echo in; while :; do sleep 0.1; done'
-  const shell = begin(server.url, 'run', ...LEASE, 'forced', '--', 'sh', '-c', script)
-  await shell.writes('in')
+  const shell = startHoldfast(server.url, 'run', ...LEASE, 'forced', '--', 'sh', '-c', script)
+  await shell.waitForOutput('in')
   await observer.lock('forced').forceRelease()
   expect(await shell.ended).toMatchObject({ code: 76 })
 })
@@ -177,8 +177,8 @@ test('a command that ends in order after a loss is told of as lost all the same'
 test('all that the command has started gets the signal that was sent to us', async () => {
   const script =
     '(trap "echo child; exit" TERM; echo "c $$"; while :; do sleep 0.1; done) & trap "wait; exit 5" TERM; wait'
-  const shell = begin(server.url, 'run', 'tree', '--', 'sh', '-c', script)
-  await shell.writes('c ')
+  const shell = startHoldfast(server.url, 'run', 'tree', '--', 'sh', '-c', script)
+  await shell.waitForOutput('c ')
   shell.kill('SIGTERM')
   const { code, out } = await shell.ended
   expect(code).toBe(5)
@@ -187,12 +187,12 @@ test('all that the command has started gets the signal that was sent to us', asy
 
 test('what a command leaves behind is its work, too; what has left its group is not', async () => {
   const script = 'exec 3<&0; (read -r line <&3; echo last) & echo first'
-  const left = begin(server.url, 'run', 'left', '--', 'sh', '-c', script)
-  await left.writes('first')
+  const left = startHoldfast(server.url, 'run', 'left', '--', 'sh', '-c', script)
+  await left.waitForOutput('first')
   expect(await holdfast(server.url, 'run', '-n', 'left', '--', 'true')).toMatchObject({ code: 1 })
   left.type('\n')
   expect(await left.ended).toMatchObject({ code: 0, out: 'first\nlast\n' })
-  const away = begin(
+  const away = startHoldfast(
     server.url,
     'run',
     'gone',

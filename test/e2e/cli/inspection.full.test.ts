@@ -4,7 +4,7 @@ import { program } from '../../../cli/src/program.js'
 import { Holdfast } from '../../../src/index.js'
 import { eventually } from '../../support/eventually.js'
 import { startRedis, type RedisServer } from '../../support/server.js'
-import { begin, holdfast, onTerminal } from './shell.js'
+import { startHoldfast, holdfast, onTerminal } from './shell.js'
 
 const CTRL_Z = '\x1a'
 
@@ -66,8 +66,8 @@ test.for([
   ['orders:42', 'is not a leader'],
   ['former', 'is not a leader'],
 ] as const)('observe %s prints "%s"', async ([name, text]) => {
-  const observer = begin(server.url, 'observe', name)
-  await observer.writes('\n')
+  const observer = startHoldfast(server.url, 'observe', name)
+  await observer.waitForOutput('\n')
   expect(observer.out).toContain(text)
 })
 
@@ -96,9 +96,9 @@ test('top is suspended by Ctrl-Z, quits on q, and restores the terminal', async 
     server.url,
     `set -m; old=$(stty -g); ${top}; [ "$old" = "$(stty -g)" ] && echo same`,
   )
-  await running.writes('q quits')
+  await running.waitForOutput('q quits')
   running.type(CTRL_Z)
-  await running.writes('suspended 148')
+  await running.waitForOutput('suspended 148')
   running.type('q')
   expect((await running.ended).out).toMatch(/code 0\s+same/)
 })

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import { Holdfast } from '../../../src/index.js'
 import { eventually } from '../../support/eventually.js'
 import { startRedis } from '../../support/server.js'
-import { begin, holdfast } from './shell.js'
+import { startHoldfast, holdfast } from './shell.js'
 
 const page = readFileSync(new URL('../../../docs/inspection.md', import.meta.url), 'utf8')
 const [, block = ''] = /```text\n(.*?)```/s.exec(page) ?? []
@@ -68,8 +68,8 @@ test('every command prints its documented shape, and every documented field occu
   const seen = new Set<string>()
   const untested = new Set([...SHAPES.keys()].filter((name) => /^[a-z]/.test(name)))
   const linesOf = async (command: string, ...args: readonly string[]): Promise<readonly unknown[]> => {
-    const running = begin(server.url, '--json', ...command.split(' '), ...args)
-    await running.writes('\n')
+    const running = startHoldfast(server.url, '--json', ...command.split(' '), ...args)
+    await running.waitForOutput('\n')
     if (command === 'top' || command === 'observe') running.kill('SIGTERM')
     const { out, err } = await running.ended
     expect(out, err).not.toBe('')

@@ -2,7 +2,7 @@
 import { randomUUID } from 'node:crypto'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { startRedis, type RedisServer } from '../../support/server.js'
-import { importOption, PROGRAM, watched, type Running } from './shell.js'
+import { importOption, PROGRAM, startInNewSession, type RunningProcess } from './shell.js'
 
 let server: RedisServer
 beforeAll(async () => {
@@ -10,14 +10,14 @@ beforeAll(async () => {
 })
 afterAll(() => server.stop())
 
-function withOptions(options: string, ...words: readonly string[]): Running {
-  return watched('env', [`NODE_OPTIONS=${options}`, process.execPath, PROGRAM, ...words], server.url)
+function withOptions(options: string, ...argv: readonly string[]): RunningProcess {
+  return startInNewSession('env', [`NODE_OPTIONS=${options}`, process.execPath, PROGRAM, ...argv], server.url)
 }
 
 test('a preload with a timer skips the guardian, reaches the command and does not prevent the exit', async () => {
   const options = importOption(`console.log(process.argv[1].split('/').at(-1)); setInterval(() => {}, 1_000)`)
   const running = withOptions(options, 'run', 'timer', '-c', 'echo "$NODE_OPTIONS"; exit 3')
-  await running.writes(options)
+  await running.waitForOutput(options)
   expect(running.out).toBe(`holdfast.js\n${options}\n`)
   expect(await running.ended).toMatchObject({ code: 3, err: '' })
 })
@@ -32,7 +32,7 @@ test('a slow reader gets all output before the exit', async () => {
   const script = `NODE_OPTIONS=$1 "$2" "$3" ls 'nn*' --json | { head -c 1; sleep 1; cat; }`
   const args = [importOption('setInterval(() => {}, 1_000)'), process.execPath, PROGRAM]
   const [slow, plain] = await Promise.all([
-    watched('bash', ['-c', script, 'bash', ...args], server.url).ended,
+    startInNewSession('bash', ['-c', script, 'bash', ...args], server.url).ended,
     withOptions('', 'ls', 'nn*', '--json').ended,
   ])
   expect(plain.out.length).toBeGreaterThan(100_000)
@@ -43,7 +43,7 @@ test("a preload's signal handler does not end holdfast before the command", asyn
   const options = importOption(`process.on('SIGTERM', () => process.exit(0))`)
   const script = 'trap "exit 5" TERM; echo in; while :; do sleep 0.1; done'
   const running = withOptions(options, 'run', 'handler', '-c', script)
-  await running.writes('in')
+  await running.waitForOutput('in')
   running.kill('SIGTERM')
   expect(await running.ended).toMatchObject({ code: 5 })
   expect(await server.send('EXISTS', 'handler')).toBe(0)
@@ -52,7 +52,7 @@ test("a preload's signal handler does not end holdfast before the command", asyn
 test('the port of --inspect is free for the command', async () => {
   const script = `read -r port; exec "${process.execPath}" --inspect=127.0.0.1:$port -p 'inspector.url()'`
   const running = withOptions('--inspect=127.0.0.1:0', 'run', 'inspect', '-c', script)
-  await running.writes('For help')
+  await running.waitForOutput('For help')
   const [, port] = /127\.0\.0\.1:(\d+)/.exec(running.err) ?? []
   running.type(`${port}\n`)
   expect((await running.ended).out).toContain(`ws://127.0.0.1:${port}/`)

@@ -6,7 +6,7 @@ import { findLock } from '../../../cli/src/find-lock.js'
 import { Holdfast } from '../../../src/index.js'
 import { raw } from '../../support/raw.js'
 import { startRedis, type RedisServer } from '../../support/server.js'
-import { begin, holdfast, PROGRAM } from './shell.js'
+import { startHoldfast, holdfast, PROGRAM } from './shell.js'
 
 let server: RedisServer
 let holder: Holdfast
@@ -19,7 +19,7 @@ afterAll(async () => {
   await server.stop()
 })
 
-const type = (...words: readonly string[]) => holdfast(server.url, ...words)
+const type = (...argv: readonly string[]) => holdfast(server.url, ...argv)
 
 describe('ls and show', () => {
   test('tell who holds what, in lines for other programs', async () => {
@@ -55,9 +55,9 @@ describe('ls and show', () => {
     await holder.lock(name).acquire()
     const { out } = await type('ls', 'evil*')
     expect(out).toMatch(/^evil\\u\{1b\}\[2J\\u\{202e\}\\u\{a\}\$\(touch x\)`\tlock/)
-    const told = (await type('ls', 'evil*', '--json')).out
-    expect(told).toMatch(/^[\x20-\x7e]+\n$/)
-    expect((JSON.parse(told) as { readonly name: string }).name).toBe(name)
+    const json = (await type('ls', 'evil*', '--json')).out
+    expect(json).toMatch(/^[\x20-\x7e]+\n$/)
+    expect((JSON.parse(json) as { readonly name: string }).name).toBe(name)
   })
 
   test('do not mind a reader that has seen enough', async () => {
@@ -76,7 +76,7 @@ describe('ls and show', () => {
 test('wait ends when nobody holds the lock, and does not take it', async () => {
   const lease = await holder.lock('awaited').acquire()
   expect(await type('wait', 'awaited', '-w', '0.2')).toMatchObject({ code: 1 })
-  const waiting = begin(server.url, 'wait', 'awaited')
+  const waiting = startHoldfast(server.url, 'wait', 'awaited')
   await lease.release()
   expect(await waiting.ended).toMatchObject({ code: 0 })
   expect(await type('wait', 'awaited')).toMatchObject({ code: 0 })
@@ -115,21 +115,21 @@ test('what is no lock of ours is not called free', async () => {
 })
 
 test('a mutex that is taken right behind a look is no data of others', async () => {
-  const looker = await Built.connect(server.url)
-  const locks = looker.locks.bind(looker)
+  const inspector = await Built.connect(server.url)
+  const locks = inspector.locks.bind(inspector)
   let taken = 0
-  looker.locks = async function* (options) {
+  inspector.locks = async function* (options) {
     yield* locks(options)
     if (taken++ === 0) await holder.mutex('taken').acquire()
   }
-  expect(await findLock(looker, 'taken')).toMatchObject({ type: 'mutex' })
-  await looker.close()
+  expect(await findLock(inspector, 'taken')).toMatchObject({ type: 'mutex' })
+  await inspector.close()
 })
 
 test('latches and semaphores', async () => {
   expect(await type('latch', 'set', 'parts', '2')).toMatchObject({ code: 0, out: '2\n' })
   expect(await type('latch', 'set', 'parts', '3')).toMatchObject({ code: 1 })
-  const waiting = begin(server.url, 'latch', 'wait', 'parts')
+  const waiting = startHoldfast(server.url, 'latch', 'wait', 'parts')
   expect(await type('latch', 'wait', 'parts', '-w', '0.1')).toMatchObject({ code: 1 })
   expect(await type('latch', 'down', 'parts')).toMatchObject({ out: '1\n' })
   expect(await type('latch', 'down', 'parts', '--json')).toMatchObject({
@@ -164,9 +164,9 @@ test('the doctor looks at what is in use only, under the names that a user may u
     '&*',
     '+@all',
   )
-  const few = `redis://few:secret@127.0.0.1:${String(server.port)}`
+  const appUserUrl = `redis://few:secret@127.0.0.1:${String(server.port)}`
   const findings = async (...options: readonly string[]) => {
-    const { out } = await holdfast(few, '--json', 'doctor', '--objects', 'lock,mutex', ...options)
+    const { out } = await holdfast(appUserUrl, '--json', 'doctor', '--objects', 'lock,mutex', ...options)
     return (JSON.parse(out) as { readonly findings: readonly { readonly code: string }[] }).findings
   }
   expect(await findings()).toContainEqual(expect.objectContaining({ code: 'acl-object' }))
@@ -181,8 +181,8 @@ test('the doctor looks at what is in use only, under the names that a user may u
 
 test('a user without rights is told what is missing', async () => {
   await server.send('ACL', 'SETUSER', 'poor', 'on', '>secret', '~other:*', '&*', '+@all')
-  const poor = `redis://poor:secret@127.0.0.1:${String(server.port)}`
-  const { code, err } = await holdfast(poor, 'run', 'mine', '--', 'echo', 'no')
+  const restrictedUrl = `redis://poor:secret@127.0.0.1:${String(server.port)}`
+  const { code, err } = await holdfast(restrictedUrl, 'run', 'mine', '--', 'echo', 'no')
   expect(code).toBe(69)
   expect(err).toMatch(/NOPERM/)
   expect(err).not.toContain('secret')
@@ -190,9 +190,9 @@ test('a user without rights is told what is missing', async () => {
 
 test('shells complete commands and options, and leave what stands behind -- alone', async () => {
   const { out } = await type('completion', 'bash')
-  const completed = (...words: readonly string[]): string => {
-    const line = `${out}\nCOMP_WORDS=(holdfast ${words.map((word) => `'${word}'`).join(' ')})
-COMP_CWORD=${String(words.length)}; _holdfast; echo "\${COMPREPLY[*]}"`
+  const completed = (...argv: readonly string[]): string => {
+    const line = `${out}\nCOMP_WORDS=(holdfast ${argv.map((word) => `'${word}'`).join(' ')})
+COMP_CWORD=${String(argv.length)}; _holdfast; echo "\${COMPREPLY[*]}"`
     return spawnSync('bash', ['-c', line], { encoding: 'utf8' }).stdout.trim()
   }
   expect(completed('la')).toBe('latch')

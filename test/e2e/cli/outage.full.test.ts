@@ -2,9 +2,9 @@
 import { expect, test } from 'vitest'
 import { eventually } from '../../support/eventually.js'
 import { startRedis, type RedisServer } from '../../support/server.js'
-import { begin, holdfast, onTerminal, type Running } from './shell.js'
+import { startHoldfast, holdfast, onTerminal, type RunningProcess } from './shell.js'
 
-const AGAIN = 'Trying again'
+const RETRY_MESSAGE = 'Trying again'
 
 /** The lock outlives a restart. */
 async function hold(server: RedisServer, name: string): Promise<void> {
@@ -13,8 +13,8 @@ async function hold(server: RedisServer, name: string): Promise<void> {
 }
 
 /** Resolves when it has seen that the lock is held: a look has two scans at most, so the first one is over. */
-async function waiter(server: RedisServer, ...options: readonly string[]): Promise<Running> {
-  const waiting = begin(server.url, 'wait', 'orders', ...options)
+async function waiter(server: RedisServer, ...options: readonly string[]): Promise<RunningProcess> {
+  const waiting = startHoldfast(server.url, 'wait', 'orders', ...options)
   await eventually(async () => {
     const stats = String(await server.send('INFO', 'commandstats'))
     return Number(/^cmdstat_scan:calls=(\d+)/m.exec(stats)?.[1]) > 2
@@ -26,14 +26,14 @@ test('wait and top go on when the server is back', async () => {
   await using server = await startRedis()
   await hold(server, 'orders')
   const waiting = await waiter(server)
-  const [lines, table] = [begin(server.url, 'top', '--json'), onTerminal(server.url, 'holdfast top')]
-  for (const top of [lines, table]) await top.writes('orders')
+  const [lines, table] = [startHoldfast(server.url, 'top', '--json'), onTerminal(server.url, 'holdfast top')]
+  for (const top of [lines, table]) await top.waitForOutput('orders')
   await server.kill()
-  for (const command of [waiting, lines, table]) await command.writes(AGAIN)
+  for (const command of [waiting, lines, table]) await command.waitForOutput(RETRY_MESSAGE)
   expect(waiting.err).toMatch(/^holdfast: Lock 'orders': /)
   await server.start()
   await hold(server, 'later')
-  for (const top of [lines, table]) await top.writes('later')
+  for (const top of [lines, table]) await top.waitForOutput('later')
   expect(lines.out).not.toMatch(/^\[\]$/m)
   expect(waiting.child.exitCode).toBeNull()
   await server.send('DEL', 'orders')

@@ -7,7 +7,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from 'vitest
 import { parse } from 'yaml'
 import { eventually } from '../../support/eventually.js'
 import { startRedis, type RedisServer } from '../../support/server.js'
-import { PROGRAM, Running } from './shell.js'
+import { PROGRAM, RunningProcess } from './shell.js'
 
 const page = readFileSync(new URL('../../../docs/command-line.md', import.meta.url), 'utf8')
 const HOSTS = [1, 2, 3]
@@ -20,7 +20,7 @@ beforeAll(async () => {
 afterAll(() => server.stop())
 beforeEach(() => {
   folder = mkdtempSync(join(tmpdir(), 'holdfast-recipes-'))
-  put('holdfast', `exec "${process.execPath}" "${PROGRAM}" "$@"`)
+  writeProgram('holdfast', `exec "${process.execPath}" "${PROGRAM}" "$@"`)
 })
 afterEach(() => {
   rmSync(folder, { recursive: true })
@@ -32,21 +32,21 @@ function recipe(heading: string): string {
 }
 
 /** A program that the recipe finds by its name. */
-function put(name: string, script: string): void {
+function writeProgram(name: string, script: string): void {
   writeFileSync(join(folder, name), `#!/bin/sh\n${script}\n`)
   chmodSync(join(folder, name), 0o755)
 }
 
-function start(file: string, ...args: readonly string[]): Running {
+function start(file: string, ...args: readonly string[]): RunningProcess {
   const PATH = `${folder}${delimiter}${process.env['PATH'] ?? ''}`
   const env = { ...process.env, PATH, HOLDFAST_URL: server.url }
-  return new Running(spawn(file, args, { cwd: folder, env, stdio: 'pipe' }))
+  return new RunningProcess(spawn(file, args, { cwd: folder, env, stdio: 'pipe' }))
 }
 
 const journal = (): string => readFileSync(join(folder, 'journal'), 'utf8')
 
 test('a crontab on three hosts', async () => {
-  put('report.sh', 'echo ran >>journal')
+  writeProgram('report.sh', 'echo ran >>journal')
   const [path = '', setting = '', job = ''] = recipe('A crontab on three hosts').split('\n')
   expect(path).toMatch(/^PATH=/)
   expect(setting).toMatch(/^HOLDFAST_URL=redis:/)
@@ -59,8 +59,8 @@ test('a crontab on three hosts', async () => {
 })
 
 test('a migration when containers start', async () => {
-  put('entry', recipe('A migration when containers start').replace(/^#!.*\n/, ''))
-  put('npm', 'echo "begin $*" >>journal; sleep 0.2; echo "end $*" >>journal')
+  writeProgram('entry', recipe('A migration when containers start').replace(/^#!.*\n/, ''))
+  writeProgram('npm', 'echo "begin $*" >>journal; sleep 0.2; echo "end $*" >>journal')
   const containers = HOSTS.map(() => start(join(folder, 'entry')))
   for (const { ended } of containers) expect(await ended).toMatchObject({ code: 0 })
   const migrations = journal()

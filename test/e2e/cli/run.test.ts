@@ -1,7 +1,7 @@
 /** `holdfast run`: what it answers its shell, and what the command sees. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { startRedis, type RedisServer } from '../../support/server.js'
-import { begin, holdfast, PROGRAM } from './shell.js'
+import { startHoldfast, holdfast, PROGRAM } from './shell.js'
 
 let server: RedisServer
 let url: string
@@ -11,7 +11,7 @@ beforeAll(async () => {
 })
 afterAll(() => server.stop())
 
-const run = (...words: readonly string[]) => holdfast(url, 'run', ...words)
+const run = (...argv: readonly string[]) => holdfast(url, 'run', ...argv)
 
 describe('run', () => {
   test('gives what the command gave, and frees the lock', async () => {
@@ -23,8 +23,8 @@ describe('run', () => {
 
   test('tells the command its lock, and until when it is ours at least', async () => {
     const before = Math.floor(Date.now() / 1_000)
-    const words = '"$HOLDFAST_LOCK_NAME" "$HOLDFAST_VALID_UNTIL" "${HOLDFAST_TOKEN-none}"'
-    const { out } = await run('told', '--', 'sh', '-c', `printf "%s|" ${words}`)
+    const argv = '"$HOLDFAST_LOCK_NAME" "$HOLDFAST_VALID_UNTIL" "${HOLDFAST_TOKEN-none}"'
+    const { out } = await run('told', '--', 'sh', '-c', `printf "%s|" ${argv}`)
     const [name, until, token] = out.split('|')
     expect([name, token]).toEqual(['told', 'none'])
     expect(Number(until) - before).toBeGreaterThan(20)
@@ -46,7 +46,7 @@ describe('run', () => {
   })
 
   test('passes its input and its arguments on as they are', async () => {
-    const copying = begin(url, 'run', 'copy', '--', 'cat', '-')
+    const copying = startHoldfast(url, 'run', 'copy', '--', 'cat', '-')
     copying.type('line\n')
     copying.child.stdin?.end()
     expect(await copying.ended).toMatchObject({ code: 0, out: 'line\n' })
@@ -56,26 +56,26 @@ describe('run', () => {
   })
 
   test('says by its code that somebody else has the lock, and by words only where it is asked to', async () => {
-    const holder = begin(url, 'run', 'busy', '--', 'sh', '-c', 'echo in; read -r line')
-    await holder.writes('in')
+    const holder = startHoldfast(url, 'run', 'busy', '--', 'sh', '-c', 'echo in; read -r line')
+    await holder.waitForOutput('in')
     expect(await run('-n', 'busy', '--', 'echo', 'no')).toMatchObject({ code: 1, out: '', err: '' })
-    const patient = await run('busy', '-w', '0.2', '-E', '75', '-v', '--', 'echo', 'no')
-    expect(patient).toMatchObject({ code: 75, out: '' })
-    expect(patient.err).toMatch(/'busy' is still held by sh@\S+, pid \d+/)
-    const next = begin(url, 'run', 'busy', '--', 'echo', 'next')
+    const timedOut = await run('busy', '-w', '0.2', '-E', '75', '-v', '--', 'echo', 'no')
+    expect(timedOut).toMatchObject({ code: 75, out: '' })
+    expect(timedOut.err).toMatch(/'busy' is still held by sh@\S+, pid \d+/)
+    const next = startHoldfast(url, 'run', 'busy', '--', 'echo', 'next')
     holder.type('\n')
     expect(await next.ended).toMatchObject({ code: 0, out: 'next\n' })
   })
 
   test('takes the other objects, too', async () => {
-    const reading = begin(url, 'run', 'books', '--read', '--', 'sh', '-c', 'echo in; read -r line')
-    await reading.writes('in')
+    const reading = startHoldfast(url, 'run', 'books', '--read', '--', 'sh', '-c', 'echo in; read -r line')
+    await reading.waitForOutput('in')
     expect(await run('books', '--read', '-n', '--', 'true')).toMatchObject({ code: 0 })
     expect(await run('books', '--write', '-n', '--', 'true')).toMatchObject({ code: 1 })
     const two = [1, 2].map(() =>
-      begin(url, 'run', 'seats', '--permits', '2', '--', 'sh', '-c', 'echo in; read -r line'),
+      startHoldfast(url, 'run', 'seats', '--permits', '2', '--', 'sh', '-c', 'echo in; read -r line'),
     )
-    for (const one of two) await one.writes('in')
+    for (const one of two) await one.waitForOutput('in')
     expect(await run('seats', '--permits', '2', '-n', '--', 'true')).toMatchObject({ code: 1 })
     for (const one of [reading, ...two]) one.type('\n')
     for (const one of [reading, ...two]) expect(await one.ended).toMatchObject({ code: 0 })
@@ -129,8 +129,8 @@ describe('run', () => {
     ['an empty holder name', ['x', '--holder', '', '--', 'ls'], /1 to 64 printable characters/],
     ['--stay without --min-hold', ['x', '--stay', '--', 'ls'], /--stay needs --min-hold/],
     ['a bad name', ['', '--', 'ls'], /name must not be empty/],
-  ] as const)('%s is bad usage', async ([, words, message]) => {
-    const { code, out, err } = await run(...words)
+  ] as const)('%s is bad usage', async ([, argv, message]) => {
+    const { code, out, err } = await run(...argv)
     expect({ code, out }).toEqual({ code: 64, out: '' })
     expect(err).toMatch(message)
   })
@@ -159,10 +159,10 @@ describe('run', () => {
   })
 
   test('a signal ends the waiting, and leaves nothing behind', async () => {
-    const holder = begin(url, 'run', 'wait', '--fair', '--', 'sh', '-c', 'echo in; read -r line')
-    await holder.writes('in')
-    const waiter = begin(url, 'run', '-v', 'wait', '--fair', '--', 'echo', 'no')
-    await waiter.writes("Waiting for 'wait'")
+    const holder = startHoldfast(url, 'run', 'wait', '--fair', '--', 'sh', '-c', 'echo in; read -r line')
+    await holder.waitForOutput('in')
+    const waiter = startHoldfast(url, 'run', '-v', 'wait', '--fair', '--', 'echo', 'no')
+    await waiter.waitForOutput("Waiting for 'wait'")
     waiter.kill('SIGTERM')
     expect(await waiter.ended).toMatchObject({ code: 143, out: '' })
     holder.type('\n')

@@ -8,7 +8,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { cleanTable, nameWarnings, prefixWarning } from '../../../cli/src/env-files.js'
 import { readUrlFile } from '../../../cli/src/url-file.js'
 import { startRedis, type RedisServer } from '../../support/server.js'
-import { holdfast, PROGRAM, Running } from './shell.js'
+import { holdfast, PROGRAM, RunningProcess } from './shell.js'
 
 const SECRET = 'hunter2'
 const ADDRESS = `redis://:${SECRET}@redis.invalid:6379`
@@ -32,7 +32,7 @@ function fileWith(content: string | Buffer): string {
 
 function withEnv(env: NodeJS.ProcessEnv, ...args: readonly string[]) {
   const options = { env: { ...process.env, HOLDFAST_URL: server.url, ...env } }
-  return new Running(spawn(process.execPath, [PROGRAM, ...args], options)).ended
+  return new RunningProcess(spawn(process.execPath, [PROGRAM, ...args], options)).ended
 }
 
 describe('--url-file', () => {

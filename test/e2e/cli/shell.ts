@@ -10,7 +10,7 @@ import { eventually } from '../../support/eventually.js'
 export const PROGRAM: string = fileURLToPath(new URL('../../../cli/dist/holdfast.js', import.meta.url))
 
 /** How it ended, and what it wrote. */
-export interface Answer {
+export interface CommandResult {
   readonly code: number | null
   readonly signal: NodeJS.Signals | null
   readonly out: string
@@ -18,9 +18,9 @@ export interface Answer {
 }
 
 /** A command under way. */
-export class Running {
+export class RunningProcess {
   readonly child: ChildProcess
-  readonly ended: Promise<Answer>
+  readonly ended: Promise<CommandResult>
   out = ''
   err = ''
 
@@ -41,10 +41,10 @@ export class Running {
   }
 
   /** Waits until it has written this. */
-  async writes(text: string, giveUpMs?: number): Promise<void> {
+  async waitForOutput(text: string, timeoutMs?: number): Promise<void> {
     const isWritten = () => this.out.includes(text) || this.err.includes(text)
-    const isOver = () => this.child.exitCode !== null || this.child.signalCode !== null
-    await eventually(() => isWritten() || isOver(), `it writes ${JSON.stringify(text)}`, giveUpMs)
+    const hasExited = () => this.child.exitCode !== null || this.child.signalCode !== null
+    await eventually(() => isWritten() || hasExited(), `it writes ${JSON.stringify(text)}`, timeoutMs)
     if (!isWritten()) await this.ended
     if (!isWritten()) throw new Error(`It has ended without ${JSON.stringify(text)}: ${this.out}${this.err}`)
   }
@@ -59,24 +59,24 @@ export class Running {
 }
 
 /** Starts `holdfast` with these words, without a terminal. */
-export function begin(url: string, ...words: readonly string[]): Running {
-  return watched(process.execPath, [PROGRAM, ...words], url)
+export function startHoldfast(url: string, ...argv: readonly string[]): RunningProcess {
+  return startInNewSession(process.execPath, [PROGRAM, ...argv], url)
 }
 
 /** The same, to its end. */
-export function holdfast(url: string, ...words: readonly string[]): Promise<Answer> {
-  return begin(url, ...words).ended
+export function holdfast(url: string, ...argv: readonly string[]): Promise<CommandResult> {
+  return startHoldfast(url, ...argv).ended
 }
 
 /** Runs a script of a shell on a terminal; `holdfast` is there a command. What is typed comes by `type`. */
-export function onTerminal(url: string, script: string, shell = 'bash'): Running {
+export function onTerminal(url: string, script: string, shell = 'bash'): RunningProcess {
   const command = `holdfast() { "${process.execPath}" "${PROGRAM}" "$@"; }\nstty cols 120 rows 30\n${script}`
   const quoted = `'${command.replaceAll("'", `'\\''`)}'`
-  return watched('script', ['-qefc', `${shell} -c ${quoted}`, '/dev/null'], url)
+  return startInNewSession('script', ['-qefc', `${shell} -c ${quoted}`, '/dev/null'], url)
 }
 
 /** Starts any program in its own session, with `HOLDFAST_URL` set. */
-export function watched(file: string, args: readonly string[], url: string): Running {
+export function startInNewSession(file: string, args: readonly string[], url: string): RunningProcess {
   // Of its own session: else it would find the terminal of whoever runs the tests.
   const child = spawn(file, args, {
     env: { ...process.env, HOLDFAST_URL: url, NO_COLOR: '1' },
@@ -88,7 +88,7 @@ export function watched(file: string, args: readonly string[], url: string): Run
   onTestFinished(() => {
     if (child.exitCode === null && child.signalCode === null) child.kill('SIGKILL')
   })
-  return new Running(child)
+  return new RunningProcess(child)
 }
 
 /** The option of Node that runs this code before the program. It has no spaces or quotes. */
@@ -97,7 +97,7 @@ export function importOption(code: string): string {
 }
 
 /** Whether a process is there and not dead, as some stay whom nobody has asked for how they ended. */
-export function isThere(pid: number): boolean {
+export function isAlive(pid: number): boolean {
   try {
     const [state = 'Z'] =
       readFileSync(`/proc/${String(pid)}/stat`, 'utf8')

@@ -7,7 +7,14 @@ import { constants } from 'node:os'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { eventually } from '../../support/eventually.js'
 import { startRedis, type RedisServer } from '../../support/server.js'
-import { begin, isThere, onTerminal, PROGRAM, watched, type Running } from './shell.js'
+import {
+  startHoldfast,
+  isAlive,
+  onTerminal,
+  PROGRAM,
+  startInNewSession,
+  type RunningProcess,
+} from './shell.js'
 
 const page = readFileSync(new URL('../../../docs/command-line.md', import.meta.url), 'utf8')
 const [heads = [], , ...allRows] = (/### Signals\n\n((?:\|.*\n)+)/.exec(page)?.[1] ?? '')
@@ -38,20 +45,20 @@ beforeAll(async () => {
 })
 afterAll(() => server.stop())
 
-function start(asPid1: boolean, url: string, words: readonly string[]): Running {
-  const command = [process.execPath, '--inspect-port=0', PROGRAM, ...words]
+function start(asPid1: boolean, url: string, argv: readonly string[]): RunningProcess {
+  const command = [process.execPath, '--inspect-port=0', PROGRAM, ...argv]
   return asPid1
-    ? watched('unshare', [...UNSHARE, '--mount-proc', ...command], url)
-    : watched('bash', [...AS_JOB, ...command], url)
+    ? startInNewSession('unshare', [...UNSHARE, '--mount-proc', ...command], url)
+    : startInNewSession('bash', [...AS_JOB, ...command], url)
 }
 
 /** The process id of holdfast, which is killed if the test fails. */
-function holdfastIn(running: Running): number {
+function holdfastIn(running: RunningProcess): number {
   let { pid } = running
   while (readlinkSync(`/proc/${pid}/exe`) !== process.execPath)
     pid = Number.parseInt(readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8'), 10)
   onTestFinished(() => {
-    if (isThere(pid)) process.kill(pid, 'SIGKILL')
+    if (isAlive(pid)) process.kill(pid, 'SIGKILL')
   })
   return pid
 }
@@ -63,7 +70,7 @@ async function deliver(pid: number, signal: NodeJS.Signals): Promise<void> {
   await eventually(() => /^ShdPnd:\s+0+$/m.test(statusOf(pid)), `${signal} is delivered`)
 }
 
-async function inState(state: string, asPid1: boolean): Promise<Running> {
+async function inState(state: string, asPid1: boolean): Promise<RunningProcess> {
   if (state === 'connecting') {
     const silent = createServer((socket) => socket.resume().on('error', () => undefined)).listen(
       0,
@@ -83,7 +90,7 @@ async function inState(state: string, asPid1: boolean): Promise<Running> {
     '--',
     'true',
   ])
-  await running.writes(state === 'waiting' ? 'Waiting' : 'Campaigning', 60_000)
+  await running.waitForOutput(state === 'waiting' ? 'Waiting' : 'Campaigning', 60_000)
   return running
 }
 
@@ -135,14 +142,14 @@ describe.for([
       '-e',
       REPORTER,
     ])
-    await running.writes('ready', 60_000)
+    await running.waitForOutput('ready', 60_000)
     const pid = holdfastIn(running)
     for (const signal of ignored) await deliver(pid, signal)
     const expected = ['ready']
     for (const signal of [...alone, ...group]) {
       process.kill(pid, signal)
       expected.push(`command ${signal}`, ...(group.includes(signal) ? [`worker ${signal}`] : []))
-      for (const line of expected) await running.writes(line)
+      for (const line of expected) await running.waitForOutput(line)
     }
     running.child.stdin?.end()
     const { code, out, err } = await running.ended
@@ -159,7 +166,7 @@ describe.for([
       'echo in; exec sleep 600',
     ])
     const others = ['connecting', 'waiting', 'standing by'].map((state) => inState(state, asPid1))
-    await command.writes('in', 60_000)
+    await command.waitForOutput('in', 60_000)
     for (const running of [command, ...(await Promise.all(others))]) {
       const pid = holdfastIn(running)
       process.kill(pid, REAL_TIME)
@@ -188,20 +195,20 @@ describe('the command receives TERM once', () => {
     ['every process, as under systemd', Infinity],
     ['holdfast and its guardian, as by their name', 2],
   ] as const)('if it is sent to %s', async ([name, count]) => {
-    const running = begin(server.url, 'run', name, '--', process.execPath, '-e', COUNTER)
-    await running.writes('ready', 60_000)
+    const running = startHoldfast(server.url, 'run', name, '--', process.execPath, '-e', COUNTER)
+    await running.waitForOutput('ready', 60_000)
     const pids = treeOf(running.pid).slice(0, count)
     // Under load, this process may be suspended between two signals for longer than the guardian waits.
     running.kill('SIGSTOP')
     for (const pid of pids) process.kill(pid, 'SIGTERM')
     running.kill('SIGCONT')
-    await running.writes('TERM')
+    await running.waitForOutput('TERM')
     // Signals are forwarded in order, so a duplicate would arrive before this one.
     await eventually(() => /^ShdPnd:\s+0+$/m.test(statusOf(running.pid)), 'TERM is delivered')
     running.kill('SIGINT')
-    await running.writes('INT')
+    await running.waitForOutput('INT')
     running.kill('SIGTERM')
-    await running.writes('INT\nTERM')
+    await running.waitForOutput('INT\nTERM')
     running.child.stdin?.end()
     expect(await running.ended).toMatchObject({ code: 0, out: 'ready\nTERM\nINT\nTERM\n' })
   })
@@ -211,16 +218,16 @@ test.for([['timeout', '600'], ['setsid']])(
   'TERM reaches a command that leaves the group: %s',
   async (wrapper) => {
     const script = 'trap "exit 5" TERM; echo in; while :; do sleep 0.1; done'
-    const running = begin(server.url, 'run', 'leaves', '--', ...wrapper, 'sh', '-c', script)
-    await running.writes('in')
+    const running = startHoldfast(server.url, 'run', 'leaves', '--', ...wrapper, 'sh', '-c', script)
+    await running.waitForOutput('in')
     running.kill('SIGTERM')
     expect(await running.ended).toMatchObject({ code: 5 })
   },
 )
 
 test('the rest of the group gets a HUP that has killed the command', async () => {
-  const running = begin(server.url, 'run', 'hangup', '-c', '(echo in; exec sleep 600) & wait')
-  await running.writes('in')
+  const running = startHoldfast(server.url, 'run', 'hangup', '-c', '(echo in; exec sleep 600) & wait')
+  await running.waitForOutput('in')
   running.kill('SIGHUP')
   expect(await running.ended).toMatchObject({ code: 129 })
 })
@@ -242,7 +249,8 @@ test.for([
   'as PID 1 with %s /proc, a background process keeps the lock and its zombie does not',
   async ([name, flags]) => {
     const command = [process.execPath, PROGRAM, 'run', name, '-c', '(sleep 0.5; echo last) &']
-    const { code, out } = await watched('unshare', [...UNSHARE, ...flags, ...command], server.url).ended
+    const { code, out } = await startInNewSession('unshare', [...UNSHARE, ...flags, ...command], server.url)
+      .ended
     expect({ code, out }).toEqual({ code: 0, out: 'last\n' })
   },
 )

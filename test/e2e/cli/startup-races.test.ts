@@ -15,13 +15,13 @@ beforeAll(async () => {
 afterAll(() => server.stop())
 
 /** Makes `holdfast` run this code before its own. */
-function first(code: string): string {
+function preload(code: string): string {
   return `export NODE_OPTIONS='${importOption(code)}'`
 }
 
 /** The same for the guardian, which does not get NODE_OPTIONS. */
-function firstInGuardian(code: string): string {
-  return first(`import { ChildProcess } from 'node:child_process'
+function preloadInGuardian(code: string): string {
+  return preload(`import { ChildProcess } from 'node:child_process'
     const { spawn } = ChildProcess.prototype
     ChildProcess.prototype.spawn = function (options) {
       options.args.splice(1, 0, ${JSON.stringify(importOption(code))})
@@ -30,14 +30,14 @@ function firstInGuardian(code: string): string {
 }
 
 /** Prolongs the time before the guardian listens for signals. */
-const SLOW_START = firstInGuardian(`process.stderr.write('starting')
+const SLOW_START = preloadInGuardian(`process.stderr.write('starting')
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2_000)`)
 
 describe('while a command is started', () => {
   test('Ctrl-C ends that, and the script around it', async () => {
     const loop = 'for i in 1 2; do holdfast run c -- echo begun; echo "after $i"; done'
     const running = onTerminal(server.url, `${SLOW_START}\n${loop}`)
-    await running.writes('starting')
+    await running.waitForOutput('starting')
     running.type(CTRL_C)
     const { code, out } = await running.ended
     expect(code).toBe(130)
@@ -51,7 +51,7 @@ describe('while a command is started', () => {
       server.url,
       `${SLOW_START}\nset -m; holdfast run z -- echo begun; echo "code $?"`,
     )
-    await running.writes('starting')
+    await running.waitForOutput('starting')
     running.type(CTRL_Z)
     expect((await running.ended).out).toMatch(/begun\s+code 0/)
   })
@@ -61,7 +61,7 @@ describe('while a command is started', () => {
       server.url,
       `${SLOW_START}\nholdfast run lost --lease 2 -- echo begun; echo "code $?"`,
     )
-    await running.writes('starting')
+    await running.waitForOutput('starting')
     await using other = await Holdfast.connect(server.url)
     await other.lock('lost').forceRelease()
     const { out } = await running.ended
@@ -71,7 +71,7 @@ describe('while a command is started', () => {
 })
 
 test('a command is killed if its guardian dies before reporting it', async () => {
-  const stalled = firstInGuardian(`import { ChildProcess } from 'node:child_process'
+  const stalled = preloadInGuardian(`import { ChildProcess } from 'node:child_process'
     const { spawn } = ChildProcess.prototype
     ChildProcess.prototype.spawn = function (options) {
       const result = spawn.call(this, options)
@@ -89,10 +89,10 @@ test('a command is killed if its guardian dies before reporting it', async () =>
 })
 
 test('a signal that nobody listens to any more leaves no lock behind', async () => {
-  const struck = first(`process.on('removeListener', (name) => {
+  const signalOnUnlisten = preload(`process.on('removeListener', (name) => {
     if (name === 'SIGINT' && process.listenerCount(name) === 0) process.kill(process.pid, name)
   })`)
-  const running = onTerminal(server.url, `${struck}\nholdfast run given -- echo begun`)
+  const running = onTerminal(server.url, `${signalOnUnlisten}\nholdfast run given -- echo begun`)
   expect(await running.ended).toMatchObject({ code: 130, out: 'begun\r\n' })
   await eventually(async () => (await server.send('EXISTS', 'given')) === 0, 'it is free', 1_000)
 })

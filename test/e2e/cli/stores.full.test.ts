@@ -16,7 +16,7 @@ import { startPostgres } from '../../support/databases/postgres.js'
 import { startRedis } from '../../support/server.js'
 import { startZookeeper } from '../../support/zookeeper/server.js'
 import { openAt } from '../../support/zookeeper/session.js'
-import { Running, type Answer } from './shell.js'
+import { RunningProcess, type CommandResult } from './shell.js'
 
 const TIMEOUT_MS = 240_000
 
@@ -34,7 +34,7 @@ let folder: string
 beforeAll(async () => {
   folder = mkdtempSync(join(tmpdir(), 'holdfast-global-'))
   const npm = async (cwd: string, ...args: readonly string[]) => {
-    const { code, err } = await new Running(spawn('npm', args, { cwd })).ended
+    const { code, err } = await new RunningProcess(spawn('npm', args, { cwd })).ended
     expect(code, err).toBe(0)
   }
   for (const cwd of [root, join(root, 'cli')])
@@ -57,13 +57,13 @@ afterAll(() => {
 })
 
 /** The environment has no NODE_PATH, through which the library could find this repository's clients. */
-function start(url: string, args: string, env: NodeJS.ProcessEnv = {}): Running {
+function start(url: string, args: string, env: NodeJS.ProcessEnv = {}): RunningProcess {
   const options = { cwd: folder, env: { PATH: process.env['PATH'], HOLDFAST_URL: url, ...env } }
-  return new Running(spawn(join(folder, 'bin', 'holdfast'), args.split(' '), options))
+  return new RunningProcess(spawn(join(folder, 'bin', 'holdfast'), args.split(' '), options))
 }
 
 /** Runs the inspection commands, and returns the answer of `show`. */
-async function inspect(url: string): Promise<Answer> {
+async function inspect(url: string): Promise<CommandResult> {
   for (const [args, codes] of INSPECTIONS) {
     const { code, err } = await start(url, args).ended
     expect(codes, `${args}: ${err}`).toContain(code)
@@ -75,7 +75,7 @@ async function inspect(url: string): Promise<Answer> {
 async function observe(url: string): Promise<void> {
   const observer = start(url, 'observe a')
   try {
-    await observer.writes('nobody leads')
+    await observer.waitForOutput('nobody leads')
   } finally {
     observer.kill('SIGTERM')
     await observer.ended

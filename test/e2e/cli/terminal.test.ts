@@ -24,7 +24,7 @@ test('a command reads what is typed, and has the size of the screen', async () =
     server.url,
     `holdfast run t -- sh -c 'stty size; read -r line </dev/tty; echo "got $line"; exit 3'`,
   )
-  await shell.writes('30 120')
+  await shell.waitForOutput('30 120')
   shell.type('hello\n')
   const { code, out } = await shell.ended
   expect(code).toBe(3)
@@ -35,7 +35,7 @@ test('a command that draws on the screen gets each key as it is, and leaves the 
   const editor = 'stty raw -echo; echo drawn; dd bs=1 count=3 2>/dev/null | od -An -c; stty sane'
   const script = `before=$(stty -g); holdfast run raw -- sh -c '${editor}'; [ "$before" = "$(stty -g)" ] && echo same`
   const running = onTerminal(server.url, script)
-  await running.writes('drawn')
+  await running.waitForOutput('drawn')
   running.type(`${CTRL_C}${CTRL_Z}q`)
   const { out } = await running.ended
   expect(out).toMatch(/003 +032 +q\s+same/)
@@ -47,7 +47,7 @@ test.for(['bash', 'dash'])('Ctrl-C ends the command, and the script of %s around
     `for i in 1 2 3; do holdfast run c -- sh -c 'echo begun; exec sleep 20'; echo "after $i"; done`,
     shell,
   )
-  await running.writes('begun')
+  await running.waitForOutput('begun')
   running.type(CTRL_C)
   const { code, out } = await running.ended
   expect(code).toBe(130)
@@ -59,7 +59,7 @@ test('Ctrl-C ends the waiting for a lock, and the script around it', async () =>
   const lease = await holder.lock('busy').acquire()
   const loop = 'for i in 1 2 3; do holdfast run busy -- true; echo "after $i"; done'
   const running = onTerminal(server.url, loop)
-  await running.writes("Waiting for 'busy'")
+  await running.waitForOutput("Waiting for 'busy'")
   running.type(CTRL_C)
   const { code, out } = await running.ended
   expect(code).toBe(130)
@@ -86,8 +86,8 @@ test('in a pipe the others keep the terminal, as less needs it', async () => {
 })
 
 test('the code is that of the command, and of no shell between', async () => {
-  const words = ['sh -c "kill -KILL 0"', 'exit 3', 'sh -c "kill -USR1 0; exit 3"', '/etc/passwd']
-  const script = words.map((command) => `holdfast run code -- ${command}; echo "code $?"`).join('\n')
+  const argv = ['sh -c "kill -KILL 0"', 'exit 3', 'sh -c "kill -USR1 0; exit 3"', '/etc/passwd']
+  const script = argv.map((command) => `holdfast run code -- ${command}; echo "code $?"`).join('\n')
   const { out } = await onTerminal(server.url, script).ended
   expect([...out.matchAll(/code (\d+)/g)].map(([, code]) => Number(code))).toEqual([137, 127, 138, 126])
 })
@@ -95,9 +95,9 @@ test('the code is that of the command, and of no shell between', async () => {
 test('a command that handles Ctrl-C by itself goes on', async () => {
   const script = `trap "echo heard" INT; echo begun; sleep 0.2 & wait; read -r line; exit 0`
   const running = onTerminal(server.url, `holdfast run own -- bash -c '${script}'; echo "code $?"`)
-  await running.writes('begun')
+  await running.waitForOutput('begun')
   running.type(CTRL_C)
-  await running.writes('heard')
+  await running.waitForOutput('heard')
   running.type('\n')
   expect((await running.ended).out).toContain('code 0')
 })
@@ -107,7 +107,7 @@ test('Ctrl-Z does not leave a lock with a command that sleeps', async () => {
     server.url,
     `holdfast run z -- sh -c 'echo begun; sleep 1; echo done'; echo "code $?"`,
   )
-  await running.writes('begun')
+  await running.waitForOutput('begun')
   running.type(CTRL_Z)
   const { out } = await running.ended
   expect(out).toMatch(/done\s+code 0/)
@@ -116,7 +116,7 @@ test('Ctrl-Z does not leave a lock with a command that sleeps', async () => {
 test('in the background of a terminal nothing is taken from it', async () => {
   const script = `set -m; holdfast run bg -- cat & wait $!; echo "code $?"; read -r line; echo "mine $line"`
   const running = onTerminal(server.url, script)
-  await running.writes('code 0')
+  await running.waitForOutput('code 0')
   running.type('typed\n')
   expect((await running.ended).out).toContain('mine typed')
 })
@@ -128,7 +128,7 @@ test('top shows what is held, with those most waited for first, until Ctrl-C', a
   const waiting = other.lock('wanted').acquire()
   waiting.catch(() => undefined)
   const running = onTerminal(server.url, 'holdfast top -d 0.3')
-  await running.writes('2 held, 1 waiting')
+  await running.waitForOutput('2 held, 1 waiting')
   expect(running.out).toMatch(/NAME +TYPE +HELD BY[^]*wanted +lock +billing@\S+, pid \d+[^]*quiet/)
   running.type(CTRL_C)
   expect(await running.ended).toMatchObject({ code: 130 })
@@ -138,13 +138,13 @@ test('top shows what is held, with those most waited for first, until Ctrl-C', a
 test('free says whom it hits, and asks', async () => {
   const lease = await holder.lock('stuck').acquire()
   const asked = onTerminal(server.url, 'holdfast free stuck')
-  await asked.writes('[y/N]')
+  await asked.waitForOutput('[y/N]')
   expect(asked.out).toMatch(/'stuck' is held by billing@\S+, pid \d+/)
   asked.type('n\n')
   expect(await asked.ended).toMatchObject({ code: 1 })
   expect(await holder.lock('stuck').isHeldBy(lease.owner)).toBe(true)
   const sure = onTerminal(server.url, 'holdfast free stuck')
-  await sure.writes('[y/N]')
+  await sure.waitForOutput('[y/N]')
   sure.type('y\n')
   expect(await sure.ended).toMatchObject({ code: 0 })
   expect(await holder.lock('stuck').isLocked()).toBe(false)
@@ -153,7 +153,7 @@ test('free says whom it hits, and asks', async () => {
 test('free leaves alone who has got the lock while it asked', async () => {
   const lease = await holder.lock('moved').acquire()
   const asked = onTerminal(server.url, 'holdfast free moved')
-  await asked.writes('[y/N]')
+  await asked.waitForOutput('[y/N]')
   await lease.release()
   const next = await holder.lock('moved').acquire()
   asked.type('y\n')
@@ -162,7 +162,7 @@ test('free leaves alone who has got the lock while it asked', async () => {
   expect(out).toContain('nothing was changed')
   expect(next.held && (await holder.lock('moved').isHeldBy(next.owner))).toBe(true)
   const left = onTerminal(server.url, 'holdfast free moved')
-  await left.writes('[y/N]')
+  await left.waitForOutput('[y/N]')
   left.type(CTRL_C)
   expect((await left.ended).out).not.toContain('    at ')
 })

@@ -21,7 +21,7 @@ let holdfast: Holdfast
 let server: Server
 /** What the handler does, in order. */
 const events: string[] = []
-let door = new Gate()
+let gate = new Gate()
 
 beforeAll(async () => {
   holdfast = await Holdfast.connect('memory:', { nesting: 'within' })
@@ -29,7 +29,7 @@ beforeAll(async () => {
   apply(holdfast, app, async ({ params }, response) => {
     const id = String(params['id'])
     events.push(`begin ${id}`)
-    await door.opened
+    await gate.opened
     events.push(`end ${id}`)
     if (id === 'bad') throw new Error('it cannot be paid')
     response.send(`${id} is paid`)
@@ -43,7 +43,7 @@ beforeAll(async () => {
 })
 beforeEach(() => {
   events.length = 0
-  door = new Gate()
+  gate = new Gate()
 })
 afterAll(async () => {
   server.close()
@@ -60,13 +60,13 @@ test('requests for one order take turns, and others do not wait for them', async
   const answers = Promise.all([pay('1'), pay('1'), pay('2')])
   await expect.poll(() => holdfast.stats()).toMatchObject({ held: 2, waiting: 1 })
   expect([...events].sort()).toEqual(['begin 1', 'begin 2'])
-  door.open()
+  gate.open()
   expect(await answers).toEqual(['200 1 is paid', '200 1 is paid', '200 2 is paid'])
   expect(events.filter((event) => event.endsWith('1'))).toEqual(['begin 1', 'end 1', 'begin 1', 'end 1'])
 })
 
 test('what the handler throws goes to the handler of errors, and the lock is free', async () => {
-  door.open()
+  gate.open()
   expect(await pay('bad')).toBe('500 it cannot be paid')
   expect(holdfast.stats().held).toBe(0)
 })

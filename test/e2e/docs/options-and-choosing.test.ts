@@ -10,8 +10,8 @@ const read = (file: string): string => readFileSync(new URL(`../../../${file}`, 
 const page = read('docs/options.md')
 
 /** The first column of the table behind these words. */
-function listed(words: string): readonly string[] {
-  const lines = page.split(words)[1]?.split('\n').slice(2) ?? []
+function listed(marker: string): readonly string[] {
+  const lines = page.split(marker)[1]?.split('\n').slice(2) ?? []
   const table = lines.slice(0, lines.indexOf(''))
   return table.flatMap((line) => /^\| `(\w+)`/.exec(line)?.[1] ?? []).sort()
 }
@@ -40,7 +40,7 @@ test('all options of acquiring are in theirs', () => {
 })
 
 /** What the example of the objects has from the program around it. */
-const AROUND = {
+const EXAMPLE_GLOBALS = {
   url: '',
   article: '',
   entry: 'an entry',
@@ -59,7 +59,7 @@ test('the example of the objects runs as it stands there', async () => {
   await using server = await startRedis()
   const redis = new Redis(server.url)
   const holdfast = new Holdfast(redis)
-  const scope = { ...AROUND, redis, holdfast, RedisGuard }
+  const scope = { ...EXAMPLE_GLOBALS, redis, holdfast, RedisGuard }
   const names = Object.keys(scope).join(', ')
   // eslint-disable-next-line @typescript-eslint/no-implied-eval -- it is our own page
   const run = new Function('scope', `return (async ({ ${names} }) => { ${example} })(scope)`) as (

@@ -10,8 +10,8 @@ import { startRedis } from '../../support/server.js'
 const page = readFileSync(new URL('../../../docs/stuck.md', import.meta.url), 'utf8')
 
 /** The first commands for `redis-cli` behind these words, each as its arguments. */
-function typed(words: string): readonly (readonly string[])[] {
-  const [, block = ''] = /```sh\n(.*?)```/s.exec(page.split(words)[1] ?? '') ?? []
+function commandsAfter(marker: string): readonly (readonly string[])[] {
+  const [, block = ''] = /```sh\n(.*?)```/s.exec(page.split(marker)[1] ?? '') ?? []
   const lines = block.split('\n').filter((line) => line.startsWith('redis-cli '))
   return lines.map((line) =>
     [...line.replace(/ +#.*/, '').matchAll(/'([^']*)'|(\S+)/g)]
@@ -28,13 +28,16 @@ interface MutexLike {
 }
 
 /** One holds `orders:42` while another waits for it; then somebody types. */
-async function stuck(of: Kind, type: (admin: Redis, owner: string) => Promise<void>): Promise<void> {
+async function expectManualRelease(
+  of: Kind,
+  type: (admin: Redis, owner: string) => Promise<void>,
+): Promise<void> {
   await using server = await startRedis()
   const [admin, one, two] = [new Redis(server.url), new Redis(server.url), new Redis(server.url)]
   const [holder, waiter] = [new Holdfast(one), new Holdfast(two)]
   const causes: string[] = []
-  const hear = (message: unknown): void => void causes.push((message as WakeupEvent).cause)
-  subscribe('holdfast:wakeup', hear)
+  const recordCause = (message: unknown): void => void causes.push((message as WakeupEvent).cause)
+  subscribe('holdfast:wakeup', recordCause)
   try {
     const { owner } = await of(holder).acquire()
     const next = of(waiter).acquire()
@@ -45,22 +48,23 @@ async function stuck(of: Kind, type: (admin: Redis, owner: string) => Promise<vo
     await (await next).release()
     expect(causes.at(-1)).toBe('message')
   } finally {
-    unsubscribe('holdfast:wakeup', hear)
+    unsubscribe('holdfast:wakeup', recordCause)
     await Promise.all([holder.close({ drain: 0 }), waiter.close({ drain: 0 })])
     for (const client of [admin, one, two]) client.disconnect()
   }
 }
 
 test('a lock is freed by hand', () =>
-  stuck(
+  expectManualRelease(
     (holdfast) => holdfast.lock('orders:42'),
     async (admin, owner) => {
-      const looks = typed('## With nothing but redis-cli')
-      const [, ...name] = looks.find(([command]) => command === 'HGETALL') ?? []
+      const inspections = commandsAfter('## With nothing but redis-cli')
+      const [, ...name] = inspections.find(([command]) => command === 'HGETALL') ?? []
       expect(await admin.call('HGETALL', ...name)).toEqual([owner, '1'])
       const [client = ''] = owner.split(':')
       expect(await admin.call('GET', `holdfast_process:${client}`)).toContain(`"pid":${String(process.pid)}`)
-      for (const [command = '', ...args] of typed('To take a lock away')) await admin.call(command, ...args)
+      for (const [command = '', ...args] of commandsAfter('To take a lock away'))
+        await admin.call(command, ...args)
     },
   ))
 
@@ -68,9 +72,9 @@ test.each<[string, Kind]>([
   ['A mutex has the channel', (holdfast) => holdfast.mutex('orders:42')],
   ['a read/write lock', (holdfast) => holdfast.readWriteLock('orders:42').write],
   ['a fair lock', (holdfast) => holdfast.fairLock('orders:42')],
-])('%s …, and who waits there is told', (words, of) =>
-  stuck(of, async (admin) => {
-    const [, channel = ''] = /^\s`([^`]+)`/.exec(page.split(words).at(-1) ?? '') ?? []
+])('%s …, and who waits there is told', (marker, of) =>
+  expectManualRelease(of, async (admin) => {
+    const [, channel = ''] = /^\s`([^`]+)`/.exec(page.split(marker).at(-1) ?? '') ?? []
     const first = await admin.lindex('redisson_lock_queue:{orders:42}', 0)
     await admin.del('orders:42')
     await admin.publish(channel.replace('…', 'orders:42') + (first ?? ''), '0')

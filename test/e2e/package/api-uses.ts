@@ -14,20 +14,22 @@ type Declaration =
   | ts.TypeAliasDeclaration
   | ts.VariableDeclaration
 /** Who makes the values of a type: `given` by Holdfast, `taken` from its users. */
-type Side = 'given' | 'taken'
+type Direction = 'given' | 'taken'
 type Generics = ts.NodeArray<ts.TypeParameterDeclaration> | undefined
 type Parameters = readonly ts.ParameterDeclaration[]
 
 /** Users hand them over, but cannot make them: what is none of ours is refused. So they may get new members. */
-const ONLY_OURS: ReadonlySet<string> = new Set(['ExclusiveLock'])
+const LIBRARY_MADE_TYPES: ReadonlySet<string> = new Set(['ExclusiveLock'])
 
 /** The program, for the report's text and the module that is to be tried. */
-export function usesOf(report: string, module: string): string {
+export function generateApiUses(report: string, module: string): string {
   const statements = parse(report)
   const declarations = declarationsIn(statements)
-  const sides = sidesOf(declarations)
+  const directions = directionsOf(declarations)
   const uses = [...declarations].flatMap(([name, all]) =>
-    all.flatMap((declaration) => usesOfOne(declarations, declaration, sides.get(name) ?? new Set(['given']))),
+    all.flatMap((declaration) =>
+      usesOfDeclaration(declarations, declaration, directions.get(name) ?? new Set(['given'])),
+    ),
   )
   const functions = uses.map((use, i) => `export function use${i}${use}`)
   const imports = [...declarations].map(([name, [first]]) =>
@@ -71,37 +73,37 @@ function declared(statement: ts.Statement): readonly Declaration[] {
 }
 
 /** Follows all types from what a program can begin with: classes, functions and constants. */
-function sidesOf(declarations: Declarations): ReadonlyMap<string, ReadonlySet<Side>> {
-  const sides = new Map<string, Set<Side>>()
-  const visit = (node: ts.Node, side: Side): void => {
+function directionsOf(declarations: Declarations): ReadonlyMap<string, ReadonlySet<Direction>> {
+  const directions = new Map<string, Set<Direction>>()
+  const visit = (node: ts.Node, direction: Direction): void => {
     // On which side a generic type has what it is given depends on that type; a class only ever gives.
     if (ts.isTypeParameterDeclaration(node)) return
-    const name = referred(node)
+    const name = referencedName(node)
     if (name !== undefined && declarations.has(name)) {
-      note(name, side)
+      record(name, direction)
       return
     }
-    const inner = ts.isParameter(node) ? other(side) : side
+    const inner = ts.isParameter(node) ? opposite(direction) : direction
     ts.forEachChild(node, (child) => {
       visit(child, inner)
     })
   }
-  const note = (name: string, side: Side): void => {
-    const known = sides.get(name) ?? new Set()
+  const record = (name: string, direction: Direction): void => {
+    const known = directions.get(name) ?? new Set()
     const all = declarations.get(name) ?? []
-    const isOurs = ONLY_OURS.has(name) || all.some(ts.isClassDeclaration)
-    if (known.has(side) || (side === 'taken' && isOurs)) return
-    sides.set(name, known.add(side))
+    const isLibraryMade = LIBRARY_MADE_TYPES.has(name) || all.some(ts.isClassDeclaration)
+    if (known.has(direction) || (direction === 'taken' && isLibraryMade)) return
+    directions.set(name, known.add(direction))
     for (const declaration of all)
       ts.forEachChild(declaration, (child) => {
-        visit(child, side)
+        visit(child, direction)
       })
   }
-  for (const [name, [first]] of declarations) if (first !== undefined && isValue(first)) note(name, 'given')
-  return sides
+  for (const [name, [first]] of declarations) if (first !== undefined && isValue(first)) record(name, 'given')
+  return directions
 }
 
-function referred(node: ts.Node): string | undefined {
+function referencedName(node: ts.Node): string | undefined {
   if (ts.isTypeReferenceNode(node)) return node.typeName.getText()
   return ts.isExpressionWithTypeArguments(node) ? node.expression.getText() : undefined
 }
@@ -110,22 +112,22 @@ function isValue(declaration: Declaration): boolean {
   return !ts.isInterfaceDeclaration(declaration) && !ts.isTypeAliasDeclaration(declaration)
 }
 
-function other(side: Side): Side {
-  return side === 'given' ? 'taken' : 'given'
+function opposite(direction: Direction): Direction {
+  return direction === 'given' ? 'taken' : 'given'
 }
 
-function usesOfOne(
+function usesOfDeclaration(
   declarations: Declarations,
   declaration: Declaration,
-  sides: ReadonlySet<Side>,
+  directions: ReadonlySet<Direction>,
 ): readonly string[] {
   if (ts.isVariableDeclaration(declaration)) return usesOfConstant(declaration)
   if (ts.isFunctionDeclaration(declaration)) return calls(declaration, declaration.name?.text ?? '')
-  if (ts.isTypeAliasDeclaration(declaration)) return usesOfAlias(declaration, sides)
+  if (ts.isTypeAliasDeclaration(declaration)) return usesOfAlias(declaration, directions)
   // Only we make objects of our classes.
-  const isTaken = sides.has('taken') && ts.isInterfaceDeclaration(declaration)
+  const isTaken = directions.has('taken') && ts.isInterfaceDeclaration(declaration)
   return [
-    ...(sides.has('given') ? usesOfGiven(declaration) : []),
+    ...(directions.has('given') ? usesOfGiven(declaration) : []),
     ...(isTaken ? usesOfTaken(declarations, declaration) : []),
   ]
 }
@@ -141,37 +143,43 @@ function usesOfConstant({ name, type }: ts.VariableDeclaration): readonly string
   ]
 }
 
-function usesOfAlias(alias: ts.TypeAliasDeclaration, sides: ReadonlySet<Side>): readonly string[] {
-  const [name, text] = [`${alias.name.text}${names(alias.typeParameters)}`, alias.type.getText()]
-  const generics = written(alias.typeParameters)
+function usesOfAlias(alias: ts.TypeAliasDeclaration, directions: ReadonlySet<Direction>): readonly string[] {
+  const [name, text] = [
+    `${alias.name.text}${formatTypeArguments(alias.typeParameters)}`,
+    alias.type.getText(),
+  ]
+  const generics = formatTypeParameters(alias.typeParameters)
   const taken = `${generics}(it: ${text}): ${name} { return it }`
   // A set of words may grow, but none that a program looks for may go.
-  if (isWords(alias.type)) return [taken, `(it: ${name}): string { return it }`]
+  if (isStringUnion(alias.type)) return [taken, `(it: ${name}): string { return it }`]
   const given = `${generics}(it: ${name}): ${text} { return it }`
-  return [...(sides.has('given') ? [given] : []), ...(sides.has('taken') ? [taken] : [])]
+  return [...(directions.has('given') ? [given] : []), ...(directions.has('taken') ? [taken] : [])]
 }
 
 /** Objects that Holdfast makes: their users read and call. */
 function usesOfGiven(declaration: ts.ClassDeclaration | ts.InterfaceDeclaration): readonly string[] {
   const { typeParameters, members } = declaration
-  const type = `${declaration.name?.text ?? ''}${names(typeParameters)}`
-  const within = { type, typeParameters, isAbstract: isAbstract(declaration) }
+  const type = `${declaration.name?.text ?? ''}${formatTypeArguments(typeParameters)}`
+  const container = { type, typeParameters, isAbstract: isAbstract(declaration) }
   return [
     ...parentsOf(declaration).map(
-      (parent) => `${written(typeParameters)}(it: ${type}): ${parent.getText()} { return it }`,
+      (parent) => `${formatTypeParameters(typeParameters)}(it: ${type}): ${parent.getText()} { return it }`,
     ),
-    ...[...members].flatMap((member) => usesOfMember(member, within)),
+    ...[...members].flatMap((member) => usesOfMember(member, container)),
   ]
 }
 
-interface Within {
+interface ContainingType {
   readonly type: string
   readonly typeParameters: Generics
   readonly isAbstract: boolean
 }
 
-function usesOfMember(member: ts.ClassElement | ts.TypeElement, within: Within): readonly string[] {
-  const { type, typeParameters, isAbstract: cannotBeMade } = within
+function usesOfMember(
+  member: ts.ClassElement | ts.TypeElement,
+  container: ContainingType,
+): readonly string[] {
+  const { type, typeParameters, isAbstract: cannotBeMade } = container
   if (ts.isConstructorDeclaration(member))
     return cannotBeMade ? [] : calls(member, `new ${type}`, { result: type })
   const name = member.name?.getText() ?? ''
@@ -181,7 +189,7 @@ function usesOfMember(member: ts.ClassElement | ts.TypeElement, within: Within):
     return calls(member, `it${path}`, { typeParameters, it: type })
   }
   if (ts.isPropertySignature(member) || ts.isPropertyDeclaration(member) || ts.isGetAccessor(member))
-    return reads(member, path, within)
+    return reads(member, path, container)
   throw new Error(`nothing is known of such a member: ${member.getText()}`)
 }
 
@@ -189,15 +197,15 @@ function usesOfMember(member: ts.ClassElement | ts.TypeElement, within: Within):
 function reads(
   member: ts.PropertySignature | ts.PropertyDeclaration | ts.GetAccessorDeclaration,
   path: string,
-  { type, typeParameters }: Within,
+  { type, typeParameters }: ContainingType,
 ): readonly string[] {
-  const [generics, node] = [written(typeParameters), member.type]
+  const [generics, node] = [formatTypeParameters(typeParameters), member.type]
   const constant = ts.isPropertyDeclaration(member) ? member.initializer?.getText() : undefined
   const optional = member.questionToken === undefined ? '' : ' | undefined'
   const text = `${node?.getText() ?? constant ?? 'unknown'}${optional}`
   const giving = `${generics}(it: ${type}, value: ${text}): void { it${path} = value }`
   const writing = ts.isGetAccessor(member) || isReadonly(member) ? [] : [giving]
-  if (node === undefined || !isWords(node))
+  if (node === undefined || !isStringUnion(node))
     return [`${generics}(it: ${type}): ${text} { return it${path} }`, ...writing]
   const key = path.startsWith('.') ? `['${path.slice(1)}']` : path
   return [
@@ -220,34 +228,40 @@ function calls(
   callee: string,
   { typeParameters: outer, it, result = type?.getText() ?? 'void' }: Callee = {},
 ): readonly string[] {
-  const generics = written(outer, typeParameters)
-  const needed = parameters.filter(({ questionToken }) => questionToken === undefined)
+  const generics = formatTypeParameters(outer, typeParameters)
+  const required = parameters.filter(({ questionToken }) => questionToken === undefined)
   const call = (given: Parameters): string => {
-    const words = given.map((parameter) => `${parameter.name.getText()}: ${parameter.type?.getText() ?? ''}`)
-    const all = it === undefined ? words : [`it: ${it}`, ...words]
+    const entries = given.map(
+      (parameter) => `${parameter.name.getText()}: ${parameter.type?.getText() ?? ''}`,
+    )
+    const all = it === undefined ? entries : [`it: ${it}`, ...entries]
     const values = given.map(({ name }) => name.getText()).join(', ')
     // `this` is what was called.
     return `${generics}(${all.join(', ')}): ${result === 'this' ? String(it) : result} { return ${callee}(${values}) }`
   }
-  return needed.length === parameters.length ? [call(needed)] : [call(parameters), call(needed)]
+  return required.length === parameters.length ? [call(required)] : [call(parameters), call(required)]
 }
 
 /** Objects that users make, as literals: one with all members, one without those that may be omitted. */
 function usesOfTaken(declarations: Declarations, declaration: ts.InterfaceDeclaration): readonly string[] {
-  const type = `${declaration.name.text}${names(declaration.typeParameters)}`
+  const type = `${declaration.name.text}${formatTypeArguments(declaration.typeParameters)}`
   const members = membersOf(declarations, declaration)
-  const needed = members.filter(({ questionToken }) => questionToken === undefined)
+  const required = members.filter(({ questionToken }) => questionToken === undefined)
   const literal = (given: readonly ts.TypeElement[]): string => {
     const values = given.map((member, i) => `value${i}: ${typeOf(member)}`).join(', ')
     const fields = given.map((member, i) => `${member.name?.getText() ?? ''}: value${i}`).join(', ')
-    return `${written(declaration.typeParameters)}(${values}): ${type} { return { ${fields} } }`
+    return `${formatTypeParameters(declaration.typeParameters)}(${values}): ${type} { return { ${fields} } }`
   }
-  const literals = needed.length === members.length ? [literal(needed)] : [literal(members), literal(needed)]
-  return [...literals, ...members.filter(ts.isMethodSignature).map((method) => called(method, type))]
+  const literals =
+    required.length === members.length ? [literal(required)] : [literal(members), literal(required)]
+  return [
+    ...literals,
+    ...members.filter(ts.isMethodSignature).map((method) => callbackArgumentCheck(method, type)),
+  ]
 }
 
 /** What Holdfast gives to a method of its users' must suit them. It may give more. */
-function called(method: ts.MethodSignature, type: string): string {
+function callbackArgumentCheck(method: ts.MethodSignature, type: string): string {
   const given = `Parameters<${type}['${method.name.getText()}']>`
   return `(given: ${given}): [...Parameters<${typeOf(method)}>, ...unknown[]] { return given }`
 }
@@ -256,7 +270,7 @@ function typeOf(member: ts.TypeElement): string {
   if (ts.isPropertySignature(member)) return member.type?.getText() ?? 'unknown'
   if (!ts.isMethodSignature(member)) throw new Error(`nothing is known of such a member: ${member.getText()}`)
   const parameters = member.parameters.map((parameter) => parameter.getText()).join(', ')
-  return `(${written(member.typeParameters)}(${parameters}) => ${member.type?.getText() ?? 'void'})`
+  return `(${formatTypeParameters(member.typeParameters)}(${parameters}) => ${member.type?.getText() ?? 'void'})`
 }
 
 /** Inherited ones too. */
@@ -276,7 +290,7 @@ function parentsOf({
 }
 
 /** Several texts to choose from. A single one is a mark, on which programs rest. */
-function isWords(type: ts.TypeNode): boolean {
+function isStringUnion(type: ts.TypeNode): boolean {
   return (
     ts.isUnionTypeNode(type) &&
     type.types.every((part) => ts.isLiteralTypeNode(part) && ts.isStringLiteral(part.literal))
@@ -284,15 +298,15 @@ function isWords(type: ts.TypeNode): boolean {
 }
 
 /** Without defaults: those must come last, and here some may follow. */
-function written(...lists: readonly Generics[]): string {
+function formatTypeParameters(...lists: readonly Generics[]): string {
   const all = lists.flatMap((list) => [...(list ?? [])])
-  const words = all.map(({ name, constraint }) =>
+  const entries = all.map(({ name, constraint }) =>
     constraint === undefined ? name.text : `${name.text} extends ${constraint.getText()}`,
   )
-  return words.length === 0 ? '' : `<${words.join(', ')}>`
+  return entries.length === 0 ? '' : `<${entries.join(', ')}>`
 }
 
-function names(list: Generics): string {
+function formatTypeArguments(list: Generics): string {
   return list === undefined ? '' : `<${list.map(({ name }) => name.text).join(', ')}>`
 }
 

@@ -3,8 +3,8 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSyn
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it, test } from 'vitest'
 import { API_REPORTS } from '../../compat/releases/api-reports.js'
-import { usesOf } from './api-uses.js'
-import { complaintsAbout } from './compiler.js'
+import { generateApiUses } from './api-uses.js'
+import { compileErrors } from './compiler.js'
 import { root } from './consumer.js'
 
 const REPORTS = join(root, 'test/compat/releases')
@@ -22,12 +22,12 @@ afterAll(() => {
 })
 
 /** The compiler's complaints about some programs, by the program's name, each with the line that it is about. */
-function complaints(programs: Readonly<Record<string, string>>): Readonly<Record<string, string[]>> {
+function errorsByProgram(programs: Readonly<Record<string, string>>): Readonly<Record<string, string[]>> {
   for (const [name, text] of Object.entries(programs)) writeFileSync(join(folder, `${name}.ts`), text)
   const files = Object.keys(programs).map((name) => `${name}.ts`)
-  const all = complaintsAbout(folder, files, OPTIONS).map((complaint) => {
-    const [, file = '', line = ''] = /([^/]+)\.ts:(\d+):/.exec(complaint) ?? []
-    return { file, text: `${complaint}\n    in ${String(programs[file]?.split('\n')[Number(line) - 1])}` }
+  const all = compileErrors(folder, files, OPTIONS).map((error) => {
+    const [, file = '', line = ''] = /([^/]+)\.ts:(\d+):/.exec(error) ?? []
+    return { file, text: `${error}\n    in ${String(programs[file]?.split('\n')[Number(line) - 1])}` }
   })
   const about = (name: string): string[] => all.filter(({ file }) => file === name).map(({ text }) => text)
   expect(all.filter(({ file }) => !(file in programs))).toEqual([])
@@ -35,8 +35,8 @@ function complaints(programs: Readonly<Record<string, string>>): Readonly<Record
 }
 
 test.each(API_REPORTS)('$module still has the API of $file', ({ file, module }) => {
-  const program = usesOf(readFileSync(join(REPORTS, file), 'utf8'), module)
-  expect(complaints({ program })['program']).toEqual([])
+  const program = generateApiUses(readFileSync(join(REPORTS, file), 'utf8'), module)
+  expect(errorsByProgram({ program })['program']).toEqual([])
 })
 
 test('every report is checked', () => {
@@ -49,115 +49,115 @@ interface Change {
   readonly then: string
   readonly now: string
   /** What is complained of. Omitted: nothing. */
-  readonly complaint?: RegExp
+  readonly error?: RegExp
 }
 
 const OPTION = 'interface Options { a?: number | undefined; b?: string | undefined }'
 const TAKES = 'function take(options?: Options): void'
-const WORDS = "readonly why: 'late' | 'lost'"
+const STRING_UNION = "readonly why: 'late' | 'lost'"
 
 const NARROWER: readonly Change[] = [
   {
     title: 'a name has gone',
     then: 'function a(): void',
     now: 'function b(): void',
-    complaint: /member 'a'/,
+    error: /member 'a'/,
   },
   {
     title: 'a type has gone',
     then: 'interface Given { a: 1 }; function give(): Given',
     now: 'function give(): { a: 1 }',
-    complaint: /member.*'Given'/,
+    error: /member.*'Given'/,
   },
   {
     title: 'a method has gone',
     then: 'class Given { a(): void; b(): void }',
     now: 'class Given { a(): void }',
-    complaint: /'b' does not exist/,
+    error: /'b' does not exist/,
   },
   {
     title: 'a method takes less',
     then: 'class Given { a(b: string | number): void }',
     now: 'class Given { a(b: string): void }',
-    complaint: /'string \| number'/,
+    error: /'string \| number'/,
   },
   {
     title: 'a parameter must be given',
     then: 'function a(b?: number): void',
     now: 'function a(b: number | undefined): void',
-    complaint: /Expected 1 arguments/,
+    error: /Expected 1 arguments/,
   },
   {
     title: 'a result may be missing',
     then: 'function a(): Promise<string>',
     now: 'function a(): Promise<string | null>',
-    complaint: /'null'/,
+    error: /'null'/,
   },
   {
     title: 'one of several forms has gone',
     then: 'class Given { a(b: string): void; a(b: number): void }',
     now: 'class Given { a(b: string): void }',
-    complaint: /'number'/,
+    error: /'number'/,
   },
   {
     title: 'the result of one of several forms may be missing',
     then: 'class Given { a<T>(b: () => T): T; a<T>(c: number, b: () => T): T }',
     now: 'class Given { a<T>(b: () => T): T; a<T>(c: number, b: () => T): T | undefined }',
-    complaint: /'T \| undefined'/,
+    error: /'T \| undefined'/,
   },
   {
     title: 'a property may be missing',
     then: 'class Given { readonly a: string }',
     now: 'class Given { readonly a?: string }',
-    complaint: /undefined/,
+    error: /undefined/,
   },
   {
     title: 'a property can no longer be set',
     then: 'class Given { a: number }',
     now: 'class Given { readonly a: number }',
-    complaint: /read-only/,
+    error: /read-only/,
   },
   {
     title: 'a word has gone',
-    then: `class Given { ${WORDS} }`,
+    then: `class Given { ${STRING_UNION} }`,
     now: "class Given { readonly why: 'late' | 'gone' }",
-    complaint: /"lost"/,
+    error: /"lost"/,
   },
   {
     title: 'the mark of a class is another one',
     then: 'class Given { readonly code = "A" }',
     now: 'class Given { readonly code = "B" }',
-    complaint: /"A"/,
+    error: /"A"/,
   },
   {
     title: 'a class is no longer one of its kind',
     then: 'class Given extends Error { a: 1 }',
     now: 'class Given { a: 1 }',
-    complaint: /'Error'/,
+    error: /'Error'/,
   },
   {
     title: 'an option has gone',
     then: `${OPTION}; ${TAKES}`,
     now: `interface Options { a?: number | undefined }; ${TAKES}`,
-    complaint: /'b' does not exist/,
+    error: /'b' does not exist/,
   },
   {
     title: 'an option takes less',
     then: `${OPTION}; ${TAKES}`,
     now: `interface Options { a?: 1 | undefined; b?: string | undefined }; ${TAKES}`,
-    complaint: /'number \| undefined'/,
+    error: /'number \| undefined'/,
   },
   {
     title: 'there is a new option that must be given',
     then: `${OPTION}; ${TAKES}`,
     now: `interface Options { a?: number | undefined; b?: string | undefined; c: number }; ${TAKES}`,
-    complaint: /'c' is missing/,
+    error: /'c' is missing/,
   },
   {
     title: "a method of the user's gets something else",
     then: 'interface Clock { wait(ms: number): void }; function take(clock: Clock): void',
     now: 'interface Clock { wait(ms: number | string): void }; function take(clock: Clock): void',
-    complaint: /'string'/,
+    error: /'string'/,
   },
 ]
 
@@ -180,7 +180,7 @@ const WIDER: readonly Change[] = [
   },
   {
     title: 'a word, to one set of them or a list',
-    then: `class Given { ${WORDS} }; const CODES: readonly ["a", "b"]`,
+    then: `class Given { ${STRING_UNION} }; const CODES: readonly ["a", "b"]`,
     now: 'class Given { readonly why: "late" | "lost" | "gone" }; const CODES: readonly ["a", "c", "b"]',
   },
   {
@@ -201,14 +201,14 @@ describe('a program that uses all of an API', () => {
     const programs = [...NARROWER, ...WIDER].map(({ title, then, now }, i) => {
       writeFileSync(join(folder, `now${i}.d.ts`), declarationsOf(now))
       const report = `\`\`\`ts\n${declarationsOf(then)}\n\`\`\``
-      return [title.replace(/\W/g, '-'), usesOf(report, `./now${i}.js`)]
+      return [title.replace(/\W/g, '-'), generateApiUses(report, `./now${i}.js`)]
     })
-    found = complaints(Object.fromEntries(programs) as Record<string, string>)
+    found = errorsByProgram(Object.fromEntries(programs) as Record<string, string>)
   })
   const of = (title: string): string => (found[title.replace(/\W/g, '-')] ?? ['not tried']).join('\n')
 
-  it.each(NARROWER)('does not compile when $title', ({ title, complaint }) => {
-    expect(of(title)).toMatch(complaint ?? /./)
+  it.each(NARROWER)('does not compile when $title', ({ title, error }) => {
+    expect(of(title)).toMatch(error ?? /./)
   })
 
   it.each(WIDER)('compiles when there is more: $title', ({ title }) => {

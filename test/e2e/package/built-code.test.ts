@@ -2,13 +2,13 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { Packed, root } from './consumer.js'
+import { PackedPackage, root } from './consumer.js'
 
-let packed: Packed
+let packed: PackedPackage
 let projects = 0
 
 beforeAll(() => {
-  packed = new Packed()
+  packed = new PackedPackage()
 }, 180_000)
 afterAll(() => {
   packed[Symbol.dispose]()

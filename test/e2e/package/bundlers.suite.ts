@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
 import { startRedis } from '../../support/server.js'
 import type { Bundler } from './bundlers.js'
-import { Packed, run } from './consumer.js'
+import { PackedPackage, run } from './consumer.js'
 
 const OWN_CLIENT = {
   ioredis: `import { Redis } from 'ioredis'
@@ -48,12 +48,12 @@ export function casesOf(bundler: Bundler): Case[] {
 }
 
 export function testBundles(cases: readonly Case[]): void {
-  let packed: Packed
+  let packed: PackedPackage
   let server: Awaited<ReturnType<typeof startRedis>>
   let projects = 0
 
   beforeAll(async () => {
-    packed = new Packed()
+    packed = new PackedPackage()
     server = await startRedis()
   }, 180_000)
   afterAll(async () => {

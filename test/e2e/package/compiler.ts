@@ -13,7 +13,7 @@ export interface Compilation {
 }
 
 /** What every consumer here has set. Declarations of packages are checked too. */
-export function settings(compilation: Compilation): Record<string, unknown> {
+export function compilerOptionsFor(compilation: Compilation): Record<string, unknown> {
   return {
     target: 'es2022',
     lib: ['es2022', 'esnext.disposable'],
@@ -30,12 +30,8 @@ export function settings(compilation: Compilation): Record<string, unknown> {
 const parsed = new Map<string, ts.SourceFile | undefined>()
 
 /** The compiler's complaints about files of a folder and about the declarations of the package in it. */
-export function complaintsAbout(
-  folder: string,
-  files: readonly string[],
-  compilation: Compilation,
-): string[] {
-  const { options, errors } = ts.convertCompilerOptionsFromJson(settings(compilation), folder)
+export function compileErrors(folder: string, files: readonly string[], compilation: Compilation): string[] {
+  const { options, errors } = ts.convertCompilerOptionsFromJson(compilerOptionsFor(compilation), folder)
   const rootNames = files.map((file) => join(folder, file))
   const program = ts.createProgram({ rootNames, options, host: cachingHost(folder, options) })
   const own = program.getSourceFiles().filter(({ fileName }) => fileName.startsWith(folder))

@@ -5,7 +5,7 @@ import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { settings, type Compilation } from './compiler.js'
+import { compilerOptionsFor, type Compilation } from './compiler.js'
 
 export const root = fileURLToPath(new URL('../../..', import.meta.url))
 const modules = join(root, 'node_modules')
@@ -35,24 +35,26 @@ function bareEnv(): NodeJS.ProcessEnv {
   )
 }
 
-function must(result: Result): Result {
+function requireSuccess(result: Result): Result {
   if (result.status !== 0) throw new Error(`${result.stdout}\n${result.stderr}`)
   return result
 }
 
 /** The package as users get it: packed, and installed without network into an empty project. */
-export class Packed implements Disposable {
+export class PackedPackage implements Disposable {
   readonly files: readonly string[]
   readonly #folder = mkdtempSync(join(tmpdir(), 'holdfast-package-'))
 
   constructor() {
     const pack = ['pack', '--ignore-scripts', '--json', '--pack-destination', this.#folder]
-    const [report] = JSON.parse(must(run('npm', pack, root)).stdout) as [{ files: { path: string }[] }]
+    const [report] = JSON.parse(requireSuccess(run('npm', pack, root)).stdout) as [
+      { files: { path: string }[] },
+    ]
     this.files = report.files.map(({ path }) => path)
     const tarball = readdirSync(this.#folder).find((name) => name.endsWith('.tgz'))
     const installed = this.#emptyProject('installed')
     const install = ['install', `../${String(tarball)}`, '--offline', '--no-audit', '--no-fund']
-    must(run('npm', install, installed))
+    requireSuccess(run('npm', install, installed))
   }
 
   /** What npm brought along with the package. */
@@ -106,7 +108,7 @@ export class Project {
 
   /** What `tsc` prints for a file of this project. */
   tsc(file: string, compilation: Compilation): string {
-    const compilerOptions = settings(compilation)
+    const compilerOptions = compilerOptionsFor(compilation)
     const lib = ['es2022', 'esnext.disposable']
     this.write(
       'tsconfig.json',

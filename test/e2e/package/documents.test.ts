@@ -19,7 +19,7 @@ interface Program {
 }
 
 const pages = ['README.md', ...readdirSync(join(root, 'docs')).map((name) => `docs/${name}`)]
-const pieces = pages.filter((page) => page.endsWith('.md')).flatMap(piecesOf)
+const codeBlocks = pages.filter((page) => page.endsWith('.md')).flatMap(codeBlocksOf)
 const examples = EXAMPLES.map((file) => ({
   title: `examples/${file}`,
   text: readFileSync(join(root, 'examples', file), 'utf8'),
@@ -28,7 +28,7 @@ const examples = EXAMPLES.map((file) => ({
 /** The work that programs in the documents leave to their reader. */
 const WORK = /\b(chargeCustomer|sendReport)\b/
 
-function piecesOf(page: string): readonly Program[] {
+function codeBlocksOf(page: string): readonly Program[] {
   const blocks = readFileSync(join(root, page), 'utf8').matchAll(/^```(ts|js)\n(.*?)^```$/gms)
   return [...blocks].map(([, language, text = ''], i) => ({
     title: `${page}, code ${i + 1}`,
@@ -37,7 +37,7 @@ function piecesOf(page: string): readonly Program[] {
   }))
 }
 
-function isWhole({ text }: Program): boolean {
+function isCompleteProgram({ text }: Program): boolean {
   return /^import .* from 'holdfast'|^const .* = require\('holdfast'\)/m.test(text)
 }
 
@@ -51,7 +51,7 @@ function opens({ text }: Pick<Program, 'text'>): boolean {
 }
 
 /** The program with the test's server in the place of the reader's, and with work that ends well or not. */
-function staged({ text }: Program, works: boolean): string {
+function adaptForTest({ text }: Program, works: boolean): string {
   const here = text
     .replaceAll(/'redis:\/\/[^']*'/g, 'process.env.REDIS_URL')
     .replaceAll('createClient()', 'createClient({ url: process.env.REDIS_URL })')
@@ -69,11 +69,11 @@ afterAll(() => {
 
 async function run(program: Program, works: boolean): Promise<Awaited<ReturnType<typeof runExample>>> {
   const file = `${program.title.replaceAll(/\W+/g, '-')}-${works ? 'works' : 'throws'}.${program.extension}`
-  writeFileSync(join(folder, file), staged(program, works))
+  writeFileSync(join(folder, file), adaptForTest(program, works))
   return await runExample(file, folder)
 }
 
-const programs = pieces.filter(isWhole)
+const programs = codeBlocks.filter(isCompleteProgram)
 /** Those for ZooKeeper run where its tests do. */
 const onRedis = programs.filter((program) => !program.text.includes('zookeeper://') && !campaigns(program))
 
@@ -109,7 +109,7 @@ test('the leader in the documents ends quietly on SIGTERM, as standby and as lea
     await new Promise((resolve) => process.once('SIGTERM', resolve))
     process.kill(process.pid, 'SIGTERM')
   }`
-  writeFileSync(file, `${work}\n${staged(program, true)}`)
+  writeFileSync(file, `${work}\n${adaptForTest(program, true)}`)
   await using server = await startRedis()
   const start = () => {
     const child = spawn(process.execPath, [file], { env: { ...process.env, REDIS_URL: server.url } })
@@ -138,7 +138,9 @@ test('the leader in the documents ends quietly on SIGTERM, as standby and as lea
 
 test('what opens a connection is a whole program', () => {
   expect(programs.length).toBeGreaterThan(3)
-  expect(pieces.filter((piece) => opens(piece) && !isWhole(piece)).map(({ title }) => title)).toEqual([])
+  expect(
+    codeBlocks.filter((block) => opens(block) && !isCompleteProgram(block)).map(({ title }) => title),
+  ).toEqual([])
 })
 
 test('programs and examples close what they opened in a `finally`', () => {

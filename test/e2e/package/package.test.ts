@@ -4,10 +4,10 @@ import { createServer, type AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { build } from 'esbuild'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { complaintsAbout } from './compiler.js'
-import { Packed, root, type Project } from './consumer.js'
+import { compileErrors } from './compiler.js'
+import { PackedPackage, root, type Project } from './consumer.js'
 
-let packed: Packed
+let packed: PackedPackage
 let bare: Project
 /** A server that never answers, and its address. */
 const silent = createServer((socket) => socket.destroy())
@@ -16,7 +16,7 @@ let silentUrl: string
 beforeAll(async () => {
   await once(silent.listen(0, '127.0.0.1'), 'listening')
   silentUrl = `redis://127.0.0.1:${(silent.address() as AddressInfo).port}`
-  packed = new Packed()
+  packed = new PackedPackage()
   bare = packed.project('bare')
 }, 180_000)
 afterAll(() => {
@@ -193,7 +193,7 @@ describe('the packed package', () => {
         export const stop: () => void = observeLocks(options)`
       project.write('app.mts', text)
       const settings = { module: 'nodenext', moduleResolution: 'nodenext' }
-      expect(complaintsAbout(project.folder, ['app.mts'], settings)).toEqual([])
+      expect(compileErrors(project.folder, ['app.mts'], settings)).toEqual([])
     })
   })
 
@@ -213,7 +213,7 @@ describe('the packed package', () => {
       export const owner: string = lease.owner`,
     )
     const settings = { module: 'nodenext', moduleResolution: 'nodenext', lib: ['es2022', 'dom'], types: [] }
-    expect(complaintsAbout(project.folder, ['app.mts'], settings)).toEqual([])
+    expect(compileErrors(project.folder, ['app.mts'], settings)).toEqual([])
   })
 
   it('shows its package.json', () => {

@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { freePort } from '../../support/ports.js'
 import { startRedis, type RedisServer } from '../../support/server.js'
-import { Packed, root, run } from './consumer.js'
+import { PackedPackage, root, run } from './consumer.js'
 
 const SCHEMES = {
   ioredis: 'redis',
@@ -26,7 +26,7 @@ const JEST = [
   ...['--runInBand', '--no-cache', '--no-watchman', '--json', `--testTimeout=${String(TIMEOUT_MS)}`],
 ]
 const jestOn = (file: string) => [...JEST, '--config', JSON.stringify({ testRegex: file, transform: {} })]
-const OF_JEST = 'timers: jest, selfAdvancing: { advanceTimers: true }'
+const JEST_TOOLS = 'timers: jest, selfAdvancing: { advanceTimers: true }'
 
 /** How each runner is started, and how its test files get their tools. */
 const RUNNERS = {
@@ -34,13 +34,13 @@ const RUNNERS = {
     file: 'jest.test.cjs',
     args: jestOn,
     head: (suite: string) => `const suite = require('./${suite}'), holdfast = require('holdfast')`,
-    tools: OF_JEST,
+    tools: JEST_TOOLS,
   },
   'Jest in ESM mode': {
     file: 'jest.test.mjs',
     args: (file: string) => ['--experimental-vm-modules', ...jestOn(file)],
     head: (suite: string) => `import { jest } from '@jest/globals'\n${imports(suite)}`,
-    tools: OF_JEST,
+    tools: JEST_TOOLS,
   },
   Vitest: {
     file: 'vitest.test.mjs',
@@ -72,7 +72,7 @@ interface Report {
   }[]
 }
 
-let packed: Packed
+let packed: PackedPackage
 let server: RedisServer
 let parent: string
 
@@ -88,7 +88,7 @@ function addProject(client: string | undefined, suite: string, addresses: object
 }
 
 beforeAll(async () => {
-  packed = new Packed()
+  packed = new PackedPackage()
   server = await startRedis()
   const unused = `127.0.0.1:${String(await freePort())}`
   addProject(undefined, 'memory.cjs')

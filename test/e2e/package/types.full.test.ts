@@ -1,13 +1,13 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { complaintsAbout, type Compilation } from './compiler.js'
-import { Packed, root } from './consumer.js'
+import { compileErrors, type Compilation } from './compiler.js'
+import { PackedPackage, root } from './consumer.js'
 
-let packed: Packed
+let packed: PackedPackage
 
 beforeAll(() => {
-  packed = new Packed()
+  packed = new PackedPackage()
 }, 180_000)
 afterAll(() => {
   packed[Symbol.dispose]()
@@ -69,11 +69,11 @@ const clients: readonly Client[] = [
   { title: 'no client library', packages: {}, text: withoutClient },
 ]
 
-interface Setting extends Compilation {
+interface CompilationCase extends Compilation {
   readonly files: readonly string[]
 }
 
-const compilations: readonly Setting[] = [
+const compilations: readonly CompilationCase[] = [
   { module: 'node16', moduleResolution: 'node16', files: ['consumer.mts', 'consumer.cts'] },
   { module: 'nodenext', moduleResolution: 'nodenext', files: ['consumer.mts', 'consumer.cts'] },
   { module: 'esnext', moduleResolution: 'bundler', files: ['consumer.mts'] },
@@ -84,7 +84,7 @@ describe.each(clients)('the declarations, with only $title installed', ({ title,
   it.each(compilations)('compile for $module with resolution $moduleResolution', ({ files, ...options }) => {
     const project = packed.project(`${title} ${options.module}`, packages)
     for (const file of files) project.write(file, text)
-    expect(complaintsAbout(project.folder, files, options)).toEqual([])
+    expect(compileErrors(project.folder, files, options)).toEqual([])
   })
 })
 
@@ -103,7 +103,7 @@ describe('the declarations', () => {
       'wrong.mts',
       `${ours}\nexport const holdfast = new Holdfast({}, { lockWatchdogTimout: 1 })\n`,
     )
-    expect(complaintsAbout(project.folder, ['wrong.mts'], options)).toEqual([
+    expect(compileErrors(project.folder, ['wrong.mts'], options)).toEqual([
       expect.stringContaining('lockWatchdogTimout'),
     ])
   })
@@ -112,7 +112,7 @@ describe('the declarations', () => {
     const project = packed.project('fault')
     project.write('node_modules/holdfast/dist/index.d.cts', 'export declare const Holdfast: Missing\n')
     project.write('fault.mts', "export { Holdfast } from 'holdfast'\n")
-    expect(complaintsAbout(project.folder, ['fault.mts'], options)).toEqual([
+    expect(compileErrors(project.folder, ['fault.mts'], options)).toEqual([
       expect.stringContaining('Missing'),
     ])
   })

@@ -1,7 +1,7 @@
 /** ZooKeeper layout 1: see test/compat/releases/README.md. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
-import { libraryOf, TODAY } from '../../compat/releases/libraries.js'
+import { libraryOf, CURRENT } from '../../compat/releases/libraries.js'
 import { sharedObjectsSuite } from '../../compat/releases/shared-objects.suite.js'
 import { ServerStore } from '../../compat/releases/stores.js'
 import { startZookeeper } from '../../support/zookeeper/server.js'
@@ -12,9 +12,9 @@ const release = await libraryOf('c80bc81')
 await sharedObjectsSuite('c80bc81', store)
 
 test('c80bc81 ignores a reservation, and still counts permits correctly', async () => {
-  const open = async (library: typeof TODAY) =>
+  const open = async (library: typeof CURRENT) =>
     (await store.holdfast(library)).permitSemaphore('reserved', { permits: 3 })
-  const [old, large, small] = [await open(release), await open(TODAY), await open(TODAY)]
+  const [old, large, small] = [await open(release), await open(CURRENT), await open(CURRENT)]
   const held = await old.acquire()
   const waiting = large.acquire(3)
   for (let overtaken = 0; ; overtaken++) {

@@ -12,24 +12,24 @@ import { JavaPeer, type JavaThread } from './java-peer.js'
 /** The watchdog's time-out on both sides: short, so that renewal is seen. */
 export const WATCHDOG_MS = 3_000
 /** A lease, or a pause between two looks, that no test lives to see the end of. */
-export const AGES_MS = 600_000
+export const VERY_LONG_MS = 600_000
 
 const FIRST_BUILD_MS = 300_000
 
 /** How much the contests are to do. */
-export const EFFORT: number = process.env['HOLDFAST_INTEROP'] === 'full' ? 3 : 1
+export const ITERATION_FACTOR: number = process.env['HOLDFAST_INTEROP'] === 'full' ? 3 : 1
 
-interface Parts {
+interface SharedResources {
   readonly server: RedisServer
-  readonly link: Raw
+  readonly connection: Raw
   readonly java: JavaPeer
 }
 
 /** What all tests of a file share. */
-export class Stage {
+export class RedissonFixture {
   readonly version: string
-  #parts: Parts | undefined
-  #scenes = 0
+  #resources: SharedResources | undefined
+  #scopeCount = 0
   #peer: RedissonPeer | undefined
 
   constructor(version: string) {
@@ -38,38 +38,38 @@ export class Stage {
       this.#peer = ensureRedissonPeer(version)
       const server = await startRedis()
       const java = await this.startJava(server.port)
-      this.#parts = { server, java, link: await raw(server.port) }
+      this.#resources = { server, java, connection: await raw(server.port) }
     }, FIRST_BUILD_MS)
     afterAll(async () => {
-      await this.#parts?.java.kill()
-      await this.#parts?.link[Symbol.asyncDispose]()
-      await this.#parts?.server.stop()
+      await this.#resources?.java.kill()
+      await this.#resources?.connection[Symbol.asyncDispose]()
+      await this.#resources?.server.stop()
     })
   }
 
   /** Declares a test. Tests of a file run side by side: each looks only at what is its own. */
-  test(name: string, body: (scene: Scene) => Promise<void>): void {
+  test(name: string, body: (scope: TestScope) => Promise<void>): void {
     test.concurrent(name, async () => {
-      this.#scenes += 1
-      const scene = new Scene(this, this.#scenes)
+      this.#scopeCount += 1
+      const scope = new TestScope(this, this.#scopeCount)
       try {
-        await body(scene)
+        await body(scope)
       } finally {
-        await scene.end()
+        await scope.end()
       }
     })
   }
 
   /** Whether this Redisson is of that version or newer. */
   since(version: string): boolean {
-    const [ours, theirs] = [this.version, version].map((words) => words.split('.').map(Number))
+    const [ours, theirs] = [this.version, version].map((text) => text.split('.').map(Number))
     const at = ours?.findIndex((number, i) => number !== theirs?.[i]) ?? -1
     return at < 0 || (ours?.[at] ?? 0) > (theirs?.[at] ?? 0)
   }
 
-  get parts(): Parts {
-    if (this.#parts === undefined) throw new Error('outside of a test')
-    return this.#parts
+  get resources(): SharedResources {
+    if (this.#resources === undefined) throw new Error('outside of a test')
+    return this.#resources
   }
 
   /** One more Java process. */
@@ -80,43 +80,43 @@ export class Stage {
 }
 
 /** What one test has. */
-export class Scene {
-  readonly stage: Stage
+export class TestScope {
+  readonly fixture: RedissonFixture
   /** Nobody else's. */
   readonly name: string
   readonly #number: number
-  readonly #endings: (() => unknown)[] = []
+  readonly #cleanups: (() => unknown)[] = []
 
-  constructor(stage: Stage, number: number) {
-    this.stage = stage
+  constructor(fixture: RedissonFixture, number: number) {
+    this.fixture = fixture
     this.#number = number
     this.name = `interop:${number}`
   }
 
-  get link(): Raw {
-    return this.stage.parts.link
+  get connection(): Raw {
+    return this.fixture.resources.connection
   }
 
   /** A Java thread of this test. */
   thread(title = 'main'): JavaThread {
-    return this.stage.parts.java.thread(`${title}-${this.#number}`)
+    return this.fixture.resources.java.thread(`${title}-${this.#number}`)
   }
 
   /** A Java process of this test. */
   async otherJava(): Promise<JavaPeer> {
-    const java = await this.stage.startJava(this.stage.parts.server.port)
-    this.atEnd(() => java.kill())
+    const java = await this.fixture.startJava(this.fixture.resources.server.port)
+    this.onCleanup(() => java.kill())
     return java
   }
 
   /** A Holdfast of this test, as a Node process would have it. */
   async holdfast(
     options: HoldfastOptions = {},
-    port: number = this.stage.parts.server.port,
+    port: number = this.fixture.resources.server.port,
   ): Promise<Holdfast> {
     const client = await open(IOREDIS_6, port)
     const holdfast = new Holdfast(client.raw as object, { lockWatchdogTimeout: WATCHDOG_MS, ...options })
-    this.atEnd(async () => {
+    this.onCleanup(async () => {
       await holdfast.close({ drain: 0 })
       client.destroy()
     })
@@ -124,9 +124,9 @@ export class Scene {
   }
 
   /** The messages on these channels from now on. */
-  hear(...channels: readonly string[]): Promise<Messages> {
-    return this.link.subscribe(...channels).then((messages) => {
-      this.atEnd(() => {
+  recordMessages(...channels: readonly string[]): Promise<Messages> {
+    return this.connection.subscribe(...channels).then((messages) => {
+      this.onCleanup(() => {
         messages.close()
       })
       return messages
@@ -135,34 +135,34 @@ export class Scene {
 
   /** Collects the events about a lock. */
   events<N extends keyof HoldfastEvents>(event: N, lock: string = this.name): HoldfastEvents[N][] {
-    const heard: HoldfastEvents[N][] = []
+    const received: HoldfastEvents[N][] = []
     const listener = (message: unknown) => {
       const about = message as HoldfastEvents[N]
-      if (about.lock === lock) heard.push(about)
+      if (about.lock === lock) received.push(about)
     }
     subscribe(event, listener)
-    this.atEnd(() => unsubscribe(event, listener))
-    return heard
+    this.onCleanup(() => unsubscribe(event, listener))
+    return received
   }
 
   /** Waits until so many connections listen to a channel. */
-  async untilHeardBy(listeners: number, channel: string): Promise<void> {
+  async untilSubscribers(listeners: number, channel: string): Promise<void> {
     const counted = async () => {
-      const reply = await this.link.command('PUBSUB', 'NUMSUB', channel)
+      const reply = await this.connection.command('PUBSUB', 'NUMSUB', channel)
       return Array.isArray(reply) && Number(reply[1]) >= listeners
     }
     await eventually(counted, `${listeners} listen to ${channel}`)
   }
 
   async ttl(key: string = this.name): Promise<number> {
-    return Number(await this.link.command('PTTL', key))
+    return Number(await this.connection.command('PTTL', key))
   }
 
-  atEnd(ending: () => unknown): void {
-    this.#endings.push(ending)
+  onCleanup(cleanup: () => unknown): void {
+    this.#cleanups.push(cleanup)
   }
 
   async end(): Promise<void> {
-    for (const ending of this.#endings.reverse()) await ending()
+    for (const cleanup of this.#cleanups.reverse()) await cleanup()
   }
 }

@@ -1,5 +1,5 @@
 /** Redisson's objects with their Java methods, as one Java thread sees them. All times are milliseconds. */
-import { MS, type Answer, type Argument, type JavaThread } from './java-peer.js'
+import { MS, type JavaResult, type Argument, type JavaThread } from './java-peer.js'
 
 /** The reference of an object with one name. */
 export function reference(factory: string, name: string, part?: 'readLock' | 'writeLock'): string {
@@ -8,8 +8,8 @@ export function reference(factory: string, name: string, part?: 'readLock' | 'wr
 }
 
 /** The reference of the same object on one server of several. */
-export function onServer(place: number, ref: string): string {
-  return `${place}@${ref}`
+export function onServer(clientIndex: number, ref: string): string {
+  return `${clientIndex}@${ref}`
 }
 
 /** The reference of a multi-lock over others, or a red lock. */
@@ -29,7 +29,7 @@ class JavaObject {
     this.reference = ref
   }
 
-  protected call(method: string, ...args: readonly Argument[]): Promise<Answer> {
+  protected call(method: string, ...args: readonly Argument[]): Promise<JavaResult> {
     return this.thread.call(this.reference, method, ...args)
   }
 

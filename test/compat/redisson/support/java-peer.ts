@@ -12,7 +12,7 @@ import type { RedissonPeer } from '../../../../tools/servers/redisson-peer.mjs'
 export type Argument = string | number | readonly string[] | Duration | typeof MS
 
 /** What comes back: null, or the text of the result, or a list of texts. */
-export type Answer = string | null | readonly string[]
+export type JavaResult = string | null | readonly string[]
 
 /** `TimeUnit.MILLISECONDS`. */
 export const MS: unique symbol = Symbol('ms')
@@ -33,7 +33,7 @@ export class JavaError extends Error {
 }
 
 /** This version of Redisson does not have the object or the method. */
-export class Lacking extends Error {}
+export class UnsupportedByRedissonError extends Error {}
 
 /** Settings of the Redisson client. */
 export interface PeerOptions {
@@ -41,8 +41,8 @@ export interface PeerOptions {
   readonly watchdogMs: number
 }
 
-interface Pending {
-  resolve(answer: Answer): void
+interface PendingCall {
+  resolve(answer: JavaResult): void
   reject(error: Error): void
 }
 
@@ -52,7 +52,7 @@ const SETPRIV = ['/usr/bin/setpriv', '/bin/setpriv'].find((path) => existsSync(p
 export class JavaPeer implements AsyncDisposable {
   readonly version: string
   readonly #child: ChildProcessByStdio<Writable, Readable, Readable>
-  readonly #pending = new Map<string, Pending>()
+  readonly #pending = new Map<string, PendingCall>()
   readonly #ready: Promise<void>
   #clientId = ''
   #lastId = 0
@@ -100,8 +100,8 @@ export class JavaPeer implements AsyncDisposable {
   }
 
   /** Ends a client that was opened, so that it does not look for its server any more. */
-  async close(place: number): Promise<void> {
-    await this.#send(`close-${place}`, 'close', [String(place)])
+  async close(clientIndex: number): Promise<void> {
+    await this.#send(`close-${clientIndex}`, 'close', [String(clientIndex)])
   }
 
   /** `kill -9`: nothing is released, nobody is told. */
@@ -116,7 +116,7 @@ export class JavaPeer implements AsyncDisposable {
     return this.kill()
   }
 
-  #send(thread: string, command: string, words: readonly string[]): Promise<Answer> {
+  #send(thread: string, command: string, words: readonly string[]): Promise<JavaResult> {
     this.#lastId += 1
     const id = String(this.#lastId)
     return new Promise((resolve, reject) => {
@@ -132,7 +132,8 @@ export class JavaPeer implements AsyncDisposable {
     this.#pending.delete(id)
     const [outcome, first = '', second = ''] = id === 'ready' ? ['ok', '-'] : words
     if (outcome === 'ok') call?.resolve(decode(first))
-    else if (outcome === 'lacks') call?.reject(new Lacking(`Redisson ${this.version} lacks ${text(first)}`))
+    else if (outcome === 'lacks')
+      call?.reject(new UnsupportedByRedissonError(`Redisson ${this.version} lacks ${text(first)}`))
     else call?.reject(new JavaError(first, text(second)))
   }
 
@@ -144,14 +145,14 @@ export class JavaPeer implements AsyncDisposable {
 
 /** One Java thread: its calls run one after the other, and it is one owner. */
 export class JavaThread {
-  readonly #send: (command: string, ...words: readonly string[]) => Promise<Answer>
+  readonly #send: (command: string, ...words: readonly string[]) => Promise<JavaResult>
 
-  constructor(send: (command: string, ...words: readonly string[]) => Promise<Answer>) {
+  constructor(send: (command: string, ...words: readonly string[]) => Promise<JavaResult>) {
     this.#send = send
   }
 
   /** Calls a method of an object; see `interop/` for how objects are named. */
-  call(reference: string, method: string, ...args: readonly Argument[]): Promise<Answer> {
+  call(reference: string, method: string, ...args: readonly Argument[]): Promise<JavaResult> {
     return this.#send('call', reference, method, ...args.map(encode))
   }
 
@@ -177,11 +178,17 @@ export class JavaThread {
   }
 
   /** Enters an object many times from many threads. Resolves to what went wrong. */
-  async contend(reference: string, plan: ContestPlan): Promise<readonly string[]> {
+  async contend(reference: string, plan: ContentionPlan): Promise<readonly string[]> {
     const { canary, kind, threads, times, pauseMs, leaseMs = 0 } = plan
     const numbers = [threads, times, pauseMs, leaseMs].map(String)
-    const wrong = await this.#send('contend', reference, encodeURIComponent(canary), String(kind), ...numbers)
-    return typeof wrong === 'string' || wrong === null ? ['no list'] : wrong
+    const violations = await this.#send(
+      'contend',
+      reference,
+      encodeURIComponent(canary),
+      String(kind),
+      ...numbers,
+    )
+    return typeof violations === 'string' || violations === null ? ['no list'] : violations
   }
 
   /** Takes a lock from many threads until the end, and resolves to every turn they had. */
@@ -201,7 +208,7 @@ export class JavaThread {
 export type CanaryKind = 'alone' | 'shared' | 'fenced' | number
 
 /** How often, and how, an object is entered. */
-export interface ContestPlan {
+export interface ContentionPlan {
   /** What the keys of the canary begin with. */
   readonly canary: string
   readonly kind: CanaryKind
@@ -222,7 +229,7 @@ function encode(argument: Argument): string {
   return `l${argument.map((item) => encodeURIComponent(item)).join(',')}`
 }
 
-function decode(word: string): Answer {
+function decode(word: string): JavaResult {
   if (word === '-') return null
   if (word.startsWith('=')) return text(word.slice(1))
   return word === '[' ? [] : word.slice(1).split(',').map(text)

@@ -7,7 +7,7 @@ export interface Pending<T> {
 }
 
 /** Watches a promise. A rejection is not lost: `promise` has it. */
-export function watch<T>(promise: Promise<T>): Pending<T> {
+export function trackSettled<T>(promise: Promise<T>): Pending<T> {
   const state = { promise, settled: false }
   const settle = () => {
     state.settled = true
