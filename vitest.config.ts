@@ -58,6 +58,12 @@ export default defineConfig({
     retry: 0,
     allowOnly: false,
     setupFiles: ['test/support/seed.ts', 'test/support/afterwards.ts'],
+    coverage: {
+      provider: 'v8',
+      include: ['src/**/*.ts'],
+      reporter: ['text-summary', 'html', 'json'],
+      reportOnFailure: true,
+    },
     projects: [
       {
         extends: true,

@@ -36,7 +36,6 @@ export const BINDINGS = {
     table: { full: DATABASES },
     costs: { full: ['postgres', 'mariadb'] },
     histories: { full: ['postgres', 'mariadb'] },
-    'histories-short': { full: ['postgres', 'mariadb'] },
     demo: { full: ['postgres', 'mariadb'] },
     // Faults.
     exclusion: { full: DATABASES },

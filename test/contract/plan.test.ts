@@ -1,5 +1,5 @@
 import { describe, expect, it, test } from 'vitest'
-import { CLIENT_NAMES, OBJECT_NAMES, PLAN, REACH, SAMPLE, TOPOLOGY_NAMES } from './plan.js'
+import { CLIENT_NAMES, FULL_RUN, OBJECT_NAMES, PLAN, REACH, SAMPLE, TOPOLOGY_NAMES } from './plan.js'
 
 /** Every cell of the plan, with its object, client and topology. */
 const cells = OBJECT_NAMES.flatMap((object) =>
@@ -37,4 +37,26 @@ test('the quick run covers each object, each client and each topology', () => {
   expect(sampled.map(({ object }) => object)).toEqual(OBJECT_NAMES)
   expect(new Set(sampled.map(({ client }) => client))).toEqual(new Set(CLIENT_NAMES))
   expect(new Set(sampled.map(({ topology }) => topology))).toEqual(new Set(TOPOLOGY_NAMES))
+})
+
+describe('the quick and the full run together', () => {
+  const selected = cells.filter(({ object, client }) =>
+    [SAMPLE[object], ...FULL_RUN[object]].includes(client),
+  )
+
+  it.each(OBJECT_NAMES)(
+    'run %s on each library, on a cluster, with replicas and as a restricted user',
+    (name) => {
+      const own = selected.filter(({ object }) => object === name)
+      const libraries = new Set(own.map(({ client }) => client.split(' ')[0]))
+      expect(libraries).toEqual(new Set(['ioredis', 'node-redis', 'valkey-glide']))
+      const topologies = own.map(({ topology }) => (topology === 'sentinel' ? 'replicas' : topology))
+      expect(topologies).toEqual(expect.arrayContaining(['cluster', 'replicas', 'secure']))
+    },
+  )
+
+  it.each(CLIENT_NAMES)('run %s on each topology that it supports', (name) => {
+    const topologies = selected.filter(({ client }) => client === name).map(({ topology }) => topology)
+    expect(new Set(topologies)).toEqual(new Set(REACH[name]))
+  })
 })

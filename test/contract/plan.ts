@@ -51,26 +51,26 @@ export const OBJECT_NAMES = [
 export type ObjectName = (typeof OBJECT_NAMES)[number]
 
 /**
- * The short form: where each client tries each object, in the order of {@link CLIENT_NAMES}. As every object meets
- * every client once, no table with all pairs is shorter.
+ * The topology on which each client runs each object, in the order of {@link CLIENT_NAMES}. The table contains every
+ * pair of object, client and topology. `npm run test:clients` runs whole columns; CI runs the cells chosen below.
  */
 export const PLAN: Readonly<Record<ObjectName, readonly TopologyName[]>> = {
   lock: ['single', 'replicas', 'sentinel', 'cluster', 'replicas', 'secure', 'cluster'],
-  mutex: ['replicas', 'sentinel', 'cluster', 'secure', 'secure', 'single', 'single'],
-  'read-write': ['cluster', 'secure', 'sentinel', 'single', 'single', 'replicas', 'replicas'],
+  mutex: ['replicas', 'sentinel', 'cluster', 'secure', 'secure', 'single', 'cluster'],
+  'read-write': ['cluster', 'secure', 'secure', 'sentinel', 'single', 'replicas', 'replicas'],
   fair: ['cluster', 'secure', 'single', 'sentinel', 'secure', 'replicas', 'cluster'],
-  fenced: ['secure', 'single', 'sentinel', 'cluster', 'single', 'replicas', 'single'],
+  fenced: ['secure', 'single', 'sentinel', 'cluster', 'single', 'replicas', 'secure'],
   leader: ['cluster', 'sentinel', 'replicas', 'single', 'single', 'secure', 'secure'],
   spin: ['sentinel', 'cluster', 'replicas', 'secure', 'replicas', 'single', 'single'],
   permits: ['cluster', 'sentinel', 'replicas', 'single', 'single', 'secure', 'cluster'],
-  group: ['single', 'secure', 'cluster', 'sentinel', 'secure', 'replicas', 'replicas'],
+  group: ['single', 'secure', 'cluster', 'sentinel', 'secure', 'replicas', 'cluster'],
   'multi-lock': ['secure', 'cluster', 'sentinel', 'replicas', 'replicas', 'single', 'cluster'],
-  watch: ['cluster', 'replicas', 'secure', 'sentinel', 'secure', 'single', 'single'],
-  semaphore: ['sentinel', 'replicas', 'cluster', 'single', 'replicas', 'secure', 'single'],
+  watch: ['cluster', 'replicas', 'secure', 'sentinel', 'secure', 'single', 'cluster'],
+  semaphore: ['sentinel', 'replicas', 'cluster', 'single', 'replicas', 'secure', 'secure'],
   latch: ['cluster', 'sentinel', 'single', 'replicas', 'single', 'secure', 'secure'],
 }
 
-/** The client over which the quick run tries each object; the full run has all other cells of {@link PLAN}. */
+/** The client that runs each object in the quick run. */
 export const SAMPLE: Readonly<Record<ObjectName, ClientName>> = {
   lock: 'ioredis 6',
   mutex: 'node-redis 6',
@@ -87,5 +87,28 @@ export const SAMPLE: Readonly<Record<ObjectName, ClientName>> = {
   latch: 'node-redis 5',
 }
 
-/** The client over which the quick run tries locks on independent servers. */
+/**
+ * The clients that run each object in the full run. Together with {@link SAMPLE}, every object runs on each library, on a
+ * cluster, with replicas and as a restricted user, and every client runs on each topology that it supports.
+ */
+export const FULL_RUN: Readonly<Record<ObjectName, readonly ClientName[]>> = {
+  lock: ['ioredis 5', 'node-redis 6 pool', 'valkey-glide 2'],
+  mutex: ['ioredis 5', 'valkey-glide 2'],
+  'read-write': ['node-redis 5', 'valkey-glide 2'],
+  fair: ['ioredis 6', 'valkey-glide 2'],
+  fenced: ['node-redis 5', 'node-redis 6', 'valkey-glide 2'],
+  leader: ['ioredis 5', 'valkey-glide 2'],
+  spin: ['ioredis 6', 'node-redis 6', 'node-redis 5 pool'],
+  permits: ['ioredis 6', 'node-redis 6 pool', 'valkey-glide 2'],
+  group: ['ioredis 6', 'valkey-glide 2'],
+  'multi-lock': ['ioredis 5', 'node-redis 6'],
+  watch: ['ioredis 6', 'node-redis 5 pool', 'valkey-glide 2'],
+  semaphore: ['node-redis 5', 'node-redis 6', 'valkey-glide 2'],
+  latch: ['ioredis 5', 'node-redis 6', 'valkey-glide 2'],
+}
+
+/** The client that runs the red lock on independent servers in the quick run. */
 export const RED_SAMPLE: ClientName = 'ioredis 6'
+
+/** The clients that run the red lock in the full run: one of each remaining library. */
+export const RED_FULL_RUN: readonly ClientName[] = ['node-redis 6', 'valkey-glide 2']

@@ -1,7 +1,16 @@
 /** Runs the contract suites on one Redis client, on the planned topologies or on all of them. */
 import { describe } from 'vitest'
 import { CLIENTS, type ClientKind } from './clients.js'
-import { CLIENT_NAMES, OBJECT_NAMES, PLAN, REACH, RED_SAMPLE, SAMPLE } from './plan.js'
+import {
+  CLIENT_NAMES,
+  FULL_RUN,
+  OBJECT_NAMES,
+  PLAN,
+  REACH,
+  RED_FULL_RUN,
+  RED_SAMPLE,
+  SAMPLE,
+} from './plan.js'
 import type { ClientName, ObjectName, TopologyName } from './plan.js'
 import { redLockFiveServersSuite } from './red-lock-five-servers.suite.js'
 import { redLockSuite } from './red-lock.suite.js'
@@ -13,6 +22,8 @@ import { Harness, type Environment } from './harness.js'
 
 /** With HOLDFAST_MATRIX=full, every object runs on every topology that the client supports. */
 const isFull = process.env['HOLDFAST_MATRIX'] === 'full'
+/** `npm run test:matrix` and `npm run test:clients` run every object on each client; CI runs a selection. */
+const runsEveryObject = isFull || process.env['HOLDFAST_CLIENTS'] !== undefined
 
 /** Selects the tests of the quick run (`sample`) or the remaining ones (`rest`). */
 export type Share = 'sample' | 'rest'
@@ -27,7 +38,11 @@ export function declareContractsFor(client: ClientKind, share: Share): void {
   const { name } = client
   for (const topology of REACH[name]) {
     const planned = isFull ? OBJECT_NAMES : plannedFor(name, topology)
-    const objects = planned.filter((object) => isSampled(object, name, topology) === (share === 'sample'))
+    const objects = planned.filter((object) =>
+      isSampled(object, name, topology)
+        ? share === 'sample'
+        : share === 'rest' && (runsEveryObject || FULL_RUN[object].includes(name)),
+    )
     if (objects.length === 0) continue
     describe(`${topology} topology with ${name}`, () => {
       const open = (): Promise<Environment> => redisEnvironment(client, TOPOLOGIES[topology])
@@ -36,6 +51,7 @@ export function declareContractsFor(client: ClientKind, share: Share): void {
     })
   }
   if ((name === RED_SAMPLE) !== (share === 'sample')) return
+  if (share === 'rest' && !runsEveryObject && !RED_FULL_RUN.includes(name)) return
   describe(`independent servers with ${name}`, () => {
     redLockSuite(() => redLockRedisEnvironment(client, 3))
     redLockFiveServersSuite(() => redLockRedisEnvironment(client, 5))

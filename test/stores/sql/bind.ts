@@ -52,12 +52,6 @@ export const BINDERS: Binders<'sql'> = {
       openPool: POOLS[DRIVERS[db]],
       numRuns: 60,
     }),
-  'histories-short': (db) =>
-    historiesOnDatabase(`on ${DATABASES[db].name}`, {
-      start: fastServer(db),
-      openPool: POOLS[DRIVERS[db]],
-      numRuns: 15,
-    }),
   demo: (db) =>
     describeDemo(
       () => DATABASES[db].start({}),
