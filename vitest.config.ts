@@ -7,16 +7,17 @@ import { writeBindings } from './tools/test/write-bindings.mjs'
 
 writeBindings(fileURLToPath(new URL('.', import.meta.url)), BINDINGS)
 
-/** Matches a folder of test/ and its counterpart among the files that `writeBindings` generates. */
+/** Extends a pattern for test/ to the files that `writeBindings` generates. */
 const withBindings = (pattern: string): string[] => [pattern, `.cache/${pattern}`]
 
-/** Other releases of the clients than those installed here, by the names under which tests import them: see tools/test/clients.mjs. */
-const clients = JSON.parse(process.env['HOLDFAST_CLIENTS'] ?? '{}') as Record<string, string>
+const jsonFromEnv = (name: string) => JSON.parse(process.env[name] ?? '{}') as Record<string, string>
+
 const sources = {
   alias: {
     'holdfast/otel': fileURLToPath(new URL('src/otel/index.ts', import.meta.url)),
     holdfast: fileURLToPath(new URL('src/index.ts', import.meta.url)),
-    ...clients,
+    // Other versions of the client libraries, by import name: see tools/test/clients.mjs.
+    ...jsonFromEnv('HOLDFAST_CLIENTS'),
   },
 }
 
@@ -29,38 +30,59 @@ const serverProjects = {
   zookeeper: 'test/stores/zookeeper',
 }
 
-/** In the quick run a file of this name waits for the full one: see CONTRIBUTING.md. */
-const later = process.env['HOLDFAST_TESTS'] === 'quick' ? ['**/*.full.test.ts'] : []
+/** `native` uses the usual Redis server. tools/test/test.mjs adds one project for each server that it provides. */
+const nativeProjects = [
+  { name: 'native' },
+  ...Object.entries(jsonFromEnv('HOLDFAST_NATIVE_SERVERS')).map(([name, path]) => ({
+    name: `native-${name}`,
+    env: { HOLDFAST_REDIS_SERVER: path },
+  })),
+]
 
-/** Vitest starts large files first. The contract file of each SQL server is tiny, but runs longest by far. */
-class ContractsFirst extends BaseSequencer {
+/** Files that the quick run omits: see CONTRIBUTING.md. */
+const fullOnly = process.env['HOLDFAST_TESTS'] === 'quick' ? ['**/*.full.test.ts'] : []
+
+/**
+ * Starts long files early, so that all workers stay busy until the end. Vitest guesses the duration from the file size,
+ * which is wrong for a file that only calls a shared suite.
+ */
+class LongFilesFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
-    const rank = ({ moduleId }: TestSpecification): number =>
-      /\/sql\/\w+\/contract\./.test(moduleId) ? 0 : 1
-    return (await super.sort(files)).sort((a, b) => rank(a) - rank(b))
+    const sorted = await super.sort(files)
+    // The files of a project stay together, because a worker restarts whenever the project changes.
+    // `holdfast` has the most short files, so it goes last.
+    const projects = [...new Set(sorted.map(({ project }) => project.name))]
+    const rank = ({ moduleId, project: { name } }: TestSpecification): number => {
+      if (/\/sql\/\w+\/contract\./.test(moduleId)) return -1
+      const position = name === 'holdfast' ? projects.length : projects.indexOf(name)
+      return 2 * position + (/\/\.cache\/test\/|contract[^/]*$|\/contract\/memory\./.test(moduleId) ? 0 : 1)
+    }
+    return sorted.sort((a, b) => rank(a) - rank(b))
   }
 }
 
 export default defineConfig({
   test: {
     pool: 'forks',
-    // A process loads the sources once for all of its files, which takes longer than most tests.
+    // Loading the sources takes longer than most tests, so a process does it once for all of its files.
     isolate: false,
-    // More than there are cores: most of the time they wait for servers and for time to pass.
+    // More than there are cores: tests mostly wait for servers and timers.
     maxWorkers: 4,
-    sequence: { sequencer: ContractsFirst },
-    // What is printed by a test that fails belongs to its story; all else hides how far the run is.
+    sequence: { sequencer: LongFilesFirst },
+    // The output of passing tests would hide the progress lines.
     silent: 'passed-only',
     execArgv: ['--no-warnings'],
     testTimeout: 30_000,
     hookTimeout: 30_000,
-    // A test that fails now and then is a bug report.
+    // A flaky test is a bug report.
     retry: 0,
     allowOnly: false,
     setupFiles: ['test/support/seed.ts', 'test/support/afterwards.ts'],
     coverage: {
       provider: 'v8',
       include: ['src/**/*.ts'],
+      // The pattern above would also match cli/src and the unpacked releases.
+      exclude: ['cli/**', '.cache/**'],
       reporter: ['text-summary', 'html', 'json'],
       reportOnFailure: true,
     },
@@ -76,11 +98,11 @@ export default defineConfig({
             'test/compat/{redisson,releases}/**',
             'test/stores/redis/native/**',
             ...Object.values(serverProjects).flatMap((folder) => withBindings(`${folder}/**`)),
-            ...later,
+            ...fullOnly,
           ],
         },
       },
-      // Real ones, where they can be had. The first start of each takes some seconds.
+      // The first start of each of these servers takes several seconds.
       ...Object.entries(serverProjects).map(([name, folder]) => ({
         extends: true as const,
         test: {
@@ -90,15 +112,15 @@ export default defineConfig({
           hookTimeout: 120_000,
         },
       })),
-      // A server that has commands of its own for what scripts do, where one can be had.
-      {
-        extends: true,
+      // Needs a server with a native compare-and-delete command (DELIFEQ or DELEX).
+      ...nativeProjects.map((project) => ({
+        extends: true as const,
         test: {
-          name: 'native',
+          ...project,
           include: ['test/stores/redis/native/**/*.test.ts', 'test/properties/model-and-lua.test.ts'],
         },
-      },
-      // Redisson itself, where Java and Maven are there.
+      })),
+      // Runs against the real Redisson. Needs Java and Maven.
       {
         extends: true,
         test: {
@@ -108,7 +130,7 @@ export default defineConfig({
           maxConcurrency: 8,
         },
       },
-      // An earlier release, where the history goes back so far.
+      // Runs against earlier releases. Needs their commits in the git history.
       {
         extends: true,
         resolve: sources,
@@ -120,25 +142,25 @@ export default defineConfig({
           testTimeout: 120_000,
         },
       },
-      // The built program, in processes of its own.
+      // Starts the built command in child processes.
       {
         extends: true,
         resolve: sources,
         test: {
           name: 'cli',
           include: ['test/e2e/cli/**/*.test.ts'],
-          exclude: later,
+          exclude: fullOnly,
           globalSetup: 'test/e2e/package/build.ts',
           testTimeout: 60_000,
         },
       },
-      // Takes `holdfast` from the packed tarball.
+      // Imports `holdfast` from the packed tarball.
       {
         extends: true,
         test: {
           name: 'package',
           include: ['test/e2e/package/**/*.test.ts'],
-          exclude: later,
+          exclude: fullOnly,
           globalSetup: 'test/e2e/package/build.ts',
           testTimeout: 180_000,
         },

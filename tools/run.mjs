@@ -41,7 +41,7 @@ function demoInMemory(args) {
 }
 
 function testsWithoutRedis(args) {
-  if (args.includes('--full')) return undefined
+  if (args.includes('--full') || args.includes('--coverage')) return undefined
   console.error('holdfast: running only the tests that need no server')
   process.env.HOLDFAST_MISSING = 'redis-server'
   return []

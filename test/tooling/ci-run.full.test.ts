@@ -1,4 +1,4 @@
-/** `.ci/run` in a small project whose three steps report given results. */
+/** `.ci/run` in a small project whose npm scripts report given results. */
 import { spawnSync } from 'node:child_process'
 import { cpSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -7,22 +7,32 @@ import { expect, onTestFinished, test } from 'vitest'
 
 const reports = (...lines: string[]) => `printf '${lines.join('\\n')}\\n' > "$HOLDFAST_SUMMARY"`
 
+/** An npm script that runs `then` if its first argument is `flag`, and `otherwise` if not. */
+const branchOn = (flag: string, then: string, otherwise: string) =>
+  `run() { if [ "$1" = ${flag} ]; then ${then}; else ${otherwise}; fi; }; run`
+
 function runCi(scripts: Record<string, string>) {
   const root = mkdtempSync(join(tmpdir(), 'holdfast-ci-'))
   onTestFinished(() => rmSync(root, { recursive: true }))
   cpSync('.ci', join(root, '.ci'), { recursive: true })
   writeFileSync(join(root, 'package.json'), JSON.stringify({ scripts }))
   writeFileSync(join(root, 'package-lock.json'), JSON.stringify({ lockfileVersion: 3, packages: { '': {} } }))
-  const env = { PATH: process.env['PATH'], HOME: root, npm_config_offline: 'true' }
+  // On a busy machine, a process at the lowest priority might not finish within the test's timeout.
+  writeFileSync(join(root, 'nice'), '#!/bin/sh\nshift 2; exec "$@"\n', { mode: 0o755 })
+  const env = { PATH: `${root}:${process.env['PATH'] ?? ''}`, HOME: root, npm_config_offline: 'true' }
   const { status, stdout } = spawnSync('bash', [join(root, '.ci/run')], { env, encoding: 'utf8' })
   return { status, lines: stdout.trimEnd().split('\n') }
 }
 
-test('sums up the three steps, and counts unsteady tests apart', () => {
+test('adds up all steps, and counts unsteady tests separately', () => {
   const { status, lines } = runCi({
     test: reports('1 unsteady', '100 passed, 0 failed, 1 skipped'),
-    check: reports('10 passed, 0 failed'),
-    'test:full': reports('2 unsteady', '1000 passed, 0 failed, 2 skipped'),
+    check: branchOn('--except', reports('8 passed, 0 failed'), reports('2 passed, 0 failed')),
+    'test:full': branchOn(
+      '--no-safety',
+      reports('2 unsteady', '995 passed, 0 failed, 2 skipped'),
+      reports('5 passed, 0 failed'),
+    ),
   })
   expect(lines.slice(-2)).toEqual(['3 unsteady', '1110 passed, 0 failed, 3 skipped'])
   expect(status).toBe(0)
@@ -31,11 +41,21 @@ test('sums up the three steps, and counts unsteady tests apart', () => {
 test('counts a failed check, a bad exit code, and a step that dies after a nested run printed a sum', () => {
   const { status, lines } = runCi({
     test: `${reports('100 passed, 0 failed')}; exit 3`,
-    check: `${reports('9 passed, 1 failed')}; exit 1`,
-    'test:full': 'echo 23 passed, 0 failed',
+    check: branchOn('--except', `${reports('7 passed, 1 failed')}; exit 1`, reports('2 passed, 0 failed')),
+    'test:full': branchOn('--no-safety', 'echo 23 passed, 0 failed', reports('0 passed, 0 failed')),
   })
   expect(lines).toContain('FAILED: npm cit exited with code 3')
-  expect(lines).toContain('FAILED: npm run test:full ended without a summary')
+  expect(lines).toContain('FAILED: npm run test:full -- --no-safety ended without a summary')
   expect(lines.at(-1)).toBe('109 passed, 3 failed, 0 skipped')
   expect(status).toBe(1)
+})
+
+test('starts the safety runs only after the background checks have ended', () => {
+  const passed = reports('1 passed, 0 failed')
+  const { lines } = runCi({
+    test: passed,
+    check: branchOn('--except', `sleep 3; touch checked; ${passed}`, passed),
+    'test:full': branchOn('--only-safety', `test -e checked && ${passed}`, passed),
+  })
+  expect(lines.at(-1)).toBe('5 passed, 0 failed, 0 skipped')
 })

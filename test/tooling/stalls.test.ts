@@ -5,10 +5,10 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 
 const PROGRAM = `
-import { Stalls } from ${JSON.stringify(new URL('../../tools/test/stalls.mjs', import.meta.url).href)}
-const stalls = new Stalls()
+import { StallMonitor } from ${JSON.stringify(new URL('../../tools/test/stalls.mjs', import.meta.url).href)}
+const stalls = new StallMonitor()
 process.stdin.once('data', () => setTimeout(() => {
-  console.log(JSON.stringify(stalls.told()))
+  console.log(JSON.stringify(stalls.summary()))
   process.exit()
 }, 200))
 console.log('ready')`
@@ -25,5 +25,5 @@ test('a time in which nobody ran is told', async () => {
   child.kill('SIGCONT')
   child.stdin.write('now\n')
   await once(child, 'exit')
-  expect(told.join('')).toMatch(/the machine stood still .*for up to \d+\.\d s/)
+  expect(told.join('')).toMatch(/the machine stalled .*for up to \d+\.\d s/)
 })

@@ -69,7 +69,7 @@ test('leaves out only the tests that need the missing server', () => {
   const leftOut = Object.fromEntries(record.withoutServer.map(({ file, tests }) => [basename(file), tests]))
   expect(leftOut).toEqual({ 'mixed.test.js': 2, 'top-level.test.js': 0 })
   expect(record.passed).toBe(1)
-  expect(record.outside).toEqual([expect.stringMatching(/failing\.test\.js: no disk$/)])
+  expect(record.otherErrors).toEqual([expect.stringMatching(/failing\.test\.js: no disk$/)])
 })
 
 test('prints real failures, but none that the missing server caused', () => {

@@ -6,7 +6,7 @@ const timedOut = (folder: string, name = 'x') => ({
   project: 'holdfast',
   file: `/home/test/${folder}/a.test.ts`,
   name,
-  why: 'Test timed out in 30000ms.',
+  message: 'Test timed out in 30000ms.',
   timedOut: true,
 })
 
@@ -32,7 +32,7 @@ test('a test that timed out is unsteady if it passes alone three times', async (
 
 test.each(['faults', 'contract', 'properties'])('never retries a failed assertion in %s', async (folder) => {
   const slow = timedOut(folder, 'slow')
-  const wrong = { ...timedOut(folder, 'wrong'), why: 'expected 2 holders to be 1', timedOut: false }
+  const wrong = { ...timedOut(folder, 'wrong'), message: 'expected 2 holders to be 1', timedOut: false }
   const { run, tried } = passing(100)
   expect(await findUnsteady([wrong, slow], run, [])).toEqual([slow])
   expect(tried).toEqual(['slow', 'slow', 'slow'])
@@ -47,6 +47,13 @@ test('reruns the tests of one file together and judges each separately', async (
   const { run, tried } = passing({ steady: 3, once: 1 })
   expect(await findUnsteady(tests, run, [])).toEqual(tests.slice(0, 1))
   expect(tried).toEqual(['steady,once,never', 'steady,once', 'steady'])
+})
+
+test('reruns a file separately for each project in which it timed out', async () => {
+  const tests = ['native-valkey-9', 'native-redis-8.6'].map((project) => ({ ...timedOut('native'), project }))
+  const { run, tried } = passing(100)
+  expect(await findUnsteady(tests, run, [])).toEqual(tests)
+  expect(tried).toEqual(Array.from({ length: 6 }, () => 'x'))
 })
 
 test('retries nothing if too many tests or files timed out', async () => {

@@ -4,8 +4,8 @@ import { RUN_SEPARATELY } from '../../tools/test/absences.mjs'
 import { Tally } from '../../tools/test/tally.mjs'
 
 const id = { project: 'holdfast', file: '/a.test.ts', name: 'waits' }
-const failed = { ...id, why: 'Test timed out', timedOut: true }
-const green = { passed: 3, skipped: [], failed: [], outside: [] }
+const failed = { ...id, message: 'Test timed out', timedOut: true }
+const green = { passed: 3, skipped: [], failed: [], otherErrors: [] }
 const record = { ...green, failed: [failed] }
 
 test('names and counts failures', () => {
@@ -30,7 +30,7 @@ test('counts an unsteady test as neither passed nor failed', () => {
 
 test('an error outside of any test always fails', () => {
   const tally = new Tally()
-  tally.add({ ...record, outside: ['a hook'] }, [failed])
+  tally.add({ ...record, otherErrors: ['a hook'] }, [failed])
   expect(tally.summary().at(-1)).toBe('3 passed, 1 failed')
 })
 

@@ -64,7 +64,9 @@ async function drain(queue) {
   while (queue.length > 0) await check(queue.shift())
 }
 
-const requested = process.argv.slice(2)
+// `npm run check -- NAME…` runs only these checks, and `npm run check -- --except NAME…` all others.
+const isExcept = process.argv[2] === '--except'
+const requested = process.argv.slice(isExcept ? 3 : 2)
 const unknown = requested.find((name) => !Object.hasOwn(checks, name))
 if (unknown !== undefined) {
   console.error(`Unknown check '${unknown}'. Choose from: ${Object.keys(checks).join(', ')}`)
@@ -72,7 +74,7 @@ if (unknown !== undefined) {
 }
 if (!ensureDependencies()) process.exit(1)
 const tally = new Tally()
-const names = Object.keys(checks).filter((name) => requested.length === 0 || requested.includes(name))
+const names = Object.keys(checks).filter((name) => requested.length === 0 || requested.includes(name) !== isExcept)
 await drain(names.filter((name) => SERIAL.includes(name)))
 const queue = names.filter((name) => !SERIAL.includes(name))
 await Promise.all([drain(queue), drain(queue)])

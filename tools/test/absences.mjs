@@ -1,8 +1,9 @@
-// What CI may leave out. Any other suite that cannot run, and any other skipped test, fails CI.
+// The suites and tests that CI may leave out. Any other suite that cannot run, and any other skipped test, fails CI.
 
 /** Suites that are too slow for CI, with the command that runs each. */
 export const RUN_SEPARATELY = {
-  'other versions of Redis and Valkey': 'npm run test:matrix',
+  'other versions of Redis and Valkey, and every combination of object, client and topology':
+    'npm run test:matrix',
   'other versions of the clients': 'npm run test:clients',
   'older versions of Redisson': 'npm run test:interop',
   "the safety run on Sentinels, a cluster, five masters, MySQL and with acks: 'all'": 'npm run test:safety',

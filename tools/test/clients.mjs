@@ -1,6 +1,5 @@
-// Runs the contracts, and the tests of how each client is used, over the oldest and the newest release of every major version
-// of every client that package.json allows.
-// `node tools/test/clients.mjs [oldest | newest]` runs one half. The clients come from npm into the cache folder.
+// Runs the contract and adapter tests on the oldest and newest release of each client major version that package.json
+// allows. `npm run test:clients -- oldest` (or `newest`) runs one half. The releases are installed into the cache folder.
 import { execFileSync } from 'node:child_process'
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
@@ -16,12 +15,12 @@ const { peerDependencies, devDependencies } = JSON.parse(readFileSync(join(root,
 const CLIENTS = ['ioredis5', 'ioredis6', 'node-redis5', 'node-redis6', 'glide']
 const bindingsOf = (suite) => CLIENTS.map((client) => `test/stores/redis/${client}/${suite}.`)
 const COMMON = [...bindingsOf('contract'), ...bindingsOf('adapter'), 'test/contract/related-clients.']
-/** What is run on the releases of each end. Other tests of the clients use, or hide, what the oldest ones do not have. */
+/** The oldest releases skip most client tests, which use or hide members that those releases lack. */
 const FILES = {
   oldest: [...COMMON, 'test/stores/redis/clients/connecting.'],
   newest: [...COMMON, ...bindingsOf('no-connection'), 'test/stores/redis/clients/'],
 }
-const ENDS = Object.keys(FILES)
+const AGES = Object.keys(FILES)
 const GLIDE = '@valkey/valkey-glide'
 
 function npm(args, cwd = root) {
@@ -32,11 +31,11 @@ function majorOf(version) {
   return Number(/\d+/.exec(version)?.[0])
 }
 
-/** The releases of a package that fit, by major version, in their order. */
+/** Returns the stable releases within the peer dependency range, sorted and grouped by major version. */
 function releasesOf(name) {
   const found = JSON.parse(npm(['view', `${name}@${peerDependencies[name]}`, 'version', '--json']))
   const byMajor = new Map()
-  const releases = [found].flat().filter((text) => !text.includes('-'))
+  const releases = [found].flat().filter((version) => !version.includes('-'))
   for (const version of releases.sort((a, b) => a.localeCompare(b, 'en', { numeric: true }))) {
     const major = majorOf(version)
     byMajor.set(major, [...(byMajor.get(major) ?? []), version])
@@ -44,35 +43,35 @@ function releasesOf(name) {
   return byMajor
 }
 
-/** Under which name tests import a major version: the newest has its own, the others that of an alias. */
+/** Returns the name by which tests import a major version: the package name, or an alias such as `ioredis5`. */
 function importedAs(name, major) {
   return majorOf(devDependencies[name]) === major ? name : `${name}${String(major)}`
 }
 
-/** The folder of an installed release. */
+/** Installs a release unless it is cached, and returns its folder. */
 function install(name, version) {
   const target = cached(`clients/${name.replace('/', '-')}-${version}`, process.env)
   const folder = join(target, 'node_modules', name)
   if (existsSync(folder)) return folder
   mkdirSync(dirname(target), { recursive: true })
-  const work = mkdtempSync(join(dirname(target), '.install-'))
+  const tempFolder = mkdtempSync(join(dirname(target), '.install-'))
   try {
-    writeFileSync(join(work, 'package.json'), '{ "private": true }\n')
-    npm(['install', `${name}@${version}`, '--no-audit', '--no-fund', '--loglevel=error'], work)
+    writeFileSync(join(tempFolder, 'package.json'), '{ "private": true }\n')
+    npm(['install', `${name}@${version}`, '--no-audit', '--no-fund', '--loglevel=error'], tempFolder)
     rmSync(target, { recursive: true, force: true })
-    renameSync(work, target)
+    renameSync(tempFolder, target)
   } finally {
-    rmSync(work, { recursive: true, force: true })
+    rmSync(tempFolder, { recursive: true, force: true })
   }
   return folder
 }
 
-/** What tests are to import in place of the development dependencies. */
-function clientsAt(end) {
+/** Installs the oldest or newest releases, and returns their folders by import name. */
+function installClients(age) {
   const folders = {}
   for (const name of Object.keys(peerDependencies)) {
     for (const [major, versions] of releasesOf(name)) {
-      const version = end === 'oldest' ? versions[0] : versions.at(-1)
+      const version = age === 'oldest' ? versions[0] : versions.at(-1)
       folders[importedAs(name, major)] = install(name, version)
       console.log(`${name} ${version}`)
     }
@@ -81,25 +80,25 @@ function clientsAt(end) {
 }
 
 /**
- * Leaves out what the oldest releases of valkey-glide cannot do: they trust no authority of one's own, and always ask for
- * INFO, which the user of the secure deployment may not.
+ * Returns vitest arguments that skip the `secure` topology on old releases of valkey-glide. They accept no custom CA
+ * certificate, and always send INFO, which the restricted user may not run.
  */
 function withoutSecureGlide(folder) {
   if (createRequire(import.meta.url)(folder).NodeDiscoveryMode !== undefined) return []
-  tally.leaveOut('valkey-glide with TLS and a user of few rights', 'its oldest release cannot do that')
+  tally.leaveOut('valkey-glide with TLS and a restricted user', 'its oldest release supports neither')
   return ['-t', '^(?!secure, over valkey-glide)']
 }
 
 const [only] = process.argv.slice(2)
-if (only !== undefined && !ENDS.includes(only)) {
-  console.error(`usage: npm run test:clients -- [${ENDS.join(' | ')}]`)
+if (only !== undefined && !AGES.includes(only)) {
+  console.error(`usage: npm run test:clients -- [${AGES.join(' | ')}]`)
   process.exit(2)
 }
 const tally = new Tally()
-for (const end of only === undefined ? ENDS : [only]) {
-  console.log(`\n== the ${end} releases`)
-  const folders = clientsAt(end)
-  const args = ['--project', 'holdfast', ...FILES[end], ...withoutSecureGlide(folders[GLIDE])]
+for (const age of only === undefined ? AGES : [only]) {
+  console.log(`\n== the ${age} releases`)
+  const folders = installClients(age)
+  const args = ['--project', 'holdfast', ...FILES[age], ...withoutSecureGlide(folders[GLIDE])]
   tally.add(await runVitest(args, { HOLDFAST_CLIENTS: JSON.stringify(folders) }))
 }
 console.log(`\n${tally.summary().join('\n')}`)

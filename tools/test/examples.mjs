@@ -1,4 +1,4 @@
-// Runs examples, each on a private server of its own; each must end by itself with code 0.
+// Runs the examples, each against a fresh server. An example must exit by itself with code 0.
 import { spawn } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -9,7 +9,7 @@ import { ensureDatabase } from '../servers/databases.mjs'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 const FOLDER = join(root, 'examples')
-const LIMIT_MS = 60_000
+const TIMEOUT_MS = 60_000
 
 /**
  * Lists the example files in a folder, sorted by name.
@@ -55,15 +55,15 @@ export async function runExample(file, folder = FOLDER) {
   }
 }
 
-function run(file, address) {
-  const env = { ...process.env, ...address }
+function run(file, urlEnv) {
+  const env = { ...process.env, ...urlEnv }
   const child = spawn(process.execPath, ['--import', 'tsx', file], { cwd: root, env })
   let output = ''
   for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => (output += chunk))
   const timer = setTimeout(() => {
-    output += `still running after ${LIMIT_MS / 1_000} s\n`
+    output += `killed: still running after ${TIMEOUT_MS / 1_000} s\n`
     child.kill('SIGKILL')
-  }, LIMIT_MS)
+  }, TIMEOUT_MS)
   return new Promise((done) => {
     child.once('close', (code) => {
       clearTimeout(timer)
@@ -72,9 +72,9 @@ function run(file, address) {
   })
 }
 
-async function main(wanted) {
-  const isWanted = (file) => wanted.length === 0 || wanted.some((word) => file.includes(word))
-  for (const file of EXAMPLES.filter(isWanted)) {
+async function main(filters) {
+  const isSelected = (file) => filters.length === 0 || filters.some((filter) => file.includes(filter))
+  for (const file of EXAMPLES.filter(isSelected)) {
     const { code, output } = await runExample(file)
     console.log(`${code === 0 ? 'ok    ' : 'FAILED'}  ${file}\n${output}`)
     if (code !== 0) process.exitCode = 1

@@ -21,13 +21,13 @@ export const RELEASE_FOLDER = folderOf(RELEASE)
  * @returns {string}
  */
 export function ensureRelease(commit = RELEASE) {
-  if (!RELEASES.includes(commit)) throw new RangeError(`commit ${commit} is not a release`)
+  if (!RELEASES.includes(commit)) throw new RangeError(`Commit ${commit} is not a release`)
   for (const release of RELEASES) if (!existsSync(folderOf(release))) unpack(release)
   return folderOf(commit)
 }
 
 /**
- * Inside the project, so that a release finds the installed packages.
+ * The folder is inside the project, so that a release finds the installed packages.
  * @param {string} commit
  */
 function folderOf(commit) {
@@ -36,30 +36,30 @@ function folderOf(commit) {
 
 /** @param {string} commit */
 function unpack(commit) {
-  const known = git(['cat-file', '-e', `${commit}^{commit}`])
-  if (known.error !== undefined) throw new Error(`there is no git: ${known.error.message}`)
-  if (known.status !== 0)
-    throw new Error(`commit ${commit} is not in the history here; git fetch --unshallow brings it`)
+  const lookup = git(['cat-file', '-e', `${commit}^{commit}`])
+  if (lookup.error !== undefined) throw new Error(`Cannot run git: ${lookup.error.message}`)
+  if (lookup.status !== 0)
+    throw new Error(`Commit ${commit} is not in this clone. Run: git fetch --unshallow`)
   mkdirSync(join(root, '.cache'), { recursive: true })
-  const work = mkdtempSync(join(root, '.cache', 'unpack-'))
+  const tempFolder = mkdtempSync(join(root, '.cache', 'unpack-'))
   try {
-    const archive = join(work, 'release.tar')
-    must(commit, git(['archive', '--output', archive, commit]))
-    must(commit, spawnSync('tar', ['-xf', archive, '-C', work], { encoding: 'utf8' }))
+    const archive = join(tempFolder, 'release.tar')
+    assertSucceeded(commit, git(['archive', '--output', archive, commit]))
+    assertSucceeded(commit, spawnSync('tar', ['-xf', archive, '-C', tempFolder], { encoding: 'utf8' }))
     rmSync(archive)
-    publish(work, folderOf(commit))
+    moveIntoPlace(tempFolder, folderOf(commit))
   } finally {
-    rmSync(work, { recursive: true, force: true })
+    rmSync(tempFolder, { recursive: true, force: true })
   }
 }
 
 /**
- * @param {string} work
+ * @param {string} tempFolder
  * @param {string} folder
  */
-function publish(work, folder) {
+function moveIntoPlace(tempFolder, folder) {
   try {
-    renameSync(work, folder)
+    renameSync(tempFolder, folder)
   } catch (error) {
     // Another process unpacked the same commit first.
     if (!existsSync(folder)) throw error
@@ -70,6 +70,6 @@ function git(args) {
   return spawnSync('git', args, { cwd: root, encoding: 'utf8' })
 }
 
-function must(commit, { status, stderr, error }) {
-  if (status !== 0) throw new Error(`the release of commit ${commit}: ${error?.message ?? stderr.trim()}`)
+function assertSucceeded(commit, { status, stderr, error }) {
+  if (status !== 0) throw new Error(`Cannot unpack commit ${commit}: ${error?.message ?? stderr.trim()}`)
 }

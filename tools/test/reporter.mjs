@@ -1,10 +1,10 @@
-/** A reporter for vitest: prints progress and failures only, and saves the record for our own runner. */
+// A vitest reporter that prints only progress and failures, and saves the results for vitest.mjs.
 import { writeFileSync } from 'node:fs'
 import { DefaultReporter } from 'vitest/node'
 import { recordOf } from './test-record.mjs'
 
-/** Between two lines of progress, so that a log stays short. */
-const PACE_MS = 10_000
+/** The minimum time between two progress lines, which keeps the log short. */
+const PROGRESS_INTERVAL_MS = 10_000
 
 export default class Reporter extends DefaultReporter {
   #files = { done: 0, all: 0 }
@@ -22,18 +22,18 @@ export default class Reporter extends DefaultReporter {
   }
 
   onTestModuleEnd(module) {
-    if (module.state() === 'failed' && isWorthPrinting(module)) super.onTestModuleEnd(module)
+    if (module.state() === 'failed' && shouldPrint(module)) super.onTestModuleEnd(module)
     this.#files.done += 1
     this.#tests += [...module.children.allTests()].length
     const now = performance.now()
-    if (now - this.#printedAt < PACE_MS) return
+    if (now - this.#printedAt < PROGRESS_INTERVAL_MS) return
     this.#printedAt = now
     const { done, all } = this.#files
     this.log(` ${formatTime(now - this.start)}  ${done} of ${all} files, ${this.#tests} tests`)
   }
 
   onTestRunEnd(modules, unhandledErrors, reason) {
-    const printed = modules.filter(isWorthPrinting)
+    const printed = modules.filter(shouldPrint)
     // With no modules, vitest would report that it found no test files.
     if (printed.length > 0 || modules.length === 0) super.onTestRunEnd(printed, unhandledErrors, reason)
     const path = process.env.HOLDFAST_TEST_RECORD
@@ -47,7 +47,7 @@ function formatTime(ms) {
 }
 
 /** False for a file whose only failures come from a server that is known to be missing. */
-function isWorthPrinting(module) {
-  const { failed, outside, withoutServer } = recordOf([module], [])
-  return withoutServer.length === 0 || failed.length + outside.length > 0
+function shouldPrint(module) {
+  const { failed, otherErrors, withoutServer } = recordOf([module], [])
+  return withoutServer.length === 0 || failed.length + otherErrors.length > 0
 }

@@ -4,7 +4,7 @@
 /** @typedef {import('./test-record.mjs').Failure} Failure */
 
 const REQUIRED_PASSES = 3
-/** More timeouts than this are no accident. One stall can hit many tests of a file, since they run concurrently. */
+/** More timeouts than this point to a real problem. One stall can hit many tests of a file, since they run concurrently. */
 const MAX_FILES = 6
 const MAX_TESTS = 24
 
@@ -21,7 +21,7 @@ export async function findUnsteady(failed, rerun, earlier) {
   if (all.length > MAX_TESTS || filesOf(all).size > MAX_FILES) return []
   const unsteady = []
   for (const file of filesOf(timedOut)) {
-    let passing = timedOut.filter((test) => test.file === file)
+    let passing = timedOut.filter((test) => fileKeyOf(test) === file)
     for (let i = 0; i < REQUIRED_PASSES && passing.length > 0; i++) passing = [...(await rerun(passing))]
     unsteady.push(...passing)
   }
@@ -30,7 +30,15 @@ export async function findUnsteady(failed, rerun, earlier) {
 
 /** @param {readonly Failure[]} tests */
 function filesOf(tests) {
-  return new Set(tests.map(({ file }) => file))
+  return new Set(tests.map(fileKeyOf))
+}
+
+/**
+ * Includes the project, because several projects can run the same file.
+ * @param {Failure} test
+ */
+function fileKeyOf({ project, file }) {
+  return `${project}:${file}`
 }
 
 /**

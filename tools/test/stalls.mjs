@@ -1,42 +1,36 @@
-/**
- * Notes when this machine did not run us for a while, as shared ones do now and then: tests that keep times fail then, and
- * whoever reads their names has to know. In a thread of its own, since the main one may be busy itself.
- */
+// Detects periods in which the machine did not schedule this process. They happen on shared machines and explain
+// failures of timing-dependent tests. The timer runs in a worker thread, because the main thread may be busy.
 import { setInterval } from 'node:timers'
 import { isMainThread, parentPort, Worker } from 'node:worker_threads'
 
-const STEP_MS = 50
-/** Shorter ones harm no test. */
-const WORTH_TELLING_MS = 500
+const TICK_MS = 50
+/** Shorter stalls do not affect any test. */
+const MIN_STALL_MS = 500
 
-export class Stalls {
-  #times = []
+export class StallMonitor {
+  #stallsMs = []
 
   constructor() {
     const worker = new Worker(new URL(import.meta.url), { execArgv: [] })
-    worker.on('message', (ms) => this.note(ms))
+    worker.on('message', (ms) => this.#stallsMs.push(ms))
     worker.unref()
   }
 
-  note(ms) {
-    this.#times.push(ms)
-  }
-
-  /** A line, if there was any. */
-  told() {
-    if (this.#times.length === 0) return []
-    const often = this.#times.length === 1 ? 'once' : `${this.#times.length} times`
-    const seconds = (Math.max(...this.#times) / 1_000).toFixed(1)
-    return [`the machine stood still ${often}, for up to ${seconds} s`]
+  /** Returns one line about the stalls, or none if there were no stalls. */
+  summary() {
+    if (this.#stallsMs.length === 0) return []
+    const count = this.#stallsMs.length === 1 ? 'once' : `${this.#stallsMs.length} times`
+    const seconds = (Math.max(...this.#stallsMs) / 1_000).toFixed(1)
+    return [`the machine stalled ${count}, for up to ${seconds} s`]
   }
 }
 
 if (!isMainThread && parentPort !== null) {
-  let before = performance.now()
+  let previousTickAt = performance.now()
   setInterval(() => {
     const now = performance.now()
-    const lateMs = now - before - STEP_MS
-    before = now
-    if (lateMs > WORTH_TELLING_MS) parentPort.postMessage(lateMs)
-  }, STEP_MS)
+    const lateMs = now - previousTickAt - TICK_MS
+    previousTickAt = now
+    if (lateMs > MIN_STALL_MS) parentPort.postMessage(lateMs)
+  }, TICK_MS)
 }

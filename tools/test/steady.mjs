@@ -1,5 +1,5 @@
-// `npm run steady`: shows that `npm cit` can be believed. Runs it ten times in a row (or as often as told), the last
-// three beside a program that takes one core, and never looks at a test twice. Fewer than three all have it beside them.
+// `npm run steady`: checks that `npm cit` is not flaky. Runs it ten times (or the given number of times) without
+// retries. During the last three runs, a busy loop occupies one core.
 import { spawn } from 'node:child_process'
 import { closeSync, mkdtempSync, openSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -7,11 +7,11 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
-const TIMES = 10
-const BUSY_TIMES = 3
+const DEFAULT_RUNS = 10
+const RUNS_UNDER_LOAD = 3
 const logs = mkdtempSync(join(tmpdir(), 'holdfast-steady-'))
 
-/** Resolves with whether it was green. All that it prints goes to the file. */
+/** Runs `npm cit` with its output in the log file, and resolves with whether it passed. */
 function runOnce(log) {
   const env = { ...process.env, HOLDFAST_CI: '' }
   const file = openSync(log, 'w')
@@ -20,34 +20,34 @@ function runOnce(log) {
   return new Promise((done) => child.once('close', (code) => done(code === 0)))
 }
 
-/** A program that takes one core until it is killed, or we are gone. */
-function takeOneCore() {
-  const text = 'const parent = process.ppid; while (process.ppid === parent);'
-  return spawn(process.execPath, ['-e', text], { stdio: 'ignore' })
+/** Starts a process that occupies one core until it is killed or its parent exits. */
+function startBusyLoop() {
+  const source = 'const parent = process.ppid; while (process.ppid === parent);'
+  return spawn(process.execPath, ['-e', source], { stdio: 'ignore' })
 }
 
-/** One run, told in a line. */
-async function run(number, isBusy) {
+/** Runs `npm cit` once and prints the result in one line. */
+async function runAndReport(number, underLoad) {
   const startedAt = performance.now()
   const log = join(logs, `${number}.log`)
-  const rival = isBusy ? takeOneCore() : undefined
+  const busyLoop = underLoad ? startBusyLoop() : undefined
   try {
-    const isGreen = await runOnce(log)
+    const passed = await runOnce(log)
     const minutes = ((performance.now() - startedAt) / 60_000).toFixed(1)
-    const where = isBusy ? ', one core taken' : ''
-    console.log(`run ${number}: ${isGreen ? 'green' : `RED, see ${log}`}, ${minutes} min${where}`)
-    return isGreen
+    const suffix = underLoad ? ', with one core busy' : ''
+    console.log(`run ${number}: ${passed ? 'passed' : `FAILED, see ${log}`}, ${minutes} min${suffix}`)
+    return passed
   } finally {
-    rival?.kill('SIGKILL')
+    busyLoop?.kill('SIGKILL')
   }
 }
 
-const times = Number(process.argv[2] ?? TIMES)
-if (!Number.isInteger(times) || times < 1) {
-  console.error(`usage: npm run steady [-- times]: times is a whole number from 1 on, not ${process.argv[2]}`)
+const runs = Number(process.argv[2] ?? DEFAULT_RUNS)
+if (!Number.isInteger(runs) || runs < 1) {
+  console.error(`usage: npm run steady [-- RUNS]: RUNS must be a positive integer, but is ${process.argv[2]}`)
   process.exit(2)
 }
-let green = 0
-for (let i = 0; i < times; i++) if (await run(i + 1, i >= times - BUSY_TIMES)) green += 1
-console.log(`${green} of ${times} runs were green`)
-if (green < times) process.exitCode = 1
+let passes = 0
+for (let i = 0; i < runs; i++) if (await runAndReport(i + 1, i >= runs - RUNS_UNDER_LOAD)) passes += 1
+console.log(`${passes} of ${runs} runs passed`)
+if (passes < runs) process.exitCode = 1

@@ -6,8 +6,8 @@ const file = process.env['HOLDFAST_SUMMARY']
 delete process.env['HOLDFAST_SUMMARY']
 
 /**
- * Prints the lines, and saves them for `.ci/run`. It reads the file, not the log, where a nested run's sum could
- * be mistaken for that of a command that died.
+ * Prints the lines, and saves them for `.ci/run`. That script reads the file, not the log, where the totals of a nested run
+ * could be mistaken for those of a command that crashed.
  * @param {readonly string[]} lines the last one is `N passed, N failed`
  */
 export function printSummary(lines) {

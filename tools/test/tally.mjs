@@ -1,4 +1,4 @@
-// Sums up the parts of a test run: passed, failed, unsteady, skipped and left out.
+// Counts the results of all steps of a test run: passed, failed, unsteady, skipped and left out.
 import { isAllowedAbsence, isAllowedSkip } from './absences.mjs'
 
 /** @typedef {import('./test-record.mjs').Failure} Failure */
@@ -15,7 +15,7 @@ export class Tally {
   /** @type {string[]} */
   #leftOut = []
 
-  /** @param {{ strict?: boolean }} [options] with `strict`, whatever is left out fails unless absences.mjs allows it */
+  /** @param {{ strict?: boolean }} [options] with `strict`, a skipped test or missing suite is a failure unless absences.mjs allows it */
   constructor({ strict = false } = {}) {
     this.#strict = strict
   }
@@ -25,14 +25,15 @@ export class Tally {
    * @param {Omit<TestRecord, 'withoutServer'>} record
    * @param {readonly Failure[]} [unsteady]
    */
-  add({ passed, skipped, failed, outside }, unsteady = []) {
+  add({ passed, skipped, failed, otherErrors }, unsteady = []) {
     this.#passed += passed
     this.#unsteady.push(...unsteady)
-    this.#failures.push(...outside, ...failed.filter((test) => !unsteady.includes(test)).map(describe))
+    this.#failures.push(...otherErrors, ...failed.filter((test) => !unsteady.includes(test)).map(describe))
     // A failed hook skips the tests after it, and is reported already.
-    const refused = this.#strict && outside.length === 0 ? skipped.filter((test) => !isAllowedSkip(test)) : []
-    this.#skipped += skipped.length - refused.length
-    this.#failures.push(...refused.map((test) => describe({ ...test, why: 'was skipped' })))
+    const disallowedSkips =
+      this.#strict && otherErrors.length === 0 ? skipped.filter((test) => !isAllowedSkip(test)) : []
+    this.#skipped += skipped.length - disallowedSkips.length
+    this.#failures.push(...disallowedSkips.map((test) => describe({ ...test, message: 'was skipped' })))
   }
 
   /**
@@ -71,24 +72,24 @@ export class Tally {
   }
 
   /**
-   * The closing lines. The sum comes last, because often only the tail of a long log is kept.
+   * Returns the closing lines. The totals come last, because often only the tail of a long log is kept.
    * @returns {string[]}
    */
   summary() {
-    const sum = `${this.#passed} passed, ${this.#failures.length} failed`
+    const totals = `${this.#passed} passed, ${this.#failures.length} failed`
     return [
       ...paragraph('left out: ', this.#leftOut),
       ...paragraph('UNSTEADY: ', this.#unsteady.map(describe)),
       ...paragraph('FAILED: ', this.#failures),
       ...(this.#unsteady.length === 0 ? [] : [`${this.#unsteady.length} unsteady`]),
-      this.#skipped === 0 ? sum : `${sum}, ${this.#skipped} skipped`,
+      this.#skipped === 0 ? totals : `${totals}, ${this.#skipped} skipped`,
     ]
   }
 }
 
-/** @param {{ file: string, name: string, why: string }} test */
-function describe({ file, name, why }) {
-  return `${file}: ${name}\n    ${why}`
+/** @param {{ file: string, name: string, message: string }} test */
+function describe({ file, name, message }) {
+  return `${file}: ${name}\n    ${message}`
 }
 
 /**

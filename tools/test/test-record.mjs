@@ -5,14 +5,14 @@
 /** @typedef {import('vitest/node').TestCase} TestCase */
 /** @typedef {{ name?: string, message?: string }} TestError */
 /** @typedef {{ project: string, file: string, name: string }} TestId */
-/** @typedef {TestId & { why: string, timedOut: boolean }} Failure */
+/** @typedef {TestId & { message: string, timedOut: boolean }} Failure */
 /** @typedef {TestId & { note?: string | undefined }} Skip */
 /**
  * @typedef {object} TestRecord
  * @property {number} passed
  * @property {Failure[]} failed
  * @property {Skip[]} skipped
- * @property {string[]} outside errors outside of any test: a file that does not load, a hook, an unhandled rejection
+ * @property {string[]} otherErrors errors outside of any test: a file that does not load, a hook, an unhandled rejection
  * @property {{ file: string, tests: number }[]} withoutServer tests that need the server that HOLDFAST_MISSING names
  */
 
@@ -30,9 +30,11 @@ export function recordOf(modules, unhandledErrors) {
     passed: inState('passed').length,
     failed: inState('failed').map(failureOf),
     skipped: inState('skipped').map((test) => ({ ...idOf(test), note: test.result().note })),
-    outside: [
-      ...modules.flatMap((module) => errorsOutsideTests(module).map((why) => `${module.moduleId}: ${why}`)),
-      ...unhandledErrors.map((error) => `outside of every test: ${messageOf(error)}`),
+    otherErrors: [
+      ...modules.flatMap((module) =>
+        errorsOutsideTests(module).map((message) => `${module.moduleId}: ${message}`),
+      ),
+      ...unhandledErrors.map((error) => `unhandled error: ${messageOf(error)}`),
     ],
     withoutServer: modules
       .filter((module) => [module, ...module.children.allSuites(), ...testsOf(module)].some(lacksServer))
@@ -68,7 +70,7 @@ function failureOf(test) {
   const errors = test.result().errors ?? []
   const other = errors.find(({ name, message }) => name !== 'Error' || !TIMEOUT.test(message))
   const timedOut = errors.length > 0 && other === undefined
-  return { ...idOf(test), why: messageOf(other ?? errors[0]), timedOut }
+  return { ...idOf(test), message: messageOf(other ?? errors[0]), timedOut }
 }
 
 /**
@@ -97,7 +99,7 @@ function errorsOutsideTests(module) {
   const suites = [module, ...module.children.allSuites()]
   const hasCause =
     suites.some((suite) => suite.errors().length > 0) || [...module.children.allTests('failed')].length > 0
-  if (module.state() === 'failed' && !hasCause) return ['failed']
+  if (module.state() === 'failed' && !hasCause) return ['the file failed without reporting an error']
   return suites.filter((suite) => !lacksServer(suite)).flatMap((suite) => suite.errors().map(messageOf))
 }
 

@@ -1,36 +1,38 @@
-// Every test of Holdfast, in four runs; the last line of each is the sum.
-//   (nothing)            the quick run: shows that the product works, in minutes
-//   --full               all that the quick run leaves out
-//   --interop            Redisson itself, in all versions and at length
-//   --matrix [server …]  every object over every client on every topology, on servers of every version
-// Other arguments go to vitest, to select some tests of the first two.
+// Runs the tests. The last line of output has the totals.
+//   (no arguments)                       the quick run
+//   --full [--no-safety | --only-safety] everything that the quick run omits
+//   --coverage [vitest arguments]        branch coverage of src/
+//   --interop                            the long form of the tests against every supported Redisson version
+//   --matrix [server …]                  every object, client and topology on other versions of Redis and Valkey
+// Any other arguments are passed to vitest, to select tests.
 import { relative } from 'node:path'
-import { RUN_SEPARATELY } from './absences.mjs'
 import { ensureDatabase } from '../servers/databases.mjs'
-import { PartTimes } from './part-times.mjs'
 import { HOW_TO_INSTALL } from '../servers/redis-server.mjs'
+import { ensureServer, SERVER_NAMES, versionOf } from '../servers/redis-versions.mjs'
 import { ensureRedissonPeer, PeerMissing, REDISSON_VERSIONS } from '../servers/redisson-peer.mjs'
+import { ensureZookeeper } from '../servers/zookeeper.mjs'
+import { RUN_SEPARATELY } from './absences.mjs'
 import { ensureRelease } from './release.mjs'
 import { findUnsteady } from './retry.mjs'
-import { ensureServer, SERVER_NAMES, versionOf } from '../servers/redis-versions.mjs'
-import { Stalls } from './stalls.mjs'
+import { StallMonitor } from './stalls.mjs'
+import { StepTimes } from './step-times.mjs'
 import { printSummary } from './summary.mjs'
 import { Tally } from './tally.mjs'
-import { node, runAgain, runVitest } from './vitest.mjs'
-import { ensureZookeeper } from '../servers/zookeeper.mjs'
+import { rerunTests, runNode, runVitest } from './vitest.mjs'
 
-/** What stands in the names of files that only the full run has. */
-const FULL = '.full.test.'
-const MAIN_PROJECTS = ['holdfast', 'cli', 'package'].flatMap((name) => ['--project', name])
-/** The first has DELIFEQ, the second DELEX. */
+/** A vitest filter for the files that only the full run includes. */
+const FULL_ONLY = '.full.test.'
+const MAIN_PROJECTS = ['holdfast', 'cli', 'package']
+/** Valkey 9 has DELIFEQ, and Redis 8.6 has DELEX. */
 const NATIVE_SERVERS = ['valkey-9', 'redis-8.6']
+/** `needs` lists the programs to install, and `shapes` the deployments of the short safety run. */
 const SQL_SERVERS = [
   { title: 'PostgreSQL', project: 'postgres', needs: ['postgres'], shapes: ['postgres', 'postgres-standby'] },
-  { title: 'PgBouncer', project: 'pgbouncer', needs: ['postgres', 'pgbouncer'] },
-  { title: 'MySQL', project: 'mysql', needs: ['mysql'] },
+  { title: 'PgBouncer', project: 'pgbouncer', needs: ['postgres', 'pgbouncer'], shapes: [] },
+  { title: 'MySQL', project: 'mysql', needs: ['mysql'], shapes: [] },
   { title: 'MariaDB', project: 'mariadb', needs: ['mariadb'], shapes: ['mariadb'] },
 ]
-/** All that depends on servers and clients. */
+/** The tests whose results depend on the version of the Redis server. */
 const MATRIX_FOLDERS = [
   'test/contract/',
   'test/properties/',
@@ -39,164 +41,199 @@ const MATRIX_FOLDERS = [
   ),
   '.cache/test/stores/redis/',
 ]
+/** In the order of `REDISSON_VERSIONS`. */
 const INTEROP_FILES = ['redisson-4', 'redisson-3', 'redisson-3-18'].map(
   (name) => `test/compat/redisson/${name}.test.ts`,
 )
 
-const [kind, ...rest] = process.argv.slice(2)
+const [mode, ...rest] = process.argv.slice(2)
 const isCi = process.env.HOLDFAST_CI === '1'
-// A run that asks for particular servers fails without them, too.
-const tally = new Tally({ strict: isCi || kind === '--interop' || kind === '--matrix' })
-const times = new PartTimes()
-const stalls = new Stalls()
+// --interop and --matrix ask for particular servers, so a missing server is a failure there too.
+const tally = new Tally({ strict: isCi || mode === '--interop' || mode === '--matrix' })
+const times = new StepTimes()
+const stalls = new StallMonitor()
 
-/** A step that passes or fails as a whole. */
-async function step(title, args) {
+function projectFlags(projects) {
+  return projects.flatMap((name) => ['--project', name])
+}
+
+/** Runs the short form of the safety run, which counts as one test. */
+async function safetyStep(title, args = []) {
   console.log(`\n== ${title}`)
-  tally.addStep(title, (await times.time(title, () => node(args))) === 0)
+  const code = await times.time(title, () =>
+    runNode(['--import', 'tsx', 'safety/run.ts', '--short', ...args]),
+  )
+  tally.addStep(title, code === 0)
 }
 
-function safetyRun(title, args = []) {
-  return step(title, ['--import', 'tsx', 'safety/run.ts', '--short', ...args])
-}
-
-async function vitest(title, args, env = {}) {
+async function vitestStep(title, args, env = {}) {
   console.log(`\n== ${title}`)
   const record = await times.time(title, () => runVitest(args, env))
-  const again = (tests) => runAgain(tests, env)
-  tally.add(record, isCi ? await findUnsteady(record.failed, again, tally.unsteady) : [])
+  const rerun = (tests) => rerunTests(tests, env)
+  tally.add(record, isCi ? await findUnsteady(record.failed, rerun, tally.unsteady) : [])
   if (record.withoutServer.length > 0) leaveOutFiles(record.withoutServer, { ...process.env, ...env })
 }
 
-/** Names the tests that could not start the server that `HOLDFAST_MISSING` names. */
+/** Reports the tests that could not start the server that `HOLDFAST_MISSING` names. */
 function leaveOutFiles(files, { HOLDFAST_MISSING: server }) {
   const tests = files.reduce((sum, file) => sum + file.tests, 0)
-  const folders = new Set(files.map(({ file }) => relative('.', file).split(/[\\/]/, 2).join('/')))
+  const folders = new Set(files.map(({ file }) => topFolderOf(file)))
   const where = `${tests} tests in ${files.length} files under ${[...folders].sort().join(', ')}`
   const advice = server === 'redis-server' ? `\n    To run them, ${HOW_TO_INSTALL}` : ''
   tally.leaveOut(`tests that need ${server}`, `${where}${advice}`, tests)
 }
 
-/** Runs a part that needs a download or a tool, and returns its result. Without that, the part is left out. */
-async function ifThere(part, bring, run) {
-  let found
-  try {
-    found = await bring()
-  } catch (error) {
-    // A mistake in our own tools is a failure.
-    if (error.name === 'Error') tally.leaveOut(part, error.message)
-    else tally.addStep(`${part}: ${error.stack}`, false)
-    return undefined
-  }
-  return run(found)
+/** Returns `test/stores`, for example, also for a file that was generated from the table of bindings. */
+function topFolderOf(file) {
+  const segments = relative('.', file).split(/[\\/]/)
+  return segments
+    .filter((segment) => segment !== '.cache')
+    .slice(0, 2)
+    .join('/')
 }
 
-/** The tests with Redisson itself. */
-function interop(versions) {
+/**
+ * Finds or downloads what a suite needs, and returns the result of `provide`.
+ * If that fails, reports the suite as left out and returns undefined.
+ */
+async function tryProvide(suite, provide) {
+  try {
+    return await provide()
+  } catch (error) {
+    // A plain Error means that something is unavailable. Any other error is a bug in these tools.
+    if (error.name === 'Error') tally.leaveOut(suite, error.message)
+    else tally.addStep(`${suite}: ${error.stack}`, false)
+    return undefined
+  }
+}
+
+/** Returns the SQL and ZooKeeper servers that are available, each with its vitest project. */
+async function provideStores() {
+  const stores = []
+  for (const server of SQL_SERVERS) {
+    await tryProvide(`the tests on ${server.title}`, async () => {
+      for (const name of server.needs) await ensureDatabase(name)
+      stores.push(server)
+    })
+  }
+  await tryProvide('the tests on ZooKeeper', async () => {
+    await ensureZookeeper('3.8')
+    stores.push({ title: 'ZooKeeper', project: 'zookeeper', shapes: ['zookeeper'] })
+  })
+  return stores
+}
+
+/** Returns the path of each available server by name. vitest.config.ts makes a project of each. */
+async function provideNativeServers(names) {
+  const paths = {}
+  for (const name of names) {
+    const path = await tryProvide(`native commands of ${name}`, () => ensureServer(name))
+    if (path !== undefined) paths[name] = path
+  }
+  return paths
+}
+
+/** Returns the vitest arguments and environment that select the projects of these stores and of the native commands. */
+async function serverProjects(stores, hasReleases) {
+  const nativeServers = await provideNativeServers(NATIVE_SERVERS)
+  const env = { HOLDFAST_NATIVE_SERVERS: JSON.stringify(nativeServers) }
+  // Without ZooKeeper 3.9, the tests on 3.8 still run.
+  if (stores.some(({ project }) => project === 'zookeeper')) {
+    await ensureZookeeper('3.9').catch((error) => {
+      console.log(error.message)
+      env.HOLDFAST_MISSING = 'ZooKeeper 3.9'
+    })
+  }
+  const args = projectFlags([
+    ...stores.map(({ project }) => project),
+    ...Object.keys(nativeServers).map((name) => `native-${name}`),
+  ])
+  return { args: args.length === 0 || hasReleases ? args : [...args, '--exclude', '**/releases.*'], env }
+}
+
+async function provideReleases() {
+  return (await tryProvide('compatibility with the released commits', ensureRelease)) !== undefined
+}
+
+/** Runs the tests against these versions of Java's Redisson. */
+async function interop(versions) {
   const files = versions.map((version) => INTEROP_FILES[REDISSON_VERSIONS.indexOf(version)])
   const title = `interop with Redisson ${versions.join(', ')}`
-  const bring = () => {
+  const isBuilt = await tryProvide("the tests against Java's Redisson", () => {
     try {
       for (const version of versions) ensureRedissonPeer(version)
     } catch (error) {
       if (error instanceof PeerMissing) throw error
       console.log(error.message)
-      tally.addStep(`${title}: its program is not built`, false)
+      tally.addStep(`${title}: the Java program failed to build`, false)
       return false
     }
     return true
-  }
-  return ifThere("Java's Redisson itself", bring, async (isBuilt) => {
-    if (isBuilt) await vitest(title, ['--project', 'interop', ...files])
   })
+  if (isBuilt) await vitestStep(title, ['--project', 'interop', ...files])
 }
 
-/** One vitest run for all SQL servers, so that their long contract files overlap; then the safety runs. */
-async function sqlServers(args) {
-  const available = []
-  for (const server of SQL_SERVERS) {
-    const bring = async () => {
-      for (const name of server.needs) await ensureDatabase(name)
-    }
-    await ifThere(`the tests on ${server.title}`, bring, () => available.push(server))
-  }
-  if (available.length === 0) return
-  const projects = available.flatMap(({ project }) => ['--project', project])
-  await vitest(available.map(({ title }) => title).join(', '), [...projects, ...args])
-  for (const shape of available.flatMap(({ shapes = [] }) => shapes))
-    await safetyRun(`safety run on ${shape}, short form`, ['--shape', shape])
-}
-
-/** Without ZooKeeper 3.9, the tests on 3.8 still run. */
-async function zookeeper(args) {
-  const env = {}
-  await ensureZookeeper('3.9').catch((error) => {
-    console.log(error.message)
-    env.HOLDFAST_MISSING = 'ZooKeeper 3.9'
-  })
-  await vitest('ZooKeeper', ['--project', 'zookeeper', ...args], env)
-  await safetyRun('safety run on ZooKeeper, short form', ['--shape', 'zookeeper'])
-}
-
-/** Commands of a server's own in place of scripts. */
-function native(name) {
-  return ifThere(
-    `native commands of ${name}`,
-    () => ensureServer(name),
-    (server) => vitest(`commands of ${name}`, ['--project', 'native'], { HOLDFAST_REDIS_SERVER: server }),
-  )
-}
-
-/** The full product, one server after the other. */
+/** Runs every object, client and topology on each of these servers in turn. */
 async function matrix(names) {
   process.env.HOLDFAST_MATRIX = 'full'
   process.env.HOLDFAST_SEED ??= 'random'
   for (const name of names) {
-    await ifThere(
-      `everything on ${name}`,
-      () => ensureServer(name),
-      async (server) => {
-        if (NATIVE_SERVERS.includes(name)) await native(name)
-        const title = `${name}, which is ${versionOf(server)}`
-        const args = ['--project', 'holdfast', ...MATRIX_FOLDERS]
-        await vitest(title, args, { HOLDFAST_REDIS_SERVER: server })
-      },
-    )
+    const server = await tryProvide(`the tests on ${name}`, () => ensureServer(name))
+    if (server === undefined) continue
+    const env = { HOLDFAST_REDIS_SERVER: server }
+    if (NATIVE_SERVERS.includes(name))
+      await vitestStep(`native commands of ${name}`, ['--project', 'native'], env)
+    await vitestStep(`${name} (${versionOf(server)})`, ['--project', 'holdfast', ...MATRIX_FOLDERS], env)
   }
 }
 
 async function quick() {
-  await vitest('quick run', MAIN_PROJECTS, { HOLDFAST_TESTS: 'quick' })
+  await vitestStep('quick run', projectFlags(MAIN_PROJECTS), { HOLDFAST_TESTS: 'quick' })
   if (!isCi) tally.leaveOut('the slower tests', 'npm run test:full')
 }
 
-async function full() {
-  await vitest('full run', [...MAIN_PROJECTS, FULL])
-  const hasReleases = await ifThere('compatibility with the released commits', ensureRelease, () => true)
-  const args = hasReleases ? [] : ['--exclude', '**/releases.*']
-  await sqlServers(args)
-  await ifThere(
-    'the tests on ZooKeeper',
-    () => ensureZookeeper('3.8'),
-    () => zookeeper(args),
-  )
-  if (hasReleases) await vitest('compatibility with the released commits', ['--project', 'releases'])
-  for (const name of NATIVE_SERVERS) await native(name)
+async function fullTests(stores) {
+  await vitestStep('full run', [...projectFlags(MAIN_PROJECTS), FULL_ONLY])
+  const hasReleases = await provideReleases()
+  const { args, env } = await serverProjects(stores, hasReleases)
+  if (hasReleases) args.push('--project', 'releases')
+  // One run for all of them: each project has a few long files, which would leave the other workers idle.
+  if (args.length > 0) await vitestStep('other stores, native commands and releases', args, env)
   await interop(REDISSON_VERSIONS.slice(0, 1))
-  await safetyRun('safety run, short form')
   for (const [suite, command] of Object.entries(RUN_SEPARATELY)) tally.leaveOut(suite, command)
 }
 
-if ((kind === '--full' || kind === '--interop') && rest.length > 0) {
-  console.error(`This runs everything. For ${rest.join(' ')} only: npm test -- ${rest.join(' ')}`)
+/** The safety runs depend on timing, so they run one at a time. */
+async function fullSafety(stores) {
+  for (const shape of stores.flatMap(({ shapes }) => shapes))
+    await safetyStep(`safety run on ${shape}, short form`, ['--shape', shape])
+  await safetyStep('safety run on Redis, short form')
+}
+
+/** Without a selection, runs every project that loads src/ in the test process; V8 does not measure child processes. */
+async function coverage(selection) {
+  if (selection.length > 0) return vitestStep('coverage', ['--coverage.enabled', ...selection])
+  const { args, env } = await serverProjects(await provideStores(), await provideReleases())
+  return vitestStep('coverage', ['--coverage.enabled', '--project', 'holdfast', ...args], env)
+}
+
+const unexpected = rest.filter((arg) => mode !== '--full' || !['--no-safety', '--only-safety'].includes(arg))
+if ((mode === '--full' || mode === '--interop') && unexpected.length > 0) {
+  console.error(`${mode} takes no test filter. To select tests, run: npm test -- ${unexpected.join(' ')}`)
   process.exit(2)
 }
-switch (kind) {
+switch (mode) {
   case undefined:
     await quick()
     break
-  case '--full':
-    await full()
+  case '--full': {
+    const stores = await provideStores()
+    if (!rest.includes('--only-safety')) await fullTests(stores)
+    if (!rest.includes('--no-safety')) await fullSafety(stores)
+    break
+  }
+  case '--coverage':
+    await coverage(rest)
     break
   case '--interop':
     process.env.HOLDFAST_INTEROP = 'full'
@@ -206,7 +243,7 @@ switch (kind) {
     await matrix(rest.length === 0 ? SERVER_NAMES : rest)
     break
   default:
-    await vitest('some tests', [kind, ...rest])
+    await vitestStep('selected tests', [mode, ...rest])
 }
-printSummary([...times.told(), ...stalls.told(), ...tally.summary()])
+printSummary([...times.summary(), ...stalls.summary(), ...tally.summary()])
 if (!tally.isGreen) process.exitCode = 1

@@ -1,4 +1,4 @@
-// Runs vitest with a reporter of our own, and gives back what it wrote down.
+// Runs vitest with reporter.mjs, and returns the record that the reporter saved.
 import { spawn } from 'node:child_process'
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { createRequire } from 'node:module'
@@ -9,19 +9,19 @@ import { patternOf } from './retry.mjs'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 
-/** Runs a program of Node's in the project's folder, and resolves with its exit code. */
-export function node(args, env = {}) {
+/** Runs Node in the project folder, and resolves with its exit code. */
+export function runNode(args, env = {}) {
   const child = spawn(process.execPath, args, {
     cwd: root,
     env: { ...process.env, ...env },
     stdio: 'inherit',
   })
-  // The terminal tells the child itself when it is to end; others tell us only.
-  const end = () => child.kill('SIGTERM')
-  process.on('SIGTERM', end)
+  // A terminal sends its signals to the child too, but SIGTERM reaches only this process.
+  const forwardSigterm = () => child.kill('SIGTERM')
+  process.on('SIGTERM', forwardSigterm)
   return new Promise((done) => {
     child.once('exit', (code) => {
-      process.off('SIGTERM', end)
+      process.off('SIGTERM', forwardSigterm)
       done(code ?? 1)
     })
   })
@@ -39,31 +39,31 @@ export async function runVitest(args, env = {}) {
   const cli = join(createRequire(import.meta.url).resolve('vitest/package.json'), '..', 'vitest.mjs')
   try {
     const reporter = `--reporter=${join(root, 'tools/test/reporter.mjs')}`
-    const code = await node([cli, 'run', reporter, ...args], { ...env, HOLDFAST_TEST_RECORD: file })
-    const record = existsSync(file) ? JSON.parse(readFileSync(file, 'utf8')) : nothing()
-    const { passed, failed, outside, withoutServer } = record
-    if (failed.length + outside.length + withoutServer.length > 0) return record
-    if (code !== 0) outside.push('an error outside of every test; see above')
-    else if (passed === 0) outside.push(`no test ran: vitest ${args.join(' ')}`)
+    const code = await runNode([cli, 'run', reporter, ...args], { ...env, HOLDFAST_TEST_RECORD: file })
+    const record = existsSync(file) ? JSON.parse(readFileSync(file, 'utf8')) : emptyRecord()
+    const { passed, failed, otherErrors, withoutServer } = record
+    if (failed.length + otherErrors.length + withoutServer.length > 0) return record
+    if (code !== 0) otherErrors.push('vitest failed outside of any test; see its output above')
+    else if (passed === 0) otherErrors.push(`no test ran: vitest ${args.join(' ')}`)
     return record
   } finally {
     rmSync(folder, { recursive: true, force: true })
   }
 }
 
-/** Runs some tests of one file by themselves, and resolves with those that have passed. */
-export async function runAgain(tests, env) {
+/** Reruns only these tests, which belong to one file, and resolves with those that passed. */
+export async function rerunTests(tests, env) {
   const [{ project, file }] = tests
   const names = tests.map(({ name }) => name)
-  console.log(`\n== again, by ${tests.length === 1 ? 'itself' : 'themselves'}: ${names.join('; ')}`)
-  const { passed, failed, outside } = await runVitest(
+  console.log(`\n== rerunning alone: ${names.join('; ')}`)
+  const { passed, failed, otherErrors } = await runVitest(
     ['--project', project, file, '-t', patternOf(names)],
     env,
   )
-  if (outside.length > 0 || passed + failed.length !== tests.length) return []
+  if (otherErrors.length > 0 || passed + failed.length !== tests.length) return []
   return tests.filter(({ name }) => !failed.some((other) => other.name === name))
 }
 
-function nothing() {
-  return { passed: 0, skipped: [], failed: [], outside: [], withoutServer: [] }
+function emptyRecord() {
+  return { passed: 0, skipped: [], failed: [], otherErrors: [], withoutServer: [] }
 }

@@ -1,0 +1,31 @@
+// Measures each step of a test run and compares it with its time budget on two cores.
+
+/** Keyed by the first word of a step's title. */
+const BUDGET_MINUTES = { quick: 4, full: 12, other: 11, interop: 3, safety: 4 }
+
+export class StepTimes {
+  #steps = []
+
+  /** Runs a step and records its duration. */
+  async time(title, work) {
+    const startedAt = performance.now()
+    try {
+      return await work()
+    } finally {
+      this.#steps.push({ title, minutes: (performance.now() - startedAt) / 60_000 })
+    }
+  }
+
+  /** Returns one line for each step, and one for the total. */
+  summary() {
+    const total = this.#steps.reduce((sum, { minutes }) => sum + minutes, 0)
+    return [...this.#steps, { title: 'total', minutes: total }].map(formatStep)
+  }
+}
+
+function formatStep({ title, minutes }) {
+  const budget = BUDGET_MINUTES[title.split(/\W/, 1)[0]]
+  const line = `${minutes.toFixed(1).padStart(5)} min  ${title}`
+  if (budget === undefined) return line
+  return `${line} (${minutes <= budget ? 'budget' : 'OVER ITS BUDGET of'} ${budget} min)`
+}
