@@ -15,7 +15,7 @@ test('Java and Node take turns as the page says', async () => {
   await using server = await startZookeeper()
   const place = server.url.replace('zookeeper://', '')
   // Where `holdfast` is found.
-  const folder = mkdtempSync(join(root, 'test/stores/zookeeper/.sharing-'))
+  const folder = mkdtempSync(join(root, '.cache', 'sharing-'))
   const said: string[] = []
   const run = async (file: string, args: readonly string[]): Promise<void> => {
     const child = spawn(file, [...args, place], { cwd: root, stdio: ['ignore', 'pipe', 'inherit'] })
