@@ -18,8 +18,3 @@ describe('on the memory engine', () => {
   // The manual clock allows a tight bound: one second plus a few holds.
   starvationSuite({ open: memoryLatencyEnvironment, overtakenMs: 1_800 })
 })
-
-describe('on the memory engine, where callers of a process do not hand locks on', () => {
-  const harness = new Harness(() => memoryEnvironment({ handOff: false }), { realTime: false })
-  for (const object of ['lock', 'fenced', 'spin', 'group', 'multi-lock'] as const) SUITES[object](harness)
-})

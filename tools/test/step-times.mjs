@@ -1,7 +1,7 @@
 // Measures each step of a test run and compares it with its time budget on two cores.
 
 /** Keyed by the first word of a step's title. */
-const BUDGET_MINUTES = { quick: 4, full: 12, other: 11, interop: 3, safety: 4 }
+const BUDGET_MINUTES = { quick: 4, full: 12, other: 12, interop: 3, safety: 4 }
 
 export class StepTimes {
   #steps = []

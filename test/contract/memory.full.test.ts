@@ -1,0 +1,9 @@
+import { describe } from 'vitest'
+import { memoryEnvironment } from './memory-environment.js'
+import { SUITES } from './suites.js'
+import { Harness } from './harness.js'
+
+describe('on the memory engine, where callers of a process do not hand locks on', () => {
+  const harness = new Harness(() => memoryEnvironment({ handOff: false }), { realTime: false })
+  for (const object of ['lock', 'fenced', 'spin', 'group', 'multi-lock'] as const) SUITES[object](harness)
+})
