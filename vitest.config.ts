@@ -77,7 +77,7 @@ export default defineConfig({
     // A flaky test is a bug report.
     retry: 0,
     allowOnly: false,
-    setupFiles: ['test/support/seed.ts', 'test/support/afterwards.ts'],
+    setupFiles: ['test/support/seed.ts', 'test/support/restore-mocks.ts'],
     coverage: {
       provider: 'v8',
       include: ['src/**/*.ts'],

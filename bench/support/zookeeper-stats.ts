@@ -1,5 +1,5 @@
 /** Reads request and watch counters from a ZooKeeper server. */
-import { ask } from '../../test/support/zookeeper/server.js'
+import { fourLetterCommand } from '../../test/support/zookeeper/server.js'
 
 export interface ZooKeeperStats {
   /** Requests from all clients, including pings. */
@@ -20,7 +20,7 @@ export class ZooKeeperStatsReader {
   }
 
   async read(): Promise<ZooKeeperStats> {
-    const answer = await ask(this.#port, 'mntr')
+    const answer = await fourLetterCommand(this.#port, 'mntr')
     this.#queries += 1
     const counter = (name: string): number =>
       Number(new RegExp(`^zk_${name}\\t(\\S+)$`, 'm').exec(answer)?.[1] ?? NaN)

@@ -27,9 +27,9 @@ const killPrimary = topologyFault('cluster', 'primary killed, restarted later', 
   const slots = await topology.slotsOf(dead)
   await dead.kill()
   recordPrimaryFailure(context, slots)
-  await servers.replaced(slot, dead)
+  await servers.waitForNewPrimary(slot, dead)
   await dead.start()
-  await servers.inStep(slot)
+  await servers.waitForReplica(slot)
 })
 
 const cutReplica = topologyFault(
@@ -40,11 +40,11 @@ const cutReplica = topologyFault(
     const slot = randomLockSlot(context)
     const dead = await servers.primaryOf(slot)
     await sleep((topology.tookOverAt.get(dead) ?? -Infinity) + ELECTION_MS - now())
-    await servers.inStep(slot)
+    await servers.waitForReplica(slot)
     const isolation = { slots: await topology.slotsOf(dead), from: now(), replication: topology.replication }
-    await servers.loseLatest(slot, () => killIsolatedPrimary(context, dead, isolation))
+    await servers.loseWritesInFailover(slot, () => killIsolatedPrimary(context, dead, isolation))
     await dead.start()
-    await servers.inStep(slot)
+    await servers.waitForReplica(slot)
   },
 )
 
@@ -57,19 +57,19 @@ const stopPrimary = topologyFault(
     const slot = randomLockSlot(context)
     const silent = await servers.primaryOf(slot)
     await sleep((topology.tookOverAt.get(silent) ?? -Infinity) + ELECTION_MS - now())
-    await servers.inStep(slot)
+    await servers.waitForReplica(slot)
     const slots = await topology.slotsOf(silent)
     silent.pause()
     recordPrimaryFailure(context, slots)
     try {
-      await servers.replaced(slot, silent)
+      await servers.waitForNewPrimary(slot, silent)
     } finally {
       silent.resume()
     }
     const from = now()
-    await servers.replaced(slot, silent)
+    await servers.waitForNewPrimary(slot, silent)
     context.record({ is: 'rolled-back', from, why: 'split', slots })
-    await servers.inStep(slot)
+    await servers.waitForReplica(slot)
   },
 )
 
@@ -93,7 +93,7 @@ const moveSlot = topologyFault(
     await sleep(context.random.between(0, 500))
     await migration.end()
     // If a replica that has not learned of the migration took over, no node would own the slot.
-    await servers.replaced(slot, migration.from)
+    await servers.waitForNewPrimary(slot, migration.from)
   },
 )
 
@@ -114,7 +114,7 @@ const halfMigrateSlots = topologyFault(
     await sleep(random.between(0, watchdogMs))
     for (const [slot, move] of moves) {
       await move.end()
-      await servers.replaced(slot, move.from)
+      await servers.waitForNewPrimary(slot, move.from)
     }
   },
 )
@@ -129,7 +129,7 @@ const rollingRestart = topologyFault(
       for (const replica of await servers.replicasOf(slot)) await restartWithData(replica)
       tookOverAt.set(await servers.failover(slot), now())
       await restartWithData(primary)
-      await servers.inStep(slot)
+      await servers.waitForReplica(slot)
     }
   },
 )
@@ -148,7 +148,7 @@ const emptyReplica = topologyFaultWithRecovery(
     },
     settle: async ({ servers }) => {
       for (const { from: slot, primary } of await servers.ranges()) {
-        await servers.inStep(slot)
+        await servers.waitForReplica(slot)
         await restoreFullSyncSpeed(primary)
       }
     },

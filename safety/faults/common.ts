@@ -194,8 +194,8 @@ const lostPermitReplies: Fault = {
 
 /** Drops the replies to scripts whose first key starts with `prefix`. */
 async function loseReplies({ workers, watchdogMs }: FaultContext, prefix: string): Promise<void> {
-  const isAbout = ({ words }: Request): boolean =>
-    /^EVAL/i.test(words[0] ?? '') && words[3]?.startsWith(prefix) === true
+  const isAbout = ({ argv }: Request): boolean =>
+    /^EVAL/i.test(argv[0] ?? '') && argv[3]?.startsWith(prefix) === true
   for (const { network } of workers)
     network.dropReply(({ request }) => request !== undefined && isAbout(request), 3)
   await sleep(watchdogMs / 2)
@@ -206,8 +206,8 @@ async function loseReplies({ workers, watchdogMs }: FaultContext, prefix: string
  * Recognises an acquire script by its arguments: three keys, then at most owner, count, lease time and time
  * waited.
  */
-function isAcquire({ words }: Request): boolean {
-  return /^EVAL/i.test(words[0] ?? '') && words[2] === '3' && words.length <= 10
+function isAcquire({ argv }: Request): boolean {
+  return /^EVAL/i.test(argv[0] ?? '') && argv[2] === '3' && argv.length <= 10
 }
 
 const killCommandConnections: Fault = {

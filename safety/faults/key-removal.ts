@@ -5,7 +5,7 @@
  * Fencing counters and semaphore counters can only be restored by an operator, so the run restores them
  * immediately.
  */
-import { Link } from '../../test/support/link.js'
+import { RespConnection } from '../../test/support/resp-connection.js'
 import { encode, type Value } from '../../test/support/resp.js'
 import type { RedisServer } from '../../test/support/server.js'
 import { SNAPSHOT_SCRIPT, toStrings, parseSnapshot, snapshotArgs } from '../topologies/admin/redis.js'
@@ -69,7 +69,7 @@ export async function flushAll(
   then: readonly Command[] = [],
 ): Promise<void> {
   const { specs, record, slots } = removal
-  await using connection = await Link.open(port)
+  await using connection = await RespConnection.open(port)
   const sha = String(await connection.send('SCRIPT', 'LOAD', SNAPSHOT_SCRIPT))
   const counters = countersOf(specs)
   const votes = await votesOnOtherMembers(port, removal)
@@ -94,7 +94,7 @@ export async function flushAndKill(server: RedisServer, removal: RemovalContext)
 /** Makes the server evict about half of its keys at random. */
 export async function evictSome(port: number, removal: RemovalContext): Promise<void> {
   const { specs, record, slots } = removal
-  await using connection = await Link.open(port)
+  await using connection = await RespConnection.open(port)
   const sha = String(await connection.send('SCRIPT', 'LOAD', SNAPSHOT_SCRIPT))
   const snapshots = [
     ...specs.map((spec) => ['EVALSHA', sha, ...snapshotArgs(spec)]),
@@ -151,14 +151,14 @@ async function votesOnOtherMembers(
 }
 
 async function votesAt(port: number, lock: string): Promise<Votes['others']> {
-  await using connection = await Link.open(port)
+  await using connection = await RespConnection.open(port)
   const sentAt = now()
   const [ttlMs, ...fields] = toStrings(await connection.send('EVAL', VOTES, 1, lock))
   return fields.map((field) => ({ field, until: sentAt + Number(ttlMs) }))
 }
 
 /** Sends the commands in one write, so that no other client's command runs between them. */
-function sendAll(connection: Link, commands: readonly Command[]): Promise<readonly Value[]> {
+function sendAll(connection: RespConnection, commands: readonly Command[]): Promise<readonly Value[]> {
   const [first, ...others] = commands.map((command) => encode(command.map(String)))
   if (first === undefined) return Promise.resolve([])
   // The first call sends all commands. The empty writes only wait for the remaining replies.
@@ -168,7 +168,10 @@ function sendAll(connection: Link, commands: readonly Command[]): Promise<readon
   ])
 }
 
-async function repairsOf(connection: Link, specs: readonly LockSpec[]): Promise<readonly Command[]> {
+async function repairsOf(
+  connection: RespConnection,
+  specs: readonly LockSpec[],
+): Promise<readonly Command[]> {
   const counters = await Promise.all(
     countersOf(specs).map(async (key) => ({ key, value: Number(await connection.send('GET', key)) })),
   )

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { eventually } from '../../test/support/eventually.js'
 import { startProxy } from '../../test/support/proxy.js'
-import { followedBy, type Replicas } from '../../test/support/replicas.js'
+import { waitForReplicas, type Replicas } from '../../test/support/replicas.js'
 import type { RedisServer } from '../../test/support/server.js'
 import { waitForFullSync, forceFullSync } from './full-sync.js'
 import { now } from '../history/journal.js'
@@ -70,7 +70,7 @@ const cutReplicas = topologyFault(
     const dead = topology.servers.primary
     const from = now()
     for (const replica of topology.servers.replicas) await waitForOffset(replica, await offsetOf(dead))
-    await topology.servers.loseLatest(() =>
+    await topology.servers.loseWritesInFailover(() =>
       killIsolatedPrimary(context, dead, { from, replication: topology.replication }),
     )
     await completeFailover(topology, context, dead)
@@ -194,7 +194,7 @@ async function follow(servers: Replicas, replica: RedisServer, port: number): Pr
   await replica.send('REPLICAOF', '127.0.0.1', port)
   const follows = async (): Promise<boolean> => (await infoOf(replica)).includes('master_link_status:up')
   await eventually(follows, 'the replica to connect to its primary')
-  await followedBy(servers.primary, servers.replicas.length)
+  await waitForReplicas(servers.primary, servers.replicas.length)
 }
 
 function redirectWorkers(workers: FaultContext['workers'], { port }: RedisServer): void {

@@ -36,7 +36,7 @@ const killPrimary = topologyFault(
     const dead = await servers.primary()
     await dead.kill()
     recordPrimaryFailure(context)
-    await servers.replaced(dead)
+    await servers.waitForNewPrimary(dead)
     await rejoinAsReplica(topology, dead)
   },
 )
@@ -142,7 +142,7 @@ const cutReplicas = topologyFault(
     const { servers } = topology
     const dead = await servers.primary()
     const from = now()
-    await servers.loseLatest(() =>
+    await servers.loseWritesInFailover(() =>
       killIsolatedPrimary(context, dead, { from, replication: topology.replication }),
     )
     await rejoinAsReplica(topology, dead)
@@ -158,7 +158,7 @@ const stopPrimary = topologyFault(
     silent.pause()
     recordPrimaryFailure(context)
     try {
-      await topology.servers.replaced(silent)
+      await topology.servers.waitForNewPrimary(silent)
     } finally {
       silent.resume()
     }

@@ -29,14 +29,14 @@ export class ReplicationObserver {
 
   observe({ connection, request, value }: Reply): void {
     if (request === undefined) return
-    const { name, words } = request
-    if (name === 'WAIT') this.#waited(connection, Number(words[1]), value)
-    else if (name.startsWith('EVAL') && isGrant(value)) this.#granted(connection, words)
-    else if (name === 'INFO' && words[1] === 'replication') this.#counted(String(value))
+    const { name, argv } = request
+    if (name === 'WAIT') this.#waited(connection, Number(argv[1]), value)
+    else if (name.startsWith('EVAL') && isGrant(value)) this.#granted(connection, argv)
+    else if (name === 'INFO' && argv[1] === 'replication') this.#counted(String(value))
   }
 
-  #granted(connection: number, words: readonly string[]): void {
-    const owners = words.filter((word) => OWNER.test(word))
+  #granted(connection: number, argv: readonly string[]): void {
+    const owners = argv.filter((word) => OWNER.test(word))
     this.#owners.set(
       connection,
       [...(this.#owners.get(connection) ?? []), ...owners].slice(-MAX_PENDING_OWNERS),

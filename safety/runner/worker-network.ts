@@ -16,7 +16,9 @@ export class WorkerNetwork implements Disposable {
     targets: readonly number[],
     { listen, foreign }: { listen?: (index: number) => (reply: Reply) => void; foreign?: boolean } = {},
   ): Promise<WorkerNetwork> {
-    const proxies = targets.map((port, index) => startProxy({ port, foreign, onReply: listen?.(index) }))
+    const proxies = targets.map((port, index) =>
+      startProxy({ port, opaque: foreign, onReply: listen?.(index) }),
+    )
     return new WorkerNetwork(await Promise.all(proxies))
   }
 

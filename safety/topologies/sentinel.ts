@@ -1,6 +1,6 @@
 /** Three Sentinels, a primary and two replicas. The topology polls the servers' roles to detect failovers. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { PRIMARY_NAME, startWatched, type Watched } from '../../test/support/sentinel.js'
+import { PRIMARY_NAME, startSentinelGroup, type SentinelGroup } from '../../test/support/sentinel.js'
 import type { RedisServer } from '../../test/support/server.js'
 import { RedisAdmin } from './admin/redis.js'
 import { now } from '../history/journal.js'
@@ -26,7 +26,7 @@ const MIN_REPLICAS_ARGS = ['--min-replicas-to-write', String(MIN_REPLICAS), '--m
 export class SentinelTopology implements Topology {
   readonly name = 'sentinel'
   readonly replication: Replication | undefined
-  readonly servers: Watched
+  readonly servers: SentinelGroup
   readonly #record: RecordEvent
   readonly #roleAdmins: ReadonlyMap<RedisServer, RedisAdmin>
   readonly #snapshotAdmins: ReadonlyMap<RedisServer, RedisAdmin>
@@ -37,7 +37,7 @@ export class SentinelTopology implements Topology {
   #open = true
   readonly #watching: Promise<void>
 
-  private constructor(servers: Watched, replication: Replication | undefined, record: RecordEvent) {
+  private constructor(servers: SentinelGroup, replication: Replication | undefined, record: RecordEvent) {
     this.servers = servers
     this.replication = replication
     this.#record = record
@@ -51,7 +51,7 @@ export class SentinelTopology implements Topology {
   }
 
   static async open(replication: Replication | undefined, record: RecordEvent): Promise<SentinelTopology> {
-    return new SentinelTopology(await startWatched({ args: MIN_REPLICAS_ARGS }), replication, record)
+    return new SentinelTopology(await startSentinelGroup({ args: MIN_REPLICAS_ARGS }), replication, record)
   }
 
   /** The ports of the Sentinels, followed by those of the data servers. */

@@ -1,5 +1,5 @@
 /** The resource that the locks protect. It lives on a separate Redis server that no fault affects. */
-import { Link } from '../../test/support/link.js'
+import { RespConnection } from '../../test/support/resp-connection.js'
 import type { Value } from '../../test/support/resp.js'
 
 const REMOVE_CANARY_SCRIPT = `if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) end return 0`
@@ -10,7 +10,7 @@ const REMOVE_CANARY_SCRIPT = `if redis.call('get', KEYS[1]) == ARGV[1] then retu
  */
 export class ResourceStore {
   readonly #port: number
-  #connection: Promise<Link> | undefined
+  #connection: Promise<RespConnection> | undefined
 
   constructor(port: number) {
     this.#port = port
@@ -45,7 +45,7 @@ export class ResourceStore {
   }
 
   async #send(...command: readonly (string | number)[]): Promise<Value> {
-    const opening = (this.#connection ??= Link.open(this.#port))
+    const opening = (this.#connection ??= RespConnection.open(this.#port))
     try {
       return await (await opening).send(...command)
     } catch (error) {

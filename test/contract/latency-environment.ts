@@ -68,7 +68,7 @@ export function latencyEnvironmentsOn(start: () => Promise<Server>): () => Laten
     return {
       near: () => connect(server.url),
       distant: async () => {
-        const proxy = await startProxy({ port: server.port, foreign: true })
+        const proxy = await startProxy({ port: server.port, opaque: true })
         proxy.delayRequests(ONE_WAY_MS)
         proxy.delayReplies(ONE_WAY_MS)
         const url = new URL(server.url)

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Holdfast } from '../../src/index.js'
 import { eventually } from '../support/eventually.js'
-import { Link } from '../support/link.js'
+import { RespConnection } from '../support/resp-connection.js'
 import type { Value } from '../support/resp.js'
 import type { RedisServer } from '../support/server.js'
 import type { ClientKind, OpenClient } from './clients.js'
@@ -114,22 +114,26 @@ function redisAccess({
 /** Direct connections to every server, for inspecting and changing data without Holdfast. */
 class AdminClient {
   readonly #deployment: Deployment
-  readonly #primaries: readonly Link[]
-  readonly #pubSubNodes: readonly Link[]
+  readonly #primaries: readonly RespConnection[]
+  readonly #pubSubNodes: readonly RespConnection[]
 
-  private constructor(deployment: Deployment, primaries: readonly Link[], pubSubNodes: readonly Link[]) {
+  private constructor(
+    deployment: Deployment,
+    primaries: readonly RespConnection[],
+    pubSubNodes: readonly RespConnection[],
+  ) {
     this.#deployment = deployment
     this.#primaries = primaries
     this.#pubSubNodes = pubSubNodes
   }
 
   static async of(deployment: Deployment): Promise<AdminClient> {
-    const open = (servers: readonly RedisServer[]): Promise<readonly Link[]> =>
-      Promise.all(servers.map(({ port, access }) => Link.open(port, access)))
+    const open = (servers: readonly RedisServer[]): Promise<readonly RespConnection[]> =>
+      Promise.all(servers.map(({ port, access }) => RespConnection.open(port, access)))
     return new AdminClient(deployment, await open(deployment.primaries), await open(deployment.pubSubNodes))
   }
 
-  connectionFor(key: string): Link {
+  connectionFor(key: string): RespConnection {
     const connection = this.#primaries[this.#deployment.primaryIndexOf(key)]
     if (connection === undefined) throw new Error(`no primary serves the key ${key}`)
     return connection
@@ -199,7 +203,7 @@ function writeCommand(key: string, value: unknown): (string | number)[] {
   return ['HSET', key, ...Object.entries(value as Record<string, string | number>).flat()]
 }
 
-async function read(connection: Link, key: string): Promise<StoredEntry | undefined> {
+async function read(connection: RespConnection, key: string): Promise<StoredEntry | undefined> {
   const type = await connection.send('TYPE', key)
   const ttlMs = Number(await connection.send('PTTL', key))
   if (type === 'none' || ttlMs === -2) return undefined

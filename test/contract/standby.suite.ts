@@ -20,7 +20,7 @@ export function standbySuite(start: () => Promise<Server>): void {
 
   /** Connects through a proxy that can cut the connection. */
   async function connect() {
-    const proxy = await startProxy({ port: server.port, foreign: true })
+    const proxy = await startProxy({ port: server.port, opaque: true })
     const url = server.url.replace(`:${String(server.port)}`, `:${String(proxy.port)}`)
     const holdfast = await Holdfast.connect(url, { unavailableAfter: 100, commandTimeout: 1_500 })
     onTestFinished(async () => {

@@ -3,7 +3,7 @@ import { slotOf } from '../../src/stores/redis/clients/slot.js'
 import { makeCertificates } from '../support/access.js'
 import { startCluster } from '../support/cluster.js'
 import { startReplicas } from '../support/replicas.js'
-import { PRIMARY_NAME, startWatched } from '../support/sentinel.js'
+import { PRIMARY_NAME, startSentinelGroup } from '../support/sentinel.js'
 import { startRedis, type RedisServer } from '../support/server.js'
 import type { TopologyName } from './plan.js'
 
@@ -68,7 +68,7 @@ async function secure(): Promise<Deployment> {
 }
 
 async function sentinel(): Promise<Deployment> {
-  const servers = await startWatched({ calm: true })
+  const servers = await startSentinelGroup({ noFailover: true })
   const ports = servers.sentinels.map(({ port }) => port)
   const deployment = onePrimary(
     { kind: 'sentinel', ports, name: PRIMARY_NAME },
@@ -94,7 +94,7 @@ function onePrimary(entry: Endpoint, primary: RedisServer, group: ServerGroup): 
 }
 
 async function cluster(): Promise<Deployment> {
-  const servers = await startCluster({ calm: true })
+  const servers = await startCluster({ noFailover: true })
   const ranges = await servers.ranges()
   const primaries = ranges.map(({ primary }) => primary)
   return {

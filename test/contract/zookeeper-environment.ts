@@ -13,7 +13,7 @@ import { encodeName } from '../../src/stores/zookeeper/znodes/layout.js'
 import { ZnodeSession } from '../../src/stores/zookeeper/znodes/session.js'
 import type { DatabaseServer } from '../support/databases/server.js'
 import { eventually } from '../support/eventually.js'
-import { openAt } from '../support/zookeeper/session.js'
+import { openTestSession } from '../support/zookeeper/session.js'
 import { closeAfterTest, type LockKind, type StoredEntry, type Environment } from './harness.js'
 
 /** The names of unrelated child nodes under a lock's znode. */
@@ -27,7 +27,7 @@ export async function zookeeperEnvironment(
   defaults: HoldfastOptions = {},
 ): Promise<Environment> {
   const server = await start()
-  const admin = new AdminClient(await openAt(server.url, { timeoutMs: 30_000 }))
+  const admin = new AdminClient(await openTestSession(server.url, { timeoutMs: 30_000 }))
   const engines = new EngineSpy()
   const env: Environment = {
     server: undefined,

@@ -90,7 +90,7 @@ test('fault I19: a wait() started after the latch was set ignores an earlier rea
   const holdfast = scene.holdfast({}, scene.ioredis({ port: proxy.port }))
   const latch = holdfast.countDownLatch(NAME)
   await scene.command('SCRIPT', 'LOAD', scripts.latchInspect.script.source)
-  const answer = proxy.holdReplies(({ request }) => request?.words[1] === scripts.latchInspect.script.sha)
+  const answer = proxy.holdReplies(({ request }) => request?.argv[1] === scripts.latchInspect.script.sha)
   const early = latch.wait()
   await answer.caught()
   await scene.holdfast().countDownLatch(NAME).trySetCount(1)

@@ -63,8 +63,8 @@ test('fault 93: a multi-lock uses a new owner id after an unanswered attempt', a
   const locks = [holdfast.lock(NAMES[0]), holdfast.lock(NAMES[1])]
   await holdfast.multiLock(locks).using(() => 0)
   const { sha } = multiAcquire.script
-  const isAttempt = ({ words }: Request): boolean => words[1] === sha
-  const ownerOf = ({ words }: Request): string => words[3 + Number(words[2])] ?? ''
+  const isAttempt = ({ argv }: Request): boolean => argv[1] === sha
+  const ownerOf = ({ argv }: Request): string => argv[3 + Number(argv[2])] ?? ''
   await scene.command('HSET', NAMES[0], OTHER, 1)
   proxy.requests.length = 0
   const gate = proxy.holdReplies(({ request }) => request !== undefined && isAttempt(request))

@@ -7,7 +7,7 @@ import { MemoryStore } from '../../src/stores/memory/store.js'
 import type { KeyState, Reservation } from '../../src/engine/model/state.js'
 import type { Operation, Replies } from '../../src/engine/operations.js'
 import { RedisEngine } from '../../src/stores/redis/engine.js'
-import { nativeDeleter } from '../support/native-commands.js'
+import { findCompareAndDelete } from '../support/native-commands.js'
 import type { Change } from './changed-port.js'
 import { GRAIN_MS, IN_TRANSACTION, isToken, NAMES, type Act, type Foreign } from './history.js'
 import { asReply, compare, nextTurn, PASS, ScriptServer, type Looked, type Outcome } from './script-server.js'
@@ -82,7 +82,7 @@ export class Sides implements AsyncDisposable {
 
   static async open(): Promise<Sides> {
     const server = await ScriptServer.open()
-    const native = (await nativeDeleter((...words) => server.redis.call(...words))) !== undefined
+    const native = (await findCompareAndDelete((...words) => server.redis.call(...words))) !== undefined
     return new Sides(server, native)
   }
 

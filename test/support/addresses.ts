@@ -6,7 +6,7 @@ import { makeCertificates, type Certificates } from './access.js'
 import { SERVER_USER } from './databases/processes.js'
 
 /** Requests for TLS in the spellings of other tools. */
-export const ASKS_FOR_TLS = [
+export const TLS_QUERY_STRINGS = [
   ...['ssl=true', 'ssl=1', 'ssl=require', 'SSL=true', 'tls=true', 'tls=skip-verify', 'sslmode=require'],
   ...['sslMode=REQUIRED', 'ssl-mode=VERIFY_CA', 'sslmode=verify-full', 'requiressl=1', 'requireSSL=true'],
   ...['useSSL=true', 'sslaccept=strict', 'ssl_cert_reqs=required', 'ssl={"rejectUnauthorized":true}'],
@@ -28,7 +28,7 @@ export async function makeCertificateFiles(): Promise<CertificateFiles> {
 }
 
 /** The `find` of a project in which only one client is installed. `ioredis5` stands for an older `ioredis`. */
-export function only(library: string) {
+export function onlyInstalled(library: string) {
   return async (name: string): Promise<unknown> =>
     name === library.replace(/5$/, '') ? ((await import(library)) as unknown) : undefined
 }

@@ -12,7 +12,7 @@ export interface TurnsPlan {
 export type Turn = readonly [thread: number, asked: number, entered: number, left: number]
 
 /** A turn as Java writes it. */
-export function turnOf(text: string): Turn {
+export function parseTurn(text: string): Turn {
   const [thread = NaN, asked = NaN, entered = NaN, left = NaN] = text.split(':').map(Number)
   return [thread, asked, entered, left]
 }

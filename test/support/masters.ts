@@ -1,5 +1,5 @@
 /** Servers that know nothing of each other, as a RedLock wants them. */
-import { assembled, type Faces, type TopologyOptions } from './faces.js'
+import { buildTopology, type ServerGroup, type TopologyOptions } from './server-group.js'
 import type { Proxy } from './proxy.js'
 import type { RedisServer } from './server.js'
 
@@ -10,7 +10,7 @@ export interface MastersOptions extends TopologyOptions {
 
 /** Starts them. */
 export function startMasters(options: MastersOptions = {}): Promise<Masters> {
-  return assembled(options, async (faces) => {
+  return buildTopology(options, async (faces) => {
     const count = options.count ?? 5
     const servers = await Promise.all(Array.from({ length: count }, () => faces.start({}, () => [])))
     return new Masters(faces, servers)
@@ -20,24 +20,24 @@ export function startMasters(options: MastersOptions = {}): Promise<Masters> {
 /** The servers. */
 export class Masters implements AsyncDisposable {
   readonly servers: readonly RedisServer[]
-  readonly #faces: Faces
+  readonly #group: ServerGroup
 
   /** Use {@link startMasters}. */
-  constructor(faces: Faces, servers: readonly RedisServer[]) {
-    this.#faces = faces
+  constructor(faces: ServerGroup, servers: readonly RedisServer[]) {
+    this.#group = faces
     this.servers = servers
   }
 
   /** What clients connect to for a server. */
   portOf(server: RedisServer): number {
-    return this.#faces.portOf(server)
+    return this.#group.portOf(server)
   }
 
   proxyOf(server: RedisServer): Proxy {
-    return this.#faces.proxyOf(server)
+    return this.#group.proxyOf(server)
   }
 
   [Symbol.asyncDispose](): Promise<void> {
-    return this.#faces[Symbol.asyncDispose]()
+    return this.#group[Symbol.asyncDispose]()
   }
 }

@@ -4,13 +4,13 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { delayOf, passGates, takeDrop, type Reply, type Request, type Rules } from './proxy-rules.js'
 import { Splitter, type Frame } from './resp.js'
 
-export interface ConnectionParts {
+export interface ConnectionConfig {
   readonly id: number
   readonly client: Socket
   readonly upstream: Socket
   readonly rules: Rules
   /** See `ProxyOptions.foreign`. */
-  readonly foreign: boolean
+  readonly opaque: boolean
   readonly onRequest: (request: Request) => void
   readonly onReply: (reply: Reply) => void
   readonly onEnd: () => void
@@ -21,42 +21,42 @@ interface Unanswered {
   repliesLeft: number
 }
 
-const ONE_REPLY_A_CHANNEL = /^[PS]?(UN)?SUBSCRIBE$/
+const ONE_REPLY_PER_CHANNEL = /^[PS]?(UN)?SUBSCRIBE$/
 /** A replica asks: what follows is a stream and no conversation. */
 const BEGINS_STREAM = /^P?SYNC$/
 const MESSAGE_KINDS = new Set(['message', 'pmessage', 'smessage'])
 
 /** Of a protocol that is not looked into: each piece as it comes, as its text. */
-class Pieces implements Pick<Splitter, 'push'> {
+class ChunkSplitter implements Pick<Splitter, 'push'> {
   push(bytes: Buffer): Frame[] {
     return [{ bytes, value: [bytes.toString('latin1')] }]
   }
 }
 
 export class Connection {
-  readonly #parts: ConnectionParts
+  readonly #config: ConnectionConfig
   // Each direction is a chain: the next item is looked at when the one before has gone on.
   #toServer: Promise<void> = Promise.resolve()
   #toClient: Promise<void> = Promise.resolve()
   readonly #unanswered: Unanswered[] = []
   /** The last one that went on, of a protocol that is not looked into. */
-  #asked: Request | undefined
+  #lastRequest: Request | undefined
   #subscriber = false
   #streaming = false
   #muted = false
 
-  constructor(parts: ConnectionParts) {
-    this.#parts = parts
+  constructor(parts: ConnectionConfig) {
+    this.#config = parts
     this.#listenToClient()
     this.#listenToServer()
   }
 
   get id(): number {
-    return this.#parts.id
+    return this.#config.id
   }
 
   get clientOpen(): boolean {
-    return !this.#parts.client.destroyed
+    return !this.#config.client.destroyed
   }
 
   /** Nothing goes through any more, in either direction, and nobody is told. */
@@ -65,30 +65,30 @@ export class Connection {
   }
 
   /** Writes to the client what the server behind has not said. */
-  tell(bytes: string): void {
-    const { client } = this.#parts
+  inject(bytes: string): void {
+    const { client } = this.#config
     this.#toClient = this.#toClient.then(() => {
       if (!client.destroyed) client.write(bytes)
     })
   }
 
   cutClient(): void {
-    this.#parts.client.destroy()
+    this.#config.client.destroy()
   }
 
   cut(): void {
     this.#muted = true
-    this.#parts.client.destroy()
-    this.#parts.upstream.destroy()
+    this.#config.client.destroy()
+    this.#config.upstream.destroy()
   }
 
   cutServer(): void {
     this.#muted = true
-    this.#parts.upstream.destroy()
+    this.#config.upstream.destroy()
   }
 
   #listenToClient(): void {
-    const { client, upstream } = this.#parts
+    const { client, upstream } = this.#config
     const splitter = this.#newSplitter()
     client.setNoDelay(true)
     client.on('data', (chunk: Buffer) => {
@@ -106,7 +106,7 @@ export class Connection {
   }
 
   #listenToServer(): void {
-    const { client, upstream } = this.#parts
+    const { client, upstream } = this.#config
     const splitter = this.#newSplitter()
     upstream.on('data', (chunk: Buffer) => {
       if (this.#streaming) this.#pass(chunk, client)
@@ -122,11 +122,11 @@ export class Connection {
   }
 
   #newSplitter(): Pick<Splitter, 'push'> {
-    return this.#parts.foreign ? new Pieces() : new Splitter()
+    return this.#config.opaque ? new ChunkSplitter() : new Splitter()
   }
 
   #endIfOver(): void {
-    const { client, upstream, onEnd } = this.#parts
+    const { client, upstream, onEnd } = this.#config
     if (client.destroyed && upstream.destroyed) onEnd()
   }
 
@@ -136,7 +136,7 @@ export class Connection {
   }
 
   #onRequest(request: Request): void {
-    const { rules, onRequest } = this.#parts
+    const { rules, onRequest } = this.#config
     if (BEGINS_STREAM.test(request.name)) this.#streaming = true
     onRequest(request)
     const dueAt = performance.now() + delayOf(rules.requestDelays, request)
@@ -144,7 +144,7 @@ export class Connection {
   }
 
   async #forwardRequest(request: Request, dueAt: number): Promise<void> {
-    const { rules, upstream } = this.#parts
+    const { rules, upstream } = this.#config
     await until(dueAt)
     if (takeDrop(rules.requestDrops, request)) this.cut()
     const verdict = await passGates(rules.requestGates, request)
@@ -154,23 +154,23 @@ export class Connection {
   }
 
   #expectReplies(request: Request): void {
-    if (this.#parts.foreign) {
-      this.#asked = request
+    if (this.#config.opaque) {
+      this.#lastRequest = request
       return
     }
-    const perChannel = ONE_REPLY_A_CHANNEL.test(request.name)
+    const perChannel = ONE_REPLY_PER_CHANNEL.test(request.name)
     if (perChannel) this.#subscriber = true
-    this.#unanswered.push({ request, repliesLeft: perChannel ? Math.max(1, request.words.length - 1) : 1 })
+    this.#unanswered.push({ request, repliesLeft: perChannel ? Math.max(1, request.argv.length - 1) : 1 })
   }
 
   #onReply(reply: Reply): void {
-    this.#parts.onReply(reply)
-    const dueAt = performance.now() + delayOf(this.#parts.rules.replyDelays, reply.request)
+    this.#config.onReply(reply)
+    const dueAt = performance.now() + delayOf(this.#config.rules.replyDelays, reply.request)
     this.#toClient = this.#toClient.then(() => this.#forwardReply(reply, dueAt))
   }
 
   async #forwardReply(reply: Reply, dueAt: number): Promise<void> {
-    const { rules, client } = this.#parts
+    const { rules, client } = this.#config
     await until(dueAt)
     if (takeDrop(rules.replyDrops, reply)) this.cut()
     const verdict = await passGates(rules.replyGates, reply)
@@ -180,16 +180,16 @@ export class Connection {
   }
 
   #toRequest(frame: Frame): Request {
-    const words = Array.isArray(frame.value) ? frame.value.map(String) : [String(frame.value)]
-    const name = (words[0] ?? '').toUpperCase()
-    return { connection: this.#parts.id, name, words, bytes: frame.bytes }
+    const argv = Array.isArray(frame.value) ? frame.value.map(String) : [String(frame.value)]
+    const name = (argv[0] ?? '').toUpperCase()
+    return { connection: this.#config.id, name, argv, bytes: frame.bytes }
   }
 
   #toReply(frame: Frame): Reply {
     const answered = (): Request | undefined =>
       this.#isMessage(frame) ? undefined : this.#takeAnswered(frame)
-    const request = this.#parts.foreign ? this.#asked : answered()
-    return { connection: this.#parts.id, request, value: frame.value, bytes: frame.bytes }
+    const request = this.#config.opaque ? this.#lastRequest : answered()
+    return { connection: this.#config.id, request, value: frame.value, bytes: frame.bytes }
   }
 
   #isMessage({ value }: Frame): boolean {

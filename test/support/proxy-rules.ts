@@ -9,7 +9,7 @@ export interface Request {
   /** The command's name in capitals. */
   readonly name: string
   /** The whole command, name included. */
-  readonly words: readonly string[]
+  readonly argv: readonly string[]
   readonly bytes: Buffer
 }
 
@@ -31,7 +31,7 @@ export function toPredicate(match?: Match): (request: Request) => boolean {
   if (match === undefined) return () => true
   if (typeof match === 'function') return match
   if (typeof match === 'string') return (request) => request.name === match.toUpperCase()
-  return (request) => match.test(request.words.join(' '))
+  return (request) => match.test(request.argv.join(' '))
 }
 
 export function toReplyPredicate(match?: ReplyMatch): (reply: Reply) => boolean {
@@ -106,7 +106,7 @@ interface Delay {
 
 interface Drop<T> {
   readonly match: (item: T) => boolean
-  left: number
+  remaining: number
 }
 
 /** The rules of one proxy. */
@@ -141,9 +141,9 @@ export function delayOf(delays: readonly Delay[], request: Request | undefined):
 
 /** True if the item is to be dropped, which uses up one of the times. */
 export function takeDrop<T>(drops: readonly Drop<T>[], item: T): boolean {
-  const drop = drops.find(({ left, match }) => left > 0 && match(item))
+  const drop = drops.find(({ remaining, match }) => remaining > 0 && match(item))
   if (drop === undefined) return false
-  drop.left -= 1
+  drop.remaining -= 1
   return true
 }
 

@@ -1,6 +1,6 @@
 /** A TCP proxy in front of a server that understands whole commands and replies, for link faults on purpose. */
 import { connect, createServer, type Server, type Socket } from 'node:net'
-import { Link } from './link.js'
+import { RespConnection } from './resp-connection.js'
 import { freePort } from './ports.js'
 import { Connection } from './proxy-connection.js'
 import { Gate, Rules, toPredicate, toReplyPredicate } from './proxy-rules.js'
@@ -15,7 +15,7 @@ export interface ProxyOptions {
   /** The port to listen on. Omitted: a free one. */
   readonly listen?: number | undefined
   /** The server does not speak as Redis does: what comes in one piece is one request, and what follows is its answer. */
-  readonly foreign?: boolean | undefined
+  readonly opaque?: boolean | undefined
   /** Told of every reply and message as it comes from the server, whatever becomes of it. */
   readonly onReply?: ((reply: Reply) => void) | undefined
 }
@@ -41,17 +41,17 @@ export class Proxy implements Disposable {
   readonly #rules = new Rules()
   readonly #connections = new Set<Connection>()
   readonly #onReply: (reply: Reply) => void
-  readonly #foreign: boolean
+  readonly #opaque: boolean
   #target: number
   #accepted = 0
   #server: Server | undefined
 
   /** Use {@link startProxy}. */
-  constructor(port: number, { port: target, foreign = false, onReply = () => undefined }: ProxyOptions) {
+  constructor(port: number, { port: target, opaque = false, onReply = () => undefined }: ProxyOptions) {
     this.port = port
     this.url = `redis://127.0.0.1:${port}`
     this.#target = target
-    this.#foreign = foreign
+    this.#opaque = opaque
     this.#onReply = onReply
   }
 
@@ -114,7 +114,7 @@ export class Proxy implements Disposable {
 
   /** The server executes the next `times` matching requests; instead of the reply both sockets are cut. */
   dropReply(match?: ReplyMatch, times = 1): void {
-    this.#rules.replyDrops.push({ match: toReplyPredicate(match), left: times })
+    this.#rules.replyDrops.push({ match: toReplyPredicate(match), remaining: times })
   }
 
   /** Swallows every reply that matches; the connection stays, and nobody is told. */
@@ -124,13 +124,13 @@ export class Proxy implements Disposable {
 
   /** The next `times` matching requests never reach the server; both sockets are cut. */
   dropRequest(match?: Match, times = 1): void {
-    this.#rules.requestDrops.push({ match: toPredicate(match), left: times })
+    this.#rules.requestDrops.push({ match: toPredicate(match), remaining: times })
   }
 
   /** A notice that the server behind does not give, to all connections that have sent a matching request. */
-  tell(bytes: string, match: Match): void {
+  inject(bytes: string, match: Match): void {
     const asked = new Set(this.requests.filter(toPredicate(match)).map(({ connection }) => connection))
-    for (const connection of this.#connections) if (asked.has(connection.id)) connection.tell(bytes)
+    for (const connection of this.#connections) if (asked.has(connection.id)) connection.inject(bytes)
   }
 
   /** Cuts all connections on both sides. What is held on them is lost. */
@@ -180,7 +180,7 @@ export class Proxy implements Disposable {
   async sendAgain(request: Request): Promise<Value> {
     const isSetUp = ({ connection, name }: Request): boolean =>
       connection === request.connection && ['AUTH', 'HELLO', 'SELECT'].includes(name)
-    const link = await Link.open(this.#target)
+    const link = await RespConnection.open(this.#target)
     try {
       for (const earlier of this.requests.filter(isSetUp)) await link.sendBytes(earlier.bytes)
       return await link.sendBytes(request.bytes)
@@ -208,7 +208,7 @@ export class Proxy implements Disposable {
       client,
       upstream,
       rules: this.#rules,
-      foreign: this.#foreign,
+      opaque: this.#opaque,
       onRequest: (request) => this.requests.push(request),
       onReply: this.#onReply,
       onEnd: () => this.#connections.delete(connection),

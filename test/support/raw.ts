@@ -2,7 +2,7 @@
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
 import { eventually } from './eventually.js'
-import { Link } from './link.js'
+import { RespConnection } from './resp-connection.js'
 import { encode, Splitter, type Value } from './resp.js'
 
 /** A published message. */
@@ -13,23 +13,23 @@ export interface Message {
 
 /** Connects to a server on this machine. */
 export async function raw(port: number): Promise<Raw> {
-  return new Raw(port, await Link.open(port))
+  return new Raw(port, await RespConnection.open(port))
 }
 
 /** Commands in order over one connection. Use {@link raw}. */
 export class Raw implements AsyncDisposable {
   readonly #port: number
-  readonly #link: Link
-  readonly #watchers: Messages[] = []
+  readonly #connection: RespConnection
+  readonly #subscriptions: Messages[] = []
 
-  constructor(port: number, link: Link) {
+  constructor(port: number, link: RespConnection) {
     this.#port = port
-    this.#link = link
+    this.#connection = link
   }
 
   /** Rejects with the server's own words when the reply is an error. */
   command(...words: readonly (string | number)[]): Promise<Value> {
-    return this.#link.send(...words)
+    return this.#connection.send(...words)
   }
 
   /** Subscribes, over a connection of its own, to every channel (`*`) or to those named. */
@@ -37,14 +37,14 @@ export class Raw implements AsyncDisposable {
     const socket = connect({ host: '127.0.0.1', port: this.#port, noDelay: true })
     await once(socket, 'connect')
     const messages = new Messages(this, socket)
-    this.#watchers.push(messages)
+    this.#subscriptions.push(messages)
     await messages.subscribe(channels)
     return messages
   }
 
   [Symbol.asyncDispose](): Promise<void> {
-    for (const messages of this.#watchers) messages.close()
-    this.#link.close()
+    for (const messages of this.#subscriptions) messages.close()
+    this.#connection.close()
     return Promise.resolve()
   }
 }

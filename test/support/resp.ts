@@ -89,35 +89,35 @@ export interface Frame {
 
 /** Cuts a stream of chunks into whole values. Each byte is looked at twice, however many chunks a value comes in. */
 export class Splitter {
-  #rest: Buffer = Buffer.alloc(0)
+  #buffer: Buffer = Buffer.alloc(0)
   /** How far it was looked for the end of the next value, and how many parts that still has from there on. */
-  #at = 0
+  #offset = 0
   #missing = 1
 
   push(chunk: Buffer): Frame[] {
-    this.#rest = this.#rest.length === 0 ? chunk : Buffer.concat([this.#rest, chunk])
+    this.#buffer = this.#buffer.length === 0 ? chunk : Buffer.concat([this.#buffer, chunk])
     const frames: Frame[] = []
     let start = 0
-    while (this.#isWhole()) {
-      const value = parse(this.#rest, start)?.value ?? null
-      frames.push({ bytes: this.#rest.subarray(start, this.#at), value })
-      start = this.#at
+    while (this.#scanValue()) {
+      const value = parse(this.#buffer, start)?.value ?? null
+      frames.push({ bytes: this.#buffer.subarray(start, this.#offset), value })
+      start = this.#offset
     }
-    this.#rest = this.#rest.subarray(start)
-    this.#at -= start
+    this.#buffer = this.#buffer.subarray(start)
+    this.#offset -= start
     return frames
   }
 
-  #isWhole(): boolean {
+  #scanValue(): boolean {
     while (this.#missing > 0) {
-      const lineEnd = this.#rest.indexOf('\r\n', this.#at)
+      const lineEnd = this.#buffer.indexOf('\r\n', this.#offset)
       if (lineEnd < 0) return false
-      const type = String.fromCharCode(this.#rest[this.#at] ?? CR)
-      const count = Math.max(Number(this.#rest.toString('latin1', this.#at + 1, lineEnd)), -1)
+      const type = String.fromCharCode(this.#buffer[this.#offset] ?? CR)
+      const count = Math.max(Number(this.#buffer.toString('latin1', this.#offset + 1, lineEnd)), -1)
       const end = lineEnd + 2 + ('$=!'.includes(type) && count >= 0 ? count + 2 : 0)
-      if (this.#rest.length < end) return false
-      this.#at = end
-      this.#missing += partsOf(type, count) - 1
+      if (this.#buffer.length < end) return false
+      this.#offset = end
+      this.#missing += childCount(type, count) - 1
     }
     this.#missing = 1
     return true
@@ -125,7 +125,7 @@ export class Splitter {
 }
 
 /** How many values follow a line that belong to it. */
-function partsOf(type: string, count: number): number {
+function childCount(type: string, count: number): number {
   if ('*~>'.includes(type)) return Math.max(count, 0)
   if (type === '%') return 2 * count
   // Attributes stand before the value that they are of.

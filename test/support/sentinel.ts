@@ -1,8 +1,13 @@
 /** A primary with two replicas, and three Sentinels that watch over them. */
 import { eventually } from './eventually.js'
-import { assembled, CALM_MS, type Faces, type TopologyOptions } from './faces.js'
+import {
+  buildTopology,
+  NO_FAILOVER_TIMEOUT_MS,
+  type ServerGroup,
+  type TopologyOptions,
+} from './server-group.js'
 import type { Proxy } from './proxy.js'
-import { diesAlone, followedBy, startFollowed } from './replicas.js'
+import { killBeforeReplication, waitForReplicas, startPrimaryWithReplicas } from './replicas.js'
 import type { RedisServer } from './server.js'
 
 /** The name by which clients ask for the primary. */
@@ -11,12 +16,12 @@ export const PRIMARY_NAME = 'orders'
 const DOWN_AFTER_MS = 1_000
 const REPLICAS = 2
 /** A switch takes some seconds, and is refused for a while after the last one. */
-const SWITCH_MS = 60_000
+const FAILOVER_TIMEOUT_MS = 60_000
 
 /** Starts them, and resolves when every Sentinel knows of the others and of both replicas. */
-export function startWatched(options: TopologyOptions = {}): Promise<Watched> {
-  return assembled(options, async (faces) => {
-    const [primary, replicas] = await startFollowed(faces, REPLICAS)
+export function startSentinelGroup(options: TopologyOptions = {}): Promise<SentinelGroup> {
+  return buildTopology(options, async (faces) => {
+    const [primary, replicas] = await startPrimaryWithReplicas(faces, REPLICAS)
     const { password } = options.access ?? {}
     const config = [
       `sentinel monitor ${PRIMARY_NAME} 127.0.0.1 ${String(faces.portOf(primary))} 2`,
@@ -31,48 +36,54 @@ export function startWatched(options: TopologyOptions = {}): Promise<Watched> {
     ]
     const sentinels = await Promise.all([1, 2, 3].map(() => faces.start({ sentinel: config }, announce)))
     for (const sentinel of sentinels) {
-      await eventually(() => knowsAll(sentinel), 'Sentinels that know each other')
-      if (options.calm === true)
-        await sentinel.send('SENTINEL', 'SET', PRIMARY_NAME, 'down-after-milliseconds', CALM_MS)
+      await eventually(() => hasDiscoveredAll(sentinel), 'Sentinels that know each other')
+      if (options.noFailover === true)
+        await sentinel.send(
+          'SENTINEL',
+          'SET',
+          PRIMARY_NAME,
+          'down-after-milliseconds',
+          NO_FAILOVER_TIMEOUT_MS,
+        )
     }
-    return new Watched(faces, [primary, ...replicas], sentinels)
+    return new SentinelGroup(faces, [primary, ...replicas], sentinels)
   })
 }
 
-async function knowsAll(sentinel: RedisServer): Promise<boolean> {
+async function hasDiscoveredAll(sentinel: RedisServer): Promise<boolean> {
   const words = (await sentinel.send('SENTINEL', 'MASTER', PRIMARY_NAME)) as readonly string[]
   const fact = (name: string): string | undefined => words[words.indexOf(name) + 1]
   return fact('num-slaves') === String(REPLICAS) && fact('num-other-sentinels') === '2'
 }
 
 /** The servers. */
-export class Watched implements AsyncDisposable {
+export class SentinelGroup implements AsyncDisposable {
   /** The first one was the primary at the beginning. */
   readonly data: readonly RedisServer[]
   readonly sentinels: readonly RedisServer[]
-  readonly #faces: Faces
+  readonly #group: ServerGroup
 
-  /** Use {@link startWatched}. */
-  constructor(faces: Faces, data: readonly RedisServer[], sentinels: readonly RedisServer[]) {
-    this.#faces = faces
+  /** Use {@link startSentinelGroup}. */
+  constructor(faces: ServerGroup, data: readonly RedisServer[], sentinels: readonly RedisServer[]) {
+    this.#group = faces
     this.data = data
     this.sentinels = sentinels
   }
 
   /** What clients connect to for a server. */
   portOf(server: RedisServer): number {
-    return this.#faces.portOf(server)
+    return this.#group.portOf(server)
   }
 
   proxyOf(server: RedisServer): Proxy {
-    return this.#faces.proxyOf(server)
+    return this.#group.proxyOf(server)
   }
 
   /** The primary as the Sentinels see it. */
   async primary(): Promise<RedisServer> {
     const witness = this.sentinels.find(({ running }) => running)
     const words = await witness?.send('SENTINEL', 'GET-MASTER-ADDR-BY-NAME', PRIMARY_NAME)
-    const primary = this.#faces.serverAt(Number((words as readonly string[])[1]))
+    const primary = this.#group.serverAt(Number((words as readonly string[])[1]))
     if (primary === undefined) throw new Error('the Sentinels know of no primary')
     return primary
   }
@@ -87,38 +98,38 @@ export class Watched implements AsyncDisposable {
       await this.sentinels[0]?.send('SENTINEL', 'FAILOVER', PRIMARY_NAME).catch(() => undefined)
       return (await this.primary()) !== before
     }
-    await eventually(switched, 'another primary', SWITCH_MS)
-    await this.follows(before)
+    await eventually(switched, 'another primary', FAILOVER_TIMEOUT_MS)
+    await this.waitForDemotion(before)
     return this.primary()
   }
 
   /** Resolves when a server that was the primary follows another one. */
-  async follows(before: RedisServer): Promise<void> {
+  async waitForDemotion(before: RedisServer): Promise<void> {
     // The Sentinels end its connections, ours too.
     const info = (): Promise<unknown> => before.send('INFO', 'replication').catch(() => '')
     const says = async (): Promise<boolean> => String(await info()).includes('master_link_status:up')
-    await eventually(says, 'the old primary following the new one', SWITCH_MS)
+    await eventually(says, 'the old primary following the new one', FAILOVER_TIMEOUT_MS)
   }
 
   /** Resolves when the Sentinels have made another one the primary than this, and it is followed. */
-  async replaced(before: RedisServer): Promise<RedisServer> {
-    await eventually(async () => (await this.primary()) !== before, 'another primary', SWITCH_MS)
+  async waitForNewPrimary(before: RedisServer): Promise<RedisServer> {
+    await eventually(async () => (await this.primary()) !== before, 'another primary', FAILOVER_TIMEOUT_MS)
     const primary = await this.primary()
     const followers = this.data.filter((server) => server.running && server !== primary && server !== before)
-    await followedBy(primary, followers.length)
+    await waitForReplicas(primary, followers.length)
     return primary
   }
 
   /** What `write` writes is lost: the primary dies before a replica hears of it, and a replica takes over. */
-  async loseLatest<T>(write: () => Promise<T>): Promise<T> {
+  async loseWritesInFailover<T>(write: () => Promise<T>): Promise<T> {
     const primary = await this.primary()
     const replicas = this.data.filter((server) => server.running && server !== primary)
-    const result = await diesAlone(primary, replicas, write)
-    await this.replaced(primary)
+    const result = await killBeforeReplication(primary, replicas, write)
+    await this.waitForNewPrimary(primary)
     return result
   }
 
   [Symbol.asyncDispose](): Promise<void> {
-    return this.#faces[Symbol.asyncDispose]()
+    return this.#group[Symbol.asyncDispose]()
   }
 }

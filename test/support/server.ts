@@ -17,7 +17,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { findRedisServer, HOW_TO_INSTALL } from '../../tools/servers/redis-server.mjs'
 import { findServer, type ServerName } from '../../tools/servers/redis-versions.mjs'
 import { accessArgs, type Access } from './access.js'
-import { Link } from './link.js'
+import { RespConnection } from './resp-connection.js'
 import { freePort } from './ports.js'
 import type { Value } from './resp.js'
 
@@ -106,7 +106,7 @@ export class RedisServer implements AsyncDisposable {
   }
 
   /** Running, and not paused. */
-  get awake(): boolean {
+  get responsive(): boolean {
     return this.running && !this.#paused
   }
 
@@ -175,7 +175,7 @@ export class RedisServer implements AsyncDisposable {
 
   /** One command over a connection of its own. */
   async send(...command: readonly (string | number)[]): Promise<Value> {
-    const link = await Link.open(this.port, this.access)
+    const link = await RespConnection.open(this.port, this.access)
     try {
       return await link.send(...command)
     } finally {

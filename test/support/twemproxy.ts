@@ -5,7 +5,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { ensureTwemproxy } from '../../tools/servers/twemproxy.mjs'
 import { eventually } from './eventually.js'
-import { Link } from './link.js'
+import { RespConnection } from './resp-connection.js'
 import { freePort } from './ports.js'
 import { startRedis, type RedisServer } from './server.js'
 
@@ -53,7 +53,7 @@ export async function startTwemproxy(password?: string): Promise<Twemproxy> {
 }
 
 async function accepts(port: number): Promise<boolean> {
-  const link = await Link.open(port).catch(() => undefined)
+  const link = await RespConnection.open(port).catch(() => undefined)
   link?.close()
   return link !== undefined
 }

@@ -1,12 +1,12 @@
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { eventually } from '../support/eventually.js'
-import { Link } from '../support/link.js'
+import { RespConnection } from '../support/resp-connection.js'
 import { startProxy, type Proxy } from '../support/proxy.js'
 import { startRedis, type RedisServer } from '../support/server.js'
 
 let server: RedisServer
 let proxy: Proxy
-let connections: Link[]
+let connections: RespConnection[]
 
 beforeAll(async () => {
   server = await startRedis()
@@ -22,8 +22,8 @@ afterEach(() => {
   proxy.close()
 })
 
-async function open(port = proxy.port): Promise<Link> {
-  const connection = await Link.open(port)
+async function open(port = proxy.port): Promise<RespConnection> {
+  const connection = await RespConnection.open(port)
   connections.push(connection)
   return connection
 }
@@ -42,7 +42,7 @@ const get = (key: string): Promise<unknown> => server.send('GET', key)
 
 describe('a proxy before a server that it does not understand', () => {
   it('takes each piece for a request, and what follows for its answer', async () => {
-    using foreign = await startProxy({ port: server.port, foreign: true })
+    using foreign = await startProxy({ port: server.port, opaque: true })
     const connection = await open(foreign.port)
     expect(await connection.send('SET', 'a', '1')).toBe('OK')
     expect(foreign.count(/SET[^]*a/)).toBe(1)
@@ -76,7 +76,7 @@ describe('a proxy', () => {
     expect(proxy.count()).toBe(3)
     expect(proxy.count('get')).toBe(2)
     expect(proxy.count(/^GET b$/)).toBe(1)
-    expect(proxy.requests[0]?.words).toEqual(['SET', 'a', '1'])
+    expect(proxy.requests[0]?.argv).toEqual(['SET', 'a', '1'])
   })
 
   it('passes large values and many connections', async () => {
@@ -130,7 +130,7 @@ describe('a proxy', () => {
     const gate = proxy.holdRequests(/^SET a/)
     const first = watch(one.send('SET', 'a', 'one'))
     const behind = watch(one.send('PING'))
-    expect((await gate.caught())?.words).toEqual(['SET', 'a', 'one'])
+    expect((await gate.caught())?.argv).toEqual(['SET', 'a', 'one'])
     expect(await other.send('SET', 'b', 'other')).toBe('OK')
     expect([first.state, behind.state]).toEqual(['pending', 'pending'])
     gate.release()
@@ -209,7 +209,7 @@ describe('a proxy', () => {
     const connection = await open()
     await connection.send('PING')
     proxy.refuse()
-    await expect(Link.open(proxy.port)).rejects.toThrow('ECONNREFUSED')
+    await expect(RespConnection.open(proxy.port)).rejects.toThrow('ECONNREFUSED')
     expect(await connection.send('PING')).toBe('PONG')
     await proxy.accept()
     expect(await (await open()).send('PING')).toBe('PONG')

@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs'
 import { afterEach, describe, expect, it } from 'vitest'
-import { Link } from '../support/link.js'
+import { RespConnection } from '../support/resp-connection.js'
 import { startRedis, type RedisServer } from '../support/server.js'
 
 const servers: RedisServer[] = []
@@ -42,7 +42,7 @@ describe('a server for tests', () => {
 
   it('answers nobody while it is paused', async () => {
     const server = await start()
-    const connection = await Link.open(server.port)
+    const connection = await RespConnection.open(server.port)
     server.pause()
     const replies: unknown[] = []
     const reply = connection.send('PING').then((value) => replies.push(value))

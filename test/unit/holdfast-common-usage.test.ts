@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { Redis } from 'ioredis'
 import { expect, it } from 'vitest'
 import { Holdfast, type UnderLease } from '../../src/index.js'
-import { stage, unavailable } from '../support/staged-engine.js'
+import { runtimeFixture, unavailable } from '../support/intercepting-engine.js'
 import { startRedis } from '../support/server.js'
 
 it('using() rejects options passed after the callback', async () => {
@@ -42,9 +42,9 @@ it('sharing one signal among many waiting calls emits no listener leak warning',
 })
 
 it("acquire() fails with outcome 'unknown' if an earlier attempt may have been applied", async () => {
-  const { clock, lock, engine } = stage({ unavailableAfter: 1_000 })
+  const { clock, lock, engine } = runtimeFixture({ unavailableAfter: 1_000 })
   let attempts = 0
-  engine.direction = ({ op }, run, delivery) => {
+  engine.interceptor = ({ op }, run, delivery) => {
     if (op !== 'lock.acquire') return run()
     attempts += 1
     if (attempts > 1) return unavailable('not-applied')

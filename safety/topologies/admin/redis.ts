@@ -1,6 +1,6 @@
 /** The coordinator's admin client for a Redis server. It bypasses the proxies and reconnects after a restart. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { Link } from '../../../test/support/link.js'
+import { RespConnection } from '../../../test/support/resp-connection.js'
 import type { Value } from '../../../test/support/resp.js'
 import type { Holder, RemainingKey } from '../../history/events.js'
 import { now } from '../../history/journal.js'
@@ -83,7 +83,7 @@ export interface LockState {
 export class RedisAdmin implements AdminClient {
   readonly port: number
   readonly #timeoutMs: number | undefined
-  #connection: Promise<Link> | undefined
+  #connection: Promise<RespConnection> | undefined
 
   /** `timeoutMs` limits the wait for each reply. Undefined means no limit. */
   constructor(port: number, timeoutMs?: number) {
@@ -97,7 +97,7 @@ export class RedisAdmin implements AdminClient {
   }
 
   async #request(command: Command, timeoutMs: number | undefined): Promise<Value> {
-    const opening = (this.#connection ??= Link.open(this.port))
+    const opening = (this.#connection ??= RespConnection.open(this.port))
     let late: NodeJS.Immediate | undefined
     // A reply may have arrived while this process was busy, so let pending I/O run before timing out.
     const onTimeout = (): void => {
@@ -206,7 +206,7 @@ export class RedisAdmin implements AdminClient {
     if (this.#connection !== undefined) this.#drop(this.#connection)
   }
 
-  #drop(opening: Promise<Link>): void {
+  #drop(opening: Promise<RespConnection>): void {
     if (this.#connection === opening) this.#connection = undefined
     opening.then(
       (connection) => {

@@ -5,8 +5,8 @@ import { holdersAndWaiters } from '../../../src/engine/model/sequence-queue.js'
 import type { Session } from '../../../src/stores/zookeeper/clients/session.js'
 import { ignoreCodes } from '../../../src/stores/zookeeper/znodes/errors.js'
 import { ZnodeSession } from '../../../src/stores/zookeeper/znodes/session.js'
-import { ask } from '../../../test/support/zookeeper/server.js'
-import { openAt } from '../../../test/support/zookeeper/session.js'
+import { fourLetterCommand } from '../../../test/support/zookeeper/server.js'
+import { openTestSession } from '../../../test/support/zookeeper/session.js'
 import type { LockState } from './redis.js'
 import type { Holder, RemainingKey } from '../../history/events.js'
 import { retryFor } from './retry.js'
@@ -40,7 +40,7 @@ export class ZookeeperAdmin implements AdminClient {
   async version(): Promise<string> {
     const [server] = this.#servers
     return retry(async () => {
-      const reply = await ask(server?.port ?? 0, 'envi')
+      const reply = await fourLetterCommand(server?.port ?? 0, 'envi')
       const version = /^zookeeper\.version=([\d.]+)/m.exec(reply)?.[1]
       if (version === undefined) throw new Error(`ZooKeeper reports no version: ${reply}`)
       return `ZooKeeper ${version}`
@@ -148,7 +148,7 @@ export class ZookeeperAdmin implements AdminClient {
   async #open(): Promise<Opened> {
     const opened = await this.#opened?.catch(() => undefined)
     if (opened !== undefined && opened.session.state !== 'ended') return opened
-    this.#opened = openAt(this.#url, { timeoutMs: SESSION_MS }).then((session) => ({
+    this.#opened = openTestSession(this.#url, { timeoutMs: SESSION_MS }).then((session) => ({
       session,
       znodes: new ZnodeSession(session, ''),
     }))

@@ -5,7 +5,7 @@ import { IOREDIS_6, open } from '../../stores/redis/clients/variants.js'
 import { PeerSemaphore } from '../imitation/semaphore.js'
 import { text } from '../imitation/snapshot.js'
 import { eventually } from '../../support/eventually.js'
-import { documentedRights } from '../../support/rights.js'
+import { documentedAclRules } from '../../support/acl-rules.js'
 import { goldenHoldfast, goldenStage, hear, shared } from './stage.js'
 
 const stage = goldenStage()
@@ -197,7 +197,7 @@ describe('together with a Java program', () => {
 })
 
 test('the documented rights are enough for semaphores and latches', async () => {
-  const rights = documentedRights(['semaphore', 'countDownLatch'], 'n')
+  const rights = documentedAclRules(['semaphore', 'countDownLatch'], 'n')
   const ofClients = ['+info', '+client', '+hello']
   await stage.raw.command('ACL', 'SETUSER', 'app', 'reset', 'on', '>secret', ...ofClients, ...rights)
   const client = await open(IOREDIS_6, stage.server.port, { username: 'app', password: 'secret' })

@@ -15,7 +15,7 @@ import { startMariadb } from '../../support/databases/mysql.js'
 import { startPostgres } from '../../support/databases/postgres.js'
 import { startRedis } from '../../support/server.js'
 import { startZookeeper } from '../../support/zookeeper/server.js'
-import { openAt } from '../../support/zookeeper/session.js'
+import { openTestSession } from '../../support/zookeeper/session.js'
 import { RunningProcess, type CommandResult } from './shell.js'
 
 const TIMEOUT_MS = 240_000
@@ -144,7 +144,7 @@ test('ZooKeeper: inspection creates no root, and a command runs', { timeout: TIM
   await using server = await startZookeeper()
   const url = `${server.url}/apps/locks`
   expect((await inspect(url)).err).toContain(`Nobody holds 'a' (${url}, no prefix)`)
-  await using session = await openAt(`${server.url}/apps`, { createRoot: false })
+  await using session = await openTestSession(`${server.url}/apps`, { createRoot: false })
   await expect(session.getData('/')).rejects.toMatchObject({ code: 'NoNode' })
   await expectRuns(url)
   expect((await session.children('/')).names).toEqual(['locks'])

@@ -1,6 +1,6 @@
 import { beforeAll, describe, expect, it } from 'vitest'
 import { ensureRedisServer } from '../../../tools/servers/redis-server.mjs'
-import { Link } from '../../support/link.js'
+import { RespConnection } from '../../support/resp-connection.js'
 import { isAlive, runDemo, workerPids, type DemoResult } from './run-demo.js'
 import { expectCounts, expectTurns, SHORT } from './assertions.js'
 
@@ -19,7 +19,7 @@ describe('the demo on a private Redis', { timeout: 60_000 }, () => {
 
   it('stops its server and its worker processes', async () => {
     const port = Number(/on port (\d+)/.exec(run.stdout)?.[1])
-    await expect(Link.open(port)).rejects.toThrow('ECONNREFUSED')
+    await expect(RespConnection.open(port)).rejects.toThrow('ECONNREFUSED')
     expect(workerPids(run.stdout).map(isAlive)).toEqual([false, false])
   })
 

@@ -1,13 +1,13 @@
 /** Runs the demo with `--url` on a SQL database. */
 import { describe, expect, it } from 'vitest'
 import type { DatabaseServer } from '../../support/databases/server.js'
-import type { Ask } from '../../support/databases/server.suite.js'
+import type { RunQuery } from '../../support/databases/server.suite.js'
 import { runDemo } from './run-demo.js'
 import { expectCounts, expectTurns, SHORT } from './assertions.js'
 
 const TABLES = "SELECT count(*) AS tables FROM information_schema.tables WHERE table_name LIKE 'holdfast%'"
 
-export function describeDemo(start: () => Promise<DatabaseServer>, ask: Ask): void {
+export function describeDemo(start: () => Promise<DatabaseServer>, ask: RunQuery): void {
   describe('the demo on a database given by --url', { timeout: 60_000 }, () => {
     it('runs both scenes and drops its table', async () => {
       await using server = await start()

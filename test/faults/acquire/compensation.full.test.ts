@@ -151,7 +151,7 @@ describe.each(FAMILIES)('%s', (family) => {
       expect(lease?.held).toBe(true)
       expect(lease?.remaining).toBeGreaterThan(9_000)
       // The owner id of a released grant is never reused.
-      expect(stale?.words).not.toContain(lease?.owner)
+      expect(stale?.argv).not.toContain(lease?.owner)
       await untilUndone(holdfast)
       const type = family === 'lock' ? 'HKEYS' : 'GET'
       expect(String(await scene.command(type, NAME))).toBe(lease?.owner)

@@ -27,7 +27,7 @@ async function teach(scene: Scene): Promise<void> {
 
 /** Matches a script call whose first key is `name`. */
 function about(name: string): (request: Request) => boolean {
-  return ({ name: command, words }) => command === 'EVALSHA' && words[3] === name
+  return ({ name: command, argv }) => command === 'EVALSHA' && argv[3] === name
 }
 
 function answering(name: string): (reply: Reply) => boolean {

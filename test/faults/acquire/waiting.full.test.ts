@@ -33,10 +33,10 @@ describe.each(['ioredis', 'node-redis'] as const)('with %s', (library) => {
     await scene.reconnect()
     // Once a later call has been answered, the client's offline queue is empty.
     expect(await holdfast.lock('another').tryAcquire()).not.toBeNull()
-    const late = proxy.requests.slice(before).filter(({ words }) => words.includes(NAME))
-    expect(
-      late.filter(({ words }) => !words.some((word) => word.startsWith('redisson_unlock_latch'))),
-    ).toEqual([])
+    const late = proxy.requests.slice(before).filter(({ argv }) => argv.includes(NAME))
+    expect(late.filter(({ argv }) => !argv.some((word) => word.startsWith('redisson_unlock_latch')))).toEqual(
+      [],
+    )
     await eventually(() => holdfast.stats().compensating === 0, 'compensation has finished')
     expect(await scene.command('EXISTS', NAME)).toBe(0)
   })

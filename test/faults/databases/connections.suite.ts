@@ -28,7 +28,7 @@ export function linkFaults(brand: Brand): void {
       await answer.reached
       // The lease must be timed from the request, not from this delayed reply.
       await sleep(1_000)
-      answer.open()
+      answer.release()
       const lease = await acquiring
       cable.sever()
       const next = await scene.holdfast().lock('S1').acquire()
@@ -78,7 +78,7 @@ export function linkFaults(brand: Brand): void {
       // A renewed lease would reconnect at once, and the release would not meet an empty pool.
       const lease = await holdfast.lock('S5').acquire({ leaseTime: 600_000 })
       await brand.endOthers(await scene.console())
-      await eventually(() => cable.open === 0, 'the connections are closed')
+      await eventually(() => cable.openConnections === 0, 'the connections are closed')
       await lease.release()
       expect(await holdfast.lock('S5').tryAcquire()).not.toBeNull()
       process.off('uncaughtException', note)

@@ -32,7 +32,7 @@ export function exclusionFaults(brand: Brand): void {
       await shift('S16', HOUR_MS)
       await lease.extend(2 * HOUR_MS)
       const after = await scene.row('S16')
-      write.open()
+      write.release()
       expect(await trying).toBeNull()
       expect(await scene.row('S16')).toEqual(after)
     })
@@ -47,7 +47,7 @@ export function exclusionFaults(brand: Brand): void {
       await write.reached
       await scene.query(`DELETE FROM holdfast_locks ${scene.where('S17')}`)
       const lease = await scene.holdfast().fencedLock('S17').acquire()
-      write.open()
+      write.release()
       expect(await trying).toBeNull()
       await expect(lease.extend(HOUR_MS)).resolves.toBeUndefined()
     })
@@ -66,7 +66,7 @@ export function exclusionFaults(brand: Brand): void {
       await eventually(async () => ((await scene.row('S18'))?.doc ?? '') !== '', 'the acquire is undone')
       await sweep(scene)
       const before = await scene.row('S18')
-      write.open()
+      write.release()
       await write.ended
       expect(await scene.row('S18')).toEqual(before)
       expect(await scene.holdfast().lock('S18').tryAcquire()).not.toBeNull()

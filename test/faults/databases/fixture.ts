@@ -14,7 +14,7 @@ import type { Dialect, Query } from '../../../src/stores/sql/dialects/dialect.js
 import { mysqlDialect } from '../../../src/stores/sql/dialects/mysql.js'
 import { rowIdOf } from '../../../src/stores/sql/dialects/names.js'
 import { postgresDialect } from '../../../src/stores/sql/dialects/postgres.js'
-import { type Cable, layCable } from '../../support/databases/cable.js'
+import { type TcpProxy, startTcpProxy } from '../../support/databases/tcp-proxy.js'
 import { startMariadb, startMysql } from '../../support/databases/mysql.js'
 import { startPostgres } from '../../support/databases/postgres.js'
 import type { DatabaseOptions, DatabaseServer } from '../../support/databases/server.js'
@@ -274,8 +274,8 @@ export class Scene implements AsyncDisposable {
   }
 
   /** Starts a fault-injecting TCP proxy, and returns it with the URL that goes through it. */
-  async cable(): Promise<{ readonly cable: Cable; readonly url: string }> {
-    const cable = await layCable(this.server.port)
+  async cable(): Promise<{ readonly cable: TcpProxy; readonly url: string }> {
+    const cable = await startTcpProxy(this.server.port)
     this.atEnd(() => cable[Symbol.dispose]())
     return { cable, url: this.server.url.replace(`:${this.server.port}/`, `:${cable.port}/`) }
   }

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { newDelivery } from '../../../src/engine/engine.js'
 import type { Holdfast, Lease } from '../../../src/index.js'
-import type { Cable } from '../../support/databases/cable.js'
+import type { TcpProxy } from '../../support/databases/tcp-proxy.js'
 import { eventually } from '../../support/eventually.js'
 import { type Brand, openScene, type Scene } from './fixture.js'
 
@@ -113,7 +113,7 @@ export function rowFaults(brand: Brand): void {
 }
 
 /** Returns a runner that delays each write of a call until a rival has changed the row, unless the call has locked it. */
-function overtaking(cable: Cable, rival: () => Promise<unknown>) {
+function overtaking(cable: TcpProxy, rival: () => Promise<unknown>) {
   // A prepared statement is sent without its text, but each write has its row's JSON in it.
   const write = /UPDATE \S+ FORCE|\{"[a-z]":/
   return async <T>(call: () => Promise<T>): Promise<T> => {
@@ -124,11 +124,11 @@ function overtaking(cable: Cable, rival: () => Promise<unknown>) {
       const boundaries = cable.sent.filter((text) => /BEGIN|COMMIT|ROLLBACK/.test(text))
       if (boundaries.at(-1)?.includes('BEGIN')) {
         expect(writes).toBeGreaterThan(1)
-        stop.open()
+        stop.release()
         return calling
       }
       await rival()
-      stop.open()
+      stop.release()
       stop = cable.holdRequest(write)
     }
     throw new Error('The call lost 10 write conflicts without locking the row')
@@ -136,7 +136,7 @@ function overtaking(cable: Cable, rival: () => Promise<unknown>) {
 }
 
 /** Runs a call while another transaction has locked the row of `S15`, and changes that row before it commits. */
-async function collide<T>(scene: Scene, cable: Cable, call: () => Promise<T>): Promise<T> {
+async function collide<T>(scene: Scene, cable: TcpProxy, call: () => Promise<T>): Promise<T> {
   const console = await scene.console()
   const where = scene.where('S15')
   await console.query('BEGIN')

@@ -26,7 +26,7 @@ type Step = keyof typeof STEPS
 
 function sends(step: Step): (request: Request) => boolean {
   const { sha } = STEPS[step].script
-  return ({ name, words }) => name === 'EVALSHA' && words[1] === sha
+  return ({ name, argv }) => name === 'EVALSHA' && argv[1] === sha
 }
 
 function answers(step: Step): (reply: Reply) => boolean {

@@ -260,10 +260,10 @@ test(
     )
     for (const slot of slots) {
       const primary = await own.primaryOf(slot)
-      await own.inStep(slot)
+      await own.waitForReplica(slot)
       await primary.kill()
       const killedAt = performance.now()
-      const replaced = own.replaced(slot, primary).then(() => performance.now() - killedAt)
+      const replaced = own.waitForNewPrimary(slot, primary).then(() => performance.now() - killedAt)
       const names = Array.from({ length: 20 }, (_, i) => `killed ${String(slot)}:${String(i)}`)
       const work = members.flatMap((holdfast) =>
         names.map((name) => holdfast.lock(name).using({ waitTime: 60_000 }, () => true)),
@@ -272,7 +272,7 @@ test(
       // Recovery must not wait for the client's own topology refresh, about 20 s later.
       expect(performance.now() - killedAt).toBeLessThan(5 * (await replaced))
       await primary.start()
-      await own.inStep(slot)
+      await own.waitForReplica(slot)
     }
     for (const holdfast of members)
       expect(holdfast.stats()).toEqual({

@@ -33,7 +33,7 @@ test.each(LIBRARIES)(
       await crowd.join(library, entry, options),
       await crowd.join(library, entry, options),
     ]
-    const first = await servers.loseLatest(() => one.lock('orders').acquire())
+    const first = await servers.loseWritesInFailover(() => one.lock('orders').acquire())
     lead(servers, before, servers.primary)
     const second = await other.lock('orders').acquire({ waitTime: 10_000 })
     await eventually(() => first.signal.aborted, 'the first holder is notified')
@@ -75,16 +75,16 @@ test.each([...LIBRARIES, 'valkey-glide 2'] as const)(
     const proxy = servers.proxyOf(servers.primary)
     const holdfast = await crowd.join(library, entryOf(servers))
     await holdfast.lock('orders').using(() => undefined)
-    const waits = proxy.requests.filter(({ words }) => /^wait$/i.test(words[0] ?? ''))
+    const waits = proxy.requests.filter(({ argv }) => /^wait$/i.test(argv[0] ?? ''))
     expect(waits.length).toBeGreaterThan(0)
     for (const wait of waits) {
       const same = proxy.requests.filter(({ connection }) => connection === wait.connection)
       const before = same[same.indexOf(wait) - 1]
-      expect(before?.words[0]).toMatch(/^eval/i)
-      expect(before?.words).toContain('orders')
+      expect(before?.argv[0]).toMatch(/^eval/i)
+      expect(before?.argv).toContain('orders')
     }
     // The release used the user's client, which never sends WAIT.
-    const release = proxy.requests.filter(({ words }) => words.includes('orders')).at(-1)
+    const release = proxy.requests.filter(({ argv }) => argv.includes('orders')).at(-1)
     expect(waits.map(({ connection }) => connection)).not.toContain(release?.connection)
   },
 )
@@ -153,7 +153,7 @@ test.each(LIBRARIES)(
     const options = { replication: { acks: 0 }, ...RARELY } as const
     const one = await crowd.join(library, entryOf(servers), options)
     await one.fencedLock('ledger').using(() => undefined)
-    const first = await servers.loseLatest(() => one.fencedLock('ledger').acquire())
+    const first = await servers.loseWritesInFailover(() => one.fencedLock('ledger').acquire())
     lead(servers, before, servers.primary)
     // Reconnect first, because an attempt on the broken connection might consume a token.
     expect(await one.fencedLock('ledger').isLocked()).toBe(false)

@@ -6,15 +6,15 @@ import { Holdfast, LeaseLostError } from '../../../src/index.js'
 import type { Endpoint } from '../../contract/topologies.js'
 import { eventually } from '../../support/eventually.js'
 import { startProxy } from '../../support/proxy.js'
-import { PRIMARY_NAME, startWatched, type Watched } from '../../support/sentinel.js'
+import { PRIMARY_NAME, startSentinelGroup, type SentinelGroup } from '../../support/sentinel.js'
 import { Crowd, LIBRARIES } from '../support/clients.js'
 
 const LONG = 120_000
 const HOST = '127.0.0.1'
 
-let servers: Watched
+let servers: SentinelGroup
 beforeAll(async () => {
-  servers = await startWatched()
+  servers = await startSentinelGroup()
 }, LONG)
 afterAll(() => servers[Symbol.asyncDispose]())
 
@@ -64,14 +64,14 @@ test.each(LIBRARIES)(
     const old = await servers.primary()
     old.pause()
     try {
-      await servers.replaced(old)
+      await servers.waitForNewPrimary(old)
     } finally {
       old.resume()
     }
     await holdfast.lock(`free ${library}`).using({ waitTime: 60_000 }, () => undefined)
     // The Sentinels demote the old primary about 10 s later, and its connections stay open until then.
     expect(await old.send('ROLE')).toContain('master')
-    await servers.follows(old)
+    await servers.waitForDemotion(old)
   },
   LONG,
 )
@@ -128,12 +128,12 @@ test(
       await eventually(() => done > 20, 'callbacks run')
       const before = await servers.primary()
       await before.kill()
-      const after = await servers.replaced(before)
+      const after = await servers.waitForNewPrimary(before)
       const doneBefore = done
       await eventually(() => done > doneBefore + 20, 'callbacks run again', LONG)
       expect(await after.send('INFO', 'keyspace')).not.toMatch(/db0:/)
       await before.start()
-      await servers.follows(before)
+      await servers.waitForDemotion(before)
     } finally {
       going = false
       await Promise.all(lanes)

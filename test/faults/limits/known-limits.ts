@@ -157,7 +157,7 @@ async function failover(replication: ReplicationOptions): Promise<Verdict> {
     replication: { timeout: SHORT_ACK_TIMEOUT_MS, ...replication },
   })
   await one.lock('before').using(() => undefined)
-  const first = await servers.loseLatest(() => granted(one.lock(NAME).tryAcquire(LEASE)))
+  const first = await servers.loseWritesInFailover(() => granted(one.lock(NAME).tryAcquire(LEASE)))
   const other = clients.join(servers.primary.port)
   return verdictOf(first, await other.lock(NAME).tryAcquire(LEASE))
 }

@@ -7,7 +7,7 @@ import { Runtime } from '../../../src/lease/runtime.js'
 import { createQuorumLock, RedLockImpl } from '../../../src/locks/red-lock.js'
 import { resolveHoldfastOptions } from '../../../src/options/options.js'
 import { eventually } from '../../support/eventually.js'
-import { StagedEngine, watched } from '../../support/staged-engine.js'
+import { InterceptingEngine, trackPromise } from '../../support/intercepting-engine.js'
 import { openServers, redOn } from '../support/servers.js'
 
 const NAME = 'orders:42'
@@ -74,10 +74,10 @@ function slowRed(delays: readonly Delay[], clockDrift: number) {
   const clock = new ManualClock()
   const stores = delays.map(() => new MemoryStore(clock))
   const members = stores.map((store, i) => {
-    const engine = new StagedEngine(store)
+    const engine = new InterceptingEngine(store)
     const { there, back } = delays[i] ?? { there: 0, back: 0 }
     const wait = (ms: number) => new Promise<void>((resolve) => clock.setTimer(resolve, ms))
-    engine.direction = async (_operation, run, delivery) => {
+    engine.interceptor = async (_operation, run, delivery) => {
       // The request counts as sent from this point.
       delivery.sends += 1
       delivery.firstSentAtMs = clock.now()
@@ -105,7 +105,7 @@ test('fault 104: a majority of servers keeps a red lock for longer than lease.re
   await fc.assert(
     fc.asyncProperty(fc.tuple(delay, delay, delay), leases, drifts, async (delays, leaseTime, clockDrift) => {
       const { clock, stores, red } = slowRed(delays, clockDrift)
-      const seen = watched(red.tryAcquire({ leaseTime }))
+      const seen = trackPromise(red.tryAcquire({ leaseTime }))
       while (!seen.settled) await clock.advance(1)
       const lease = seen.value
       if (lease === undefined || lease === null) return

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest'
 import type { Holdfast } from '../../../src/index.js'
 import { IOREDIS_6, NODE_REDIS_6, open, type Variant } from '../../stores/redis/clients/variants.js'
 import { eventually } from '../../support/eventually.js'
-import { documentedRights } from '../../support/rights.js'
+import { documentedAclRules } from '../../support/acl-rules.js'
 import { openScene, type Scene } from '../support/fixture.js'
 import { more, untilUndone } from '../support/helpers.js'
 
@@ -25,7 +25,7 @@ describe.each([IOREDIS_6, NODE_REDIS_6])('with $name', (variant) => {
     const diagnoses = scene.hear('holdfast:diagnosis')
     const woken = scene.hear('holdfast:wakeup')
     const renewed = scene.hear('holdfast:renew:ok')
-    const holdfast = await holdfastOf(scene, variant, documentedRights([family], 'app:*'))
+    const holdfast = await holdfastOf(scene, variant, documentedAclRules([family], 'app:*'))
     const lock = holdfast[family](NAME)
     const lease = await lock.acquire()
     await more(renewed, NAME, 1)
@@ -37,7 +37,7 @@ describe.each([IOREDIS_6, NODE_REDIS_6])('with $name', (variant) => {
     expect(await lock.isLocked()).toBe(true)
     expect(await lock.remainingTime()).toBeGreaterThan(50_000)
 
-    const waiter = await holdfastOf(scene, variant, documentedRights([family], 'app:*'))
+    const waiter = await holdfastOf(scene, variant, documentedAclRules([family], 'app:*'))
     const waiting = waiter[family](NAME).acquire({ pollInterval: 3_600_000 })
     await eventually(() => woken.some(({ cause }) => cause === 'resync'), 'the waiter subscribes')
     expect(await lease.release()).toBe('released')
@@ -60,7 +60,7 @@ describe.each([IOREDIS_6, NODE_REDIS_6])('with $name', (variant) => {
     "fault 24: acquiring a %s without a required permission reports the server's error",
     async (family) => {
       await using scene = await openScene()
-      const rights = documentedRights([family], 'app:*')
+      const rights = documentedAclRules([family], 'app:*')
       for (const missing of ['+evalsha', '~app:*', '+exists']) {
         const holdfast = await holdfastOf(
           scene,
@@ -83,7 +83,7 @@ describe.each([IOREDIS_6, NODE_REDIS_6])('with $name', (variant) => {
     async (family) => {
       await using scene = await openScene()
       const diagnoses = scene.hear('holdfast:diagnosis')
-      const rights = documentedRights([family], 'app:*').filter((right) => !right.startsWith('&'))
+      const rights = documentedAclRules([family], 'app:*').filter((right) => !right.startsWith('&'))
       const holdfast = await holdfastOf(scene, variant, rights)
       const lock = holdfast[family](NAME)
       const lease = await lock.acquire()

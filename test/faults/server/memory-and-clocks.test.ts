@@ -252,9 +252,7 @@ test('fault 120: lock and mutex scripts receive no client timestamp', async () =
   await lease.release()
   await (await holdfast.mutex(NAME).acquire({ leaseTime: 1_000 })).release()
   // Only numeric arguments are checked, because the random part of an owner id could resemble a timestamp.
-  const words = proxy.requests.flatMap(({ name, words: all }) =>
-    name.startsWith('EVAL') ? all.slice(3) : [],
-  )
+  const words = proxy.requests.flatMap(({ name, argv: all }) => (name.startsWith('EVAL') ? all.slice(3) : []))
   const numbers = words.filter((word) => /^\d+$/.test(word)).map(Number)
   expect(numbers.length).toBeGreaterThan(5)
   expect(Math.max(...numbers)).toBeLessThanOrEqual(1_500)

@@ -32,7 +32,7 @@ export type Step = keyof typeof STEPS
 export function sends(step: Step, key?: string): (request: Request) => boolean {
   const known = new Set(scriptsOf(STEPS[step]).flatMap(({ sha, source }) => [sha, source]))
   return (request) => {
-    if (!request.name.startsWith('EVAL') || !known.has(request.words[1] ?? '')) return false
+    if (!request.name.startsWith('EVAL') || !known.has(request.argv[1] ?? '')) return false
     return key === undefined || keysOf(request).includes(key)
   }
 }
@@ -44,8 +44,8 @@ export function answers(step: Step, key?: string): (reply: Reply) => boolean {
 }
 
 /** Returns the keys of a script call. */
-export function keysOf({ words }: Request): readonly string[] {
-  return words.slice(3, 3 + Number(words[2]))
+export function keysOf({ argv }: Request): readonly string[] {
+  return argv.slice(3, 3 + Number(argv[2]))
 }
 
 /** Loads all lock scripts into the server's cache, so that every step is a single EVALSHA. */

@@ -20,8 +20,8 @@ const NO_LOOKS = { pollInterval: 3_600_000 }
 /** Leases outlast the test, so an expiry cannot wake a waiter. */
 const LONG = { lockWatchdogTimeout: 3_600_000 }
 
-function attempts({ name, words }: Request): boolean {
-  return name === 'EVALSHA' && words[3] === NAME
+function attempts({ name, argv }: Request): boolean {
+  return name === 'EVALSHA' && argv[3] === NAME
 }
 
 async function subscribers(scene: Scene, name: string = NAME): Promise<number> {

@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { expect } from 'vitest'
 import { openSql } from '../../../src/stores/sql/clients/connect.js'
 import { ensureRelease } from '../../../tools/test/release.mjs'
-import { only } from '../../support/addresses.js'
+import { onlyInstalled } from '../../support/addresses.js'
 
 const LIMIT_MS = 20_000
 
@@ -14,7 +14,7 @@ export async function releasedOpenSql(): Promise<typeof openSql> {
 
 /** The first row of a query over a connection to the address, joined by spaces. */
 export async function rowAt(url: string, { library, sql, open = openSql }: Question): Promise<string> {
-  const driver = await open(url, LIMIT_MS, only(library))
+  const driver = await open(url, LIMIT_MS, onlyInstalled(library))
   const connection = await driver.connect()
   try {
     return ((await connection.run(sql, [])).rows[0] ?? []).map(String).join(' ')
@@ -33,7 +33,7 @@ interface Question {
 export async function expectRefusal(url: string, library: string, reason: RegExp): Promise<void> {
   let outcome = ''
   for (const limitMs of [200, 2_000, 10_000]) {
-    outcome = await openSql(url, limitMs, only(library)).then(() => 'connected', String)
+    outcome = await openSql(url, limitMs, onlyInstalled(library)).then(() => 'connected', String)
     if (outcome === 'connected' || reason.test(outcome)) break
   }
   expect(outcome, url).toMatch(reason)

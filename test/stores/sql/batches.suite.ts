@@ -268,16 +268,16 @@ export function batchesOn(brand: Brand): void {
       ])
       await reply.reached
       const decided = cable.holdReply(/./s)
-      reply.open()
+      reply.release()
       await decided.reached
       // A listing takes the only connection as soon as the readers' row has been read.
       const occupied = cable.holdReply(/./s)
       const listing = engine.scanNames('none')[Symbol.asyncIterator]().next()
-      decided.open()
+      decided.release()
       await occupied.reached
       await new Promise((resolve) => setImmediate(resolve))
       abandon(dropped)
-      occupied.open()
+      occupied.release()
       expect(await results).toMatchObject([
         { value: { outcome: 'granted' } },
         { reason: { kind: 'abandoned' } },

@@ -17,7 +17,7 @@ import { settingFaults } from '../../faults/databases/settings.suite.js'
 import { historiesOnDatabase } from '../../properties/databases.suite.js'
 import { MYSQL_CLIENTS, POSTGRES_CLIENTS } from '../../support/databases/clients.js'
 import { describeServer } from '../../support/databases/server.suite.js'
-import { silenceTests } from '../../support/databases/silence.suite.js'
+import { deadConnectionTests } from '../../support/databases/dead-connection.suite.js'
 import { batchesOn } from './batches.suite.js'
 import { confirmSuite } from './confirm.suite.js'
 import { costsOn } from './costs.suite.js'
@@ -62,7 +62,7 @@ export const BINDERS: Binders<'sql'> = {
   links: (db) => linkFaults(DATABASES[db]),
   settings: (db) => settingFaults(DATABASES[db]),
   rows: (db) => rowFaults(DATABASES[db]),
-  silence: (db) => silenceTests(fastServer(db), POOLS[DRIVERS[db]]),
+  silence: (db) => deadConnectionTests(fastServer(db), POOLS[DRIVERS[db]]),
   innodb: (db) => innodbFaults(DATABASES[db]),
   confirm: (db) => confirmSuite(fastServer(db), { pool: DRIVERS[db], connect: connectUser }),
   'sql-guard': (db) => mysqlGuardSuite(fastServer(db)),

@@ -6,7 +6,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import { Holdfast, SqlGuard, type HoldfastOptions } from '../../../src/index.js'
 import { POOLS, type OpenPool } from '../../contract/sql-contracts.js'
 import { TrackedPromise } from '../../contract/concurrency.js'
-import { layCable } from '../../support/databases/cable.js'
+import { startTcpProxy } from '../../support/databases/tcp-proxy.js'
 import type { DatabaseServer } from '../../support/databases/server.js'
 import { MYSQL_SHAPES, POSTGRES_SHAPES, type ConnectShaped } from './client-shapes.js'
 import { collectWarnings } from './warnings.js'
@@ -206,7 +206,7 @@ export function confirmSuite(start: () => Promise<DatabaseServer>, { pool, conne
     })
 
     test("needs none of Holdfast's connections, whether the lease is held or lost", async () => {
-      using cable = await layCable(server.port)
+      using cable = await startTcpProxy(server.port)
       const url = server.url.replace(String(server.port), String(cable.port))
       const holdfast = holdfastOf(url)
       const [held, lost] = [await holdfast.lock('f').acquire(), await holdfast.lock('g').acquire()]
@@ -216,7 +216,7 @@ export function confirmSuite(start: () => Promise<DatabaseServer>, { pool, conne
       await held.confirm(inTransaction)
       await expect(lost.confirm(inTransaction)).rejects.toMatchObject({ code: 'HOLDFAST_LEASE_LOST' })
       await user.run('ROLLBACK')
-      stop.open()
+      stop.release()
       expect(await held.release()).toBe('released')
     })
 

@@ -5,7 +5,7 @@ import type { SqlDriver } from '../../../src/stores/sql/connections/driver.js'
 import { Holdfast } from '../../../src/index.js'
 import { PreparedBackend } from '../../../src/engine/backend.js'
 import { createSqlBackend } from '../../../src/stores/sql/backend.js'
-import { only } from '../../support/addresses.js'
+import { onlyInstalled } from '../../support/addresses.js'
 
 /** An assignment for new sessions, an expression, and what that must give on Holdfast's connections. */
 export type HostileDefault = readonly [assignment: string, expression: string, expected: string]
@@ -23,7 +23,7 @@ const LIMIT_MS = 20_000
 let tables = 0
 
 export function driverAt(url: string, library: string): Promise<SqlDriver> {
-  return openSql(url, LIMIT_MS, only(library))
+  return openSql(url, LIMIT_MS, onlyInstalled(library))
 }
 
 /** A Holdfast that is closed when the test ends. */

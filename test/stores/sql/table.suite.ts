@@ -11,7 +11,7 @@ import { postgresDialect } from '../../../src/stores/sql/dialects/postgres.js'
 import { Sweeper } from '../../../src/stores/sql/sweeper.js'
 import { Table } from '../../../src/stores/sql/table.js'
 import { POOLS } from '../../contract/sql-contracts.js'
-import { layCable } from '../../support/databases/cable.js'
+import { startTcpProxy } from '../../support/databases/tcp-proxy.js'
 import type { DatabaseServer } from '../../support/databases/server.js'
 import { writeRow } from '../../support/databases/write-row.js'
 import { mysqlTableSuite } from './mysql-table.suite.js'
@@ -60,7 +60,7 @@ export function tableSuite(start: () => Promise<DatabaseServer>, library: keyof 
     })
 
     test('is not looked through for fenced locks that are free', async () => {
-      using cable = await layCable(server.port)
+      using cable = await startTcpProxy(server.port)
       await using holdfast = await Holdfast.connect(
         server.url.replace(String(server.port), String(cable.port)),
       )
@@ -72,7 +72,7 @@ export function tableSuite(start: () => Promise<DatabaseServer>, library: keyof 
     })
 
     test('is read a page at a time, however many locks are in it', async () => {
-      using cable = await layCable(server.port)
+      using cable = await startTcpProxy(server.port)
       const url = server.url.replace(String(server.port), String(cable.port))
       const holdfast = await Holdfast.connect(url)
       const names = Array.from({ length: 60 }, (_, index) => `many:${String(index)}`)
@@ -143,7 +143,7 @@ export function tableSuite(start: () => Promise<DatabaseServer>, library: keyof 
     })
 
     test('takes and releases a large multi-lock without a transaction over all its rows', async () => {
-      using cable = await layCable(server.port)
+      using cable = await startTcpProxy(server.port)
       await using holdfast = await Holdfast.connect(
         server.url.replace(String(server.port), String(cable.port)),
       )

@@ -1,10 +1,10 @@
 /** Opens a session and closes it, then opens another one and ends without a farewell. */
-import { openAt } from '../../support/zookeeper/session.js'
+import { openTestSession } from '../../support/zookeeper/session.js'
 
 const [url = ''] = process.argv.slice(2)
-const session = await openAt(url)
+const session = await openTestSession(url)
 console.log(session.state)
 await session.close()
 console.log('closed')
-await openAt(url)
+await openTestSession(url)
 console.log('left open')

@@ -3,7 +3,7 @@ import { systemClock, type Clock } from '../../../src/util/clock.js'
 import { Holdfast } from '../../../src/index.js'
 import type { DatabaseServer } from '../../support/databases/server.js'
 import { startZookeeper } from '../../support/zookeeper/server.js'
-import { openAt } from '../../support/zookeeper/session.js'
+import { openTestSession } from '../../support/zookeeper/session.js'
 
 let server: DatabaseServer
 beforeAll(async () => {
@@ -37,7 +37,7 @@ test('a latch whose time is over leaves nothing behind', async () => {
     },
   }
   await using holdfast = await Holdfast.connect(`${server.url}/brief`, { clock, identity: false })
-  await using view = await openAt(`${server.url}/brief`)
+  await using view = await openTestSession(`${server.url}/brief`)
   const names = async () => (await view.children('/brief')).names
   await holdfast.countDownLatch('brief').trySetCount(1, { ttl: hourMs })
   expect(await names()).toHaveLength(1)

@@ -7,7 +7,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import { MAX_FRAME_BYTES } from '../../../src/stores/zookeeper/clients/jute.js'
 import { Holdfast } from '../../../src/index.js'
 import { resolveNames } from '../../support/zookeeper/dns.js'
-import { openAt } from '../../support/zookeeper/session.js'
+import { openTestSession } from '../../support/zookeeper/session.js'
 import { openScene, strand, type Scene } from './faults/fixture.js'
 
 const NO_DATA = Buffer.alloc(0)
@@ -47,7 +47,7 @@ describe('a host name with several addresses', () => {
     const port = await listen('127.0.0.2', 0, serve)
     await listen('127.0.0.3', port, serve)
     resolveNames({ 'ensemble.test': ['127.0.0.2', '127.0.0.3'] })
-    await using session = await openAt(`zookeeper://ensemble.test:${port}`)
+    await using session = await openTestSession(`zookeeper://ensemble.test:${port}`)
     expect(session.state).toBe('up')
     expect(dialled.sort()).toEqual(['127.0.0.2', '127.0.0.3'])
   })
@@ -56,7 +56,9 @@ describe('a host name with several addresses', () => {
     const port = await listen('127.0.0.2', 0, (socket) => socket.destroy())
     await listen('127.0.0.3', port, (socket) => socket.resume().end('HTTP/1.1 400 Bad Request\r\n\r\n'))
     resolveNames({ 'ensemble.test': ['127.0.0.2', '127.0.0.3'] })
-    await expect(openAt(`zookeeper://ensemble.test:${port}`, { openTimeoutMs: 2_000 })).rejects.toThrow(
+    await expect(
+      openTestSession(`zookeeper://ensemble.test:${port}`, { openTimeoutMs: 2_000 }),
+    ).rejects.toThrow(
       /at 127\.0\.0\.2: .* maxClientCnxns.*; .* at 127\.0\.0\.3: the reply is not from ZooKeeper/,
     )
   })
@@ -79,14 +81,14 @@ describe('a connection that drops after the handshake', () => {
 
   test('is retried only until the time limit', async () => {
     const port = await listen('127.0.0.1', 0, (socket) => forward(socket, /\/always/))
-    await expect(openAt(`zookeeper://127.0.0.1:${port}/always`, { openTimeoutMs: 1_000 })).rejects.toThrow(
-      /^No connection to ZooKeeper to open a session within 1000 ms: /,
-    )
+    await expect(
+      openTestSession(`zookeeper://127.0.0.1:${port}/always`, { openTimeoutMs: 1_000 }),
+    ).rejects.toThrow(/^No connection to ZooKeeper to open a session within 1000 ms: /)
   })
 })
 
 test('a missing root is left missing with createRoot off, and ensureRoot creates it at any depth', async () => {
-  await using session = await openAt(`${scene.server.url}/a/b/c`, { createRoot: false })
+  await using session = await openTestSession(`${scene.server.url}/a/b/c`, { createRoot: false })
   await expect(session.getData('/')).rejects.toMatchObject({ code: 'NoNode' })
   await Promise.all([session.ensureRoot(), session.ensureRoot()])
   expect((await session.children('/')).names).toEqual([])
@@ -114,7 +116,7 @@ test('a restore from backup leaves no released lock behind, and keeps the locks 
   renameSync(backup, data)
   await server.start()
 
-  await using view = await openAt(server.url)
+  await using view = await openTestSession(server.url)
   const nodes = async (path: string): Promise<number> =>
     view.children(path).then(
       ({ names }) => names.length,
@@ -131,7 +133,7 @@ test('a restore from backup leaves no released lock behind, and keeps the locks 
 
 test('an oversized listing fails alone, and the connection stays open', async () => {
   const url = `${scene.server.url}/crowded`
-  await using session = await openAt(url, { timeoutMs: 60_000 })
+  await using session = await openTestSession(url, { timeoutMs: 60_000 })
   const name = 'x'.repeat(MAX_FRAME_BYTES / 32)
   for (let i = 0; i < 33; i++) await session.create(`/${i}${name}`, NO_DATA, 'persistent')
   let drops = 0

@@ -3,8 +3,8 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import { Holdfast } from '../../../src/index.js'
 import { SharedListings } from '../../../src/stores/zookeeper/znodes/listings.js'
 import type { DatabaseServer } from '../../support/databases/server.js'
-import { ask, startZookeeper } from '../../support/zookeeper/server.js'
-import { openAt } from '../../support/zookeeper/session.js'
+import { fourLetterCommand, startZookeeper } from '../../support/zookeeper/server.js'
+import { openTestSession } from '../../support/zookeeper/session.js'
 
 const WAITERS = 100
 
@@ -24,12 +24,14 @@ async function connect(lockWatchdogTimeout = 30_000): Promise<Holdfast> {
 }
 
 async function figure(name: string): Promise<number> {
-  return Number(new RegExp(`^zk_${name}\\t(\\d+)$`, 'm').exec(await ask(server.port, 'mntr'))?.[1])
+  return Number(
+    new RegExp(`^zk_${name}\\t(\\d+)$`, 'm').exec(await fourLetterCommand(server.port, 'mntr'))?.[1],
+  )
 }
 
 /** How many writes the server has committed. */
 async function writes(): Promise<number> {
-  return Number(/^Zxid: (0x[\da-f]+)$/m.exec(await ask(server.port, 'srvr'))?.[1])
+  return Number(/^Zxid: (0x[\da-f]+)$/m.exec(await fourLetterCommand(server.port, 'srvr'))?.[1])
 }
 
 test(`each release wakes one of ${WAITERS} waiters`, async () => {
@@ -53,7 +55,7 @@ test(`each release wakes one of ${WAITERS} waiters`, async () => {
 })
 
 test('callers who come at the same time share a list, and all are in it', async () => {
-  await using session = await openAt(server.url)
+  await using session = await openTestSession(server.url)
   await session.create('/listed', Buffer.alloc(0), 'persistent')
   let asked = 0
   const children = session.children.bind(session)

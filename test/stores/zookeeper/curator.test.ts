@@ -7,7 +7,7 @@ import type { DatabaseServer } from '../../support/databases/server.js'
 import { eventually } from '../../support/eventually.js'
 import { Curator, type CuratorObject } from '../../support/zookeeper/curator.js'
 import { startZookeeper } from '../../support/zookeeper/server.js'
-import { openAt } from '../../support/zookeeper/session.js'
+import { openTestSession } from '../../support/zookeeper/session.js'
 
 let server: DatabaseServer
 let java: Curator
@@ -17,7 +17,7 @@ beforeAll(async () => {
   server = await startZookeeper()
   java = await Curator.start(Number(new URL(server.url).port))
   holdfast = await Holdfast.connect(`${server.url}/locks`)
-  observer = await openAt(`${server.url}/locks`, { timeoutMs: 30_000 })
+  observer = await openTestSession(`${server.url}/locks`, { timeoutMs: 30_000 })
 }, 180_000)
 afterAll(async () => {
   await holdfast.close({ drain: 0 })

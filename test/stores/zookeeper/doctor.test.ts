@@ -8,8 +8,8 @@ import { found, said } from '../sql/doctor.js'
 import type { DatabaseServer } from '../../support/databases/server.js'
 import { startEnsemble } from '../../support/zookeeper/ensemble.js'
 import { resolveNames } from '../../support/zookeeper/dns.js'
-import { ask, javaOf, modeOf, startZookeeper } from '../../support/zookeeper/server.js'
-import { openAt } from '../../support/zookeeper/session.js'
+import { fourLetterCommand, findJava, modeOf, startZookeeper } from '../../support/zookeeper/server.js'
+import { openTestSession } from '../../support/zookeeper/session.js'
 
 const ROOT = join(import.meta.dirname, '../../..')
 const ALONE = ['ensemble-path (note)', 'no-replica (note)']
@@ -30,7 +30,7 @@ async function connect(url: string, options?: HoldfastOptions): Promise<Holdfast
 async function zkCli(...words: string[]): Promise<void> {
   const files = join(findZookeeper() ?? '', '*')
   const main = ['-cp', files, 'org.apache.zookeeper.ZooKeeperMain', '-server', `127.0.0.1:${server.port}`]
-  await promisify(execFile)(javaOf(process.env), [...main, ...words])
+  await promisify(execFile)(findJava(process.env), [...main, ...words])
 }
 
 test('a server in good order has nothing but notes, and nothing is left there', async () => {
@@ -38,7 +38,7 @@ test('a server in good order has nothing but notes, and nothing is left there', 
   await holdfast.lock('a/b').acquire()
   await holdfast.permitSemaphore('permits', { permits: 2 }).acquire()
   await holdfast.countDownLatch('latch').trySetCount(1)
-  await using view = await openAt(`${server.url}/good`)
+  await using view = await openTestSession(`${server.url}/good`)
   const before = (await view.children('/')).names
   const report = await holdfast.doctor()
   expect(found(report)).toEqual(ALONE)
@@ -108,7 +108,7 @@ describe('a host name', () => {
 describe('the path of the locks', () => {
   test('is reported if it is missing, and is not created', async () => {
     const holdfast = await connect(`${server.url}/team/gone`)
-    await using view = await openAt(`${server.url}/team`)
+    await using view = await openTestSession(`${server.url}/team`)
     await view.delete('/gone')
     const report = await holdfast.doctor()
     expect(found(report)).toEqual([...ALONE, 'path-missing (note)'])
@@ -126,7 +126,7 @@ describe('the path of the locks', () => {
   })
 
   test('is an error if the trial lock fails for any other reason', async () => {
-    await using view = await openAt(`${server.url}/odd`)
+    await using view = await openTestSession(`${server.url}/odd`)
     await view.create('/ephemeral', Buffer.alloc(0), 'ephemeral')
     const report = await Holdfast.doctor(`${server.url}/odd/ephemeral`)
     expect(found(report)).toEqual([...ALONE, 'trial-failed (error)'])
@@ -162,7 +162,7 @@ describe('the path of the locks', () => {
   })
 
   test('that is shared with other programs is found, and their names are quoted', async () => {
-    await using view = await openAt(`${server.url}/crowded`)
+    await using view = await openTestSession(`${server.url}/crowded`)
     for (const path of ['/brokers', '/brokers/ids', '/two "words"'])
       await view.create(path, Buffer.alloc(0), 'persistent')
     const report = await (await connect(`${server.url}/crowded`)).doctor()
@@ -203,7 +203,9 @@ test('of an ensemble it finds who is away, who has no majority, and who is not i
   }
   await expectNoQuorum()
   // After some seconds it answers those who only read.
-  await expect.poll(() => ask(third.port, 'srvr'), { timeout: 20_000 }).toContain('Mode: read-only')
+  await expect
+    .poll(() => fourLetterCommand(third.port, 'srvr'), { timeout: 20_000 })
+    .toContain('Mode: read-only')
   const cli = ['--import', 'tsx', 'cli/src/main.ts', 'doctor', '--json', '--url', ensemble.url]
   const [report, command] = await Promise.all([
     Holdfast.doctor(ensemble.url),

@@ -13,8 +13,8 @@ import { Holdfast, UnavailableError } from '../../../src/index.js'
 import { collectWarnings } from '../../contract/events.js'
 import { lifetimeTests } from '../../support/lifetime.suite.js'
 import { startSeeded } from '../../support/zookeeper/seeded.js'
-import { ask } from '../../support/zookeeper/server.js'
-import { openAt } from '../../support/zookeeper/session.js'
+import { fourLetterCommand } from '../../support/zookeeper/server.js'
+import { openTestSession } from '../../support/zookeeper/session.js'
 import { Scene, SHORT, strand } from './faults/fixture.js'
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url))
@@ -27,7 +27,7 @@ beforeAll(async () => {
     ...['kept', 'stuck', 'stuck-beside'].map((name) => `undeletable:/holdfast/${name}`),
     ...EXHAUSTED.map((name) => `exhausted:/holdfast/${name}`),
   ])
-  scene = new Scene(server, await openAt(server.url, { timeoutMs: 30_000 }))
+  scene = new Scene(server, await openTestSession(server.url, { timeoutMs: 30_000 }))
 })
 afterAll(() => scene[Symbol.asyncDispose]())
 
@@ -47,7 +47,7 @@ describe('zookeeper.maxEphemeralBytes', () => {
       holdfast.lock(`${String(i)}${'文'.repeat(330)}`).acquire(),
     )
     const results = await Promise.allSettled(calls)
-    const paths = (await ask(scene.server.port, 'dump')).match(/\/default\/.*/g) ?? []
+    const paths = (await fourLetterCommand(scene.server.port, 'dump')).match(/\/default\/.*/g) ?? []
     const bytes = paths.reduce((sum, path) => sum + 4 + path.length, 0)
     expect(bytes).toBeLessThanOrEqual(1_000_000)
     expect(bytes).toBeGreaterThan(996_000)

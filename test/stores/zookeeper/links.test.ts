@@ -5,29 +5,29 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from 'vitest'
 import { Holdfast } from '../../../src/index.js'
-import { layCable, type Cable } from '../../support/databases/cable.js'
+import { startTcpProxy, type TcpProxy } from '../../support/databases/tcp-proxy.js'
 import type { DatabaseServer } from '../../support/databases/server.js'
 import { freePort } from '../../support/ports.js'
-import { openAt } from '../../support/zookeeper/session.js'
+import { openTestSession } from '../../support/zookeeper/session.js'
 import { startZookeeper } from '../../support/zookeeper/server.js'
 
 const data = Buffer.from('data')
 
 let server: DatabaseServer
-let cable: Cable
+let cable: TcpProxy
 beforeAll(async () => {
   server = await startZookeeper()
 })
 afterAll(() => server.stop())
 beforeEach(async () => {
-  cable = await layCable(server.port)
+  cable = await startTcpProxy(server.port)
   return () => cable[Symbol.dispose]()
 })
 
 const cabledUrl = (): string => `zookeeper://127.0.0.1:${cable.port}/links`
 
 it('a session whose link breaks says of each request whether it may have been carried out', async () => {
-  await using session = await openAt(cabledUrl())
+  await using session = await openTestSession(cabledUrl())
   const stop = cable.holdReply(/lost/)
   const lost = session.create('/lost', data, 'ephemeral')
   const read = session.getData('/')
@@ -51,7 +51,7 @@ it('a session is found behind servers that take connections and say nothing', as
   await new Promise<void>((resolve) => silent.listen(0, '127.0.0.1', resolve))
   const { port } = silent.address() as AddressInfo
   const hosts = [...Array<number>(2).fill(port), server.port].map((one) => `127.0.0.1:${one}`)
-  await using session = await openAt(`zookeeper://${hosts.join(',')}`, {
+  await using session = await openTestSession(`zookeeper://${hosts.join(',')}`, {
     timeoutMs: 3_600_000,
     openTimeoutMs: 6_000,
   })
@@ -70,7 +70,7 @@ it('a session goes on soon although a server that was being started has taken a 
   await new Promise<void>((resolve) => door.listen(0, '127.0.0.1', resolve))
   const { port } = door.address() as AddressInfo
   const patient = { timeoutMs: 3_600_000, openTimeoutMs: 60_000 }
-  await using session = await openAt(`zookeeper://127.0.0.1:${port}`, patient)
+  await using session = await openTestSession(`zookeeper://127.0.0.1:${port}`, patient)
   const { id } = session
   links[0]?.destroy()
   await expect.poll(() => session.state).toBe('down')
@@ -87,7 +87,7 @@ it('whoever gives up before a permit is asked for has none afterwards', async ()
   const attempt = semaphore.tryAcquire({ waitTime: 50 })
   await stop.reached
   await expect(attempt).rejects.toMatchObject({ code: 'HOLDFAST_UNAVAILABLE', outcome: 'not-applied' })
-  stop.open()
+  stop.release()
   expect(await semaphore.available()).toBe(1)
   expect(await semaphore.available()).toBe(1)
 })
@@ -125,7 +125,7 @@ it('a process that has closed its Holdfast ends, although a new session was bein
   await once(child.stdout, 'data')
   cable.retarget(await freePort())
   cable.cutClients()
-  await using other = await openAt(`${server.url}/links`)
+  await using other = await openTestSession(`${server.url}/links`)
   const places = async (): Promise<number> => (await other.children('/closing')).names.length
   await expect.poll(places, { timeout: 15_000 }).toBe(0)
   // One link more, over which the server says that the session is over.
@@ -133,7 +133,7 @@ it('a process that has closed its Holdfast ends, although a new session was bein
   cable.retarget(server.port)
   await last.reached
   cable.retarget(await freePort())
-  last.open()
+  last.release()
   await last.ended
   const tries = cable.sent.length
   await expect.poll(() => cable.sent.length, { timeout: 15_000 }).toBeGreaterThan(tries)

@@ -12,11 +12,11 @@ import { ZooKeeperEngine } from '../../../src/stores/zookeeper/engine.js'
 import { parseZooKeeperAddress } from '../../../src/stores/zookeeper/clients/open-session.js'
 import type { Session } from '../../../src/stores/zookeeper/clients/session.js'
 import { ZooKeeperStore } from '../../../src/stores/zookeeper/store.js'
-import { layCable, type Cable } from '../../support/databases/cable.js'
+import { startTcpProxy, type TcpProxy } from '../../support/databases/tcp-proxy.js'
 import type { DatabaseServer } from '../../support/databases/server.js'
 import { freePort } from '../../support/ports.js'
 import { startZookeeper } from '../../support/zookeeper/server.js'
-import { openAt } from '../../support/zookeeper/session.js'
+import { openTestSession } from '../../support/zookeeper/session.js'
 
 const PLACE = /^_c_[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}-lock-\d{10}$/
 /** Short, so that sessions end within a test; long enough for a busy machine. */
@@ -29,7 +29,7 @@ const newName = () => `lock-${(names += 1)}`
 
 beforeAll(async () => {
   server = await startZookeeper({ properties: { 'zookeeper.forceSync': 'no' } })
-  other = await openAt(server.url, { timeoutMs: 30_000 })
+  other = await openTestSession(server.url, { timeoutMs: 30_000 })
 })
 afterAll(async () => {
   await other.close()
@@ -43,8 +43,8 @@ async function connect(url = server.url, options?: HoldfastOptions): Promise<Hol
 }
 
 /** A Holdfast whose link can be hurt. */
-async function onCable(options?: HoldfastOptions): Promise<{ holdfast: Holdfast; cable: Cable }> {
-  const cable = await layCable(server.port)
+async function onCable(options?: HoldfastOptions): Promise<{ holdfast: Holdfast; cable: TcpProxy }> {
+  const cable = await startTcpProxy(server.port)
   onTestFinished(() => cable[Symbol.dispose]())
   return { cable, holdfast: await connect(`zookeeper://127.0.0.1:${cable.port}`, options) }
 }

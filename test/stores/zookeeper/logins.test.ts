@@ -12,7 +12,7 @@ import type { DatabaseServer } from '../../support/databases/server.js'
 import { resolveNames } from '../../support/zookeeper/dns.js'
 import { writeForServer } from '../../support/zookeeper/files.js'
 import { freePort } from '../../support/ports.js'
-import { openAt } from '../../support/zookeeper/session.js'
+import { openTestSession } from '../../support/zookeeper/session.js'
 import { startZookeeper } from '../../support/zookeeper/server.js'
 
 const PASSWORD = 'quite secret'
@@ -79,17 +79,17 @@ describe('whoever logs in', () => {
     ['sasl', MULLER, 'c'],
   ] as const)('has nodes that others cannot read, by %s as %s', async (login, who, name) => {
     const url = urlFor(who, name)
-    await using own = await openAt(url, { login, acl: 'creator' })
+    await using own = await openTestSession(url, { login, acl: 'creator' })
     await own.create('/mine', Buffer.from('x'), 'ephemeral')
-    await using same = await openAt(url, { login, acl: 'creator' })
+    await using same = await openTestSession(url, { login, acl: 'creator' })
     expect((await same.getData('/mine')).data.toString()).toBe('x')
-    await expect(openAt(`${server.url}/${name}`)).rejects.toMatchObject({ code: 'NoAuth' })
+    await expect(openTestSession(`${server.url}/${name}`)).rejects.toMatchObject({ code: 'NoAuth' })
   })
 
   it('is asked for a login if the server wants one', async () => {
     const properties = { 'zookeeper.sessionRequireClientSASLAuth': 'true' }
     await using strict = await startZookeeper({ version: '3.9', settings: SASL, properties })
-    await expect(openAt(strict.url)).rejects.toThrow('AuthFailed')
+    await expect(openTestSession(strict.url)).rejects.toThrow('AuthFailed')
 
     // The server may close the connection after refusing the first request, without answering the next one.
     const relay = createServer((client) => {
@@ -103,11 +103,13 @@ describe('whoever logs in', () => {
     onTestFinished(() => void relay.close())
     await once(relay, 'listening')
     const { port } = relay.address() as AddressInfo
-    await expect(openAt(`zookeeper://127.0.0.1:${port}/locks`)).rejects.toMatchObject({ code: 'AuthFailed' })
+    await expect(openTestSession(`zookeeper://127.0.0.1:${port}/locks`)).rejects.toMatchObject({
+      code: 'AuthFailed',
+    })
   })
 
   it('is refused with a wrong password, at once', async () => {
-    const opening = openAt(urlFor('ann:wrong', 'd'), { login: 'sasl', openTimeoutMs: 600_000 })
+    const opening = openTestSession(urlFor('ann:wrong', 'd'), { login: 'sasl', openTimeoutMs: 600_000 })
     await expect(opening).rejects.toMatchObject({ code: 'AuthFailed' })
   })
 })
@@ -116,7 +118,7 @@ describe('a connection with TLS', () => {
   const secureUrl = (): string => `zookeepers://127.0.0.1:${securePort}/tls`
 
   it('is one like any other', async () => {
-    await using session = await openAt(secureUrl(), { tls: { ca } })
+    await using session = await openTestSession(secureUrl(), { tls: { ca } })
     expect((await session.create('/node', Buffer.from('x'), 'ephemeral')).path).toBe('/node')
   })
 
@@ -130,14 +132,17 @@ describe('a connection with TLS', () => {
 
   it('verifies the certificate against the host name, not the address that it resolves to', async () => {
     resolveNames({ 'ensemble.test': ['127.0.0.1'], 'other.test': ['127.0.0.1'] })
-    await using session = await openAt(`zookeepers://ensemble.test:${securePort}`, { tls: { ca } })
+    await using session = await openTestSession(`zookeepers://ensemble.test:${securePort}`, { tls: { ca } })
     expect(session.state).toBe('up')
-    const opening = openAt(`zookeepers://other.test:${securePort}`, { tls: { ca }, openTimeoutMs: 2_500 })
+    const opening = openTestSession(`zookeepers://other.test:${securePort}`, {
+      tls: { ca },
+      openTimeoutMs: 2_500,
+    })
     await expect(opening).rejects.toMatchObject({ cause: { code: 'ERR_TLS_CERT_ALTNAME_INVALID' } })
   })
 
   it('is not made to a server that nobody vouches for', async () => {
-    const opening = openAt(secureUrl(), { openTimeoutMs: 2_500 })
+    const opening = openTestSession(secureUrl(), { openTimeoutMs: 2_500 })
     await expect(opening).rejects.toMatchObject({
       code: 'ConnectionLoss',
       cause: { code: 'DEPTH_ZERO_SELF_SIGNED_CERT' },
@@ -169,9 +174,9 @@ describe('a server that wants certificates of its clients', () => {
   afterAll(() => strict.stop())
 
   it('knows by them whose nodes are whose', async () => {
-    await using own = await openAt(url, { acl: 'creator', tls: certificates })
+    await using own = await openTestSession(url, { acl: 'creator', tls: certificates })
     await own.create('/node', Buffer.from('x'), 'ephemeral')
-    await expect(openAt(`${strict.url}/mine`)).rejects.toMatchObject({ code: 'NoAuth' })
+    await expect(openTestSession(`${strict.url}/mine`)).rejects.toMatchObject({ code: 'NoAuth' })
   })
 
   it('lets nobody in without one, who is told why', async () => {
@@ -189,7 +194,7 @@ it.each([
 ] as const)(
   'a mistake in the settings is told before anything is sent: %s',
   async (why, scheme, settings) => {
-    const opening = openAt(`${scheme}://127.0.0.1:${securePort}`, settings)
+    const opening = openTestSession(`${scheme}://127.0.0.1:${securePort}`, settings)
     await expect(opening).rejects.toThrow(TypeError)
     await expect(opening).rejects.toThrow(why)
   },

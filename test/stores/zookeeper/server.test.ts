@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import type { DatabaseServer } from '../../support/databases/server.js'
 import { startEnsemble } from '../../support/zookeeper/ensemble.js'
-import { ask, modeOf, startZookeeper } from '../../support/zookeeper/server.js'
+import { fourLetterCommand, modeOf, startZookeeper } from '../../support/zookeeper/server.js'
 
 let server: DatabaseServer
 beforeAll(async () => {
@@ -23,7 +23,7 @@ test('serves again after a restart and after kill -9', async () => {
 test('answers nobody while it is paused, and everybody after it', async () => {
   server.pause()
   let answered = false
-  const answer = ask(server.port, 'ruok').finally(() => (answered = true))
+  const answer = fourLetterCommand(server.port, 'ruok').finally(() => (answered = true))
   await new Promise((resolve) => setTimeout(resolve, 200))
   expect(answered).toBe(false)
   server.resume()
@@ -32,7 +32,7 @@ test('answers nobody while it is paused, and everybody after it', async () => {
 
 test('comes in another version', async () => {
   await using other = await startZookeeper({ version: '3.9' })
-  expect(await ask(other.port, 'srvr')).toContain('Zookeeper version: 3.9.')
+  expect(await fourLetterCommand(other.port, 'srvr')).toContain('Zookeeper version: 3.9.')
 })
 
 test('three of them have one leader, and another one when that ends', async () => {

@@ -6,7 +6,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { ZOOKEEPER_VERSIONS } from '../../../tools/servers/zookeeper.mjs'
 import type { MultiOp, WatchEvent } from '../../../src/stores/zookeeper/clients/session.js'
 import type { DatabaseServer } from '../../support/databases/server.js'
-import { openAt } from '../../support/zookeeper/session.js'
+import { openTestSession } from '../../support/zookeeper/session.js'
 import { startZookeeper } from '../../support/zookeeper/server.js'
 
 const data = Buffer.from('data')
@@ -26,7 +26,7 @@ describe.each(ZOOKEEPER_VERSIONS)('on ZooKeeper %s', (version) => {
 
   describe('a session', () => {
     it('makes, reads, changes and removes nodes below the path of the address', async () => {
-      await using session = await openAt(ownUrl())
+      await using session = await openTestSession(ownUrl())
       const made = await session.create('/node', data, 'ephemeral')
       expect(made).toMatchObject({ path: '/node', stat: { ephemeralOwner: session.id, version: 0 } })
       const [read, changed, list] = await Promise.all([
@@ -42,7 +42,7 @@ describe.each(ZOOKEEPER_VERSIONS)('on ZooKeeper %s', (version) => {
     })
 
     it('is carried out in the order of the calls, which need no answers in between', async () => {
-      await using session = await openAt(ownUrl())
+      await using session = await openTestSession(ownUrl())
       const places = await Promise.all(
         [1, 2, 3].map(async () => {
           const making = session.create('/place-', data, 'ephemeral-sequential')
@@ -60,7 +60,7 @@ describe.each(ZOOKEEPER_VERSIONS)('on ZooKeeper %s', (version) => {
     })
 
     it('does several steps or none, and says which one failed', async () => {
-      await using session = await openAt(ownUrl())
+      await using session = await openTestSession(ownUrl())
       const steps: MultiOp[] = [
         { op: 'create', path: '/a', data, mode: 'container' },
         { op: 'create', path: '/a/b-', data, mode: 'persistent-sequential' },
@@ -83,7 +83,7 @@ describe.each(ZOOKEEPER_VERSIONS)('on ZooKeeper %s', (version) => {
     })
 
     it('was last proven by the last write, a check alone among them, and by no read', async () => {
-      await using session = await openAt(ownUrl())
+      await using session = await openTestSession(ownUrl())
       expect(session.validity).toBeUndefined()
       const { stat, validity: proof } = await session.create('/node', data, 'ephemeral')
       expect(session.validity).toBe(proof)
@@ -101,13 +101,13 @@ describe.each(ZOOKEEPER_VERSIONS)('on ZooKeeper %s', (version) => {
     })
 
     it('has as much time as the server gives', async () => {
-      await using session = await openAt(ownUrl(), { timeoutMs: Number.MAX_SAFE_INTEGER })
+      await using session = await openTestSession(ownUrl(), { timeoutMs: Number.MAX_SAFE_INTEGER })
       expect(session.timeoutMs).toBe(60_000)
     })
 
     it('ends with its nodes when it is closed, and everybody is told', async () => {
       const url = ownUrl()
-      const session = await openAt(url)
+      const session = await openTestSession(url)
       const told: string[] = []
       session.listen({ onEnded: ({ code }) => told.push(code) })
       await session.create('/node', data, 'ephemeral')
@@ -123,18 +123,18 @@ describe.each(ZOOKEEPER_VERSIONS)('on ZooKeeper %s', (version) => {
         outcome: 'not-applied',
       })
       await expect(session.whenUp(1_000)).rejects.toMatchObject({ code: 'Closed' })
-      await using next = await openAt(url)
+      await using next = await openTestSession(url)
       expect((await next.children('/')).names).toEqual(['other'])
     })
 
     it('is not opened for somebody whom the server does not know how to ask', async () => {
-      const opening = openAt(server.url.replace('//', '//user:hidden@'), { login: 'sasl' })
+      const opening = openTestSession(server.url.replace('//', '//user:hidden@'), { login: 'sasl' })
       await expect(opening).rejects.toMatchObject({ code: 'AuthFailed' })
       await expect(opening).rejects.toThrow(/does not offer SASL/)
     })
 
     it('is not opened for nobody who is to log in', async () => {
-      await expect(openAt(server.url, { login: 'digest' })).rejects.toThrow(
+      await expect(openTestSession(server.url, { login: 'digest' })).rejects.toThrow(
         new TypeError("zookeeper.login 'digest' needs a user and a password in the address"),
       )
     })
@@ -153,8 +153,8 @@ describe.each(ZOOKEEPER_VERSIONS)('on ZooKeeper %s', (version) => {
   describe('a watcher', () => {
     it('hears once that a node was changed or removed, or has other children', async () => {
       const url = ownUrl()
-      await using session = await openAt(url)
-      await using other = await openAt(url)
+      await using session = await openTestSession(url)
+      await using other = await openTestSession(url)
       const events: string[] = []
       const note = (what: string) => (event: WatchEvent) => void events.push(`${what} ${event}`)
       await other.create('/a', data, 'persistent')
@@ -171,7 +171,7 @@ describe.each(ZOOKEEPER_VERSIONS)('on ZooKeeper %s', (version) => {
     })
 
     it('hears nothing if its request failed, or nobody waits for it any more', async () => {
-      await using session = await openAt(ownUrl())
+      await using session = await openTestSession(ownUrl())
       const events: WatchEvent[] = []
       const note = (event: WatchEvent): void => void events.push(event)
       await expect(session.getData('/a', note)).rejects.toMatchObject({ code: 'NoNode' })

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
 import { ensureCurator } from '../../../tools/servers/curator.mjs'
-import { javaOf, startZookeeper } from '../../support/zookeeper/server.js'
+import { findJava, startZookeeper } from '../../support/zookeeper/server.js'
 
 const root = fileURLToPath(new URL('../../..', import.meta.url))
 const page = readFileSync(join(root, 'docs/zookeeper.md'), 'utf8')
@@ -33,7 +33,7 @@ test('Java and Node take turns as the page says', async () => {
     const classPath = ensureCurator().slice(0, -1)
     const inNode = ['--import', 'tsx', node ?? '']
     await Promise.all([
-      run(javaOf(process.env), [...classPath, java ?? '']),
+      run(findJava(process.env), [...classPath, java ?? '']),
       run(process.execPath, inNode),
       run(process.execPath, inNode),
     ])

@@ -11,7 +11,7 @@ export function urlOf(scheme: string, port: number, database: string): string {
 }
 
 /** The folder of a database's programs. @throws where they were not brought */
-export function programsOf(kind: string, version: string | undefined): string {
+export function binDirectoryOf(kind: string, version: string | undefined): string {
   const name = version === undefined ? kind : `${kind}-${version}`
   const found = findDatabase(name)
   if (found === undefined)

@@ -3,9 +3,9 @@ import { createConnection as connectMariadb } from 'mariadb'
 import { createConnection as connectMysql2 } from 'mysql2/promise'
 import pg from 'pg'
 import postgres from 'postgres'
-import type { Ask } from './server.suite.js'
+import type { RunQuery } from './server.suite.js'
 
-const overPg: Ask = async (connectionString, statement) => {
+const queryWithPg: RunQuery = async (connectionString, statement) => {
   const client = new pg.Client({ connectionString })
   client.on('error', () => undefined)
   await client.connect()
@@ -14,7 +14,7 @@ const overPg: Ask = async (connectionString, statement) => {
   return rows
 }
 
-const overPostgresJs: Ask = async (url, statement) => {
+const queryWithPostgresJs: RunQuery = async (url, statement) => {
   const sql = postgres(url, { max: 1 })
   try {
     return [...(await sql.unsafe(statement))]
@@ -23,19 +23,19 @@ const overPostgresJs: Ask = async (url, statement) => {
   }
 }
 
-const overMysql2: Ask = async (url, statement) => {
+const queryWithMysql2: RunQuery = async (url, statement) => {
   const connection = await connectMysql2(url)
   const [rows] = await connection.query(statement)
   await connection.end()
   return rows as unknown[]
 }
 
-const overMariadb: Ask = async (url, statement) => {
+const queryWithMariadb: RunQuery = async (url, statement) => {
   const connection = await connectMariadb(url.replace(/^mysql/, 'mariadb'))
   const rows = await connection.query<readonly unknown[]>(statement)
   await connection.end()
   return [...rows]
 }
 
-export const POSTGRES_CLIENTS = { pg: overPg, 'postgres.js': overPostgresJs }
-export const MYSQL_CLIENTS = { mysql2: overMysql2, mariadb: overMariadb }
+export const POSTGRES_CLIENTS = { pg: queryWithPg, 'postgres.js': queryWithPostgresJs }
+export const MYSQL_CLIENTS = { mysql2: queryWithMysql2, mariadb: queryWithMariadb }

@@ -10,7 +10,7 @@ import type { DatabaseOptions, DatabaseServer } from './server.js'
 export type WaitPoint = 'AFTER_SYNC' | 'AFTER_COMMIT'
 
 /** The two have the same feature under different names. */
-interface Brand {
+interface ReplicationFlavor {
   readonly start: (options: DatabaseOptions) => Promise<DatabaseServer>
   readonly source: 'source' | 'master'
   readonly replica: 'replica' | 'slave'
@@ -18,7 +18,7 @@ interface Brand {
   readonly follow: (port: number) => string
 }
 
-const BRANDS: Readonly<Record<'mysql' | 'mariadb', Brand>> = {
+const FLAVORS: Readonly<Record<'mysql' | 'mariadb', ReplicationFlavor>> = {
   mysql: {
     start: startMysql,
     source: 'source',
@@ -42,8 +42,8 @@ const NO_FALLBACK_MS = 3_600_000
 const KILL = { cancel: 'KILL QUERY', terminate: 'KILL CONNECTION' }
 const UNKNOWN_THREAD = 1094
 
-export function semiSynchronous(name: keyof typeof BRANDS, waitPoint: WaitPoint): Replication {
-  const { start, source, replica, settings, follow } = BRANDS[name]
+export function semiSynchronous(name: keyof typeof FLAVORS, waitPoint: WaitPoint): Replication {
+  const { start, source, replica, settings, follow } = FLAVORS[name]
   const startWith = (own: object) =>
     start({ fast: true, settings: { max_connections: 500, ...settings, ...own } })
   return {

@@ -1,8 +1,8 @@
 import { readdirSync, readFileSync, realpathSync, rmSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { createConnection } from 'mysql2/promise'
-import { PASSWORD, programsOf, urlOf, USER } from './access.js'
-import { type Making, newData } from './data.js'
+import { PASSWORD, binDirectoryOf, urlOf, USER } from './access.js'
+import { type InitCommand, copyInitialData } from './initial-data.js'
 import { type DatabaseOptions, type DatabaseServer, startServer } from './server.js'
 
 const DATABASE = 'test'
@@ -18,34 +18,34 @@ const FAST = {
   sync_binlog: 0,
 }
 // Nobody has a use for the data if the machine fails while they are made.
-const MAKING = [
+const INIT_ARGS = [
   '--innodb-flush-method=nosync',
   '--innodb-flush-log-at-trx-commit=0',
   '--innodb-doublewrite=0',
 ]
 
 /** What differs between the two. */
-interface Brand {
+interface Flavor {
   readonly name: 'mysql' | 'mariadb'
   /** Settings that have other defaults in some packages than in those of the makers. */
-  readonly usual: Readonly<Record<string, string | number>>
+  readonly defaults: Readonly<Record<string, string | number>>
   /** `common` are the arguments that every start has. */
-  readonly making: (program: string, common: readonly string[]) => Making
+  readonly initCommand: (program: string, common: readonly string[]) => InitCommand
 }
 
-const MYSQL: Brand = {
+const MYSQL: Flavor = {
   name: 'mysql',
-  usual: {
+  defaults: {
     character_set_server: 'utf8mb4',
     collation_server: 'utf8mb4_0900_ai_ci',
     secure_file_priv: 'NULL',
     mysqlx: 'OFF',
   },
-  making: (program, common) => ({
+  initCommand: (program, common) => ({
     program,
     args: (dir) => [
       ...common,
-      ...MAKING,
+      ...INIT_ARGS,
       '--initialize-insecure',
       `--init-file=${join(dir, 'setup.sql')}`,
       ...foldersIn(dir),
@@ -54,12 +54,12 @@ const MYSQL: Brand = {
   }),
 }
 
-const MARIADB: Brand = {
+const MARIADB: Flavor = {
   name: 'mariadb',
-  usual: { innodb_log_file_size: '16M' },
-  making: (program, common) => ({
+  defaults: { innodb_log_file_size: '16M' },
+  initCommand: (program, common) => ({
     program,
-    args: (dir) => [...common, ...MAKING, '--bootstrap', ...foldersIn(dir)],
+    args: (dir) => [...common, ...INIT_ARGS, '--bootstrap', ...foldersIn(dir)],
     files: { input: mariadbTables(baseOf(program)) },
   }),
 }
@@ -74,15 +74,15 @@ export function startMariadb(options: DatabaseOptions = {}): Promise<DatabaseSer
   return start(MARIADB, 'mariadbd', options)
 }
 
-function start(brand: Brand, programName: string, options: DatabaseOptions): Promise<DatabaseServer> {
-  const program = join(programsOf(brand.name, options.version), programName)
+function start(brand: Flavor, programName: string, options: DatabaseOptions): Promise<DatabaseServer> {
+  const program = join(binDirectoryOf(brand.name, options.version), programName)
   // The first has to be the first.
-  const common = ['--no-defaults', `--basedir=${baseOf(program)}`, ...argsOf(brand.usual)]
+  const common = ['--no-defaults', `--basedir=${baseOf(program)}`, ...argsOf(brand.defaults)]
   const given = argsOf({ ...(options.fast === true ? FAST : {}), ...options.settings })
   const recipe = {
     name: brand.name,
     prepare: async (dir: string) => {
-      await newData(dir, brand.making(program, common))
+      await copyInitialData(dir, brand.initCommand(program, common))
       // It holds MySQL's `server_uuid`, and servers with the same one cannot replicate.
       rmSync(join(dir, 'data', 'auto.cnf'), { force: true })
     },
@@ -98,7 +98,7 @@ function start(brand: Brand, programName: string, options: DatabaseOptions): Pro
     ],
     url: (port: number) => urlOf(brand.name, port, DATABASE),
     logIn,
-    farewell: 'SIGTERM' as const,
+    shutdownSignal: 'SIGTERM' as const,
   }
   return startServer(recipe, options)
 }

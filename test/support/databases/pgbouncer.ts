@@ -1,6 +1,6 @@
 import { chownSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { PASSWORD, programsOf, urlOf, USER } from './access.js'
+import { PASSWORD, binDirectoryOf, urlOf, USER } from './access.js'
 import { logIn } from './postgres.js'
 import { SERVER_USER } from './processes.js'
 import { type DatabaseServer, type ServerOptions, startServer } from './server.js'
@@ -20,7 +20,7 @@ export function startPgbouncer(options: PgbouncerOptions): Promise<DatabaseServe
     prepare: (dir: string) => {
       write(join(dir, 'users'), `"${USER}" "${PASSWORD}"\n`)
     },
-    program: join(programsOf('pgbouncer', undefined), 'pgbouncer'),
+    program: join(binDirectoryOf('pgbouncer', undefined), 'pgbouncer'),
     args: (dir: string, port: number) => {
       const settings = {
         listen_addr: '127.0.0.1',
@@ -38,7 +38,7 @@ export function startPgbouncer(options: PgbouncerOptions): Promise<DatabaseServe
     },
     url: (port: number) => urlOf('postgres', port, 'postgres'),
     logIn,
-    farewell: 'SIGQUIT' as const,
+    shutdownSignal: 'SIGQUIT' as const,
   }
   return startServer(recipe, options)
 }

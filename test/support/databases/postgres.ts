@@ -1,11 +1,11 @@
 import { join } from 'node:path'
 import pg from 'pg'
-import { PASSWORD, programsOf, urlOf, USER } from './access.js'
-import { newData } from './data.js'
+import { PASSWORD, binDirectoryOf, urlOf, USER } from './access.js'
+import { copyInitialData } from './initial-data.js'
 import { type DatabaseOptions, type DatabaseServer, startServer } from './server.js'
 
 // Without the compiler, which `tools/servers/databases.mjs` leaves out.
-const USUAL = { jit: 'off', listen_addresses: '127.0.0.1', unix_socket_directories: '' }
+const DEFAULTS = { jit: 'off', listen_addresses: '127.0.0.1', unix_socket_directories: '' }
 const FAST = { fsync: 'off', synchronous_commit: 'off', full_page_writes: 'off' }
 
 export interface PostgresOptions extends DatabaseOptions {
@@ -15,22 +15,22 @@ export interface PostgresOptions extends DatabaseOptions {
 
 /** Starts a PostgreSQL and resolves when it takes logins. */
 export function startPostgres(options: PostgresOptions = {}): Promise<DatabaseServer> {
-  const programs = programsOf('postgres', options.version)
-  const settings = { ...USUAL, ...(options.fast === true ? FAST : {}), ...options.settings }
+  const programs = binDirectoryOf('postgres', options.version)
+  const settings = { ...DEFAULTS, ...(options.fast === true ? FAST : {}), ...options.settings }
   const given = Object.entries(settings).flatMap(([name, value]) => ['-c', `${name}=${value}`])
   const recipe = {
     name: 'postgres',
-    prepare: options.prepare ?? ((dir: string) => newData(dir, making(programs))),
+    prepare: options.prepare ?? ((dir: string) => copyInitialData(dir, initCommand(programs))),
     program: join(programs, 'postgres'),
     args: (dir: string, port: number) => ['-D', join(dir, 'data'), '-p', String(port), ...given],
     url: (port: number) => urlOf('postgres', port, 'postgres'),
     logIn,
-    farewell: 'SIGINT' as const,
+    shutdownSignal: 'SIGINT' as const,
   }
   return startServer(recipe, options)
 }
 
-function making(programs: string) {
+function initCommand(programs: string) {
   const how = ['-A', 'scram-sha-256', '-E', 'UTF8', '--locale=C', '--no-sync', '-U', USER]
   const args = (dir: string) => [...how, '--pwfile', join(dir, 'password'), '-D', join(dir, 'data')]
   return { program: join(programs, 'initdb'), args, files: { password: PASSWORD } }

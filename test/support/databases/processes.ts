@@ -50,26 +50,26 @@ function prefixFor(program: string, files: string): [string, ...string[]] {
     '--securebits',
     '+no_setuid_fixup',
   ]
-  const rights = SERVER_USER === undefined || isOpenToAll(realpathSync(files)) ? [] : reading
+  const rights = SERVER_USER === undefined || isWorldAccessible(realpathSync(files)) ? [] : reading
   return [SETPRIV, ...user.map(String), ...rights, '--pdeathsig', 'KILL', '--', program]
 }
 
-function isOpenToAll(path: string): boolean {
+function isWorldAccessible(path: string): boolean {
   const open = (statSync(path).mode & 0o001) !== 0
-  return open && (dirname(path) === path || isOpenToAll(dirname(path)))
+  return open && (dirname(path) === path || isWorldAccessible(dirname(path)))
 }
 
 /** A process and all that it has started, without those that have ended. */
-export function treeOf(root: number): number[] {
-  const parents = running()
+export function processTree(root: number): number[] {
+  const parents = parentPids()
   const isBelow = (pid: number | undefined): boolean =>
     pid !== undefined && (pid === root || isBelow(parents.get(pid)))
   return [...parents.keys()].filter(isBelow)
 }
 
 /** Whether one of them has not ended. */
-export function areRunning(pids: readonly number[]): boolean {
-  const parents = running()
+export function isAnyRunning(pids: readonly number[]): boolean {
+  const parents = parentPids()
   return pids.some((pid) => parents.has(pid))
 }
 
@@ -85,7 +85,7 @@ export function signal(pids: readonly number[], name: NodeJS.Signals): void {
 }
 
 /** Every process that has not ended, with the one that started it. */
-function running(): Map<number, number> {
+function parentPids(): Map<number, number> {
   const lines = existsSync('/proc/self/stat') ? linesOfProc() : linesOfPs()
   const words = lines.map((line) => line.trim().split(/\s+/))
   return new Map(

@@ -91,7 +91,7 @@ export class ReplicatedDatabase implements AsyncDisposable {
   }
 
   async #addStandby(): Promise<void> {
-    const link = await startProxy({ port: this.#primary.port, foreign: true })
+    const link = await startProxy({ port: this.#primary.port, opaque: true })
     try {
       this.#standby = { link, server: await this.#replication.startStandby(this.#primary, link.port) }
       this.#servers.push(this.#standby.server)

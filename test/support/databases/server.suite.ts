@@ -2,13 +2,13 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import type { DatabaseServer } from './server.js'
 
 /** Sends one statement over a connection of its own, and gives the rows. */
-export type Ask = (url: string, statement: string) => Promise<readonly unknown[]>
+export type RunQuery = (url: string, statement: string) => Promise<readonly unknown[]>
 
 /** What the tests of a database rely on, over each of its clients. */
 export function describeServer(
   name: string,
   start: () => Promise<DatabaseServer>,
-  clients: Readonly<Record<string, Ask>>,
+  clients: Readonly<Record<string, RunQuery>>,
 ): void {
   describe(name, () => {
     let server: DatabaseServer

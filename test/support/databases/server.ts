@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { eventually } from '../eventually.js'
 import { freePort } from '../ports.js'
-import { areRunning, launch, SERVER_USER, signal, treeOf } from './processes.js'
+import { isAnyRunning, launch, SERVER_USER, signal, processTree } from './processes.js'
 
 export interface ServerOptions {
   /** Settings of the server by name, which win over all others. */
@@ -24,7 +24,7 @@ export interface DatabaseOptions extends ServerOptions {
 }
 
 /** What differs between the databases. */
-export interface Recipe {
+export interface ServerSpec {
   readonly name: string
   /** Fills the folder before the first start. */
   readonly prepare: (dir: string) => Promise<void> | void
@@ -36,7 +36,7 @@ export interface Recipe {
   /** Rejects until the server takes logins. */
   readonly logIn: (url: string) => Promise<void>
   /** Ends it in good order, whoever is connected. */
-  readonly farewell: NodeJS.Signals
+  readonly shutdownSignal: NodeJS.Signals
 }
 
 const READY_WITHIN_MS = 25_000
@@ -49,7 +49,7 @@ process.on('exit', () => {
 })
 
 /** Starts a server and resolves when it takes logins. */
-export async function startServer(recipe: Recipe, { port }: ServerOptions): Promise<DatabaseServer> {
+export async function startServer(recipe: ServerSpec, { port }: ServerOptions): Promise<DatabaseServer> {
   for (let tries = 1; ; tries++) {
     const server = new DatabaseServer(recipe, port ?? (await freePort()))
     try {
@@ -71,13 +71,13 @@ export class DatabaseServer implements AsyncDisposable {
   /** With the name and the password of a user who may do everything. */
   readonly url: string
   readonly dir: string
-  readonly #recipe: Recipe
+  readonly #spec: ServerSpec
   #process: ChildProcess | undefined
   #guard: ChildProcess | undefined
 
   /** Use `startPostgres` and the like. */
-  constructor(recipe: Recipe, port: number) {
-    this.#recipe = recipe
+  constructor(recipe: ServerSpec, port: number) {
+    this.#spec = recipe
     this.port = port
     this.url = recipe.url(port)
     this.dir = mkdtempSync(join(tmpdir(), `holdfast-${recipe.name}-`))
@@ -88,7 +88,7 @@ export class DatabaseServer implements AsyncDisposable {
   /** The process id. Throws while the server is down. */
   get pid(): number {
     const pid = this.#process?.pid
-    if (pid === undefined) throw new Error(`${this.#recipe.name} is not running`)
+    if (pid === undefined) throw new Error(`${this.#spec.name} is not running`)
     return pid
   }
 
@@ -98,8 +98,8 @@ export class DatabaseServer implements AsyncDisposable {
 
   /** Starts it again after `kill`, with its data. */
   async start(): Promise<void> {
-    if (this.running) throw new Error(`${this.#recipe.name} is running already`)
-    const { program, args, files } = this.#recipe
+    if (this.running) throw new Error(`${this.#spec.name} is running already`)
+    const { program, args, files } = this.#spec
     const child = launch({ program, args: args(this.dir, this.port), dir: this.dir, log: this.#log, files })
     this.#process = child
     const forget = () => {
@@ -119,20 +119,20 @@ export class DatabaseServer implements AsyncDisposable {
 
   /** Ends it in good order unless it is down, and starts it again with its data. */
   async restart(): Promise<void> {
-    await this.#end()
+    await this.#shutDown()
     await this.start()
   }
 
   /** `kill -9` for all its processes, as when the machine fails. The data stay for `start` or `restart`. */
   async kill(): Promise<void> {
     if (!this.running) return
-    const gone = this.#gone()
+    const gone = this.#exited()
     const pids = this.#freeze()
     signal(pids, 'SIGKILL')
-    this.#release()
+    this.#stopGuard()
     await gone
     // What they share would keep the next one from starting.
-    await eventually(() => !areRunning(pids), `all processes of ${this.#recipe.name} have ended`)
+    await eventually(() => !isAnyRunning(pids), `all processes of ${this.#spec.name} have ended`)
   }
 
   /** SIGSTOP for all its processes: connections stay open and nobody answers. */
@@ -146,8 +146,8 @@ export class DatabaseServer implements AsyncDisposable {
 
   /** SIGCONT for all its processes. */
   resume(): void {
-    this.#release()
-    signal(treeOf(this.pid), 'SIGCONT')
+    this.#stopGuard()
+    signal(processTree(this.pid), 'SIGCONT')
   }
 
   /** Kills it without waiting; for the end of the process. */
@@ -167,27 +167,27 @@ export class DatabaseServer implements AsyncDisposable {
   /** The first process is stopped before the others are looked for: it starts no more of them. */
   #freeze(): number[] {
     process.kill(this.pid, 'SIGSTOP')
-    const pids = treeOf(this.pid)
+    const pids = processTree(this.pid)
     signal(pids, 'SIGSTOP')
     return pids
   }
 
-  #release(): void {
+  #stopGuard(): void {
     this.#guard?.kill('SIGKILL')
     this.#guard = undefined
   }
 
-  async #end(): Promise<void> {
+  async #shutDown(): Promise<void> {
     if (!this.running) return
-    const gone = this.#gone()
+    const gone = this.#exited()
     this.resume()
-    this.#process?.kill(this.#recipe.farewell)
+    this.#process?.kill(this.#spec.shutdownSignal)
     const timer = setTimeout(() => void this.kill(), STOP_WITHIN_MS)
     await gone
     clearTimeout(timer)
   }
 
-  async #gone(): Promise<void> {
+  async #exited(): Promise<void> {
     if (this.#process !== undefined) await once(this.#process, 'exit')
   }
 
@@ -196,7 +196,7 @@ export class DatabaseServer implements AsyncDisposable {
     let refusal: unknown
     while (this.running && performance.now() < deadline) {
       try {
-        await this.#recipe.logIn(this.url)
+        await this.#spec.logIn(this.url)
         return
       } catch (error) {
         refusal = error
@@ -204,6 +204,6 @@ export class DatabaseServer implements AsyncDisposable {
       }
     }
     const lines = readFileSync(this.#log, 'utf8').trimEnd().split('\n').slice(-15).join('\n')
-    throw new Error(`${this.#recipe.name} on port ${this.port} did not start:\n${lines}`, { cause: refusal })
+    throw new Error(`${this.#spec.name} on port ${this.port} did not start:\n${lines}`, { cause: refusal })
   }
 }

@@ -4,8 +4,8 @@ import { once } from 'node:events'
 import { createInterface } from 'node:readline'
 import type { Readable, Writable } from 'node:stream'
 import { ensureCurator } from '../../../tools/servers/curator.mjs'
-import { turnOf, type Turn, type TurnsPlan } from '../java-turns.js'
-import { javaOf } from './server.js'
+import { parseTurn, type Turn, type TurnsPlan } from '../java-turns.js'
+import { findJava } from './server.js'
 
 /** What Java takes: `permits:3` is a semaphore of three. */
 export type CuratorObject = 'lock' | 'read' | 'write' | 'leader' | `permits:${number}`
@@ -17,7 +17,7 @@ export class Curator implements AsyncDisposable {
   #lastId = 0
 
   private constructor(port: number, program: readonly string[]) {
-    this.#child = spawn(javaOf(process.env), [...program, String(port)], {
+    this.#child = spawn(findJava(process.env), [...program, String(port)], {
       stdio: ['pipe', 'pipe', 'inherit'],
     })
     this.#child.stdin.on('error', () => undefined)
@@ -34,7 +34,7 @@ export class Curator implements AsyncDisposable {
   /** Resolves when it is connected. `program`: what to start Java with. */
   static async start(port: number, program: readonly string[] = ensureCurator()): Promise<Curator> {
     const curator = new Curator(port, program)
-    const answer = await curator.#answerTo('ready')
+    const answer = await curator.#replyTo('ready')
     if (answer === 'yes') return curator
     await curator.kill()
     throw new Error(answer)
@@ -42,17 +42,17 @@ export class Curator implements AsyncDisposable {
 
   /** Waits for a lock. Of one thread, one thing comes after the other. */
   async take(object: CuratorObject, path: string, thread = 'main'): Promise<void> {
-    await this.#ask('take', { object, path, thread })
+    await this.#command('take', { object, path, thread })
   }
 
   /** Takes a lock if it can be had within half a second. */
   try(object: CuratorObject, path: string, thread = 'main'): Promise<boolean> {
-    return this.#ask('try', { object, path, thread })
+    return this.#command('try', { object, path, thread })
   }
 
   /** Gives back what the thread has there. */
   async release(object: CuratorObject, path: string, thread = 'main'): Promise<void> {
-    await this.#ask('release', { object, path, thread })
+    await this.#command('release', { object, path, thread })
   }
 
   /** Takes a mutex from many threads until the end, and resolves to every turn they had. */
@@ -60,7 +60,7 @@ export class Curator implements AsyncDisposable {
     const { threads, beginAt, endAt, holdMs, restMs } = plan
     const numbers = [threads, beginAt, endAt, holdMs, restMs].join(' ')
     const answer = await this.#send(`${thread} turns lock ${path} ${numbers}`)
-    const turns = answer.split(' ').flatMap((turn) => (turn === '' ? [] : [turnOf(turn)]))
+    const turns = answer.split(' ').flatMap((turn) => (turn === '' ? [] : [parseTurn(turn)]))
     if (turns.flat().some(Number.isNaN)) throw new Error(`turns at ${path}: ${answer}`)
     return turns
   }
@@ -77,7 +77,7 @@ export class Curator implements AsyncDisposable {
     return this.kill()
   }
 
-  async #ask(
+  async #command(
     verb: string,
     { object, path, thread }: { readonly object: string; readonly path: string; readonly thread: string },
   ): Promise<boolean> {
@@ -89,12 +89,12 @@ export class Curator implements AsyncDisposable {
   #send(words: string): Promise<string> {
     this.#lastId += 1
     const id = String(this.#lastId)
-    const answer = this.#answerTo(id)
+    const answer = this.#replyTo(id)
     this.#child.stdin.write(`${id} ${words}\n`)
     return answer
   }
 
-  #answerTo(id: string): Promise<string> {
+  #replyTo(id: string): Promise<string> {
     return new Promise((resolve) => this.#pending.set(id, resolve))
   }
 }

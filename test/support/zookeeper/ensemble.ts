@@ -1,15 +1,15 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type Cable, layCable } from '../databases/cable.js'
+import { type TcpProxy, startTcpProxy } from '../databases/tcp-proxy.js'
 import { type DatabaseServer, startServer } from '../databases/server.js'
 import { freePort } from '../ports.js'
-import { modeOf, recipeOf, type ZookeeperOptions } from './server.js'
+import { modeOf, zookeeperSpec, type ZookeeperOptions } from './server.js'
 
 const TRIES = 3
 const LEADER_WITHIN_MS = 20_000
 
 /** From a member to another one, on this port. */
-interface Way {
-  readonly cable: Cable
+interface QuorumRoute {
+  readonly proxy: TcpProxy
   readonly port: number
 }
 
@@ -33,15 +33,15 @@ async function attempt(options: Omit<ZookeeperOptions, 'port'>): Promise<Ensembl
   const ports = await Promise.all(
     [1, 2, 3].map(async () => ({ quorum: await freePort(), election: await freePort() })),
   )
-  const ways: Way[][] = []
+  const ways: QuorumRoute[][] = []
   for (const own of ports) {
     const others = ports.filter((port) => port !== own)
-    ways.push(await Promise.all(others.map(({ quorum }) => layWay(quorum))))
+    ways.push(await Promise.all(others.map(({ quorum }) => openRoute(quorum))))
   }
   const starts = ports.map((own, at) => {
     const members = Object.fromEntries(addressesOf(ports, own, ways[at] ?? []))
     const settings = { initLimit: 10, syncLimit: 5, ...members }
-    return startServer(recipeOf(options, { id: at + 1, settings }), {})
+    return startServer(zookeeperSpec(options, { id: at + 1, settings }), {})
   })
   const results = await Promise.allSettled(starts)
   const servers = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []))
@@ -53,15 +53,15 @@ async function attempt(options: Omit<ZookeeperOptions, 'port'>): Promise<Ensembl
 }
 
 /** Who is elected may be looked for before it listens, and another election would take its time. */
-async function layWay(port: number): Promise<Way> {
-  return { cable: await layCable(port, { patient: true }), port }
+async function openRoute(port: number): Promise<QuorumRoute> {
+  return { proxy: await startTcpProxy(port, { waitForServer: true }), port }
 }
 
 /** A member reaches the others over cables of its own, and is itself where it says. */
-function addressesOf(ports: readonly Ports[], own: Ports, ways: readonly Way[]): [string, string][] {
+function addressesOf(ports: readonly Ports[], own: Ports, ways: readonly QuorumRoute[]): [string, string][] {
   const left = [...ways]
   return ports.map((port, at) => {
-    const quorum = port === own ? own.quorum : (left.shift()?.cable.port ?? 0)
+    const quorum = port === own ? own.quorum : (left.shift()?.proxy.port ?? 0)
     return [`server.${at + 1}`, `127.0.0.1:${quorum}:${port.election}`]
   })
 }
@@ -69,12 +69,12 @@ function addressesOf(ports: readonly Ports[], own: Ports, ways: readonly Way[]):
 /** Three servers. */
 export class Ensemble implements AsyncDisposable {
   readonly servers: readonly DatabaseServer[]
-  readonly #ways: readonly (readonly Way[])[]
+  readonly #routes: readonly (readonly QuorumRoute[])[]
 
   /** Use {@link startEnsemble}. */
-  constructor(servers: readonly DatabaseServer[], ways: readonly (readonly Way[])[]) {
+  constructor(servers: readonly DatabaseServer[], ways: readonly (readonly QuorumRoute[])[]) {
     this.servers = servers
-    this.#ways = ways
+    this.#routes = ways
   }
 
   /** The address of all of them. */
@@ -101,24 +101,24 @@ export class Ensemble implements AsyncDisposable {
    */
   async cutOff(follower: DatabaseServer): Promise<void> {
     const nowhere = await freePort()
-    for (const { cable } of this.#ways[this.servers.indexOf(follower)] ?? []) {
-      cable.retarget(nowhere)
-      cable.mute()
+    for (const { proxy } of this.#routes[this.servers.indexOf(follower)] ?? []) {
+      proxy.retarget(nowhere)
+      proxy.mute()
     }
   }
 
   /** The way back for a follower that was cut off. */
   rejoin(follower: DatabaseServer): void {
-    for (const { cable, port } of this.#ways[this.servers.indexOf(follower)] ?? []) {
-      cable.retarget(port)
-      cable.cutClients()
+    for (const { proxy, port } of this.#routes[this.servers.indexOf(follower)] ?? []) {
+      proxy.retarget(port)
+      proxy.cutClients()
     }
   }
 
   /** Ends all of them for good. */
   async stop(): Promise<void> {
     await Promise.all(this.servers.map((server) => server.stop()))
-    for (const { cable } of this.#ways.flat()) cable[Symbol.dispose]()
+    for (const { proxy } of this.#routes.flat()) proxy[Symbol.dispose]()
   }
 
   [Symbol.asyncDispose](): Promise<void> {

@@ -5,13 +5,13 @@ import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { startServer, type DatabaseServer } from '../databases/server.js'
 import { writeForServer } from './files.js'
-import { recipeOf } from './server.js'
+import { zookeeperSpec } from './server.js'
 
 const PROGRAM = fileURLToPath(new URL('Seed.java', import.meta.url))
 
 /** `nodes` are described in `Seed.java`. Parents come first. */
 export function startSeeded(nodes: readonly string[]): Promise<DatabaseServer> {
-  const recipe = recipeOf({ properties: { 'zookeeper.forceSync': 'no' } })
+  const recipe = zookeeperSpec({ properties: { 'zookeeper.forceSync': 'no' } })
   const prepare = async (dir: string): Promise<void> => {
     const snapshot = join(dir, 'data', 'version-2', 'snapshot.1')
     // Creates the folders and the file with the server's user as their owner.

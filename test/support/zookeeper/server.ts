@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs'
 import { connect } from 'node:net'
 import { join } from 'node:path'
 import { findZookeeper } from '../../../tools/servers/zookeeper.mjs'
-import { type DatabaseServer, type Recipe, type ServerOptions, startServer } from '../databases/server.js'
+import { type DatabaseServer, type ServerSpec, type ServerOptions, startServer } from '../databases/server.js'
 import { writeForServer } from './files.js'
 
 export interface ZookeeperOptions extends ServerOptions {
@@ -15,31 +15,37 @@ export interface ZookeeperOptions extends ServerOptions {
 /** For a server that runs for seconds: most of what Java compiles in the thorough way would never pay. */
 const QUICK_START = ['-Xmx192m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1', '-XX:-UsePerfData']
 /** A session ends after 2 to 20 ticks without a word: 400 ms to 60 s here, and so the usual 30 s are given as asked. */
-const USUAL = { tickTime: 200, maxSessionTimeout: 60_000, 'admin.enableServer': 'false' }
-const SAFE = { maxClientCnxns: 0, '4lw.commands.whitelist': '*' }
+const DEFAULTS = { tickTime: 200, maxSessionTimeout: 60_000, 'admin.enableServer': 'false' }
+const UNRESTRICTED = { maxClientCnxns: 0, '4lw.commands.whitelist': '*' }
 
 /** Starts a single ZooKeeper and resolves when it takes sessions. */
 export function startZookeeper(options: ZookeeperOptions = {}): Promise<DatabaseServer> {
-  return startServer(recipeOf(options), options)
+  return startServer(zookeeperSpec(options), options)
 }
 
 /** How a server is started. `members`: the settings and the number of one of several. */
-export function recipeOf(
+export function zookeeperSpec(
   { version, settings, properties = {} }: ZookeeperOptions,
   member?: { readonly id: number; readonly settings: Readonly<Record<string, string | number>> },
-): Recipe {
-  const files = filesOf(version)
+): ServerSpec {
+  const files = libDirectoryOf(version)
   const given = Object.entries(properties).map(([name, value]) => `-D${name}=${value}`)
   return {
     name: 'zookeeper',
     files,
-    program: javaOf(process.env),
+    program: findJava(process.env),
     prepare: (dir) => {
       if (member !== undefined) writeForServer(join(dir, 'data', 'myid'), String(member.id))
     },
     args: (dir, port) => {
       const place = { dataDir: join(dir, 'data'), clientPort: port, clientPortAddress: '127.0.0.1' }
-      const lines = Object.entries({ ...USUAL, ...SAFE, ...place, ...member?.settings, ...settings })
+      const lines = Object.entries({
+        ...DEFAULTS,
+        ...UNRESTRICTED,
+        ...place,
+        ...member?.settings,
+        ...settings,
+      })
       writeForServer(join(dir, 'zoo.cfg'), lines.map(([name, value]) => `${name}=${value}\n`).join(''))
       const main = 'org.apache.zookeeper.server.quorum.QuorumPeerMain'
       return [...QUICK_START, ...given, '-cp', join(files, '*'), main, join(dir, 'zoo.cfg')]
@@ -48,20 +54,20 @@ export function recipeOf(
     logIn: async (url) => {
       await modeOf(Number(new URL(url).port))
     },
-    farewell: 'SIGTERM',
+    shutdownSignal: 'SIGTERM',
   }
 }
 
 /** What a server is now. Rejects where it does not serve. */
 export async function modeOf(port: number): Promise<'standalone' | 'leader' | 'follower'> {
-  const answer = await ask(port, 'srvr')
+  const answer = await fourLetterCommand(port, 'srvr')
   const mode = /^Mode: (standalone|leader|follower)$/m.exec(answer)?.[1]
   if (mode === undefined) throw new Error(`it does not serve: ${answer}`)
   return mode as 'standalone' | 'leader' | 'follower'
 }
 
 /** Asks one of the questions of four letters that operators have, such as `dump` for the sessions and their nodes. */
-export function ask(port: number, question: string): Promise<string> {
+export function fourLetterCommand(port: number, question: string): Promise<string> {
   return new Promise((resolve, reject) => {
     const pieces: Buffer[] = []
     const socket = connect(port, '127.0.0.1', () => socket.write(question))
@@ -72,7 +78,7 @@ export function ask(port: number, question: string): Promise<string> {
   })
 }
 
-function filesOf(version: string | undefined): string {
+function libDirectoryOf(version: string | undefined): string {
   const found = findZookeeper(version)
   if (found !== undefined) return found
   throw new Error(
@@ -81,7 +87,7 @@ function filesOf(version: string | undefined): string {
 }
 
 /** The program of Java that there is. */
-export function javaOf({ JAVA_HOME, PATH = '' }: NodeJS.ProcessEnv): string {
+export function findJava({ JAVA_HOME, PATH = '' }: NodeJS.ProcessEnv): string {
   const folders = JAVA_HOME === undefined ? PATH.split(':') : [join(JAVA_HOME, 'bin')]
   const found = folders.map((folder) => join(folder, 'java')).find((path) => existsSync(path))
   if (found === undefined) throw new Error('there is no Java')

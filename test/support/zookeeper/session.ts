@@ -3,7 +3,10 @@ import { openSession, parseZooKeeperAddress } from '../../../src/stores/zookeepe
 import type { Session, SessionConfig } from '../../../src/stores/zookeeper/clients/session.js'
 
 /** Opens a session that ends with the block it was opened in. */
-export async function openAt(url: string, settings: Partial<SessionConfig> = {}): Promise<OpenedSession> {
+export async function openTestSession(
+  url: string,
+  settings: Partial<SessionConfig> = {},
+): Promise<OpenedSession> {
   const address = parseZooKeeperAddress(url)
   const usual = {
     address,

@@ -129,7 +129,7 @@ test('`ReplicationObserver` records the granted owners, WAIT replies and replica
   const [first, second] = [1, 2].map((n) => `78b6ac03-0048-4fce-8428-bd40e0fef08f:${String(n)}`)
   const reply = (line: string, value: Reply['value'], connection = 1): void => {
     const words = line.split(' ')
-    const request = { connection, name: words[0] ?? '', words, bytes: Buffer.of() }
+    const request = { connection, name: words[0] ?? '', argv: words, bytes: Buffer.of() }
     observer.observe({ connection, request, value, bytes: Buffer.of() })
   }
   reply(`EVALSHA sha 1 lock ${String(first)} 1`, new Error('NOSCRIPT'))

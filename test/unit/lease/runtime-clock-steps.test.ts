@@ -1,10 +1,10 @@
 /** Wall clock steps while a lock is held: when a lease is in doubt, for how long, and how that is reported. */
 import { expect, it } from 'vitest'
-import { elsewhere, stage, type Stage } from '../../support/staged-engine.js'
+import { lockInOtherProcess, runtimeFixture, type RuntimeFixture } from '../../support/intercepting-engine.js'
 
 /** Creates a fixture whose wall clock can be stepped without moving the other clocks. */
-function withSteppableClock(): Stage & { readonly stepWallClock: (aheadMs: number) => void } {
-  const fixture = stage()
+function withSteppableClock(): RuntimeFixture & { readonly stepWallClock: (aheadMs: number) => void } {
+  const fixture = runtimeFixture()
   const { clock } = fixture
   const wall = clock.wall.bind(clock)
   let offsetMs = 0
@@ -12,8 +12,8 @@ function withSteppableClock(): Stage & { readonly stepWallClock: (aheadMs: numbe
   return { ...fixture, stepWallClock: (aheadMs) => (offsetMs = aheadMs) }
 }
 
-function renewals({ engine }: Stage): number {
-  return engine.asked.filter(({ op }) => op === 'lock.renew').length
+function renewals({ engine }: RuntimeFixture): number {
+  return engine.requests.filter(({ op }) => op === 'lock.renew').length
 }
 
 it('a small wall clock step keeps the lease held, and shortens `remaining` only until it is confirmed', async () => {
@@ -65,7 +65,7 @@ it("a lease in doubt makes assertHeld() throw with reason 'unknown', but does no
 it('a renewal in flight during a wall clock step is followed by another renewal', async () => {
   const fixture = withSteppableClock()
   const lease = await fixture.lock().acquire()
-  fixture.engine.direction = async (_operation, run) => {
+  fixture.engine.interceptor = async (_operation, run) => {
     const reply = await run()
     await new Promise<void>((resolve) => fixture.clock.setTimer(resolve, 50))
     return reply
@@ -80,7 +80,7 @@ it('a renewal in flight during a wall clock step is followed by another renewal'
 it('a wall clock step reveals that a lease was force-released', async () => {
   const fixture = withSteppableClock()
   const lease = await fixture.lock().acquire()
-  await elsewhere(fixture).forceRelease()
+  await lockInOtherProcess(fixture).forceRelease()
   fixture.stepWallClock(60_000)
   expect(lease.held).toBe(false)
   await fixture.clock.advance(1)

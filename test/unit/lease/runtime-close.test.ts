@@ -1,21 +1,27 @@
 /** `close()` while calls are waiting, in flight or holding a lock. */
 import { expect, it } from 'vitest'
 import { ClosedError, LeaseLostError } from '../../../src/errors.js'
-import { elsewhere, silence, stage, watched, type Stage } from '../../support/staged-engine.js'
+import {
+  lockInOtherProcess,
+  neverReply,
+  runtimeFixture,
+  trackPromise,
+  type RuntimeFixture,
+} from '../../support/intercepting-engine.js'
 
 const IDLE = { held: 0, waiting: 0, contests: 0, pending: 0, compensating: 0 }
 
 it("close() rejects waiters, and keeps renewing a running callback's lease until it ends", async () => {
-  const fixture = stage()
+  const fixture = runtimeFixture()
   const work = deferred()
-  const using = watched(fixture.lock().using(() => work.promise))
+  const using = trackPromise(fixture.lock().using(() => work.promise))
   await fixture.clock.advance(1)
-  const waiter = watched(fixture.lock().acquire())
-  const closing = watched(fixture.runtime.close(60_000))
+  const waiter = trackPromise(fixture.lock().acquire())
+  const closing = trackPromise(fixture.runtime.close(60_000))
   await fixture.clock.advance(50_000)
   expect(waiter.error).toBeInstanceOf(ClosedError)
   expect(closing.settled).toBe(false)
-  expect(await elsewhere(fixture).isLocked()).toBe(true)
+  expect(await lockInOtherProcess(fixture).isLocked()).toBe(true)
   work.end('done')
   await fixture.clock.advance(0)
   expect(using).toEqual({ settled: true, value: 'done' })
@@ -24,32 +30,32 @@ it("close() rejects waiters, and keeps renewing a running callback's lease until
 })
 
 it('close() does not interrupt a nested acquire in a running callback', async () => {
-  const fixture = stage()
+  const fixture = runtimeFixture()
   delayReplies(fixture, 50)
-  const using = watched(fixture.lock().using(() => fixture.lock().using(() => 'inner')))
+  const using = trackPromise(fixture.lock().using(() => fixture.lock().using(() => 'inner')))
   await fixture.clock.advance(60)
   expect(fixture.runtime.stats().waiting).toBe(1)
-  const closing = watched(fixture.runtime.close(10_000))
+  const closing = trackPromise(fixture.runtime.close(10_000))
   await fixture.clock.advance(1_000)
   expect(using).toEqual({ settled: true, value: 'inner' })
   expect(closing.settled).toBe(true)
 })
 
 it('a queued nested acquire rejects with ClosedError if its parent ends during the drain', async () => {
-  const fixture = stage()
+  const fixture = runtimeFixture()
   const parent = deferred()
   const child = deferred()
-  let waiting: ReturnType<typeof watched> | undefined
-  const using = watched(
+  let waiting: ReturnType<typeof trackPromise> | undefined
+  const using = trackPromise(
     fixture.lock().using(async () => {
       void fixture.lock().using(() => child.promise)
       await fixture.clock.advance(1)
-      waiting = watched(fixture.lock().acquire())
+      waiting = trackPromise(fixture.lock().acquire())
       await parent.promise
     }),
   )
   await fixture.clock.advance(2)
-  const closing = watched(fixture.runtime.close(5_000))
+  const closing = trackPromise(fixture.runtime.close(5_000))
   parent.end('done')
   await fixture.clock.advance(1)
   expect(using.settled).toBe(true)
@@ -58,29 +64,29 @@ it('a queued nested acquire rejects with ClosedError if its parent ends during t
   await fixture.clock.advance(10_000)
   expect(closing.settled).toBe(true)
   expect(fixture.runtime.stats()).toEqual(IDLE)
-  expect(await elsewhere(fixture).isLocked()).toBe(false)
+  expect(await lockInOtherProcess(fixture).isLocked()).toBe(false)
 })
 
 it('a queued nested acquire in a running callback rejects with ClosedError when the drain ends', async () => {
-  const fixture = stage()
+  const fixture = runtimeFixture()
   const work = deferred()
-  let waiting: ReturnType<typeof watched> | undefined
-  const using = watched(
+  let waiting: ReturnType<typeof trackPromise> | undefined
+  const using = trackPromise(
     fixture.lock().using(async () => {
       const inner = fixture.lock().using(() => work.promise)
       await Promise.resolve()
-      waiting = watched(fixture.lock().acquire())
+      waiting = trackPromise(fixture.lock().acquire())
       await inner
     }),
   )
   await fixture.clock.advance(1)
-  const closing = watched(fixture.runtime.close(1_000))
+  const closing = trackPromise(fixture.runtime.close(1_000))
   await fixture.clock.advance(500)
   expect(waiting?.settled).toBe(false)
   await fixture.clock.advance(5_000)
   expect(waiting?.error).toBeInstanceOf(ClosedError)
   expect(closing.settled).toBe(true)
-  expect(await elsewhere(fixture).isLocked()).toBe(true)
+  expect(await lockInOtherProcess(fixture).isLocked()).toBe(true)
   work.end('done')
   await fixture.clock.advance(0)
   expect(using.error).toBeInstanceOf(LeaseLostError)
@@ -88,41 +94,41 @@ it('a queued nested acquire in a running callback rejects with ClosedError when 
 })
 
 it.each([0, 10_000])('close() undoes an in-flight acquire (drain %i)', async (drain) => {
-  const fixture = stage()
+  const fixture = runtimeFixture()
   let applied = 0
   // The grant is applied, but its reply is lost.
-  fixture.engine.direction = async ({ op }, run, delivery) => {
+  fixture.engine.interceptor = async ({ op }, run, delivery) => {
     const reply = await run()
     if (op !== 'lock.acquire') return reply
     applied += 1
-    return silence({ op: 'lock.inspect', name: 'x' }, undefined, delivery)
+    return neverReply({ op: 'lock.inspect', name: 'x' }, undefined, delivery)
   }
-  const call = watched(fixture.lock().acquire())
+  const call = trackPromise(fixture.lock().acquire())
   await fixture.clock.advance(1)
-  const closing = watched(fixture.runtime.close(drain))
+  const closing = trackPromise(fixture.runtime.close(drain))
   await fixture.clock.advance(10_000)
   expect(call.error).toBeInstanceOf(ClosedError)
   expect(applied).toBe(1)
   expect(closing.settled).toBe(true)
-  expect(await elsewhere(fixture).isLocked()).toBe(false)
+  expect(await lockInOtherProcess(fixture).isLocked()).toBe(false)
 })
 
 it('close() aborts and releases leases from acquire() when the drain ends', async () => {
-  const fixture = stage()
+  const fixture = runtimeFixture()
   const lease = await fixture.lock().acquire()
   const { signal } = lease
-  const closing = watched(fixture.runtime.close(1_000))
+  const closing = trackPromise(fixture.runtime.close(1_000))
   await fixture.clock.advance(999)
   expect([signal.aborted, closing.settled]).toEqual([false, false])
   await fixture.clock.advance(1)
   expect(signal.reason).toMatchObject({ reason: 'closed' })
   expect(closing.settled).toBe(true)
-  expect(await elsewhere(fixture).isLocked()).toBe(false)
+  expect(await lockInOtherProcess(fixture).isLocked()).toBe(false)
   await expect(fixture.lock().acquire()).rejects.toBeInstanceOf(ClosedError)
 })
 
 it("close() clears the runtime's async context", async () => {
-  const fixture = stage()
+  const fixture = runtimeFixture()
   fixture.runtime.scope.trackRead({ type: 'read', name: 'x', displayName: 'x' })
   expect(fixture.runtime.scope.current).toBeDefined()
   const closing = fixture.runtime.close(0)
@@ -141,8 +147,8 @@ function deferred(): { promise: Promise<string>; end: (value: string) => void } 
   return { promise, end: (value) => end(value) }
 }
 
-function delayReplies({ engine, clock }: Stage, ms: number): void {
-  engine.direction = async (_operation, run) => {
+function delayReplies({ engine, clock }: RuntimeFixture, ms: number): void {
+  engine.interceptor = async (_operation, run) => {
     const reply = await run()
     await new Promise<void>((resolve) => clock.setTimer(resolve, ms))
     return reply
@@ -150,7 +156,7 @@ function delayReplies({ engine, clock }: Stage, ms: number): void {
 }
 
 it('close() cancels all timers', async () => {
-  const { clock, lock, runtime } = stage()
+  const { clock, lock, runtime } = runtimeFixture()
   await lock().using(() => undefined)
   expect(clock.pendingTimers).toBeGreaterThan(0)
   await runtime.close()

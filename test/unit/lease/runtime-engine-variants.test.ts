@@ -4,34 +4,39 @@ import type { Subscription } from '../../../src/engine/engine.js'
 import type { Operation } from '../../../src/engine/operations.js'
 import { MultiLockImpl } from '../../../src/locks/multi-lock.js'
 import { collectEvents } from '../../contract/events.js'
-import { elsewhere, stage, watched, type StagedEngine } from '../../support/staged-engine.js'
+import {
+  lockInOtherProcess,
+  runtimeFixture,
+  trackPromise,
+  type InterceptingEngine,
+} from '../../support/intercepting-engine.js'
 
 describe('when the engine grants a shorter TTL than requested', () => {
   test('the lease uses the granted TTL and is renewed after each third of it', async () => {
-    const { clock, engine, lock } = stage()
-    engine.direction = async (operation, run) => {
+    const { clock, engine, lock } = runtimeFixture()
+    engine.interceptor = async (operation, run) => {
       const reply = await run()
       const limited = operation.op === 'lock.acquire' || operation.op === 'lock.renew'
       return limited ? { ...(reply as object), grantedTtlMs: 6_000 } : reply
     }
     const lease = await lock().acquire()
     expect(lease.remaining).toBeLessThan(6_000)
-    engine.asked.length = 0
+    engine.requests.length = 0
     await clock.advance(6_500)
-    expect(engine.asked.filter(({ op }) => op === 'lock.renew').length).toBe(3)
+    expect(engine.requests.filter(({ op }) => op === 'lock.renew').length).toBe(3)
     expect(lease.held).toBe(true)
   })
 
   const LONG = { leaseTime: 60_000 }
-  const capTtl = (engine: StagedEngine, op: Operation['op']): void => {
-    engine.direction = async (operation, run) => {
+  const capTtl = (engine: InterceptingEngine, op: Operation['op']): void => {
+    engine.interceptor = async (operation, run) => {
       const reply = (await run()) as object
       return operation.op === op ? { ...reply, grantedTtlMs: 6_000 } : reply
     }
   }
 
   test('a re-entered lease uses the granted TTL', async () => {
-    const { engine, lock } = stage()
+    const { engine, lock } = runtimeFixture()
     const outer = await lock().acquire({ leaseTime: 5_000 })
     capTtl(engine, 'lock.acquire')
     const inner = await outer.run(() => lock().acquire(LONG))
@@ -39,19 +44,19 @@ describe('when the engine grants a shorter TTL than requested', () => {
   })
 
   test('a lease received by hand-off uses the granted TTL', async () => {
-    const { clock, engine, lock } = stage()
+    const { clock, engine, lock } = runtimeFixture()
     capTtl(engine, 'lock.pass')
     const holder = await lock().acquire(LONG)
-    const waiter = watched(lock().acquire(LONG))
+    const waiter = trackPromise(lock().acquire(LONG))
     await clock.advance(0)
     await holder.release()
     await clock.advance(0)
-    expect(engine.asked.some(({ op }) => op === 'lock.pass')).toBe(true)
+    expect(engine.requests.some(({ op }) => op === 'lock.pass')).toBe(true)
     expect(waiter.value?.remaining).toBeLessThan(6_000)
   })
 
   test('a multi-lock lease uses the granted TTL', async () => {
-    const { engine, lock, runtime } = stage()
+    const { engine, lock, runtime } = runtimeFixture()
     capTtl(engine, 'multi.acquire')
     const lease = await new MultiLockImpl(runtime, [lock('a'), lock('b')]).acquire(LONG)
     expect(lease.remaining).toBeLessThan(6_000)
@@ -59,8 +64,8 @@ describe('when the engine grants a shorter TTL than requested', () => {
 })
 
 test('a lease is timed from the write that grants it, not from the preceding read', async () => {
-  const { clock, engine, lock } = stage()
-  engine.direction = async (operation, run, delivery) => {
+  const { clock, engine, lock } = runtimeFixture()
+  engine.interceptor = async (operation, run, delivery) => {
     if (operation.op !== 'lock.acquire') return run()
     // Simulate a slow read followed by the write.
     await new Promise<void>((resolve) => clock.setTimer(resolve, 1_000))
@@ -68,7 +73,7 @@ test('a lease is timed from the write that grants it, not from the preceding rea
     delivery.firstSentAtMs = clock.now()
     return reply
   }
-  const lease = watched(lock().acquire({ leaseTime: 5_000 }))
+  const lease = trackPromise(lock().acquire({ leaseTime: 5_000 }))
   await clock.advance(1_000)
   expect(lease.value?.remaining).toBeGreaterThan(4_900)
 })
@@ -78,14 +83,14 @@ describe('when the engine queues the waiters of every lock', () => {
     ({ outcome: 'queued', untilMs: 9_000, ttlMs: 9_000, holder: 'other:1', head, headMs: 0 }) as const
 
   test('a release message wakes the waiter at once', async () => {
-    const fixture = stage()
+    const fixture = runtimeFixture()
     const { clock, engine, lock } = fixture
-    const holder = await elsewhere(fixture).acquire()
-    engine.direction = async (operation, run) => {
+    const holder = await lockInOtherProcess(fixture).acquire()
+    engine.interceptor = async (operation, run) => {
       const reply = (await run()) as { outcome: string }
       return operation.op === 'lock.acquire' && reply.outcome === 'busy' ? queued(operation.owner) : reply
     }
-    const waiter = watched(lock().acquire())
+    const waiter = trackPromise(lock().acquire())
     await clock.advance(100)
     expect(waiter.settled).toBe(false)
     await holder.release()
@@ -94,24 +99,24 @@ describe('when the engine queues the waiters of every lock', () => {
   })
 
   test('a call that times out removes its queue entry and publishes no diagnosis', async () => {
-    const { clock, engine, lock } = stage()
+    const { clock, engine, lock } = runtimeFixture()
     const diagnoses = collectEvents('holdfast:diagnosis', 'x')
-    engine.direction = async (operation, run, delivery) => {
+    engine.interceptor = async (operation, run, delivery) => {
       if (operation.op !== 'lock.acquire') return run()
       delivery.atMostOnce = true
       return queued(operation.owner)
     }
-    const waiter = watched(lock().tryAcquire({ waitTime: 1_000 }))
+    const waiter = trackPromise(lock().tryAcquire({ waitTime: 1_000 }))
     await clock.advance(1_100)
     expect(waiter.value).toBeNull()
-    const owner = engine.asked.map((asked) => (asked.op === 'lock.acquire' ? asked.owner : undefined))[0]
-    expect(engine.asked.at(-1)).toMatchObject({ op: 'lock.release', owner, tombstoneMs: 0 })
+    const owner = engine.requests.map((asked) => (asked.op === 'lock.acquire' ? asked.owner : undefined))[0]
+    expect(engine.requests.at(-1)).toMatchObject({ op: 'lock.release', owner, tombstoneMs: 0 })
     expect(diagnoses.map(({ kind }) => kind)).toEqual([])
   })
 })
 
 test("losing the engine's session aborts all leases synchronously as expired", async () => {
-  const { engine, lock } = stage()
+  const { engine, lock } = runtimeFixture()
   const listeners = new Set<() => void>()
   Object.assign(engine, {
     onSessionLost: (listener: () => void) => {
@@ -127,7 +132,7 @@ test("losing the engine's session aborts all leases synchronously as expired", a
 })
 
 test('a waiter polls an engine that has no notifications, and publishes no diagnosis', async () => {
-  const fixture = stage()
+  const fixture = runtimeFixture()
   const { clock, engine, lock } = fixture
   const diagnoses = collectEvents('holdfast:diagnosis', 'x')
   const silentSubscription = (): Subscription => ({
@@ -136,8 +141,8 @@ test('a waiter polls an engine that has no notifications, and publishes no diagn
     close: () => undefined,
   })
   Object.assign(engine, { subscribe: silentSubscription })
-  const holder = await elsewhere(fixture).acquire()
-  const waiter = watched(lock().acquire())
+  const holder = await lockInOtherProcess(fixture).acquire()
+  const waiter = trackPromise(lock().acquire())
   await clock.advance(5_000)
   await holder.release()
   await clock.advance(700)

@@ -3,7 +3,12 @@ import { expect, it } from 'vitest'
 import type { RenewReply } from '../../../src/engine/operations.js'
 import type { Lease } from '../../../src/index.js'
 import { PermitSemaphoreImpl } from '../../../src/synchronizers/permit-semaphore/permit-semaphore.js'
-import { elsewhere, stage, watched, type Stage } from '../../support/staged-engine.js'
+import {
+  lockInOtherProcess,
+  runtimeFixture,
+  trackPromise,
+  type RuntimeFixture,
+} from '../../support/intercepting-engine.js'
 
 /** A little more than `commandTimeout`. */
 const SLOW_MS = 3_200
@@ -25,11 +30,11 @@ interface RenewalBehaviour {
 
 /** Applies the behaviours to successive renewals. The last behaviour applies to all further renewals. */
 function scriptRenewals(
-  { clock, engine }: Stage,
+  { clock, engine }: RuntimeFixture,
   ...behaviours: readonly [RenewalBehaviour, ...RenewalBehaviour[]]
 ): void {
   let times = 0
-  engine.direction = async ({ op }, run, delivery) => {
+  engine.interceptor = async ({ op }, run, delivery) => {
     if (!op.endsWith('.renew')) return run()
     const behaviour = behaviours[Math.min(times++, behaviours.length - 1)] ?? behaviours[0]
     delivery.sends = 1
@@ -46,7 +51,7 @@ function scriptRenewals(
 const GONE: RenewReply = { results: ['gone'] }
 const NEVER: RenewalBehaviour = { afterMs: Infinity }
 
-const HOLDS: readonly (readonly [what: string, hold: (fixture: Stage) => Promise<Lease>])[] = [
+const HOLDS: readonly (readonly [what: string, hold: (fixture: RuntimeFixture) => Promise<Lease>])[] = [
   ['a lock', ({ lock }) => lock().acquire()],
   [
     'a permit lease',
@@ -60,7 +65,7 @@ const HOLDS: readonly (readonly [what: string, hold: (fixture: Stage) => Promise
 it.each(HOLDS)(
   '%s stays held while a slow server answers every renewal after the command timeout',
   async (_, hold) => {
-    const fixture = stage()
+    const fixture = runtimeFixture()
     scriptRenewals(fixture, { afterMs: SLOW_MS })
     const lease = await hold(fixture)
     const { signal } = lease
@@ -72,17 +77,17 @@ it.each(HOLDS)(
 )
 
 it("a late reply to extend() extends the lease, although the call rejected with outcome 'unknown'", async () => {
-  const fixture = stage()
+  const fixture = runtimeFixture()
   scriptRenewals(fixture, { afterMs: SLOW_MS })
   const lease = await fixture.lock().acquire({ leaseTime: 10_000 })
-  const extension = watched(lease.extend(60_000))
+  const extension = trackPromise(lease.extend(60_000))
   await fixture.clock.advance(SLOW_MS)
   expect(extension.error).toMatchObject({ code: 'HOLDFAST_UNAVAILABLE', outcome: 'unknown' })
   expect(lease.remaining).toBe(60_000 - 602 - SLOW_MS)
 })
 
 it('a late renewal reply extends the lease from the time the renewal was sent', async () => {
-  const fixture = stage()
+  const fixture = runtimeFixture()
   scriptRenewals(fixture, { afterMs: 15_000 }, NEVER)
   const lease = await fixture.lock().acquire()
   await fixture.clock.advance(FIRST_RENEWAL_MS + 15_000)
@@ -90,7 +95,7 @@ it('a late renewal reply extends the lease from the time the renewal was sent', 
 })
 
 it('a late renewal reply does not revive an expired or released lease', async () => {
-  const fixture = stage()
+  const fixture = runtimeFixture()
   scriptRenewals(fixture, { afterMs: 25_000 }, NEVER)
   const [lost, released] = [await fixture.lock().acquire(), await fixture.lock('released').acquire()]
   const { signal } = lost
@@ -103,16 +108,16 @@ it('a late renewal reply does not revive an expired or released lease', async ()
 })
 
 it("a late renewal reply that the lock is gone aborts the lease as 'stolen'", async () => {
-  const fixture = stage()
+  const fixture = runtimeFixture()
   const lease = await fixture.lock().acquire()
   scriptRenewals(fixture, { afterMs: SLOW_MS })
-  await elsewhere(fixture).forceRelease()
+  await lockInOtherProcess(fixture).forceRelease()
   await fixture.clock.advance(FIRST_RENEWAL_MS + SLOW_MS)
   expect(lease.signal.reason).toMatchObject({ reason: 'stolen' })
 })
 
 it('a late renewal reply that the lock is gone is ignored after a newer successful renewal', async () => {
-  const fixture = stage()
+  const fixture = runtimeFixture()
   scriptRenewals(fixture, { afterMs: 8_000, reply: GONE }, { afterMs: 0 })
   const lease = await fixture.lock().acquire()
   await fixture.clock.advance(FIRST_RENEWAL_MS + 9_000)
@@ -124,7 +129,7 @@ it.each([
   ['that has since been replaced', false],
 ] as const)('a late renewal reply is ignored on a connection %s', async (_, maybeResent) => {
   for (const reply of [undefined, GONE]) {
-    const fixture = stage()
+    const fixture = runtimeFixture()
     scriptRenewals(
       fixture,
       { afterMs: 5_000, ...(maybeResent && { maybeResent }), ...(reply && { reply }) },
@@ -132,16 +137,16 @@ it.each([
     )
     const lease = await fixture.lock().acquire()
     await fixture.clock.advance(FIRST_RENEWAL_MS + 4_000)
-    if (!maybeResent) for (const listener of fixture.engine.linkListeners) listener()
+    if (!maybeResent) for (const listener of fixture.engine.reconnectListeners) listener()
     await fixture.clock.advance(1_000)
     expect(lease.remaining).toBe(TIMEOUT_MS - ALLOWANCE_MS - FIRST_RENEWAL_MS - 5_000)
   }
 })
 
 it('a background release completes even if its reply arrives after the command timeout', async () => {
-  const fixture = stage()
+  const fixture = runtimeFixture()
   const lease = await fixture.lock().acquire()
-  fixture.engine.direction = async ({ op }, run) => {
+  fixture.engine.interceptor = async ({ op }, run) => {
     const reply = await run()
     if (op === 'lock.release') await new Promise<void>((resolve) => fixture.clock.setTimer(resolve, SLOW_MS))
     return reply

@@ -2,48 +2,53 @@
 import { expect, it } from 'vitest'
 import type { Lease } from '../../../src/lease/hold/lease.js'
 import { ClosedError } from '../../../src/errors.js'
-import { elsewhere, silence, stage, watched } from '../../support/staged-engine.js'
+import {
+  lockInOtherProcess,
+  neverReply,
+  runtimeFixture,
+  trackPromise,
+} from '../../support/intercepting-engine.js'
 
 it.each([0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12])(
   'an abort %i microtasks after the grant either returns a lease or leaves the lock free',
   async (microtasks) => {
-    const fixture = stage()
+    const fixture = runtimeFixture()
     const controller = new AbortController()
-    fixture.engine.direction = async (_operation, run) => {
+    fixture.engine.interceptor = async (_operation, run) => {
       const reply = await run()
       abortLater(controller, microtasks)
       return reply
     }
-    const call = watched<Lease>(fixture.lock().acquire({ signal: controller.signal, minHold: 20_000 }))
+    const call = trackPromise<Lease>(fixture.lock().acquire({ signal: controller.signal, minHold: 20_000 }))
     await fixture.clock.advance(0)
-    fixture.engine.direction = (_operation, run) => run()
+    fixture.engine.interceptor = (_operation, run) => run()
     expect(call.value === undefined).toBe(call.error === controller.signal.reason)
-    expect(await elsewhere(fixture).isLocked()).toBe(call.value !== undefined)
+    expect(await lockInOtherProcess(fixture).isLocked()).toBe(call.value !== undefined)
     expect(fixture.runtime.stats().held).toBe(call.value === undefined ? 0 : 1)
   },
 )
 
 it('a retried release keeps the lock for the remainder of minHold', async () => {
-  const fixture = stage({ commandTimeout: 1_000 })
+  const fixture = runtimeFixture({ commandTimeout: 1_000 })
   const lease = await fixture.lock().acquire({ minHold: 20_000 })
-  fixture.engine.direction = silence
-  const release = watched(lease.release())
+  fixture.engine.interceptor = neverReply
+  const release = trackPromise(lease.release())
   await fixture.clock.advance(10_000)
   expect(release.value).toBe('unknown')
-  fixture.engine.direction = (_operation, run) => run()
+  fixture.engine.interceptor = (_operation, run) => run()
   await fixture.clock.advance(5_000)
   expect(fixture.runtime.stats().compensating).toBe(0)
-  expect(await elsewhere(fixture).isLocked()).toBe(true)
+  expect(await lockInOtherProcess(fixture).isLocked()).toBe(true)
   await fixture.clock.advance(5_000)
-  expect(await elsewhere(fixture).isLocked()).toBe(false)
+  expect(await lockInOtherProcess(fixture).isLocked()).toBe(false)
 })
 
 it.each([0, 1_000])(
   'acquire() rejects with UnavailableError and frees the lock if the reply is invalid (waitTime %i)',
   async (waitTime) => {
-    const fixture = stage()
+    const fixture = runtimeFixture()
     const cause = new Error('a reply that it does not declare')
-    fixture.engine.direction = async ({ op }, run) => {
+    fixture.engine.interceptor = async ({ op }, run) => {
       const reply = await run()
       if (op === 'lock.acquire') throw cause
       return reply
@@ -54,12 +59,12 @@ it.each([0, 1_000])(
       .catch((reason: unknown) => reason)
     expect(error).toMatchObject({ code: 'HOLDFAST_UNAVAILABLE', outcome: 'unknown', cause })
     await fixture.clock.advance(0)
-    expect(await elsewhere(fixture).isLocked()).toBe(false)
+    expect(await lockInOtherProcess(fixture).isLocked()).toBe(false)
   },
 )
 
 it('isLocked(), remainingTime() and forceRelease() reject after close()', async () => {
-  const fixture = stage()
+  const fixture = runtimeFixture()
   await fixture.runtime.close(0)
   await expect(fixture.lock().isLocked()).rejects.toBeInstanceOf(ClosedError)
   await expect(fixture.lock().remainingTime()).rejects.toBeInstanceOf(ClosedError)
@@ -75,9 +80,9 @@ function abortLater(controller: AbortController, microtasks: number): void {
 }
 
 it("release() returns 'expired', not 'stolen', if it finds another owner after the lease ran out", async () => {
-  const { clock, lock, engine } = stage()
+  const { clock, lock, engine } = runtimeFixture()
   const lease = await lock().acquire({ leaseTime: 1_000 })
-  engine.direction = async ({ op }, run, delivery) => {
+  engine.interceptor = async ({ op }, run, delivery) => {
     if (op !== 'lock.release') return run()
     // The release was sent before the deadline and delayed in transit.
     Object.assign(delivery, {

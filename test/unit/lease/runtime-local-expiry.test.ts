@@ -1,7 +1,7 @@
 /** A holder must consider its lease expired before the engine does. */
 import { describe, expect, test } from 'vitest'
 import { Holdfast, ManualClock } from '../../../src/index.js'
-import { stage } from '../../support/staged-engine.js'
+import { runtimeFixture } from '../../support/intercepting-engine.js'
 
 const open = async (options: { lockWatchdogTimeout?: number } = {}) => {
   const clock = new ManualClock()
@@ -78,14 +78,14 @@ describe('a lease expires locally before it expires in the engine', () => {
   })
 
   test('a suspension that only the uptime reveals makes the next watchdog tick confirm every lease', async () => {
-    const { clock, lock, engine } = stage()
+    const { clock, lock, engine } = runtimeFixture()
     clock.wall = () => 1_000_000 + clock.now()
     await lock('watched').acquire()
     const timedLease = await lock('bare').acquire({ leaseTime: 60_000 })
     clock.sleepMachine(30_000)
     expect(timedLease.held).toBe(true)
     await clock.advance(10_000)
-    const renewed = engine.asked.flatMap((operation) =>
+    const renewed = engine.requests.flatMap((operation) =>
       operation.op === 'lock.renew' ? operation.holds.map(({ name }) => name) : [],
     )
     expect(renewed.sort()).toEqual(['bare', 'watched'])
@@ -104,10 +104,10 @@ test('releasing a locally expired lease frees the lock before it expires in the 
 
 describe('the watchdog', () => {
   test('renews leases in batches of at most 100', async () => {
-    const { clock, lock, engine } = stage()
+    const { clock, lock, engine } = runtimeFixture()
     for (let i = 0; i < 250; i++) await lock(`lock ${i}`).acquire()
     await clock.advance(10_000)
-    const sizes = engine.asked.flatMap((asked) => (asked.op === 'lock.renew' ? [asked.holds.length] : []))
+    const sizes = engine.requests.flatMap((asked) => (asked.op === 'lock.renew' ? [asked.holds.length] : []))
     expect(sizes).toEqual([100, 100, 50])
   })
 

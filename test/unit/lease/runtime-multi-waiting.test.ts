@@ -9,17 +9,17 @@ import { MultiLockImpl, type MultiLock } from '../../../src/locks/multi-lock.js'
 import { resolveHoldfastOptions } from '../../../src/options/options.js'
 import { SemaphoreImpl } from '../../../src/synchronizers/semaphore/semaphore.js'
 import {
-  elsewhere,
-  silence,
-  stage,
-  watched,
-  type Direction,
-  type Stage,
-} from '../../support/staged-engine.js'
+  lockInOtherProcess,
+  neverReply,
+  runtimeFixture,
+  trackPromise,
+  type Interceptor,
+  type RuntimeFixture,
+} from '../../support/intercepting-engine.js'
 
 const LIMITS = { unavailableAfter: 5_000, commandTimeout: 1_000 }
 
-function multiLockOf(fixture: Stage, names: readonly string[] = ['x', 'y']): MultiLock {
+function multiLockOf(fixture: RuntimeFixture, names: readonly string[] = ['x', 'y']): MultiLock {
   return new MultiLockImpl(
     fixture.runtime,
     names.map((name) => fixture.lock(name)),
@@ -27,7 +27,7 @@ function multiLockOf(fixture: Stage, names: readonly string[] = ['x', 'y']): Mul
 }
 
 /** Another process on the same server. */
-function otherProcess(fixture: Stage): Runtime {
+function otherProcess(fixture: RuntimeFixture): Runtime {
   return new Runtime(new MemoryEngine(fixture.store), resolveHoldfastOptions({ clock: fixture.clock }))
 }
 
@@ -36,19 +36,19 @@ function lockOf(runtime: Runtime, name: string): PlainLeaseLock {
 }
 
 it('all multi-lock waiters reject with UnavailableError after an outage of unavailableAfter', async () => {
-  const fixture = stage(LIMITS)
-  fixture.engine.direction = silence
-  const calls = Array.from({ length: 20 }, () => watched(multiLockOf(fixture).acquire()))
+  const fixture = runtimeFixture(LIMITS)
+  fixture.engine.interceptor = neverReply
+  const calls = Array.from({ length: 20 }, () => trackPromise(multiLockOf(fixture).acquire()))
   await fixture.clock.advance(8_000)
   expect(calls.filter((call) => call.error instanceof UnavailableError)).toHaveLength(20)
 })
 
 it('a multi-lock caller that arrives during an outage retries for the full unavailableAfter', async () => {
-  const fixture = stage(LIMITS)
-  fixture.engine.direction = silence
-  const first = watched(multiLockOf(fixture).acquire())
+  const fixture = runtimeFixture(LIMITS)
+  fixture.engine.interceptor = neverReply
+  const first = trackPromise(multiLockOf(fixture).acquire())
   await fixture.clock.advance(4_000)
-  const second = watched(multiLockOf(fixture, ['y', 'z']).acquire())
+  const second = trackPromise(multiLockOf(fixture, ['y', 'z']).acquire())
   await fixture.clock.advance(3_500)
   expect([first.settled, second.settled]).toEqual([true, false])
   await fixture.clock.advance(4_000)
@@ -58,39 +58,41 @@ it('a multi-lock caller that arrives during an outage retries for the full unava
 it.each([700, 3_000])(
   'queued multi-lock callers with a waitTime of %i ms report a silent server as unavailable, not busy',
   async (waitTime) => {
-    const fixture = stage(LIMITS)
-    fixture.engine.direction = silence
-    const calls = Array.from({ length: 3 }, () => watched(multiLockOf(fixture).tryAcquire({ waitTime })))
+    const fixture = runtimeFixture(LIMITS)
+    fixture.engine.interceptor = neverReply
+    const calls = Array.from({ length: 3 }, () => trackPromise(multiLockOf(fixture).tryAcquire({ waitTime })))
     await fixture.clock.advance(waitTime + 100)
     for (const call of calls) expect(call.error).toBeInstanceOf(UnavailableError)
   },
 )
 
 it('queued multi-lock callers report a held lock as busy, not unavailable', async () => {
-  const fixture = stage(LIMITS)
+  const fixture = runtimeFixture(LIMITS)
   const held = await fixture.lock('y').acquire()
-  const calls = Array.from({ length: 3 }, () => watched(multiLockOf(fixture).tryAcquire({ waitTime: 700 })))
+  const calls = Array.from({ length: 3 }, () =>
+    trackPromise(multiLockOf(fixture).tryAcquire({ waitTime: 700 })),
+  )
   await fixture.clock.advance(800)
   for (const call of calls) expect(call).toEqual({ settled: true, value: null })
   await held.release()
 })
 
 it('a multi-lock rejects immediately if the server refuses the command', async () => {
-  const fixture = stage(LIMITS)
+  const fixture = runtimeFixture(LIMITS)
   const refusal = new EngineError('NOPERM', { kind: 'refused', outcome: 'not-applied' })
   const isAcquire = ({ op }: Operation): boolean => op.endsWith('.acquire')
-  fixture.engine.direction = (operation, run) => (isAcquire(operation) ? Promise.reject(refusal) : run())
+  fixture.engine.interceptor = (operation, run) => (isAcquire(operation) ? Promise.reject(refusal) : run())
   const fair = new PlainLeaseLock(fixture.runtime, { type: 'fair', name: 'y', displayName: 'y' }, true)
-  const call = watched(new MultiLockImpl(fixture.runtime, [fixture.lock('x'), fair]).acquire())
+  const call = trackPromise(new MultiLockImpl(fixture.runtime, [fixture.lock('x'), fair]).acquire())
   await fixture.clock.advance(10)
   expect(call.error).toBeInstanceOf(UnavailableError)
 })
 
 it('a multi-lock returns null, not an error, if waitTime interrupts its last attempt', async () => {
-  const fixture = stage(LIMITS)
-  const held = await elsewhere(fixture).acquire()
-  const call = watched(multiLockOf(fixture).tryAcquire({ waitTime: 400 }))
-  fixture.engine.direction = silentAfterFirst('multi.acquire', (run) => run())
+  const fixture = runtimeFixture(LIMITS)
+  const held = await lockInOtherProcess(fixture).acquire()
+  const call = trackPromise(multiLockOf(fixture).tryAcquire({ waitTime: 400 }))
+  fixture.engine.interceptor = silentAfterFirst('multi.acquire', (run) => run())
   await fixture.clock.advance(500)
   expect(call).toEqual({ settled: true, value: null })
   await held.release()
@@ -101,18 +103,18 @@ describe('a last attempt interrupted by waitTime still reports the earlier Repli
   const missing = new EngineError('too few', { kind: 'unavailable', outcome: 'unknown', shortfall })
 
   it('for a multi-lock', async () => {
-    const fixture = stage(LIMITS)
-    fixture.engine.direction = silentAfterFirst('multi.acquire', () => Promise.reject(missing))
-    const call = watched(multiLockOf(fixture).acquire({ waitTime: 800 }))
+    const fixture = runtimeFixture(LIMITS)
+    fixture.engine.interceptor = silentAfterFirst('multi.acquire', () => Promise.reject(missing))
+    const call = trackPromise(multiLockOf(fixture).acquire({ waitTime: 800 }))
     await fixture.clock.advance(900)
     expect(call.error).toBeInstanceOf(ReplicationError)
   })
 
   it('for a semaphore', async () => {
-    const fixture = stage(LIMITS)
-    fixture.engine.direction = silentAfterFirst('semaphore.acquire', () => Promise.reject(missing))
+    const fixture = runtimeFixture(LIMITS)
+    fixture.engine.interceptor = silentAfterFirst('semaphore.acquire', () => Promise.reject(missing))
     const semaphore = new SemaphoreImpl(fixture.runtime, { name: 's', displayName: 's' }, { permits: 1 })
-    const call = watched(semaphore.acquire({ waitTime: 800 }))
+    const call = trackPromise(semaphore.acquire({ waitTime: 800 }))
     await fixture.clock.advance(900)
     expect(call.error).toBeInstanceOf(ReplicationError)
   })
@@ -122,17 +124,17 @@ describe('a last attempt interrupted by waitTime still reports the earlier Repli
 function silentAfterFirst(
   op: Operation['op'],
   answer: (run: () => Promise<unknown>) => Promise<unknown>,
-): Direction {
+): Interceptor {
   let count = 0
   return (operation, run, delivery) => {
     if (operation.op === op) count += 1
-    return operation.op === op && count > 1 ? silence(operation, run, delivery) : answer(run)
+    return operation.op === op && count > 1 ? neverReply(operation, run, delivery) : answer(run)
   }
 }
 
 it('a multi-lock with a leaseTime keeps its acquired members while it waits for the rest', async () => {
   const random = vi.spyOn(Math, 'random').mockReturnValue(0.999)
-  const fixture = stage()
+  const fixture = runtimeFixture()
   const locks = new MultiLockImpl(
     fixture.runtime,
     ['a', 'b', 'c'].map((name) => fixture.lock(name)),
@@ -140,7 +142,7 @@ it('a multi-lock with a leaseTime keeps its acquired members while it waits for 
   const theirs = otherProcess(fixture)
   const other = (name: string) => lockOf(theirs, name)
   const last = await other('c').acquire()
-  const call = watched(locks.acquire({ leaseTime: 1_000 }))
+  const call = trackPromise(locks.acquire({ leaseTime: 1_000 }))
   // Lets the time that each round waits for a member grow.
   await fixture.clock.advance(20_000)
   const middle = await other('b').acquire()
@@ -158,12 +160,12 @@ it('a multi-lock with a leaseTime keeps its acquired members while it waits for 
 
 describe('multi-lock waiters leave one member free while the other is held for long', () => {
   it('even if each waiter found that member taken by another waiter', async () => {
-    const fixture = stage()
+    const fixture = runtimeFixture()
     const first = await fixture.lock('x').acquire()
     const second = await fixture.lock('y').acquire()
     const calls = Array.from({ length: 3 }, () => {
       const runtime = otherProcess(fixture)
-      return watched(
+      return trackPromise(
         new MultiLockImpl(runtime, [lockOf(runtime, 'x'), lockOf(runtime, 'y')]).using(() => 'done'),
       )
     })
@@ -181,9 +183,9 @@ describe('multi-lock waiters leave one member free while the other is held for l
   })
 
   it('even if another process has held that member meanwhile', async () => {
-    const fixture = stage()
+    const fixture = runtimeFixture()
     await lockOf(otherProcess(fixture), 'y').acquire()
-    const call = watched(multiLockOf(fixture).acquire())
+    const call = trackPromise(multiLockOf(fixture).acquire())
     const first = await lockOf(otherProcess(fixture), 'x').acquire()
     await fixture.clock.advance(20_000)
     await first.release()
@@ -193,10 +195,10 @@ describe('multi-lock waiters leave one member free while the other is held for l
 })
 
 it('a multi-lock stays held and renewed if one member refuses extend()', async () => {
-  const fixture = stage()
+  const fixture = runtimeFixture()
   const lease = await multiLockOf(fixture).acquire()
   let renewals = 0
-  fixture.engine.direction = ({ op }, run) => (op === 'lock.renew' && ++renewals === 1 ? refused() : run())
+  fixture.engine.interceptor = ({ op }, run) => (op === 'lock.renew' && ++renewals === 1 ? refused() : run())
   await expect(lease.extend(5_000)).rejects.toBeInstanceOf(UnavailableError)
   await fixture.clock.advance(90_000)
   expect(lease.held).toBe(true)
@@ -207,7 +209,7 @@ function refused(): Promise<never> {
 }
 
 it('confirm() on a multi-lock lease rejects after maxHold', async () => {
-  const fixture = stage()
+  const fixture = runtimeFixture()
   const lease = await multiLockOf(fixture).acquire({ maxHold: 1_000 })
   await fixture.clock.advance(2_000)
   await expect(lease.confirm(() => Promise.resolve([]))).rejects.toMatchObject({ reason: 'max-hold' })

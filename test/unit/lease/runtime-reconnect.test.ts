@@ -1,19 +1,19 @@
 /** What the watchdog does after a reconnect. */
 import { expect, it } from 'vitest'
-import { elsewhere, stage, type Stage } from '../../support/staged-engine.js'
+import { lockInOtherProcess, runtimeFixture, type RuntimeFixture } from '../../support/intercepting-engine.js'
 
-function reconnect({ engine }: Stage): void {
-  for (const listener of engine.linkListeners) listener()
+function reconnect({ engine }: RuntimeFixture): void {
+  for (const listener of engine.reconnectListeners) listener()
 }
 
-function renewals({ engine }: Stage): number {
-  return engine.asked.filter(({ op }) => op === 'lock.renew').length
+function renewals({ engine }: RuntimeFixture): number {
+  return engine.requests.filter(({ op }) => op === 'lock.renew').length
 }
 
 it('a reconnect renews all leases immediately, and aborts one that is gone', async () => {
-  const fixture = stage()
+  const fixture = runtimeFixture()
   const [kept, gone] = [await fixture.lock('kept').acquire(), await fixture.lock().acquire()]
-  await elsewhere(fixture).forceRelease()
+  await lockInOtherProcess(fixture).forceRelease()
   reconnect(fixture)
   await fixture.clock.advance(2)
   expect([kept.held, gone.held]).toEqual([true, false])
@@ -21,7 +21,7 @@ it('a reconnect renews all leases immediately, and aborts one that is gone', asy
 })
 
 it('a flapping connection causes at most one renewal a second, and the last reconnect is not skipped', async () => {
-  const fixture = stage()
+  const fixture = runtimeFixture()
   await fixture.lock().acquire()
   for (let times = 0; times < 50; times++) {
     reconnect(fixture)
@@ -36,11 +36,11 @@ it('a flapping connection causes at most one renewal a second, and the last reco
 })
 
 it('the runtime listens for reconnects only from the first lease until it closes', async () => {
-  const fixture = stage()
-  expect(fixture.engine.linkListeners.size).toBe(0)
+  const fixture = runtimeFixture()
+  expect(fixture.engine.reconnectListeners.size).toBe(0)
   const lease = await fixture.lock().acquire()
-  expect(fixture.engine.linkListeners.size).toBe(1)
+  expect(fixture.engine.reconnectListeners.size).toBe(1)
   await lease.release()
   await fixture.runtime.close(0)
-  expect(fixture.engine.linkListeners.size).toBe(0)
+  expect(fixture.engine.reconnectListeners.size).toBe(0)
 })

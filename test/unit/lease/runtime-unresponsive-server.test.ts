@@ -1,26 +1,31 @@
 /** The error messages for a server that accepts commands but never replies. */
 import { expect, it } from 'vitest'
 import { UnavailableError } from '../../../src/errors.js'
-import { silence, stage, watched, type Stage } from '../../support/staged-engine.js'
+import {
+  neverReply,
+  runtimeFixture,
+  trackPromise,
+  type RuntimeFixture,
+} from '../../support/intercepting-engine.js'
 
 /** Makes the engine send commands without ever receiving a reply. */
-function stopReplying({ engine, clock }: Stage): void {
-  engine.direction = (operation, run, delivery) => {
+function stopReplying({ engine, clock }: RuntimeFixture): void {
+  engine.interceptor = (operation, run, delivery) => {
     delivery.lastSentAtMs = clock.now()
-    return silence(operation, run, delivery)
+    return neverReply(operation, run, delivery)
   }
 }
 
 /** Returns the error message of an acquire without `waitTime` that fails. */
-async function acquireErrorMessage({ clock, lock }: Stage): Promise<string> {
-  const call = watched(lock().acquire())
+async function acquireErrorMessage({ clock, lock }: RuntimeFixture): Promise<string> {
+  const call = trackPromise(lock().acquire())
   await clock.advance(20_000)
   expect(call.error).toBeInstanceOf(UnavailableError)
   return (call.error as Error).message
 }
 
 it('after several unanswered commands, the error says how long the server has been silent', async () => {
-  const fixture = stage()
+  const fixture = runtimeFixture()
   Object.assign(fixture.engine, { connected: true })
   const lease = await fixture.lock('held').acquire()
   stopReplying(fixture)
@@ -28,27 +33,27 @@ it('after several unanswered commands, the error says how long the server has be
     /^Lock 'x': No answer in time: .*connected, but silent for 1\d s$/,
   )
   // A single attempt reports the same duration.
-  const once = watched(fixture.lock().tryAcquire())
+  const once = trackPromise(fixture.lock().tryAcquire())
   await fixture.clock.advance(3_000)
   expect(String(once.error)).toMatch(/connected, but silent for 23 s$/)
   void lease.release()
 })
 
 it('the error omits the silence after a recent reply, even if many concurrent commands time out', async () => {
-  const fixture = stage()
+  const fixture = runtimeFixture()
   Object.assign(fixture.engine, { connected: true })
   for (let round = 0; round < 2; round += 1) {
     stopReplying(fixture)
-    const calls = Array.from({ length: 10 }, (_, i) => watched(fixture.lock(String(i)).tryAcquire()))
+    const calls = Array.from({ length: 10 }, (_, i) => trackPromise(fixture.lock(String(i)).tryAcquire()))
     await fixture.clock.advance(3_000)
     for (const { error } of calls) expect(String(error)).toMatch(/No answer in time$/)
-    fixture.engine.direction = (_operation, run) => run()
+    fixture.engine.interceptor = (_operation, run) => run()
     await fixture.lock('other').isLocked()
   }
 })
 
 it('the error does not say "connected" if the client is disconnected', async () => {
-  const fixture = stage()
+  const fixture = runtimeFixture()
   Object.assign(fixture.engine, { connected: false })
   stopReplying(fixture)
   expect(await acquireErrorMessage(fixture)).toMatch(/No answer in time$/)

@@ -3,32 +3,32 @@ import { expect, it } from 'vitest'
 import { FencedLockImpl } from '../../../src/locks/fenced-lock.js'
 import {
   noConnection,
-  silence,
-  stage,
-  watched,
-  type Direction,
-  type Stage,
-} from '../../support/staged-engine.js'
+  neverReply,
+  runtimeFixture,
+  trackPromise,
+  type Interceptor,
+  type RuntimeFixture,
+} from '../../support/intercepting-engine.js'
 
-function fencedLock({ runtime }: Stage): FencedLockImpl {
+function fencedLock({ runtime }: RuntimeFixture): FencedLockImpl {
   return new FencedLockImpl(runtime, { type: 'fenced', name: 'x', displayName: 'x' })
 }
 
 /** Executes the operation and drops its reply. */
-const dropReply: Direction = async (operation, run, delivery) => {
+const dropReply: Interceptor = async (operation, run, delivery) => {
   await run()
-  return silence(operation, run, delivery)
+  return neverReply(operation, run, delivery)
 }
-const passThrough: Direction = (_operation, run) => run()
+const passThrough: Interceptor = (_operation, run) => run()
 
 it('a fenced acquire is retried after a lost reply, and returns the latest token', async () => {
-  const fixture = stage({ commandTimeout: 1_000 })
+  const fixture = runtimeFixture({ commandTimeout: 1_000 })
   const lock = fencedLock(fixture)
-  fixture.engine.direction = dropReply
-  const call = watched(lock.acquire())
+  fixture.engine.interceptor = dropReply
+  const call = trackPromise(lock.acquire())
   await fixture.clock.advance(1_000)
   expect(fixture.store.read('x').token).toBe(1)
-  fixture.engine.direction = passThrough
+  fixture.engine.interceptor = passThrough
   await fixture.clock.advance(1_000)
   expect(call.value?.held).toBe(true)
   expect(call.value?.token).toBe(fixture.store.read('x').token)
@@ -36,34 +36,34 @@ it('a fenced acquire is retried after a lost reply, and returns the latest token
 })
 
 it("a nested fenced acquire without a connection reuses the outer lease's token", async () => {
-  const fixture = stage({ commandTimeout: 1_000 })
+  const fixture = runtimeFixture({ commandTimeout: 1_000 })
   const lock = fencedLock(fixture)
   const outer = await lock.acquire()
-  fixture.engine.direction = noConnection
-  const nested = watched(lock.acquire({ within: outer }))
+  fixture.engine.interceptor = noConnection
+  const nested = trackPromise(lock.acquire({ within: outer }))
   await fixture.clock.advance(1_000)
   expect([nested.value?.held, nested.value?.token, outer.token]).toEqual([true, 1, 1])
 })
 
 it('a fenced acquire nested in a plain lease fails without a connection, because it has no token', async () => {
-  const fixture = stage({ commandTimeout: 1_000 })
+  const fixture = runtimeFixture({ commandTimeout: 1_000 })
   const outer = await fixture.lock().acquire()
-  fixture.engine.direction = noConnection
-  const nested = watched(fencedLock(fixture).acquire({ within: outer }))
+  fixture.engine.interceptor = noConnection
+  const nested = trackPromise(fencedLock(fixture).acquire({ within: outer }))
   await fixture.clock.advance(1_000)
   expect(nested.error).toMatchObject({ code: 'HOLDFAST_UNAVAILABLE', outcome: 'not-applied' })
   expect([outer.held, outer.holdCount]).toEqual([true, 1])
 })
 
 it('a fenced acquire nested in a plain lease requests a new token after a lost reply', async () => {
-  const fixture = stage({ commandTimeout: 1_000 })
+  const fixture = runtimeFixture({ commandTimeout: 1_000 })
   const outer = await fixture.lock().acquire()
-  fixture.engine.direction = dropReply
-  const first = watched(fencedLock(fixture).acquire({ within: outer }))
+  fixture.engine.interceptor = dropReply
+  const first = trackPromise(fencedLock(fixture).acquire({ within: outer }))
   await fixture.clock.advance(1_000)
   expect(first.error).toMatchObject({ code: 'HOLDFAST_UNAVAILABLE', outcome: 'unknown' })
-  fixture.engine.direction = passThrough
-  const second = watched(fencedLock(fixture).acquire({ within: outer }))
+  fixture.engine.interceptor = passThrough
+  const second = trackPromise(fencedLock(fixture).acquire({ within: outer }))
   await fixture.clock.advance(0)
   // The request whose reply was lost took token 1.
   expect(second.value?.token).toBe(2)
@@ -73,7 +73,7 @@ it('a fenced acquire nested in a plain lease requests a new token after a lost r
 })
 
 it('a fenced acquire fails and holds nothing if the token counter is at its maximum', async () => {
-  const fixture = stage()
+  const fixture = runtimeFixture()
   fixture.store.write('x', { ...fixture.store.read('x'), token: Number.MAX_SAFE_INTEGER })
   const lock = fencedLock(fixture)
   const wrongType = { code: 'HOLDFAST_WRONG_TYPE', lock: 'x', key: 'redisson_lock_token:{x}' }

@@ -5,12 +5,12 @@ import { MemoryEngine } from '../../../src/stores/memory/engine.js'
 import { Runtime } from '../../../src/lease/runtime.js'
 import { LeaderElection } from '../../../src/locks/leader.js'
 import { resolveHoldfastOptions, type HoldfastOptions } from '../../../src/options/options.js'
-import { stage, unavailable, watched } from '../../support/staged-engine.js'
+import { runtimeFixture, unavailable, trackPromise } from '../../support/intercepting-engine.js'
 
 const TARGET = { type: 'leader', name: 'x', displayName: 'x' } as const
 
 function election(options?: HoldfastOptions) {
-  const fixture = stage(options)
+  const fixture = runtimeFixture(options)
   const { clock, store } = fixture
   const operator = new LeaderElection(
     new Runtime(new MemoryEngine(store), resolveHoldfastOptions({ clock })),
@@ -28,7 +28,7 @@ it.each(['returns', 'throws'])(
   async (how) => {
     const { clock, pause, operator, leader } = election()
     let runs = 0
-    const leading = watched(
+    const leading = trackPromise(
       leader.run(async () => {
         runs += 1
         await pause(2_000)
@@ -46,7 +46,7 @@ it.each(['returns', 'throws'])(
 it('leader.run() keeps campaigning for the next term while replicas are unavailable', async () => {
   const { clock, engine, pause, operator, leader } = election()
   let runs = 0
-  const leading = watched(
+  const leading = trackPromise(
     leader.run(async ({ signal }) => {
       runs += 1
       while (runs === 1 && !signal.aborted) await pause(100)
@@ -54,7 +54,7 @@ it('leader.run() keeps campaigning for the next term while replicas are unavaila
     }),
   )
   await clock.advance(500)
-  engine.direction = async (operation, run) => {
+  engine.interceptor = async (operation, run) => {
     const reply = await run()
     if (!operation.op.endsWith('.acquire') || clock.now() > 60_000) return reply
     await pause(20)
@@ -73,7 +73,7 @@ it('leader.run() backs off between campaigns while the server is unavailable', a
   })
   await clock.advance(500)
   let attempts = 0
-  engine.direction = ({ op }, run) => {
+  engine.interceptor = ({ op }, run) => {
     if (!op.endsWith('.acquire')) return run()
     attempts += 1
     // Ends the test if there is no backoff.
@@ -96,28 +96,28 @@ it('returning from the leader.observe() iterator ends a pending next() and stops
   const { clock, leader, engine } = election()
   const changes = leader.observe()
   await changes.next()
-  const next = watched(changes.next())
-  const returned = watched(Promise.resolve(changes.return?.()))
+  const next = trackPromise(changes.next())
+  const returned = trackPromise(Promise.resolve(changes.return?.()))
   await clock.advance(0)
   expect([next.value, returned.value]).toEqual([
     { done: true, value: undefined },
     { done: true, value: undefined },
   ])
-  const before = engine.asked.length
+  const before = engine.requests.length
   await clock.advance(60_000)
-  expect(engine.asked).toHaveLength(before)
+  expect(engine.requests).toHaveLength(before)
 })
 
 it.each(['abort', 'close()'])('leader.run() stops backing off immediately on %s', async (how) => {
   const { clock, engine, runtime, pause, operator, leader } = election()
   const controller = new AbortController()
-  const leading = watched(
+  const leading = trackPromise(
     leader.run({ waitTime: 0, signal: controller.signal }, async ({ signal }) => {
       while (!signal.aborted) await pause(100)
     }),
   )
   await clock.advance(500)
-  engine.direction = ({ op }, run) => (op.endsWith('.acquire') ? unavailable('not-applied') : run())
+  engine.interceptor = ({ op }, run) => (op.endsWith('.acquire') ? unavailable('not-applied') : run())
   await operator.forceRelease()
   await clock.advance(20_000)
   expect(leading.settled).toBe(false)

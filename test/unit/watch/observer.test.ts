@@ -5,11 +5,11 @@ import type { Change, WatchKeys, WatchOptions } from '../../../src/index.js'
 import { DataWatch } from '../../../src/watch/watch.js'
 import { resolveWatchKeys, resolveWatchOptions } from '../../../src/watch/watch-options.js'
 import { Gate } from '../../contract/concurrency.js'
-import { stage, unavailable, type Stage } from '../../support/staged-engine.js'
+import { runtimeFixture, unavailable, type RuntimeFixture } from '../../support/intercepting-engine.js'
 
 /** Starts a watch on an engine whose replies the test controls. */
 async function startWatch(keys: WatchKeys, options: WatchOptions = {}) {
-  const { runtime, engine, clock, store }: Stage = stage()
+  const { runtime, engine, clock, store }: RuntimeFixture = runtimeFixture()
   const changes: string[] = []
   const onAny = ({ event, key, created }: Change): void =>
     void changes.push(`${created ? 'create' : event} ${key}`)
@@ -26,7 +26,7 @@ async function startWatch(keys: WatchKeys, options: WatchOptions = {}) {
   const remove = (key: string) => {
     store.write(key, FREE)
   }
-  const snapshotRequests = () => engine.asked.filter(({ op }) => op === 'watch.snapshot')
+  const snapshotRequests = () => engine.requests.filter(({ op }) => op === 'watch.snapshot')
   return { watch, changes, put, remove, engine, clock, snapshotRequests, runtime }
 }
 
@@ -38,7 +38,7 @@ describe('a watch', () => {
     // Let the minimum gap after the first snapshot pass.
     await clock.advance(50)
     const door = new Gate()
-    engine.direction = async (operation, run) => {
+    engine.interceptor = async (operation, run) => {
       const reply = await run()
       if (isSnapshot(operation)) await door.opened
       return reply
@@ -56,7 +56,7 @@ describe('a watch', () => {
   test('requests the remaining keys if the engine returns a partial snapshot', async () => {
     const keys = ['a', 'b', 'c']
     const { changes, put, engine, clock } = await startWatch(keys, { notifications: 'off' })
-    engine.direction = async (operation, run) => {
+    engine.interceptor = async (operation, run) => {
       const reply = await run()
       return isSnapshot(operation)
         ? { snapshots: (reply as { snapshots: unknown[] }).snapshots.slice(0, 2) }
@@ -74,12 +74,12 @@ describe('a watch', () => {
     })
     put('a', 'one')
     await clock.advance(50)
-    engine.direction = (operation, run) => (isSnapshot(operation) ? unavailable('not-applied') : run())
+    engine.interceptor = (operation, run) => (isSnapshot(operation) ? unavailable('not-applied') : run())
     remove('a')
     put('a', 'one')
     await clock.advance(3_000)
     expect(errors).toHaveLength(1)
-    engine.direction = (_operation, run) => run()
+    engine.interceptor = (_operation, run) => run()
     await clock.advance(1_000)
     expect(changes).toEqual(['create a', 'delete a', 'create a'])
   })
@@ -111,7 +111,7 @@ describe('a watch', () => {
 
   test('falls back to polling for ten intervals after a change that had no notification', async () => {
     const { watch, changes, engine, clock, snapshotRequests } = await startWatch('a', { interval: 100 })
-    engine.direction = async (operation, run) =>
+    engine.interceptor = async (operation, run) =>
       isSnapshot(operation)
         ? { snapshots: [{ type: 'string', fingerprint: 'unnotified', exact: true, ttlMs: -1 }] }
         : run()
@@ -129,17 +129,17 @@ describe('a watch', () => {
     for (const direction of ['healthy', 'stuck', 'failing'] as const) {
       const { watch, engine, clock, put } = await startWatch('a', { interval: 100, onError: () => undefined })
       put('a', 'one')
-      engine.direction = (_operation, run) => {
+      engine.interceptor = (_operation, run) => {
         if (direction === 'healthy') return run()
         return direction === 'stuck' ? new Promise(() => undefined) : unavailable('unknown')
       }
       await clock.advance(1_050)
-      const asked = engine.asked.length
+      const asked = engine.requests.length
       const closing = watch.close()
       await clock.advance(0)
       await closing
       await clock.advance(60_000)
-      expect(engine.asked.length, direction).toBe(asked)
+      expect(engine.requests.length, direction).toBe(asked)
     }
   })
 })

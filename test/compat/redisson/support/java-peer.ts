@@ -5,7 +5,7 @@ import { existsSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 import type { Readable, Writable } from 'node:stream'
 import { eventually } from '../../../support/eventually.js'
-import { turnOf, type Turn, type TurnsPlan } from '../../../support/java-turns.js'
+import { parseTurn, type Turn, type TurnsPlan } from '../../../support/java-turns.js'
 import type { RedissonPeer } from '../../../../tools/servers/redisson-peer.mjs'
 
 /** A number goes as int or long, whichever the method takes. */
@@ -200,7 +200,7 @@ export class JavaThread {
       ...[threads, beginAt, endAt, holdMs, restMs].map(String),
     )
     if (typeof turns === 'string' || turns === null) throw new Error('no list of turns')
-    return turns.map(turnOf)
+    return turns.map(parseTurn)
   }
 }
 

@@ -9,14 +9,14 @@ import { connectTo } from '../../../../src/stores/redis/clients/connect.js'
 import { Holdfast } from '../../../../src/index.js'
 import { ensureRelease } from '../../../../tools/test/release.mjs'
 import {
-  ASKS_FOR_TLS,
+  TLS_QUERY_STRINGS,
   makeCertificateFiles,
-  only,
+  onlyInstalled,
   type CertificateFiles,
 } from '../../../support/addresses.js'
 import { eventually } from '../../../support/eventually.js'
 import '../../../support/glide.js'
-import { Link } from '../../../support/link.js'
+import { RespConnection } from '../../../support/resp-connection.js'
 import { freePort } from '../../../support/ports.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
 
@@ -40,9 +40,9 @@ afterAll(async () => {
 })
 
 /** Hands a lock from one client to another, which needs the connection for messages too. */
-async function handOver(url: string, library: string, server: Pick<Link, 'send'>): Promise<void> {
+async function handOver(url: string, library: string, server: Pick<RespConnection, 'send'>): Promise<void> {
   const name = `job-${names++}`
-  const own = await connectTo(url, LONG, only(library))
+  const own = await connectTo(url, LONG, onlyInstalled(library))
   const [holder, waiter] = [new Holdfast(own.client), new Holdfast(own.client)]
   const lease = await holder.lock(name).acquire()
   const waiting = waiter.lock(name).acquire()
@@ -56,7 +56,7 @@ async function handOver(url: string, library: string, server: Pick<Link, 'send'>
 /** The database in which a lock over this address is stored. */
 async function databaseOf(url: string, library: string, connect = connectTo): Promise<string | undefined> {
   await plain.send('FLUSHALL')
-  const own = await connect(url, LONG, only(library))
+  const own = await connect(url, LONG, onlyInstalled(library))
   const holdfast = new Holdfast(own.client)
   const keyspace = await holdfast.lock('job').using(() => plain.send('INFO', 'keyspace'))
   await holdfast.close()
@@ -81,7 +81,8 @@ describe.each([...LIBRARIES, GLIDE])('with %s', (library) => {
 it.each(['ioredis', 'redis', GLIDE])(
   '%s refuses an unknown CA, and a server without TLS',
   async (library) => {
-    const refusal = (url: string) => connectTo(url, 100, only(library)).then(() => 'connected', String)
+    const refusal = (url: string) =>
+      connectTo(url, 100, onlyInstalled(library)).then(() => 'connected', String)
     const outcomes = await Promise.all([
       refusal(`rediss://127.0.0.1:${secure.port}`),
       ...['tls=true', 'ssl=true', 'sslmode=no-verify'].map((query) => refusal(`${plain.url}?${query}`)),
@@ -91,11 +92,11 @@ it.each(['ioredis', 'redis', GLIDE])(
 )
 
 it.each(['ioredis', 'redis'])('%s uses TLS for every spelling', async (library) => {
-  for (const query of ASKS_FOR_TLS) {
+  for (const query of TLS_QUERY_STRINGS) {
     const own = await connectTo(
       `redis://127.0.0.1:${secure.port}?${query}&sslrootcert=${files.ca}`,
       LONG,
-      only(library),
+      onlyInstalled(library),
     )
     await own.close()
   }
@@ -132,12 +133,12 @@ describe.each(LIBRARIES)('with %s', (library) => {
 
   it('presents a client certificate on every connection', async () => {
     // This connection has no certificate, so it has to be open already.
-    await using admin = await Link.open(secure.port, secure.access)
+    await using admin = await RespConnection.open(secure.port, secure.access)
     await admin.send('CONFIG', 'SET', 'tls-auth-clients', 'yes')
     try {
       const url = `rediss://127.0.0.1:${secure.port}?sslrootcert=${files.ca}`
       await handOver(`${url}&sslcert=${files.cert}&sslkey=${files.key}`, library, admin)
-      await expect(connectTo(url, 100, only(library))).rejects.toThrow()
+      await expect(connectTo(url, 100, onlyInstalled(library))).rejects.toThrow()
     } finally {
       await admin.send('CONFIG', 'SET', 'tls-auth-clients', 'no')
     }
@@ -173,7 +174,7 @@ it('connects with ioredis to a cluster that is down at first', async () => {
   const args = ['--cluster-enabled', 'yes', '--cluster-announce-ip', '127.0.0.1']
   await using node = await startRedis({ args: [...args, '--cluster-port', String(await freePort())] })
   await node.send('CLUSTER', 'ADDSLOTSRANGE', 1, 16_383)
-  const connecting = connectTo(`redis+cluster://127.0.0.1:${node.port}`, LONG, only('ioredis'))
+  const connecting = connectTo(`redis+cluster://127.0.0.1:${node.port}`, LONG, onlyInstalled('ioredis'))
   const wasChecked = async () => String(await node.send('INFO', 'commandstats')).includes('cluster|info')
   await eventually(wasChecked, "the client's ready check has failed")
   await node.send('CLUSTER', 'ADDSLOTS', 0)
@@ -184,10 +185,12 @@ it('connects with ioredis to a cluster that is down at first', async () => {
 
 it('says what valkey-glide lacks', async () => {
   const certified = `rediss://127.0.0.1:${secure.port}?sslcert=${files.cert}&sslkey=${files.key}`
-  await expect(connectTo(certified, LONG, only(GLIDE))).rejects.toThrow(
+  await expect(connectTo(certified, LONG, onlyInstalled(GLIDE))).rejects.toThrow(
     /does not support client certificates/,
   )
-  await expect(connectTo(`unix://${plain.dir}/redis.sock`, LONG, only(GLIDE))).rejects.toThrow(/Unix sockets/)
+  await expect(connectTo(`unix://${plain.dir}/redis.sock`, LONG, onlyInstalled(GLIDE))).rejects.toThrow(
+    /Unix sockets/,
+  )
 })
 
 it('keeps a refused password out of the error and its causes', async () => {

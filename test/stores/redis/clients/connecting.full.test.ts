@@ -11,7 +11,7 @@ const FOR_EVER = 3_600_000
 
 let cluster: TestCluster
 beforeAll(async () => {
-  cluster = await startCluster({ replicas: 0, calm: true })
+  cluster = await startCluster({ replicas: 0, noFailover: true })
 }, LONG)
 afterAll(() => cluster[Symbol.asyncDispose]())
 

@@ -10,7 +10,7 @@ import {
 import { describe, expect, it } from 'vitest'
 import { createAdapter, subscriberFrom } from '../../../../src/stores/redis/clients/detect.js'
 import { GlideClient, GlideClusterClient } from '../../../support/glide.js'
-import { hiding } from '../../../support/hidden.js'
+import { withoutMembers } from '../../../support/client-internals.js'
 
 const NO_EVENTS = { onMessage: () => undefined, onResync: () => undefined, onDown: () => undefined }
 
@@ -97,7 +97,7 @@ describe('recognising a client', () => {
   it.each(Object.entries(SEVERAL_DATABASES))('refuses a client of createMultiDb%s', (form, made) => {
     const message = new RegExp(`got a client from createMultiDb${form}, .* pass a client from create${form}$`)
     const { client: several } = made as Made
-    const hidden = [several, several.withTypeMapping({})].map((client) => hiding(client, ['_mgr']))
+    const hidden = [several, several.withTypeMapping({})].map((client) => withoutMembers(client, ['_mgr']))
     // The library returns a pair with a controller.
     for (const client of [several, several.withTypeMapping({}), made, ...hidden]) {
       expect(() => createAdapter(client)).toThrow(TypeError)

@@ -17,7 +17,7 @@ describe('a cluster over valkey-glide 2', () => {
   let port: ClientAdapter
 
   beforeAll(async () => {
-    cluster = await startCluster({ calm: true })
+    cluster = await startCluster({ noFailover: true })
   }, LONG_MS)
   beforeEach(async () => {
     client = await GlideClusterClient.createClient({

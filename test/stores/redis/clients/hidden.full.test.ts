@@ -9,8 +9,8 @@ import { SUITES } from '../../../contract/suites.js'
 import { TOPOLOGIES } from '../../../contract/topologies.js'
 import { Harness } from '../../../contract/harness.js'
 import { eventually } from '../../../support/eventually.js'
-import { hiding, PRIVATE } from '../../../support/hidden.js'
-import { PRIMARY_NAME, startWatched, type Watched } from '../../../support/sentinel.js'
+import { withoutMembers, CLIENT_INTERNALS } from '../../../support/client-internals.js'
+import { PRIMARY_NAME, startSentinelGroup, type SentinelGroup } from '../../../support/sentinel.js'
 import { INCR, delivery, run } from './calls.js'
 
 const LONG = 60_000
@@ -20,7 +20,7 @@ function hidden(name: 'ioredis 6' | 'node-redis 6'): ClientKind {
   const kind = CLIENTS[name]
   const open: ClientKind['open'] = async (entry) => {
     const client = await kind.open(entry)
-    return { ...client, raw: hiding(client.raw, PRIVATE[library]) }
+    return { ...client, raw: withoutMembers(client.raw, CLIENT_INTERNALS[library]) }
   }
   return { ...kind, open }
 }
@@ -33,16 +33,16 @@ describe.each(['ioredis 6', 'node-redis 6'] as const)('over %s that hides its pr
 })
 
 describe('behind Sentinels, over node-redis that hides its private parts', () => {
-  let watched: Watched
+  let watched: SentinelGroup
   beforeAll(async () => {
-    watched = await startWatched({ proxied: true, calm: true })
+    watched = await startSentinelGroup({ proxied: true, noFailover: true })
   }, LONG)
   afterAll(() => watched[Symbol.asyncDispose]())
 
   it.each(['node-redis 5', 'node-redis 6'] as const)('%s sends once, and replicas confirm', async (name) => {
     const ports = watched.sentinels.map((sentinel) => watched.portOf(sentinel))
     const client = await CLIENTS[name].open({ kind: 'sentinel', ports, name: PRIMARY_NAME })
-    const raw = hiding(client.raw, PRIVATE['node-redis'])
+    const raw = withoutMembers(client.raw, CLIENT_INTERNALS['node-redis'])
     const port = createAdapter(raw)
     const primary = await watched.primary()
     const call = { script: INCR, keys: [name], args: [] }

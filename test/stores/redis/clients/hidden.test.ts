@@ -4,7 +4,7 @@ import { createAdapter } from '../../../../src/stores/redis/clients/detect.js'
 import { passThroughRun } from '../../../../src/stores/redis/clients/adapter.js'
 import { Holdfast } from '../../../../src/index.js'
 import { eventually } from '../../../support/eventually.js'
-import { hiding, PRIVATE } from '../../../support/hidden.js'
+import { withoutMembers, CLIENT_INTERNALS } from '../../../support/client-internals.js'
 import { startProxy } from '../../../support/proxy.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
 import { INCR, delivery, run } from './calls.js'
@@ -23,7 +23,7 @@ describe.each(COUNTING)('$name that hides its private parts', (variant: Variant)
   it('knows of each call whether it was sent once', async () => {
     const proxy = await startProxy({ port: server.port })
     const client = await open(variant, proxy.port)
-    const port = createAdapter(hiding(client.raw as object, PRIVATE[variant.library]))
+    const port = createAdapter(withoutMembers(client.raw as object, CLIENT_INTERNALS[variant.library]))
     const call = { script: INCR, keys: [variant.name], args: [] }
     await run(port, INCR, [variant.name])
     const calm = delivery()
@@ -44,7 +44,7 @@ describe.each(COUNTING)('$name that hides its private parts', (variant: Variant)
 
   it('does not say "released" of a lock that somebody else has', async () => {
     const client = await open(variant, server.port)
-    const holdfast = new Holdfast(hiding(client.raw as object, PRIVATE[variant.library]))
+    const holdfast = new Holdfast(withoutMembers(client.raw as object, CLIENT_INTERNALS[variant.library]))
     const lock = holdfast.lock(`stolen:${variant.name}`)
     const lease = await lock.acquire()
     await server.send('DEL', lock.name)
@@ -59,7 +59,7 @@ describe.each(COUNTING)('$name that hides its private parts', (variant: Variant)
 it('a client of valkey-glide that hides them has locks, and says so when it is closed', async () => {
   await using server = await startRedis()
   const client = await open(VALKEY_GLIDE_2, server.port)
-  const view = hiding(client.raw as object, PRIVATE['valkey-glide'])
+  const view = withoutMembers(client.raw as object, CLIENT_INTERNALS['valkey-glide'])
   const holdfast = new Holdfast(view, { replication: { acks: 0 } })
   const lease = await holdfast.lock('glide').acquire()
   expect(await holdfast.lock('glide').tryAcquire()).toBeNull()

@@ -110,7 +110,7 @@ describe('a server that moves', () => {
       await port.runAndWait({ script: INCR, keys: ['key'], args: [] }, delivery(), NO_REPLICAS)
       expect(before.count(ASKS_FOR_NOTICES)).toBe(usersOwn)
 
-      before.tell(moving(after.port), ASKS_FOR_NOTICES)
+      before.inject(moving(after.port), ASKS_FOR_NOTICES)
       await eventually(() => before.connections === OF_OURS, "the user's client has gone over")
       before.close()
       await diary.hearsAgain(server)
@@ -128,7 +128,7 @@ describe('a server that moves', () => {
     const subscriber = subscriberFrom(client, diary)
     try {
       await subscriber.subscribe('channel')
-      before.tell(moving(after.port), ASKS_FOR_NOTICES)
+      before.inject(moving(after.port), ASKS_FOR_NOTICES)
       await diary.hearsAgain(server)
     } finally {
       await subscriber.close()

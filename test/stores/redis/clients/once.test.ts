@@ -6,7 +6,7 @@ import type { Endpoint } from '../../../contract/topologies.js'
 import { startCluster, type TestCluster } from '../../../support/cluster.js'
 import { eventually } from '../../../support/eventually.js'
 import type { Proxy } from '../../../support/proxy.js'
-import { PRIMARY_NAME, startWatched, type Watched } from '../../../support/sentinel.js'
+import { PRIMARY_NAME, startSentinelGroup, type SentinelGroup } from '../../../support/sentinel.js'
 import type { RedisServer } from '../../../support/server.js'
 import { failure, INCR, delivery, run } from './calls.js'
 import { passThroughRun } from '../../../../src/stores/redis/clients/adapter.js'
@@ -49,11 +49,11 @@ async function answerLost(
 }
 
 describe('a script whose answer is lost', () => {
-  let watched: Watched
+  let watched: SentinelGroup
   let cluster: TestCluster
   beforeAll(async () => {
-    watched = await startWatched({ proxied: true, calm: true })
-    cluster = await startCluster({ proxied: true, replicas: 0, calm: true })
+    watched = await startSentinelGroup({ proxied: true, noFailover: true })
+    cluster = await startCluster({ proxied: true, replicas: 0, noFailover: true })
   }, LONG)
   afterAll(async () => {
     await watched[Symbol.asyncDispose]()

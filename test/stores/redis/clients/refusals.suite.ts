@@ -5,7 +5,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from
 import { createAdapter } from '../../../../src/stores/redis/clients/detect.js'
 import { type ClientAdapter, passThroughRun } from '../../../../src/stores/redis/clients/adapter.js'
 import { eventually } from '../../../support/eventually.js'
-import { Link } from '../../../support/link.js'
+import { RespConnection } from '../../../support/resp-connection.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
 import { failure, HGET, INCR, delivery, run, script, SET } from './calls.js'
 import { open, type OpenClient, type Variant } from './variants.js'
@@ -121,7 +121,7 @@ export function describeRefusals(variant: Variant): void {
       await configured(
         { 'key-load-delay': '5000', 'loading-process-events-interval-bytes': '1024' },
         async () => {
-          const link = await Link.open(server.port)
+          const link = await RespConnection.open(server.port)
           // A command that comes early may be answered only after all has been loaded.
           await eventually(async () => {
             const state = { loading: true }
@@ -142,7 +142,7 @@ export function describeRefusals(variant: Variant): void {
     it('BUSY with a script of somebody else: unavailable (fault tool P18)', async () => {
       await run(port, INCR)
       await configured({ 'busy-reply-threshold': '50' }, async () => {
-        const link = await Link.open(server.port)
+        const link = await RespConnection.open(server.port)
         const endless = link.send('EVAL', 'while true do end', '0').catch((error: unknown) => error)
         await eventually(
           () =>

@@ -5,13 +5,13 @@ import { OBJECT_KINDS, type ObjectKind } from '../../../../src/engine/facts.js'
 import { Holdfast, RedisGuard } from '../../../../src/index.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
 import { rulesFor } from '../../../support/acl-page.js'
-import { documentedRights } from '../../../support/rights.js'
+import { documentedAclRules } from '../../../support/acl-rules.js'
 
 /** Written for all that are "as lock", also for those that tell nobody there. */
 const LOCK_CHANNEL = '&redisson_lock__channel:*'
 
 it.each(OBJECT_KINDS)('the page has the rules for %s, and no others', (object) => {
-  const [needed, written] = [documentedRights([object], 'app:*'), rulesFor(object)]
+  const [needed, written] = [documentedAclRules([object], 'app:*'), rulesFor(object)]
   expect(needed.filter((rule) => !written.includes(rule))).toEqual([])
   expect(written.filter((rule) => !needed.includes(rule) && rule !== LOCK_CHANNEL)).toEqual([])
 })

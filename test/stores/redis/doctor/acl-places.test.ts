@@ -42,7 +42,7 @@ describe('with the rules of the page', () => {
   it(
     'a lock works in a cluster, over each client',
     async () => {
-      await using cluster = await startCluster({ calm: true })
+      await using cluster = await startCluster({ noFailover: true })
       for (const node of cluster.nodes) await allow(node, rulesFor('lock', 'in a cluster'))
       for (const library of ['ioredis', 'ioredis5', 'redis', 'redis5', '@valkey/valkey-glide']) {
         const find = async (name: string): Promise<unknown> =>

@@ -6,7 +6,7 @@ import { OBJECT_KINDS } from '../../../../src/engine/facts.js'
 import { requiredCommands, ACL_REQUIREMENTS } from '../../../../src/stores/redis/doctor/requirements.js'
 import { createsKey, probeCommand } from '../../../../src/stores/redis/doctor/probes.js'
 import { IOREDIS_6, NODE_REDIS_6, type Variant } from '../clients/variants.js'
-import { documentedRights } from '../../../support/rights.js'
+import { documentedAclRules } from '../../../support/acl-rules.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
 import { codesIn, found, member, memberOver } from './stage.js'
 
@@ -40,7 +40,7 @@ describe.each([IOREDIS_6, NODE_REDIS_6])('with $name', (variant) => {
   test('the rights that the documents ask for suffice, and nothing stays on the server', async () => {
     const objects = OBJECT_KINDS.filter((object) => object !== 'watch')
     const report = await examined(
-      [...OF_CLIENTS, ...documentedRights(objects, 'app:*')],
+      [...OF_CLIENTS, ...documentedAclRules(objects, 'app:*')],
       { objects },
       variant,
     )

@@ -9,7 +9,7 @@ import { slotOf } from '../../../../src/stores/redis/clients/slot.js'
 import { startCluster, type TestCluster } from '../../../support/cluster.js'
 import { startMasters } from '../../../support/masters.js'
 import { startReplicas, type Replicas } from '../../../support/replicas.js'
-import { PRIMARY_NAME, startWatched } from '../../../support/sentinel.js'
+import { PRIMARY_NAME, startSentinelGroup } from '../../../support/sentinel.js'
 import { eventually } from '../../../support/eventually.js'
 import { codesIn, found, member, memberOver } from './stage.js'
 
@@ -147,7 +147,7 @@ describe('the members of a red lock', () => {
 })
 
 test('behind Sentinels the primary is asked, and after a switch the new one', async () => {
-  await using servers = await startWatched()
+  await using servers = await startSentinelGroup()
   const addresses = servers.sentinels.map(({ port }) => ({ host: '127.0.0.1', port }))
   const ioredis = new Redis({ sentinels: addresses, name: PRIMARY_NAME, failoverDetector: true })
   const nodeRedis = createSentinel({ name: PRIMARY_NAME, sentinelRootNodes: addresses })

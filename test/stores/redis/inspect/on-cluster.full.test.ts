@@ -7,7 +7,7 @@ import { startCluster, type TestCluster } from '../../../support/cluster.js'
 
 let cluster: TestCluster
 beforeAll(async () => {
-  cluster = await startCluster({ replicas: 0, calm: true })
+  cluster = await startCluster({ replicas: 0, noFailover: true })
 }, 60_000)
 afterAll(() => cluster[Symbol.asyncDispose]())
 

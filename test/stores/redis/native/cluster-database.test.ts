@@ -4,7 +4,7 @@ import { connectTo } from '../../../../src/stores/redis/clients/connect.js'
 import { Holdfast } from '../../../../src/index.js'
 import { eventually } from '../../../support/eventually.js'
 import '../../../support/glide.js'
-import { nativeDeleter } from '../../../support/native-commands.js'
+import { findCompareAndDelete } from '../../../support/native-commands.js'
 import { freePort } from '../../../support/ports.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
 
@@ -21,7 +21,7 @@ async function startOne(args: readonly string[]): Promise<RedisServer> {
 
 async function hasSeveral(): Promise<boolean> {
   await using server = await startRedis()
-  return (await nativeDeleter((...words) => server.send(...words))) === 'delifeq'
+  return (await findCompareAndDelete((...words) => server.send(...words))) === 'delifeq'
 }
 
 test.each(['redis', '@valkey/valkey-glide'])(

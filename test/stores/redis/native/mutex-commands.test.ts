@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest'
 import type { Mutex } from '../../../../src/index.js'
 import { openScene, type Scene } from '../../../faults/support/fixture.js'
 import { eventually } from '../../../support/eventually.js'
-import { nativeDeleter } from '../../../support/native-commands.js'
+import { findCompareAndDelete } from '../../../support/native-commands.js'
 
 /** A mutex of a Holdfast that knows already that the commands are there. */
 async function ready(scene: Scene, name: string, client?: object): Promise<Mutex> {
@@ -115,7 +115,7 @@ test('the rest of a minimum hold is not put over somebody else', async () => {
 
 test('who may not use the commands gets the same by script, and is refused only once', async () => {
   await using scene = await openScene()
-  const deleter = await nativeDeleter((...words) => scene.command(...words))
+  const deleter = await findCompareAndDelete((...words) => scene.command(...words))
   await scene.command('ACL', 'SETUSER', 'narrow', 'on', 'nopass', '~*', '&*', '+@all', `-${String(deleter)}`)
   const client = scene.ioredis({ username: 'narrow', password: 'any' })
   const mutex = scene.holdfast({}, client).mutex('m')

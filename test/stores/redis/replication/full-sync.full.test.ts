@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import { IOREDIS_6, NODE_REDIS_6 } from '../clients/variants.js'
 import { codesIn, found, member } from '../doctor/stage.js'
 import { eventually } from '../../../support/eventually.js'
-import { followedBy } from '../../../support/replicas.js'
+import { waitForReplicas } from '../../../support/replicas.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
 
 const LONG = 90_000
@@ -58,7 +58,7 @@ test(
   async () => {
     await using primary = await startSlow()
     await using first = await follow(primary)
-    await followedBy(primary, 1)
+    await waitForReplicas(primary, 1)
     await primary.send('CONFIG', 'SET', 'rdb-key-save-delay', ENDLESS)
     await using second = await follow(primary)
     await copies(primary)
@@ -73,7 +73,7 @@ test(
   async () => {
     await using primary = await startSlow()
     await using replica = await follow(primary)
-    await followedBy(primary, 1)
+    await waitForReplicas(primary, 1)
     await using one = await member(NODE_REDIS_6, primary.port)
     const lock = one.holdfast.lock('orders')
     await lock.using(() => undefined)

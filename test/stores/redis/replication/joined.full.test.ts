@@ -6,7 +6,7 @@ import { VALKEY_GLIDE_2, IOREDIS_6, NODE_REDIS_6 } from '../clients/variants.js'
 import { member } from '../doctor/stage.js'
 import { eventually } from '../../../support/eventually.js'
 import { startProxy } from '../../../support/proxy.js'
-import { followedBy } from '../../../support/replicas.js'
+import { waitForReplicas } from '../../../support/replicas.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
 import { countOf } from './stage.js'
 
@@ -41,7 +41,7 @@ const OBJECTS: Readonly<Record<string, (holdfast: Holdfast, name: string) => Pro
 
 async function joined(primary: RedisServer): Promise<RedisServer> {
   const replica = await startRedis({ args: ['--replicaof', `127.0.0.1 ${String(primary.port)}`] })
-  await followedBy(primary, 1)
+  await waitForReplicas(primary, 1)
   await sleep(OUTDATED_MS)
   return replica
 }
@@ -98,7 +98,7 @@ test(
     await lock.using(() => undefined)
     await using replica = await joined(primary)
     // The grant has been answered by then.
-    proxy.dropReply(({ request }) => request?.name === 'INFO' && request.words[1] === 'replication', 1)
+    proxy.dropReply(({ request }) => request?.name === 'INFO' && request.argv[1] === 'replication', 1)
     const lease = await lock.acquire({ waitTime: 20_000 })
     expect(await countOf(primary, 'wait')).toBeGreaterThan(0)
     expect([await lease.release(), replica.running]).toEqual(['released', true])

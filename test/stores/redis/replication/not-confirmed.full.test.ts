@@ -6,7 +6,7 @@ import { member } from '../doctor/stage.js'
 import { eventually } from '../../../support/eventually.js'
 import { startProxy, type Proxy } from '../../../support/proxy.js'
 import type { Request } from '../../../support/proxy-rules.js'
-import { followedBy, startReplicas } from '../../../support/replicas.js'
+import { waitForReplicas, startReplicas } from '../../../support/replicas.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
 import { countOf } from './stage.js'
 
@@ -98,9 +98,9 @@ test('how many replicas a demoted primary has says nothing of the one that takes
   await primary.send('REPLICAOF', '127.0.0.1', String(next.port))
   await using one = await member(IOREDIS_6, proxy.port)
   const acquiring = one.holdfast.lock('orders').acquire({ waitTime: 60_000 })
-  const asks = ({ words }: Request): boolean => words[1] === 'replication'
+  const asks = ({ argv }: Request): boolean => argv[1] === 'replication'
   await eventually(() => proxy.count(asks) > 0, 'the old one is asked for its replicas')
-  await followedBy(next, 1)
+  await waitForReplicas(next, 1)
   // The same address, as behind a balancer or a name.
   proxy.retarget(next.port)
   proxy.cutAll()

@@ -197,7 +197,7 @@ describe.each([IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2])(
       using proxy = await startProxy({ port: server.port })
       const client = await open(variant, proxy.port)
       const holdfast = new Holdfast(client.raw as object, { commandTimeout: 300 })
-      const isQuestion = ({ words }: Request): boolean => words.join(' ') === 'INFO replication'
+      const isQuestion = ({ argv }: Request): boolean => argv.join(' ') === 'INFO replication'
       const gate = proxy.holdReplies(({ request }) => request !== undefined && isQuestion(request))
       const waiting = holdfast.lock('a').acquire({ waitTime: 10_000 })
       await eventually(() => proxy.count(isQuestion) > 1, 'a second question')

@@ -4,7 +4,7 @@ import * as scripts from '../../../../src/stores/redis/scripts.js'
 import { permitId } from '../../../compat/imitation/permit-semaphore.js'
 import { serverTime, text, zset } from '../../../compat/imitation/snapshot.js'
 import { raw } from '../../../support/raw.js'
-import { documentedRights } from '../../../support/rights.js'
+import { documentedAclRules } from '../../../support/acl-rules.js'
 import {
   onPermitServer,
   A,
@@ -467,7 +467,7 @@ describe('what is in the way', () => {
   })
 
   test('the documented rights are enough for everything', async () => {
-    await link.command('ACL', 'SETUSER', 'app', 'on', 'nopass', ...documentedRights(['permitSemaphore'], N))
+    await link.command('ACL', 'SETUSER', 'app', 'on', 'nopass', ...documentedAclRules(['permitSemaphore'], N))
     const app = await raw(server.port)
     await app.command('AUTH', 'app', 'x')
     await seed(3, { [D]: 1_000 })

@@ -4,29 +4,30 @@ import { createSentinel } from 'redis'
 import { Holdfast } from 'holdfast'
 import { expect, it } from 'vitest'
 import { eventually } from '../../../support/eventually.js'
-import { PRIMARY_NAME, startWatched, type Watched } from '../../../support/sentinel.js'
+import { PRIMARY_NAME, startSentinelGroup, type SentinelGroup } from '../../../support/sentinel.js'
 
 const LONG = 120_000
 const PAUSE_MS = 30_000
 /** Names that were granted. */
 type Granted = Set<string>
 
-const CLIENTS: Readonly<Record<string, (servers: Watched) => Promise<{ raw: object; destroy(): unknown }>>> =
-  {
-    ioredis: (servers) => {
-      const sentinels = servers.sentinels.map(({ port }) => ({ host: '127.0.0.1', port }))
-      const client = new Redis({ sentinels, name: PRIMARY_NAME, failoverDetector: true })
-      client.on('error', () => undefined)
-      return Promise.resolve({ raw: client, destroy: () => client.disconnect() })
-    },
-    'node-redis': async (servers) => {
-      const sentinelRootNodes = servers.sentinels.map(({ port }) => ({ host: '127.0.0.1', port }))
-      const client = createSentinel({ name: PRIMARY_NAME, sentinelRootNodes })
-      client.on('error', () => undefined)
-      await client.connect()
-      return { raw: client, destroy: () => client.destroy() }
-    },
-  }
+const CLIENTS: Readonly<
+  Record<string, (servers: SentinelGroup) => Promise<{ raw: object; destroy(): unknown }>>
+> = {
+  ioredis: (servers) => {
+    const sentinels = servers.sentinels.map(({ port }) => ({ host: '127.0.0.1', port }))
+    const client = new Redis({ sentinels, name: PRIMARY_NAME, failoverDetector: true })
+    client.on('error', () => undefined)
+    return Promise.resolve({ raw: client, destroy: () => client.disconnect() })
+  },
+  'node-redis': async (servers) => {
+    const sentinelRootNodes = servers.sentinels.map(({ port }) => ({ host: '127.0.0.1', port }))
+    const client = createSentinel({ name: PRIMARY_NAME, sentinelRootNodes })
+    client.on('error', () => undefined)
+    await client.connect()
+    return { raw: client, destroy: () => client.destroy() }
+  },
+}
 
 /** Takes one lock after the other until it is told to end. */
 async function work(holdfast: Holdfast, granted: Granted, mine: string, end: AbortSignal): Promise<void> {
@@ -44,7 +45,7 @@ async function work(holdfast: Holdfast, granted: Granted, mine: string, end: Abo
 it.each(Object.keys(CLIENTS))(
   'a planned switch forgets no grant while the old primary takes no writes, over %s',
   async (library) => {
-    await using servers = await startWatched({ calm: true })
+    await using servers = await startSentinelGroup({ noFailover: true })
     const client = await CLIENTS[library]?.(servers)
     const holdfast = new Holdfast(client?.raw as object)
     const granted: Granted = new Set()

@@ -7,14 +7,14 @@ import { Holdfast, type HoldfastOptions } from 'holdfast'
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
 import { countOf, inStep } from '../replication/stage.js'
 import { eventually } from '../../../support/eventually.js'
-import { PRIMARY_NAME, startWatched, type Watched } from '../../../support/sentinel.js'
+import { PRIMARY_NAME, startSentinelGroup, type SentinelGroup } from '../../../support/sentinel.js'
 
 const LONG_MS = 25_000
-let servers: Watched
+let servers: SentinelGroup
 const clean: (() => unknown)[] = []
 
 beforeAll(async () => {
-  servers = await startWatched()
+  servers = await startSentinelGroup()
 }, 60_000)
 afterEach(async () => {
   for (const step of clean.splice(0)) await step()

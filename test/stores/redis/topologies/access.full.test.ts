@@ -2,8 +2,8 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { slotOf } from '../../../../src/stores/redis/clients/slot.js'
 import { makeCertificates, type Access } from '../../../support/access.js'
 import { startCluster } from '../../../support/cluster.js'
-import { Link } from '../../../support/link.js'
-import { startWatched } from '../../../support/sentinel.js'
+import { RespConnection } from '../../../support/resp-connection.js'
+import { startSentinelGroup } from '../../../support/sentinel.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
 
 const LONG = 120_000
@@ -28,16 +28,16 @@ describe('a server with TLS, a password and users', () => {
   })
 
   it('refuses those without a password, without TLS, and those who trust somebody else', async () => {
-    await using link = await Link.open(server.port, { tls: access.tls })
+    await using link = await RespConnection.open(server.port, { tls: access.tls })
     await expect(link.send('PING')).rejects.toThrow(/^NOAUTH/)
-    await using plain = await Link.open(server.port)
+    await using plain = await RespConnection.open(server.port)
     await expect(plain.send('PING')).rejects.toThrow('the link was closed')
     const tls = await makeCertificates()
-    await expect(Link.open(server.port, { ...access, tls })).rejects.toThrow(/certificate/)
+    await expect(RespConnection.open(server.port, { ...access, tls })).rejects.toThrow(/certificate/)
   })
 
   it('lets a user do what its rules say', async () => {
-    await using link = await Link.open(server.port, { tls: access.tls })
+    await using link = await RespConnection.open(server.port, { tls: access.tls })
     await link.send('AUTH', 'reader', 'secret')
     expect(await link.send('GET', 'read:a')).toBeNull()
     await expect(link.send('GET', 'a')).rejects.toThrow(/^NOPERM/)
@@ -49,7 +49,7 @@ describe('with TLS and a password', () => {
   it(
     'Sentinels watch over servers',
     async () => {
-      await using servers = await startWatched({ access })
+      await using servers = await startSentinelGroup({ access })
       const after = await servers.failover()
       expect(await after.send('SET', 'a', 1)).toBe('OK')
     },
@@ -64,7 +64,7 @@ describe('with TLS and a password', () => {
       await (await cluster.primaryOf(slot)).send('SET', 'a', 1)
       const migration = await cluster.migrate(slot)
       await migration.end()
-      await cluster.inStep(slot)
+      await cluster.waitForReplica(slot)
       const after = await cluster.failover(slot)
       expect(await after.send('GET', 'a')).toBe('1')
     },

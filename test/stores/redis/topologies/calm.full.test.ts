@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, it } from 'vitest'
 import { slotOf } from '../../../../src/stores/redis/clients/slot.js'
 import { startCluster } from '../../../support/cluster.js'
-import { startWatched } from '../../../support/sentinel.js'
+import { startSentinelGroup } from '../../../support/sentinel.js'
 import type { RedisServer } from '../../../support/server.js'
 
 const LONG = 120_000
@@ -19,8 +19,8 @@ async function silence(server: RedisServer): Promise<void> {
 it(
   'in a calm topology no replica takes over from a primary that is silent for some seconds',
   async () => {
-    await using watched = await startWatched({ calm: true })
-    await using cluster = await startCluster({ calm: true })
+    await using watched = await startSentinelGroup({ noFailover: true })
+    await using cluster = await startCluster({ noFailover: true })
     const [one, other] = [await watched.primary(), await cluster.primaryOf(slotOf('a'))]
     await Promise.all([silence(one), silence(other)])
     expect(await watched.primary()).toBe(one)

@@ -5,7 +5,7 @@ import { Holdfast } from 'holdfast'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { slotOf } from '../../../../src/stores/redis/clients/slot.js'
 import { startCluster, type TestCluster } from '../../../support/cluster.js'
-import { PRIMARY_NAME, startWatched, type Watched } from '../../../support/sentinel.js'
+import { PRIMARY_NAME, startSentinelGroup, type SentinelGroup } from '../../../support/sentinel.js'
 
 const HOST = '127.0.0.1'
 /** Who waits looks by itself after this time only: what comes earlier came by message. */
@@ -26,9 +26,12 @@ interface Case {
 }
 
 let cluster: TestCluster
-let watched: Watched
+let watched: SentinelGroup
 beforeAll(async () => {
-  ;[cluster, watched] = await Promise.all([startCluster({ calm: true }), startWatched({ calm: true })])
+  ;[cluster, watched] = await Promise.all([
+    startCluster({ noFailover: true }),
+    startSentinelGroup({ noFailover: true }),
+  ])
 }, 120_000)
 afterAll(() => Promise.all([cluster[Symbol.asyncDispose](), watched[Symbol.asyncDispose]()]))
 

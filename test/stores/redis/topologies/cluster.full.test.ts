@@ -51,7 +51,7 @@ describe('a cluster', () => {
       const after = await cluster.failover(slot, how)
       expect(after).not.toBe(before)
       expect(await cluster.primaryOf(slot)).toBe(after)
-      await cluster.inStep(slot)
+      await cluster.waitForReplica(slot)
       expect(await cluster.replicasOf(slot)).toEqual([before])
     },
     LONG,
@@ -61,11 +61,11 @@ describe('a cluster', () => {
     'loses what no replica heard of, when a primary dies; and takes it in again',
     async () => {
       const before = await cluster.primaryOf(SLOT)
-      await cluster.loseLatest(SLOT, () => before.send('SET', '{a}lost', 1))
+      await cluster.loseWritesInFailover(SLOT, () => before.send('SET', '{a}lost', 1))
       const after = await cluster.primaryOf(SLOT)
       expect(await after.send('MGET', '{a}1', '{a}lost')).toEqual(['1', null])
       await before.start()
-      await cluster.inStep(SLOT)
+      await cluster.waitForReplica(SLOT)
       expect(await cluster.replicasOf(SLOT)).toEqual([before])
     },
     LONG,

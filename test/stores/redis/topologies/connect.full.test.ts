@@ -7,7 +7,7 @@ import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { makeCertificates, type Access } from '../../../support/access.js'
 import { startCluster } from '../../../support/cluster.js'
-import { PRIMARY_NAME, startWatched, type Watched } from '../../../support/sentinel.js'
+import { PRIMARY_NAME, startSentinelGroup, type SentinelGroup } from '../../../support/sentinel.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
 
 const PROGRAM = fileURLToPath(new URL('connect.program.ts', import.meta.url))
@@ -35,7 +35,7 @@ describe('with TLS and a password', () => {
   const started: AsyncDisposable[] = []
   let env: NodeJS.ProcessEnv
   let server: RedisServer
-  let sentinel: Watched
+  let sentinel: SentinelGroup
   let cluster: Awaited<ReturnType<typeof startCluster>>
   beforeAll(async () => {
     const access: Access & { readonly tls: { readonly ca: string } } = {
@@ -44,8 +44,8 @@ describe('with TLS and a password', () => {
     }
     const run = <T extends AsyncDisposable>(one: T): T => (started.push(one), one)
     server = run(await startRedis({ access }))
-    sentinel = run(await startWatched({ access, calm: true }))
-    cluster = run(await startCluster({ access, calm: true }))
+    sentinel = run(await startSentinelGroup({ access, noFailover: true }))
+    cluster = run(await startCluster({ access, noFailover: true }))
     const ca = join(server.dir, 'authority.pem')
     writeFileSync(ca, access.tls.ca)
     env = { NODE_EXTRA_CA_CERTS: ca, SSL_CERT_FILE: ca }

@@ -8,13 +8,13 @@ import type { Request } from '../../../support/proxy.js'
 
 let cluster: TestCluster
 beforeAll(async () => {
-  cluster = await startCluster({ proxied: true, primaries: 1, replicas: 0, calm: true })
+  cluster = await startCluster({ proxied: true, primaries: 1, replicas: 0, noFailover: true })
   for (const node of cluster.nodes) cluster.proxyOf(node).holdRequests(isUnanswered)
 }, 60_000)
 afterAll(() => cluster[Symbol.asyncDispose]())
 
-function isUnanswered({ words }: Request): boolean {
-  return words.join(' ').toUpperCase() === 'PUBSUB SHARDNUMSUB'
+function isUnanswered({ argv }: Request): boolean {
+  return argv.join(' ').toUpperCase() === 'PUBSUB SHARDNUMSUB'
 }
 
 const LIBRARIES = ['ioredis 6', 'node-redis 6', 'valkey-glide 2'] as const
@@ -42,7 +42,7 @@ test.each(LIBRARIES)(
       const [node] = cluster.nodes
       const asked = node === undefined ? [] : cluster.proxyOf(node).requests
       expect(asked.filter(isUnanswered)).toEqual([])
-      expect(asked.some(({ words }) => words[1]?.toUpperCase() === 'SHARDNUMSUB')).toBe(true)
+      expect(asked.some(({ argv }) => argv[1]?.toUpperCase() === 'SHARDNUMSUB')).toBe(true)
     } finally {
       await holdfast.close({ drain: 0 })
       client.destroy()

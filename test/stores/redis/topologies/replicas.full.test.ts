@@ -40,7 +40,7 @@ describe('a primary with replicas', () => {
     const servers = await start()
     const before = servers.primary
     await writeThrough(before, 2, 'SET', 'kept', 1)
-    const answer = await servers.loseLatest(() => before.send('SET', 'lost', 1))
+    const answer = await servers.loseWritesInFailover(() => before.send('SET', 'lost', 1))
     expect(answer).toBe('OK')
     expect(before.running).toBe(false)
     expect(await servers.primary.send('MGET', 'kept', 'lost')).toEqual(['1', null])

@@ -64,7 +64,7 @@ test('without TIME, a fair lock drops a dead waiter', async () => {
 })
 
 test('listing through a plain client on one node of a cluster is refused', async () => {
-  await using cluster = await startCluster({ primaries: 2, replicas: 0, calm: true })
+  await using cluster = await startCluster({ primaries: 2, replicas: 0, noFailover: true })
   await using crowd = new Crowd()
   const holdfast = await crowd.join('ioredis 6', { kind: 'server', port: cluster.port })
   await expect(holdfast.locks().next()).rejects.toThrow(/one node of a cluster.*Use a cluster client/)

@@ -1,14 +1,14 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { writeThrough } from '../../../support/replicas.js'
-import { startWatched, type Watched } from '../../../support/sentinel.js'
+import { startSentinelGroup, type SentinelGroup } from '../../../support/sentinel.js'
 
 const LONG = 120_000
 
 // The tests of a group go on where the last one ended.
 describe('servers under Sentinels', () => {
-  let servers: Watched
+  let servers: SentinelGroup
   beforeAll(async () => {
-    servers = await startWatched()
+    servers = await startSentinelGroup()
   }, LONG)
   afterAll(() => servers[Symbol.asyncDispose]())
 
@@ -34,11 +34,11 @@ describe('servers under Sentinels', () => {
     'lose what no replica heard of, when the primary dies; and take it in again as a replica',
     async () => {
       const before = await servers.primary()
-      await servers.loseLatest(() => before.send('SET', 'lost', 1))
+      await servers.loseWritesInFailover(() => before.send('SET', 'lost', 1))
       const after = await servers.primary()
       expect(await after.send('MGET', 'kept', 'lost')).toEqual(['1', null])
       await before.start()
-      await servers.follows(before)
+      await servers.waitForDemotion(before)
       expect(await before.send('MGET', 'kept', 'lost')).toEqual(['1', null])
     },
     LONG,
@@ -49,10 +49,10 @@ describe('servers under Sentinels, each behind a proxy', () => {
   it(
     'are known by the addresses of the proxies',
     async () => {
-      await using servers = await startWatched({ proxied: true })
+      await using servers = await startSentinelGroup({ proxied: true })
       const ports = (reply: unknown): number[] =>
         (reply as string[][]).map((words) => Number(words[words.indexOf('port') + 1])).sort()
-      const faces = (list: Watched['data']): number[] => list.map((one) => servers.portOf(one)).sort()
+      const faces = (list: SentinelGroup['data']): number[] => list.map((one) => servers.portOf(one)).sort()
       const [first, ...others] = servers.sentinels
       expect(ports(await first?.send('SENTINEL', 'REPLICAS', 'orders'))).toEqual(faces(servers.data.slice(1)))
       expect(ports(await first?.send('SENTINEL', 'SENTINELS', 'orders'))).toEqual(faces(others))
@@ -64,10 +64,10 @@ describe('servers under Sentinels, each behind a proxy', () => {
   it(
     'replace a primary that nobody reaches any more, and which lives on',
     async () => {
-      await using servers = await startWatched({ proxied: true })
+      await using servers = await startSentinelGroup({ proxied: true })
       const before = await servers.primary()
       servers.proxyOf(before).blackHole()
-      const after = await servers.replaced(before)
+      const after = await servers.waitForNewPrimary(before)
       expect(after).not.toBe(before)
       // Two primaries: what a client gets that is on its side of the cut.
       expect(await before.send('SET', 'a', 1)).toBe('OK')

@@ -8,7 +8,7 @@ import { connectTo } from '../../../../src/stores/redis/clients/connect.js'
 import { Holdfast, ManualClock, type ExclusiveLock, type HoldfastOptions } from '../../../../src/index.js'
 import { CLIENTS } from '../../../contract/clients.js'
 import { openScene } from '../../../faults/support/fixture.js'
-import { only } from '../../../support/addresses.js'
+import { onlyInstalled } from '../../../support/addresses.js'
 import { eventually } from '../../../support/eventually.js'
 import { freePort } from '../../../support/ports.js'
 import { startProxy } from '../../../support/proxy.js'
@@ -158,7 +158,7 @@ describe('connecting by address', () => {
   test.each(['ioredis', 'ioredis5', 'iovalkey', 'redis', 'redis5', '@redis/client'])(
     'passes the handshake of twemproxy with %s',
     async (library) => {
-      const own = await connectTo(`redis://${host}:${twemproxy.port}`, 10_000, only(library))
+      const own = await connectTo(`redis://${host}:${twemproxy.port}`, 10_000, onlyInstalled(library))
       onTestFinished(() => own.close())
       await using holdfast = new Holdfast(own.client, { identity: false })
       expect(await freeAmong(holdfast)).toEqual(NAMES)
@@ -173,7 +173,7 @@ describe('connecting by address', () => {
   test.each(['ioredis', 'redis'])('still needs the right password for twemproxy with %s', async (library) => {
     await using guarded = await startTwemproxy('right')
     const connect = (login: string) =>
-      connectTo(`redis://${login}${host}:${guarded.port}`, 10_000, only(library))
+      connectTo(`redis://${login}${host}:${guarded.port}`, 10_000, onlyInstalled(library))
     await expect(connect(':wrong@')).rejects.toThrow(/invalid password/)
     await expect(connect('')).rejects.toThrow(/NOAUTH/)
     await (await connect(':right@')).close()
@@ -185,7 +185,7 @@ describe('connecting by address', () => {
     ['redis', 'HELLO'],
   ])('works with %s on a server without %s', async (library, command) => {
     await using server = await startRedis({ args: ['--rename-command', command, `HIDDEN${command}`] })
-    const own = await connectTo(`redis://${host}:${server.port}/2`, 10_000, only(library))
+    const own = await connectTo(`redis://${host}:${server.port}/2`, 10_000, onlyInstalled(library))
     onTestFinished(() => own.close())
     await using holdfast = new Holdfast(own.client, { identity: false })
     expect(await holdfast.lock('job').using(() => 'done')).toBe('done')
@@ -195,7 +195,7 @@ describe('connecting by address', () => {
     await using scene = await openScene()
     const proxy = await scene.proxy()
     proxy.dropRequest('HELLO', 1)
-    const own = await connectTo(proxy.url, 10_000, only('ioredis'))
+    const own = await connectTo(proxy.url, 10_000, onlyInstalled('ioredis'))
     onTestFinished(() => own.close())
     expect(own.client).toMatchObject({ options: { enableReadyCheck: true } })
     await eventually(() => proxy.connections === 1, 'the other clients are closed')

@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { Holdfast } from '../../../../src/index.js'
 import { expectRefusal, releasedOpenSql, rowAt } from '../addresses.js'
-import { ASKS_FOR_TLS, makeCertificateFiles, type CertificateFiles } from '../../../support/addresses.js'
+import { TLS_QUERY_STRINGS, makeCertificateFiles, type CertificateFiles } from '../../../support/addresses.js'
 import { startMariadb } from '../../../support/databases/mysql.js'
 import type { DatabaseServer } from '../../../support/databases/server.js'
 import { freePort } from '../../../support/ports.js'
@@ -53,12 +53,12 @@ describe.each(['mysql2', 'mariadb'])('with %s', (library) => {
   })
 
   it('uses TLS for every spelling, and refuses a server without it', async () => {
-    for (const query of ASKS_FOR_TLS)
+    for (const query of TLS_QUERY_STRINGS)
       expect(
         await rowAt(`${secure.url}?${query}&ssl-ca=${files.ca}`, { library, sql: VERSION }),
         query,
       ).toMatch(/TLS/)
-    const refusals = ASKS_FOR_TLS.map((query) =>
+    const refusals = TLS_QUERY_STRINGS.map((query) =>
       expectRefusal(`${plain.url}?${query}`, library, /secure connection|ssl not enabled/),
     )
     await Promise.all(refusals)

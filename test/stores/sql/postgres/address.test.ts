@@ -7,9 +7,9 @@ import { openSql } from '../../../../src/stores/sql/clients/connect.js'
 import { Holdfast } from '../../../../src/index.js'
 import { expectRefusal, releasedOpenSql, rowAt } from '../addresses.js'
 import {
-  ASKS_FOR_TLS,
+  TLS_QUERY_STRINGS,
   makeCertificateFiles,
-  only,
+  onlyInstalled,
   type CertificateFiles,
 } from '../../../support/addresses.js'
 import { startPostgres } from '../../../support/databases/postgres.js'
@@ -108,9 +108,9 @@ describe.each(['pg', 'postgres'])('with %s', (library) => {
   })
 
   it('uses TLS for every spelling, and refuses a server without it', async () => {
-    for (const query of [...ASKS_FOR_TLS, 'channel_binding=require'])
+    for (const query of [...TLS_QUERY_STRINGS, 'channel_binding=require'])
       expect(await encrypted(`${secure.url}?${query}&sslrootcert=${files.ca}`), query).toBe('true')
-    const refusals = [...ASKS_FOR_TLS, 'channel_binding=require'].map((query) =>
+    const refusals = [...TLS_QUERY_STRINGS, 'channel_binding=require'].map((query) =>
       expectRefusal(`${plain.url}?${query}`, library, /does not support SSL/),
     )
     await Promise.all(refusals)
@@ -155,7 +155,7 @@ describe.each(['pg', 'postgres'])('with %s', (library) => {
     const driver = await openSql(
       `${secure.url.replace('holdfast:secret', 'localhost')}?${query}`,
       20_000,
-      only(library),
+      onlyInstalled(library),
     )
     using other = await makeCertificateFiles()
     copyFileSync(other.ca, ca)

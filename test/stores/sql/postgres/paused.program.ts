@@ -1,8 +1,8 @@
 // Starts a PostgreSQL, pauses it, tells the ids of its processes, and waits to be killed.
 import { startPostgres } from '../../../support/databases/postgres.js'
-import { treeOf } from '../../../support/databases/processes.js'
+import { processTree } from '../../../support/databases/processes.js'
 
 const server = await startPostgres({ fast: true })
 server.pause()
-console.log(JSON.stringify({ pids: treeOf(server.pid), dir: server.dir }))
+console.log(JSON.stringify({ pids: processTree(server.pid), dir: server.dir }))
 setInterval(() => undefined, 60_000)

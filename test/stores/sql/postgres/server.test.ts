@@ -6,7 +6,7 @@ import { expect, test } from 'vitest'
 import { eventually } from '../../../support/eventually.js'
 import { POSTGRES_CLIENTS } from '../../../support/databases/clients.js'
 import { startPostgres } from '../../../support/databases/postgres.js'
-import { areRunning } from '../../../support/databases/processes.js'
+import { isAnyRunning } from '../../../support/databases/processes.js'
 import { describeServer } from '../../../support/databases/server.suite.js'
 
 describeServer('a PostgreSQL of the tests', startPostgres, POSTGRES_CLIENTS)
@@ -19,8 +19,8 @@ test('all processes of a server end with the one that started it, also when both
   const [line] = (await once(child.stdout, 'data')) as [Buffer]
   const { pids, dir } = JSON.parse(line.toString()) as { pids: number[]; dir: string }
   expect(pids.length).toBeGreaterThan(1)
-  expect(areRunning(pids)).toBe(true)
+  expect(isAnyRunning(pids)).toBe(true)
   child.kill('SIGKILL')
-  await eventually(() => !areRunning(pids), 'they have ended')
+  await eventually(() => !isAnyRunning(pids), 'they have ended')
   rmSync(dir, { recursive: true })
 })

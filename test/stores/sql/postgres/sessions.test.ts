@@ -7,7 +7,7 @@ import { ListenConnection } from '../../../../src/stores/sql/notifications/liste
 import { driverOf } from '../mysql-connections.js'
 import { LIBRARIES, POSTGRES_DEFAULTS, postgresSessionTests } from '../postgres-sessions.js'
 import { driverAt, holdfastOver } from '../sessions.suite.js'
-import { layCable } from '../../../support/databases/cable.js'
+import { startTcpProxy } from '../../../support/databases/tcp-proxy.js'
 import { POSTGRES_CLIENTS } from '../../../support/databases/clients.js'
 import { startPostgres } from '../../../support/databases/postgres.js'
 import type { DatabaseServer } from '../../../support/databases/server.js'
@@ -37,7 +37,7 @@ describe.concurrent('connections', () => {
   test.for(LIBRARIES)(
     'over %s leave no backend behind if the cancel request is lost',
     async (library, { expect }) => {
-      using cable = await layCable(server.port)
+      using cable = await startTcpProxy(server.port)
       const driver = await driverAt(server.url.replace(`:${server.port}/`, `:${cable.port}/`), library)
       const connections = new Connections(driver, { maxConnections: 1, timeoutMs: 1_500, clock: systemClock })
       const cancel = cable.holdRequest(CANCEL_REQUEST)

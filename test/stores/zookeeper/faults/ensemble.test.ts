@@ -4,11 +4,11 @@ import { expect, test } from 'vitest'
 import type { Session } from '../../../../src/stores/zookeeper/clients/session.js'
 import { Holdfast } from '../../../../src/index.js'
 import { ZOOKEEPER_VERSIONS } from '../../../../tools/servers/zookeeper.mjs'
-import { layCable } from '../../../support/databases/cable.js'
+import { startTcpProxy } from '../../../support/databases/tcp-proxy.js'
 import type { DatabaseServer } from '../../../support/databases/server.js'
 import { startEnsemble, type Ensemble } from '../../../support/zookeeper/ensemble.js'
-import { ask } from '../../../support/zookeeper/server.js'
-import { openAt } from '../../../support/zookeeper/session.js'
+import { fourLetterCommand } from '../../../support/zookeeper/server.js'
+import { openTestSession } from '../../../support/zookeeper/session.js'
 import { SHORT } from './fixture.js'
 
 const data = Buffer.from('data')
@@ -22,7 +22,8 @@ async function followersOf(ensemble: Ensemble): Promise<DatabaseServer[]> {
 /** Returns the server that the session is connected to. */
 async function serverOf(session: Session, servers: readonly DatabaseServer[]): Promise<DatabaseServer> {
   for (const server of servers)
-    if ((await ask(server.port, 'cons')).includes(`sid=0x${session.id.toString(16)}`)) return server
+    if ((await fourLetterCommand(server.port, 'cons')).includes(`sid=0x${session.id.toString(16)}`))
+      return server
   throw new Error('no server has the session')
 }
 
@@ -49,7 +50,7 @@ test('fault 125: a session moves to another server when its server stops respond
   await using ensemble = await startEnsemble()
   const followers = await followersOf(ensemble)
   const hosts = followers.map(({ port }) => `127.0.0.1:${String(port)}`).join(',')
-  await using session = await openAt(`zookeeper://${hosts}`)
+  await using session = await openTestSession(`zookeeper://${hosts}`)
   const { stat } = await session.create('/node', data, 'ephemeral')
   const silent = await serverOf(session, followers)
   silent.pause()
@@ -71,8 +72,8 @@ test.each(ZOOKEEPER_VERSIONS)(
     await using ensemble = await startEnsemble({ version, settings: { tickTime: 2_000 } })
     const [follower] = await followersOf(ensemble)
     if (follower === undefined) throw new Error('there is no follower')
-    await using holder = await openAt(follower.url, { timeoutMs: 4_000 })
-    await using waiter = await openAt((await ensemble.leader()).url)
+    await using holder = await openTestSession(follower.url, { timeoutMs: 4_000 })
+    await using waiter = await openTestSession((await ensemble.leader()).url)
     await holder.create('/held', data, 'ephemeral')
     const ended = new Promise<number>((resolve) => {
       void waiter.getData('/held', () => resolve(performance.now()))
@@ -112,8 +113,10 @@ test('fault 137: the queue node of a dead client expires even if a new leader is
   await using ensemble = await startEnsemble(QUICK)
   const [follower] = await followersOf(ensemble)
   if (follower === undefined) throw new Error('there is no follower')
-  using cable = await layCable(follower.port)
-  await using dead = await openAt(`zookeeper://127.0.0.1:${String(cable.port)}`, { timeoutMs: 3_000 })
+  using cable = await startTcpProxy(follower.port)
+  await using dead = await openTestSession(`zookeeper://127.0.0.1:${String(cable.port)}`, {
+    timeoutMs: 3_000,
+  })
   await using next = await Holdfast.connect(follower.url, { commandTimeout: 10_000 })
   await next.lock('dead').using(() => undefined)
   await dead.create(`/dead/_c_${crypto.randomUUID()}-lock-`, data, 'ephemeral-sequential')

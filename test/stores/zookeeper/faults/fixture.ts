@@ -1,12 +1,16 @@
 /** The fixture for ZooKeeper faults: a server, an observer session, and Holdfast instances behind proxies. */
 import type { Session } from '../../../../src/stores/zookeeper/clients/session.js'
 import { Holdfast, type HoldfastOptions } from '../../../../src/index.js'
-import { layCable, type Cable } from '../../../support/databases/cable.js'
+import { startTcpProxy, type TcpProxy } from '../../../support/databases/tcp-proxy.js'
 import type { DatabaseServer } from '../../../support/databases/server.js'
 import { eventually } from '../../../support/eventually.js'
 import { freePort } from '../../../support/ports.js'
-import { ask, startZookeeper, type ZookeeperOptions } from '../../../support/zookeeper/server.js'
-import { openAt } from '../../../support/zookeeper/session.js'
+import {
+  fourLetterCommand,
+  startZookeeper,
+  type ZookeeperOptions,
+} from '../../../support/zookeeper/server.js'
+import { openTestSession } from '../../../support/zookeeper/session.js'
 
 /** A session timeout short enough to expire during a test, but long enough for a loaded machine. */
 export const SHORT = { lockWatchdogTimeout: 3_000 } as const
@@ -17,7 +21,7 @@ export async function openScene(options: ZookeeperOptions = {}): Promise<Scene> 
     ...options,
     properties: { 'zookeeper.forceSync': 'no', ...options.properties },
   })
-  return new Scene(server, await openAt(server.url, { timeoutMs: 30_000 }))
+  return new Scene(server, await openTestSession(server.url, { timeoutMs: 30_000 }))
 }
 
 /** A ZooKeeper server shared by concurrent tests, each of which must use its own names. */
@@ -41,8 +45,8 @@ export class Scene implements AsyncDisposable {
   }
 
   /** Starts a fault-injecting TCP proxy, and returns it with the URL that goes through it. */
-  async cable(): Promise<{ readonly cable: Cable; readonly url: string }> {
-    const cable = await layCable(this.server.port)
+  async cable(): Promise<{ readonly cable: TcpProxy; readonly url: string }> {
+    const cable = await startTcpProxy(this.server.port)
     this.#ends.push(() => {
       cable[Symbol.dispose]()
     })
@@ -50,7 +54,9 @@ export class Scene implements AsyncDisposable {
   }
 
   /** Connects a Holdfast through its own proxy. */
-  async cabled(options?: HoldfastOptions): Promise<{ readonly holdfast: Holdfast; readonly cable: Cable }> {
+  async cabled(
+    options?: HoldfastOptions,
+  ): Promise<{ readonly holdfast: Holdfast; readonly cable: TcpProxy }> {
     const { cable, url } = await this.cable()
     return { cable, holdfast: await this.holdfast(options, url) }
   }
@@ -72,7 +78,7 @@ export class Scene implements AsyncDisposable {
 
   /** Returns the number of sessions that watch each child node of a name. */
   async watchers(name: string): Promise<ReadonlyMap<string, number>> {
-    const told = await ask(this.server.port, 'wchp')
+    const told = await fourLetterCommand(this.server.port, 'wchp')
     const found = new Map<string, number>()
     let path = ''
     for (const line of told.split('\n'))
@@ -90,7 +96,7 @@ export class Scene implements AsyncDisposable {
 }
 
 /** Makes the server unreachable for current and new connections, until `retarget` is called. */
-export async function strand(cable: Cable): Promise<void> {
+export async function strand(cable: TcpProxy): Promise<void> {
   cable.retarget(await freePort())
   cable.cutClients()
 }

@@ -52,7 +52,7 @@ test.concurrent(
     const { holdfast, cable } = await scene.cabled({ ...SHORT, commandTimeout: 60_000 })
     await holdfast.lock('131').acquire()
     await strand(cable)
-    await eventually(() => cable.open === 0, 'the connection is closed')
+    await eventually(() => cable.openConnections === 0, 'the connection is closed')
     const answers = [
       holdfast.lock('131').isLocked(),
       holdfast.lock('131 next').tryAcquire(),
@@ -118,7 +118,7 @@ test.concurrent('fault 134: renewal continues after two lost replies', async () 
   for (let renewals = 0; renewals < 4; renewals++) {
     const renewal = cable.holdRequest(new RegExp(place))
     await renewal.reached
-    renewal.open()
+    renewal.release()
   }
   expect([before, signal.aborted, await scene.places('134')]).toEqual([true, false, [place]])
 })

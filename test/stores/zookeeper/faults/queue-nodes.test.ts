@@ -33,7 +33,7 @@ test('fault 140: an acquire that times out without a reply leaves no queue node'
   const attempt = holdfast.lock('140').tryAcquire()
   await answer.reached
   await expect(attempt).rejects.toMatchObject({ code: 'HOLDFAST_UNAVAILABLE', outcome: 'unknown' })
-  answer.open()
+  answer.release()
   await scene.untilPlaces('140', 0)
 })
 
@@ -64,7 +64,7 @@ test('fault 141: an acquire aborted while its grant is in flight holds nothing',
   await lease.release()
   await grant.reached
   stop.abort(new Error('enough'))
-  grant.open()
+  grant.release()
   await expect(waiting).rejects.toThrow('enough')
   await scene.untilPlaces('141', 0)
   expect(holdfast.stats().held).toBe(0)

@@ -6,7 +6,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest'
 import type { Session } from '../../../../src/stores/zookeeper/clients/session.js'
 import { eventually } from '../../../support/eventually.js'
 import { startZookeeper } from '../../../support/zookeeper/server.js'
-import { openAt } from '../../../support/zookeeper/session.js'
+import { openTestSession } from '../../../support/zookeeper/session.js'
 import { openScene, strand, type Scene } from './fixture.js'
 
 const data = Buffer.from('data')
@@ -30,7 +30,7 @@ function toldOf(session: Session): string[] {
 
 test('fault 125: a session reconnects when its connection is open but silent', async () => {
   const { cable, url } = await scene.cable()
-  await using session = await openAt(url, { timeoutMs: 3_000 })
+  await using session = await openTestSession(url, { timeoutMs: 3_000 })
   const told = toldOf(session)
   cable.mute()
   await expect(session.getData('/')).rejects.toThrow(/no answer for \d+ ms/)
@@ -40,7 +40,7 @@ test('fault 125: a session reconnects when its connection is open but silent', a
 
 test('fault 128: a session distinguishes a lost connection from its expiry on the server', async () => {
   const { cable, url } = await scene.cable()
-  await using session = await openAt(url, { timeoutMs: 1_000 })
+  await using session = await openTestSession(url, { timeoutMs: 1_000 })
   const told = toldOf(session)
   await session.create('/over', data, 'ephemeral')
   await session.getData('/over', (event) => told.push(event))
@@ -58,7 +58,7 @@ test('fault 128: a session distinguishes a lost connection from its expiry on th
 
 test('fault 129: a session ends, and is not silently replaced, when the server restarts without its data', async () => {
   await using fresh = await startZookeeper()
-  await using session = await openAt(fresh.url, { timeoutMs: 1_000 })
+  await using session = await openTestSession(fresh.url, { timeoutMs: 1_000 })
   const told = toldOf(session)
   await session.create('/node', data, 'ephemeral')
   await fresh.kill()
@@ -69,7 +69,7 @@ test('fault 129: a session ends, and is not silently replaced, when the server r
 })
 
 test('fault 130: a session stays alive while it only receives watch events', async () => {
-  await using session = await openAt(scene.server.url, { timeoutMs: 1_000 })
+  await using session = await openTestSession(scene.server.url, { timeoutMs: 1_000 })
   const { other } = scene
   const told = toldOf(session)
   await session.create('/quiet', data, 'ephemeral')
@@ -88,7 +88,7 @@ test('fault 130: a session stays alive while it only receives watch events', asy
 
 test('fault 154: watches are restored after a reconnect, and fire for changes made in between', async () => {
   const { cable, url } = await scene.cable()
-  await using session = await openAt(url)
+  await using session = await openTestSession(url)
   const { other } = scene
   const told = toldOf(session)
   const { id } = session

@@ -86,7 +86,7 @@ test.concurrent('fault 152: a permit acquire that times out without a reply leav
   const attempt = semaphore.tryAcquire(2)
   await answer.reached
   await expect(attempt).rejects.toMatchObject({ code: 'HOLDFAST_UNAVAILABLE', outcome: 'unknown' })
-  answer.open()
+  answer.release()
   await scene.untilPlaces('152-given-up/leases', 0)
 })
 
@@ -102,7 +102,7 @@ test.concurrent(
     // The next attempt queues behind this one, which will find no free permit.
     await sleep(1_000)
     await first.release()
-    answer.open()
+    answer.release()
     const lease = await waiting
     expect(await lease.release()).toBe('released')
     expect(await scene.places('152-late/leases')).toEqual([])

@@ -32,7 +32,7 @@ test('fault 153: a waiter acquires without polling if its predecessor is deleted
   const waiting = holdfast.lock('153').acquire()
   await watch.reached
   await lease.release()
-  watch.open()
+  watch.release()
   expect((await waiting).held).toBe(true)
   expect(causes).not.toContain('poll')
 })

@@ -1,10 +1,15 @@
 /** Callers in one process that queue for a lock. */
 import { expect, it } from 'vitest'
 import type { WakeHint, Subscription, Topic } from '../../../../src/engine/engine.js'
-import { elsewhere, silence, stage, watched } from '../../../support/staged-engine.js'
+import {
+  lockInOtherProcess,
+  neverReply,
+  runtimeFixture,
+  trackPromise,
+} from '../../../support/intercepting-engine.js'
 
 it('a lock queue polls at the shortest pollInterval of its waiters when messages are lost', async () => {
-  const fixture = stage()
+  const fixture = runtimeFixture()
   const { clock, engine, lock } = fixture
   const subscribe = engine.subscribe.bind(engine)
   let dropsMessages = false
@@ -12,10 +17,10 @@ it('a lock queue polls at the shortest pollInterval of its waiters when messages
     subscribe(topic, (hint) => {
       if (!dropsMessages) listener(hint)
     })
-  const held = await elsewhere(fixture).acquire()
-  const first = watched(lock().acquire())
+  const held = await lockInOtherProcess(fixture).acquire()
+  const first = trackPromise(lock().acquire())
   await clock.advance(1)
-  const second = watched(lock().tryAcquire({ waitTime: 3_000, pollInterval: 100 }))
+  const second = trackPromise(lock().tryAcquire({ waitTime: 3_000, pollInterval: 100 }))
   await clock.advance(100)
   dropsMessages = true
   await held.release()
@@ -27,9 +32,9 @@ it('a lock queue polls at the shortest pollInterval of its waiters when messages
 
 it('acquire() on a silent server fails within unavailableAfter plus one commandTimeout', async () => {
   for (let times = 0; times < 20; times++) {
-    const { clock, engine, lock } = stage({ commandTimeout: 500, unavailableAfter: 10_000 })
-    engine.direction = silence
-    const call = watched(lock().acquire())
+    const { clock, engine, lock } = runtimeFixture({ commandTimeout: 500, unavailableAfter: 10_000 })
+    engine.interceptor = neverReply
+    const call = trackPromise(lock().acquire())
     await clock.advance(10_501)
     expect(call.error).toMatchObject({ code: 'HOLDFAST_UNAVAILABLE' })
   }

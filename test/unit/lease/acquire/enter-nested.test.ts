@@ -5,62 +5,62 @@ import type { Operation } from '../../../../src/engine/operations.js'
 import type { Lease } from '../../../../src/lease/hold/lease.js'
 import { PlainLeaseLock } from '../../../../src/locks/single-lock.js'
 import {
-  elsewhere,
+  lockInOtherProcess,
   noConnection,
-  silence,
-  stage,
+  neverReply,
+  runtimeFixture,
   unavailable,
-  watched,
-  type Stage,
-} from '../../../support/staged-engine.js'
+  trackPromise,
+  type RuntimeFixture,
+} from '../../../support/intercepting-engine.js'
 
 it("releasing a nested lease that was granted offline does not decrement the server's hold count", async () => {
-  const fixture = stage({ commandTimeout: 1_000 })
+  const fixture = runtimeFixture({ commandTimeout: 1_000 })
   const parent = await fixture.lock().acquire()
-  fixture.engine.direction = noConnection
+  fixture.engine.interceptor = noConnection
   const entering = fixture.lock().acquire({ within: parent })
   await fixture.clock.advance(1_000)
   const nested = await entering
-  fixture.engine.direction = (_operation, run) => run()
+  fixture.engine.interceptor = (_operation, run) => run()
   expect(await nested.release()).toBe('still-held')
-  expect(await elsewhere(fixture).holdCount()).toBe(1)
+  expect(await lockInOtherProcess(fixture).holdCount()).toBe(1)
   expect(await parent.release()).toBe('released')
 })
 
 it('a re-entry after a lost reply does not recreate a lock that was force-released', async () => {
-  const fixture = stage({ commandTimeout: 1_000 })
+  const fixture = runtimeFixture({ commandTimeout: 1_000 })
   const parent = await fixture.lock().acquire()
-  fixture.engine.direction = silence
+  fixture.engine.interceptor = neverReply
   const entering = fixture.lock().acquire({ within: parent })
   await fixture.clock.advance(1_000)
   await (await entering).release()
-  fixture.engine.direction = (_operation, run) => run()
-  await elsewhere(fixture).forceRelease()
-  const again = watched(fixture.lock().acquire({ within: parent, leaseTime: 5_000 }))
+  fixture.engine.interceptor = (_operation, run) => run()
+  await lockInOtherProcess(fixture).forceRelease()
+  const again = trackPromise(fixture.lock().acquire({ within: parent, leaseTime: 5_000 }))
   await fixture.clock.advance(0)
   expect(again.error).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'stolen' })
-  expect(await elsewhere(fixture).isLocked()).toBe(false)
+  expect(await lockInOtherProcess(fixture).isLocked()).toBe(false)
 })
 
 it('an unawaited nested acquire becomes an ordinary acquire if its parent is released meanwhile', async () => {
-  const fixture = stage()
+  const fixture = runtimeFixture()
   delayReplies(fixture, 'lock.acquire', 10)
-  const detached: { call?: ReturnType<typeof watched<Lease>> } = {}
+  const detached: { call?: ReturnType<typeof trackPromise<Lease>> } = {}
   const outer = fixture.lock().using(() => {
-    detached.call = watched(fixture.lock().acquire())
+    detached.call = trackPromise(fixture.lock().acquire())
   })
   await fixture.clock.advance(100)
   await outer
   expect(detached.call?.error).toBeUndefined()
   expect(detached.call?.value?.held).toBe(true)
-  expect(await elsewhere(fixture).holdCount()).toBe(1)
+  expect(await lockInOtherProcess(fixture).holdCount()).toBe(1)
 })
 
 it('acquire({ within }) rejects with NotHeldError if that lease is released meanwhile', async () => {
-  const fixture = stage()
+  const fixture = runtimeFixture()
   const parent = await fixture.lock().acquire()
   delayReplies(fixture, 'lock.acquire', 10)
-  const call = watched(fixture.lock().acquire({ within: parent }))
+  const call = trackPromise(fixture.lock().acquire({ within: parent }))
   const release = parent.release()
   await fixture.clock.advance(100)
   expect(call.error).toBeInstanceOf(NotHeldError)
@@ -68,20 +68,20 @@ it('acquire({ within }) rejects with NotHeldError if that lease is released mean
 })
 
 it("the server's hold count stays correct if a nested lease is released while it is being re-entered", async () => {
-  const fixture = stage()
+  const fixture = runtimeFixture()
   const parent = await fixture.lock().acquire()
   const child = await fixture.lock().acquire({ within: parent })
   delayReplies(fixture, 'lock.acquire', 10)
-  const grandchild = watched(fixture.lock().acquire({ within: child }))
+  const grandchild = trackPromise(fixture.lock().acquire({ within: child }))
   void child.release()
   await fixture.clock.advance(100)
   expect(grandchild.error).toBeInstanceOf(NotHeldError)
-  expect(await elsewhere(fixture).holdCount()).toBe(parent.holdCount)
+  expect(await lockInOtherProcess(fixture).holdCount()).toBe(parent.holdCount)
 })
 
 it('acquire({ within }) rejects a lease of another Holdfast instance', async () => {
-  const fixture = stage()
-  const other = stage()
+  const fixture = runtimeFixture()
+  const other = runtimeFixture()
   const lease = await other.lock().acquire()
   await expect(fixture.lock().acquire({ within: lease })).rejects.toThrow(TypeError)
   expect(lease.held).toBe(true)
@@ -90,13 +90,13 @@ it('acquire({ within }) rejects a lease of another Holdfast instance', async () 
 it.each(['waitTime', 'signal'])(
   '%s ends a nested acquire that is queued behind an unanswered command',
   async (option) => {
-    const fixture = stage({ commandTimeout: 3_000 })
+    const fixture = runtimeFixture({ commandTimeout: 3_000 })
     const parent = await fixture.lock().acquire()
-    fixture.engine.direction = silence
-    const extension = watched(parent.extend(60_000))
+    fixture.engine.interceptor = neverReply
+    const extension = trackPromise(parent.extend(60_000))
     const controller = new AbortController()
     const options = option === 'waitTime' ? { waitTime: 200 } : { signal: controller.signal }
-    const call: { value?: Lease | null; error?: unknown; settled: boolean } = watched(
+    const call: { value?: Lease | null; error?: unknown; settled: boolean } = trackPromise(
       fixture.lock().tryAcquire({ waitTime: 60_000, within: parent, ...options }),
     )
     await fixture.clock.advance(200)
@@ -106,17 +106,17 @@ it.each(['waitTime', 'signal'])(
     expect(call.error).toEqual(option === 'waitTime' ? undefined : new Error('enough'))
     await fixture.clock.advance(3_000)
     expect(extension.settled).toBe(true)
-    fixture.engine.direction = (_operation, run) => run()
+    fixture.engine.interceptor = (_operation, run) => run()
     await call.value?.release()
-    const next = watched(fixture.lock().tryAcquire({ within: parent }))
+    const next = trackPromise(fixture.lock().tryAcquire({ within: parent }))
     await fixture.clock.advance(0)
     expect(next.value).toMatchObject({ held: true })
   },
 )
 
 /** Executes operations of one kind at once, but delays their replies. */
-function delayReplies({ engine, clock }: Stage, op: Operation['op'], ms: number): void {
-  engine.direction = async (operation, run) => {
+function delayReplies({ engine, clock }: RuntimeFixture, op: Operation['op'], ms: number): void {
+  engine.interceptor = async (operation, run) => {
     const reply = await run()
     if (operation.op === op) await new Promise<void>((resolve) => clock.setTimer(resolve, ms))
     return reply
@@ -124,15 +124,15 @@ function delayReplies({ engine, clock }: Stage, op: Operation['op'], ms: number)
 }
 
 it('a read lock nested in a write lock retries an unavailable server for its full waitTime', async () => {
-  const { clock, engine, runtime } = stage()
+  const { clock, engine, runtime } = runtimeFixture()
   const side = (type: 'read' | 'write') =>
     new PlainLeaseLock(runtime, { type, name: 'x', displayName: 'x' }, true)
   const writing = await side('write').acquire()
-  engine.direction = () => unavailable('not-applied')
-  const call = watched(writing.run(() => side('read').acquire({ waitTime: 20_000 })))
+  engine.interceptor = () => unavailable('not-applied')
+  const call = trackPromise(writing.run(() => side('read').acquire({ waitTime: 20_000 })))
   await clock.advance(12_000)
   expect(call.settled).toBe(false)
-  engine.direction = (_operation, run) => run()
+  engine.interceptor = (_operation, run) => run()
   await clock.advance(5_000)
   expect(call.value).toMatchObject({ held: true })
 })

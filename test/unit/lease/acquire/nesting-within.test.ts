@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { Holdfast, ManualClock, type ExclusiveLock, type HoldfastOptions } from '../../../../src/index.js'
 import { Gate, eventLoopTurns } from '../../../contract/concurrency.js'
-import { watched } from '../../../support/staged-engine.js'
+import { trackPromise } from '../../../support/intercepting-engine.js'
 
 const WITHIN = { nesting: 'within' } as const
 const warnings: { readonly code: string; readonly message: string }[] = []
@@ -78,7 +78,7 @@ describe("with nesting: 'within', a call re-enters the lock", () => {
       const watch = holdfast.watch('y', { under: lock, onChange })
       void watch.ready.then(() => holdfast.lock('y').acquire())
     })
-    const call = watched(entered)
+    const call = trackPromise(entered)
     for (let i = 0; i < 10 && !call.settled; i++) await clock.advance(1_000)
     expect(call.value).toEqual({ acquired: true, value: 2 })
   })
@@ -89,7 +89,7 @@ describe('without lease.run or `within`', () => {
     const lock = (await open()).lock('x')
     const nest = async (): Promise<unknown> =>
       lock.using(async () => {
-        const nested = watched(lock.acquire({ waitTime: 5_000 }))
+        const nested = trackPromise(lock.acquire({ waitTime: 5_000 }))
         await clock.advance(999)
         const before = warnings.length
         await clock.advance(2)
@@ -107,10 +107,10 @@ describe('without lease.run or `within`', () => {
   it('a nested acquire does not warn if the lock passes to another holder within a second', async () => {
     const lock = (await open()).lock('x')
     const [firstLeaves, secondLeaves] = [new Gate(), new Gate()]
-    const calls: ReturnType<typeof watched>[] = []
+    const calls: ReturnType<typeof trackPromise>[] = []
     const first = lock.using(async () => {
       await firstLeaves.opened
-      calls.push(watched(lock.using(() => 0)))
+      calls.push(trackPromise(lock.using(() => 0)))
       await clock.advance(900)
     })
     await eventLoopTurns()
@@ -162,7 +162,7 @@ describe('without lease.run or `within`', () => {
   it('a read lock inside a read lock is granted although a writer is waiting', async () => {
     const { read, write } = (await open()).readWriteLock('x')
     await read.using(async () => {
-      const writing = watched(write.using({ waitTime: 2_000 }, () => 0))
+      const writing = trackPromise(write.using({ waitTime: 2_000 }, () => 0))
       await clock.advance(100)
       expect(await read.tryUsing(() => 0)).toEqual({ acquired: true, value: 0 })
       await clock.advance(2_000)
@@ -212,9 +212,9 @@ describe('a nested acquire of a non-reentrant lock, or a read-to-write upgrade',
 
   it("is rejected at once with nesting: 'context', even if the holder does not await it", async () => {
     const lock = (await open({})).mutex('m')
-    const calls: ReturnType<typeof watched>[] = []
+    const calls: ReturnType<typeof trackPromise>[] = []
     await lock.using(async () => {
-      calls.push(watched(lock.acquire()))
+      calls.push(trackPromise(lock.acquire()))
       await eventLoopTurns()
     })
     expect(calls[0]?.error).toMatchObject({ code: 'HOLDFAST_SELF_HELD' })

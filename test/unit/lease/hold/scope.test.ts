@@ -7,7 +7,12 @@ import { MemoryEngine } from '../../../../src/stores/memory/engine.js'
 import { Runtime } from '../../../../src/lease/runtime.js'
 import { PlainLeaseLock } from '../../../../src/locks/single-lock.js'
 import { resolveHoldfastOptions } from '../../../../src/options/options.js'
-import { elsewhere, stage, watched, type Stage } from '../../../support/staged-engine.js'
+import {
+  lockInOtherProcess,
+  runtimeFixture,
+  trackPromise,
+  type RuntimeFixture,
+} from '../../../support/intercepting-engine.js'
 
 const warnings: string[] = []
 const onWarning = (warning: Error & { code?: string }): void => {
@@ -19,18 +24,18 @@ afterEach(() => {
 })
 
 /** Returns a read lock, the only type whose acquisition is recorded in the async context. */
-const reader = ({ runtime }: Stage, name = 'x'): PlainLeaseLock =>
+const reader = ({ runtime }: RuntimeFixture, name = 'x'): PlainLeaseLock =>
   new PlainLeaseLock(runtime, { type: 'read', name, displayName: name }, true)
 
 it('acquiring an exclusive lock stores nothing in the async context', async () => {
-  const fixture = stage()
+  const fixture = runtimeFixture()
   await fixture.lock().acquire()
   await fixture.lock('other').tryAcquire()
   expect(fixture.runtime.scope.current).toBeUndefined()
 })
 
 it("the async context's list of reads stays bounded in a loop of failed attempts", async () => {
-  const fixture = stage()
+  const fixture = runtimeFixture()
   const otherProcess = new Runtime(
     new MemoryEngine(fixture.store),
     resolveHoldfastOptions({ clock: fixture.clock }),
@@ -48,7 +53,7 @@ it("the async context's list of reads stays bounded in a loop of failed attempts
 })
 
 it("the async context's list of reads stays bounded during hand-over-hand locking", async () => {
-  const fixture = stage()
+  const fixture = runtimeFixture()
   const window: Lease[] = []
   for (let i = 0; i < 60; i++) {
     if (window.length === 3) await window.shift()?.release()
@@ -59,7 +64,7 @@ it("the async context's list of reads stays bounded during hand-over-hand lockin
 })
 
 it('warns once when a call waits for a lease that its own process took with acquire()', async () => {
-  const fixture = stage({ lockWatchdogTimeout: 3_000 })
+  const fixture = runtimeFixture({ lockWatchdogTimeout: 3_000 })
   const diagnoses: string[] = []
   const listener = (event: unknown): void => {
     diagnoses.push((event as { kind: string }).kind)
@@ -67,7 +72,7 @@ it('warns once when a call waits for a lease that its own process took with acqu
   subscribe('holdfast:diagnosis', listener)
   const lease = await fixture.lock().acquire()
   await fixture.clock.advance(2)
-  const call = watched(fixture.lock().acquire())
+  const call = trackPromise(fixture.lock().acquire())
   await fixture.clock.advance(20_000)
   unsubscribe('holdfast:diagnosis', listener)
   expect(diagnoses).toEqual(['self-wait'])
@@ -78,20 +83,20 @@ it('warns once when a call waits for a lease that its own process took with acqu
 })
 
 it('emits no self-wait warning once the lock has passed to another process', async () => {
-  const fixture = stage({ lockWatchdogTimeout: 3_000 })
+  const fixture = runtimeFixture({ lockWatchdogTimeout: 3_000 })
   const lease = await fixture.lock().acquire()
   await fixture.clock.advance(2)
-  const call = watched(fixture.lock().acquire())
+  const call = trackPromise(fixture.lock().acquire())
   fixture.clock.block(1)
   await lease.release()
-  await elsewhere(fixture).acquire()
+  await lockInOtherProcess(fixture).acquire()
   await fixture.clock.advance(4_000)
   expect(call.settled).toBe(false)
   expect(warnings).toEqual([])
 })
 
 it('using() reports a lost lease by rejecting, without a warning', async () => {
-  const fixture = stage({ lockWatchdogTimeout: 3_000 })
+  const fixture = runtimeFixture({ lockWatchdogTimeout: 3_000 })
   const using = fixture.lock().using(() => {
     fixture.clock.block(4_000)
     return 'value'
@@ -102,7 +107,7 @@ it('using() reports a lost lease by rejecting, without a warning', async () => {
 })
 
 it('warns once about a lost lease that the application never checked', async () => {
-  const fixture = stage({ lockWatchdogTimeout: 3_000 })
+  const fixture = runtimeFixture({ lockWatchdogTimeout: 3_000 })
   await fixture.lock().acquire({ leaseTime: 1_000 })
   await fixture.clock.advance(5_000)
   expect(warnings).toEqual(['HOLDFAST_LEASE_LOST'])
@@ -136,7 +141,7 @@ function countTrackedReads(scope: Scope): number {
 }
 
 it('a lease lost inside lease.run emits a warning, and run() still resolves', async () => {
-  const fixture = stage()
+  const fixture = runtimeFixture()
   const lease = await fixture.lock().acquire({ leaseTime: 1_000 })
   expect(await lease.run(() => fixture.clock.advance(2_000).then(() => 'done'))).toBe('done')
   await new Promise(setImmediate)

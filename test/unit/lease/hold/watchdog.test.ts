@@ -2,28 +2,28 @@
 import { expect, it } from 'vitest'
 import { LeaseLostError, NotHeldError } from '../../../../src/errors.js'
 import {
-  elsewhere,
-  silence,
-  stage,
+  lockInOtherProcess,
+  neverReply,
+  runtimeFixture,
   unavailable,
-  watched,
-  type Stage,
-} from '../../../support/staged-engine.js'
+  trackPromise,
+  type RuntimeFixture,
+} from '../../../support/intercepting-engine.js'
 
 it('a lease whose maxHold ends when its renewal is due is renewed early at most once', async () => {
-  const { clock, lock, engine } = stage()
+  const { clock, lock, engine } = runtimeFixture()
   await lock('early').acquire()
   await clock.advance(500)
   const lease = await lock('late').acquire({ maxHold: 10_000 })
   await clock.advance(9_500)
-  expect(engine.asked.filter(({ op }) => op === 'lock.renew')).toHaveLength(1)
+  expect(engine.requests.filter(({ op }) => op === 'lock.renew')).toHaveLength(1)
   expect(lease.held).toBe(true)
   await clock.advance(500)
   expect(lease.signal.reason).toMatchObject({ reason: 'max-hold' })
 })
 
 it('a renewal reply processed after the deadline does not revive the lease', async () => {
-  const fixture = stage({ lockWatchdogTimeout: 3_000 })
+  const fixture = runtimeFixture({ lockWatchdogTimeout: 3_000 })
   const answer = withholdReplies(fixture, 'lock.renew')
   const lease = await fixture.lock().acquire()
   await fixture.clock.advance(1_000)
@@ -35,10 +35,10 @@ it('a renewal reply processed after the deadline does not revive the lease', asy
 })
 
 it('an extend() reply processed after the deadline does not revive the lease', async () => {
-  const fixture = stage({ lockWatchdogTimeout: 3_000 })
+  const fixture = runtimeFixture({ lockWatchdogTimeout: 3_000 })
   const answer = withholdReplies(fixture, 'lock.renew')
   const lease = await fixture.lock().acquire()
-  const extension = watched(lease.extend(60_000))
+  const extension = trackPromise(lease.extend(60_000))
   await nextLoopTurn()
   fixture.clock.block(3_000)
   answer()
@@ -46,15 +46,15 @@ it('an extend() reply processed after the deadline does not revive the lease', a
   expect(extension.error).toBeInstanceOf(LeaseLostError)
   expect(lease.held).toBe(false)
   expect(await lease.release()).toBe('expired')
-  expect(await elsewhere(fixture).isLocked()).toBe(false)
+  expect(await lockInOtherProcess(fixture).isLocked()).toBe(false)
 })
 
 it.each(['not-applied', 'unknown'] as const)(
   "a nested watchdog lease outlives its parent's leaseTime even if its re-entry failed with %s",
   async (outcome) => {
-    const { clock, lock, engine } = stage()
+    const { clock, lock, engine } = runtimeFixture()
     const parent = await lock().acquire({ leaseTime: 4_000 })
-    engine.direction = ({ op }, run, delivery) => {
+    engine.interceptor = ({ op }, run, delivery) => {
       if (op !== 'lock.acquire') return run()
       delivery.sends += 1
       return unavailable(outcome)
@@ -66,38 +66,38 @@ it.each(['not-applied', 'unknown'] as const)(
 )
 
 it('extend() on a nested lease that is released meanwhile does not stop the watchdog', async () => {
-  const fixture = stage()
+  const fixture = runtimeFixture()
   const parent = await fixture.lock().acquire({ leaseTime: 5_000 })
   const nested = await fixture.lock().acquire({ within: parent, leaseTime: 4_000 })
   const other = await fixture.lock('other').acquire()
   const answer = withholdReplies(fixture, 'lock.renew')
-  const extension = watched(nested.extend(120_000))
+  const extension = trackPromise(nested.extend(120_000))
   await nextLoopTurn()
   void nested.release()
   answer()
   await nextLoopTurn()
   expect(extension.error).toBeInstanceOf(NotHeldError)
-  fixture.engine.direction = (_operation, run) => run()
+  fixture.engine.interceptor = (_operation, run) => run()
   await fixture.clock.advance(60_000)
   expect([parent.held, other.held]).toEqual([true, true])
 })
 
 it('an unanswered renewal is retried until the deadline, when the lease signal aborts', async () => {
-  const { clock, lock, engine } = stage({ lockWatchdogTimeout: 30_000 })
+  const { clock, lock, engine } = runtimeFixture({ lockWatchdogTimeout: 30_000 })
   const lease = await lock().acquire()
   const { signal } = lease
-  engine.direction = silence
+  engine.interceptor = neverReply
   await clock.advance(29_697)
   expect(signal.aborted).toBe(false)
   await clock.advance(2)
   expect(signal.aborted).toBe(true)
-  expect(engine.asked.filter(({ op }) => op === 'lock.renew').length).toBeGreaterThan(3)
+  expect(engine.requests.filter(({ op }) => op === 'lock.renew').length).toBeGreaterThan(3)
 })
 
 /** Executes operations of one kind, but withholds their replies until the returned function is called. */
-function withholdReplies({ engine }: Stage, kind: string): () => void {
+function withholdReplies({ engine }: RuntimeFixture, kind: string): () => void {
   const answers: (() => void)[] = []
-  engine.direction = async ({ op }, run) => {
+  engine.interceptor = async ({ op }, run) => {
     const reply = await run()
     if (op === kind) await new Promise<void>((resolve) => answers.push(resolve))
     return reply
@@ -113,8 +113,8 @@ async function nextLoopTurn(): Promise<void> {
 }
 
 it('renewals of 3,000 locks acquired together are staggered, and no lease is lost', async () => {
-  const { clock, lock, engine } = stage({ lockWatchdogTimeout: 30_000 })
-  const renewals = (): number => engine.asked.filter(({ op }) => op === 'lock.renew').length
+  const { clock, lock, engine } = runtimeFixture({ lockWatchdogTimeout: 30_000 })
+  const renewals = (): number => engine.requests.filter(({ op }) => op === 'lock.renew').length
   const leases = await Promise.all(
     Array.from({ length: 3_000 }, (_, i) => lock(`many:${String(i)}`).acquire()),
   )
@@ -131,13 +131,13 @@ it('renewals of 3,000 locks acquired together are staggered, and no lease is los
 })
 
 it('a machine suspend while no lock is held does not affect the next lease', async () => {
-  const { clock, engine, lock } = stage()
+  const { clock, engine, lock } = runtimeFixture()
   await (await lock().acquire()).release()
   await clock.advance(60_000)
   clock.sleepMachine(3_600_000)
   await clock.advance(60_000)
-  engine.direction = (operation, run, delivery) =>
-    operation.op === 'lock.renew' ? silence(operation, run, delivery) : run()
+  engine.interceptor = (operation, run, delivery) =>
+    operation.op === 'lock.renew' ? neverReply(operation, run, delivery) : run()
   const lease = await lock().acquire()
   await clock.advance(1_500)
   expect(lease.held).toBe(true)
@@ -146,11 +146,11 @@ it('a machine suspend while no lock is held does not affect the next lease', asy
 it.each([30_000, 3_600_000])(
   'the signal of a %i ms lease aborts about a second after waking from a longer machine suspend',
   async (leaseTime) => {
-    const fixture = stage()
+    const fixture = runtimeFixture()
     const lease = await fixture.lock().acquire({ leaseTime })
     const { signal } = lease
     await fixture.clock.advance(5_000)
-    await elsewhere(fixture).forceRelease()
+    await lockInOtherProcess(fixture).forceRelease()
     fixture.clock.sleepMachine(2 * leaseTime)
     await fixture.clock.advance(1_100)
     expect(signal.aborted).toBe(true)

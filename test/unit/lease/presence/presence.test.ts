@@ -1,10 +1,10 @@
 /** The presence record of a process that holds many locks. */
 import { expect, it } from 'vitest'
 import { parsePresence } from '../../../../src/lease/targets/presence-record.js'
-import { stage } from '../../../support/staged-engine.js'
+import { runtimeFixture } from '../../../support/intercepting-engine.js'
 
 it('a presence record lists the 100 oldest locks and counts the rest', async () => {
-  const { clock, engine, lock } = stage({ identity: undefined })
+  const { clock, engine, lock } = runtimeFixture({ identity: undefined })
   // Mixed lease times make the watchdog's order differ from the order of acquisition.
   const names = Array.from({ length: 130 }, (_, i) => `job:${i}`)
   for (const [i, name] of names.entries()) {
@@ -12,7 +12,9 @@ it('a presence record lists the 100 oldest locks and counts the rest', async () 
     await clock.advance(7)
   }
   await clock.advance(3_000)
-  const writes = engine.asked.flatMap((operation) => (operation.op === 'presence.write' ? [operation] : []))
+  const writes = engine.requests.flatMap((operation) =>
+    operation.op === 'presence.write' ? [operation] : [],
+  )
   const [last] = writes.slice(-1)
   const presence = parsePresence(last?.client ?? '', last?.record ?? '')
   expect(presence?.holding.map(({ name }) => name)).toEqual(names.slice(0, 100))

@@ -5,21 +5,27 @@ import { MemoryEngine } from '../../../../src/stores/memory/engine.js'
 import { Runtime } from '../../../../src/lease/runtime.js'
 import { PlainLeaseLock } from '../../../../src/locks/single-lock.js'
 import { resolveHoldfastOptions } from '../../../../src/options/options.js'
-import { elsewhere, silence, stage, watched, type Stage } from '../../../support/staged-engine.js'
+import {
+  lockInOtherProcess,
+  neverReply,
+  runtimeFixture,
+  trackPromise,
+  type RuntimeFixture,
+} from '../../../support/intercepting-engine.js'
 
-const commandNames = ({ engine }: Stage): readonly string[] =>
-  engine.asked.map(({ op }) => op.slice(op.indexOf('.') + 1))
+const commandNames = ({ engine }: RuntimeFixture): readonly string[] =>
+  engine.requests.map(({ op }) => op.slice(op.indexOf('.') + 1))
 
 /** Acquires a lease, queues `count` waiters behind it, and clears the engine's command log. */
 async function heldWithWaiters(
   count: number,
   { holdfast, options }: { readonly holdfast?: HoldfastOptions; readonly options?: AcquireOptions } = {},
 ) {
-  const fixture = stage(holdfast)
+  const fixture = runtimeFixture(holdfast)
   const lease = await fixture.lock().acquire(options)
-  const next = Array.from({ length: count }, () => watched(fixture.lock().acquire(options)))
+  const next = Array.from({ length: count }, () => trackPromise(fixture.lock().acquire(options)))
   await fixture.clock.advance(5)
-  fixture.engine.asked.length = 0
+  fixture.engine.requests.length = 0
   return { fixture, lease, next }
 }
 
@@ -48,7 +54,7 @@ describe('hand-off to the next local waiter', () => {
     const nextCaller = next[0]?.value as Lease
     expect(nextCaller.held).toBe(true)
     expect(commandNames(fixture)).toContain('renew')
-    await elsewhere(fixture).forceRelease()
+    await lockInOtherProcess(fixture).forceRelease()
     await fixture.clock.advance(15_000)
     expect(nextCaller.signal.aborted).toBe(true)
     expect(nextCaller.held).toBe(false)
@@ -75,11 +81,11 @@ describe('hand-off to the next local waiter', () => {
   it('is skipped after an unlock message, because the lock may have been force-released', async () => {
     const { fixture, lease, next } = await heldWithWaiters(1)
     let answer = (): void => undefined
-    fixture.engine.direction = async ({ op }, run) => {
+    fixture.engine.interceptor = async ({ op }, run) => {
       if (op === 'lock.acquire') await new Promise<void>((resolve) => (answer = resolve))
       return run()
     }
-    await elsewhere(fixture).forceRelease()
+    await lockInOtherProcess(fixture).forceRelease()
     expect(await lease.release()).toBe('stolen')
     answer()
     await fixture.clock.advance(0)
@@ -88,13 +94,13 @@ describe('hand-off to the next local waiter', () => {
   })
 
   it('passes over a waiter that aborts in the same tick as the release', async () => {
-    const fixture = stage()
+    const fixture = runtimeFixture()
     const lease = await fixture.lock().acquire()
     const controller = new AbortController()
-    const head = watched(fixture.lock().acquire({ signal: controller.signal }))
-    const next = watched(fixture.lock().acquire())
+    const head = trackPromise(fixture.lock().acquire({ signal: controller.signal }))
+    const next = trackPromise(fixture.lock().acquire())
     await fixture.clock.advance(5)
-    fixture.engine.asked.length = 0
+    fixture.engine.requests.length = 0
     void lease.release()
     controller.abort(new Error('gone'))
     await fixture.clock.advance(0)
@@ -137,12 +143,12 @@ describe('hand-off between callers with a leaseTime', () => {
     ['was executed', true],
   ])('leaves exactly one holder after an unanswered pass command that %s', async (_, applied) => {
     const { fixture, lease, next } = await heldWithWaiters(1, { options: { leaseTime: 60_000 } })
-    fixture.engine.direction = async (operation, run, delivery) => {
+    fixture.engine.interceptor = async (operation, run, delivery) => {
       if (operation.op !== 'lock.pass') return run()
       if (applied) await run()
-      return silence(operation, run, delivery)
+      return neverReply(operation, run, delivery)
     }
-    const release = watched(lease.release())
+    const release = trackPromise(lease.release())
     await fixture.clock.advance(4_000)
     expect(release.value).toBe(applied ? 'unknown' : 'released')
     const nextCaller = next[0]?.value as Lease
@@ -153,17 +159,17 @@ describe('hand-off between callers with a leaseTime', () => {
   })
 
   it('serves the second waiter if the first aborts while the pass command is in flight', async () => {
-    const fixture = stage()
+    const fixture = runtimeFixture()
     const lease = await fixture.lock().acquire(options)
     const controller = new AbortController()
-    const head = watched(fixture.lock().acquire({ ...options, signal: controller.signal }))
-    const next = watched(fixture.lock().acquire(options))
+    const head = trackPromise(fixture.lock().acquire({ ...options, signal: controller.signal }))
+    const next = trackPromise(fixture.lock().acquire(options))
     await fixture.clock.advance(5)
-    fixture.engine.direction = (operation, run, delivery) =>
-      operation.op === 'lock.pass' ? silence(operation, run, delivery) : run()
-    const release = watched(lease.release())
+    fixture.engine.interceptor = (operation, run, delivery) =>
+      operation.op === 'lock.pass' ? neverReply(operation, run, delivery) : run()
+    const release = trackPromise(lease.release())
     await fixture.clock.advance(0)
-    fixture.engine.direction = (_operation, run) => run()
+    fixture.engine.interceptor = (_operation, run) => run()
     controller.abort(new Error('gone'))
     await fixture.clock.advance(100)
     expect(head.error).toMatchObject({ message: 'gone' })
@@ -193,7 +199,7 @@ async function lockInLoop(runtime: Runtime, isRunning: () => boolean, work: () =
 }
 
 describe('with hand-off, other processes', () => {
-  const startLoopingCallers = (fixture: Stage, callers: number, served: { count: number }): void => {
+  const startLoopingCallers = (fixture: RuntimeFixture, callers: number, served: { count: number }): void => {
     const isRunning = trackTestRunning()
     for (let i = 0; i < callers; i++)
       void (async () => {
@@ -206,18 +212,18 @@ describe('with hand-off, other processes', () => {
   }
 
   it('acquire the lock after about one round of local callers, even if those keep requeueing', async () => {
-    const fixture = stage()
+    const fixture = runtimeFixture()
     const served = { count: 0 }
     startLoopingCallers(fixture, 5, served)
     await fixture.clock.advance(20)
-    const otherProcess = watched(elsewhere(fixture).acquire())
+    const otherProcess = trackPromise(lockInOtherProcess(fixture).acquire())
     const before = served.count
     while (!otherProcess.settled) await fixture.clock.advance(1)
     expect(served.count - before).toBeLessThanOrEqual(12)
   })
 
   it('acquire the lock in round-robin order', async () => {
-    const fixture = stage()
+    const fixture = runtimeFixture()
     const order: number[] = []
     const processes = [0, 1, 2, 3].map(
       () => new Runtime(new MemoryEngine(fixture.store), resolveHoldfastOptions({ clock: fixture.clock })),
@@ -235,7 +241,7 @@ describe('with hand-off, other processes', () => {
 
   it('acquire the lock within a few milliseconds, however long the local queue is', async () => {
     const { fixture, lease, next } = await heldWithWaiters(50)
-    const otherProcess = watched(elsewhere(fixture).acquire())
+    const otherProcess = trackPromise(lockInOtherProcess(fixture).acquire())
     await fixture.clock.advance(0)
     await lease.release()
     const waits = (): boolean => !otherProcess.settled

@@ -4,26 +4,32 @@ import { MemoryEngine } from '../../../../src/stores/memory/engine.js'
 import { Runtime } from '../../../../src/lease/runtime.js'
 import { resolveHoldfastOptions, type HoldfastOptions } from '../../../../src/options/options.js'
 import { CountDownLatchImpl } from '../../../../src/synchronizers/count-down-latch.js'
-import { noConnection, stage, unavailable, watched, type Stage } from '../../../support/staged-engine.js'
+import {
+  noConnection,
+  runtimeFixture,
+  unavailable,
+  trackPromise,
+  type RuntimeFixture,
+} from '../../../support/intercepting-engine.js'
 
 const IDLE = { held: 0, waiting: 0, contests: 0, pending: 0, compensating: 0 }
 
 function setUp(options: HoldfastOptions = {}) {
-  const base = stage(options)
+  const base = runtimeFixture(options)
   const latch = () => new CountDownLatchImpl(base.runtime, { name: 'x', displayName: 'x' })
   return {
     ...base,
     latch,
-    polls: () => base.engine.asked.filter(({ op }) => op === 'latch.inspect').length,
+    polls: () => base.engine.requests.filter(({ op }) => op === 'latch.inspect').length,
   }
 }
 
-function otherProcessLatch({ store, clock }: Stage) {
+function otherProcessLatch({ store, clock }: RuntimeFixture) {
   const runtime = new Runtime(new MemoryEngine(store), resolveHoldfastOptions({ clock }))
   return new CountDownLatchImpl(runtime, { name: 'x', displayName: 'x' })
 }
 
-function setCountSilently({ store }: Stage, count: number | undefined): void {
+function setCountSilently({ store }: RuntimeFixture, count: number | undefined): void {
   const value = count === undefined ? undefined : ({ kind: 'count', count } as const)
   store.write('x', { ...store.read('x'), value, expiresAtMs: Infinity })
 }
@@ -32,7 +38,7 @@ describe('waiting for a latch', () => {
   it('shares polls among 100 waiters, and releases them all at zero', async () => {
     const fixture = setUp()
     await otherProcessLatch(fixture).trySetCount(2)
-    const waits = Array.from({ length: 100 }, () => watched(fixture.latch().wait()))
+    const waits = Array.from({ length: 100 }, () => trackPromise(fixture.latch().wait()))
     await fixture.clock.advance(60_000)
     // Two polls on arrival, one after subscribing, then one every five seconds.
     expect(fixture.polls()).toBeLessThan(20)
@@ -49,7 +55,7 @@ describe('waiting for a latch', () => {
   it('detects zero within five seconds if no message arrives', async () => {
     const fixture = setUp()
     await otherProcessLatch(fixture).trySetCount(1)
-    const wait = watched(fixture.latch().wait())
+    const wait = trackPromise(fixture.latch().wait())
     await fixture.clock.advance(100)
     setCountSilently(fixture, undefined)
     await fixture.clock.advance(5_000)
@@ -59,12 +65,12 @@ describe('waiting for a latch', () => {
   it('immediately detects a zero reached between the first poll and the subscription', async () => {
     const fixture = setUp()
     await otherProcessLatch(fixture).trySetCount(1)
-    fixture.engine.direction = async (operation, run) => {
+    fixture.engine.interceptor = async (operation, run) => {
       const reply = await run()
       if (operation.op === 'latch.inspect' && fixture.polls() === 1) setCountSilently(fixture, undefined)
       return reply
     }
-    const wait = watched(fixture.latch().wait())
+    const wait = trackPromise(fixture.latch().wait())
     await fixture.clock.advance(0)
     expect(wait.settled).toBe(true)
   })
@@ -72,17 +78,17 @@ describe('waiting for a latch', () => {
   it("does not apply a poll's result to a caller that arrived after the poll started", async () => {
     const fixture = setUp()
     let answer = (): void => undefined
-    fixture.engine.direction = async (_operation, run) => {
+    fixture.engine.interceptor = async (_operation, run) => {
       const reply = await run()
       await new Promise<void>((resolve) => (answer = resolve))
       return reply
     }
-    const early = watched(fixture.latch().wait())
+    const early = trackPromise(fixture.latch().wait())
     await fixture.clock.advance(0)
     // The latch was open during that poll, but is closed again when the next caller arrives.
     setCountSilently(fixture, 3)
-    const late = watched(fixture.latch().wait())
-    fixture.engine.direction = (_operation, run) => run()
+    const late = trackPromise(fixture.latch().wait())
+    fixture.engine.interceptor = (_operation, run) => run()
     answer()
     await fixture.clock.advance(0)
     expect([early.settled, late.settled]).toEqual([true, false])
@@ -95,10 +101,10 @@ describe('waiting for a latch', () => {
     const fixture = setUp()
     await otherProcessLatch(fixture).trySetCount(4)
     const [short, long] = [
-      watched(fixture.latch().wait({ waitTime: 1_000 })),
-      watched(fixture.latch().tryWait({ waitTime: 2_000 })),
+      trackPromise(fixture.latch().wait({ waitTime: 1_000 })),
+      trackPromise(fixture.latch().tryWait({ waitTime: 2_000 })),
     ]
-    const once = watched(fixture.latch().tryWait())
+    const once = trackPromise(fixture.latch().tryWait())
     await fixture.clock.advance(0)
     expect(once.value).toBe(false)
     await fixture.clock.advance(1_000)
@@ -113,7 +119,7 @@ describe('waiting for a latch', () => {
   it('polls at the rate set by pollInterval', async () => {
     const fixture = setUp()
     await otherProcessLatch(fixture).trySetCount(1)
-    void watched(fixture.latch().wait({ pollInterval: 100, waitTime: 10_000 }))
+    void trackPromise(fixture.latch().wait({ pollInterval: 100, waitTime: 10_000 }))
     await fixture.clock.advance(1_000)
     expect(fixture.polls()).toBeGreaterThan(8)
     await fixture.clock.advance(10_000)
@@ -123,22 +129,22 @@ describe('waiting for a latch', () => {
 describe('a latch during an outage', () => {
   it('completes wait() when the engine recovers', async () => {
     const fixture = setUp()
-    fixture.engine.direction = () => unavailable('not-applied')
-    const wait = watched(fixture.latch().wait())
+    fixture.engine.interceptor = () => unavailable('not-applied')
+    const wait = trackPromise(fixture.latch().wait())
     await fixture.clock.advance(5_000)
     expect(wait.settled).toBe(false)
-    fixture.engine.direction = (_operation, run) => run()
+    fixture.engine.interceptor = (_operation, run) => run()
     await fixture.clock.advance(2_000)
     expect(wait.settled).toBe(true)
   })
 
   it('rejects waiters with HOLDFAST_UNAVAILABLE if the engine stays unreachable', async () => {
     const fixture = setUp({ unavailableAfter: 4_000, commandTimeout: 1_000 })
-    fixture.engine.direction = noConnection
+    fixture.engine.interceptor = noConnection
     const waits = [
-      watched(fixture.latch().wait()),
-      watched(fixture.latch().wait({ waitTime: 500 })),
-      watched(fixture.latch().tryWait()),
+      trackPromise(fixture.latch().wait()),
+      trackPromise(fixture.latch().wait({ waitTime: 500 })),
+      trackPromise(fixture.latch().tryWait()),
     ]
     await fixture.clock.advance(10_000)
     for (const { error } of waits)
@@ -150,13 +156,13 @@ describe('a latch during an outage', () => {
     const fixture = setUp()
     await otherProcessLatch(fixture).trySetCount(3)
     let lost = 0
-    fixture.engine.direction = async (operation, run, delivery) => {
+    fixture.engine.interceptor = async (operation, run, delivery) => {
       if (operation.op !== 'latch.countDown' || lost++ > 2) return run()
       await run()
       delivery.atMostOnce = false
       return unavailable('unknown')
     }
-    const down = watched(fixture.latch().countDown())
+    const down = trackPromise(fixture.latch().countDown())
     await fixture.clock.advance(2_000)
     expect(down.value).toBe(2)
     expect(await otherProcessLatch(fixture).getCount()).toBe(2)
@@ -164,18 +170,18 @@ describe('a latch during an outage', () => {
 
   it('undoes a countDown() with an unknown outcome, unless it opened the latch', async () => {
     const fixture = setUp()
-    fixture.engine.direction = async (operation, run) => {
+    fixture.engine.interceptor = async (operation, run) => {
       if (operation.op !== 'latch.countDown') return run()
       await run()
       return unavailable('unknown')
     }
     await otherProcessLatch(fixture).trySetCount(2)
-    const first = watched(fixture.latch().countDown())
+    const first = trackPromise(fixture.latch().countDown())
     await fixture.clock.advance(4_000)
     expect(first.error).toMatchObject({ outcome: 'unknown' })
     expect(await otherProcessLatch(fixture).getCount()).toBe(2)
     await otherProcessLatch(fixture).countDown()
-    const last = watched(fixture.latch().countDown())
+    const last = trackPromise(fixture.latch().countDown())
     await fixture.clock.advance(4_000)
     expect(last.error).toMatchObject({ outcome: 'unknown' })
     expect(await otherProcessLatch(fixture).getCount()).toBe(0)
@@ -186,14 +192,14 @@ describe('a latch during an outage', () => {
     async (count) => {
       const fixture = setUp()
       let cancelFails = true
-      fixture.engine.direction = async (operation, run) => {
+      fixture.engine.interceptor = async (operation, run) => {
         if (operation.op === 'latch.cancel') return cancelFails ? unavailable('not-applied') : run()
         if (operation.op !== 'latch.countDown') return run()
         await run()
         return unavailable('unknown')
       }
       await otherProcessLatch(fixture).trySetCount(3)
-      const down = watched(fixture.latch().countDown())
+      const down = trackPromise(fixture.latch().countDown())
       await fixture.clock.advance(4_000)
       expect(down.error).toMatchObject({ outcome: 'unknown' })
       expect(await otherProcessLatch(fixture).getCount()).toBe(2)
@@ -209,13 +215,13 @@ describe('a latch during an outage', () => {
 
   it('undoes every countDown() with an unknown outcome in the same round', async () => {
     const fixture = setUp()
-    fixture.engine.direction = async (operation, run) => {
+    fixture.engine.interceptor = async (operation, run) => {
       if (operation.op !== 'latch.countDown') return run()
       await run()
       return unavailable('unknown')
     }
     await otherProcessLatch(fixture).trySetCount(9)
-    const downs = Array.from({ length: 5 }, () => watched(fixture.latch().countDown()))
+    const downs = Array.from({ length: 5 }, () => trackPromise(fixture.latch().countDown()))
     await fixture.clock.advance(10_000)
     for (const { error } of downs) expect(error).toMatchObject({ outcome: 'unknown' })
     expect(await otherProcessLatch(fixture).getCount()).toBe(9)
@@ -224,16 +230,16 @@ describe('a latch during an outage', () => {
   it('does not undo trySetCount() or delete() with an unknown outcome, and both can be repeated', async () => {
     const fixture = setUp()
     let lost = true
-    fixture.engine.direction = async (operation, run) => {
+    fixture.engine.interceptor = async (operation, run) => {
       const reply = await run()
       const ours = operation.op === 'latch.set' || operation.op === 'latch.delete'
       return ours && lost ? unavailable('unknown') : reply
     }
-    const setting = watched(fixture.latch().trySetCount(3))
+    const setting = trackPromise(fixture.latch().trySetCount(3))
     await fixture.clock.advance(10_000)
     expect(setting.error).toMatchObject({ outcome: 'unknown' })
     expect(await fixture.latch().getCount()).toBe(3)
-    const removed = watched(fixture.latch().delete())
+    const removed = trackPromise(fixture.latch().delete())
     await fixture.clock.advance(10_000)
     expect(removed.error).toMatchObject({ outcome: 'unknown' })
     expect(await fixture.latch().getCount()).toBe(0)
@@ -249,9 +255,9 @@ describe('a latch during an outage', () => {
   it('rejects waiters with HOLDFAST_CLOSED when the runtime closes', async () => {
     const fixture = setUp()
     await otherProcessLatch(fixture).trySetCount(1)
-    const wait = watched(fixture.latch().wait())
+    const wait = trackPromise(fixture.latch().wait())
     await fixture.clock.advance(0)
-    const closed = watched(fixture.runtime.close(0))
+    const closed = trackPromise(fixture.runtime.close(0))
     await fixture.clock.advance(0)
     expect(wait.error).toMatchObject({ code: 'HOLDFAST_CLOSED' })
     expect(closed.settled).toBe(true)

@@ -7,21 +7,30 @@ import type { Operation } from '../../../../src/engine/operations.js'
 import { Runtime } from '../../../../src/lease/runtime.js'
 import { PlainLeaseLock } from '../../../../src/locks/single-lock.js'
 import { resolveHoldfastOptions, type HoldfastOptions } from '../../../../src/options/options.js'
-import { elsewhere, stage, StagedEngine, watched, type Stage } from '../../../support/staged-engine.js'
+import {
+  lockInOtherProcess,
+  runtimeFixture,
+  InterceptingEngine,
+  trackPromise,
+  type RuntimeFixture,
+} from '../../../support/intercepting-engine.js'
 
-function fairLock({ runtime }: Pick<Stage, 'runtime'>): PlainLeaseLock {
+function fairLock({ runtime }: Pick<RuntimeFixture, 'runtime'>): PlainLeaseLock {
   return new PlainLeaseLock(runtime, { type: 'fair', name: 'x', displayName: 'x' }, true)
 }
 
 /** Returns the same fair lock as another process sees it. */
-function otherProcessLock({ store, clock }: Stage): PlainLeaseLock {
+function otherProcessLock({ store, clock }: RuntimeFixture): PlainLeaseLock {
   return fairLock({ runtime: new Runtime(new MemoryEngine(store), resolveHoldfastOptions({ clock })) })
 }
 
 /** A process that is subscribed but loses every message. Its requests take 60 ms to arrive. */
-function lockThatLosesMessages({ store, clock }: Stage, options: HoldfastOptions = {}): PlainLeaseLock {
-  const engine = new StagedEngine(store)
-  engine.direction = (_operation, run) => pause(clock, 60, true).then(run)
+function lockThatLosesMessages(
+  { store, clock }: RuntimeFixture,
+  options: HoldfastOptions = {},
+): PlainLeaseLock {
+  const engine = new InterceptingEngine(store)
+  engine.interceptor = (_operation, run) => pause(clock, 60, true).then(run)
   const subscribe = engine.subscribe.bind(engine)
   engine.subscribe = (topic) => subscribe(topic, () => undefined)
   return fairLock({ runtime: new Runtime(engine, resolveHoldfastOptions({ ...options, clock })) })
@@ -31,36 +40,36 @@ const attemptsOf = (operations: readonly Operation[]) =>
   operations.filter(({ op }) => op === 'fair.acquire').length
 
 test('every fair lock waiter polls every five seconds', async () => {
-  const fixture = stage()
+  const fixture = runtimeFixture()
   const { clock, engine } = fixture
-  await elsewhere(fixture).acquire({ leaseTime: 3_600_000 })
-  const head = watched(fairLock(fixture).acquire())
+  await lockInOtherProcess(fixture).acquire({ leaseTime: 3_600_000 })
+  const head = trackPromise(fairLock(fixture).acquire())
   await clock.advance(1)
-  engine.asked.length = 0
+  engine.requests.length = 0
   await clock.advance(60_000)
-  const headAlone = attemptsOf(engine.asked)
+  const headAlone = attemptsOf(engine.requests)
   expect(headAlone).toBeGreaterThanOrEqual(11)
   expect(headAlone).toBeLessThanOrEqual(13)
-  const behind = watched(fairLock(fixture).acquire())
+  const behind = trackPromise(fairLock(fixture).acquire())
   await clock.advance(1)
-  engine.asked.length = 0
+  engine.requests.length = 0
   await clock.advance(60_000)
-  expect(attemptsOf(engine.asked) - headAlone).toBeGreaterThanOrEqual(11)
-  expect(attemptsOf(engine.asked) - headAlone).toBeLessThanOrEqual(13)
+  expect(attemptsOf(engine.requests) - headAlone).toBeGreaterThanOrEqual(11)
+  expect(attemptsOf(engine.requests) - headAlone).toBeLessThanOrEqual(13)
   expect([head.settled, behind.settled]).toEqual([false, false])
 })
 
 test('fair lock waiters that arrived together jitter their polls', async () => {
-  const fixture = stage()
+  const fixture = runtimeFixture()
   const { clock, engine } = fixture
-  await elsewhere(fixture).acquire({ leaseTime: 3_600_000 })
-  const waiters = Array.from({ length: 200 }, () => watched(fairLock(fixture).acquire()))
+  await lockInOtherProcess(fixture).acquire({ leaseTime: 3_600_000 })
+  const waiters = Array.from({ length: 200 }, () => trackPromise(fairLock(fixture).acquire()))
   await clock.advance(1)
   const pollsPerSecond: number[] = []
   for (let second = 0; second < 20; second++) {
-    engine.asked.length = 0
+    engine.requests.length = 0
     await clock.advance(1_000)
-    pollsPerSecond.push(attemptsOf(engine.asked))
+    pollsPerSecond.push(attemptsOf(engine.requests))
   }
   expect(Math.max(...pollsPerSecond)).toBeLessThan(100)
   expect(pollsPerSecond.reduce((sum, count) => sum + count)).toBeGreaterThanOrEqual(200)
@@ -68,10 +77,10 @@ test('fair lock waiters that arrived together jitter their polls', async () => {
 })
 
 test('each fair lock release admits the next waiter immediately, even if the server has lost the queue', async () => {
-  const fixture = stage()
+  const fixture = runtimeFixture()
   const { clock, store } = fixture
   const lease = await otherProcessLock(fixture).acquire()
-  const waiters = Array.from({ length: 4 }, () => watched(fairLock(fixture).acquire()))
+  const waiters = Array.from({ length: 4 }, () => trackPromise(fairLock(fixture).acquire()))
   await clock.advance(100)
   expect(store.read('x').fair?.owners).toHaveLength(4)
   store.write('x', FREE)
@@ -84,12 +93,12 @@ test('each fair lock release admits the next waiter immediately, even if the ser
 })
 
 test('a fair lock waiter keeps its queue entry despite a long pollInterval', async () => {
-  const fixture = stage({ fairLockWaitTimeout: 1_000 })
+  const fixture = runtimeFixture({ fairLockWaitTimeout: 1_000 })
   const { clock, store } = fixture
-  await elsewhere(fixture).acquire()
+  await lockInOtherProcess(fixture).acquire()
   // The holder has no TTL, so the entry lasts only for the waiter's own timeout.
   store.write('x', { ...store.read('x'), expiresAtMs: Infinity })
-  watched(fairLock(fixture).acquire({ pollInterval: 3_600_000 }))
+  trackPromise(fairLock(fixture).acquire({ pollInterval: 3_600_000 }))
   await clock.advance(1)
   const [owner] = store.read('x').fair?.owners ?? []
   for (let i = 0; i < 20; i++) {
@@ -104,7 +113,7 @@ test.each([600, 5_500])(
   'a fair lock waiter that loses all messages keeps its position with a fairLockWaitTimeout of %i ms',
   async (fairLockWaitTimeout) => {
     for (let releaseAtMs = 100; releaseAtMs < 1_700; releaseAtMs += 500) {
-      const fixture = stage({ fairLockWaitTimeout })
+      const fixture = runtimeFixture({ fairLockWaitTimeout })
       const { clock } = fixture
       const lease = await fairLock(fixture).acquire({ leaseTime: 2_000 })
       const deaf = lockThatLosesMessages(fixture, { fairLockWaitTimeout })
@@ -126,12 +135,12 @@ test.each([600, 5_500])(
 )
 
 test('a lost message delays a fair lock waiter behind the head by at most five seconds', async () => {
-  const fixture = stage()
+  const fixture = runtimeFixture()
   const { clock } = fixture
   const lease = await fairLock(fixture).acquire()
   void fairLock(fixture).using(() => undefined)
   await clock.advance(1)
-  const second = watched(lockThatLosesMessages(fixture).acquire())
+  const second = trackPromise(lockThatLosesMessages(fixture).acquire())
   await clock.advance(200)
   await lease.release()
   await clock.advance(5_000)
@@ -142,12 +151,12 @@ test.each([
   { position: 'at the head', ahead: 0 },
   { position: 'behind the head', ahead: 1 },
 ])('a fair lock waiter $position makes a last attempt before its waitTime ends', async ({ ahead }) => {
-  const fixture = stage()
+  const fixture = runtimeFixture()
   const { clock } = fixture
   const lease = await fairLock(fixture).acquire()
   for (let i = 0; i < ahead; i++) void fairLock(fixture).using(() => undefined)
   await clock.advance(1)
-  const waiter = watched(lockThatLosesMessages(fixture).tryAcquire({ waitTime: 2_000 }))
+  const waiter = trackPromise(lockThatLosesMessages(fixture).tryAcquire({ waitTime: 2_000 }))
   await clock.advance(1_650)
   await lease.release()
   await clock.advance(350)
@@ -155,28 +164,28 @@ test.each([
 })
 
 test('a waiter behind a paused head polls a free fair lock sparingly, and acquires when the head expires', async () => {
-  const fixture = stage()
+  const fixture = runtimeFixture()
   const { clock, engine, store } = fixture
   const deadlines = new Map([['dead:1', clock.wall() + 60_000]])
   store.listen({ family: 'lock', name: 'x', owner: 'dead:1' }, () => undefined)
   store.write('x', { ...store.read('x'), fair: { owners: ['dead:1'], deadlines } })
-  const waiter = watched(fairLock(fixture).acquire())
+  const waiter = trackPromise(fairLock(fixture).acquire())
   await clock.advance(59_000)
   expect(waiter.settled).toBe(false)
-  expect(attemptsOf(engine.asked)).toBeLessThanOrEqual(14)
+  expect(attemptsOf(engine.requests)).toBeLessThanOrEqual(14)
   await clock.advance(1_100)
   expect(waiter.value).toMatchObject({ held: true })
 })
 
 test('a fair lock grant that arrives expired is dropped, and the waiter is woken under its new owner id', async () => {
-  const fixture = stage({ commandTimeout: 60_000 })
+  const fixture = runtimeFixture({ commandTimeout: 60_000 })
   const { clock, engine, store, runtime } = fixture
-  const lease = await elsewhere(fixture).acquire()
-  const waiter = watched(fairLock(fixture).acquire({ leaseTime: 1_000 }))
+  const lease = await lockInOtherProcess(fixture).acquire()
+  const waiter = trackPromise(fairLock(fixture).acquire({ leaseTime: 1_000 }))
   await clock.advance(1)
   const [first] = store.read('x').fair?.owners ?? []
   let answer = (): void => undefined
-  engine.direction = async (operation, run) => {
+  engine.interceptor = async (operation, run) => {
     const reply = await run()
     if (operation.op === 'fair.acquire') await new Promise<void>((resolve) => (answer = resolve))
     return reply
@@ -184,39 +193,39 @@ test('a fair lock grant that arrives expired is dropped, and the waiter is woken
   await lease.release()
   // The lease expires long before the reply arrives.
   await clock.advance(5_000)
-  engine.direction = (_operation, run) => run()
+  engine.interceptor = (_operation, run) => run()
   await clock.advance(1_500)
-  const blocker = await elsewhere(fixture).acquire()
+  const blocker = await lockInOtherProcess(fixture).acquire()
   answer()
   await clock.advance(200)
   const [second] = store.read('x').fair?.owners ?? []
   expect(second).not.toBe(first)
   await clock.advance(200)
-  const commandsBefore = engine.asked.length
+  const commandsBefore = engine.requests.length
   await fairLock(fixture).forceRelease()
   await clock.advance(0)
   expect(waiter.value).toMatchObject({ owner: second })
-  expect(engine.asked.length).toBeGreaterThan(commandsBefore)
+  expect(engine.requests.length).toBeGreaterThan(commandsBefore)
   expect(await blocker.release()).toBe('stolen')
   expect(runtime.stats()).toMatchObject({ held: 1, waiting: 0, contests: 0, compensating: 0 })
 })
 
 test('tryAcquire() on a fair lock sends one command and does not join the queue', async () => {
-  const fixture = stage()
+  const fixture = runtimeFixture()
   const { engine } = fixture
-  await elsewhere(fixture).acquire()
+  await lockInOtherProcess(fixture).acquire()
   expect(await fairLock(fixture).tryAcquire()).toBeNull()
-  expect(engine.asked).toMatchObject([{ op: 'fair.acquire', join: false, waitMs: 300_000 }])
+  expect(engine.requests).toMatchObject([{ op: 'fair.acquire', join: false, waitMs: 300_000 }])
 })
 
 test('a fair lock waiter that times out leaves the queue with one background command', async () => {
-  const fixture = stage()
+  const fixture = runtimeFixture()
   const { clock, engine, store, runtime } = fixture
-  await elsewhere(fixture).acquire()
-  const waiter = watched(fairLock(fixture).tryAcquire({ waitTime: 20_000 }))
+  await lockInOtherProcess(fixture).acquire()
+  const waiter = trackPromise(fairLock(fixture).tryAcquire({ waitTime: 20_000 }))
   await clock.advance(20_001)
   expect(waiter).toMatchObject({ settled: true, value: null })
-  const abandons = engine.asked.filter(({ op }) => op === 'fair.abandon')
+  const abandons = engine.requests.filter(({ op }) => op === 'fair.abandon')
   // The wait time matches that of the attempts. No attempt is in flight, so no tombstone is needed.
   expect(abandons).toMatchObject([{ waitMs: 20_000, tombstoneMs: 0 }])
   expect(store.read('x')).not.toHaveProperty('fair')
@@ -224,14 +233,14 @@ test('a fair lock waiter that times out leaves the queue with one background com
 })
 
 test('aborting a fair lock waiter with an unanswered attempt writes a tombstone', async () => {
-  const fixture = stage({ commandTimeout: 100 })
+  const fixture = runtimeFixture({ commandTimeout: 100 })
   const { clock, engine, store } = fixture
-  await elsewhere(fixture).acquire()
+  await lockInOtherProcess(fixture).acquire()
   const controller = new AbortController()
-  const waiter = watched(fairLock(fixture).acquire({ signal: controller.signal }))
+  const waiter = trackPromise(fairLock(fixture).acquire({ signal: controller.signal }))
   await clock.advance(1)
   const [owner] = store.read('x').fair?.owners ?? []
-  engine.direction = (operation, run, delivery) => {
+  engine.interceptor = (operation, run, delivery) => {
     if (operation.op !== 'fair.acquire') return run()
     delivery.sends += 1
     return new Promise(() => undefined)
@@ -244,13 +253,13 @@ test('aborting a fair lock waiter with an unanswered attempt writes a tombstone'
 })
 
 test('queue entries of killed processes block a free fair lock for at most 20 s', async () => {
-  const fixture = stage()
+  const fixture = runtimeFixture()
   const { clock, store } = fixture
   const lease = await otherProcessLock(fixture).acquire()
   const dead = Array.from({ length: 20 }, (_, i) => `dead:${i}`)
   const deadlines = new Map(dead.map((owner, i) => [owner, clock.wall() + (i + 1) * 300_000]))
   store.write('x', { ...store.read('x'), fair: { owners: dead, deadlines } })
-  const next = watched(fairLock(fixture).acquire())
+  const next = trackPromise(fairLock(fixture).acquire())
   await clock.advance(100)
   await lease.release()
   await clock.advance(20_000)
@@ -258,7 +267,7 @@ test('queue entries of killed processes block a free fair lock for at most 20 s'
 })
 
 test('a paused head that is still subscribed keeps its fair lock position until its deadline', async () => {
-  const fixture = stage()
+  const fixture = runtimeFixture()
   const { clock, store } = fixture
   const lease = await otherProcessLock(fixture).acquire()
   const paused = 'paused:1'
@@ -266,7 +275,7 @@ test('a paused head that is still subscribed keeps its fair lock position until 
   store.listen({ family: 'lock', name: 'x', owner: paused }, (hint) => wakeups.push(hint))
   const deadlines = new Map([[paused, clock.wall() + 330_000]])
   store.write('x', { ...store.read('x'), fair: { owners: [paused], deadlines } })
-  const next = watched(fairLock(fixture).acquire())
+  const next = trackPromise(fairLock(fixture).acquire())
   await clock.advance(100)
   await lease.release()
   await clock.advance(60_000)

@@ -1,15 +1,20 @@
 import { expect, it } from 'vitest'
-import { elsewhere, noConnection, stage, watched } from '../../../support/staged-engine.js'
+import {
+  lockInOtherProcess,
+  noConnection,
+  runtimeFixture,
+  trackPromise,
+} from '../../../support/intercepting-engine.js'
 
 it('a lock waiter does not miss a release message that arrives during an attempt', async () => {
-  const fixture = stage()
+  const fixture = runtimeFixture()
   const { clock, engine, lock } = fixture
-  const lease = await elsewhere(fixture).acquire()
-  const waiter = watched(lock().acquire())
+  const lease = await lockInOtherProcess(fixture).acquire()
+  const waiter = trackPromise(lock().acquire())
   await clock.advance(0)
   // The next attempt is executed while the lock is held, but its answer is late.
   let answer = (): void => undefined
-  engine.direction = async (operation, run) => {
+  engine.interceptor = async (operation, run) => {
     const reply = await run()
     if (operation.op === 'lock.acquire') await new Promise<void>((resolve) => (answer = resolve))
     return reply
@@ -17,20 +22,20 @@ it('a lock waiter does not miss a release message that arrives during an attempt
   await clock.advance(5_000)
   expect(waiter.settled).toBe(false)
   await lease.release()
-  engine.direction = (_operation, run) => run()
+  engine.interceptor = (_operation, run) => run()
   answer()
   await clock.advance(0)
   expect(waiter.value).toMatchObject({ held: true })
 })
 
 it('only the head of a local lock queue polls, however many callers wait', async () => {
-  const fixture = stage()
+  const fixture = runtimeFixture()
   const { clock, engine, lock, runtime } = fixture
-  const lease = await elsewhere(fixture).acquire()
-  const waiters = Array.from({ length: 500 }, () => watched(lock().using(() => undefined)))
+  const lease = await lockInOtherProcess(fixture).acquire()
+  const waiters = Array.from({ length: 500 }, () => trackPromise(lock().using(() => undefined)))
   await clock.advance(60_000)
   // One attempt, another after subscribing, then one every five seconds.
-  expect(engine.asked.length).toBeLessThan(20)
+  expect(engine.requests.length).toBeLessThan(20)
   expect(runtime.stats()).toMatchObject({ waiting: 500, contests: 1 })
   await lease.release()
   await clock.advance(0)
@@ -39,35 +44,35 @@ it('only the head of a local lock queue polls, however many callers wait', async
 })
 
 it("a waiter backs off if the holder's key keeps outliving its reported TTL", async () => {
-  const fixture = stage()
+  const fixture = runtimeFixture()
   const { clock, engine, lock, store } = fixture
-  await elsewhere(fixture).acquire({ leaseTime: 1_000 })
-  const waiter = watched(lock().acquire())
+  await lockInOtherProcess(fixture).acquire({ leaseTime: 1_000 })
+  const waiter = trackPromise(lock().acquire())
   await clock.advance(990)
   // Simulates a stopped server clock: the key always has one millisecond left.
   const frozen = store.read('x')
-  engine.direction = (_operation, run) => {
+  engine.interceptor = (_operation, run) => {
     store.write('x', { ...frozen, expiresAtMs: clock.now() + 1 })
     return run()
   }
-  engine.asked.length = 0
+  engine.requests.length = 0
   await clock.advance(60_000)
   expect(waiter.settled).toBe(false)
-  expect(engine.asked.length).toBeLessThan(40)
+  expect(engine.requests.length).toBeLessThan(40)
 })
 
 it('the second waiter takes over if the head of the queue aborts during an attempt', async () => {
-  const fixture = stage()
+  const fixture = runtimeFixture()
   const { clock, engine, lock } = fixture
-  const holder = await elsewhere(fixture).acquire()
+  const holder = await lockInOtherProcess(fixture).acquire()
   const abort = new AbortController()
-  const first = watched(lock().acquire({ signal: abort.signal }))
-  const second = watched(lock().acquire())
+  const first = trackPromise(lock().acquire({ signal: abort.signal }))
+  const second = trackPromise(lock().acquire())
   await clock.advance(100)
-  engine.direction = (operation, run) => (operation.op === 'lock.acquire' ? noConnection() : run())
+  engine.interceptor = (operation, run) => (operation.op === 'lock.acquire' ? noConnection() : run())
   await holder.release()
   await clock.advance(0)
-  engine.direction = (_operation, run) => run()
+  engine.interceptor = (_operation, run) => run()
   abort.abort(new Error('gone'))
   await clock.advance(0)
   expect(first.error).toMatchObject({ message: 'gone' })

@@ -4,12 +4,17 @@ import { Runtime } from '../../../../src/lease/runtime.js'
 import { PlainLeaseLock } from '../../../../src/locks/single-lock.js'
 import { MemoryEngine } from '../../../../src/stores/memory/engine.js'
 import { resolveHoldfastOptions } from '../../../../src/options/options.js'
-import { elsewhere, stage, watched, type Stage } from '../../../support/staged-engine.js'
+import {
+  lockInOtherProcess,
+  runtimeFixture,
+  trackPromise,
+  type RuntimeFixture,
+} from '../../../support/intercepting-engine.js'
 
 /**
  * Counts checks of the subscriber connection. With `dropsMessages`, the connection is up but delivers nothing.
  */
-function countChecks({ engine }: Stage, dropsMessages: boolean): { checks: number } {
+function countChecks({ engine }: RuntimeFixture, dropsMessages: boolean): { checks: number } {
   const count = { checks: 0 }
   const subscribe = engine.subscribe.bind(engine)
   engine.subscribe = (topic, listener) => ({
@@ -23,10 +28,10 @@ function countChecks({ engine }: Stage, dropsMessages: boolean): { checks: numbe
 }
 
 it('a waiter checks the subscriber connection after a release without a message', async () => {
-  const fixture = stage()
+  const fixture = runtimeFixture()
   const subscriber = countChecks(fixture, true)
-  const lease = await elsewhere(fixture).acquire()
-  const waiter = watched(fixture.lock().acquire())
+  const lease = await lockInOtherProcess(fixture).acquire()
+  const waiter = trackPromise(fixture.lock().acquire())
   await fixture.clock.advance(6_000)
   expect(subscriber.checks).toBe(0)
   await lease.release()
@@ -36,13 +41,13 @@ it('a waiter checks the subscriber connection after a release without a message'
 })
 
 it('a waiter checks the subscriber connection once if the holder changes without a message', async () => {
-  const fixture = stage()
+  const fixture = runtimeFixture()
   const subscriber = countChecks(fixture, true)
-  const lease = await elsewhere(fixture).acquire()
-  const waiter = watched(fixture.lock().acquire())
+  const lease = await lockInOtherProcess(fixture).acquire()
+  const waiter = trackPromise(fixture.lock().acquire())
   await fixture.clock.advance(1_000)
   await lease.release()
-  await elsewhere(fixture).acquire()
+  await lockInOtherProcess(fixture).acquire()
   await fixture.clock.advance(5_000)
   expect(waiter.settled).toBe(false)
   expect(subscriber.checks).toBe(1)
@@ -52,10 +57,10 @@ it('a waiter checks the subscriber connection once if the holder changes without
 
 it('a waiter does not check the subscriber connection when a lease expires, whatever its TTL', async () => {
   for (const leaseTime of [300, 4_999, 5_000, 5_001, 12_345]) {
-    const fixture = stage()
+    const fixture = runtimeFixture()
     const subscriber = countChecks(fixture, true)
-    await elsewhere(fixture).acquire({ leaseTime })
-    const waiter = watched(fixture.lock().acquire())
+    await lockInOtherProcess(fixture).acquire({ leaseTime })
+    const waiter = trackPromise(fixture.lock().acquire())
     await fixture.clock.advance(leaseTime + 5_000)
     expect(waiter.value).toMatchObject({ held: true })
     expect(subscriber.checks).toBe(0)
@@ -63,11 +68,11 @@ it('a waiter does not check the subscriber connection when a lease expires, what
 })
 
 it('a waiter does not check the subscriber connection if release messages arrive', async () => {
-  const fixture = stage()
+  const fixture = runtimeFixture()
   const subscriber = countChecks(fixture, false)
   for (const waitsMs of [0, 10, 7_000]) {
-    const lease = await elsewhere(fixture).acquire()
-    const waiter = watched(fixture.lock().using(() => undefined))
+    const lease = await lockInOtherProcess(fixture).acquire()
+    const waiter = trackPromise(fixture.lock().using(() => undefined))
     await fixture.clock.advance(waitsMs)
     await lease.release()
     await fixture.clock.advance(5_000)
@@ -77,12 +82,12 @@ it('a waiter does not check the subscriber connection if release messages arrive
 })
 
 it('a mutex waiter does not check the subscriber connection, because other libraries release silently', async () => {
-  const fixture = stage()
+  const fixture = runtimeFixture()
   const subscriber = countChecks(fixture, true)
   const target = { type: 'mutex', name: 'm', displayName: 'm' } as const
   const other = new Runtime(new MemoryEngine(fixture.store), resolveHoldfastOptions({ clock: fixture.clock }))
   const lease = await new PlainLeaseLock(other, target, false).acquire()
-  const waiter = watched(new PlainLeaseLock(fixture.runtime, target, false).acquire())
+  const waiter = trackPromise(new PlainLeaseLock(fixture.runtime, target, false).acquire())
   await fixture.clock.advance(1_000)
   await lease.release()
   await fixture.clock.advance(1_000)

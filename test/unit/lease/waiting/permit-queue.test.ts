@@ -7,34 +7,35 @@ import { SemaphoreImpl, type SemaphoreOptions } from '../../../../src/synchroniz
 import { collectEvents } from '../../../contract/events.js'
 import {
   noConnection,
-  silence,
-  stage,
+  neverReply,
+  runtimeFixture,
   unavailable,
-  watched,
-  type Stage,
-} from '../../../support/staged-engine.js'
+  trackPromise,
+  type RuntimeFixture,
+} from '../../../support/intercepting-engine.js'
 
 const IDLE = { held: 0, waiting: 0, contests: 0, pending: 0, compensating: 0 }
 
 function createFixture(options: HoldfastOptions = {}) {
-  const staged = stage(options)
+  const staged = runtimeFixture(options)
   const semaphore = (permits?: number) =>
     new SemaphoreImpl(staged.runtime, { name: 'x', displayName: 'x' }, { permits })
   return { ...staged, semaphore, count: () => countOf(staged) }
 }
 
 /** The same semaphore in another process. */
-function elsewhere({ store, clock }: Stage, options: SemaphoreOptions = {}) {
+function elsewhere({ store, clock }: RuntimeFixture, options: SemaphoreOptions = {}) {
   const runtime = new Runtime(new MemoryEngine(store), resolveHoldfastOptions({ clock }))
   return new SemaphoreImpl(runtime, { name: 'x', displayName: 'x' }, options)
 }
 
-function countOf({ store }: Stage): number | undefined {
+function countOf({ store }: RuntimeFixture): number | undefined {
   const { value } = store.read('x')
   return value?.kind === 'count' ? value.count : undefined
 }
 
-const acquires = ({ engine }: Stage) => engine.asked.filter(({ op }) => op === 'semaphore.acquire').length
+const acquires = ({ engine }: RuntimeFixture) =>
+  engine.requests.filter(({ op }) => op === 'semaphore.acquire').length
 
 describe('free semaphore permits', () => {
   it('are requested concurrently by all callers', async () => {
@@ -42,11 +43,11 @@ describe('free semaphore permits', () => {
     // Delay every reply until all requests have been sent.
     let answer = (): void => undefined
     const all = new Promise<void>((resolve) => (answer = resolve))
-    fixture.engine.direction = async (operation, run) => {
+    fixture.engine.interceptor = async (operation, run) => {
       if (operation.op === 'semaphore.acquire') await all
       return run()
     }
-    const calls = Array.from({ length: 10 }, () => watched(fixture.semaphore(10).acquire()))
+    const calls = Array.from({ length: 10 }, () => trackPromise(fixture.semaphore(10).acquire()))
     await fixture.clock.advance(0)
     expect(acquires(fixture)).toBe(10)
     answer()
@@ -58,11 +59,11 @@ describe('free semaphore permits', () => {
   it('are requested by all waiters together after one attempt finds enough of them', async () => {
     const fixture = createFixture()
     await elsewhere(fixture).trySet(0)
-    const calls = Array.from({ length: 8 }, () => watched(fixture.semaphore().acquire()))
+    const calls = Array.from({ length: 8 }, () => trackPromise(fixture.semaphore().acquire()))
     await fixture.clock.advance(100)
-    fixture.engine.asked.length = 0
+    fixture.engine.requests.length = 0
     const sentAtMs: number[] = []
-    fixture.engine.direction = async (operation, run) => {
+    fixture.engine.interceptor = async (operation, run) => {
       if (operation.op !== 'semaphore.acquire') return run()
       sentAtMs.push(fixture.clock.now())
       await new Promise<void>((resolve) => fixture.clock.setTimer(resolve, 5))
@@ -79,7 +80,7 @@ describe('free semaphore permits', () => {
   it('are polled for about as often by 500 waiters as by one', async () => {
     const fixture = createFixture()
     const taken = await elsewhere(fixture, { permits: 1 }).acquire()
-    const calls = Array.from({ length: 500 }, () => watched(fixture.semaphore().using(() => undefined)))
+    const calls = Array.from({ length: 500 }, () => trackPromise(fixture.semaphore().using(() => undefined)))
     await fixture.clock.advance(60_000)
     // Up to 64 concurrent attempts before the first reply, then one poll every five seconds.
     expect(acquires(fixture)).toBeLessThan(64 + 20)
@@ -97,10 +98,10 @@ describe('large and small semaphore requests', () => {
     const fixture = createFixture()
     const semaphore = fixture.semaphore(2)
     const held = await semaphore.acquire()
-    const large = watched(semaphore.acquire(2))
+    const large = trackPromise(semaphore.acquire(2))
     await fixture.clock.advance(0)
     // This caller holds a permit that the large request is waiting for.
-    const small = watched(semaphore.acquire())
+    const small = trackPromise(semaphore.acquire())
     await fixture.clock.advance(0)
     expect([large.settled, small.settled]).toEqual([false, true])
     await held.release()
@@ -115,7 +116,7 @@ describe('large and small semaphore requests', () => {
       elsewhere(fixture, { permits: 2 }).acquire(),
       elsewhere(fixture).acquire(),
     ])
-    const large = watched(fixture.semaphore().acquire(2))
+    const large = trackPromise(fixture.semaphore().acquire(2))
     await fixture.clock.advance(100)
     await one.release()
     await fixture.clock.advance(0)
@@ -154,7 +155,7 @@ describe('large and small semaphore requests', () => {
     const fixture = createFixture()
     const semaphore = fixture.semaphore(8)
     const job = await semaphore.acquire(4)
-    const large = watched(semaphore.acquire(5))
+    const large = trackPromise(semaphore.acquire(5))
     const uses: number[] = []
     let running = true as boolean
     const stream = (async () => {
@@ -186,7 +187,7 @@ it('a request for more permits than are free gets a diagnosis, but not while all
   const messages = () => diagnoses.filter(({ kind }) => kind === 'permits').map(({ message }) => message)
   const all = await elsewhere(fixture).acquire(8)
   const abort = new AbortController()
-  const call = watched(fixture.semaphore(16).acquire(12, { signal: abort.signal }))
+  const call = trackPromise(fixture.semaphore(16).acquire(12, { signal: abort.signal }))
   await fixture.clock.advance(60_000)
   expect(messages()).toEqual([])
   await all.release()
@@ -203,10 +204,10 @@ describe('semaphore release messages', () => {
   it('a message that arrives during an attempt triggers another attempt', async () => {
     const fixture = createFixture()
     const taken = await elsewhere(fixture, { permits: 1 }).acquire()
-    const waiter = watched(fixture.semaphore().acquire())
+    const waiter = trackPromise(fixture.semaphore().acquire())
     await fixture.clock.advance(0)
     let answer = (): void => undefined
-    fixture.engine.direction = async (operation, run) => {
+    fixture.engine.interceptor = async (operation, run) => {
       const reply = await run()
       if (operation.op === 'semaphore.acquire') await new Promise<void>((resolve) => (answer = resolve))
       return reply
@@ -215,7 +216,7 @@ describe('semaphore release messages', () => {
     await taken.release()
     await fixture.clock.advance(0)
     expect(waiter.settled).toBe(false)
-    fixture.engine.direction = (_operation, run) => run()
+    fixture.engine.interceptor = (_operation, run) => run()
     answer()
     await fixture.clock.advance(0)
     expect(waiter.value).toBeDefined()
@@ -224,7 +225,7 @@ describe('semaphore release messages', () => {
   it('a lost message delays the waiter by at most five seconds', async () => {
     const fixture = createFixture()
     const taken = await elsewhere(fixture, { permits: 1 }).acquire()
-    const waiter = watched(fixture.semaphore().acquire())
+    const waiter = trackPromise(fixture.semaphore().acquire())
     await fixture.clock.advance(100)
     await taken.release()
     // Simulate a lost message: hide the permit from the woken waiter, then restore it silently.
@@ -240,14 +241,14 @@ describe('semaphore release messages', () => {
     const fixture = createFixture()
     const taken = await elsewhere(fixture, { permits: 1 }).acquire()
     const abort = new AbortController()
-    const first = watched(fixture.semaphore().acquire(1, { signal: abort.signal }))
-    const second = watched(fixture.semaphore().acquire())
+    const first = trackPromise(fixture.semaphore().acquire(1, { signal: abort.signal }))
+    const second = trackPromise(fixture.semaphore().acquire())
     await fixture.clock.advance(100)
-    fixture.engine.direction = (operation, run, delivery) =>
-      operation.op === 'semaphore.acquire' ? silence(operation, run, delivery) : run()
+    fixture.engine.interceptor = (operation, run, delivery) =>
+      operation.op === 'semaphore.acquire' ? neverReply(operation, run, delivery) : run()
     await taken.release()
     await fixture.clock.advance(0)
-    fixture.engine.direction = (_operation, run) => run()
+    fixture.engine.interceptor = (_operation, run) => run()
     abort.abort(new Error('enough'))
     await fixture.clock.advance(0)
     expect(first.error).toMatchObject({ message: 'enough' })
@@ -259,13 +260,13 @@ describe('semaphore acquire with an unreliable server', () => {
   it('does not take permits twice after a lost reply', async () => {
     const fixture = createFixture()
     let lost = 0
-    fixture.engine.direction = async (operation, run, delivery) => {
+    fixture.engine.interceptor = async (operation, run, delivery) => {
       if (operation.op !== 'semaphore.acquire' || lost++ > 0) return run()
       await run()
       delivery.atMostOnce = false
       return unavailable('unknown')
     }
-    const call = watched(fixture.semaphore(3).acquire(2))
+    const call = trackPromise(fixture.semaphore(3).acquire(2))
     await fixture.clock.advance(200)
     expect(call.value).toMatchObject({ permits: 2 })
     expect(fixture.count()).toBe(1)
@@ -275,12 +276,12 @@ describe('semaphore acquire with an unreliable server', () => {
   it('is undone when it gives up, so a late duplicate takes no permits', async () => {
     const fixture = createFixture()
     const late: (() => Promise<unknown>)[] = []
-    fixture.engine.direction = (operation, run, delivery) => {
+    fixture.engine.interceptor = (operation, run, delivery) => {
       if (operation.op !== 'semaphore.acquire') return run()
       late.push(run)
-      return silence(operation, run, delivery)
+      return neverReply(operation, run, delivery)
     }
-    const call = watched(fixture.semaphore(3).tryAcquire())
+    const call = trackPromise(fixture.semaphore(3).tryAcquire())
     await fixture.clock.advance(3_000)
     expect(call.error).toMatchObject({ code: 'HOLDFAST_UNAVAILABLE', outcome: 'unknown' })
     await fixture.clock.advance(100)
@@ -293,7 +294,7 @@ describe('semaphore acquire with an unreliable server', () => {
     const fixture = createFixture()
     const taken = await elsewhere(fixture, { permits: 1 }).acquire()
     const late: (() => Promise<unknown>)[] = []
-    fixture.engine.direction = async (operation, run, delivery) => {
+    fixture.engine.interceptor = async (operation, run, delivery) => {
       const reply = await run()
       if (operation.op !== 'semaphore.acquire') return reply
       // Simulate a connection that may have sent the command more than once.
@@ -302,13 +303,13 @@ describe('semaphore acquire with an unreliable server', () => {
       return reply
     }
     const [unlimited, limited] = [
-      watched(fixture.semaphore().acquire()),
-      watched(fixture.semaphore().tryAcquire()),
+      trackPromise(fixture.semaphore().acquire()),
+      trackPromise(fixture.semaphore().tryAcquire()),
     ]
     await fixture.clock.advance(0)
     expect(limited.value).toBeNull()
     await fixture.clock.advance(1_000)
-    fixture.engine.direction = (_operation, run) => run()
+    fixture.engine.interceptor = (_operation, run) => run()
     await taken.release()
     await fixture.clock.advance(0)
     expect(unlimited.value).toBeDefined()
@@ -324,21 +325,21 @@ describe('semaphore acquire with an unreliable server', () => {
     const fixture = createFixture({ unavailableAfter: Infinity })
     await elsewhere(fixture).trySet(5)
     const sent = new Map<string, number[]>()
-    fixture.engine.direction = async (operation, run, delivery) => {
+    fixture.engine.interceptor = async (operation, run, delivery) => {
       if (operation.op !== 'semaphore.acquire') return run()
       sent.set(operation.request, [...(sent.get(operation.request) ?? []), fixture.clock.now()])
       delivery.sends += 1
       delivery.firstSentAtMs = fixture.clock.now()
       return unavailable('unknown')
     }
-    const call = watched(fixture.semaphore().acquire())
+    const call = trackPromise(fixture.semaphore().acquire())
     await fixture.clock.advance(120_000)
     const times = [...sent.values()].map((all) => (all.at(-1) ?? 0) - (all[0] ?? 0))
     expect(times.length).toBeGreaterThan(3)
     expect(Math.max(...times)).toBeGreaterThan(20_000)
     expect(Math.max(...times)).toBeLessThanOrEqual(30_000)
     // The call continues with a new request, and the earlier requests leave no permits taken.
-    fixture.engine.direction = (_operation, run) => run()
+    fixture.engine.interceptor = (_operation, run) => run()
     await fixture.clock.advance(5_000)
     expect(call.value).toBeDefined()
     expect(fixture.count()).toBe(4)
@@ -350,12 +351,12 @@ describe('semaphore acquire with an unreliable server', () => {
     const held = await elsewhere(fixture).acquire()
     let late = (): Promise<unknown> => Promise.resolve()
     let asked = 0
-    fixture.engine.direction = (operation, run, delivery) => {
+    fixture.engine.interceptor = (operation, run, delivery) => {
       if (operation.op !== 'semaphore.acquire' || ++asked !== 2) return run()
       late = run
-      return silence(operation, run, delivery)
+      return neverReply(operation, run, delivery)
     }
-    const calls = [1, 2].map(() => watched(fixture.semaphore().acquire({ waitTime: 600_000 })))
+    const calls = [1, 2].map(() => trackPromise(fixture.semaphore().acquire({ waitTime: 600_000 })))
     await fixture.clock.advance(8_000)
     const released = held.release()
     void late()
@@ -366,10 +367,10 @@ describe('semaphore acquire with an unreliable server', () => {
 
   it('fails after waitTime or unavailableAfter if there is no connection', async () => {
     const fixture = createFixture({ unavailableAfter: 5_000, commandTimeout: 1_000 })
-    fixture.engine.direction = noConnection
+    fixture.engine.interceptor = noConnection
     const [unlimited, limited] = [
-      watched(fixture.semaphore(1).acquire()),
-      watched(fixture.semaphore(1).acquire(1, { waitTime: 500 })),
+      trackPromise(fixture.semaphore(1).acquire()),
+      trackPromise(fixture.semaphore(1).acquire(1, { waitTime: 500 })),
     ]
     await fixture.clock.advance(700)
     expect(limited.error).toMatchObject({ code: 'HOLDFAST_UNAVAILABLE', outcome: 'not-applied' })
@@ -380,10 +381,10 @@ describe('semaphore acquire with an unreliable server', () => {
 
   it('serves all waiters when the server recovers', async () => {
     const fixture = createFixture()
-    fixture.engine.direction = () => unavailable('not-applied')
-    const calls = Array.from({ length: 20 }, () => watched(fixture.semaphore(20).acquire()))
+    fixture.engine.interceptor = () => unavailable('not-applied')
+    const calls = Array.from({ length: 20 }, () => trackPromise(fixture.semaphore(20).acquire()))
     await fixture.clock.advance(3_000)
-    fixture.engine.direction = (_operation, run) => run()
+    fixture.engine.interceptor = (_operation, run) => run()
     await fixture.clock.advance(2_000)
     expect(calls.every(({ value }) => value !== undefined)).toBe(true)
     expect(fixture.count()).toBe(0)
@@ -395,7 +396,7 @@ describe('releasing semaphore permits', () => {
     const fixture = createFixture()
     const grant = await fixture.semaphore(3).acquire(2)
     let lost = 0
-    fixture.engine.direction = async (operation, run, delivery) => {
+    fixture.engine.interceptor = async (operation, run, delivery) => {
       if (operation.op !== 'semaphore.end') return run()
       if (lost++ > 80) return run()
       delivery.sends += 1
@@ -403,13 +404,13 @@ describe('releasing semaphore permits', () => {
       if (lost === 1) await run()
       return unavailable('unknown')
     }
-    const ends = [watched(grant.release()), watched(grant.release())]
+    const ends = [trackPromise(grant.release()), trackPromise(grant.release())]
     await fixture.clock.advance(3_000)
     expect(ends.map(({ value }) => value)).toEqual(['unknown', 'unknown'])
     expect(grant.released).toBe(true)
     await fixture.clock.advance(60_000)
     // Retries stop before the idempotency record of the first request expires.
-    expect(fixture.engine.asked.filter(({ op }) => op === 'semaphore.end').length).toBeLessThan(60)
+    expect(fixture.engine.requests.filter(({ op }) => op === 'semaphore.end').length).toBeLessThan(60)
     expect(fixture.count()).toBe(3)
     expect(fixture.runtime.stats()).toEqual(IDLE)
   })
@@ -417,12 +418,12 @@ describe('releasing semaphore permits', () => {
   it('sends an unsent release when the connection returns', async () => {
     const fixture = createFixture()
     const grant = await fixture.semaphore(3).acquire(2)
-    fixture.engine.direction = noConnection
-    const end = watched(grant.release())
+    fixture.engine.interceptor = noConnection
+    const end = trackPromise(grant.release())
     await fixture.clock.advance(3_000)
     expect(end.value).toBe('unknown')
     await fixture.clock.advance(120_000)
-    fixture.engine.direction = (_operation, run) => run()
+    fixture.engine.interceptor = (_operation, run) => run()
     await fixture.clock.advance(10_000)
     expect(fixture.count()).toBe(3)
   })
@@ -430,13 +431,13 @@ describe('releasing semaphore permits', () => {
   it('undoes an unanswered semaphore.release(), so the caller can safely retry', async () => {
     const fixture = createFixture()
     await elsewhere(fixture).trySet(1)
-    fixture.engine.direction = async (operation, run, delivery) => {
+    fixture.engine.interceptor = async (operation, run, delivery) => {
       if (operation.op !== 'semaphore.add') return run()
       delivery.sends += 1
       await run()
       return unavailable('unknown')
     }
-    const release = watched(fixture.semaphore().release(2))
+    const release = trackPromise(fixture.semaphore().release(2))
     await fixture.clock.advance(5_000)
     expect(release.error).toMatchObject({ outcome: 'unknown' })
     expect(fixture.count()).toBe(1)
@@ -450,7 +451,7 @@ describe('releasing semaphore permits', () => {
     const work = semaphore.using(() => new Promise<void>((resolve) => (done = resolve)))
     await fixture.clock.advance(0)
     expect(fixture.runtime.stats().held).toBe(2)
-    const closed = watched(fixture.runtime.close(1_000))
+    const closed = trackPromise(fixture.runtime.close(1_000))
     await fixture.clock.advance(500)
     expect(closed.settled).toBe(false)
     await fixture.clock.advance(500)

@@ -4,7 +4,7 @@ import { LockCall } from '../../../../src/lease/waiting/lock-call.js'
 import { ReadWriteOrder } from '../../../../src/lease/waiting/read-write-order.js'
 import { Hold, wallOffset } from '../../../../src/lease/hold/hold.js'
 import { resolveAcquireOptions, resolveHoldfastOptions } from '../../../../src/options/options.js'
-import { watched } from '../../../support/staged-engine.js'
+import { trackPromise } from '../../../support/intercepting-engine.js'
 
 function createFixture(maxHoldBackMs = 30_000) {
   const clock = new ManualClock()
@@ -202,7 +202,7 @@ describe('after a write lock is released', () => {
     // The readers' turn begins only when the write lock is released.
     expect(order.yieldToReaders(call('write'))).toBeUndefined()
     writing.end()
-    const yielding = watched(Promise.resolve(order.yieldToReaders(call('write'))))
+    const yielding = trackPromise(Promise.resolve(order.yieldToReaders(call('write'))))
     await clock.advance(2_999)
     expect(yielding.settled).toBe(false)
     await clock.advance(1)

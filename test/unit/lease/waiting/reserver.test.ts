@@ -8,7 +8,12 @@ import { ManualClock } from '../../../../src/util/clock.js'
 import { MemoryStore } from '../../../../src/stores/memory/store.js'
 import { constantBackoff, Holdfast } from '../../../../src/index.js'
 import { PreparedBackend } from '../../../../src/engine/backend.js'
-import { noConnection, StagedEngine, unavailable, watched } from '../../../support/staged-engine.js'
+import {
+  noConnection,
+  InterceptingEngine,
+  unavailable,
+  trackPromise,
+} from '../../../support/intercepting-engine.js'
 
 interface Held {
   release(): Promise<unknown>
@@ -55,8 +60,8 @@ function createFixture() {
   })
   /** Starts a simulated process whose commands take `delayMs` to arrive. */
   const start = (delayMs = 0, { messages = true } = {}) => {
-    const engine = new StagedEngine(store)
-    if (delayMs > 0) engine.direction = (_, run) => pause(delayMs).then(run)
+    const engine = new InterceptingEngine(store)
+    if (delayMs > 0) engine.interceptor = (_, run) => pause(delayMs).then(run)
     if (!messages) engine.subscribe = () => ({ live: Promise.resolve(false), close: () => undefined })
     const backend = new PreparedBackend(() => ({
       engine,
@@ -85,7 +90,7 @@ function createFixture() {
   }
   /** Advances the clock until the call has settled, and returns how long that took. */
   const timeToSettle = async (call: Promise<unknown>, limitMs = 20_000): Promise<number> => {
-    const [seen, startMs] = [watched(call), clock.now()]
+    const [seen, startMs] = [trackPromise(call), clock.now()]
     while (!seen.settled && clock.now() - startMs < limitMs) await clock.advance(limitMs / 400)
     expect(seen.error).toBeUndefined()
     return clock.now() - startMs
@@ -99,7 +104,7 @@ async function reserved(options?: Parameters<Acquire>[1]) {
   const fixture = createFixture()
   const [near, far] = [fixture.start(), fixture.start(10)]
   const first = await lock(near.holdfast)
-  const waiter = watched(lock(far.holdfast, options))
+  const waiter = trackPromise(lock(far.holdfast, options))
   await fixture.clock.advance(100)
   await first.release()
   const holder = await lock(near.holdfast)
@@ -197,7 +202,7 @@ describe('starvation prevention', () => {
     fixture.loop(leased(4), 100)
     await fixture.clock.advance(30)
     const { holdfast } = fixture.start(10)
-    watched(holdfast.permitSemaphore('x').acquire(5))
+    trackPromise(holdfast.permitSemaphore('x').acquire(5))
     await fixture.clock.advance(100)
     expect(await fixture.timeToSettle(leased(1)(holdfast))).toBeLessThan(1_500)
   })
@@ -211,7 +216,8 @@ describe('starvation prevention', () => {
 })
 
 describe('no reservation is made', () => {
-  const hasReserved = ({ asked }: StagedEngine) => asked.some(({ op }) => op === 'reservation.set')
+  const hasReserved = ({ requests }: InterceptingEngine) =>
+    requests.some(({ op }) => op === 'reservation.set')
 
   it.each(Object.entries(EXCLUSIVE))(
     'while a single holder keeps a %s for a long time',
@@ -219,7 +225,7 @@ describe('no reservation is made', () => {
       const fixture = createFixture()
       await acquire(fixture.start().holdfast)
       const { holdfast, engine } = fixture.start()
-      watched(acquire(holdfast))
+      trackPromise(acquire(holdfast))
       await fixture.clock.advance(12_000)
       expect(hasReserved(engine)).toBe(false)
     },
@@ -229,7 +235,7 @@ describe('no reservation is made', () => {
     const fixture = createFixture()
     await fixture.startOverlappingLoops(leased(1), 300)
     const { holdfast, engine } = fixture.start()
-    watched(holdfast.permitSemaphore('x').acquire(5))
+    trackPromise(holdfast.permitSemaphore('x').acquire(5))
     await fixture.clock.advance(3_000)
     expect(hasReserved(engine)).toBe(false)
   })
@@ -242,7 +248,7 @@ describe('no reservation is made', () => {
     fixture.loop(lock, 100)
     await fixture.clock.advance(30)
     const { holdfast, engine } = fixture.start(10)
-    const waiter = watched(acquire(holdfast))
+    const waiter = trackPromise(acquire(holdfast))
     await fixture.clock.advance(4_000)
     expect([waiter.settled, hasReserved(engine)]).toEqual([false, false])
   })
@@ -261,7 +267,7 @@ describe("a waiter's reservation", () => {
 
   it("is removed when the waiter's acquire attempts fail", async () => {
     const fixture = await reserved()
-    fixture.far.engine.direction = ({ op }, run) =>
+    fixture.far.engine.interceptor = ({ op }, run) =>
       op === 'lock.acquire' ? unavailable('not-applied') : run()
     await fixture.holder.release()
     await fixture.clock.advance(20)
@@ -270,11 +276,11 @@ describe("a waiter's reservation", () => {
 
   it('costs fewer than 100 commands a minute behind a long hold, and still applies at the release', async () => {
     const fixture = await reserved()
-    fixture.far.engine.asked.length = 0
+    fixture.far.engine.requests.length = 0
     await fixture.clock.advance(60_000)
-    expect(fixture.far.engine.asked.length).toBeLessThan(100)
+    expect(fixture.far.engine.requests.length).toBeLessThan(100)
     await fixture.holder.release()
-    const newcomer = watched(lock(fixture.near.holdfast))
+    const newcomer = trackPromise(lock(fixture.near.holdfast))
     await fixture.clock.advance(20)
     expect([fixture.waiter.settled, newcomer.settled]).toEqual([true, false])
   })
@@ -282,19 +288,19 @@ describe("a waiter's reservation", () => {
   it('delays others by at most 2.5 s if the waiter dies, and they do not busy-poll', async () => {
     const fixture = await reserved()
     await fixture.clock.advance(3_000)
-    fixture.far.engine.direction = noConnection
+    fixture.far.engine.interceptor = noConnection
     await fixture.clock.advance(10)
     await fixture.holder.release()
-    fixture.near.engine.asked.length = 0
+    fixture.near.engine.requests.length = 0
     const waitedMs = await fixture.timeToSettle(lock(fixture.near.holdfast))
     expect(waitedMs).toBeGreaterThan(1_500)
     expect(waitedMs).toBeLessThanOrEqual(2_500)
-    expect(fixture.near.engine.asked.length).toBeLessThan(8)
+    expect(fixture.near.engine.requests.length).toBeLessThan(8)
   })
 
   it('blocks neither a re-entry nor a tryAcquire() of the free lock', async () => {
     const fixture = await reserved()
-    fixture.far.engine.direction = noConnection
+    fixture.far.engine.interceptor = noConnection
     const nested = await fixture.near.holdfast.lock('x').acquire({ within: fixture.holder as never })
     await Promise.all([nested.release(), fixture.holder.release()])
     expect(await fixture.near.holdfast.lock('x').tryAcquire()).not.toBeNull()
@@ -309,7 +315,7 @@ describe.each(Object.entries(SHARED))('the reservation of %s', (_, [small, large
     const first = await fixture.inUnrelatedContext(() => small(holdfast))
     const processes = Array.from({ length: waiters }, () => fixture.start())
     for (const each of processes) {
-      watched(large(each.holdfast))
+      trackPromise(large(each.holdfast))
       await fixture.clock.advance(100)
     }
     const holder = await fixture.inUnrelatedContext(() => small(holdfast))
@@ -332,8 +338,8 @@ describe.each(Object.entries(SHARED))('the reservation of %s', (_, [small, large
     await fixture.clock.advance(100)
     for (let i = 0; i < 3; i++) {
       const { engine, holdfast } = fixture.start()
-      engine.direction = (_operation, run) => pause().then(run).finally(pause)
-      watched(large(holdfast))
+      engine.interceptor = (_operation, run) => pause().then(run).finally(pause)
+      trackPromise(large(holdfast))
     }
     await fixture.clock.advance(700)
     await (await fixture.inUnrelatedContext(() => small(fixture.start().holdfast))).release()
@@ -343,7 +349,7 @@ describe.each(Object.entries(SHARED))('the reservation of %s', (_, [small, large
 
   it('blocks a call with waitTime 0 only while there is a holder', async () => {
     const fixture = await blocked(1)
-    for (const { engine } of fixture.processes) engine.direction = noConnection
+    for (const { engine } of fixture.processes) engine.interceptor = noConnection
     const other = fixture.start().holdfast
     await expect(small(other, { waitTime: 0 })).rejects.toMatchObject({ code: 'HOLDFAST_WAIT_TIMEOUT' })
     await fixture.holder.release()
@@ -360,7 +366,7 @@ describe.each([
     const fixture = createFixture()
     await permits(1)(fixture.start().holdfast)
     await fixture.startOverlappingLoops(permits(1), 300)
-    watched(permits(4)(fixture.start().holdfast))
+    trackPromise(permits(4)(fixture.start().holdfast))
     await fixture.clock.advance(2_000)
     return fixture
   }
@@ -377,7 +383,7 @@ describe.each([
     fixture.state.running = false
     await fixture.clock.advance(6_000)
     await fixture.timeToSettle(permits(1)(fixture.start().holdfast))
-    for (const requested of [3, 3, 4]) watched(permits(requested)(fixture.start().holdfast))
+    for (const requested of [3, 3, 4]) trackPromise(permits(requested)(fixture.start().holdfast))
     await fixture.clock.advance(30_000)
     const { holdfast } = fixture.start(10, { messages: false })
     for (let i = 0; i < 4; i++) {
@@ -396,9 +402,9 @@ describe.each([
   async function blocked({ loops = 1, ownJob = false, messages = true, delayMs = 0 } = {}) {
     const fixture = createFixture()
     const { holdfast } = fixture.start(delayMs, { messages })
-    const job = watched(permits(1)(ownJob ? holdfast : fixture.start().holdfast))
+    const job = trackPromise(permits(1)(ownJob ? holdfast : fixture.start().holdfast))
     await fixture.clock.advance(100)
-    const large = watched(permits(4)(holdfast))
+    const large = trackPromise(permits(4)(holdfast))
     for (let i = 0; i < loops; i++) fixture.loop(permits(1), 10 + i, holdfast)
     /** Advances by `seconds` and returns the lowest number of loop iterations in any one second. */
     const slowestSecond = async (seconds: number): Promise<number> => {
@@ -449,10 +455,10 @@ describe.each([
   it('are blocked by the reservation of an older waiter in another process', async () => {
     const fixture = createFixture()
     await permits(1)(fixture.start().holdfast)
-    watched(permits(4)(fixture.start().holdfast))
+    trackPromise(permits(4)(fixture.start().holdfast))
     await fixture.clock.advance(600)
     const { holdfast } = fixture.start()
-    watched(permits(4)(holdfast))
+    trackPromise(permits(4)(holdfast))
     fixture.loop(permits(1), 10, holdfast)
     await fixture.clock.advance(500)
     const iterations = fixture.state.iterations
@@ -479,9 +485,9 @@ it('a reservation is suspended on time even if local permit leases keep expiring
   const fixture = createFixture()
   const { holdfast } = fixture.start(1)
   await leased(1)(fixture.start().holdfast)
-  watched(leased(4)(holdfast))
+  trackPromise(leased(4)(holdfast))
   const semaphore = holdfast.permitSemaphore('x')
-  for (let i = 0; i < 50; i++) watched(semaphore.acquire(3, { leaseTime: 200 }))
+  for (let i = 0; i < 50; i++) trackPromise(semaphore.acquire(3, { leaseTime: 200 }))
   await fixture.clock.advance(1_500)
   expect(fixture.reservation()?.permits).toBe(4)
   await fixture.clock.advance(1_300)
@@ -507,14 +513,14 @@ it("a reader can re-enter while a writer's reservation blocks new readers", asyn
   const fixture = createFixture()
   const { holdfast } = fixture.start()
   const first = await fixture.inUnrelatedContext(() => read(fixture.start().holdfast))
-  watched(write(fixture.start().holdfast))
+  trackPromise(write(fixture.start().holdfast))
   await fixture.clock.advance(100)
   await read(holdfast)
   await first.release()
   await fixture.clock.advance(1_000)
-  const other = watched(fixture.inUnrelatedContext(() => read(holdfast)))
+  const other = trackPromise(fixture.inUnrelatedContext(() => read(holdfast)))
   await fixture.clock.advance(0)
-  const again = watched(read(holdfast))
+  const again = trackPromise(read(holdfast))
   await fixture.clock.advance(0)
   expect([other.settled, again.settled]).toEqual([false, true])
 })

@@ -3,7 +3,7 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { Holdfast, ManualClock, type DiagnosisEvent, type HoldfastOptions } from '../../../../src/index.js'
 import { eventLoopTurns } from '../../../contract/concurrency.js'
-import { watched } from '../../../support/staged-engine.js'
+import { trackPromise } from '../../../support/intercepting-engine.js'
 
 const warnings: { readonly code: string; readonly message: string }[] = []
 const diagnoses: DiagnosisEvent[] = []
@@ -121,7 +121,7 @@ describe('a call that has waited for 30 s', () => {
       const [holder, waiter] = [await open(), await open()]
       hold(holder).catch(() => undefined)
       await eventLoopTurns()
-      const waiting = watched(wait(waiter))
+      const waiting = trackPromise(wait(waiter))
       await clock.advance(29_000)
       expect(warnings).toEqual([])
       await clock.advance(3_000)
@@ -156,7 +156,7 @@ describe('a call that has waited for 30 s', () => {
   it("names the holder's call site if the holder is in this process", async () => {
     const [holder, waiter] = [await open(), await open()]
     await holder.lock('own').acquire()
-    watched(waiter.lock('own').acquire())
+    trackPromise(waiter.lock('own').acquire())
     await clock.advance(32_000)
     const longWaits = warnings.filter(({ code }) => code === 'HOLDFAST_LONG_WAIT')
     expect(longWaits).toHaveLength(1)
@@ -171,7 +171,7 @@ describe('a call that has waited for 30 s', () => {
       .using(forever)
       .catch(() => undefined)
     await eventLoopTurns()
-    for (let i = 0; i < 50; i++) watched(waiter.lock('crowd').acquire())
+    for (let i = 0; i < 50; i++) trackPromise(waiter.lock('crowd').acquire())
     await clock.advance(100_000)
     expect(warnings).toHaveLength(1)
     expect(warnings[0]?.message).toContain('(50 calls in this process)')
@@ -185,10 +185,10 @@ describe('a call that has waited for 30 s', () => {
       .catch(() => undefined)
     await eventLoopTurns()
     const [quick, silent] = [await open({ longWait: 500 }), await open({ longWait: 0 })]
-    watched(silent.lock('option').acquire())
+    trackPromise(silent.lock('option').acquire())
     await clock.advance(200_000)
     expect(warnings).toEqual([])
-    watched(quick.lock('option').acquire())
+    trackPromise(quick.lock('option').acquire())
     await clock.advance(1_100)
     expect(warnings).toMatchObject([{ code: 'HOLDFAST_LONG_WAIT' }])
   })
@@ -196,7 +196,7 @@ describe('a call that has waited for 30 s', () => {
   it('does not cause a warning if it acquired the lock in time', async () => {
     const [holder, waiter] = [await open(), await open()]
     const lease = await holder.lock('calm').acquire()
-    const waiting = watched(waiter.lock('calm').using(() => 'done'))
+    const waiting = trackPromise(waiter.lock('calm').using(() => 'done'))
     await clock.advance(10_000)
     await lease.release()
     await clock.advance(60_000)
@@ -208,7 +208,7 @@ describe('a call that has waited for 30 s', () => {
 it("a wait timeout error reports the holder's identity and a hold time of at least the whole wait", async () => {
   const [holder, waiter] = [await open({ identity: { name: 'billing' } }), await open()]
   await holder.lock('seen').acquire()
-  const waiting = watched(waiter.lock('seen').acquire({ waitTime: 29_000 }))
+  const waiting = trackPromise(waiter.lock('seen').acquire({ waitTime: 29_000 }))
   await clock.advance(30_000)
   expect(String(waiting.error)).toMatch(/held by billing@.*, for at least 29 s \(owner /)
 })
@@ -225,8 +225,8 @@ describe('a self-wait warning', () => {
         await eventLoopTurns()
         return holdfast.lock(second).using(() => 0)
       })
-    const one = watched(both('order', 'stock'))
-    const other = watched(
+    const one = trackPromise(both('order', 'stock'))
+    const other = trackPromise(
       holdfast.lock('stock').using(async () => {
         await eventLoopTurns()
         await holdfast.lock('order').acquire()
@@ -248,7 +248,7 @@ describe('a self-wait warning', () => {
     const holdfast = await open()
     const [a, b, c, d] = ['a', 'b', 'c', 'd'].map((name) => holdfast.lock(name))
     const nest = (outer = a, inner = b): unknown =>
-      watched(
+      trackPromise(
         (outer ?? holdfast.lock('a')).using(async () => {
           await eventLoopTurns()
           await inner?.using(forever)
@@ -276,7 +276,7 @@ describe('a self-wait warning', () => {
     const holdfast = await open({ lockWatchdogTimeout: 3_000 })
     const both = holdfast.multiLock([holdfast.lock('m1'), holdfast.lock('m2')])
     await both.acquire()
-    watched(both.acquire())
+    trackPromise(both.acquire())
     await clock.advance(5_000)
     expect(warnings).toMatchObject([{ code: 'HOLDFAST_SELF_WAIT' }])
     expect(new Set(warnings[0]?.message.match(CALL_SITE)).size).toBe(2)
@@ -294,7 +294,7 @@ describe('a self-wait warning', () => {
         pages.using(async () => {
           if (depth > 0) await Promise.all([crawl(depth - 1), crawl(depth - 1)])
         })
-      watched(crawl(3))
+      trackPromise(crawl(3))
       await clock.advance(20_000)
       expect(warnings[0]).toMatchObject({ code: 'HOLDFAST_SELF_WAIT' })
       expect(warnings[0]?.message).toMatch(/^Waiting for semaphore 'pages of /)
@@ -308,7 +308,7 @@ describe('a self-wait warning', () => {
       const holdfast = await open({ lockWatchdogTimeout: 3_000 })
       const seat: { acquire(): Promise<unknown> } = holdfast[kind](`seat of ${kind}`, { permits: 1 })
       await seat.acquire()
-      watched(seat.acquire())
+      trackPromise(seat.acquire())
       await clock.advance(20_000)
       expect(warnings).toMatchObject([{ code: 'HOLDFAST_SELF_WAIT' }])
       expect(new Set(warnings[0]?.message.match(CALL_SITE)).size).toBe(2)
@@ -320,7 +320,7 @@ describe('a self-wait warning', () => {
     const seats = holdfast.permitSemaphore('busy seats', { permits: 2 })
     seats.using(forever).catch(() => undefined)
     await seats.acquire()
-    watched(seats.acquire())
+    trackPromise(seats.acquire())
     await clock.advance(20_000)
     expect(warnings).toEqual([])
   })

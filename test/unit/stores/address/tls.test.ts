@@ -5,7 +5,7 @@
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { parseAddress } from '../../../../src/stores/address/address.js'
-import { ASKS_FOR_TLS } from '../../../support/addresses.js'
+import { TLS_QUERY_STRINGS } from '../../../support/addresses.js'
 
 function modeOf(text: string, env = {}) {
   const address = parseAddress(text, env)
@@ -21,7 +21,7 @@ it('an address that requests TLS is never parsed as plain text, whatever its oth
     'mysql://a/d',
     'zookeeper://a/x',
   )
-  const request = fc.constantFrom(...ASKS_FOR_TLS, 'ssl[ca]=x', 'forceTLS=1', 'ssl=maybe')
+  const request = fc.constantFrom(...TLS_QUERY_STRINGS, 'ssl[ca]=x', 'forceTLS=1', 'ssl=maybe')
   const other = fc.constantFrom(
     'ssl=false',
     'tls=0',
@@ -40,7 +40,8 @@ it('an address that requests TLS is never parsed as plain text, whatever its oth
         mode = modeOf(text)
       } catch (error) {
         expect(error).toBeInstanceOf(TypeError)
-        const isValid = /^(redis|postgres|mysql)/.test(start) && sign === '&' && ASKS_FOR_TLS.includes(pair)
+        const isValid =
+          /^(redis|postgres|mysql)/.test(start) && sign === '&' && TLS_QUERY_STRINGS.includes(pair)
         expect(isValid, `refused ${text}`).toBe(false)
         return
       }

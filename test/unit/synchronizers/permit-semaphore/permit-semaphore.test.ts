@@ -6,30 +6,36 @@ import { MemoryEngine } from '../../../../src/stores/memory/engine.js'
 import { Runtime } from '../../../../src/lease/runtime.js'
 import { resolveHoldfastOptions } from '../../../../src/options/options.js'
 import { PermitSemaphoreImpl } from '../../../../src/synchronizers/permit-semaphore/permit-semaphore.js'
-import { silence, stage, unavailable, watched, type Stage } from '../../../support/staged-engine.js'
+import {
+  neverReply,
+  runtimeFixture,
+  unavailable,
+  trackPromise,
+  type RuntimeFixture,
+} from '../../../support/intercepting-engine.js'
 
 const NAME = 'downloads'
 
-function createSemaphore({ runtime }: Stage, total = 3): PermitSemaphoreImpl {
+function createSemaphore({ runtime }: RuntimeFixture, total = 3): PermitSemaphoreImpl {
   return new PermitSemaphoreImpl(runtime, { type: 'permits', name: NAME, displayName: NAME, total })
 }
 
-const sentOperations = ({ engine }: Stage, op: Operation['op']) =>
-  engine.asked.filter((operation) => operation.op === op)
+const sentOperations = ({ engine }: RuntimeFixture, op: Operation['op']) =>
+  engine.requests.filter((operation) => operation.op === op)
 const owners = (operations: readonly Operation[]) =>
   operations.map((operation) => ('owner' in operation ? operation.owner : undefined))
 
 describe('free permits of a permit semaphore', () => {
   it('are requested concurrently', async () => {
-    const fixture = stage()
+    const fixture = runtimeFixture()
     let open: () => void = () => undefined
     const gate = new Promise<void>((resolve) => (open = resolve))
-    fixture.engine.direction = async (_operation, run) => {
+    fixture.engine.interceptor = async (_operation, run) => {
       await gate
       return run()
     }
     const semaphore = createSemaphore(fixture)
-    const calls = [1, 2, 3].map(() => watched(semaphore.acquire()))
+    const calls = [1, 2, 3].map(() => trackPromise(semaphore.acquire()))
     await fixture.clock.advance(10)
     expect(sentOperations(fixture, 'permits.acquire')).toHaveLength(3)
     open()
@@ -38,10 +44,10 @@ describe('free permits of a permit semaphore', () => {
   })
 
   it('cost one command to acquire and one to release', async () => {
-    const fixture = stage()
+    const fixture = runtimeFixture()
     const semaphore = createSemaphore(fixture)
     for (const lease of await Promise.all([semaphore.acquire(), semaphore.acquire(2)])) await lease.release()
-    expect(fixture.engine.asked.map(({ op }) => op)).toEqual([
+    expect(fixture.engine.requests.map(({ op }) => op)).toEqual([
       'permits.acquire',
       'permits.acquire',
       'permits.release',
@@ -53,10 +59,10 @@ describe('free permits of a permit semaphore', () => {
 
 describe('waiters for a permit semaphore', () => {
   it('send no commands until a release, an expiry or a poll is due', async () => {
-    const fixture = stage()
+    const fixture = runtimeFixture()
     const semaphore = createSemaphore(fixture)
     await semaphore.acquire(3, { leaseTime: 600_000 })
-    const calls = Array.from({ length: 20 }, () => watched(semaphore.acquire({ pollInterval: 60_000 })))
+    const calls = Array.from({ length: 20 }, () => trackPromise(semaphore.acquire({ pollInterval: 60_000 })))
     await fixture.clock.advance(100)
     const before = sentOperations(fixture, 'permits.acquire').length
     await fixture.clock.advance(30_000)
@@ -65,10 +71,10 @@ describe('waiters for a permit semaphore', () => {
   })
 
   it('make attempts in order, and stop when no permits are left', async () => {
-    const fixture = stage()
+    const fixture = runtimeFixture()
     const semaphore = createSemaphore(fixture)
     const held = await semaphore.acquire(3, { leaseTime: 600_000 })
-    const calls = Array.from({ length: 5 }, () => watched(semaphore.acquire({ pollInterval: 60_000 })))
+    const calls = Array.from({ length: 5 }, () => trackPromise(semaphore.acquire({ pollInterval: 60_000 })))
     await fixture.clock.advance(100)
     const before = sentOperations(fixture, 'permits.acquire').length
     await held.release()
@@ -80,14 +86,14 @@ describe('waiters for a permit semaphore', () => {
   })
 
   it('reuse their permit ids when they retry an attempt with an unknown outcome', async () => {
-    const fixture = stage()
+    const fixture = runtimeFixture()
     const semaphore = createSemaphore(fixture)
-    fixture.engine.direction = async (_operation, run) => {
-      fixture.engine.direction = (_again, repeat) => repeat()
+    fixture.engine.interceptor = async (_operation, run) => {
+      fixture.engine.interceptor = (_again, repeat) => repeat()
       await run()
       return unavailable('unknown')
     }
-    const call = watched(semaphore.acquire(2))
+    const call = trackPromise(semaphore.acquire(2))
     await fixture.clock.advance(200)
     expect(call.value?.held).toBe(true)
     const sent = owners(sentOperations(fixture, 'permits.acquire'))
@@ -99,29 +105,29 @@ describe('waiters for a permit semaphore', () => {
 
 describe('competing requests to a permit semaphore', () => {
   it('a waiter whose grant reply was lost is not blocked by the waiters ahead of it', async () => {
-    const fixture = stage()
+    const fixture = runtimeFixture()
     const semaphore = createSemaphore(fixture, 1)
     let attempts = 0
-    fixture.engine.direction = async ({ op }, run) => {
+    fixture.engine.interceptor = async ({ op }, run) => {
       if (op !== 'permits.acquire') return run()
       attempts += 1
       // The first attempt never arrives. The second is applied, but its reply is lost.
       if (attempts === 2) await run()
       return attempts > 2 ? run() : unavailable('unknown')
     }
-    const calls = [1, 2].map(() => watched(semaphore.using(() => 'done')))
+    const calls = [1, 2].map(() => trackPromise(semaphore.using(() => 'done')))
     await fixture.clock.advance(5_000)
     expect(calls.map(({ value }) => value)).toEqual(['done', 'done'])
   })
 
   it('a small request overtakes a larger one that does not fit, which avoids a deadlock', async () => {
-    const fixture = stage()
+    const fixture = runtimeFixture()
     const semaphore = createSemaphore(fixture)
     const held = await semaphore.acquire()
-    const large = watched(semaphore.acquire(3))
+    const large = trackPromise(semaphore.acquire(3))
     await fixture.clock.advance(0)
     // This caller holds a permit that the large request is waiting for.
-    const small = watched(semaphore.acquire())
+    const small = trackPromise(semaphore.acquire())
     await fixture.clock.advance(0)
     expect([large.settled, small.settled]).toEqual([false, true])
     await held.release()
@@ -131,7 +137,7 @@ describe('competing requests to a permit semaphore', () => {
   })
 
   it('a stream of small requests does not starve a large one', async () => {
-    const fixture = stage()
+    const fixture = runtimeFixture()
     const semaphore = createSemaphore(fixture)
     const pause = (ms: number) => new Promise<void>((resolve) => fixture.clock.setTimer(resolve, ms))
     let running = true
@@ -142,7 +148,7 @@ describe('competing requests to a permit semaphore', () => {
     }
     const streams = [0, 1, 2, 3].map(stream)
     await fixture.clock.advance(350)
-    const large = watched(semaphore.using(3, () => undefined))
+    const large = trackPromise(semaphore.using(3, () => undefined))
     await fixture.clock.advance(30_000)
     // The large request was served while the small ones were still running.
     expect(large.settled).toBe(true)
@@ -153,14 +159,14 @@ describe('competing requests to a permit semaphore', () => {
   })
 
   it('a request that does not fit retries when the next permit expires', async () => {
-    const fixture = stage()
+    const fixture = runtimeFixture()
     const semaphore = createSemaphore(fixture, 4)
     const endless = { leaseTime: Number.MAX_SAFE_INTEGER }
     await semaphore.acquire(endless)
     const most = await semaphore.acquire(3, endless)
     const rarePolls = { pollInterval: 600_000 }
-    const small = watched(semaphore.acquire({ ...rarePolls, leaseTime: 20_000 }))
-    const large = watched(semaphore.acquire(3, rarePolls))
+    const small = trackPromise(semaphore.acquire({ ...rarePolls, leaseTime: 20_000 }))
+    const large = trackPromise(semaphore.acquire(3, rarePolls))
     await fixture.clock.advance(10)
     await most.release()
     await fixture.clock.advance(0)
@@ -172,14 +178,14 @@ describe('competing requests to a permit semaphore', () => {
   })
 
   it("a release during the first waiter's poll does not let the second waiter overtake it", async () => {
-    const fixture = stage()
+    const fixture = runtimeFixture()
     const semaphore = createSemaphore(fixture, 1)
     const held = await semaphore.acquire({ leaseTime: 600_000 })
-    const calls = [1, 2].map(() => watched(semaphore.acquire({ pollInterval: 10_000 })))
+    const calls = [1, 2].map(() => trackPromise(semaphore.acquire({ pollInterval: 10_000 })))
     await fixture.clock.advance(10)
     let open: () => void = () => undefined
     const gate = new Promise<void>((resolve) => (open = resolve))
-    fixture.engine.direction = async (operation, run) => {
+    fixture.engine.interceptor = async (operation, run) => {
       const reply = await run()
       if (operation.op === 'permits.acquire') await gate
       return reply
@@ -194,29 +200,29 @@ describe('competing requests to a permit semaphore', () => {
   })
 
   it('a waiter backs off if the server keeps reporting a TTL of 0', async () => {
-    const fixture = stage()
+    const fixture = runtimeFixture()
     const semaphore = createSemaphore(fixture)
     await semaphore.acquire(3, { leaseTime: 600_000 })
     const [busy] = [{ outcome: 'busy', available: 0, total: 3, ttlMs: 0 } as const]
-    fixture.engine.direction = (operation, run) =>
+    fixture.engine.interceptor = (operation, run) =>
       operation.op === 'permits.acquire' ? Promise.resolve(busy) : run()
-    const call = watched(semaphore.acquire({ waitTime: 60_000 }))
+    const call = trackPromise(semaphore.acquire({ waitTime: 60_000 }))
     await fixture.clock.advance(60_000)
     expect(call.error).toMatchObject({ code: 'HOLDFAST_WAIT_TIMEOUT' })
     expect(sentOperations(fixture, 'permits.acquire').length).toBeLessThan(35)
   })
 
   it('a request above `permits` is rejected, but waits if that option is unset', async () => {
-    const fixture = stage()
+    const fixture = runtimeFixture()
     const semaphore = createSemaphore(fixture)
-    for (const call of [watched(semaphore.acquire(4)), watched(semaphore.tryAcquire(4))]) {
+    for (const call of [trackPromise(semaphore.acquire(4)), trackPromise(semaphore.tryAcquire(4))]) {
       await fixture.clock.advance(0)
       expect(call.error).toEqual(
         new RangeError(`permits must not be more than semaphore '${NAME}' has in all (3), but is 4`),
       )
     }
     const other = new PermitSemaphoreImpl(fixture.runtime, { type: 'permits', name: NAME, displayName: NAME })
-    const waiting = watched(other.acquire(4))
+    const waiting = trackPromise(other.acquire(4))
     await fixture.clock.advance(10_000)
     expect(waiting.settled).toBe(false)
     // The limit is the stored total, which can differ from the `permits` option.
@@ -231,10 +237,10 @@ describe('competing requests to a permit semaphore', () => {
 
 describe('changing the permits of a local lease by id', () => {
   /** Executes operations of one kind, but withholds their replies until the returned function is called. */
-  function withholdReplies(fixture: Stage, op: Operation['op']): () => void {
+  function withholdReplies(fixture: RuntimeFixture, op: Operation['op']): () => void {
     let open: () => void = () => undefined
     const gate = new Promise<void>((resolve) => (open = resolve))
-    fixture.engine.direction = async (operation, run) => {
+    fixture.engine.interceptor = async (operation, run) => {
       const reply = await run()
       if (operation.op === op) await gate
       return reply
@@ -243,7 +249,7 @@ describe('changing the permits of a local lease by id', () => {
   }
 
   it('releasing one permit ends its lease at once and leaves other leases held', async () => {
-    const fixture = stage()
+    const fixture = runtimeFixture()
     const semaphore = createSemaphore(fixture)
     const [one, two] = [await semaphore.acquire(2), await semaphore.acquire()]
     const { signal } = one
@@ -261,14 +267,14 @@ describe('changing the permits of a local lease by id', () => {
   })
 
   it('the lease stops being `held` as soon as releaseAll() is called', async () => {
-    const fixture = stage()
+    const fixture = runtimeFixture()
     const semaphore = createSemaphore(fixture)
     const lease = await semaphore.acquire()
     const renewed = withholdReplies(fixture, 'permits.renew')
     await fixture.clock.advance(10_000)
     expect(sentOperations(fixture, 'permits.renew')).toHaveLength(1)
     const open = withholdReplies(fixture, 'permits.releaseByIds')
-    const release = watched(semaphore.releaseAll(lease.ids))
+    const release = trackPromise(semaphore.releaseAll(lease.ids))
     expect(lease.held).toBe(false)
     // This renewal was sent before the release, so it must not restore the lease.
     renewed()
@@ -281,7 +287,7 @@ describe('changing the permits of a local lease by id', () => {
   })
 
   it('leases stay held if releaseAll() is rejected, or times out without being applied', async () => {
-    const fixture = stage({ commandTimeout: 1_000 })
+    const fixture = runtimeFixture({ commandTimeout: 1_000 })
     const semaphore = createSemaphore(fixture)
     const [withWatchdog, leased] = [
       await semaphore.acquire(),
@@ -289,19 +295,19 @@ describe('changing the permits of a local lease by id', () => {
     ]
     const { signal } = leased
     const ids = [...withWatchdog.ids, ...leased.ids]
-    fixture.engine.direction = async (_operation, run) => {
+    fixture.engine.interceptor = async (_operation, run) => {
       await new Promise<void>((resolve) => fixture.clock.setTimer(resolve, 1))
       return run()
     }
-    const refused = watched(semaphore.releaseAll([...ids, 'ab'.repeat(16)]))
+    const refused = trackPromise(semaphore.releaseAll([...ids, 'ab'.repeat(16)]))
     await fixture.clock.advance(1)
     expect(refused.error).toMatchObject({ code: 'HOLDFAST_NOT_HELD' })
     await fixture.clock.advance(10)
     expect([withWatchdog.held, leased.held]).toEqual([true, true])
     expect(leased.remaining).toBeGreaterThan(580_000)
-    fixture.engine.direction = (operation, run, delivery) =>
-      operation.op === 'permits.releaseByIds' ? silence(operation, run, delivery) : run()
-    const release = watched(semaphore.releaseAll(ids))
+    fixture.engine.interceptor = (operation, run, delivery) =>
+      operation.op === 'permits.releaseByIds' ? neverReply(operation, run, delivery) : run()
+    const release = trackPromise(semaphore.releaseAll(ids))
     await fixture.clock.advance(1_000)
     expect(release.error).toBeInstanceOf(UnavailableError)
     await fixture.clock.advance(10)
@@ -310,7 +316,7 @@ describe('changing the permits of a local lease by id', () => {
   })
 
   it("shortening a permit's lease time ends its lease at that time, even with the watchdog", async () => {
-    const fixture = stage({ lockWatchdogTimeout: 30_000 })
+    const fixture = runtimeFixture({ lockWatchdogTimeout: 30_000 })
     const semaphore = createSemaphore(fixture, 4)
     const leases = [
       await semaphore.acquire(),
@@ -338,7 +344,7 @@ describe('changing the permits of a local lease by id', () => {
   })
 
   it('an in-flight renewal does not undo a shortened lease time', async () => {
-    const fixture = stage({ lockWatchdogTimeout: 30_000 })
+    const fixture = runtimeFixture({ lockWatchdogTimeout: 30_000 })
     const semaphore = createSemaphore(fixture)
     const lease = await semaphore.acquire()
     const open = withholdReplies(fixture, 'permits.renew')
@@ -353,7 +359,7 @@ describe('changing the permits of a local lease by id', () => {
   })
 
   it('a longer lease time extends a lease of one permit, but not a lease of several', async () => {
-    const fixture = stage({ lockWatchdogTimeout: 30_000 })
+    const fixture = runtimeFixture({ lockWatchdogTimeout: 30_000 })
     const semaphore = createSemaphore(fixture)
     const [one, two] = [await semaphore.acquire(), await semaphore.acquire(2)]
     for (const { ids } of [one, two]) await semaphore.updateLeaseTime(ids[0] ?? '', 100_000)
@@ -365,7 +371,7 @@ describe('changing the permits of a local lease by id', () => {
   })
 
   it('updateLeaseTime() ends the lease if another process has released its permit', async () => {
-    const fixture = stage()
+    const fixture = runtimeFixture()
     const semaphore = createSemaphore(fixture)
     const lease = await semaphore.acquire({ leaseTime: 60_000 })
     const elsewhere = new Runtime(
@@ -381,7 +387,7 @@ describe('changing the permits of a local lease by id', () => {
 
 describe('error messages of a permit semaphore', () => {
   it('name the semaphore, and a lease of 1,000 permits has a short owner', async () => {
-    const fixture = stage({ commandTimeout: 100 })
+    const fixture = runtimeFixture({ commandTimeout: 100 })
     const semaphore = createSemaphore(fixture, 1_000)
     const lease = await semaphore.acquire(1_000)
     expect(lease.owner).toBe(`${lease.ids[0]}+999`)
@@ -391,12 +397,12 @@ describe('error messages of a permit semaphore', () => {
         message: `Semaphore '${NAME}' still has no permit available after waiting 0 ms`,
       },
     )
-    fixture.engine.direction = silence
+    fixture.engine.interceptor = neverReply
     const calls = [
-      watched(semaphore.tryAcquire()),
-      watched(semaphore.available()),
-      watched(semaphore.set(3)),
-      watched(lease.extend(600_000)),
+      trackPromise(semaphore.tryAcquire()),
+      trackPromise(semaphore.available()),
+      trackPromise(semaphore.set(3)),
+      trackPromise(lease.extend(600_000)),
     ]
     await fixture.clock.advance(200)
     for (const { error } of calls) expect(String(error)).toContain(`Semaphore '${NAME}': `)
@@ -405,13 +411,13 @@ describe('error messages of a permit semaphore', () => {
 
 describe('failed permit acquisitions', () => {
   it('an unanswered acquire is undone by a release of its ids with a tombstone', async () => {
-    const fixture = stage({ commandTimeout: 1_000 })
+    const fixture = runtimeFixture({ commandTimeout: 1_000 })
     const semaphore = createSemaphore(fixture)
-    fixture.engine.direction = silence
-    const call = watched(semaphore.acquire(2, { waitTime: 0 }))
+    fixture.engine.interceptor = neverReply
+    const call = trackPromise(semaphore.acquire(2, { waitTime: 0 }))
     await fixture.clock.advance(1_000)
     expect(call.error).toBeInstanceOf(UnavailableError)
-    fixture.engine.direction = (_operation, run) => run()
+    fixture.engine.interceptor = (_operation, run) => run()
     await fixture.clock.advance(5_000)
     expect(fixture.runtime.stats().compensating).toBe(0)
     const [first] = sentOperations(fixture, 'permits.acquire')
@@ -422,17 +428,17 @@ describe('failed permit acquisitions', () => {
   })
 
   it('a grant that arrives after its lease time is released and retried with new ids', async () => {
-    const fixture = stage()
+    const fixture = runtimeFixture()
     const semaphore = createSemaphore(fixture)
     let open: () => void = () => undefined
     const gate = new Promise<void>((resolve) => (open = resolve))
-    fixture.engine.direction = async (_operation, run) => {
-      fixture.engine.direction = (_next, go) => go()
+    fixture.engine.interceptor = async (_operation, run) => {
+      fixture.engine.interceptor = (_next, go) => go()
       const reply = await run()
       await gate
       return reply
     }
-    const call = watched(semaphore.acquire(2, { leaseTime: 500 }))
+    const call = trackPromise(semaphore.acquire(2, { leaseTime: 500 }))
     await fixture.clock.advance(1_000)
     open()
     await fixture.clock.advance(200)
@@ -445,15 +451,15 @@ describe('failed permit acquisitions', () => {
   })
 
   it('an acquire whose ids have a tombstone is retried with new ids, without waiting for a message', async () => {
-    const fixture = stage()
+    const fixture = runtimeFixture()
     const semaphore = createSemaphore(fixture)
     const held = await semaphore.acquire(3)
-    const call = watched(semaphore.acquire(2, { pollInterval: 60_000 }))
+    const call = trackPromise(semaphore.acquire(2, { pollInterval: 60_000 }))
     await fixture.clock.advance(100)
     const before = sentOperations(fixture, 'permits.acquire').length
-    fixture.engine.direction = (operation, run) => {
+    fixture.engine.interceptor = (operation, run) => {
       if (operation.op !== 'permits.acquire') return run()
-      fixture.engine.direction = (_next, go) => go()
+      fixture.engine.interceptor = (_next, go) => go()
       return Promise.resolve({ outcome: 'dead' })
     }
     await held.release()
@@ -467,7 +473,7 @@ describe('failed permit acquisitions', () => {
 
 describe('the watchdog of a permit semaphore', () => {
   it('renews the permits of many leases with one command', async () => {
-    const fixture = stage({ lockWatchdogTimeout: 30_000 })
+    const fixture = runtimeFixture({ lockWatchdogTimeout: 30_000 })
     const semaphore = createSemaphore(fixture, 500)
     for (let i = 0; i < 60; i++) await semaphore.acquire(2)
     await fixture.clock.advance(10_000)
@@ -478,7 +484,7 @@ describe('the watchdog of a permit semaphore', () => {
   })
 
   it('splits the renewal of 3,000 permits into three commands', async () => {
-    const fixture = stage({ lockWatchdogTimeout: 30_000 })
+    const fixture = runtimeFixture({ lockWatchdogTimeout: 30_000 })
     const semaphore = createSemaphore(fixture, 10_000)
     for (let i = 0; i < 6; i++) await semaphore.acquire(500)
     await fixture.clock.advance(10_000)
@@ -489,7 +495,7 @@ describe('the watchdog of a permit semaphore', () => {
 })
 
 describe('updateLeaseTime', () => {
-  const semaphoreInOtherProcess = ({ store, clock }: Stage) =>
+  const semaphoreInOtherProcess = ({ store, clock }: RuntimeFixture) =>
     new PermitSemaphoreImpl(new Runtime(new MemoryEngine(store), resolveHoldfastOptions({ clock })), {
       type: 'permits',
       name: NAME,
@@ -498,11 +504,11 @@ describe('updateLeaseTime', () => {
     })
 
   it('takes effect even if a renewal is in flight', async () => {
-    const fixture = stage()
+    const fixture = runtimeFixture()
     const { clock, engine } = fixture
     const semaphore = createSemaphore(fixture, 1)
     const lease = await semaphore.acquire()
-    engine.direction = async (_operation, run, delivery) => {
+    engine.interceptor = async (_operation, run, delivery) => {
       const sentAtMs = clock.now()
       await pause(fixture, 2)
       const reply = await run()
@@ -520,7 +526,7 @@ describe('updateLeaseTime', () => {
   })
 
   it('overrides an extend() called just before it in the same tick', async () => {
-    const fixture = stage()
+    const fixture = runtimeFixture()
     const semaphore = createSemaphore(fixture, 1)
     const lease = await semaphore.acquire({ leaseTime: 10_000 })
     await Promise.all([lease.extend(3_600_000), semaphore.updateLeaseTime(lease.owner, 60_000)])
@@ -531,7 +537,7 @@ describe('updateLeaseTime', () => {
   })
 })
 
-function pause({ clock }: Stage, ms: number): Promise<void> {
+function pause({ clock }: RuntimeFixture, ms: number): Promise<void> {
   return new Promise((resolve) => {
     clock.setTimer(resolve, ms)
   })

@@ -10,11 +10,14 @@ import { HeldLease } from '../../../../../src/lease/hold/lease.js'
 import { Runtime } from '../../../../../src/lease/runtime.js'
 import { RedLockImpl, createQuorumLock } from '../../../../../src/locks/red-lock.js'
 import { resolveHoldfastOptions } from '../../../../../src/options/options.js'
-import { StagedEngine } from '../../../../support/staged-engine.js'
+import { InterceptingEngine } from '../../../../support/intercepting-engine.js'
 
 test('reading the signal of a red lock lease marks its member leases as observed', async () => {
   const clock = new ManualClock()
-  const runtime = new Runtime(new StagedEngine(new MemoryStore(clock)), resolveHoldfastOptions({ clock }))
+  const runtime = new Runtime(
+    new InterceptingEngine(new MemoryStore(clock)),
+    resolveHoldfastOptions({ clock }),
+  )
   const target = { type: 'lock', name: 'x', displayName: 'x' } as const
   const lease: Lease = await new RedLockImpl(
     runtime,

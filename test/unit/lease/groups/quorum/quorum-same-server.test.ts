@@ -1,8 +1,8 @@
 /** A red lock whose members all use the same server, as is common in development. */
 import { expect, it } from 'vitest'
 import { EngineError, newDelivery } from '../../../../../src/engine/engine.js'
-import type { StagedEngine } from '../../../../support/staged-engine.js'
-import { lateGrants, stageQuorum } from '../../../../support/staged-quorum.js'
+import type { InterceptingEngine } from '../../../../support/intercepting-engine.js'
+import { lateGrants, quorumFixture } from '../../../../support/quorum-fixture.js'
 
 function gate(): { readonly open: () => void; readonly opened: Promise<void> } {
   let open = (): void => undefined
@@ -13,17 +13,17 @@ function gate(): { readonly open: () => void; readonly opened: Promise<void> } {
 }
 
 it('a red lock is not reported stolen when undoing a late vote deletes the shared key during release', async () => {
-  const { engines, red } = stageQuorum()
+  const { engines, red } = quorumFixture()
   const [first, second, late] = engines
   const [release, lateGrant] = [gate(), gate()]
   for (const engine of [first, second])
-    engine.direction = async (operation, run) => {
+    engine.interceptor = async (operation, run) => {
       if (operation.op !== 'lock.release') return run()
       lateGrant.open()
       await release.opened
       return run()
     }
-  late.direction = async (operation, run) => {
+  late.interceptor = async (operation, run) => {
     const reply = await run()
     if (operation.op === 'lock.acquire') await lateGrant.opened
     if (operation.op === 'lock.release') release.open()
@@ -33,18 +33,18 @@ it('a red lock is not reported stolen when undoing a late vote deletes the share
 })
 
 it('a red lock is not reported stolen when an uncounted recovered vote deletes the shared key first', async () => {
-  const { clock, engines, red } = stageQuorum()
+  const { clock, engines, red } = quorumFixture()
   const [first, second, late] = engines
   const [release, never] = [gate(), gate()]
   for (const engine of [first, second])
-    engine.direction = async (operation, run) => {
+    engine.interceptor = async (operation, run) => {
       // The recovered vote counts only after this renewal is answered.
       if (operation.op === 'lock.renew') await never.opened
       if (operation.op === 'lock.release') await release.opened
       return run()
     }
   let attempts = 0
-  late.direction = async (operation, run) => {
+  late.interceptor = async (operation, run) => {
     if (operation.op === 'lock.acquire' && ++attempts === 1)
       throw new EngineError('not there', { kind: 'unavailable', outcome: 'not-applied' })
     const reply = await run()
@@ -61,14 +61,14 @@ it('a red lock is not reported stolen when an uncounted recovered vote deletes t
 })
 
 it('a red lock is reported stolen after losing two of three votes, even while it recovers one', async () => {
-  const { clock, engines, red } = stageQuorum({ apart: true })
+  const { clock, engines, red } = quorumFixture({ separateServers: true })
   const [, second, third] = engines
   const held = await red.acquire()
-  const steal = (engine: StagedEngine) =>
+  const steal = (engine: InterceptingEngine) =>
     engine.execute({ op: 'lock.force', name: 'x', owners: [held.owner] }, newDelivery())
   await clock.advance(1)
   await steal(second)
-  second.direction = async (operation, run) => {
+  second.interceptor = async (operation, run) => {
     const reply = await run()
     if (operation.op === 'lock.acquire') await steal(third)
     return reply
@@ -79,45 +79,45 @@ it('a red lock is reported stolen after losing two of three votes, even while it
 })
 
 it('a late vote does not free a red lock that is held on a shared server', async () => {
-  const { clock, engines, red, others } = stageQuorum()
-  engines[2].direction = lateGrants(clock)
+  const { clock, engines, red, lockInOtherProcess } = quorumFixture()
+  engines[2].interceptor = lateGrants(clock)
   const held = await red.acquire()
   await clock.advance(1_000)
-  expect(await others().tryAcquire()).toBeNull()
+  expect(await lockInOtherProcess().tryAcquire()).toBeNull()
   expect(held.held).toBe(true)
   expect(await held.release()).toBe('released')
-  expect(await others().tryAcquire()).not.toBeNull()
+  expect(await lockInOtherProcess().tryAcquire()).not.toBeNull()
 })
 
 it('a red lock is not reported stolen if it is released before a late vote is retried', async () => {
-  const { clock, engines, red, others } = stageQuorum()
-  engines[2].direction = lateGrants(clock)
+  const { clock, engines, red, lockInOtherProcess } = quorumFixture()
+  engines[2].interceptor = lateGrants(clock)
   const held = await red.acquire()
   await clock.advance(501)
   expect(await held.release()).toBe('released')
-  expect(await others().tryAcquire()).not.toBeNull()
+  expect(await lockInOtherProcess().tryAcquire()).not.toBeNull()
 })
 
 it('close() with a vote in flight keeps a red lock held until its callback ends', async () => {
-  const { clock, engines, runtimes, red, others } = stageQuorum()
-  engines[2].direction = lateGrants(clock)
+  const { clock, engines, runtimes, red, lockInOtherProcess } = quorumFixture()
+  engines[2].interceptor = lateGrants(clock)
   const done = gate()
   const work = red.using(() => done.opened)
   await clock.advance(1)
   const closed = Promise.all(runtimes.map((runtime) => runtime.close()))
   await clock.advance(1_000)
-  expect(await others().tryAcquire()).toBeNull()
+  expect(await lockInOtherProcess().tryAcquire()).toBeNull()
   done.open()
   await work
   await closed
-  expect(await others().tryAcquire()).not.toBeNull()
+  expect(await lockInOtherProcess().tryAcquire()).not.toBeNull()
 })
 
 it.each([0, 100])(
   'a red lock member that closes with a drain of %d ms releases its in-flight vote',
   async (drain) => {
-    const { clock, engines, runtimes, red } = stageQuorum({ apart: true })
-    engines[2].direction = lateGrants(clock)
+    const { clock, engines, runtimes, red } = quorumFixture({ separateServers: true })
+    engines[2].interceptor = lateGrants(clock)
     const held = await red.acquire()
     const closed = runtimes[2]?.close(drain)
     await clock.advance(drain)

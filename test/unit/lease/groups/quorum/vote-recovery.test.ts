@@ -6,7 +6,7 @@ import type { Lease } from '../../../../../src/index.js'
 import { Runtime } from '../../../../../src/lease/runtime.js'
 import { RedLockImpl, createQuorumLock } from '../../../../../src/locks/red-lock.js'
 import { resolveHoldfastOptions } from '../../../../../src/options/options.js'
-import { StagedEngine, type Direction } from '../../../../support/staged-engine.js'
+import { InterceptingEngine, type Interceptor } from '../../../../support/intercepting-engine.js'
 
 const WATCHDOG_MS = 3_000
 const PERIOD_MS = WATCHDOG_MS / 3
@@ -16,7 +16,7 @@ const COMMAND_TIMEOUT_MS = 500
 async function heldRedLock() {
   const clock = new ManualClock()
   const stores = [0, 1, 2].map(() => new MemoryStore(clock))
-  const engines = stores.map((store) => new StagedEngine(store))
+  const engines = stores.map((store) => new InterceptingEngine(store))
   const options = { clock, lockWatchdogTimeout: WATCHDOG_MS, commandTimeout: COMMAND_TIMEOUT_MS }
   const runtimes = engines.map((engine) => new Runtime(engine, resolveHoldfastOptions(options)))
   const [first] = runtimes
@@ -27,9 +27,9 @@ async function heldRedLock() {
   await clock.advance(0)
   const lose = (index: number): void => stores[index]?.write('x', FREE)
   const taken = () => stores.map((store) => store.read('x').value !== undefined)
-  const intercept = (index: number, direction: Direction): void => {
+  const intercept = (index: number, direction: Interceptor): void => {
     const engine = engines[index]
-    if (engine !== undefined) engine.direction = direction
+    if (engine !== undefined) engine.interceptor = direction
   }
   return { clock, lease, lose, taken, intercept }
 }

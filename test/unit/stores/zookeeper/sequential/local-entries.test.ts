@@ -9,7 +9,7 @@ import type {
   QueueNode,
 } from '../../../../../src/stores/zookeeper/sequential/adapter.js'
 import { SessionManager } from '../../../../../src/stores/zookeeper/sequential/session-manager.js'
-import { watched } from '../../../../support/staged-engine.js'
+import { trackPromise } from '../../../../support/intercepting-engine.js'
 
 const LOCK = { name: 'x', kind: 'lock', owner: 'a:1' } as const
 const unavailable = (): Promise<never> =>
@@ -129,11 +129,11 @@ it('SessionManager.ready() opens a new session instead of repeating an earlier r
   )
   endSession()
   await clock.advance(10)
-  const refused = watched(sessions.ready(newDelivery()))
+  const refused = trackPromise(sessions.ready(newDelivery()))
   await clock.advance(10)
   expect(refused.error).toBe(refusal)
   refuses = false
-  const ready = watched(sessions.ready(newDelivery()))
+  const ready = trackPromise(sessions.ready(newDelivery()))
   await clock.advance(10)
   expect(ready.value).toMatchObject({ state: 'up' })
 })

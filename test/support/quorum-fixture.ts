@@ -4,31 +4,39 @@ import { MemoryStore } from '../../src/stores/memory/store.js'
 import { Runtime } from '../../src/lease/runtime.js'
 import { createQuorumLock, RedLockImpl } from '../../src/locks/red-lock.js'
 import { resolveHoldfastOptions, type HoldfastOptions } from '../../src/options/options.js'
-import { StagedEngine, type Direction } from './staged-engine.js'
+import { InterceptingEngine, type Interceptor } from './intercepting-engine.js'
 
-/** What {@link stageQuorum} gives. */
-export interface StagedQuorum {
+/** What {@link quorumFixture} gives. */
+export interface QuorumFixture {
   readonly clock: ManualClock
-  readonly engines: readonly [StagedEngine, StagedEngine, StagedEngine]
+  readonly engines: readonly [InterceptingEngine, InterceptingEngine, InterceptingEngine]
   /** Of the first member, which the lock belongs to. */
   readonly runtime: Runtime
   readonly runtimes: readonly Runtime[]
   readonly red: RedLockImpl
   /** The same lock for another program. */
-  readonly others: () => RedLockImpl
+  readonly lockInOtherProcess: () => RedLockImpl
 }
 
-/** `apart`: each member has a server of its own; else all are one server, as in development. */
-export function stageQuorum({
-  apart = false,
+/** `separateServers`: each member has a server of its own; else all are one server, as in development. */
+export function quorumFixture({
+  separateServers = false,
   ...options
-}: HoldfastOptions & { apart?: boolean } = {}): StagedQuorum {
+}: HoldfastOptions & { separateServers?: boolean } = {}): QuorumFixture {
   const clock = new ManualClock()
   const only = new MemoryStore(clock)
-  const stores = [only, apart ? new MemoryStore(clock) : only, apart ? new MemoryStore(clock) : only] as const
+  const stores = [
+    only,
+    separateServers ? new MemoryStore(clock) : only,
+    separateServers ? new MemoryStore(clock) : only,
+  ] as const
   const [first, second, third] = stores
-  const engines = [new StagedEngine(first), new StagedEngine(second), new StagedEngine(third)] as const
-  const open = (all: readonly StagedEngine[]): Pick<StagedQuorum, 'runtime' | 'runtimes' | 'red'> => {
+  const engines = [
+    new InterceptingEngine(first),
+    new InterceptingEngine(second),
+    new InterceptingEngine(third),
+  ] as const
+  const open = (all: readonly InterceptingEngine[]): Pick<QuorumFixture, 'runtime' | 'runtimes' | 'red'> => {
     const runtimes = all.map(
       (one) => new Runtime(one, resolveHoldfastOptions({ identity: false, ...options, clock })),
     )
@@ -44,21 +52,21 @@ export function stageQuorum({
     clock,
     engines,
     ...open(engines),
-    others: () => open(stores.map((store) => new StagedEngine(store))).red,
+    lockInOtherProcess: () => open(stores.map((store) => new InterceptingEngine(store))).red,
   }
 }
 
 /** Grants whose answers come when nobody waits for a member any more. */
-export function lateGrants(clock: ManualClock): Direction {
+export function lateGrants(clock: ManualClock): Interceptor {
   return async (operation, run) => {
     const reply = await run()
-    if (operation.op === 'lock.acquire') await after(clock, 600)
+    if (operation.op === 'lock.acquire') await sleepOn(clock, 600)
     return reply
   }
 }
 
 /** Waits on the clock that the test moves. */
-export function after(clock: ManualClock, ms: number): Promise<void> {
+export function sleepOn(clock: ManualClock, ms: number): Promise<void> {
   return new Promise((resolve) => {
     clock.setTimer(resolve, ms)
   })

@@ -9,17 +9,17 @@ export interface TopologyOptions extends Pick<RedisOptions, 'server' | 'args'> {
   /** Servers tell clients, and each other, the address of the proxy in front of them. Not with TLS. */
   readonly proxied?: boolean | undefined
   /** Nobody dies here: a server that does not answer for some seconds is busy, and no replica takes over. */
-  readonly calm?: boolean | undefined
+  readonly noFailover?: boolean | undefined
 }
 
 /** After this time without an answer a server of a calm topology counts as dead. */
-export const CALM_MS = 120_000
+export const NO_FAILOVER_TIMEOUT_MS = 120_000
 
 /** Settings that tell others a port: arguments, or the lines of a Sentinel's file. */
 type Announce = (port: number) => readonly string[]
 
 /** The servers of a topology, and what stands in front of them. */
-export class Faces implements AsyncDisposable {
+export class ServerGroup implements AsyncDisposable {
   readonly #options: TopologyOptions
   readonly #servers: RedisServer[] = []
   readonly #proxies = new Map<RedisServer, Proxy>()
@@ -71,11 +71,11 @@ export class Faces implements AsyncDisposable {
 }
 
 /** Starts a topology; when that fails, nothing of it stays. */
-export async function assembled<T>(
+export async function buildTopology<T>(
   options: TopologyOptions,
-  build: (faces: Faces) => Promise<T>,
+  build: (faces: ServerGroup) => Promise<T>,
 ): Promise<T> {
-  const faces = new Faces(options)
+  const faces = new ServerGroup(options)
   try {
     return await build(faces)
   } catch (error) {

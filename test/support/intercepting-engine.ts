@@ -9,48 +9,48 @@ import { ManualClock } from '../../src/util/clock.js'
 import { resolveHoldfastOptions, type HoldfastOptions } from '../../src/options/options.js'
 
 /** What becomes of one operation; `run` executes it. */
-export type Direction = (
+export type Interceptor = (
   operation: Operation,
   run: () => Promise<unknown>,
   delivery: Delivery,
 ) => Promise<unknown>
 
 /** The memory engine, directed. */
-export class StagedEngine extends MemoryEngine {
+export class InterceptingEngine extends MemoryEngine {
   /** Everything that was asked, in order. */
-  readonly asked: Operation[] = []
-  direction: Direction = (_operation, run) => run()
+  readonly requests: Operation[] = []
+  interceptor: Interceptor = (_operation, run) => run()
   /** Those who want to know of links that are back. */
-  readonly linkListeners: Set<() => void> = new Set<() => void>()
+  readonly reconnectListeners: Set<() => void> = new Set<() => void>()
 
   onReconnect(listener: () => void): () => void {
-    this.linkListeners.add(listener)
+    this.reconnectListeners.add(listener)
     return () => {
-      this.linkListeners.delete(listener)
+      this.reconnectListeners.delete(listener)
     }
   }
 
   override async execute<O extends Operation>(operation: O, delivery: Delivery): Promise<ReplyOf<O>> {
-    this.asked.push(operation)
+    this.requests.push(operation)
     const run = (): Promise<ReplyOf<O>> => super.execute(operation, delivery)
-    return (await this.direction(operation, run, delivery)) as ReplyOf<O>
+    return (await this.interceptor(operation, run, delivery)) as ReplyOf<O>
   }
 }
 
 /** A runtime on a staged engine, and a clock that the test moves. */
-export function stage(options: HoldfastOptions = {}): Stage {
+export function runtimeFixture(options: HoldfastOptions = {}): RuntimeFixture {
   const clock = new ManualClock()
   const store = new MemoryStore(clock)
-  const engine = new StagedEngine(store)
+  const engine = new InterceptingEngine(store)
   const runtime = new Runtime(engine, resolveHoldfastOptions({ identity: false, ...options, clock }))
   return { clock, store, engine, runtime, lock: (name = 'x') => lockOn(runtime, name) }
 }
 
-/** What {@link stage} gives. */
-export interface Stage {
+/** What {@link runtimeFixture} gives. */
+export interface RuntimeFixture {
   readonly clock: ManualClock
   readonly store: MemoryStore
-  readonly engine: StagedEngine
+  readonly engine: InterceptingEngine
   readonly runtime: Runtime
   readonly lock: (name?: string) => PlainLeaseLock
 }
@@ -60,12 +60,12 @@ function lockOn(runtime: Runtime, name: string): PlainLeaseLock {
 }
 
 /** Another runtime on the same store: somebody else's process. */
-export function elsewhere({ store, clock }: Stage): PlainLeaseLock {
+export function lockInOtherProcess({ store, clock }: RuntimeFixture): PlainLeaseLock {
   return lockOn(new Runtime(new MemoryEngine(store), resolveHoldfastOptions({ clock })), 'x')
 }
 
 /** The operation was sent, but no answer will come. */
-export function silence(_operation: Operation, _run: unknown, delivery: Delivery): Promise<never> {
+export function neverReply(_operation: Operation, _run: unknown, delivery: Delivery): Promise<never> {
   delivery.sends += 1
   return new Promise(() => undefined)
 }
@@ -81,7 +81,7 @@ export function unavailable(outcome: 'unknown' | 'not-applied'): Promise<never> 
 }
 
 /** A promise and how it ended, so that a test can look without waiting. */
-export function watched<T>(promise: Promise<T>): { value?: T; error?: unknown; settled: boolean } {
+export function trackPromise<T>(promise: Promise<T>): { value?: T; error?: unknown; settled: boolean } {
   const seen: { value?: T; error?: unknown; settled: boolean } = { settled: false }
   promise.then(
     (value) => Object.assign(seen, { value, settled: true }),

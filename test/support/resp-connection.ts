@@ -15,7 +15,7 @@ interface Pending {
 }
 
 /** Sends commands in order over one socket. An error reply rejects. */
-export class Link implements AsyncDisposable {
+export class RespConnection implements AsyncDisposable {
   readonly #socket: Socket
   readonly #splitter = new Splitter()
   readonly #pending: Pending[] = []
@@ -28,12 +28,12 @@ export class Link implements AsyncDisposable {
     socket.on('error', () => undefined)
     socket.on('close', () => {
       for (const call of this.#pending.splice(0))
-        call.reject(new Error(`the link was closed before the answer to ${beginOf(call.bytes)}`))
+        call.reject(new Error(`the link was closed before the answer to ${describeCommand(call.bytes)}`))
     })
   }
 
   /** Opens a connection to a server on this machine. */
-  static async open(port: number, { tls, password }: Access = {}): Promise<Link> {
+  static async open(port: number, { tls, password }: Access = {}): Promise<RespConnection> {
     const place = { host: '127.0.0.1', port, noDelay: true }
     const socket = tls === undefined ? connect(place) : connectTls({ ...place, ca: tls.ca })
     await new Promise<void>((resolve, reject) => {
@@ -43,7 +43,7 @@ export class Link implements AsyncDisposable {
         resolve()
       })
     })
-    const link = new Link(socket)
+    const link = new RespConnection(socket)
     try {
       if (password !== undefined) await link.send('AUTH', password)
       return link
@@ -94,7 +94,7 @@ export class Link implements AsyncDisposable {
 }
 
 /** The first words of a command, on one line. */
-function beginOf(bytes: Buffer): string {
+function describeCommand(bytes: Buffer): string {
   return String(bytes.subarray(0, 100))
     .replace(/[*$]\d+\r\n/g, '')
     .replace(/\s+/g, ' ')

@@ -1,19 +1,19 @@
 /** Clients as they would be if a later release hid some of their parts from us. */
 
 /** What we use of each library beside its public methods. */
-export const PRIVATE = {
+export const CLIENT_INTERNALS = {
   ioredis: ['connectionEpoch', 'createBuiltinCommand', 'condition', 'manuallyClosing', 'slots', 'stream'],
   'node-redis': ['socketEpoch', '_slots', '_execute', '_clientId', '_keyPrefix'],
   'valkey-glide': ['isClosed', 'config'],
 } as const
 
 /** Methods that give other clients of the library. */
-const MAKERS: ReadonlySet<PropertyKey> = new Set(['nodes', 'duplicate'])
+const CLIENT_FACTORIES: ReadonlySet<PropertyKey> = new Set(['nodes', 'duplicate'])
 
 const views = new WeakMap<object, object>()
 
 /** The same client without these parts, as are the clients that it makes. The client itself goes on using them. */
-export function hiding<T extends object>(client: T, names: readonly string[]): T {
+export function withoutMembers<T extends object>(client: T, names: readonly string[]): T {
   const known = views.get(client)
   if (known !== undefined) return known as T
   const view = new Proxy(client, {
@@ -22,15 +22,15 @@ export function hiding<T extends object>(client: T, names: readonly string[]): T
       if (names.includes(String(name))) return undefined
       const value: unknown = Reflect.get(client, name)
       if (typeof value !== 'function') return value
-      if (!MAKERS.has(name)) return value.bind(client) as unknown
-      return (...args: readonly unknown[]) => hidingIn(Reflect.apply(value, client, args), names)
+      if (!CLIENT_FACTORIES.has(name)) return value.bind(client) as unknown
+      return (...args: readonly unknown[]) => hideInResult(Reflect.apply(value, client, args), names)
     },
   })
   views.set(client, view)
   return view
 }
 
-function hidingIn(made: unknown, names: readonly string[]): unknown {
-  if (Array.isArray(made)) return made.map((item: object) => hiding(item, names))
-  return hiding(made as object, names)
+function hideInResult(made: unknown, names: readonly string[]): unknown {
+  if (Array.isArray(made)) return made.map((item: object) => withoutMembers(item, names))
+  return withoutMembers(made as object, names)
 }

@@ -5,53 +5,53 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { freePort } from '../ports.js'
 
 /** A statement that was stopped. */
-export interface Stop {
+export interface HeldStatement {
   /** Resolves when it is there. */
   readonly reached: Promise<void>
   /** Resolves when that connection to the server is over. */
   readonly ended: Promise<void>
   /** Lets it go on, and all that came behind it. */
-  open(): void
+  release(): void
 }
 
-interface Waiting {
+interface PendingHold {
   readonly pattern: RegExp
-  readonly take: (link: Link) => void
+  readonly take: (link: ProxiedConnection) => void
 }
 
-export interface CableOptions {
+export interface TcpProxyOptions {
   /** Who comes before the server listens waits for it here, and is not hung up on. */
-  readonly patient?: boolean
+  readonly waitForServer?: boolean
 }
 
-const AGAIN_MS = 20
+const RETRY_MS = 20
 
 /** Opens a way to the server on this port. */
-export async function layCable(target: number, options: CableOptions = {}): Promise<Cable> {
-  const cable = new Cable(await freePort(), target, options)
+export async function startTcpProxy(target: number, options: TcpProxyOptions = {}): Promise<TcpProxy> {
+  const cable = new TcpProxy(await freePort(), target, options)
   await cable.listen()
   return cable
 }
 
-export class Cable implements Disposable {
+export class TcpProxy implements Disposable {
   readonly port: number
   /** All that clients have sent, also what was stopped. Statements are readable in it. */
   readonly sent: string[] = []
   /** How many bytes have passed, in both directions. */
   bytes = 0
-  readonly #links = new Set<Link>()
+  readonly #connections = new Set<ProxiedConnection>()
   readonly #server: Server
-  readonly #requests: Waiting[] = []
-  readonly #replies: Waiting[] = []
+  readonly #requests: PendingHold[] = []
+  readonly #replies: PendingHold[] = []
   #target: number
-  #dead = false
+  #severed = false
 
-  /** Use {@link layCable}. */
-  constructor(port: number, target: number, { patient = false }: CableOptions) {
+  /** Use {@link startTcpProxy}. */
+  constructor(port: number, target: number, { waitForServer = false }: TcpProxyOptions) {
     this.port = port
     this.#target = target
     this.#server = createServer((client) => {
-      if (patient) void this.#connectLater(client)
+      if (waitForServer) void this.#connectLater(client)
       else this.#connect(client, this.#dial())
     })
   }
@@ -61,8 +61,8 @@ export class Cable implements Disposable {
   }
 
   /** Connections to the server that are open now. */
-  get open(): number {
-    return [...this.#links].filter(({ server }) => !server.destroyed).length
+  get openConnections(): number {
+    return [...this.#connections].filter(({ server }) => !server.destroyed).length
   }
 
   /** How many statements like this one were sent. */
@@ -71,29 +71,29 @@ export class Cable implements Disposable {
   }
 
   /** Stops the next statement like this one on its way to the server. */
-  holdRequest(pattern: RegExp): Stop {
-    return stopAt(this.#requests, pattern, (link) => link.toServer)
+  holdRequest(pattern: RegExp): HeldStatement {
+    return holdAt(this.#requests, pattern, (link) => link.toServer)
   }
 
   /** Lets the server do the next statement like this one, and stops its answer. */
-  holdReply(pattern: RegExp): Stop {
-    return stopAt(this.#replies, pattern, (link) => link.toClient)
+  holdReply(pattern: RegExp): HeldStatement {
+    return holdAt(this.#replies, pattern, (link) => link.toClient)
   }
 
   /** Nothing passes any more over the links that are open, and nobody is told. */
   mute(): void {
-    for (const link of this.#links) link.mute()
+    for (const link of this.#connections) link.mute()
   }
 
   /** The same, and the server's side is closed, as by a firewall; links that are opened later are no better. */
   sever(): void {
-    this.#dead = true
-    for (const link of this.#links) link.sever()
+    this.#severed = true
+    for (const link of this.#connections) link.sever()
   }
 
   /** Cuts the clients' sides only: what is stopped still reaches the server when it is let go. */
   cutClients(): void {
-    for (const link of this.#links) link.client.destroy()
+    for (const link of this.#connections) link.client.destroy()
   }
 
   /** Later links lead to another server. */
@@ -103,7 +103,8 @@ export class Cable implements Disposable {
 
   [Symbol.dispose](): void {
     this.#server.close()
-    for (const { client, server } of this.#links) for (const socket of [client, server]) socket.destroy()
+    for (const { client, server } of this.#connections)
+      for (const socket of [client, server]) socket.destroy()
   }
 
   #dial(): Socket {
@@ -122,15 +123,15 @@ export class Cable implements Disposable {
         this.#connect(client, server)
         return
       }
-      await sleep(AGAIN_MS)
+      await sleep(RETRY_MS)
     }
     client.destroy()
   }
 
   #connect(client: Socket, server: Socket): void {
-    const link = new Link(client, server)
-    this.#links.add(link)
-    if (this.#dead) link.sever()
+    const link = new ProxiedConnection(client, server)
+    this.#connections.add(link)
+    if (this.#severed) link.sever()
     client.on('data', (bytes: Buffer) => {
       const text = bytes.toString('latin1')
       this.sent.push(text)
@@ -145,9 +146,13 @@ export class Cable implements Disposable {
   }
 }
 
-function stopAt(list: Waiting[], pattern: RegExp, laneOf: (link: Link) => Lane): Stop {
-  const stopped = new Promise<Link>((resolve) => {
-    const take = (link: Link): void => {
+function holdAt(
+  list: PendingHold[],
+  pattern: RegExp,
+  laneOf: (link: ProxiedConnection) => Pipe,
+): HeldStatement {
+  const stopped = new Promise<ProxiedConnection>((resolve) => {
+    const take = (link: ProxiedConnection): void => {
       laneOf(link).close()
       resolve(link)
     }
@@ -156,12 +161,12 @@ function stopAt(list: Waiting[], pattern: RegExp, laneOf: (link: Link) => Lane):
   return {
     reached: stopped.then(() => undefined),
     ended: stopped.then(({ ended }) => ended),
-    open: () => void stopped.then((link) => laneOf(link).open()),
+    release: () => void stopped.then((link) => laneOf(link).open()),
   }
 }
 
 /** One direction. */
-class Lane {
+class Pipe {
   readonly #to: Socket
   #held: Buffer[] | undefined
   #ending = false
@@ -193,19 +198,19 @@ class Lane {
 }
 
 /** One connection of a client, and that to the server behind it. */
-class Link {
+class ProxiedConnection {
   readonly client: Socket
   readonly server: Socket
-  readonly toServer: Lane
-  readonly toClient: Lane
+  readonly toServer: Pipe
+  readonly toClient: Pipe
   readonly ended: Promise<void>
   #severed = false
 
   constructor(client: Socket, server: Socket) {
     this.client = client.setNoDelay()
     this.server = server
-    this.toServer = new Lane(server)
-    this.toClient = new Lane(client)
+    this.toServer = new Pipe(server)
+    this.toClient = new Pipe(client)
     for (const socket of [client, server]) socket.on('error', () => undefined)
     this.ended = new Promise((resolve) => server.once('close', () => resolve()))
     client.on('close', () => this.toServer.end())

@@ -6,7 +6,7 @@ import { ACL_REQUIREMENTS } from '../../src/stores/redis/doctor/requirements.js'
 const BASE = ['evalsha', 'eval', 'publish', 'subscribe', 'unsubscribe', 'ping', 'info', 'wait']
 
 /** The documented rights for these objects, whose names fit the pattern; each is a word of `ACL SETUSER`. */
-export function documentedRights(objects: readonly ObjectKind[], names: string): readonly string[] {
+export function documentedAclRules(objects: readonly ObjectKind[], names: string): readonly string[] {
   const needs = objects.map((object) => ACL_REQUIREMENTS[object])
   const rights = [
     ...[...BASE, ...needs.flatMap(({ commands }) => commands)].map((command) => `+${command}`),

@@ -8,13 +8,13 @@ import type { DatabaseServer } from './server.js'
 /** Makes a pool of a client library. */
 type OpenPool = (url: string) => { readonly pool: object; readonly end: () => unknown }
 
-const ENDED_WITHIN_MS = 40_000
+const UNLOCK_TIMEOUT_MS = 40_000
 
 /** Declares the tests on a database. */
-export function silenceTests(start: () => Promise<DatabaseServer>, openPool: OpenPool): void {
+export function deadConnectionTests(start: () => Promise<DatabaseServer>, openPool: OpenPool): void {
   test('a transaction whose link is dead does not keep its locks closed', async () => {
     await using server = await start()
-    using proxy = await startProxy({ port: server.port, foreign: true })
+    using proxy = await startProxy({ port: server.port, opaque: true })
     const far = openPool(server.url.replace(String(server.port), String(proxy.port)))
     const near = openPool(server.url)
     const [silent, other] = [far, near].map(({ pool }) => new Holdfast(pool, { commandTimeout: 1_000 }))
@@ -32,7 +32,7 @@ export function silenceTests(start: () => Promise<DatabaseServer>, openPool: Ope
           .lock('first')
           .tryAcquire()
           .catch(() => null)
-      const taken = eventually(async () => (await take()) !== null, 'the lock is free', ENDED_WITHIN_MS)
+      const taken = eventually(async () => (await take()) !== null, 'the lock is free', UNLOCK_TIMEOUT_MS)
       await expect(taken).resolves.toBeUndefined()
     } finally {
       proxy.cutAll()

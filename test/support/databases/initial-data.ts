@@ -19,7 +19,7 @@ import { cached } from '../../../tools/servers/debian.mjs'
 import { launch, SERVER_USER } from './processes.js'
 
 /** How a program makes them. */
-export interface Making {
+export interface InitCommand {
   readonly program: string
   /** `folder` has the files, and an empty folder `data` to be filled. */
   readonly args: (folder: string) => readonly string[]
@@ -30,17 +30,17 @@ export interface Making {
 const copy = promisify(execFile)
 
 /** Puts the data of a new server into `dir`/data. */
-export async function newData(dir: string, making: Making): Promise<void> {
+export async function copyInitialData(dir: string, making: InitCommand): Promise<void> {
   const { size, mtimeMs } = statSync(making.program)
   const what = [realpathSync(making.program), size, mtimeMs, making.args(''), making.files, SERVER_USER]
   const key = createHash('sha256').update(JSON.stringify(what)).digest('hex').slice(0, 12)
   const kept = cached(`new-data-${key}`, process.env)
-  if (!existsSync(kept)) await make(kept, making)
+  if (!existsSync(kept)) await initialize(kept, making)
   // With the owner and the rights, which servers insist on.
   await copy('cp', ['-Rp', kept, join(dir, 'data')])
 }
 
-async function make(kept: string, { program, args, files }: Making): Promise<void> {
+async function initialize(kept: string, { program, args, files }: InitCommand): Promise<void> {
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-new-data-'))
   mkdirSync(dirname(kept), { recursive: true })
   const work = mkdtempSync(join(dirname(kept), '.new-data-'))
