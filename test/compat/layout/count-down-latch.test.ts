@@ -1,4 +1,4 @@
-/** The latch: the state it leaves, what a Java program does to it, and sees of it. */
+/** The count-down latch's Redis layout, and how it works with a simulated Redisson client. */
 import { describe, expect, test } from 'vitest'
 import { PeerLatch } from '../imitation/count-down-latch.js'
 import { text } from '../imitation/snapshot.js'
@@ -21,10 +21,10 @@ const listened = (name = 'n') =>
   eventually(async () => {
     const reply = await stage.raw.command('PUBSUB', 'NUMSUB', channelOf(name))
     return Array.isArray(reply) && Number(reply[1]) >= 1
-  }, 'the waiter listens')
+  }, 'the waiter has subscribed')
 
-describe('what is left', () => {
-  test('set, counted down, open: the numbers and messages of the wire', async () => {
+describe('the Redis layout of a count-down latch', () => {
+  test('stores the count, publishes 1 when set, and deletes the key and publishes 0 at zero', async () => {
     const latch = await ours()
     expect(await act(() => latch.countDown())).toEqual({ reply: 0, keys: {}, messages: [] })
     expect(await act(() => latch.trySetCount(2))).toEqual({
@@ -41,7 +41,7 @@ describe('what is left', () => {
     expect(await act(() => latch.countDown())).toEqual({ reply: 0, keys: {}, messages: told(0) })
   })
 
-  test('a count of zero leaves no key, and the next one can be set, in Java too', async () => {
+  test('leaves no key for a count of zero, so Redisson can set the next count', async () => {
     const latch = await ours()
     expect(await act(() => latch.trySetCount(0))).toEqual({ reply: true, keys: {}, messages: [] })
     await latch.wait()
@@ -51,7 +51,7 @@ describe('what is left', () => {
     expect(await latch.trySetCount(0)).toBe(false)
   })
 
-  test('a count of zero that Java has stored is open: it can be set, and counting it down tells nobody', async () => {
+  test('treats a zero stored by Redisson as open: countDown() publishes nothing and trySetCount() succeeds', async () => {
     const latch = await ours()
     await peer().trySetCount(0)
     await latch.wait()
@@ -64,7 +64,7 @@ describe('what is left', () => {
     })
   })
 
-  test("deleted: 0 is told, which opens Java's latch, too", async () => {
+  test('publishes 0 on delete(), which opens the latch for Redisson waiters', async () => {
     const latch = await ours()
     await latch.trySetCount(3)
     expect(await act(() => latch.delete())).toEqual({ reply: true, keys: {}, messages: told(0) })
@@ -72,7 +72,7 @@ describe('what is left', () => {
   })
 
   test.each(['{a}b', 'a{b}c{d}', 'zwei Wörter:%d*'])(
-    'the channel of %j has braces around it, always',
+    'always wraps the name %j in braces in the channel name',
     async (name) => {
       const latch = await ours(name)
       expect((await act(() => latch.trySetCount(1))).messages).toEqual(told(1, name))
@@ -84,14 +84,17 @@ describe('what is left', () => {
   )
 })
 
-describe('together with a Java program', () => {
-  test('a waiter is woken by the last count-down of Java', async () => {
+describe('a count-down latch shared with Redisson', () => {
+  test("wakes a waiter on Redisson's final count-down", async () => {
     const latch = await ours()
     await peer().trySetCount(2)
     const woken = hear('holdfast:wakeup', 'n')
     const waiting = latch.wait({ pollInterval: AGES })
     await listened()
-    await eventually(() => woken.some(({ cause }) => cause === 'resync'), 'it has looked')
+    await eventually(
+      () => woken.some(({ cause }) => cause === 'resync'),
+      'the waiter has polled after subscribing',
+    )
     await peer().countDown()
     expect(await latch.getCount()).toBe(1)
     await peer().countDown()
@@ -99,7 +102,7 @@ describe('together with a Java program', () => {
     expect(woken.at(-1)?.cause).toBe('message')
   })
 
-  test('a waiter is let go when Java deletes the latch', async () => {
+  test('wakes a waiter when Redisson deletes it', async () => {
     const latch = await ours()
     await latch.trySetCount(2)
     const waiting = latch.wait({ pollInterval: AGES })
@@ -108,7 +111,7 @@ describe('together with a Java program', () => {
     await waiting
   })
 
-  test('Java sees our counts, and its listeners hear of zero', async () => {
+  test("shows Holdfast's count to Redisson and publishes 0 at zero", async () => {
     const latch = await ours()
     await latch.trySetCount(2)
     expect(await peer().trySetCount(5)).toBe(false)
@@ -118,7 +121,7 @@ describe('together with a Java program', () => {
     expect(await peer().count()).toBe(0)
   })
 
-  test('a count below zero, as Java may leave it, is open', async () => {
+  test('is open if Redisson has stored a negative count', async () => {
     const latch = await ours()
     await peer().trySetCount(-2)
     expect(await latch.getCount()).toBe(0)
@@ -127,7 +130,7 @@ describe('together with a Java program', () => {
   })
 
   test.each(['1', '0', '7', '-2', '', 'no number'])(
-    'a message %j opens nothing that is shut',
+    'stays closed on the message %j while the count is positive',
     async (payload) => {
       const latch = await ours()
       await peer().trySetCount(1)
@@ -136,9 +139,15 @@ describe('together with a Java program', () => {
       let open = false
       void waiting.then(() => (open = true))
       await listened()
-      await eventually(() => woken.some(({ cause }) => cause === 'resync'), 'it listens')
+      await eventually(
+        () => woken.some(({ cause }) => cause === 'resync'),
+        'the waiter has polled after subscribing',
+      )
       await stage.raw.command('PUBLISH', channelOf('n'), payload)
-      await eventually(() => woken.some(({ cause }) => cause === 'message'), 'it has looked')
+      await eventually(
+        () => woken.some(({ cause }) => cause === 'message'),
+        'the message has woken the waiter',
+      )
       expect(await latch.getCount()).toBe(1)
       expect(open).toBe(false)
       await peer().countDown()

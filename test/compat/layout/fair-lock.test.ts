@@ -1,4 +1,4 @@
-/** The fair lock: the queue that it leaves, what a Java program does to it, and sees of it. */
+/** The fair lock's Redis layout, and how it works with a simulated Redisson client. */
 import { describe, expect, test } from 'vitest'
 import { PeerFairLock } from '../imitation/fair-lock.js'
 import { hash, list } from '../imitation/snapshot.js'
@@ -13,19 +13,19 @@ const [QUEUE, DEADLINES] = ['redisson_lock_queue:{n}', 'redisson_lock_timeout:{n
 const peer = (owner: string) => new PeerFairLock(stage.raw, 'n', { owner })
 const ours = async () => (await goldenHoldfast(stage)).fairLock('n')
 
-/** Until the queue is so long. */
+/** Waits until the queue has `count` entries. */
 const queued = (count: number) =>
   eventually(async () => (await peer(A).queue()).length === count, `${count} in the queue`)
 
-describe('what is left', () => {
-  test('held without a queue: the key of the lock, and after the release nothing', async () => {
+describe('the Redis layout of a fair lock', () => {
+  test('is only the lock hash while there are no waiters, and no key after the release', async () => {
     const lock = await ours()
     const { reply: lease, keys } = await act(() => lock.acquire({ leaseTime: 20_000 }))
     expect(keys).toEqual({ n: hash({ [lease.owner]: 1 }, 20_000) })
     const nested = await act(() => lock.acquire({ within: lease, leaseTime: 20_000 }))
     expect(nested.keys).toMatchObject({ n: { value: { [lease.owner]: '2' } } })
     expect(await act(() => nested.reply.release())).toMatchObject({ reply: 'still-held', messages: [] })
-    // Who waits for a plain lock of that name has the same key, and is told, too.
+    // A plain lock with this name uses the same key, so its waiters are notified too.
     const messages = [{ channel: 'redisson_lock__channel:{n}', payload: '0' }]
     expect(await act(() => lease.release())).toEqual({ reply: 'released', keys: {}, messages })
   })
@@ -34,7 +34,7 @@ describe('what is left', () => {
     { waitTime: undefined, wait: 300_000 },
     { waitTime: 50_000, wait: 50_000 },
   ])(
-    'a waiter with waitTime $waitTime: its deadline is now + wait + what is left of the lease',
+    "sets a waiter's deadline to now + wait time + the remaining lease (waitTime $waitTime)",
     async ({ waitTime, wait }) => {
       await peer(A).tryWaiting({ leaseMs: 60_000 })
       const before = Date.now()
@@ -55,7 +55,7 @@ describe('what is left', () => {
     },
   )
 
-  test('behind a Java waiter: one more wait; and it moves up when that one enters or gives up', async () => {
+  test("adds the wait time to a preceding Redisson waiter's deadline, and moves it earlier when that waiter acquires", async () => {
     const holder = await (await ours()).acquire({ leaseTime: AGES })
     await peer(A).tryWaiting({ waitMs: 100_000 })
     const waiting = (await ours()).acquire()
@@ -65,15 +65,15 @@ describe('what is left', () => {
     expect(second).toSatisfy((ms: number) => ms >= first + 299_000 && ms <= first + 301_000)
     await holder.release()
     expect(await peer(A).tryWaiting({ waitMs: 100_000 })).toBeUndefined()
-    // Moved by Java's wait.
+    // The deadline moves by the Redisson waiter's wait time.
     expect(await peer(A).deadlineOf(owner)).toBe(second - 100_000)
     await peer(A).unlock('1')
     await (await waiting).release()
   })
 })
 
-describe('who is told', () => {
-  test('our release tells the head of the queue alone, and it stays there', async () => {
+describe('a fair lock with Redisson waiters', () => {
+  test('notifies only the first waiter on release, and leaves it queued', async () => {
     const lease = await (await ours()).acquire({ leaseTime: AGES })
     await peer(A).tryWaiting()
     await peer(B).tryWaiting()
@@ -82,7 +82,7 @@ describe('who is told', () => {
     expect(await peer(A).queue()).toEqual([A, B])
   })
 
-  test('our forced release tells it too', async () => {
+  test('notifies the first waiter on forceRelease()', async () => {
     const lock = await ours()
     await peer(C).tryWaiting({ leaseMs: AGES })
     await peer(A).tryWaiting()
@@ -91,7 +91,7 @@ describe('who is told', () => {
     expect(messages).toEqual([{ channel: `redisson_lock__channel:{n}:${A}`, payload: '0' }])
   })
 
-  test('a waiter of ours that gives up leaves the queue; those behind it move up by its wait', async () => {
+  test('removes an aborted Holdfast waiter and moves later deadlines earlier by its wait time', async () => {
     await peer(C).tryWaiting({ leaseMs: AGES })
     const abort = new AbortController()
     const waiting = (await ours()).acquire({ signal: abort.signal, waitTime: 100_000 })
@@ -106,26 +106,26 @@ describe('who is told', () => {
   })
 })
 
-describe('a queue that a Java program left', () => {
-  test('a silent head with time left: nobody overtakes it, and nobody spins', async () => {
+describe('a fair lock queue left behind by Redisson', () => {
+  test('blocks Holdfast, without busy polling, until an unresponsive first waiter reaches its deadline', async () => {
     await seed([A], { [A]: Date.now() + 60_000 })
     const lock = await ours()
     expect(await lock.tryAcquire()).toBeNull()
     const before = await scriptCalls()
     expect(await lock.tryAcquire({ waitTime: 1_000 })).toBeNull()
-    // Redisson's own waiter asks thousands of times.
+    // Redisson's own waiter would send thousands of requests here.
     expect((await scriptCalls()) - before).toBeLessThan(60)
     expect(await peer(A).queue()).toEqual([A])
   })
 
-  test('a silent head: at the end of its time the next one enters', async () => {
+  test('lets the next waiter acquire once the deadline of an unresponsive first waiter passes', async () => {
     await seed([A], { [A]: Date.now() + 500 })
     const lease = await (await ours()).acquire({ leaseTime: 20_000 })
     expect((await act(() => Promise.resolve())).keys).toMatchObject({ n: { value: { [lease.owner]: '1' } } })
     expect(await peer(A).queue()).toEqual([])
   })
 
-  test('heads whose time is over are cleared away at once', async () => {
+  test('is cleared of expired waiters on the first attempt', async () => {
     await seed([A, B], { [A]: Date.now() - 1, [B]: Date.now() - 1 })
     const { reply, keys } = await act(async () => (await ours()).tryAcquire({ leaseTime: 20_000 }))
     expect(Object.keys(keys)).toEqual(['n'])
@@ -133,10 +133,10 @@ describe('a queue that a Java program left', () => {
   })
 
   test.each([
-    { what: 'a head without a deadline', queue: [A], deadlines: {} },
+    { what: 'a first waiter without a deadline', queue: [A], deadlines: {} },
     { what: 'deadlines without a queue', queue: [], deadlines: { [A]: Date.now() + 60_000 } },
-    { what: 'an owner that stands there twice', queue: [A, A], deadlines: { [A]: Date.now() - 1 } },
-  ])('$what blocks nobody for ever', async ({ queue, deadlines }) => {
+    { what: 'an owner that is queued twice', queue: [A, A], deadlines: { [A]: Date.now() - 1 } },
+  ])('does not block the lock forever if it has $what', async ({ queue, deadlines }) => {
     await seed(queue, deadlines)
     const lease = await (await ours()).acquire({ leaseTime: AGES, pollInterval: 100 })
     expect(await lease.release()).toBe('released')

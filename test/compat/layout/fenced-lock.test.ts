@@ -1,4 +1,4 @@
-/** The fenced lock's tokens: what is left of them, and crossing over between ours and a Java program's. */
+/** The fenced lock's token counter in Redis, and how Holdfast shares it with a simulated Redisson client. */
 import { describe, expect, test } from 'vitest'
 import { PeerFencedLock } from '../imitation/lock.js'
 import { hash, text } from '../imitation/snapshot.js'
@@ -14,8 +14,8 @@ const released = [{ channel: 'redisson_lock__channel:{n}', payload: '0' }]
 const ours = async () => (await goldenHoldfast(stage)).fencedLock('n')
 const peer = (owner = A) => new PeerFencedLock(stage.raw, 'n', owner)
 
-describe('what is left', () => {
-  test('1, 2 for a nested use, 3 for the next holder; kept over release, force and expiry', async () => {
+describe('a fenced lock on Redis', () => {
+  test('increments the token on every acquire and re-entry, and keeps it after release, force and expiry', async () => {
     const lock = await ours()
     const first = await act(() => lock.acquire({ leaseTime: 20_000 }))
     const { reply: lease } = first
@@ -32,12 +32,12 @@ describe('what is left', () => {
     const forced = await act(() => lock.forceRelease())
     expect(forced).toEqual({ reply: true, keys: tokenKey(3), messages: released })
     const last = await lock.acquire({ leaseTime: 50 })
-    await eventually(async () => !(await lock.isLocked()), 'the lease is over')
+    await eventually(async () => !(await lock.isLocked()), 'the lease has expired')
     expect((await act(() => Promise.resolve())).keys).toEqual(tokenKey(4))
     expect([last.token, await lock.token()]).toEqual([4, 4])
   })
 
-  test('one script an operation: so many commands, and the token asked for by one', async () => {
+  test('runs one script each for acquire(), release() and token()', async () => {
     const lock = await ours()
     await (await lock.acquire()).release()
     await lock.token()
@@ -49,8 +49,8 @@ describe('what is left', () => {
   })
 })
 
-describe('crossing over', () => {
-  test('one counter: each sees the tokens of the other, and gets a higher one', async () => {
+describe('a fenced lock shared with Redisson', () => {
+  test('issues increasing tokens to both clients from one counter', async () => {
     const lock = await ours()
     expect(await peer().acquireWithToken()).toEqual([-1, 1])
     expect(await lock.token()).toBe(1)
@@ -70,7 +70,7 @@ describe('crossing over', () => {
     expect((await lock.acquire()).token).toBe(5)
   })
 
-  test('a Java lock key without a TTL, which Java takes for its own, is busy for us', async () => {
+  test('is busy while Redisson holds it without a TTL', async () => {
     const lock = await ours()
     await peer().acquireWithToken()
     await stage.raw.command('PERSIST', 'n')
@@ -83,7 +83,7 @@ describe('crossing over', () => {
     expect(await lock.token()).toBe(1)
   })
 
-  test('deleted by a Java program, the tokens begin anew', async () => {
+  test('restarts tokens at 1 after Redisson deletes it', async () => {
     const lock = await ours()
     await (await lock.acquire()).release()
     await (await lock.acquire()).release()

@@ -1,4 +1,4 @@
-/** The locks with one holder and no queue: the state they leave, what a Java program does to them, and sees of them. */
+/** The Redis layout of exclusive locks without a queue, and how they work with a simulated Redisson client. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { describe, expect, test } from 'vitest'
 import type { CountingLock, Holdfast, Lease } from '../../../src/index.js'
@@ -11,7 +11,7 @@ import { A, B, goldenHoldfast, goldenStage, hear } from './stage.js'
 
 const stage = goldenStage()
 const act = <R>(action: () => Promise<R>) => stage.recorder.act(action)
-/** No key, and no look, in the lifetime of a test. */
+/** Long enough that no lease expires and no poll runs during a test. */
 const AGES = 600_000
 
 interface Kind {
@@ -20,7 +20,7 @@ interface Kind {
   readonly ours: (holdfast: Holdfast, name: string) => CountingLock
   readonly reentrant: boolean
   readonly tells: boolean
-  /** What else is there after so many grants. */
+  /** The keys that exist besides the lock's own after `grants` grants. */
   readonly beside: (name: string, grants: number) => Readonly<Record<string, KeySnapshot>>
 }
 
@@ -34,7 +34,7 @@ const KINDS: readonly Kind[] = [
     beside: () => ({}),
   },
   {
-    title: 'lock without re-entry',
+    title: 'non-reentrant lock',
     Peer: PeerNonReentrantLock,
     ours: (holdfast, name) => holdfast.lock(name, { reentrant: false }),
     reentrant: false,
@@ -71,12 +71,12 @@ const NAMES = [
   '{}x',
 ]
 
-describe.each(KINDS)('$title', (kind) => {
+describe.each(KINDS)('$title shared with Redisson', (kind) => {
   const { title, Peer, ours, reentrant, tells, beside } = kind
   const told = (name: string) =>
     tells ? [{ channel: prefixed('redisson_lock__channel', name), payload: '0' }] : []
 
-  test.each(NAMES)('%s: in and out, on the keys and the channel of the stand-in', async (name) => {
+  test.each(NAMES)('uses the same keys and channel as Redisson for the name %s', async (name) => {
     const lock = ours(await goldenHoldfast(stage), name)
     const taken = await act(() => lock.acquire({ leaseTime: 20_000 }))
     const { owner } = taken.reply
@@ -97,13 +97,13 @@ describe.each(KINDS)('$title', (kind) => {
     })
   })
 
-  test('the owner is a client and a number', async () => {
+  test('formats the owner ID as a UUID, a colon and a number', async () => {
     const { owner } = await ours(await goldenHoldfast(stage), 'n').acquire({ leaseTime: AGES })
     expect(owner).toMatch(/^[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}:[1-9][0-9]*$/)
   })
 
   if (reentrant)
-    test('in twice: the count is 2, the TTL the longer one, and only the last tells', async () => {
+    test('counts a re-entry, keeps the longer TTL, and publishes nothing before the final release', async () => {
       const lock = ours(await goldenHoldfast(stage), 'n')
       const outer = await lock.acquire({ leaseTime: 20_000 })
       const { owner } = outer
@@ -119,7 +119,7 @@ describe.each(KINDS)('$title', (kind) => {
       })
     })
 
-  test('a Java program is refused with our TTL, and leaves everything as it is', async () => {
+  test('refuses a Redisson client with the remaining TTL and ignores its unlock', async () => {
     const lease = await ours(await goldenHoldfast(stage), 'n').acquire({ leaseTime: 20_000 })
     const before = (await act(() => Promise.resolve())).keys
     const peer = new Peer(stage.raw, 'n', A)
@@ -133,13 +133,13 @@ describe.each(KINDS)('$title', (kind) => {
     ])
   })
 
-  test('a Java holder that dies: ours at the end of its lease', async () => {
+  test('is granted when the lease of a crashed Redisson holder expires', async () => {
     await new Peer(stage.raw, 'n', A).tryAcquire(500)
     const lease = await ours(await goldenHoldfast(stage), 'n').acquire({ pollInterval: AGES })
     expect(lease.held).toBe(true)
   })
 
-  test('a Java holder whose key has no TTL: nobody enters until it is gone', async () => {
+  test('stays busy until the key is deleted if a Redisson hold has no TTL', async () => {
     const lock = ours(await goldenHoldfast(stage), 'n')
     await new Peer(stage.raw, 'n', A).tryAcquire()
     await stage.raw.command('PERSIST', 'n')
@@ -151,18 +151,18 @@ describe.each(KINDS)('$title', (kind) => {
     expect((await waiting).held).toBe(true)
   })
 
-  test('a Java program takes it by force: we are told, and touch nothing of the next holder', async () => {
+  test("reports the lease as stolen after Redisson's forceUnlock, and leaves the next holder alone", async () => {
     const lease = await ours(await goldenHoldfast(stage, { lockWatchdogTimeout: 3_000 }), 'n').acquire()
     const [peer, next] = [new Peer(stage.raw, 'n', A), new Peer(stage.raw, 'n', B)]
     const forced = await act(() => peer.forceUnlock())
     expect(forced).toMatchObject({ reply: true, messages: told('n') })
     const { keys } = await act(() => next.tryAcquire(AGES))
-    await eventually(() => lease.signal.aborted, 'the loss is told')
+    await eventually(() => lease.signal.aborted, 'the lease signal has aborted')
     expect(lease.signal.reason).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'stolen' })
     expect(await act(() => lease.release())).toEqual({ reply: 'stolen', keys, messages: [] })
   })
 
-  test('three periods of renewal: the TTL goes up three times, and the key is never gone', async () => {
+  test('extends the TTL over three renewals without the key ever expiring', async () => {
     const lease = await ours(await goldenHoldfast(stage, { lockWatchdogTimeout: 1_800 }), 'n').acquire()
     let [raised, last] = [0, 1_800]
     await eventually(async () => {
@@ -175,7 +175,7 @@ describe.each(KINDS)('$title', (kind) => {
     expect(lease.held).toBe(true)
   })
 
-  test(`${title}s of Node and of stand-ins never meet inside`, async () => {
+  test(`never lets Holdfast and Redisson clients hold the ${title} at the same time`, async () => {
     const locks = [ours(await goldenHoldfast(stage), 'n'), ours(await goldenHoldfast(stage), 'n')]
     let [inside, worst] = [0, 0]
     const visit = async () => {
@@ -204,7 +204,7 @@ describe.each(KINDS)('$title', (kind) => {
 })
 
 function messages({ Peer, ours }: Kind): void {
-  test('a Java release is heard: one waiter goes in, ages before the lease ends', async () => {
+  test("wakes one waiter on Redisson's unlock, long before the lease would expire", async () => {
     const lock = ours(await goldenHoldfast(stage), 'n')
     const peer = new Peer(stage.raw, 'n', A)
     await peer.tryAcquire(AGES)
@@ -214,17 +214,17 @@ function messages({ Peer, ours }: Kind): void {
     })
     await listened(1)
     await peer.unlock('1')
-    await eventually(() => leases.length > 0, 'one is in')
+    await eventually(() => leases.length > 0, 'one waiter has acquired the lock')
     expect(leases).toHaveLength(1)
     for (let i = 0; i < 3; i++) {
-      await eventually(() => leases.length === i + 1, 'the next one is in')
+      await eventually(() => leases.length === i + 1, 'the next waiter has acquired the lock')
       await leases[i]?.release()
     }
     await Promise.all(waiting)
   })
 
   test.each(['1', '7', '-3', '', 'no number', '\u0000\u00ff'])(
-    'a message %j wakes, or is ignored, and breaks nothing',
+    'still grants a waiter the lock after the unexpected message %j',
     async (payload) => {
       const lock = ours(await goldenHoldfast(stage), 'n')
       const peer = new Peer(stage.raw, 'n', A)
@@ -237,7 +237,7 @@ function messages({ Peer, ours }: Kind): void {
     },
   )
 
-  test('our release reaches a Java waiter once; nested and partial ones do not', async () => {
+  test('publishes once on release, and not on acquire or a repeated release', async () => {
     const lock = ours(await goldenHoldfast(stage), 'n')
     const heard = await stage.raw.subscribe(prefixed('redisson_lock__channel', 'n'))
     const lease = await lock.acquire()
@@ -249,25 +249,25 @@ function messages({ Peer, ours }: Kind): void {
     heard.close()
   })
 
-  test('a lost message costs no more than the pause between two looks', async () => {
+  test('grants a waiter the lock at its next poll if the release message is lost', async () => {
     const lock = ours(await goldenHoldfast(stage), 'n')
     const wakeups = hear('holdfast:wakeup', 'n')
     await new Peer(stage.raw, 'n', A).tryAcquire(AGES)
     const waiting = lock.acquire({ pollInterval: 100 })
     const causes = () => wakeups.map(({ cause }) => cause)
-    // So the look that follows the subscription is behind it.
+    // Wait until the poll that follows the subscription is over, so that it cannot be the one that finds the lock free.
     const looksAgain = () => causes().includes('resync') && causes().at(-1) === 'poll'
-    await eventually(() => Promise.resolve(looksAgain()), 'the waiter listens, and looks by itself')
+    await eventually(() => Promise.resolve(looksAgain()), 'the waiter has subscribed and is polling')
     await stage.raw.command('DEL', 'n')
     await waiting
     expect(causes().at(-1)).toBe('poll')
   })
 }
 
-/** Until so many connections listen for releases. */
+/** Waits until at least `count` connections have subscribed to the lock's channel. */
 function listened(count: number): Promise<void> {
   return eventually(async () => {
     const reply = await stage.raw.command('PUBSUB', 'NUMSUB', prefixed('redisson_lock__channel', 'n'))
     return Array.isArray(reply) && Number(reply[1]) >= count
-  }, 'the waiter listens')
+  }, 'the waiter has subscribed')
 }

@@ -1,4 +1,4 @@
-/** Several locks as one: each member is in Redis what it is alone. */
+/** The multi-lock's Redis layout: each member is stored like a standalone lock. */
 import { expect, test } from 'vitest'
 import { PeerFairLock } from '../imitation/fair-lock.js'
 import { PeerLock } from '../imitation/lock.js'
@@ -8,7 +8,7 @@ import { A, goldenHoldfast, goldenStage } from './stage.js'
 const stage = goldenStage()
 const act = <R>(action: () => Promise<R>) => stage.recorder.act(action)
 
-test('two locks: two hashes, two messages, and nothing else', async () => {
+test('a multi-lock of two locks writes only their two hashes and publishes on both channels', async () => {
   const holdfast = await goldenHoldfast(stage)
   const both = holdfast.multiLock([holdfast.lock('a'), holdfast.lock('b')])
   const { reply: lease, keys } = await act(() => both.acquire({ leaseTime: 60_000 }))
@@ -24,7 +24,7 @@ test('two locks: two hashes, two messages, and nothing else', async () => {
   )
 })
 
-test('one is held by a Java program: the others are as free as before', async () => {
+test('a multi-lock leaves its other members free if Redisson holds one of them', async () => {
   const holdfast = await goldenHoldfast(stage)
   const all = holdfast.multiLock([holdfast.lock('a'), holdfast.fairLock('b'), holdfast.spinLock('c')])
   const peer = new PeerLock(stage.raw, 'c', A)
@@ -38,10 +38,10 @@ test('one is held by a Java program: the others are as free as before', async ()
   expect((await act(() => Promise.resolve())).keys).toEqual({})
 })
 
-test('a server that takes no writes for a moment has not taken the locks away, and frees them afterwards', async () => {
+test('a multi-lock release succeeds after the server has briefly refused writes', async () => {
   const holdfast = await goldenHoldfast(stage)
   const lease = await holdfast.multiLock([holdfast.lock('a'), holdfast.lock('b')]).acquire()
-  // There is no replica.
+  // The server has no replica, so this setting makes it refuse writes.
   await stage.raw.command('CONFIG', 'SET', 'min-replicas-to-write', 1)
   const released = lease.release()
   await new Promise((resolve) => setTimeout(resolve, 200))

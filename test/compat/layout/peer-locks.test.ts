@@ -1,4 +1,4 @@
-/** The stand-ins for Redisson's locks leave behind what the wire describes, to the byte. */
+/** The simulated Redisson locks write exactly Redisson's keys and messages. */
 import { describe, expect, test } from 'vitest'
 import { PeerFairLock } from '../imitation/fair-lock.js'
 import { PeerFencedLock, PeerNonReentrantLock, PeerSpinLock } from '../imitation/lock.js'
@@ -11,8 +11,8 @@ const act = <R>(action: () => Promise<R>) => stage.recorder.act(action)
 
 const RW_CHANNEL = 'redisson_rwlock:{n}'
 
-describe('non-re-entrant, spin and fenced', () => {
-  test('a second entry is refused in words, another owner by the TTL', async () => {
+describe('the simulated Redisson client', () => {
+  test('rejects re-entry into a non-reentrant lock, and returns the TTL to another owner', async () => {
     const [mine, theirs] = [A, B].map((owner) => new PeerNonReentrantLock(stage.raw, 'n', owner))
     expect((await act(async () => mine?.tryAcquire(20_000))).reply).toBeUndefined()
     await expect(mine?.tryAcquire(20_000)).rejects.toThrow(/NON_REENTRANT_REACQUIRE/)
@@ -20,7 +20,7 @@ describe('non-re-entrant, spin and fenced', () => {
     expect((await act(async () => undefined)).keys).toEqual({ n: hash({ [A]: 1 }, 20_000) })
   })
 
-  test('a spin lock tells nobody', async () => {
+  test('publishes nothing when it unlocks a spin lock', async () => {
     const spin = new PeerSpinLock(stage.raw, 'n', A)
     await spin.tryAcquire()
     expect(await act(() => spin.unlock('1'))).toEqual({ reply: 1, keys: {}, messages: [] })
@@ -28,7 +28,7 @@ describe('non-re-entrant, spin and fenced', () => {
     expect(await act(() => spin.forceUnlock())).toEqual({ reply: true, keys: {}, messages: [] })
   })
 
-  test('tokens 1, 2 and, after expiry, 3; deleted, 1 again', async () => {
+  test('keeps incrementing fencing tokens after expiry, and restarts at 1 after delete', async () => {
     const fenced = new PeerFencedLock(stage.raw, 'n', A)
     const token = 'redisson_lock_token:{n}'
     expect(await act(() => fenced.acquireWithToken(20_000))).toEqual({
@@ -49,15 +49,15 @@ describe('non-re-entrant, spin and fenced', () => {
   })
 })
 
-describe('fair', () => {
+describe('the simulated Redisson fair lock', () => {
   const NOW = 1_000_000
   const fair = (owner: string) => new PeerFairLock(stage.raw, 'n', { owner })
   const [QUEUE, DEADLINES] = ['redisson_lock_queue:{n}', 'redisson_lock_timeout:{n}']
 
-  /** Redis' own time goes on while the client's is frozen: as if it had not. */
+  /** Resets the TTL, because the server's clock keeps running while the client's is frozen. */
   const freeze = () => stage.raw.command('PEXPIRE', 'n', 30_000)
 
-  test('A holds, B and C queue, A is gone: the table of the wire', async () => {
+  test('queues waiters with cumulative deadlines, and grants a free lock only to the first', async () => {
     expect(await fair(A).tryWaiting({ now: NOW })).toBeUndefined()
     await freeze()
     const first = Number(await fair(B).tryWaiting({ now: NOW + 10 }))
@@ -82,7 +82,7 @@ describe('fair', () => {
     })
   })
 
-  test('an unlock tells the head only, which stays queued; without a queue nobody', async () => {
+  test('notifies only the first waiter on unlock, and leaves it queued', async () => {
     await fair(A).tryWaiting()
     await fair(B).tryWaiting()
     await fair(C).tryWaiting()
@@ -98,22 +98,27 @@ describe('fair', () => {
   test.each([
     { who: B, queue: [C], shifted: [C] },
     { who: C, queue: [B], shifted: [] },
-  ])('who gives up moves only those behind it', async ({ who, queue, shifted }) => {
-    await fair(A).tryWaiting({ now: NOW })
-    await fair(B).tryWaiting({ now: NOW, waitMs: 5_000 })
-    await fair(C).tryWaiting({ now: NOW, waitMs: 5_000 })
-    const before = Object.fromEntries(
-      await Promise.all(queue.map(async (owner) => [owner, Number(await fair(owner).deadlineOf())] as const)),
-    )
-    expect((await act(() => fair(who).acquireFailed(5_000))).messages).toEqual([])
-    expect(await fair(A).queue()).toEqual(queue)
-    for (const owner of queue) {
-      const shift = shifted.includes(owner) ? 5_000 : 0
-      expect(await fair(owner).deadlineOf()).toBe(Number(before[owner]) - shift)
-    }
-  })
+  ])(
+    'moves only the deadlines of later waiters when a waiter gives up (case %#)',
+    async ({ who, queue, shifted }) => {
+      await fair(A).tryWaiting({ now: NOW })
+      await fair(B).tryWaiting({ now: NOW, waitMs: 5_000 })
+      await fair(C).tryWaiting({ now: NOW, waitMs: 5_000 })
+      const before = Object.fromEntries(
+        await Promise.all(
+          queue.map(async (owner) => [owner, Number(await fair(owner).deadlineOf())] as const),
+        ),
+      )
+      expect((await act(() => fair(who).acquireFailed(5_000))).messages).toEqual([])
+      expect(await fair(A).queue()).toEqual(queue)
+      for (const owner of queue) {
+        const shift = shifted.includes(owner) ? 5_000 : 0
+        expect(await fair(owner).deadlineOf()).toBe(Number(before[owner]) - shift)
+      }
+    },
+  )
 
-  test('four waiters of 5 s behind a lease of 30 s are told 30, 35, 40 and 45 s', async () => {
+  test('returns delays of 30, 35, 40 and 45 s to four 5 s waiters on a 30 s lease', async () => {
     await fair(A).tryWaiting({ now: NOW })
     const told = []
     for (const i of [1, 2, 3, 4]) {
@@ -130,11 +135,11 @@ describe('fair', () => {
   })
 })
 
-describe('read-write', () => {
+describe('the simulated Redisson read/write lock', () => {
   const rw = (owner: string) => new PeerReadWriteLock(stage.raw, 'n', owner)
   const holdOf = (owner: string, i: number) => `{n}:${owner}:rwlock_timeout:${i}`
 
-  test('a writer inside twice has both leases; then it reads, stops writing, and others may read, untold', async () => {
+  test('adds the leases of a write re-entry together, and downgrades to read mode without publishing', async () => {
     expect((await act(() => rw(A).write(20_000))).keys).toEqual({
       n: hash({ mode: 'write', [`${A}:write`]: 1 }, 20_000),
     })
@@ -154,7 +159,7 @@ describe('read-write', () => {
     expect(await rw(A).write()).toBeGreaterThan(0)
   })
 
-  test('readers with leases of their own: who leaves sets the TTL to the longest that stays', async () => {
+  test('sets the TTL to the longest remaining hold when a reader unlocks', async () => {
     await rw(A).read(30_000)
     await rw(B).read(10_000)
     expect((await act(() => rw(B).read(20_000))).keys).toMatchObject({
@@ -177,7 +182,7 @@ describe('read-write', () => {
     })
   })
 
-  test('what is told: 1 by a writer, 0 by the last reader, both also by whoever held nothing', async () => {
+  test('publishes 1 on a write unlock and 0 on a read unlock, even if the lock is already free', async () => {
     await rw(A).write()
     expect((await act(() => rw(A).unlockWrite('1'))).messages).toEqual([
       { channel: RW_CHANNEL, payload: '1' },
@@ -193,7 +198,7 @@ describe('read-write', () => {
     })
   })
 
-  test('a renewal touches the holds of its owner only', async () => {
+  test("renews only the calling owner's hold keys", async () => {
     await rw(A).read(10_000)
     await act(() => rw(B).read(20_000))
     const { reply, keys } = await act(() => rw(A).renewRead(60_000))

@@ -1,4 +1,4 @@
-/** The stand-ins for Redisson's semaphores and latch leave behind what the wire describes, to the byte. */
+/** The simulated Redisson semaphores and latch write exactly Redisson's keys and messages. */
 import { describe, expect, test } from 'vitest'
 import { PeerLatch } from '../imitation/count-down-latch.js'
 import { PeerPermits } from '../imitation/permit-semaphore.js'
@@ -12,10 +12,10 @@ const act = <R>(action: () => Promise<R>) => stage.recorder.act(action)
 
 const told = (channel: string, payload: number) => [{ channel, payload: String(payload) }]
 
-describe('semaphore', () => {
+describe('the simulated Redisson semaphore', () => {
   const CHANNEL = 'redisson_sc:{n}'
 
-  test('set once, taken, given back: the new total is told', async () => {
+  test('sets the count only once, and publishes the new count on set, release and add', async () => {
     const semaphore = new PeerSemaphore(stage.raw, 'n')
     expect(await semaphore.tryAcquire()).toBe(false)
     expect(await act(() => semaphore.trySet(3))).toEqual({
@@ -39,7 +39,7 @@ describe('semaphore', () => {
     expect(await semaphore.available()).toBe(0)
   })
 
-  test('with a TTL, which draining drops; released where nothing is', async () => {
+  test('drops the TTL on drain, and creates a missing counter on release but not on releaseIfExists', async () => {
     const semaphore = new PeerSemaphore(stage.raw, 'n')
     expect(await act(() => semaphore.releaseIfExists())).toEqual({ reply: false, keys: {}, messages: [] })
     expect((await act(() => semaphore.trySet(2, 20_000))).keys).toEqual({ n: text(2, 20_000) })
@@ -57,11 +57,11 @@ describe('semaphore', () => {
   })
 })
 
-describe('permits with ids and leases', () => {
+describe('the simulated Redisson permit semaphore', () => {
   const CHANNEL = 'redisson_sc:{n}'
   const ODD = ['00', '0d0a', 'ff'].map((bytes) => bytes.padStart(32, '20ff00'))
 
-  test('without a count nothing; a lease in the score; recycled at its end', async () => {
+  test("stores each permit's expiry as its score and reclaims expired permits", async () => {
     const permits = new PeerPermits(stage.raw, 'n')
     const [first = '', second = '', third = ''] = ODD
     expect(await permits.tryAcquire({ now: 0, ids: [first] })).toEqual({
@@ -84,7 +84,7 @@ describe('permits with ids and leases', () => {
     expect(new Set(await permits.ids())).toEqual(new Set([first, third]))
   })
 
-  test('released one by one, or all or nothing', async () => {
+  test('releases a single permit by ID, and several only if all are held', async () => {
     const permits = new PeerPermits(stage.raw, 'n')
     await permits.trySet(3)
     await permits.tryAcquire({ now: 0, leaseMs: 5_000, ids: ODD })
@@ -103,7 +103,7 @@ describe('permits with ids and leases', () => {
     })
   })
 
-  test('an expired one is given back all the same, but the answer is no', async () => {
+  test('takes back an expired permit on release, but returns false', async () => {
     const permits = new PeerPermits(stage.raw, 'n')
     await permits.trySet(1)
     const [id = ''] = ODD
@@ -117,7 +117,7 @@ describe('permits with ids and leases', () => {
     expect(await permits.updateLease(id, 200, 300)).toBe(false)
   })
 
-  test('the total, changed', async () => {
+  test('adjusts the counter for outstanding permits on set and add', async () => {
     const permits = new PeerPermits(stage.raw, 'n')
     expect((await act(() => permits.set(2))).messages).toEqual(told(CHANNEL, 2))
     await permits.tryAcquire({ now: 0, ids: [ODD[0] ?? ''] })
@@ -136,10 +136,10 @@ describe('permits with ids and leases', () => {
   })
 })
 
-describe('count-down latch', () => {
+describe('the simulated Redisson count-down latch', () => {
   const CHANNEL = 'redisson_countdownlatch__channel__{n}'
 
-  test('set once, counted down, told at zero only', async () => {
+  test('sets the count only once, and publishes 1 when set and 0 at zero', async () => {
     const latch = new PeerLatch(stage.raw, 'n')
     expect(await act(() => latch.countDown())).toEqual({ reply: undefined, keys: {}, messages: [] } as never)
     expect(await act(() => latch.trySetCount(2))).toEqual({
@@ -153,7 +153,7 @@ describe('count-down latch', () => {
     expect(await latch.count()).toBe(0)
   })
 
-  test('deleted: told by 1; a count of 0 is kept until it is counted down', async () => {
+  test('publishes 1 on delete, and keeps a count of 0 until the next count-down', async () => {
     const latch = new PeerLatch(stage.raw, 'n')
     await latch.trySetCount(2)
     expect(await act(() => latch.delete())).toEqual({ reply: true, keys: {}, messages: told(CHANNEL, 1) })
@@ -162,7 +162,7 @@ describe('count-down latch', () => {
     expect(await act(() => latch.countDown())).toMatchObject({ keys: {}, messages: [] })
   })
 
-  test('the channel is in braces whatever the name is', () => {
+  test('wraps the name in braces in the channel name, even if it already has braces', () => {
     expect(new PeerLatch(stage.raw, '{a}b').channel).toBe('redisson_countdownlatch__channel__{{a}b}')
   })
 })

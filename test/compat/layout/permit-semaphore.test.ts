@@ -1,4 +1,4 @@
-/** The permit semaphore: the state it leaves, what a Java program does to it, and sees of it. */
+/** The permit semaphore's Redis layout, and how it works with a simulated Redisson client. */
 import { describe, expect, test } from 'vitest'
 import { PeerPermits, permitId } from '../imitation/permit-semaphore.js'
 import { text, zset } from '../imitation/snapshot.js'
@@ -19,15 +19,15 @@ const peer = () => new PeerPermits(stage.raw, 'n')
 const ours = async (permits?: number) => (await goldenHoldfast(stage)).permitSemaphore('n', { permits })
 const told = (payload: number) => [{ channel: CHANNEL, payload: String(payload) }]
 
-/** Until so many connections listen for permits. */
+/** Waits until at least `count` connections have subscribed to the semaphore's channel. */
 const listened = (count = 1) =>
   eventually(async () => {
     const reply = await stage.raw.command('PUBSUB', 'NUMSUB', CHANNEL)
     return Array.isArray(reply) && Number(reply[1]) >= count
-  }, 'the waiter listens')
+  }, 'the waiter has subscribed')
 
-describe('what is left', () => {
-  test('set, taken, released: a count, and a raw id with the epoch of its end', async () => {
+describe('the Redis layout of a permit semaphore', () => {
+  test('is a counter plus a sorted set of 16-byte permit IDs scored by expiry time', async () => {
     const semaphore = await ours()
     expect(await act(() => semaphore.trySet(3))).toEqual({
       reply: true,
@@ -53,19 +53,19 @@ describe('what is left', () => {
     })
   })
 
-  test('the count is there with the first acquire where `permits` says it', async () => {
+  test('gets its counter from the `permits` option on the first acquire', async () => {
     const { keys } = await act(async () => (await ours(2)).acquire({ leaseTime: AGES }))
     expect(keys['n']).toEqual(text(1, 'none'))
   })
 
-  test('a TTL of the count is kept for the ids too', async () => {
+  test("applies the counter's TTL to the set of permit IDs", async () => {
     await stage.raw.command('SET', 'n', 2, 'PX', 50_000)
     await (await ours()).acquire({ leaseTime: 20_000 })
     const ttls = await Promise.all(['n', PERMITS].map((key) => stage.raw.command('PTTL', key)))
     for (const ttl of ttls) expect(ttl).toSatisfy((ms: number) => ms > 0 && ms <= 50_000)
   })
 
-  test('the total, changed and added to', async () => {
+  test('reflects set() and add() in the counts that Redisson reads', async () => {
     const semaphore = await ours()
     await semaphore.trySet(2)
     await semaphore.acquire({ leaseTime: AGES })
@@ -75,8 +75,8 @@ describe('what is left', () => {
   })
 })
 
-describe('with the permits of a Java program', () => {
-  test('ids of any bytes are released, looked at and lengthened by their hex', async () => {
+describe('a permit semaphore with permits acquired by Redisson', () => {
+  test('extends, inspects and releases binary permit IDs given in hexadecimal', async () => {
     const semaphore = await ours()
     const odd = ['00', '0d0a', 'ff', '7c7c'].map((end) => end.padStart(32, 'c328a0a1'))
     await semaphore.trySet(4)
@@ -90,7 +90,7 @@ describe('with the permits of a Java program', () => {
     expect((await act(() => Promise.resolve())).keys).toEqual({ n: text(4, 'none') })
   })
 
-  test('an expired one is recycled, and the rest is told', async () => {
+  test('reclaims expired permits on acquire and publishes no negative count', async () => {
     const semaphore = await ours()
     await semaphore.trySet(2)
     await peer().tryAcquire({ ids: [permitId(), permitId()], leaseMs: 1, now: Date.now() - 1_000 })
@@ -100,14 +100,14 @@ describe('with the permits of a Java program', () => {
     expect(await semaphore.available()).toBe(1)
   })
 
-  test('a waiter takes one over at its end, with nobody there to tell', async () => {
+  test('grants a waiter a permit when it expires, without needing a message', async () => {
     const semaphore = await ours()
     await semaphore.trySet(1)
     await peer().tryAcquire({ leaseMs: 500 })
     expect((await semaphore.acquire({ leaseTime: AGES, pollInterval: AGES })).held).toBe(true)
   })
 
-  test('one without a lease stays', async () => {
+  test('never reclaims a permit that has no lease', async () => {
     const semaphore = await ours()
     await semaphore.trySet(1)
     const { ids } = await peer().tryAcquire()
@@ -119,7 +119,7 @@ describe('with the permits of a Java program', () => {
     })
   })
 
-  test('ids of the form before 3.17 are there, and nothing breaks', async () => {
+  test('rejects the release of an ID stored in the text format from before Redisson 3.17, and keeps it', async () => {
     const semaphore = await ours()
     await semaphore.trySet(1)
     await stage.raw.command('ZADD', PERMITS, Date.now() + AGES, '0123456789abcdef0123456789abcdef')
@@ -130,9 +130,9 @@ describe('with the permits of a Java program', () => {
   })
 })
 
-describe('what is told, both ways', () => {
+describe('the pub/sub channel of a permit semaphore', () => {
   test.each(['1', '0', '1000', '-2', '', 'no number'])(
-    'a message %j wakes, or is ignored, and breaks nothing',
+    'still wakes a waiter on release after the unexpected message %j',
     async (payload) => {
       const semaphore = await ours()
       await semaphore.trySet(1)
@@ -145,7 +145,7 @@ describe('what is told, both ways', () => {
     },
   )
 
-  test('nothing that we tell is below zero', async () => {
+  test('never carries a negative count from Holdfast', async () => {
     const semaphore = await ours()
     const heard = await stage.raw.subscribe(CHANNEL)
     await semaphore.trySet(1)

@@ -1,4 +1,4 @@
-/** The read-write lock: the state it leaves, what a Java program does to it, and sees of it. */
+/** The read/write lock's Redis layout, and how it works with a simulated Redisson client. */
 import { describe, expect, test } from 'vitest'
 import type { Lease } from '../../../src/index.js'
 import { PeerReadWriteLock } from '../imitation/read-write-lock.js'
@@ -21,10 +21,10 @@ const listened = () =>
   eventually(async () => {
     const reply = await stage.raw.command('PUBSUB', 'NUMSUB', CHANNEL)
     return Array.isArray(reply) && Number(reply[1]) >= 1
-  }, 'the waiter listens')
+  }, 'the waiter has subscribed')
 
-describe('what is left', () => {
-  test('a writer: mode and owner, and at the end a 1', async () => {
+describe('the Redis layout of a read/write lock', () => {
+  test('a write lock writes the mode and the owner; the final release publishes 1 and 0', async () => {
     const { write } = await ours()
     const { reply: lease, keys } = await act(() => write.acquire({ leaseTime: 20_000 }))
     expect(keys).toEqual({ n: hash({ mode: 'write', [`${lease.owner}:write`]: 1 }, 20_000) })
@@ -38,7 +38,7 @@ describe('what is left', () => {
     })
   })
 
-  test('a reader: mode, owner and a key for its hold, and at the end a 0', async () => {
+  test('a read lock writes the mode, the owner and a hold key; the release publishes 0', async () => {
     const { read } = await ours()
     const { reply: lease, keys } = await act(() => read.acquire({ leaseTime: 20_000 }))
     expect(keys).toEqual({
@@ -48,15 +48,18 @@ describe('what is left', () => {
     expect(await act(() => lease.release())).toEqual({ reply: 'released', keys: {}, messages: told('0') })
   })
 
-  test.each(['{a}b', 'a{b}c{d}', 'with:colons', 'näme ☃'])('the name %s', async (name) => {
-    const { read } = await ours(name)
-    const { reply: lease, keys } = await act(() => read.acquire({ leaseTime: 20_000 }))
-    const view = new PeerReadWriteLock(stage.raw, name, lease.owner)
-    expect(Object.keys(keys).sort()).toEqual([name, view.holdKey(1)].sort())
-    expect((await act(() => lease.release())).messages).toEqual([{ channel: view.channel, payload: '0' }])
-  })
+  test.each(['{a}b', 'a{b}c{d}', 'with:colons', 'näme ☃'])(
+    "uses Redisson's hold key and channel for the name %s",
+    async (name) => {
+      const { read } = await ours(name)
+      const { reply: lease, keys } = await act(() => read.acquire({ leaseTime: 20_000 }))
+      const view = new PeerReadWriteLock(stage.raw, name, lease.owner)
+      expect(Object.keys(keys).sort()).toEqual([name, view.holdKey(1)].sort())
+      expect((await act(() => lease.release())).messages).toEqual([{ channel: view.channel, payload: '0' }])
+    },
+  )
 
-  test('readers with leases of their own: the longest counts, and who leaves takes its part away', async () => {
+  test('the TTL follows the longest remaining read lease as readers release', async () => {
     const { read } = await ours()
     const short = await read.acquire({ leaseTime: 20_000 })
     await peer(A).read(60_000)
@@ -76,7 +79,7 @@ describe('what is left', () => {
     })
   })
 
-  test('down from writing: the mode is read, and a 1 is told', async () => {
+  test('a downgrade from write to read sets the mode to read and publishes 1 and 0', async () => {
     const lock = await ours()
     const writing = await lock.write.acquire({ leaseTime: AGES })
     const reading = await writing.run(() => lock.read.acquire({ leaseTime: AGES }))
@@ -90,8 +93,8 @@ describe('what is left', () => {
   })
 })
 
-describe('beside a Java program', () => {
-  test('its writer refuses both of ours; ours refuse both of its own', async () => {
+describe('a read/write lock shared with Redisson', () => {
+  test("lets either client's writer exclude the other's readers and writers", async () => {
     const lock = await ours()
     await peer(A).write(AGES)
     expect([await lock.read.tryAcquire(), await lock.write.tryAcquire()]).toEqual([null, null])
@@ -102,7 +105,7 @@ describe('beside a Java program', () => {
     expect(lease.held && (await lock.write.isHeldBy(lease.owner))).toBe(true)
   })
 
-  test('its writer leaves: all readers that wait here go in', async () => {
+  test('grants all waiting Holdfast readers when the Redisson writer unlocks', async () => {
     const lock = await ours()
     await peer(A).write(AGES)
     const waiting = [1, 2, 3].map(() => lock.read.acquire({ leaseTime: AGES, pollInterval: AGES }))
@@ -111,7 +114,7 @@ describe('beside a Java program', () => {
     expect((await Promise.all(waiting)).map(({ held }) => held)).toEqual([true, true, true])
   })
 
-  test('its last reader leaves: a writer that waits here goes in', async () => {
+  test('grants a waiting Holdfast writer when the last Redisson reader unlocks', async () => {
     const { write } = await ours()
     await peer(A).read(AGES)
     await peer(B).read(AGES)
@@ -124,11 +127,14 @@ describe('beside a Java program', () => {
     await writing
   })
 
-  test('a reader of its own that died: its field goes with the last one alive', async () => {
+  test('removes an expired Redisson reader when the last live reader releases', async () => {
     const { read, write } = await ours()
     await peer(A).read(300)
     const lease = await read.acquire({ leaseTime: AGES })
-    await eventually(async () => (await stage.raw.command('EXISTS', holdOf(A))) === 0, 'its hold runs out')
+    await eventually(
+      async () => (await stage.raw.command('EXISTS', holdOf(A))) === 0,
+      'the Redisson hold has expired',
+    )
     expect(await write.tryAcquire()).toBeNull()
     expect(await act(() => lease.release())).toMatchObject({
       reply: 'released',
@@ -137,7 +143,7 @@ describe('beside a Java program', () => {
     })
   })
 
-  test('our renewal raises our own holds only', async () => {
+  test("renews Holdfast's hold keys without changing Redisson's", async () => {
     const lock = (await goldenHoldfast(stage, { lockWatchdogTimeout: 1_800 })).readWriteLock('n')
     const lease = await lock.read.acquire()
     await act(() => peer(A).read(60_000))
@@ -154,26 +160,29 @@ describe('beside a Java program', () => {
     expect(Number(await stage.raw.command('PTTL', 'n'))).toBeGreaterThan(10_000)
   })
 
-  test('its renewal cuts the time of all to its own: our lease lasts nevertheless', async () => {
+  test("restores a long Holdfast lease after Redisson's renewal has shortened the TTL", async () => {
     const lock = (await goldenHoldfast(stage, { lockWatchdogTimeout: 1_800 })).readWriteLock('n')
     const lease = await lock.read.acquire({ leaseTime: AGES })
     await peer(A).read(1_800)
     expect(await peer(A).renewRead(1_800)).toBe(true)
-    await eventually(async () => (await stage.raw.command('EXISTS', holdOf(A))) === 0, 'Java is gone')
-    await eventually(async () => Number(await stage.raw.command('PTTL', 'n')) > 10_000, 'our time is back')
+    await eventually(
+      async () => (await stage.raw.command('EXISTS', holdOf(A))) === 0,
+      'the Redisson hold has expired',
+    )
+    await eventually(async () => Number(await stage.raw.command('PTTL', 'n')) > 10_000, 'the TTL is restored')
     expect(lease.held).toBe(true)
     expect(await peer(B).write()).toBeGreaterThan(0)
     expect(await lease.release()).toBe('released')
   })
 
-  test('force from its side: each of ours is told', async () => {
+  test("reports read and write leases as stolen after Redisson's forceUnlock", async () => {
     const lock = (await goldenHoldfast(stage, { lockWatchdogTimeout: 3_000 })).readWriteLock('n')
     const writing = await lock.write.acquire()
     expect(await peer(A).forceUnlock('write')).toBe(true)
-    await eventually(() => writing.signal.aborted, 'the writer is told')
+    await eventually(() => writing.signal.aborted, 'the write lease has aborted')
     const reading = await lock.read.acquire()
     expect(await peer(A).forceUnlock('read')).toBe(true)
-    await eventually(() => reading.signal.aborted, 'the reader is told')
+    await eventually(() => reading.signal.aborted, 'the read lease has aborted')
     expect([await writing.release(), await reading.release()]).toEqual(['stolen', 'stolen'])
   })
 })

@@ -1,4 +1,7 @@
-/** A lock over three servers that a peer holds: Redisson's has another owner on each, as its clients have other ids. */
+/**
+ * A red lock over three servers, held by Redisson. Redisson uses one client per server, so the owner ID
+ * differs on each.
+ */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import { openServers } from '../../faults/support/servers.js'
@@ -13,7 +16,7 @@ const OWNERS = [
   '3e8a1d2c-2f9e-4b77-8c78-2b8e3b3b4b5b:57',
 ]
 
-test('who waits for it listens, and hears its end on a majority', async () => {
+test('a red lock waiter subscribes on every server and wakes when Redisson releases', async () => {
   await using servers = await openServers(3)
   for (const [place, owner] of OWNERS.entries()) {
     await servers.at(place).command('HSET', NAME, owner, 1)
@@ -28,7 +31,7 @@ test('who waits for it listens, and hears its end on a majority', async () => {
       servers.scenes.map((scene) => scene.command('PUBSUB', 'NUMSUB', CHANNEL)),
     )
     return replies.every((reply) => Array.isArray(reply) && reply[1] === 1)
-  }, 'it listens on each server')
+  }, 'the waiter has subscribed on every server')
   await sleep(100)
   expect(waiting.settled).toBe(false)
   wakeups.length = 0
@@ -40,7 +43,7 @@ test('who waits for it listens, and hears its end on a majority', async () => {
   expect(wakeups.map(({ cause }) => cause)).toContain('message')
 })
 
-test('three that hold one server each are no split of votes that ends by itself', async () => {
+test('a red lock waiter stops retrying quickly when three different owners each keep one server', async () => {
   await using servers = await openServers(3)
   const red = await servers.red(NAME)
   for (const [place, owner] of OWNERS.entries()) await servers.at(place).command('HSET', NAME, owner, 1)
@@ -50,7 +53,7 @@ test('three that hold one server each are no split of votes that ends by itself'
     const before = await servers.at(0).scripts()
     await sleep(1_500)
     return (await servers.at(0).scripts()) === before
-  }, 'it sleeps')
+  }, 'the waiter has stopped retrying')
   expect(waiting.settled).toBe(false)
   await servers.at(1).command('DEL', NAME)
   await servers.at(2).command('DEL', NAME)

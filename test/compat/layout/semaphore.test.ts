@@ -1,4 +1,4 @@
-/** The semaphore: the state it leaves, what a Java program does to it, and sees of it. */
+/** The semaphore's Redis layout, and how it works with a simulated Redisson client. */
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { Holdfast } from '../../../src/index.js'
 import { IOREDIS_6, open } from '../../stores/redis/clients/variants.js'
@@ -21,15 +21,15 @@ const ours = async (permits?: number) => (await goldenHoldfast(stage)).semaphore
 const told = (payload: number) => [{ channel: CHANNEL, payload: String(payload) }]
 const count = (value: number) => ({ n: text(value, 'none') })
 
-/** Until so many connections listen for permits. */
+/** Waits until at least `connections` connections have subscribed to the semaphore's channel. */
 const listened = (connections = 1) =>
   eventually(async () => {
     const reply = await stage.raw.command('PUBSUB', 'NUMSUB', CHANNEL)
     return Array.isArray(reply) && Number(reply[1]) >= connections
-  }, 'the waiter listens')
+  }, 'the waiter has subscribed')
 
-describe('what is left', () => {
-  test('set, taken, given back, added, drained: the numbers and messages of the wire', async () => {
+describe('the Redis layout of a semaphore', () => {
+  test('is one counter, whose new value is published on set, release and add', async () => {
     const semaphore = await ours()
     expect(await act(() => semaphore.trySet(3))).toEqual({ reply: true, keys: count(3), messages: told(3) })
     expect(await act(() => semaphore.trySet(5))).toEqual({ reply: false, keys: count(3), messages: [] })
@@ -55,7 +55,7 @@ describe('what is left', () => {
     expect(await act(() => semaphore.drain())).toEqual({ reply: 10, keys: count(0), messages: [] })
   })
 
-  test('a release makes the number where it is missing, releaseIfExists does not', async () => {
+  test('gets a missing counter created by release() but not by releaseIfExists()', async () => {
     const semaphore = await ours()
     expect(await act(() => semaphore.releaseIfExists(2))).toEqual({ reply: false, keys: {}, messages: [] })
     expect(await act(() => semaphore.release(2))).toEqual({
@@ -65,20 +65,20 @@ describe('what is left', () => {
     })
   })
 
-  test('the number is there with the first acquire where `permits` says it, and the rest is told', async () => {
+  test('gets its counter from the `permits` option on the first acquire, which publishes the remainder', async () => {
     const { keys, messages } = await act(async () => (await ours(4)).acquire())
     expect([keys, messages]).toEqual([count(3), told(3)])
     expect(await peer().tryAcquire(3)).toBe(true)
   })
 
-  test('the TTL of trySet outlives draining and adding, unlike in Java', async () => {
+  test('keeps the TTL from trySet() through drain() and add(), unlike Redisson', async () => {
     const semaphore = await ours()
     expect((await act(() => semaphore.trySet(3, { ttl: 20_000 }))).keys).toEqual({ n: text(3, 20_000) })
     expect((await act(() => semaphore.drain())).keys).toEqual({ n: text(0, 20_000) })
     expect((await act(() => semaphore.add(2))).keys).toEqual({ n: text(2, 20_000) })
   })
 
-  test('below zero: zero is told', async () => {
+  test('stores a negative count but publishes 0', async () => {
     const semaphore = await ours()
     await semaphore.trySet(1)
     expect(await act(() => semaphore.add(-4))).toEqual({
@@ -97,7 +97,7 @@ describe('what is left', () => {
     ['{a}b', 'redisson_sc:{a}b', 'holdfast_request:{a}b:'],
     ['a{b}c{d}', 'redisson_sc:a{b}c{d}', 'holdfast_request:a{b}c{d}:'],
     ['zwei Wörter:%d*', 'redisson_sc:{zwei Wörter:%d*}', 'holdfast_request:{zwei Wörter:%d*}:'],
-  ])('the names of %j', async (name, channel, note) => {
+  ])('derives the channel and the idempotency record key from the name %j', async (name, channel, note) => {
     const semaphore = (await goldenHoldfast(stage)).semaphore(name)
     const { keys, messages } = await stage.recorder.act(() => semaphore.trySet(2))
     expect(messages).toEqual([{ channel, payload: '2' }])
@@ -109,8 +109,8 @@ describe('what is left', () => {
   })
 })
 
-describe('together with a Java program', () => {
-  test('permits go to and fro', async () => {
+describe('a semaphore shared with Redisson', () => {
+  test('gives both clients permits from one counter', async () => {
     const semaphore = await ours(2)
     const grant = await semaphore.acquire()
     expect(await peer().tryAcquire()).toBe(true)
@@ -123,7 +123,7 @@ describe('together with a Java program', () => {
     expect(await peer().available()).toBe(5)
   })
 
-  test('a waiter is woken by what Java releases, adds and sets', async () => {
+  test('wakes a waiter when Redisson releases, adds or sets permits', async () => {
     const semaphore = await ours()
     await peer().trySet(0)
     const woken = hear('holdfast:wakeup', 'n')
@@ -137,8 +137,11 @@ describe('together with a Java program', () => {
     ]) {
       const waiting = semaphore.acquire(1, { pollInterval: AGES })
       await listened()
-      // The look after the subscription is over.
-      await eventually(() => woken.some(({ cause }) => cause === 'resync'), 'it has looked')
+      // Wait for the poll that follows the subscription, so that only the message can wake the waiter.
+      await eventually(
+        () => woken.some(({ cause }) => cause === 'resync'),
+        'the waiter has polled after subscribing',
+      )
       await give()
       expect((await waiting).permits).toBe(1)
       await peer().drain()
@@ -146,7 +149,7 @@ describe('together with a Java program', () => {
     }
   })
 
-  test('a waiter for several is woken by releases of one each', async () => {
+  test('grants a waiter three permits after three single releases', async () => {
     const semaphore = await ours()
     await peer().trySet(0)
     const waiting = semaphore.acquire(3, { pollInterval: AGES })
@@ -156,7 +159,7 @@ describe('together with a Java program', () => {
   })
 
   test.each(['1', '0', '1000', '-2', '', 'no number'])(
-    'a message %j wakes, or is ignored, and breaks nothing',
+    'still grants a waiter a permit after the unexpected message %j',
     async (payload) => {
       const semaphore = await ours()
       await peer().trySet(0)
@@ -168,7 +171,7 @@ describe('together with a Java program', () => {
     },
   )
 
-  test('a number below zero, as Java may leave it, is waited out', async () => {
+  test('blocks on a negative count left by Redisson until enough permits are released', async () => {
     const semaphore = await ours()
     await peer().trySet(1)
     await peer().add(-3)
@@ -180,7 +183,7 @@ describe('together with a Java program', () => {
     expect((await waiting).permits).toBe(1)
   })
 
-  test('whatever we tell is a whole number from 0 on', async () => {
+  test('publishes only non-negative integers', async () => {
     const semaphore = await ours()
     const heard = await stage.raw.subscribe(CHANNEL)
     await semaphore.trySet(1)
@@ -196,7 +199,7 @@ describe('together with a Java program', () => {
   })
 })
 
-test('the documented rights are enough for semaphores and latches', async () => {
+test('semaphores and latches work with only the documented ACL permissions', async () => {
   const rights = documentedAclRules(['semaphore', 'countDownLatch'], 'n')
   const ofClients = ['+info', '+client', '+hello']
   await stage.raw.command('ACL', 'SETUSER', 'app', 'reset', 'on', '>secret', ...ofClients, ...rights)

@@ -1,4 +1,4 @@
-/** A server for golden tests, and names as the tests spell them. */
+/** Fixtures for the tests that compare Holdfast's Redis layout with Redisson's. */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished } from 'vitest'
 import { Holdfast, type HoldfastEvents, type HoldfastOptions } from '../../../src/index.js'
@@ -11,18 +11,18 @@ export const A = '9b1deb4d-3b7d-4bad-9bdd-2b0d7b3dcb6d:57'
 export const B = '1c6e9b0a-0d7c-4f55-8a56-0f6c1f1f2f3f:4503599627370497'
 export const C = '1c6e9b0a-0d7c-4f55-8a56-0f6c1f1f2f3f:8'
 
-/** What is there in each test of a file. */
+/** The server, a raw connection and a recorder, shared by the tests of one file. */
 export interface GoldenStage {
   readonly server: RedisServer
   readonly raw: Raw
   readonly recorder: Recorder
 }
 
-/** Declares a server for the file, emptied before each test. Its parts are there once a test runs. */
+/** Registers hooks that start a server for the file and flush it before each test. Use the result only inside tests. */
 export function goldenStage(): GoldenStage {
   let parts: GoldenStage | undefined
   const there = (): GoldenStage => {
-    if (parts === undefined) throw new Error('outside of a test')
+    if (parts === undefined) throw new Error('The layout fixture is available only inside a test')
     return parts
   }
   beforeAll(async () => {
@@ -48,7 +48,7 @@ export function goldenStage(): GoldenStage {
   }
 }
 
-/** A Holdfast on the server of the file, closed when the test is finished. */
+/** Creates a Holdfast on the fixture's server and closes it when the test finishes. */
 export async function goldenHoldfast(
   { server }: GoldenStage,
   options: HoldfastOptions = {},
@@ -62,7 +62,7 @@ export async function goldenHoldfast(
   return holdfast
 }
 
-/** Collects the events about a lock until the test is finished. */
+/** Collects a diagnostics channel's events for one lock until the test finishes. */
 export function hear<N extends keyof HoldfastEvents>(event: N, lock: string): HoldfastEvents[N][] {
   const heard: HoldfastEvents[N][] = []
   const listener = (message: unknown) => {
@@ -76,9 +76,12 @@ export function hear<N extends keyof HoldfastEvents>(event: N, lock: string): Ho
   return heard
 }
 
-/** The keys that Java programs know. Those of our own carry a TTL, and our name. */
+/**
+ * Returns the keys that Redisson also uses. Drops Holdfast's idempotency records after asserting that each
+ * has a TTL.
+ */
 export function shared(keys: Step<unknown>['keys']): Step<unknown>['keys'] {
   const own = Object.entries(keys).filter(([key]) => key.startsWith('holdfast_request:'))
-  for (const [key, { ttl }] of own) expect(ttl, `${key} stays for ever`).not.toBe('none')
+  for (const [key, { ttl }] of own) expect(ttl, `${key} has no TTL`).not.toBe('none')
   return Object.fromEntries(Object.entries(keys).filter(([key]) => !key.startsWith('holdfast_request:')))
 }

@@ -1,4 +1,4 @@
-/** The rules of docs/deploy.md: they are those that the scripts need, and an object works with its own. */
+/** The ACL rules in docs/deploy.md match what the scripts need, and each object works with only its own rules. */
 import { Redis } from 'ioredis'
 import { afterAll, beforeAll, describe, expect, it, test } from 'vitest'
 import { OBJECT_KINDS, type ObjectKind } from '../../../../src/engine/facts.js'
@@ -7,10 +7,10 @@ import { startRedis, type RedisServer } from '../../../support/server.js'
 import { rulesFor } from '../../../support/acl-page.js'
 import { documentedAclRules } from '../../../support/acl-rules.js'
 
-/** Written for all that are "as lock", also for those that tell nobody there. */
+/** The page grants this channel to every object described "as lock", including those that never publish on it. */
 const LOCK_CHANNEL = '&redisson_lock__channel:*'
 
-it.each(OBJECT_KINDS)('the page has the rules for %s, and no others', (object) => {
+it.each(OBJECT_KINDS)('docs/deploy.md lists exactly the ACL rules that %s needs', (object) => {
   const [needed, written] = [documentedAclRules([object], 'app:*'), rulesFor(object)]
   expect(needed.filter((rule) => !written.includes(rule))).toEqual([])
   expect(written.filter((rule) => !needed.includes(rule) && rule !== LOCK_CHANNEL)).toEqual([])
@@ -18,7 +18,7 @@ it.each(OBJECT_KINDS)('the page has the rules for %s, and no others', (object) =
 
 type Use = (one: Holdfast, other: Holdfast) => Promise<unknown>
 
-/** One holds while the other waits, so that every script and message is used. */
+/** One instance holds while the other waits, which exercises acquire, release and the wake-up message. */
 const USES: Readonly<Partial<Record<ObjectKind, Use>>> = {
   lock: handOver((holdfast) => holdfast.lock('app:x')),
   fairLock: handOver((holdfast) => holdfast.fairLock('app:x')),
@@ -40,7 +40,7 @@ const USES: Readonly<Partial<Record<ObjectKind, Use>>> = {
   },
 }
 
-/** What needs a client and no Holdfast. */
+/** Objects that take a Redis client instead of a Holdfast. */
 const CLIENT_USES: Readonly<Partial<Record<ObjectKind, (client: Redis) => Promise<unknown>>>> = {
   redisGuard: async (client) => {
     const value = new RedisGuard(client).value('app:x')
@@ -64,7 +64,7 @@ function handOver(of: (holdfast: Holdfast) => Takes): Use {
   }
 }
 
-describe('with its rules', () => {
+describe('with only its documented ACL rules', () => {
   let server: RedisServer
   beforeAll(async () => {
     server = await startRedis()
@@ -72,7 +72,7 @@ describe('with its rules', () => {
   afterAll(() => server.stop())
 
   test.each(Object.keys({ ...USES, ...CLIENT_USES }) as ObjectKind[])(
-    '%s works, and nothing is refused',
+    '%s works and causes no ACL denial',
     async (object) => {
       await server.send('FLUSHALL')
       await server.send('ACL', 'LOG', 'RESET')
@@ -88,7 +88,7 @@ describe('with its rules', () => {
       await other.close()
       for (const client of clients) client.disconnect()
       const log = JSON.stringify(await server.send('ACL', 'LOG'))
-      // What the client asks for by itself; and whether the server has commands of its own for a mutex, which need not be told.
+      // Ignore the client's own handshake and the optional probe for native mutex commands.
       expect(log.replaceAll(/(?:client|command)\|[a-z]+/g, '')).not.toMatch(/"object","[a-z+~&]/)
     },
   )

@@ -1,4 +1,4 @@
-/** What docs/deploy.md says of rights beside the line of each object: in a cluster, on the members of a red lock, for a watch. */
+/** The extra ACL rules that docs/deploy.md gives for clusters, red lock members and watches. */
 import { Redis } from 'ioredis'
 import { afterEach, describe, expect, it } from 'vitest'
 import { connectTo } from '../../../../src/stores/redis/clients/connect.js'
@@ -21,7 +21,7 @@ afterEach(async () => {
   for (const close of opened.splice(0)) await close()
 })
 
-/** A Holdfast of the user that has the rules. */
+/** Connects a Holdfast as the restricted user. */
 function connect(port: number): Holdfast {
   const client = new Redis({ port, host: '127.0.0.1', username: 'orders', password: 'secret' })
   const holdfast = new Holdfast(client)
@@ -29,18 +29,18 @@ function connect(port: number): Holdfast {
   return holdfast
 }
 
-/** The second waits for a message: it would look by itself only after the time of the first one. */
+/** Hands a lock over. The waiter's poll interval exceeds its wait time, so it depends on the release message. */
 async function handedOver(one: Holdfast, other: Holdfast): Promise<void> {
   const first = await one.lock('app:x').acquire({ leaseTime: 60_000 })
   const next = other.lock('app:x').acquire({ waitTime: 20_000, pollInterval: 30_000 })
-  await eventually(() => other.stats().contests > 0, 'somebody waits')
+  await eventually(() => other.stats().contests > 0, 'the second instance is waiting')
   await first.release()
   expect(await (await next).release()).toBe('released')
 }
 
-describe('with the rules of the page', () => {
+describe('with the ACL rules from docs/deploy.md', () => {
   it(
-    'a lock works in a cluster, over each client',
+    'a lock is handed over in a cluster with each client library',
     async () => {
       await using cluster = await startCluster({ noFailover: true })
       for (const node of cluster.nodes) await allow(node, rulesFor('lock', 'in a cluster'))
@@ -58,7 +58,7 @@ describe('with the rules of the page', () => {
     LONG,
   )
 
-  it('a red lock works', async () => {
+  it('a red lock can be acquired and released', async () => {
     await using masters = await startMasters({ count: 3 })
     for (const server of masters.servers) await allow(server, rulesFor('redLock'))
     const members = masters.servers.map(({ port }) => connect(port))
@@ -68,7 +68,7 @@ describe('with the rules of the page', () => {
     expect(await lease.release()).toBe('released')
   })
 
-  it('a watch polls, and hears of writes with those for it', async () => {
+  it('a watch polls with the basic rules, and uses keyspace notifications with the extra ones', async () => {
     await using server = await startRedis({ args: ['--notify-keyspace-events', 'KA'] })
     for (const [mode, rules] of [
       ['polling', rulesFor('watch')],
@@ -82,7 +82,7 @@ describe('with the rules of the page', () => {
         expect(watch.mode).toBe(mode)
       }
       await server.send('SET', 'app:x', mode)
-      await eventually(() => seen.length >= 2, 'both tell of it')
+      await eventually(() => seen.length >= 2, 'both watches have reported the change')
     }
   })
 })

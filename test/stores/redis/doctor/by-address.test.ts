@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { Holdfast } from '../../../../src/index.js'
 import { freePort } from '../../../support/ports.js'
 
-test('Holdfast.doctor() connects, and returns the report of that instance', async () => {
+test('Holdfast.doctor() connects to an address and returns its report', async () => {
   expect(await Holdfast.doctor('memory:')).toMatchObject({ ok: true, findings: [{ code: 'memory-engine' }] })
 })
 

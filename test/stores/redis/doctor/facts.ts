@@ -1,9 +1,9 @@
-/** Facts of a server in good order, for tests of the judgement: each test changes one. */
+/** Facts about a healthy server, for testing the doctor's checks. Each test overrides some of them. */
 import type { PrimaryFacts } from '../../../../src/engine/facts.js'
 import { checkPrimary, type RedisCheckOptions } from '../../../../src/doctor/redis/check-primary.js'
 import type { Finding } from 'holdfast'
 
-/** INFO of a primary with two replicas in step that keeps everything. */
+/** INFO fields of a durable primary with two replicas in sync. */
 export const GOOD_INFO = {
   run_id: 'a1',
   master_replid: 'b1',
@@ -28,7 +28,7 @@ export const GOOD_SETTINGS = {
   'notify-keyspace-events': 'AKE',
 }
 
-/** What a test says of the server otherwise. */
+/** How a test's server differs from the healthy one. */
 export interface Otherwise {
   readonly info?: Readonly<Record<string, string>> | undefined
   readonly settings?: Readonly<Record<string, string>> | undefined
@@ -38,7 +38,7 @@ export interface Otherwise {
   readonly shardedPubSub?: 'auto' | 'on' | 'off' | undefined
 }
 
-/** The facts, with the changes. */
+/** Returns the healthy primary's facts with the overrides applied. */
 export function primary({ info = {}, settings = {}, facts = {} }: Otherwise = {}): PrimaryFacts {
   return {
     address: '10.0.0.1:6379',
@@ -64,7 +64,7 @@ export function primary({ info = {}, settings = {}, facts = {} }: Otherwise = {}
   }
 }
 
-/** What is found of it. */
+/** Returns the doctor's findings for the healthy primary with the overrides applied. */
 export function judged(otherwise: Otherwise = {}): readonly Finding[] {
   const { cluster = false, shardedPubSub = 'auto', standard } = otherwise
   return checkPrimary({ cluster, shardedPubSub }, primary(otherwise), {

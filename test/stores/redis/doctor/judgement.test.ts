@@ -1,4 +1,4 @@
-/** The judgement, without servers: each finding is there where it belongs, and only there. */
+/** The doctor's checks, run on prepared facts without a server. */
 import { describe, expect, it, test } from 'vitest'
 import type { FindingCode, FindingSeverity } from 'holdfast'
 import { checkClient } from '../../../../src/doctor/redis/check-client.js'
@@ -23,7 +23,7 @@ const clock = (offsetMs: number, uncertaintyMs: number): Otherwise['facts'] => (
   clock: { value: { offsetMs, uncertaintyMs } },
   replicas: [],
 })
-/** Two replicas, the first one with this offset, and both with this priority. */
+/** Two replicas with the given priority. The first has the given clock offset. */
 const replicas = (offsetMs: number, priority = 100): Otherwise['facts'] => ({
   replicas: [offsetMs, 0].map((offset, i) => ({
     address: `10.0.0.${String(i + 2)}:6379`,
@@ -33,16 +33,16 @@ const replicas = (offsetMs: number, priority = 100): Otherwise['facts'] => ({
 })
 const refused = { why: 'NOPERM' }
 
-test('nothing is found of a server in good order, in a cluster or alone', () => {
+test('the doctor reports nothing for a healthy server, standalone or in a cluster', () => {
   expect(judged()).toEqual([])
   expect(judged({ cluster: true })).toEqual([])
 })
 
-test('a snapshot that failed where none are planned keeps no lock from anybody', () => {
+test('the doctor ignores a failed snapshot if snapshots are disabled', () => {
   expect(judged({ info: { rdb_last_bgsave_status: 'err' }, settings: { save: '' } })).toEqual([])
 })
 
-/** What is otherwise than on a server in good order, and what is found then and nothing else. */
+/** Each case: the only expected finding, its severity, the overrides that cause it, and a pattern for its text. */
 const BAD: readonly (readonly [FindingCode, FindingSeverity, Otherwise, RegExp])[] = [
   [
     'eviction',
@@ -120,8 +120,8 @@ function state(name: string, slots: string): Otherwise['facts'] {
   return { cluster: { value: new Map(Object.entries({ cluster_state: name, cluster_slots_ok: slots })) } }
 }
 
-describe.each(BAD)('%s (%s)', (code, severity, otherwise, what) => {
-  it('is found, and nothing else', () => {
+describe.each(BAD)('the doctor finding %s (%s)', (code, severity, otherwise, what) => {
+  it('is the only finding for a server with that problem', () => {
     const findings = judged(otherwise)
     expect(findings.map((finding) => [finding.code, finding.severity])).toEqual([[code, severity]])
     expect(findings[0]?.what).toMatch(what)
@@ -129,7 +129,7 @@ describe.each(BAD)('%s (%s)', (code, severity, otherwise, what) => {
   })
 })
 
-test('min-replicas-off is found where the server counts no good replicas, and only if there are replicas', () => {
+test('the doctor reports min-replicas-off only for a server that has replicas', () => {
   const info = new Map(infoWithout('min_slaves_good_slaves'))
   expect(judged({ facts: { info: { value: info } } }).map(({ code }) => code)).toEqual(['min-replicas-off'])
   const none = new Map([...info, ['slave0', ''], ['slave1', '']] as const)
@@ -141,7 +141,7 @@ function infoWithout(field: string): readonly (readonly [string, string])[] {
   return 'value' in info ? [...info.value].filter(([name]) => name !== field) : []
 }
 
-test('a refused WAIT hurts less where nobody asked for replicas, and not where none are waited for', () => {
+test('the doctor reports a denied WAIT as a warning under default replication, and not at all if WAIT is unused', () => {
   const facts = { wait: refused }
   const soft = judged({ facts, standard: { replication: { ...any, acks: 'all' } } })
   expect(soft).toMatchObject([{ code: 'acl-wait', severity: 'warning' }])
@@ -151,13 +151,13 @@ test('a refused WAIT hurts less where nobody asked for replicas, and not where n
   ])
 })
 
-test('a clock counts as wrong only as far as the question can tell', () => {
+test('the doctor reports a clock offset only if it exceeds the tolerance plus the measurement uncertainty', () => {
   expect(judged({ facts: clock(1_400, 500) })).toEqual([])
   expect(judged({ facts: clock(1_600, 500) })).toMatchObject([{ code: 'clock-offset' }])
   expect(judged({ facts: clock(1_600, 500), standard: { clockToleranceMs: 5_000 } })).toEqual([])
 })
 
-test('a majority of two replicas is not all of them, and one of one is', () => {
+test('the doctor reports replication-any only if a grant waits for fewer than all replicas', () => {
   const majority = { replication: { acks: 'majority', timeoutMs: 1, explicit: true } } as const
   expect(judged({ standard: majority })).toMatchObject([
     { code: 'replication-any', what: 'There are 2 replicas, and a grant waits for 1 of them.' },
@@ -167,7 +167,7 @@ test('a majority of two replicas is not all of them, and one of one is', () => {
   expect(alone.map(({ code }) => code)).toEqual(['replication-single'])
 })
 
-test('a replica that takes its first copy confirms nothing yet, and is named once where it has two lines', () => {
+test('the doctor does not count a replica in its initial sync, and lists it once even if INFO lists it twice', () => {
   const copies = 'ip=10.0.0.3,port=6379,state='
   const info = {
     connected_slaves: '3',
@@ -182,19 +182,19 @@ test('a replica that takes its first copy confirms nothing yet, and is named onc
   expect(judged({ info: { ...info, slave0: '' } }).map(({ code }) => code)).toEqual(['replica-behind'])
 })
 
-test('what a server does not say is not held against it', () => {
+test('the doctor reports only not-told when the server refuses INFO and CONFIG GET', () => {
   const empty = { value: new Map<string, string>() }
   const silent = judged({ facts: { info: refused, settings: new Map([['save', refused]]), cluster: empty } })
   expect(silent.map(({ code }) => code)).toEqual(['not-told'])
   expect(silent[0]?.consequence).toContain('eviction, persistence and replicas; durability settings')
 })
 
-test('events of keys matter to watches only', () => {
+test('the doctor ignores disabled keyspace events unless watches are used', () => {
   const settings = { 'notify-keyspace-events': '' }
   expect(judged({ settings, standard: { objects: ['lock'] } })).toEqual([])
 })
 
-test('what is lacking is told by object, and weighs more where it was asked for', () => {
+test('the doctor reports missing permissions per object, as an error if the object was listed explicitly', () => {
   const lacking = {
     value: [{ object: 'mutex' as const, commands: ['get'], keys: ['<your names>'], channels: ['c:*'] }],
   }
@@ -217,17 +217,17 @@ test('what is lacking is told by object, and weighs more where it was asked for'
   ])
 })
 
-test('commands that are missing are told with the objects that need them', () => {
+test('the doctor names the objects that need a missing command', () => {
   const missing = { value: new Map([['zadd', ['fairLock', 'permitSemaphore'] as const]]) }
   expect(judged({ facts: { missingCommands: missing } })).toMatchObject([
     { code: 'command-missing', consequence: 'these features do not work: fairLock, permitSemaphore.' },
   ])
 })
 
-describe('the client', () => {
+describe("the doctor's client checks", () => {
   const examination = (subscriber: ProbeResult<true> | undefined): RedisFacts => ({ ...member(), subscriber })
 
-  it('hears of releases or not', () => {
+  it('report a subscriber that fails or is turned off', () => {
     expect(checkSubscriber(examination({ value: true }), false)).toEqual([])
     expect(checkSubscriber(examination(undefined), false)).toEqual([])
     expect(checkSubscriber(examination({ why: 'NOPERM' }), false)).toMatchObject([
@@ -238,7 +238,7 @@ describe('the client', () => {
     ])
   })
 
-  it('is judged by its settings', () => {
+  it('report each risky client setting, with a warning only for disabled reconnection', () => {
     expect(checkClient('ioredis', [])).toEqual([])
     const hurts = [
       'offline-queue',
@@ -273,7 +273,7 @@ function member(info: Readonly<Record<string, string>> = {}, address = '10.0.0.1
   }
 }
 
-describe('the members of a red lock', () => {
+describe("the doctor's checks of red lock members", () => {
   const good = [1, 2, 3].map((i) =>
     member({ run_id: `r${String(i)}`, master_replid: `d${String(i)}` }, `10.0.0.${String(i)}:1`),
   )
@@ -281,11 +281,11 @@ describe('the members of a red lock', () => {
     checkMembers(members).map(({ code }) => code)
   const [first = member(), second = member()] = good
 
-  it('are well if they are three that share nothing', () => {
+  it('report nothing for three independent servers', () => {
     expect(checkMembers(good)).toEqual([])
   })
 
-  it('are found out as one server, as the same data, and as on one machine', () => {
+  it('report members that share a server, a data set or a host', () => {
     expect(codes([...good.slice(0, 2), member({ run_id: 'r1', master_replid: 'd1' }, 'x:1')])).toEqual([
       'member-same-server',
     ])
@@ -309,25 +309,25 @@ describe('the members of a red lock', () => {
     ])
   })
 
-  it('are not compared with themselves: the nodes of one cluster may share a machine', () => {
+  it('allow the nodes of one cluster member to share a host', () => {
     const [a] = member({ run_id: 'r7', master_replid: 'd7' }, '10.0.0.7:1').primaries
     const [b] = member({ run_id: 'r8', master_replid: 'd8' }, '10.0.0.7:2').primaries
     const primaries = [a, b].filter((one) => one !== undefined)
     expect(codes([first, second, { ...member(), cluster: true, primaries }])).toEqual([])
   })
 
-  it('are no single nodes of a cluster', () => {
+  it('report a member that is connected to a single node of a cluster', () => {
     const node = member({ run_id: 'r9', master_replid: 'd9', cluster_enabled: '1' }, 'x:1')
     expect(codes([first, second, node])).toEqual(['member-in-cluster'])
     expect(codes([first, second, { ...node, cluster: true }])).toEqual([])
   })
 
-  it('are counted', () => {
+  it('report fewer than three members', () => {
     expect(codes([first])).toEqual(['member-count'])
     expect(codes([first, second])).toEqual(['member-count'])
   })
 
-  it('that did not say who they are are told', () => {
+  it('report a member whose identity could not be read', () => {
     const silent = { ...member(), primaries: [{ address: 'x:1', down: 'no answer' }] }
     expect(checkMembers([first, second, silent])).toMatchObject([
       { code: 'member-unknown', subject: 'member 2 (x:1)' },
@@ -336,7 +336,7 @@ describe('the members of a red lock', () => {
   })
 })
 
-describe('the report', () => {
+describe('a doctor report', () => {
   const words = { what: 'What is.', consequence: 'so.', remedy: 'this.' }
   const find = findingFactory('db:1')
   const report = createReport(
@@ -348,7 +348,7 @@ describe('the report', () => {
     ],
   )
 
-  it('has the worst first, and is well without errors and warnings only', () => {
+  it('sorts findings by severity, and is `ok` only without errors and warnings', () => {
     expect(report.findings.map(({ severity }) => severity)).toEqual(['error', 'warning', 'note'])
     expect(report.ok).toBe(false)
     expect(createReport([], [find('warning', 'eviction', words)]).ok).toBe(false)
@@ -356,7 +356,7 @@ describe('the report', () => {
     expect(createReport([], []).ok).toBe(true)
   })
 
-  it('reads as text', () => {
+  it("renders a summary and each finding's impact and fix as text", () => {
     expect(report.text()).toBe(
       [
         '1 error, 1 warning, 1 note. Checked: db:1, db:2.',
@@ -382,7 +382,7 @@ describe('the report', () => {
     expect(createReport([], []).text()).toBe('No findings. Checked: no server.\n')
   })
 
-  it('tells once what several servers have in common', () => {
+  it('merges identical findings from several servers in its text', () => {
     const other = findingFactory('db:2')('note', 'no-replica', words)
     const all = createReport(['db:1', 'db:2'], [find('note', 'no-replica', words), other])
     expect(all.findings).toHaveLength(2)
@@ -390,7 +390,7 @@ describe('the report', () => {
     expect(all.text()).toMatch(/^2 notes/)
   })
 
-  it('breaks long lines between words', () => {
+  it('wraps its text between words at 100 columns', () => {
     const long = { ...words, what: 'word '.repeat(60).trim() }
     const lines = createReport([], [find('note', 'no-replica', long)])
       .text()
@@ -399,7 +399,7 @@ describe('the report', () => {
     expect(lines.join(' ').match(/word/g)).toHaveLength(60)
   })
 
-  it('goes through JSON', () => {
+  it('serialises its findings, `ok` and `places` to JSON', () => {
     const copy = JSON.parse(JSON.stringify(report)) as typeof report
     expect(copy).toEqual({ findings: report.findings, ok: false, places: ['db:1', 'db:2'] })
   })

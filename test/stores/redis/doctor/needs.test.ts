@@ -1,4 +1,4 @@
-/** The lists of what each object needs, compared with the scripts themselves. */
+/** The doctor's table of ACL requirements, compared with the Lua scripts themselves. */
 import { readdirSync, readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, it } from 'vitest'
@@ -9,7 +9,7 @@ import { createsKey, probeCommand } from '../../../../src/stores/redis/doctor/pr
 const LUA = fileURLToPath(new URL('../../../../src/stores/redis/lua/', import.meta.url))
 const FAMILIES = fileURLToPath(new URL('../../../../src/stores/redis/handlers/', import.meta.url))
 
-/** The scripts of each object, as folders or single ones. */
+/** The scripts of each object, as folder names or paths of single scripts. */
 const SCRIPTS: Readonly<Record<ObjectKind, readonly string[]>> = {
   lock: ['lock'],
   fairLock: ['lock', 'fair'],
@@ -25,15 +25,15 @@ const SCRIPTS: Readonly<Record<ObjectKind, readonly string[]>> = {
   watch: ['watch'],
   redisGuard: ['guard'],
   identity: [],
-  // The looks at read/write locks need no more, though their scripts have functions that do.
+  // The read/write inspect scripts run no further commands, although they include functions that do.
   locks: ['list', 'lock/inspect', 'mutex/inspect'],
 }
-/** What is asked without a script. */
+/** Commands that an object sends directly, outside a script. */
 const BARE: Readonly<Partial<Record<ObjectKind, readonly string[]>>> = {
   identity: ['set', 'get', 'del'],
   locks: ['scan'],
 }
-/** The folders of scripts that are no object's. */
+/** Script folders that belong to no object. */
 const OF_NO_OBJECT = ['doctor', 'include']
 
 function commandsIn(file: string, seen = new Set<string>()): readonly string[] {
@@ -49,11 +49,11 @@ function commandsIn(file: string, seen = new Set<string>()): readonly string[] {
   return [...called, ...more.flatMap((name) => commandsIn(`include/${name}`, seen))]
 }
 
-/** A command out of a table, or one that is handed in: those are the ways to publish. */
+/** Resolves a command that a script passes as a variable: the entries of a table, or none for the publish command. */
 function wordsBehind(name: string, text: string): readonly string[] {
   if (name === 'ARGV' || name === 'publish') return []
   const table = new RegExp(`local ${name} = \\{(.*)\\}`).exec(text)?.[1]
-  if (table === undefined) throw new Error(`who knows which command ${name} is`)
+  if (table === undefined) throw new Error(`Cannot determine which command the Lua variable ${name} holds`)
   return [...table.matchAll(/'([a-z]+)'/g)].map(([, word = '']) => word)
 }
 
@@ -63,21 +63,21 @@ function filesOf(place: string): readonly string[] {
     : readdirSync(LUA + place).map((file) => `${place}/${file.slice(0, -4)}`)
 }
 
-describe('what an object needs', () => {
-  it.each(OBJECT_KINDS)('is, of commands, what the scripts of %s call', (object) => {
+describe("the doctor's table of ACL requirements", () => {
+  it.each(OBJECT_KINDS)('lists exactly the commands that %s runs', (object) => {
     const scripts = SCRIPTS[object].flatMap(filesOf).flatMap((file) => commandsIn(file))
     const called = [...scripts, ...(BARE[object] ?? [])]
     expect([...ACL_REQUIREMENTS[object].commands].sort()).toEqual([...new Set(called)].sort())
   })
 
-  it('leaves no folder of scripts out', () => {
+  it('is checked against every folder of Lua scripts', () => {
     const folders = Object.values(SCRIPTS)
       .flat()
       .map((place) => place.split('/')[0] ?? '')
     expect([...new Set([...folders, ...OF_NO_OBJECT])].sort()).toEqual(readdirSync(LUA).sort())
   })
 
-  it('is, of keys and channels, what the families derive from a name', () => {
+  it('covers every key and channel name that the handlers derive', () => {
     const derived = readdirSync(FAMILIES)
       .map((file) => readFileSync(FAMILIES + file, 'utf8'))
       .flatMap((text) => [...text.matchAll(/import \{([^}]*)\} from '\.\.\/names\.js'/g)])
@@ -97,7 +97,7 @@ describe('what an object needs', () => {
     expect(derived.filter((name) => !covered.includes(name) && !needs.includes(name))).toEqual([])
   })
 
-  it('has the form that its pattern says', () => {
+  it('has patterns that match the derived key and channel names', () => {
     for (const { keys, channels } of Object.values(ACL_REQUIREMENTS))
       for (const { pattern, forName: of } of [...keys, ...channels]) {
         const form = new RegExp(`^${pattern.replaceAll('*', '.*')}$`)
@@ -106,7 +106,7 @@ describe('what an object needs', () => {
       }
   })
 
-  it('is tried with a form of its own for each command', () => {
+  it('has a probe for each command, of which only four create a key', () => {
     const commands = [...new Set(Object.values(ACL_REQUIREMENTS).flatMap((needs) => needs.commands))]
     const words = commands.map((command) => probeCommand(command, 'key'))
     expect(words.map(([command]) => command)).toEqual(commands)

@@ -1,4 +1,4 @@
-/** docs/doctor.md is true: it lists exactly the codes, options and objects that there are. */
+/** docs/doctor.md lists exactly the finding codes and options that exist. */
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { FINDING_CODES } from 'holdfast'
@@ -7,12 +7,12 @@ import { resolveDoctorOptions } from '../../../../src/doctor/doctor-options.js'
 const page = readFileSync(new URL('../../../../docs/doctor.md', import.meta.url), 'utf8')
 const [options = [], findings = []] = page.split('## Findings').map(rowsOf)
 
-/** The cells of all rows that begin with a name. */
+/** Returns the cells of each table row that starts with a name in backticks. */
 function rowsOf(text: string): readonly (readonly string[])[] {
   return [...text.matchAll(/^\| `([\w-]+)` +\| (.*?) +\| (.*?) +\|$/gm)].map(([, ...cells]) => cells)
 }
 
-test('every code has a row that says what was found, and no row is about anything else', () => {
+test('docs/doctor.md lists exactly the finding codes, each with a severity and a description', () => {
   expect(findings.map(([code]) => code).sort()).toEqual(FINDING_CODES)
   for (const [, severity, what] of findings) {
     expect(severity).toMatch(/^(error|warning|note)( or warning)?$/)
@@ -20,7 +20,7 @@ test('every code has a row that says what was found, and no row is about anythin
   }
 })
 
-test('the options are those that there are', () => {
+test('docs/doctor.md lists exactly the options that doctor() accepts', () => {
   let message = ''
   try {
     resolveDoctorOptions({ nothing: 1 } as object)

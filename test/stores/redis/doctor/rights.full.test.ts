@@ -1,4 +1,4 @@
-/** What a user may not do is found, with the least of rights, and nothing stays on the server. */
+/** The doctor finds missing ACL permissions, needs few permissions itself, and leaves no keys behind. */
 import { Redis } from 'ioredis'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import type { DoctorOptions, DoctorReport } from 'holdfast'
@@ -10,7 +10,7 @@ import { documentedAclRules } from '../../../support/acl-rules.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
 import { codesIn, found, member, memberOver } from './stage.js'
 
-/** What clients send by themselves when they connect. */
+/** Commands that clients send when they connect. */
 const OF_CLIENTS = ['+client', '+hello', '+info']
 
 let server: RedisServer
@@ -36,8 +36,8 @@ const everything = ['+@all', '~*', '&*']
 const rightsOf = (report: DoctorReport): readonly string[] =>
   codesIn(report).filter((code) => code.startsWith('acl-') || code === 'subscriber-fails')
 
-describe.each([IOREDIS_6, NODE_REDIS_6])('with $name', (variant) => {
-  test('the rights that the documents ask for suffice, and nothing stays on the server', async () => {
+describe.each([IOREDIS_6, NODE_REDIS_6])('doctor() over $name', (variant) => {
+  test('accepts the documented ACL permissions and leaves no keys behind', async () => {
     const objects = OBJECT_KINDS.filter((object) => object !== 'watch')
     const report = await examined(
       [...OF_CLIENTS, ...documentedAclRules(objects, 'app:*')],
@@ -48,7 +48,7 @@ describe.each([IOREDIS_6, NODE_REDIS_6])('with $name', (variant) => {
     expect(await server.send('DBSIZE')).toBe(0)
   })
 
-  test('what each object lacks is told of it alone', async () => {
+  test('reports a denied command only for the objects that need it', async () => {
     const lacking = ['-hget', '-zscore', '-decrby']
     const report = await examined([...everything, ...lacking], {}, variant)
     const told = found(report, 'acl-object').map(({ what }) => what)
@@ -61,15 +61,15 @@ describe.each([IOREDIS_6, NODE_REDIS_6])('with $name', (variant) => {
   })
 })
 
-describe.each(OBJECT_KINDS)('%s', (object) => {
+describe.each(OBJECT_KINDS)('doctor() checking the permissions for %s', (object) => {
   const { commands, keys, channels } = ACL_REQUIREMENTS[object]
 
-  test('lacks each command that it is not allowed, and no other', async () => {
+  test('reports exactly the denied command, for each required command', async () => {
     for (const command of commands) {
       const report = await examined([...everything, `-${command}`], { objects: [object] })
       const [finding, ...more] = found(report, 'acl-object')
       expect(more).toEqual([])
-      // What makes a key is tried only by those who may remove it again.
+      // A command that creates a key is probed only if the user may also delete the key.
       const [severity, what] = [finding?.severity, finding?.what]
       expect({ command, severity, what }).toEqual({
         command,
@@ -81,7 +81,7 @@ describe.each(OBJECT_KINDS)('%s', (object) => {
     expect(await server.send('DBSIZE')).toBe(0)
   })
 
-  test('lacks the keys that it is not allowed', async () => {
+  test('reports each denied key pattern', async () => {
     const patterns = ['app:*', ...keys.map(({ pattern }) => pattern)]
     for (const missing of patterns) {
       const rest = patterns.filter((pattern) => pattern !== missing).map((pattern) => `~${pattern}`)
@@ -91,7 +91,7 @@ describe.each(OBJECT_KINDS)('%s', (object) => {
     }
   })
 
-  test('lacks the channel that it is not allowed, if it needs one', async () => {
+  test('reports a denied channel if the object needs one', async () => {
     const report = await examined(['+@all', '~*', 'resetchannels'], { objects: [object] })
     const [channel] = channels
     if (channel === undefined) {
@@ -108,18 +108,18 @@ describe.each(OBJECT_KINDS)('%s', (object) => {
   })
 })
 
-test('who may only publish is told that listening fails', async () => {
+test('doctor() reports subscriber-fails if SUBSCRIBE is denied', async () => {
   const report = await examined([...everything, '-subscribe'])
   expect(rightsOf(report)).toEqual(['subscriber-fails'])
 })
 
-test.each(['eval', 'evalsha'])('without %s nothing works', async (command) => {
+test.each(['eval', 'evalsha'])('doctor() reports acl-scripts if %s is denied', async (command) => {
   const report = await examined([...everything, `-${command}`])
   expect(rightsOf(report)).toEqual(['acl-scripts'])
   expect(found(report, 'acl-scripts')[0]?.what).toContain(command)
 })
 
-test('without select a client of another database is in the wrong one', async () => {
+test('doctor() reports acl-database if SELECT is denied to a client of database 1', async () => {
   const codes = async (...rights: readonly string[]): Promise<readonly string[]> => {
     await server.send('ACL', 'SETUSER', 'elsewhere', 'reset', 'on', '>secret', ...everything, ...rights)
     const client = new Redis({ port: server.port, db: 1, username: 'elsewhere', password: 'secret' })
@@ -131,7 +131,7 @@ test('without select a client of another database is in the wrong one', async ()
   expect(await codes()).toEqual([])
 })
 
-test('a user who may do nothing but run scripts is told all that is lacking and not told', async () => {
+test('doctor() lists the missing permissions and refused queries for a user who may only run scripts', async () => {
   const report = await examined(['+client', '+hello', '+eval', '+evalsha'], {}, NODE_REDIS_6)
   const told = found(report, 'acl-object').map(({ what }) => what)
   for (const object of OBJECT_KINDS) {
@@ -143,25 +143,25 @@ test('a user who may do nothing but run scripts is told all that is lacking and 
   }
   const [{ what } = { what: '' }] = found(report, 'not-told')
   for (const question of ['INFO', 'CONFIG GET', 'TIME']) expect(what).toContain(question)
-  // Trying has told.
+  // The probes have already shown which commands exist.
   expect(what).not.toContain('COMMAND INFO')
 })
 
-test('objects that nobody asked for are a warning only, and a name outside of the rules is said to be one', async () => {
+test('doctor() only warns about objects that were not listed, and suggests the `name` option for denied keys', async () => {
   const report = await examined(['+@all', '&*', '~other:*'])
   expect(new Set(found(report, 'acl-object').map(({ severity }) => severity))).toEqual(new Set(['warning']))
   expect(found(report, 'acl-object')[0]?.remedy).toContain('set the name option')
   expect(found(report, 'acl-object').length).toBe(OBJECT_KINDS.length)
 })
 
-test('what is tried changes nothing where there is nothing, whatever the command', async () => {
+test("the doctor's probes create no key unless they are marked as creating one", async () => {
   for (const command of requiredCommands(OBJECT_KINDS).filter((one) => !createsKey(one))) {
     await server.send(...probeCommand(command, 'app:nothing')).catch(() => undefined)
     expect(await server.send('DBSIZE'), command).toBe(0)
   }
 })
 
-test('commands that the server does not have are found, also where the list of commands may not be seen', async () => {
+test('doctor() reports commands that the server lacks, even if COMMAND is denied', async () => {
   await using poor = await startRedis({ args: ['--rename-command', 'ZSCORE', ''] })
   await using one = await member(IOREDIS_6, poor.port)
   const report = await one.holdfast.doctor()

@@ -1,4 +1,4 @@
-/** One server at a time, started with bad settings and with good ones. */
+/** The doctor against single Redis servers, started with good and bad settings. */
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
@@ -27,7 +27,7 @@ beforeAll(async () => {
 })
 afterAll(() => good.stop())
 
-/** What is found with a server started like this, but for what is found of the client. */
+/** Returns the finding codes for a server started with `args`, without the client findings. */
 async function codesWith(
   args: readonly string[],
   options: HoldfastOptions = {},
@@ -38,8 +38,8 @@ async function codesWith(
   return codesIn(await one.holdfast.doctor()).filter((code) => !code.startsWith('client-'))
 }
 
-describe.each(VARIANTS)('with $name', (variant) => {
-  test('a lonely server that keeps everything has nothing but no replica, and nothing stays there', async () => {
+describe.each(VARIANTS)('doctor() over $name', (variant) => {
+  test('reports only no-replica for a durable standalone server, and leaves no keys behind', async () => {
     await using one = await member(variant, good.port)
     const report = await one.holdfast.doctor()
     expect(codesIn(report).filter((code) => !code.startsWith('client-'))).toEqual(['no-replica'])
@@ -57,7 +57,7 @@ describe.each(VARIANTS)('with $name', (variant) => {
     })
   })
 
-  test('replies of any form are understood', async () => {
+  test('gives the same findings with custom reply types and with RESP3', async () => {
     await using one = await member(variant, good.port, { client: { oddReplies: true } })
     const report = await one.holdfast.doctor()
     expect(codesIn(report).filter((code) => !code.startsWith('client-'))).toEqual(['no-replica'])
@@ -66,12 +66,12 @@ describe.each(VARIANTS)('with $name', (variant) => {
     expect(same.filter((code) => !code.startsWith('client-'))).toEqual(['no-replica'])
   })
 
-  test('an eviction policy and a server without persistence are found', async () => {
+  test('reports an eviction policy and disabled persistence', async () => {
     const args = ['--maxmemory', '100mb', '--maxmemory-policy', 'allkeys-lru', '--appendonly', 'no']
     expect(await codesWith(args, {}, variant)).toEqual(['eviction', 'no-persistence', 'no-replica'])
   })
 
-  test('a server that is away is found, within the time for a command', async () => {
+  test('reports a stopped server as unreachable', async () => {
     await using server = await startRedis({ args: KEEPS_ALL })
     await using one = await member(variant, server.port, { commandTimeout: 300 })
     await server.kill()
@@ -81,7 +81,7 @@ describe.each(VARIANTS)('with $name', (variant) => {
     expect(codesIn(report).filter((code) => !code.startsWith('client-'))).toEqual(['unreachable'])
   })
 
-  test('a server that takes commands and says nothing is found', async () => {
+  test('reports a server that stops responding as unreachable', async () => {
     await using server = await startRedis({ args: KEEPS_ALL })
     await using one = await member(variant, server.port, { commandTimeout: 300 })
     await one.holdfast.lock('a').isLocked()
@@ -94,7 +94,7 @@ describe.each(VARIANTS)('with $name', (variant) => {
     }
   })
 
-  test('a client that is closed is found', async () => {
+  test('reports a closed client as unreachable', async () => {
     const one = await member(variant, good.port)
     await one[Symbol.asyncDispose]()
     const holdfast = new Holdfast(one.client)
@@ -111,11 +111,11 @@ test.each<[FindingCode, readonly string[]]>([
   ['fsync-never', ['--appendfsync', 'no']],
   ['keyspace-events', ['--notify-keyspace-events', '']],
   ['min-replicas-unmet', ['--min-replicas-to-write', '1']],
-])('%s is found on a server with %j', async (code, args) => {
+])('doctor() reports %s for a server started with %j', async (code, args) => {
   expect(await codesWith(args)).toEqual([code, 'no-replica'].sort())
 })
 
-test('a memory that is nearly full is found', async () => {
+test('doctor() reports memory-full when used memory reaches maxmemory', async () => {
   await using server = await startRedis({ args: KEEPS_ALL })
   await using one = await member(IOREDIS_6, server.port)
   expect(codesIn(await one.holdfast.doctor())).not.toContain('memory-full')
@@ -124,24 +124,24 @@ test('a memory that is nearly full is found', async () => {
   expect(codesIn(await one.holdfast.doctor())).toContain('memory-full')
 })
 
-test('replicas that were asked for and are not there are found', async () => {
+test('doctor() reports replication-unmet if `acks` requires a replica that does not exist', async () => {
   expect(await codesWith([], { replication: { acks: 1 } })).toEqual(['replication-unmet'])
 })
 
-test('a disk that cannot be written to is found', async () => {
+test('doctor() reports persistence-failing after a snapshot fails', async () => {
   await using server = await startRedis({ args: ['--save', '3600 1', '--dbfilename', 'dump.rdb'] })
   await using one = await member(IOREDIS_6, server.port)
   expect(codesIn(await one.holdfast.doctor())).not.toContain('persistence-failing')
-  // No file can take the place of a folder.
+  // The snapshot fails because a file cannot replace a directory.
   mkdirSync(join(server.dir, 'dump.rdb'))
   await server.send('BGSAVE')
   const failed = async (): Promise<boolean> =>
     String(await server.send('INFO', 'persistence')).includes('rdb_last_bgsave_status:err')
-  await eventually(failed, 'a snapshot that failed')
+  await eventually(failed, 'the snapshot has failed')
   expect(codesIn(await one.holdfast.doctor())).toContain('persistence-failing')
 })
 
-test('a server that rents itself out and refuses INFO and CONFIG is asked what it tells', async () => {
+test('doctor() reports not-told for a server that disables INFO and CONFIG, as managed services do', async () => {
   await using server = await startRedis({
     args: [
       '--rename-command',
@@ -159,7 +159,7 @@ test('a server that rents itself out and refuses INFO and CONFIG is asked what i
   const report = await one.holdfast.doctor()
   expect(found(report, 'not-told')).toMatchObject([{ severity: 'note' }])
   expect(found(report, 'not-told')[0]?.what).toMatch(/INFO \(.*\), CONFIG GET \(.*\)/)
-  // Red locks ask for INFO in a script.
+  // Red locks call INFO in a script.
   expect(found(report, 'command-missing')[0]?.what).toBe('The server lacks these commands: info.')
   expect(codesIn(report).filter((code) => !code.startsWith('client-'))).toEqual([
     'command-missing',
@@ -169,7 +169,7 @@ test('a server that rents itself out and refuses INFO and CONFIG is asked what i
   expect(found(await plain.holdfast.doctor(), 'not-told')).toEqual([])
 })
 
-test('a clock that is off is found', async () => {
+test('doctor() reports a clock offset above `clockTolerance`', async () => {
   const clock = new ManualClock(Date.now() + 60_000)
   await using one = await member(IOREDIS_6, good.port, { clock })
   const report = await one.holdfast.doctor()
@@ -177,13 +177,13 @@ test('a clock that is off is found', async () => {
   expect(found(await one.holdfast.doctor({ clockTolerance: 120_000 }), 'clock-offset')).toEqual([])
 })
 
-describe('of the client', () => {
+describe('doctor() checking the client', () => {
   const codesOf = async (client: object, destroy: () => unknown): Promise<readonly FindingCode[]> => {
     await using one = memberOver(client, destroy)
     return codesIn(await one.holdfast.doctor()).filter((code) => code.startsWith('client-'))
   }
 
-  test('the settings that hurt are found with ioredis', async () => {
+  test('reports risky ioredis settings', async () => {
     const bad = new Redis(good.port, {
       maxRetriesPerRequest: null,
       keyPrefix: 'app:',
@@ -206,12 +206,12 @@ describe('of the client', () => {
     expect(await codesOf(fine, () => fine.disconnect())).toEqual([])
   })
 
-  test('nothing is found of one that we made: nobody has commands of his own there', async () => {
+  test('reports nothing about a client that Holdfast.connect() created', async () => {
     await using holdfast = await Holdfast.connect(good.url)
     expect(codesIn(await holdfast.doctor())).toEqual(['no-replica'])
   })
 
-  test('the settings that hurt are found with node-redis', async () => {
+  test('reports risky node-redis settings', async () => {
     const bad = createClient({ url: good.url, socket: { reconnectStrategy: false } })
     bad.on('error', () => undefined)
     await bad.connect()
@@ -230,14 +230,14 @@ describe('of the client', () => {
     expect(await codesOf(fine, () => fine.destroy())).toEqual([])
   })
 
-  test('a subscriber that is turned off is found', async () => {
+  test('reports a subscriber that is turned off', async () => {
     await using one = await member(IOREDIS_6, good.port, { subscriber: 'off' })
     expect(codesIn(await one.holdfast.doctor())).toContain('subscriber-off')
     await using heard = await member(IOREDIS_6, good.port)
     expect(codesIn(await heard.holdfast.doctor())).not.toContain('subscriber-off')
   })
 
-  test("a subscriber of the user's that is away is found, and one that is there is used and stays open", async () => {
+  test('reports an unreachable user-supplied subscriber, and leaves a working one open', async () => {
     const subscriber = new Redis(await freePort(), { retryStrategy: () => null })
     subscriber.on('error', () => undefined)
     await using one = await member(IOREDIS_6, good.port, { subscriber, commandTimeout: 300 })
@@ -250,7 +250,7 @@ describe('of the client', () => {
     subscriber.disconnect()
   })
 
-  test("a prefix of the client's is part of the names that are tried", async () => {
+  test('applies the keyPrefix of the client or of Holdfast to its probe keys', async () => {
     const rules = [
       'reset',
       'on',
@@ -274,7 +274,7 @@ describe('of the client', () => {
   })
 })
 
-test('a client with an open transaction gets no answer, and so a report without facts', async () => {
+test('doctor() reports not-told for every query while the client is inside MULTI', async () => {
   const client = new Redis(good.port)
   await using one = memberOver(client, () => client.disconnect())
   await client.multi({ pipeline: false })
@@ -285,7 +285,7 @@ test('a client with an open transaction gets no answer, and so a report without 
   expect(codesIn(await one.holdfast.doctor())).not.toContain('not-told')
 })
 
-test('a pool is examined, though it does not tell where it is connected to', async () => {
+test('doctor() checks a node-redis pool, although the pool exposes neither its address nor its settings', async () => {
   const pool = createClientPool({ url: good.url })
   pool.on('error', () => undefined)
   await pool.connect()
@@ -298,8 +298,8 @@ test('a pool is examined, though it does not tell where it is connected to', asy
   expect(report.places).toEqual(['the server'])
 })
 
-describe('asked', () => {
-  test('wrongly, it refuses before anything is sent', async () => {
+describe('doctor()', () => {
+  test('rejects invalid options without connecting', async () => {
     const holdfast = new Holdfast(new Redis({ lazyConnect: true }))
     const refusals: readonly (readonly [unknown, RegExp])[] = [
       [{ object: ['lock'] }, /Unknown key 'object' in doctor options/],
@@ -318,7 +318,7 @@ describe('asked', () => {
     await holdfast.close()
   })
 
-  test('of a closed Holdfast, or with a closed member, it says so', async () => {
+  test('rejects with HOLDFAST_CLOSED if the instance or a member is closed', async () => {
     const [open, closed] = [await Holdfast.connect('memory:'), await Holdfast.connect('memory:')]
     await closed.close()
     await expect(closed.doctor()).rejects.toMatchObject({ code: 'HOLDFAST_CLOSED' })
@@ -326,7 +326,7 @@ describe('asked', () => {
     await open.close()
   })
 
-  test('on the memory engine there is one note', async () => {
+  test('reports a single note for the memory store', async () => {
     const holdfast = await Holdfast.connect('memory:')
     const report = await holdfast.doctor()
     expect(report.findings.map(({ code, severity }) => [code, severity])).toEqual([['memory-engine', 'note']])
@@ -335,7 +335,7 @@ describe('asked', () => {
     await holdfast.close()
   })
 
-  test('several times at once, all get the same', async () => {
+  test('gives concurrent calls the same findings and leaves no keys behind', async () => {
     await using one = await member(NODE_REDIS_6, good.port)
     const reports = await Promise.all(Array.from({ length: 5 }, () => one.holdfast.doctor()))
     expect(new Set(reports.map((report) => codesIn(report).join()))).toHaveLength(1)
@@ -343,6 +343,6 @@ describe('asked', () => {
   })
 })
 
-test('codes are unique and sorted', () => {
+test('FINDING_CODES is sorted and has no duplicates', () => {
   expect([...new Set(FINDING_CODES)].sort()).toEqual(FINDING_CODES)
 })

@@ -1,14 +1,14 @@
-/** What tests of the doctor share: a Holdfast over a client of its own, and what was found. */
+/** Helpers for the doctor tests: a Holdfast with its own client, and accessors for findings. */
 import { Holdfast, type DoctorReport, type Finding, type FindingCode, type HoldfastOptions } from 'holdfast'
 import { open, type Settings, type Variant } from '../clients/variants.js'
 
-/** A Holdfast over a client of its own. */
+/** A Holdfast and its client. Disposing of it closes both. */
 export interface Member extends AsyncDisposable {
   readonly holdfast: Holdfast
   readonly client: object
 }
 
-/** Connects. */
+/** Opens a client and creates a Holdfast on it. */
 export async function member(
   variant: Variant,
   port: number,
@@ -18,7 +18,7 @@ export async function member(
   return memberOver(client.raw as object, () => client.destroy(), options)
 }
 
-/** The same over a client that is there. */
+/** Creates a Holdfast on an existing client. `destroy` closes the client on disposal. */
 export function memberOver(client: object, destroy: () => unknown, options: HoldfastOptions = {}): Member {
   const holdfast = new Holdfast(client, options)
   const dispose = async (): Promise<void> => {
@@ -28,12 +28,12 @@ export function memberOver(client: object, destroy: () => unknown, options: Hold
   return { holdfast, client, [Symbol.asyncDispose]: dispose }
 }
 
-/** The codes that were found, each once, by the alphabet. */
+/** Returns the report's distinct finding codes, sorted. */
 export function codesIn({ findings }: Pick<DoctorReport, 'findings'>): readonly FindingCode[] {
   return [...new Set(findings.map(({ code }) => code))].sort()
 }
 
-/** The findings with a code. */
+/** Returns the report's findings with the given code. */
 export function found({ findings }: Pick<DoctorReport, 'findings'>, code: FindingCode): readonly Finding[] {
   return findings.filter((finding) => finding.code === code)
 }

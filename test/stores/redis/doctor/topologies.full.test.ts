@@ -1,4 +1,4 @@
-/** Replicas, Sentinels, a cluster with a dead primary, and the members of a red lock. */
+/** The doctor against replicas, Sentinel, a cluster with a dead primary, and the members of a red lock. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { Redis } from 'ioredis'
 import { createSentinel } from 'redis'
@@ -15,14 +15,14 @@ import { codesIn, found, member, memberOver } from './stage.js'
 
 const LONG = 60_000
 
-describe('a primary with two replicas', () => {
+describe('doctor() on a primary with two replicas', () => {
   let servers: Replicas
   beforeAll(async () => {
     servers = await startReplicas()
   })
   afterAll(() => servers[Symbol.asyncDispose]())
 
-  test('is told that it may be left alone, and how many replicas know of a grant', async () => {
+  test('reports min-replicas-off and replication-any with the default settings', async () => {
     await using one = await member(IOREDIS_6, servers.primary.port)
     const report = await one.holdfast.doctor()
     expect(codesIn(report)).toEqual(expect.arrayContaining(['min-replicas-off', 'replication-any']))
@@ -32,7 +32,7 @@ describe('a primary with two replicas', () => {
     )
   })
 
-  test('is well if it stops without replicas and all of them know of each grant', async () => {
+  test('reports no replication problem with min-replicas-to-write and `acks: all`', async () => {
     await servers.primary.send('CONFIG', 'SET', 'min-replicas-to-write', 1)
     try {
       await using one = await member(NODE_REDIS_6, servers.primary.port, { replication: { acks: 'all' } })
@@ -51,7 +51,7 @@ describe('a primary with two replicas', () => {
   })
 
   test.each([IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2])(
-    'has its replicas asked, each by itself, over $name',
+    'reads replica-priority from each replica over $name',
     async (variant) => {
       for (const replica of servers.replicas) await replica.send('CONFIG', 'SET', 'replica-priority', 0)
       await using one = await member(variant, servers.primary.port)
@@ -63,7 +63,7 @@ describe('a primary with two replicas', () => {
     },
   )
 
-  test('is told that grants wait for nobody, or for more than there are', async () => {
+  test('reports an `acks` of 0, and an `acks` above the number of replicas', async () => {
     await using none = await member(IOREDIS_6, servers.primary.port, { replication: { acks: 0 } })
     expect(codesIn(await none.holdfast.doctor())).toContain('replication-off')
     await using many = await member(IOREDIS_6, servers.primary.port, { replication: { acks: 3 } })
@@ -72,7 +72,7 @@ describe('a primary with two replicas', () => {
     )
   })
 
-  test('is told of a user who may not WAIT', async () => {
+  test('reports a denied WAIT as a warning by default, and as an error if `acks` is set', async () => {
     await servers.primary.send(
       'ACL',
       'SETUSER',
@@ -92,7 +92,7 @@ describe('a primary with two replicas', () => {
     expect(found(await hard.holdfast.doctor(), 'acl-wait')).toMatchObject([{ severity: 'error' }])
   })
 
-  test('is told that it is a replica, if it is one', async () => {
+  test('reports not-primary if the client is connected to a replica', async () => {
     const [replica] = servers.replicas
     await using one = await member(IOREDIS_6, replica?.port ?? 0)
     const report = await one.holdfast.doctor()
@@ -104,7 +104,7 @@ describe('a primary with two replicas', () => {
     expect(codesIn(await well.holdfast.doctor())).not.toContain('not-primary')
   })
 
-  test('and its replica are no two members', async () => {
+  test('reports member-same-data if the primary and its replica are both red lock members', async () => {
     await using one = await member(IOREDIS_6, servers.primary.port)
     await using two = await member(NODE_REDIS_6, servers.replicas[0]?.port ?? 0)
     const report = await one.holdfast.doctor({ members: [one.holdfast, two.holdfast] })
@@ -112,8 +112,8 @@ describe('a primary with two replicas', () => {
   })
 })
 
-describe('the members of a red lock', () => {
-  test('are told if they are one server twice, and are all examined', async () => {
+describe('doctor() with red lock members', () => {
+  test('checks every member and reports two members on the same server', async () => {
     await using servers = await startMasters({ count: 2 })
     const [a = 0, b = 0] = servers.servers.map(({ port }) => port)
     await using one = await member(IOREDIS_6, a)
@@ -129,7 +129,7 @@ describe('the members of a red lock', () => {
     expect(codesIn(await one.holdfast.doctor()).filter((code) => code.startsWith('member-'))).toEqual([])
   })
 
-  test('are well if they are three, but that all are on one machine here', async () => {
+  test('reports only the shared host for three separate servers, and reports a member that is down', async () => {
     await using servers = await startMasters({ count: 3 })
     const all = await Promise.all(servers.servers.map(({ port }) => member(NODE_REDIS_6, port)))
     const [first] = all
@@ -146,7 +146,7 @@ describe('the members of a red lock', () => {
   })
 })
 
-test('behind Sentinels the primary is asked, and after a switch the new one', async () => {
+test('doctor() checks the current primary through Sentinel, before and after a failover', async () => {
   await using servers = await startSentinelGroup()
   const addresses = servers.sentinels.map(({ port }) => ({ host: '127.0.0.1', port }))
   const ioredis = new Redis({ sentinels: addresses, name: PRIMARY_NAME, failoverDetector: true })
@@ -168,22 +168,23 @@ test('behind Sentinels the primary is asked, and after a switch the new one', as
             !codesIn(report).includes('not-primary')
           )
         },
-        `the primary at ${String(port)} is asked`,
+        `the doctor checks the primary on port ${String(port)}`,
       )
   }
   await asked((await servers.primary()).port)
-  // A Sentinel client of node-redis does not tell its settings, and that is told.
+  // The node-redis Sentinel client does not expose its settings, which the doctor reports.
   expect(codesIn(await two.holdfast.doctor()).filter((code) => code.startsWith('client-'))).toEqual([
     'client-untold',
   ])
   await asked((await servers.failover()).port)
 }, 120_000)
 
-describe('a cluster', () => {
+describe('doctor() on a cluster', () => {
   let cluster: TestCluster
   let ports: readonly number[]
   beforeAll(async () => {
-    // A node that a busy machine keeps waiting is not to count as dead, which the doctor would tell.
+    // Use a long node timeout. On a busy machine a slow node would otherwise count as failed, and the doctor would report
+    // it.
     const patient = ['--cluster-node-timeout', '10000']
     cluster = await startCluster({
       ...{ replicas: 0, args: ['--cluster-require-full-coverage', 'no', ...patient] },
@@ -194,7 +195,7 @@ describe('a cluster', () => {
 
   const names = Object.keys(CLUSTER_CLIENTS)
 
-  test.each(names)('is asked node by node with %s, and nothing stays there', async (name) => {
+  test.each(names)('checks every primary over %s and leaves no keys behind', async (name) => {
     await using one = await clusterMember(name, cluster.port)
     const report = await one.holdfast.doctor()
     expect(report.places.map((place) => Number(place.split(':')[1])).sort()).toEqual([...ports].sort())
@@ -206,28 +207,31 @@ describe('a cluster', () => {
     for (const node of cluster.nodes) expect(await node.send('DBSIZE')).toBe(0)
   })
 
-  test.each(names)('is judged by the way that messages go with %s', async (name) => {
+  test.each(names)('reports sharded-differs over %s only if sharded pub/sub is off', async (name) => {
     await using off = await clusterMember(name, cluster.port, { shardedPubSub: 'off' })
     expect(found(await off.holdfast.doctor(), 'sharded-differs')).toHaveLength(3)
     await using on = await clusterMember(name, cluster.port, { shardedPubSub: 'on' })
     expect(found(await on.holdfast.doctor(), 'sharded-differs')).toEqual([])
   })
 
-  test.each(names)('answers questions by key and by address, each node for itself, with %s', async (name) => {
-    const client = await CLUSTER_CLIENTS[name]?.(cluster.port)
-    const port = createAdapter(client?.raw)
-    await eventually(() => port.readiness === 'ready', 'a client that is ready')
-    for (const key of ['a', 'b', 'c', 'd', 'e']) {
-      const primary = await cluster.primaryOf(slotOf(key))
-      const id = await primary.send('CLUSTER', 'MYID')
-      for (let i = 0; i < 5; i += 1) expect(await port.query(['CLUSTER', 'MYID'], key)).toBe(id)
-      expect(await port.queryAt(`127.0.0.1:${String(primary.port)}`, ['CLUSTER', 'MYID'])).toBe(id)
-    }
-    await expect(port.queryAt('127.0.0.1:1', ['PING'])).rejects.toMatchObject({ kind: 'connection' })
-    client?.destroy()
-  })
+  test.each(names)(
+    'relies on the %s adapter to route a query to a node by key or by address',
+    async (name) => {
+      const client = await CLUSTER_CLIENTS[name]?.(cluster.port)
+      const port = createAdapter(client?.raw)
+      await eventually(() => port.readiness === 'ready', 'the client is ready')
+      for (const key of ['a', 'b', 'c', 'd', 'e']) {
+        const primary = await cluster.primaryOf(slotOf(key))
+        const id = await primary.send('CLUSTER', 'MYID')
+        for (let i = 0; i < 5; i += 1) expect(await port.query(['CLUSTER', 'MYID'], key)).toBe(id)
+        expect(await port.queryAt(`127.0.0.1:${String(primary.port)}`, ['CLUSTER', 'MYID'])).toBe(id)
+      }
+      await expect(port.queryAt('127.0.0.1:1', ['PING'])).rejects.toMatchObject({ kind: 'connection' })
+      client?.destroy()
+    },
+  )
 
-  test('has no nodes that could be members of a red lock', async () => {
+  test('reports cluster nodes used as red lock members, which the red lock also rejects', async () => {
     const members = await Promise.all(ports.map((port) => member(IOREDIS_6, port)))
     const [one] = members
     const report = await one?.holdfast.doctor({ members: members.map(({ holdfast }) => holdfast) })
@@ -242,7 +246,7 @@ describe('a cluster', () => {
     for (const each of members) await each[Symbol.asyncDispose]()
   })
 
-  test('tells of rights at each of its nodes', async () => {
+  test('reports missing permissions for each node', async () => {
     for (const node of cluster.nodes) await node.send('ACL', 'SETUSER', 'default', '-zadd')
     try {
       await using one = await clusterMember('ioredis 6', cluster.port)
@@ -258,7 +262,7 @@ describe('a cluster', () => {
   })
 
   test(
-    'with a dead primary is told of it, and of the others',
+    'reports a dead primary as unreachable and still checks the others',
     async () => {
       const members = await Promise.all(
         names.map((name) => clusterMember(name, cluster.port, { commandTimeout: 1_000 })),
@@ -281,7 +285,7 @@ describe('a cluster', () => {
       const [live] = cluster.nodes.filter(({ running }) => running)
       await eventually(
         async () => String(await live?.send('CLUSTER', 'INFO')).includes('cluster_slots_fail:5'),
-        'the others have seen it',
+        'the other nodes have marked the primary as failed',
       )
       const report = await members[0]?.holdfast.doctor({ objects: ['lock'] })
       expect(found(report ?? { findings: [] }, 'cluster-incomplete')).toHaveLength(2)

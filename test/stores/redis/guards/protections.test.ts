@@ -1,6 +1,6 @@
 /**
- * Two holders add an element to one set: each reads the whole set and writes it back. The first one's lease ends while
- * it works, at every possible place, and the second one comes; every order of their steps is tried, none by chance.
+ * Two holders each add an element to a set by reading it and writing it back. Holder A's lease expires while it works,
+ * and holder B acquires the lock. The tests run every interleaving of their steps, under four levels of protection.
  */
 import { Redis } from 'ioredis'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
@@ -13,9 +13,9 @@ import {
 } from '../../../../src/index.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
 
-/** What stands between the set and a holder whose time is over. */
+/** How the set is protected from a holder whose lease has expired. */
 interface Protection {
-  /** The holder asks its lease right before it writes. */
+  /** Whether the holder checks `lease.held` just before it writes. */
   readonly checks: boolean
   read(lease: FencedLease): Promise<string>
   write(lease: FencedLease, set: string): Promise<void>
@@ -43,7 +43,7 @@ afterAll(async () => {
   await server.stop()
 })
 
-/** All orders in which the steps of two can follow each other. */
+/** Returns every interleaving of two sequences of steps. */
 function merges(one: readonly Step[], other: readonly Step[]): Step[][] {
   const [first, ...rest] = one
   const [second, ...others] = other
@@ -62,7 +62,7 @@ const plain = (key: string, checks: boolean): Protection => ({
   },
 })
 
-/** The fence as it is mostly told of: whoever writes brings a token, and nobody asks those who read. */
+/** Fencing as it is usually described: writes carry a token and reads do not. */
 const fencedOnWrite = (key: string): Protection => ({
   checks: true,
   read: async () => (await redis.hget(key, 'value')) ?? '',
@@ -81,7 +81,7 @@ interface Outcome {
   readonly lost: readonly string[]
 }
 
-/** One holder at work: what it has read, and whether its lease said that it may write. */
+/** One holder's state: the value that it has read, and whether it may still write. */
 class Holder {
   readonly element: string
   readonly lease: FencedLease
@@ -107,7 +107,7 @@ class Holder {
     if (this.#protection.checks && !this.lease.held) this.#may = false
   }
 
-  /** Whether the store has acknowledged it. */
+  /** Returns whether the store acknowledged the write. */
   async write(): Promise<boolean> {
     if (!this.#may) return false
     return this.#protection.write(this.lease, this.#seen + this.element).then(
@@ -120,7 +120,7 @@ class Holder {
   }
 }
 
-/** Plays the steps in this order. */
+/** Runs the steps in the given order and reports which writes were acknowledged, refused and lost. */
 async function play(order: readonly Step[], protect: (key: string) => Protection): Promise<Outcome> {
   stories += 1
   const protection = protect(`set:${stories}`)
@@ -132,7 +132,7 @@ async function play(order: readonly Step[], protect: (key: string) => Protection
   const acknowledged: string[] = []
   const refused: string[] = []
   const write = async (holder: Holder | undefined) => {
-    if (holder === undefined) throw new Error('a step before its holder')
+    if (holder === undefined) throw new Error('Holder B ran a step before it acquired the lock')
     ;((await holder.write()) ? acknowledged : refused).push(holder.element)
   }
   const steps: Record<Step, () => Promise<void> | undefined> = {
@@ -148,7 +148,7 @@ async function play(order: readonly Step[], protect: (key: string) => Protection
     'B writes': () => write(b),
   }
   for (const step of order) await steps[step]()
-  // Whoever looks at the end is the newest.
+  // The final read needs the newest token.
   clock.block(LEASE_MS)
   const end = await protection.read(await lock.acquire())
   await holdfast.close({ drain: 0 })
@@ -158,7 +158,7 @@ async function play(order: readonly Step[], protect: (key: string) => Protection
 async function comes(lock: FencedLock, clock: ManualClock): Promise<FencedLease> {
   clock.block(LEASE_MS)
   const lease = await lock.tryAcquire({ leaseTime: LEASE_MS })
-  if (lease === null) throw new Error('the lease of the first one has not ended')
+  if (lease === null) throw new Error('The lease of holder A has not expired')
   return lease
 }
 
@@ -169,23 +169,24 @@ const PROTECTIONS = {
   'and the fence sealed by reads': sealedOnRead,
 } satisfies Record<string, (key: string) => Protection>
 
-describe('a lock whose first holder is late', () => {
+describe('a read-modify-write whose first holder outlives its lease', () => {
   const orders = merges(FIRST, SECOND)
 
-  test('over all orders of the steps, only the fence that reads seal loses nothing that was acknowledged', async () => {
+  test('loses no acknowledged write in any interleaving only if both reads and writes are fenced', async () => {
     const losses: Record<string, number> = {}
     for (const [name, protect] of Object.entries(PROTECTIONS)) {
       losses[name] = 0
       for (const order of orders) {
         const { acknowledged, lost } = await play(order, protect)
         if (lost.length > 0) losses[name] += 1
-        // The protection must not be that nobody can write.
+        // A protection that refuses every write must not pass.
         expect(acknowledged, order.join(', ')).toContain('b')
       }
     }
     expect(orders).toHaveLength(20)
-    // Without a fence all but the five in which one is done before the other reads. The lease's word leaves those in
-    // which the first has asked before its time was over, and the fence on writes the one of them that follows.
+    // With the lock alone, only the five orders in which one holder finishes before the other reads are safe. The lease
+    // check leaves two orders, in which A checks before its lease expires. Fenced writes leave the one that is tested
+    // below.
     expect(losses).toEqual({
       'lock only': 15,
       'and the lease asked before the write': 2,
@@ -194,10 +195,10 @@ describe('a lock whose first holder is late', () => {
     })
   })
 
-  // The new holder has read, and not yet written: on writes alone nobody has shown the store its token.
+  // A writes after B has read but before B writes. If only writes are fenced, the store has not yet seen B's token.
   const losing: readonly Step[] = ['A reads', 'A checks', 'B comes', 'B reads', 'A writes', 'B writes']
 
-  test('a fence on writes alone takes a write between the read and the write of the next holder, which is lost', async () => {
+  test("loses the stale holder's acknowledged write if only writes are fenced", async () => {
     expect(await play(losing, fencedOnWrite)).toEqual({
       acknowledged: ['a', 'b'],
       refused: [],
@@ -205,7 +206,7 @@ describe('a lock whose first holder is late', () => {
     })
   })
 
-  test('sealed by the read, the store refuses that write', async () => {
+  test("has the stale holder's write refused if reads are fenced too", async () => {
     expect(await play(losing, sealedOnRead)).toEqual({ acknowledged: ['b'], refused: ['a'], lost: [] })
   })
 })

@@ -30,7 +30,7 @@ afterAll(async () => {
 let names = 0
 const freshKey = () => `guarded:${++names}`
 
-describe.for(VARIANTS)('a guarded value, over $name', (variant) => {
+describe.for(VARIANTS)('a RedisGuard value over $name', (variant) => {
   let client: OpenClient
   let guard: RedisGuard
 
@@ -55,7 +55,7 @@ describe.for(VARIANTS)('a guarded value, over $name', (variant) => {
     floor,
   })
 
-  test('is null at first, and what was written last from then on', async () => {
+  test('reads null at first, and then the last value written', async () => {
     const { value } = make()
     expect(await value.read(1)).toBeNull()
     await value.write(1, 'one')
@@ -66,7 +66,7 @@ describe.for(VARIANTS)('a guarded value, over $name', (variant) => {
     expect(await value.read(4)).toBe('Zürich – 東京 \0 🦊')
   })
 
-  test('refuses lower tokens after a write, for reading, writing and removing, and changes nothing', async () => {
+  test('rejects a read, write or remove with a lower token than the last write, and changes nothing', async () => {
     const { key, value } = make()
     await value.write(5, 'five')
     const before = await peer.command('HGETALL', key)
@@ -76,7 +76,7 @@ describe.for(VARIANTS)('a guarded value, over $name', (variant) => {
     expect(await peer.command('HGETALL', key)).toEqual(before)
   })
 
-  test('is sealed by a read: who held the lock before can write no more', async () => {
+  test('rejects a write with a lower token than the last read', async () => {
     const { key, value } = make()
     await value.write(1, 'one')
     expect(await value.read(2)).toBe('one')
@@ -84,14 +84,14 @@ describe.for(VARIANTS)('a guarded value, over $name', (variant) => {
     expect(await value.read(2)).toBe('one')
   })
 
-  test('is sealed before there is a value, too', async () => {
+  test('records the token of a read even before the first write', async () => {
     const { key, value } = make()
     expect(await value.read(2)).toBeNull()
     await expect(value.write(1, 'late')).rejects.toMatchObject(stale(key, 1, 2))
     expect(await value.read(2)).toBeNull()
   })
 
-  test('is gone when it was removed, but for the floor', async () => {
+  test('keeps the highest token after remove()', async () => {
     const { key, value } = make()
     await value.write(2, 'two')
     await value.remove(3)
@@ -100,7 +100,7 @@ describe.for(VARIANTS)('a guarded value, over $name', (variant) => {
     expect(await value.read(3)).toBeNull()
   })
 
-  test('tells tokens apart up to 2^53−1', async () => {
+  test('compares tokens exactly up to 2^53−1', async () => {
     const { key, value } = make()
     const high = Number.MAX_SAFE_INTEGER
     await value.write(high - 1, 'almost')
@@ -111,26 +111,29 @@ describe.for(VARIANTS)('a guarded value, over $name', (variant) => {
   test.for([
     ['a string', ['SET'], ['theirs']],
     ['a hash without a token', ['HSET'], ['colour', 'theirs']],
-    ['a hash whose token is none', ['HSET'], ['token', 'theirs']],
-    ['a hash whose token is no number', ['HSET'], ['token', 'nan']],
+    ['a hash whose token is text', ['HSET'], ['token', 'theirs']],
+    ['a hash whose token is "nan"', ['HSET'], ['token', 'nan']],
     ['a hash whose token is hexadecimal', ['HSET'], ['token', '0x10']],
     ['a hash whose token has an exponent', ['HSET'], ['token', '1e3']],
     ['a hash whose token is negative', ['HSET'], ['token', '-5']],
-    ['a hash whose token cannot be told exactly', ['HSET'], ['token', '9007199254740993']],
+    ['a hash whose token is not a safe integer', ['HSET'], ['token', '9007199254740993']],
     ['a hash with a token among other fields', ['HSET'], ['token', '3', 'colour', 'red']],
     ['a hash with a value and no token', ['HSET'], ['value', 'theirs']],
-  ] as const)('is not made of %s of somebody else', async ([, [command], words]) => {
-    const { key, value } = make()
-    await peer.command(command, key, ...words)
-    const before = await peer.command('DUMP', key)
-    for (const access of [() => value.read(9), () => value.write(9, 'ours'), () => value.remove(9)])
-      await expect(access()).rejects.toMatchObject({ code: 'HOLDFAST_WRONG_TYPE', key })
-    expect(await peer.command('DUMP', key)).toEqual(before)
-  })
+  ] as const)(
+    'rejects with HOLDFAST_WRONG_TYPE and changes nothing if the key holds %s',
+    async ([, [command], words]) => {
+      const { key, value } = make()
+      await peer.command(command, key, ...words)
+      const before = await peer.command('DUMP', key)
+      for (const access of [() => value.read(9), () => value.write(9, 'ours'), () => value.remove(9)])
+        await expect(access()).rejects.toMatchObject({ code: 'HOLDFAST_WRONG_TYPE', key })
+      expect(await peer.command('DUMP', key)).toEqual(before)
+    },
+  )
 
-  // valkey-glide puts nothing before keys.
+  // valkey-glide has no key prefix option.
   if (variant.library !== 'valkey-glide') {
-    test("goes by the prefix of the user's client", async () => {
+    test("applies the client's keyPrefix (checked for ioredis only)", async () => {
       if (variant.library === 'node-redis') return
       const prefixed = await open(variant, server.port, { keyPrefix: 'shop:' })
       const own = new RedisGuard(prefixed.raw as object)
@@ -143,7 +146,7 @@ describe.for(VARIANTS)('a guarded value, over $name', (variant) => {
     })
   }
 
-  test('tells by UnavailableError that a server does not answer, and then what is known', async () => {
+  test('rejects with HOLDFAST_UNAVAILABLE and outcome `unknown` on a timeout, or `not-applied` once closed', async () => {
     const slow = await startRedis()
     const other = await open(variant, slow.port)
     const own = new RedisGuard(other.raw as object, { commandTimeout: 100 })
@@ -163,11 +166,12 @@ describe.for(VARIANTS)('a guarded value, over $name', (variant) => {
     await slow.stop()
   })
 
-  test('waits within its time for a client that connects, and leaves nothing in its queue', async () => {
+  test('waits up to `commandTimeout` for a reconnect, and never sends a timed-out write later', async () => {
     const down = await startRedis()
     const other = await open(variant, down.port)
     const own = new RedisGuard(other.raw as object, { commandTimeout: 200 })
-    // In good order: a server that is killed may take a link and reset it, after which node-redis 5 says `ready` for ever.
+    // Shut down cleanly. A killed server can accept a connection and reset it, after which node-redis 5 stays `ready`
+    // forever.
     await down.send('SHUTDOWN', 'NOSAVE').catch(() => undefined)
     await down.kill()
     const refused = () =>
@@ -179,9 +183,9 @@ describe.for(VARIANTS)('a guarded value, over $name', (variant) => {
           (error: unknown) => error,
         )
     await expect(refused()).resolves.toMatchObject({ code: 'HOLDFAST_UNAVAILABLE' })
-    // As soon as the client has noticed.
+    // The outcome becomes `not-applied` once the client has noticed the disconnect.
     const unsent = async () => ((await refused()) as { outcome?: unknown }).outcome === 'not-applied'
-    await eventually(unsent, 'a write that was surely not sent')
+    await eventually(unsent, 'a write is rejected without being sent')
     await down.start()
     const patient = new RedisGuard(other.raw as object, { commandTimeout: 20_000 })
     expect(await patient.value('x').read(1)).toBeNull()
@@ -192,17 +196,20 @@ describe.for(VARIANTS)('a guarded value, over $name', (variant) => {
   })
 })
 
-describe('bad arguments are refused before any I/O', () => {
-  // Never connected.
+describe('RedisGuard, before any I/O,', () => {
+  // This client never connects.
   const client = IOREDIS_6.create(1).raw as object
   const value = new RedisGuard(client).value('x')
 
-  test.for([undefined, null, '1', NaN, 0, -1, 1.5, 2 ** 53, Infinity])('the token %s', async (token) => {
-    await expect(value.read(token as number)).rejects.toThrow(/A token must be/)
-    await expect(value.write(token as number, 'x')).rejects.toThrow(/A token must be/)
-  })
+  test.for([undefined, null, '1', NaN, 0, -1, 1.5, 2 ** 53, Infinity])(
+    'rejects the token %s',
+    async (token) => {
+      await expect(value.read(token as number)).rejects.toThrow(/A token must be/)
+      await expect(value.write(token as number, 'x')).rejects.toThrow(/A token must be/)
+    },
+  )
 
-  test('values, names, options and clients', async () => {
+  test('rejects invalid values, names, options and clients', async () => {
     for (const bad of [undefined, null, 5, {}, 'half a \ud83e pair'])
       await expect(value.write(1, bad as string)).rejects.toThrow(/The value must be a valid string/)
     for (const bad of ['', 5, undefined, '\ud83e'])

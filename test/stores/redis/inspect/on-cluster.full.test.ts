@@ -1,4 +1,4 @@
-/** `holdfast.locks()` where each primary has some of the locks, and a process tells of itself on one of them only. */
+/** `holdfast.locks()` on a cluster, where every primary has locks but only one has the holder's presence record. */
 import type { LockInUse } from 'holdfast'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { slotOf } from '../../../../src/stores/redis/clients/slot.js'
@@ -11,7 +11,7 @@ beforeAll(async () => {
 }, 60_000)
 afterAll(() => cluster[Symbol.asyncDispose]())
 
-/** The first name of `job:0`, `job:1` … that each primary has. */
+/** Returns one name of the form `job:N` for each primary. */
 async function oneOfEach(): Promise<readonly string[]> {
   const names = new Map<unknown, string>()
   for (let i = 0; names.size < cluster.nodes.length; i += 1) {
@@ -23,7 +23,7 @@ async function oneOfEach(): Promise<readonly string[]> {
 }
 
 it.each(Object.keys(CLUSTER_CLIENTS))(
-  'over %s it finds those of all primaries, and who has them',
+  'locks() over %s lists the locks on all cluster primaries, with their holders',
   async (client) => {
     await using one = await member(client, cluster.port, { identity: { name: 'billing' } })
     await using other = await member(client, cluster.port, { identity: { name: 'reports' } })

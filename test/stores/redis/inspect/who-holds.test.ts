@@ -1,4 +1,4 @@
-/** Who holds a lock, and who waits for it, as others see that. */
+/** How `holder()`, `locks()` and `held()` report the holders and waiters of a lock. */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { hostname } from 'node:os'
 import { Redis } from 'ioredis'
@@ -17,7 +17,7 @@ import { eventually } from '../../../support/eventually.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
 
 const BILLING: HoldfastOptions = { identity: { name: 'billing', version: '1.2' } }
-/** As Redisson's owners are, of a process that tells nothing. */
+/** An owner ID in Redisson's format, which has no presence record. */
 const JAVA = '285475da-9152-4c83-822a-67ee2f116a79:52'
 
 const nothing = (): void => undefined
@@ -36,7 +36,7 @@ afterAll(() => server.stop())
 
 type Open = (options?: HoldfastOptions) => Promise<Holdfast>
 
-/** Several on one store. */
+/** For each store, creates a function that opens instances which share that store. */
 const STORES: Readonly<Record<string, () => Open>> = {
   redis: () => (options) => {
     const client = new Redis({ host: '127.0.0.1', port: server.port })
@@ -63,16 +63,16 @@ async function all(holdfast: Holdfast, options?: LocksOptions): Promise<LockInUs
   return found.sort((one, other) => (one.name < other.name ? -1 : 1))
 }
 
-/** How often the names on the server were looked through. */
+/** Returns the number of SCAN calls that the server has received. */
 async function scansOf(store: string): Promise<number> {
   if (store === 'memory') return 0
   return Number(/cmdstat_scan:calls=(\d+)/.exec(String(await server.send('INFO', 'commandstats')))?.[1] ?? 0)
 }
 
-describe.each(Object.keys(STORES))('on %s', (store) => {
+describe.each(Object.keys(STORES))('inspecting locks on the %s store', (store) => {
   const open = (): Open => (STORES[store] as () => Open)()
 
-  it('the holder is known from the first grant on, and named where somebody waits in vain', async () => {
+  it('holder() and the wait timeout error name the holding process right after its first grant', async () => {
     const make = open()
     const [one, other] = [await make(BILLING), await make()]
     const lease = await one.lock('job').acquire()
@@ -91,7 +91,7 @@ describe.each(Object.keys(STORES))('on %s', (store) => {
     expect(await other.lock('job').holder()).toBeUndefined()
   })
 
-  it('all locks are found, with holders and those who wait', async () => {
+  it('locks() lists each kind of lock with its holders and waiters', async () => {
     const make = open()
     const [one, other] = [await make(BILLING), await make({ identity: { name: 'reports' } })]
     await one.lock('a:lock').acquire()
@@ -110,7 +110,7 @@ describe.each(Object.keys(STORES))('on %s', (store) => {
       const [fair, lock, permits] = await all(other, { pattern: 'a:[lfp]*' })
       const told = permits?.holders.every((holder) => holder.process !== undefined)
       return told === true && fair?.queue[0]?.since !== undefined && lock?.queue.length === 1
-    }, 'both are told to wait, and who has the permits')
+    }, 'both waiters and the permit holder are published')
     const found = await all(other, { pattern: 'a:*' })
     expect(found.map(({ name, type }) => [name, type])).toEqual([
       ['a:fair', 'fairLock'],
@@ -128,7 +128,7 @@ describe.each(Object.keys(STORES))('on %s', (store) => {
     expect(waiting).toEqual([['reports'], ['reports'], [], [], [], []])
   }, 20_000)
 
-  it('the prefix of one Holdfast is no part of the names, and others are not among them', async () => {
+  it("locks() strips the instance's keyPrefix and omits locks outside it", async () => {
     const make = open()
     const [one, other] = [await make({ keyPrefix: 'one*:' }), await make()]
     await one.lock('x').acquire()
@@ -137,7 +137,7 @@ describe.each(Object.keys(STORES))('on %s', (store) => {
     expect((await all(other)).map(({ name }) => name)).toEqual(['one*:x', 'one: x'])
   })
 
-  it('one name is found without looking at all others, whatever characters it has', async () => {
+  it('locks() finds an exact name with escaped glob characters without scanning for locks', async () => {
     const make = open()
     const holdfast = await make({ keyPrefix: 'a*:' })
     const name = 'orders[42]?*'
@@ -145,26 +145,26 @@ describe.each(Object.keys(STORES))('on %s', (store) => {
     const scans = await scansOf(store)
     const found = await all(holdfast, { pattern: name.replace(/[\\*?[\]]/g, '\\$&') })
     expect(found.map((lock) => lock.name)).toEqual([name])
-    // Those who tell of their process are looked for, and nothing else.
+    // The only scan allowed is the one for presence records.
     expect((await scansOf(store)) - scans).toBeLessThanOrEqual(1)
     expect(await all(holdfast, { pattern: 'orders' })).toEqual([])
   })
 
-  it('many that wait for one lock do not hide those of another', async () => {
+  it('locks() lists up to 100 waiters of a crowded lock and still lists the waiters of another', async () => {
     const make = open()
     const [one, other] = [await make(), await make({ identity: { name: 'reports' } })]
     for (const name of ['crowded', 'quiet']) await one.lock(name).acquire()
     const names = [...Array.from({ length: 120 }, () => 'crowded'), 'quiet', 'quiet']
     for (const name of names) void other.lock(name).acquire({ waitTime: 20_000 }).catch(nothing)
     const queues = async (): Promise<LockInUse['queue'][]> => (await all(one)).map(({ queue }) => queue)
-    await eventually(async () => (await queues())[1]?.length === 2, 'both are told to wait')
+    await eventually(async () => (await queues())[1]?.length === 2, 'both waiters are published')
     const [crowded, quiet] = await queues()
     expect(crowded).toHaveLength(100)
     for (const waiter of quiet ?? [])
       expect(waiter).toMatchObject({ process: { name: 'reports' }, since: expect.any(Number) as number })
   }, 20_000)
 
-  it('a holder reports which kind of lock it acquired', async () => {
+  it('locks() reports the kind of lock that each holder acquired', async () => {
     const make = open()
     const [one, other] = [await make(), await make()]
     await one.lock('a').acquire()
@@ -174,7 +174,7 @@ describe.each(Object.keys(STORES))('on %s', (store) => {
     expect(await kinds()).toEqual(['lock', 'leader'])
   })
 
-  it('one that tells nothing is not known, and holds all the same', async () => {
+  it('a holder with `identity: false` is reported by its owner ID only', async () => {
     const make = open()
     const [one, other] = [await make({ identity: false }), await make()]
     const lease = await one.lock('quiet').acquire()
@@ -183,7 +183,7 @@ describe.each(Object.keys(STORES))('on %s', (store) => {
   })
 })
 
-it('what a Holdfast holds and waits for is told with its places', async () => {
+it("held() lists an instance's holds and waits with their call sites", async () => {
   const open = STORES['memory']?.() as Open
   const [one, other] = [await open(), await open()]
   await other.lock('busy').acquire()
@@ -207,10 +207,10 @@ it('what a Holdfast holds and waits for is told with its places', async () => {
   }
 })
 
-describe('on a server', () => {
+describe('holder information on Redis', () => {
   const keys = async (): Promise<unknown> => server.send('KEYS', 'holdfast_process:*')
 
-  it('it costs one command for many locks, has a TTL, and is gone after close', async () => {
+  it('is written once for many locks, has a TTL, and is deleted on close()', async () => {
     const open = STORES['redis']?.() as Open
     const holdfast = await open(BILLING)
     await server.send('CONFIG', 'RESETSTAT')
@@ -222,7 +222,7 @@ describe('on a server', () => {
     expect(await keys()).toEqual([])
   })
 
-  it('a Java holder shows its id', async () => {
+  it('has only the owner ID, hold count and TTL for a Redisson holder', async () => {
     const open = STORES['redis']?.() as Open
     const holdfast = await open()
     await server.send('HSET', 'theirs', JAVA, 1)
@@ -235,7 +235,7 @@ describe('on a server', () => {
     })
   })
 
-  it('what another program calls itself stays text in errors and warnings', async () => {
+  it('has control characters in an owner ID replaced in errors and warnings', async () => {
     const open = STORES['redis']?.() as Open
     const holdfast = await open({ longWait: 100 })
     const told: string[] = []
@@ -252,7 +252,7 @@ describe('on a server', () => {
     expect(told).toContainEqual(expect.stringContaining('held by cron?[2J?ERROR ? (no TTL)'))
   })
 
-  it('who may not tell or ask keeps its locks', async () => {
+  it('is optional: locks work if the ACL denies presence records', async () => {
     await server.send('ACL', 'SETUSER', 'old', 'reset', 'on', '>pw', ...rulesFor('lock'))
     const clients = [1, 2].map(
       () => new Redis({ host: '127.0.0.1', port: server.port, username: 'old', password: 'pw' }),
@@ -267,8 +267,8 @@ describe('on a server', () => {
   })
 })
 
-describe('in trouble', () => {
-  it('a steady hold is told of once in a while, and not each second', async () => {
+describe('inspecting locks on Redis', () => {
+  it('an unchanged hold does not rewrite the presence record every second', async () => {
     const open = STORES['redis']?.() as Open
     const holdfast = await open(BILLING)
     await holdfast.lock('steady').acquire()
@@ -278,7 +278,7 @@ describe('in trouble', () => {
     expect(String(await server.send('INFO', 'commandstats'))).not.toContain('cmdstat_set:')
   })
 
-  it('names that the user has no right to are left out', async () => {
+  it('locks() omits keys that the ACL denies', async () => {
     const open = STORES['redis']?.() as Open
     await (await open()).lock('secret:x').acquire()
     await server.send('ACL', 'SETUSER', 'app', 'reset', 'on', '>pw', ...rulesFor('lock', 'identity', 'locks'))
@@ -293,7 +293,7 @@ describe('in trouble', () => {
     }
   })
 
-  it('one name can be looked at without the right to look for others, but not without that to look', async () => {
+  it('locks() needs SCAN permission only for a pattern, but TYPE permission even for an exact name', async () => {
     const open = STORES['redis']?.() as Open
     const { owner } = await (await open(BILLING)).lock('app:x').acquire()
     const rules = rulesFor('lock', 'identity', 'locks').filter((rule) => rule !== '+scan')
@@ -312,7 +312,7 @@ describe('in trouble', () => {
     }
   })
 
-  it('a look ends with the Holdfast, and closing does not wait for a server that is silent', async () => {
+  it('close() ends a running locks() iteration, and does not wait for an unresponsive server', async () => {
     const open = STORES['redis']?.() as Open
     const holdfast = await open()
     await Promise.all(Array.from({ length: 30 }, (_, i) => holdfast.lock(`many:${String(i)}`).acquire()))

@@ -1,4 +1,4 @@
-/** A cluster's databases: Valkey 9 may have several, and others say themselves that they have one. */
+/** Database numbers in a cluster. Valkey 9 supports several databases; other servers refuse SELECT. */
 import { expect, test } from 'vitest'
 import { connectTo } from '../../../../src/stores/redis/clients/connect.js'
 import { Holdfast } from '../../../../src/index.js'
@@ -8,14 +8,14 @@ import { findCompareAndDelete } from '../../../support/native-commands.js'
 import { freePort } from '../../../support/ports.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
 
-/** A cluster of one node. */
+/** Starts a single-node cluster. */
 async function startOne(args: readonly string[]): Promise<RedisServer> {
   const own = ['--cluster-enabled', 'yes', '--cluster-announce-ip', '127.0.0.1']
   const server = await startRedis({ args: [...own, '--cluster-port', String(await freePort()), ...args] })
   await server.send('CLUSTER', 'ADDSLOTSRANGE', 0, 16_383)
   const isWhole = async (): Promise<boolean> =>
     String(await server.send('CLUSTER', 'INFO')).includes('cluster_state:ok')
-  await eventually(isWhole, 'a cluster in good order')
+  await eventually(isWhole, 'the cluster state is ok')
   return server
 }
 
@@ -25,7 +25,7 @@ async function hasSeveral(): Promise<boolean> {
 }
 
 test.each(['redis', '@valkey/valkey-glide'])(
-  '%s takes its locks in the one that is asked for',
+  '%s uses the cluster database named in the URL, or fails to connect if the server has only one',
   async (library) => {
     const several = await hasSeveral()
     await using server = await startOne(several ? ['--cluster-databases', '3'] : [])
@@ -40,9 +40,9 @@ test.each(['redis', '@valkey/valkey-glide'])(
     const [one, other] = [new Holdfast(own.client), new Holdfast(own.client)]
     const lease = await one.lock('a').acquire()
     expect(await server.send('INFO', 'keyspace')).toMatch(/^db2:keys=/m)
-    // The connection for messages and for questions is in that database, too.
+    // The subscriber and query connections must work with that database too.
     const next = other.lock('a').acquire({ pollInterval: 600_000 })
-    await eventually(() => other.stats().waiting > 0, 'somebody waits')
+    await eventually(() => other.stats().waiting > 0, 'the second instance is waiting')
     await lease.release()
     expect(await (await next).release()).toBe('released')
     await Promise.all([one.close(), other.close()])
@@ -50,7 +50,7 @@ test.each(['redis', '@valkey/valkey-glide'])(
   },
 )
 
-test('ioredis says that it knows one only', async () => {
+test('connecting ioredis to a cluster database other than 0 fails and names the clients that support it', async () => {
   const find = async (name: string): Promise<unknown> =>
     name === 'ioredis' ? await import('ioredis') : undefined
   await expect(connectTo('redis+cluster://127.0.0.1:1/2', 600_000, find)).rejects.toThrow(

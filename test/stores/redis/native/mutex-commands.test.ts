@@ -1,4 +1,7 @@
-/** The mutex by the server's own compare-and-delete and compare-and-set: the same outcomes as by script. */
+/**
+ * The mutex on the server's native compare-and-delete and compare-and-set commands gives the same outcomes as
+ * with Lua.
+ */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { describe, expect, test } from 'vitest'
 import type { Mutex } from '../../../../src/index.js'
@@ -6,13 +9,13 @@ import { openScene, type Scene } from '../../../faults/support/fixture.js'
 import { eventually } from '../../../support/eventually.js'
 import { findCompareAndDelete } from '../../../support/native-commands.js'
 
-/** A mutex of a Holdfast that knows already that the commands are there. */
+/** Returns a mutex whose Holdfast has already detected the native commands. */
 async function ready(scene: Scene, name: string, client?: object): Promise<Mutex> {
   const mutex = scene.holdfast({}, client).mutex(name)
   await eventually(async () => {
     await (await mutex.acquire()).release()
     return (await forms(scene)).deletes > 0
-  }, 'the commands are used')
+  }, 'the native commands are in use')
   await scene.forgetCalls()
   return mutex
 }
@@ -24,7 +27,7 @@ async function forms(scene: Scene): Promise<{ deletes: number; sets: number; scr
   return { deletes: of('delifeq', 'delex'), sets: of('set'), scripts: of('evalsha', 'eval') }
 }
 
-test('a release is one command and its message, and no script', async () => {
+test('a native mutex release sends one delete command and a message, and runs no script', async () => {
   await using scene = await openScene()
   const mutex = await ready(scene, 'm')
   const heard: string[] = []
@@ -36,11 +39,11 @@ test('a release is one command and its message, and no script', async () => {
   expect(await lease.release()).toBe('released')
   expect(await forms(scene)).toEqual({ deletes: 1, sets: 0, scripts: 0 })
   expect(await scene.command('EXISTS', 'm')).toBe(0)
-  await eventually(() => heard.length > 0, 'the message')
+  await eventually(() => heard.length > 0, 'the release message has arrived')
   expect(heard).toEqual(['holdfast_mutex__channel:{m} 0'])
 })
 
-test('the rest of a minimum hold is set by one command', async () => {
+test('a native mutex release sets the remaining minimum hold with one SET', async () => {
   await using scene = await openScene()
   const mutex = await ready(scene, 'm')
   const lease = await mutex.acquire({ minHold: 60_000 })
@@ -52,11 +55,11 @@ test('the rest of a minimum hold is set by one command', async () => {
   expect(await mutex.tryAcquire()).toBeNull()
 })
 
-test('force takes it from the holder that was seen', async () => {
+test('a native mutex forceRelease() reads the holder by script and deletes it with one command', async () => {
   await using scene = await openScene()
   const mutex = await ready(scene, 'm')
   await mutex.acquire()
-  // The look before it is by script.
+  // Load the inspect script first, so that the call below counts as one script.
   await mutex.isLocked()
   await scene.forgetCalls()
   expect(await mutex.forceRelease()).toBe(true)
@@ -64,19 +67,19 @@ test('force takes it from the holder that was seen', async () => {
   expect(await scene.command('EXISTS', 'm')).toBe(0)
 })
 
-describe('what is not ours', () => {
+describe('a native mutex release', () => {
   test.each([
-    ['gone', 'stolen', async (scene: Scene) => scene.command('DEL', 'm')],
-    ['somebody else’s', 'stolen', async (scene: Scene) => scene.command('SET', 'm', 'theirs')],
+    ['is missing', 'stolen', async (scene: Scene) => scene.command('DEL', 'm')],
+    ['has another owner', 'stolen', async (scene: Scene) => scene.command('SET', 'm', 'theirs')],
     [
-      'of another type',
+      'has another type',
       'stolen',
       async (scene: Scene) => {
         await scene.command('DEL', 'm')
         await scene.command('RPUSH', 'm', 'theirs')
       },
     ],
-  ])('%s is left alone, and the outcome is %s', async (_, outcome, happen) => {
+  ])('changes nothing if the key %s, and returns %s', async (_, outcome, happen) => {
     await using scene = await openScene()
     const mutex = await ready(scene, 'm')
     const lease = await mutex.acquire()
@@ -87,14 +90,14 @@ describe('what is not ours', () => {
   })
 })
 
-test('a key of another type does not end the use of the commands', async () => {
+test('a mutex keeps using the native commands after a key of another type causes an error', async () => {
   await using scene = await openScene()
   const holdfast = scene.holdfast()
   const both = [holdfast.mutex('m'), holdfast.mutex('n')] as const
   await eventually(async () => {
     await (await both[0].acquire()).release()
     return (await forms(scene)).deletes > 0
-  }, 'the commands are used')
+  }, 'the native commands are in use')
   const [lease, other] = [await both[0].acquire(), await both[1].acquire()]
   await scene.command('DEL', 'm')
   await scene.command('RPUSH', 'm', 'theirs')
@@ -104,7 +107,7 @@ test('a key of another type does not end the use of the commands', async () => {
   expect(await forms(scene)).toEqual({ deletes: 1, sets: 0, scripts: 0 })
 })
 
-test('the rest of a minimum hold is not put over somebody else', async () => {
+test('a native mutex release with a minimum hold does not overwrite another owner', async () => {
   await using scene = await openScene()
   const mutex = await ready(scene, 'm')
   const lease = await mutex.acquire({ minHold: 60_000 })
@@ -113,7 +116,7 @@ test('the rest of a minimum hold is not put over somebody else', async () => {
   expect(await scene.command('GET', 'm')).toBe('theirs')
 })
 
-test('who may not use the commands gets the same by script, and is refused only once', async () => {
+test('a mutex falls back to Lua after one ACL refusal of the native command', async () => {
   await using scene = await openScene()
   const deleter = await findCompareAndDelete((...words) => scene.command(...words))
   await scene.command('ACL', 'SETUSER', 'narrow', 'on', 'nopass', '~*', '&*', '+@all', `-${String(deleter)}`)
@@ -126,12 +129,12 @@ test('who may not use the commands gets the same by script, and is refused only 
   await eventually(async () => {
     expect(await (await mutex.acquire()).release()).toBe('released')
     return (await denied()) > 0
-  }, 'a refusal')
+  }, 'the server has refused the command')
   for (let times = 0; times < 5; times++) expect(await (await mutex.acquire()).release()).toBe('released')
   expect(await denied()).toBe(1)
 })
 
-test('a reply that is lost costs nothing: it is released, and so it is told or not known', async () => {
+test('a native mutex release frees the key and returns `released` or `unknown` if its reply is lost', async () => {
   await using scene = await openScene()
   const proxy = await scene.proxy()
   const mutex = await ready(scene, 'm', scene.ioredis({ port: proxy.port }))
@@ -142,7 +145,7 @@ test('a reply that is lost costs nothing: it is released, and so it is told or n
   expect(await (await mutex.acquire()).release()).toBe('released')
 })
 
-test('a full server lets it go', async () => {
+test('a native mutex release succeeds when the server is out of memory', async () => {
   await using scene = await openScene()
   const mutex = await ready(scene, 'm')
   const lease = await mutex.acquire({ minHold: 60_000 })
@@ -153,7 +156,7 @@ test('a full server lets it go', async () => {
   expect(await second.release()).toBe('released')
 })
 
-test('waiters of other processes are woken', async () => {
+test('a native mutex release wakes a waiter in another instance', async () => {
   await using scene = await openScene()
   const mutex = await ready(scene, 'm')
   const other = scene.holdfast()
@@ -164,10 +167,10 @@ test('waiters of other processes are woken', async () => {
     async () =>
       (await scene.command('PUBSUB', 'NUMSUB', 'holdfast_mutex__channel:{m}'))?.toString().endsWith(',1') ===
       true,
-    'it listens',
+    'the waiter has subscribed',
   )
-  // The look after that is over, too.
-  await eventually(() => woken.length > 0, 'it looks again')
+  // Also wait for the poll that follows the subscription.
+  await eventually(() => woken.length > 0, 'the waiter has polled after subscribing')
   await sleep(50)
   await lease.release()
   expect((await waiting).held).toBe(true)

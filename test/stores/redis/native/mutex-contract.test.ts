@@ -1,4 +1,4 @@
-/** All that the mutex promises, on a server that has commands of its own for it. */
+/** The mutex contract suite, on a server with native compare-and-delete commands. */
 import { describe, expect, it } from 'vitest'
 import { CLIENTS } from '../../../contract/clients.js'
 import type { ClientName, TopologyName } from '../../../contract/plan.js'
@@ -13,14 +13,14 @@ const PAIRS: readonly (readonly [ClientName, TopologyName])[] = [
   ['valkey-glide 2', 'single'],
 ]
 
-describe.each(PAIRS)('over %s on %s', (client, topology) => {
+describe.each(PAIRS)('native mutex commands over %s (%s)', (client, topology) => {
   const harness = new Harness(() => redisEnvironment(CLIENTS[client], TOPOLOGIES[topology]), {
     realTime: true,
     cluster: topology === 'cluster',
   })
   SUITES.mutex(harness)
 
-  it('was done by the commands', async () => {
+  it('were used to release the mutexes of the contract suite', async () => {
     const infos = await harness.server.onAllPrimaries('INFO', 'commandstats')
     expect(infos.join('\n')).toMatch(/cmdstat_(?:delifeq|delex):calls=\d{2,}/)
   })

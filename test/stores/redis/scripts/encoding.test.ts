@@ -1,4 +1,4 @@
-/** Arguments in, outcomes out: what goes over the wire and what is made of the reply. */
+/** Script digests, the encoding of arguments and the decoding of replies. */
 import { createHash } from 'node:crypto'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
@@ -9,8 +9,8 @@ import { locks, mutexes } from './words.js'
 
 const all = Object.values(scripts)
 
-describe('the scripts', () => {
-  test('each one is known to a server under its own digest', async () => {
+describe('the Lua script bundle', () => {
+  test('has the SHA-1 digest that the server computes for each script', async () => {
     await using server = await startRedis()
     for (const { script } of all) {
       expect(script.sha).toBe(createHash('sha1').update(script.source).digest('hex'))
@@ -18,13 +18,13 @@ describe('the scripts', () => {
     }
   })
 
-  test('no two have the same name', () => {
+  test('gives each script a unique name', () => {
     expect(new Set(all.map(({ script }) => script.name)).size).toBe(all.length)
   })
 })
 
-describe('encode', () => {
-  test('keys and arguments in the order of the header', () => {
+describe('encode() of a Lua script', () => {
+  test('orders keys and arguments as the script header declares them', () => {
     expect(scripts.lockRelease.encode(locks.release({ keepMs: 7, tombstoneMs: 60_000 }))).toEqual({
       keys: ['orders:42', locks.release().tombstone],
       args: [locks.release().owner, 'redisson_lock__channel:{orders:42}', 'PUBLISH', '7', '60000'],
@@ -41,7 +41,7 @@ describe('encode', () => {
     ])
   })
 
-  test('every safe integer comes out in plain decimal digits', () => {
+  test('writes every safe integer in plain decimal digits', () => {
     const plain = (leaseMs: number): void => {
       const [, digits = ''] = scripts.mutexAcquire.encode(mutexes.acquire({ leaseMs })).args
       expect(digits).toMatch(/^\d+$/)
@@ -52,10 +52,10 @@ describe('encode', () => {
   })
 })
 
-describe('decode', () => {
+describe('decode() of a Lua script', () => {
   const { decode } = scripts.lockAcquire
 
-  test('an outcome without fields is one frozen object, for all replies and scripts', () => {
+  test('returns one shared frozen object for an outcome without fields', () => {
     expect(decode(1)).toBe(decode(1))
     expect(decode(1)).toBe(scripts.mutexAcquire.decode(1))
     expect(Object.isFrozen(decode(1))).toBe(true)
@@ -67,7 +67,7 @@ describe('decode', () => {
     ])
   })
 
-  test('fields go by their names', () => {
+  test('maps reply elements to named fields', () => {
     expect(decode([0, 1234, 'a:1'])).toEqual({ outcome: 'busy', ttlMs: 1234, holder: 'a:1' })
     expect(scripts.lockInspect.decode([1, -1])).toEqual({ outcome: 'held', ttlMs: -1, holders: [] })
     expect(scripts.lockInspect.decode([1, 5, 'a:1', '2'])).toEqual({
@@ -95,13 +95,13 @@ describe('decode', () => {
     [0, 1234, 'a:1', 'more'],
     ['0', 1234, 'a:1'],
     [[0, 1234, 'a:1']],
-  ])('%j is none of the declared replies: the error names the script and the reply', (reply) => {
+  ])('throws on the undeclared reply %j, naming the script and the reply', (reply) => {
     expect(() => decode(reply)).toThrow(
       `The script lock/acquire returned a reply that its header does not declare: ${JSON.stringify(reply)}`,
     )
   })
 
-  test('the same for lists', () => {
+  test('throws on a malformed list reply, naming the script', () => {
     for (const reply of [null, 1, 'OK', ['1'], [1, null]]) {
       expect(() => scripts.lockRenew.decode(reply)).toThrow(/lock\/renew/)
     }

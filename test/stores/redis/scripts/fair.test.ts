@@ -1,4 +1,4 @@
-/** The state that each script of the fair lock leaves: hash, queue, deadlines, messages, on a clock that the test holds. */
+/** The hash, queue, deadlines and messages that each fair lock script leaves. The tests control the client clock. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import * as scripts from '../../../../src/stores/redis/scripts.js'
 import { PeerFairLock } from '../../../compat/imitation/fair-lock.js'
@@ -33,7 +33,7 @@ const tombstoneOf = (owner: string) => `redisson_unlock_latch:{orders:42}:${owne
 const toHead = (owner: string) => ({ channel: `${channel}:${owner}`, payload: '0' })
 const toAll = { channel, payload: '0' }
 const told = { channel, publish: 'PUBLISH' }
-/** What a queue looks like. */
+/** The expected queue and deadline keys for these waiters, in order. */
 const standing = (scores: Readonly<Record<string, number>>): Record<string, Entry> => {
   const strings = Object.fromEntries(Object.entries(scores).map(([owner, ms]) => [owner, String(ms)]))
   return {
@@ -73,7 +73,10 @@ const release = (owner: string, args?: Release): Promise<Step<scripts.FairReleas
 const force = (owners: readonly string[], nowMs = START): Promise<Step<scripts.FairForceReply>> =>
   stage.run(scripts.fairForce, { ...keys, ...told, nowMs, owners })
 
-/** The deadline of each, less what the holder's TTL lost in real time before it was read. */
+/**
+ * Reads a waiter's deadline. It is earlier than the nominal one by the real time that the holder's TTL had
+ * already run.
+ */
 async function deadlineOf(owner: string): Promise<number> {
   return Number(await stage.raw.command('ZSCORE', deadlines, owner))
 }
@@ -85,11 +88,11 @@ const about = (ms: number): unknown =>
     return behind >= 0 && behind <= 500
   }, `at most 500 less than ${ms}`)
 
-/** Takes the holder's TTL away: real time is not in the way any more. */
+/** Removes the holder's TTL, so that elapsed real time does not affect the deadlines. */
 const freeze = () => stage.raw.command('PERSIST', lock)
 
-describe("Redisson's table, on a client clock that stands at 1000000", () => {
-  test('who comes: the deadlines add up, and the reply tells when the one before is through', async () => {
+describe("fair lock deadlines follow Redisson's rules", () => {
+  test("each new waiter's deadline adds its wait time to the previous waiter's deadline", async () => {
     expect((await acquire(A)).keys).toEqual({ [lock]: hash({ [A]: '1' }, 30_000) })
     const second = await acquire(B, { nowMs: START + 10 })
     expect(second.reply).toEqual({
@@ -101,7 +104,7 @@ describe("Redisson's table, on a client clock that stands at 1000000", () => {
       headMs: 0,
     })
     expect(second.messages).toEqual([])
-    // What real time took of the TTL is missing in the first deadline, and in all that count from it.
+    // The real time that elapsed on the TTL is missing from the first deadline and from all later ones.
     const lost = 1_330_010 - (await deadlineOf(B))
     expect(lost).toBeLessThan(500)
     const third = await acquire(C, { nowMs: START + 20 })
@@ -125,7 +128,7 @@ describe("Redisson's table, on a client clock that stands at 1000000", () => {
       head: B,
       headMs: 329_970 - lost,
     })
-    // Shorter than the lease before: what real time took must not decide whether the queue is late.
+    // Use a shorter lease than before, so that elapsed real time cannot make the script postpone the deadlines.
     const granted = await acquire(B, { nowMs: START + 50, leaseMs: 29_000 })
     expect(granted).toEqual({
       reply: { outcome: 'granted' },
@@ -134,14 +137,14 @@ describe("Redisson's table, on a client clock that stands at 1000000", () => {
     })
   })
 
-  test('a lock without a TTL counts as -1, as with Redisson', async () => {
+  test("a lock without a TTL counts as -1 ms in a waiter's deadline", async () => {
     await acquire(A)
     await freeze()
     expect((await acquire(B)).reply).toMatchObject({ untilMs: -1, ttlMs: -1 })
     expect(await deadlineOf(B)).toBe(1_299_999)
   })
 
-  test('drift: wait 5000, lease 30000; after one gave up, those behind it move up by its wait', async () => {
+  test('when a waiter gives up, the deadlines of later waiters move earlier by its wait time', async () => {
     const short = { waitMs: 5_000 }
     await acquire(A)
     const until: number[] = []
@@ -162,22 +165,25 @@ describe("Redisson's table, on a client clock that stands at 1000000", () => {
 
   test.each([
     ['first', B, [-300_000, -300_000]],
-    ['in the middle', C, [0, -300_000]],
+    ['middle', C, [0, -300_000]],
     ['last', D, [0, 0]],
-  ] as const)('the one standing %s gives up: only those behind it move up', async (_, gone, moved) => {
-    await acquire(A)
-    for (const owner of [B, C, D]) await acquire(owner)
-    const rest = [B, C, D].filter((owner) => owner !== gone)
-    const before = await Promise.all(rest.map(deadlineOf))
-    const { reply, keys: left } = await abandon(gone)
-    expect(reply).toEqual({ outcome: 'left' })
-    expect(left[queue]?.value).toEqual(rest)
-    expect(left[tombstoneOf(gone)]).toEqual(text('1', 60_000))
-    const after = await Promise.all(rest.map(deadlineOf))
-    expect(after.map((ms, i) => ms - (before[i] ?? NaN))).toEqual(moved)
-  })
+  ] as const)(
+    'when the %s waiter gives up, only the deadlines of later waiters move',
+    async (_, gone, moved) => {
+      await acquire(A)
+      for (const owner of [B, C, D]) await acquire(owner)
+      const rest = [B, C, D].filter((owner) => owner !== gone)
+      const before = await Promise.all(rest.map(deadlineOf))
+      const { reply, keys: left } = await abandon(gone)
+      expect(reply).toEqual({ outcome: 'left' })
+      expect(left[queue]?.value).toEqual(rest)
+      expect(left[tombstoneOf(gone)]).toEqual(text('1', 60_000))
+      const after = await Promise.all(rest.map(deadlineOf))
+      expect(after.map((ms, i) => ms - (before[i] ?? NaN))).toEqual(moved)
+    },
+  )
 
-  test('all that stand behind move up, also if they are more than one command can name', async () => {
+  test('a grant moves all remaining deadlines, even 10,000 of them', async () => {
     const crowd = Array.from({ length: 10_001 }, (_, i) => `${CLIENT}:${i}`)
     for (let i = 0; i < crowd.length; i += 1_000) {
       const some = crowd.slice(i, i + 1_000)
@@ -192,7 +198,7 @@ describe("Redisson's table, on a client clock that stands at 1000000", () => {
     expect(await stage.raw.command('EXISTS', spare)).toBe(0)
   })
 
-  test('the same steps of Redisson leave the same', async () => {
+  test('the same acquire and abandon steps leave the same keys as the simulated Redisson client', async () => {
     const peers = [A, B, C].map((owner) => new PeerFairLock(stage.raw, lock, { owner }))
     await peers[0]?.tryWaiting({ now: START })
     await freeze()
@@ -212,8 +218,8 @@ describe("Redisson's table, on a client clock that stands at 1000000", () => {
   })
 })
 
-describe('fair/acquire', () => {
-  test('free: a hash with the owner, no queue, no message', async () => {
+describe('the fair/acquire script', () => {
+  test('grants a free lock by writing the owner to a hash, without a queue or a message', async () => {
     expect(await acquire(A, { leaseMs: 20_000 })).toEqual({
       reply: { outcome: 'granted' },
       keys: { [lock]: hash({ [A]: '1' }, 20_000) },
@@ -221,7 +227,7 @@ describe('fair/acquire', () => {
     })
   })
 
-  test('a copy for the holder: granted, the TTL raised and never shortened, no place in the queue', async () => {
+  test('grants a duplicate request from the holder without queueing it, and only ever extends the TTL', async () => {
     await acquire(A, { leaseMs: 20_000 })
     await acquire(A, { leaseMs: 10_000 })
     expect(await acquire(A, { leaseMs: 40_000 })).toEqual({
@@ -231,7 +237,7 @@ describe('fair/acquire', () => {
     })
   })
 
-  test('one attempt does not join, and does not overtake the head of a free lock', async () => {
+  test('neither queues a non-waiting attempt nor lets it overtake the first waiter', async () => {
     await acquire(A)
     await acquire(B)
     await release(A)
@@ -241,7 +247,7 @@ describe('fair/acquire', () => {
     expect((await once(B)).reply).toEqual({ outcome: 'granted' })
   })
 
-  test('a dead owner is refused, and leaves no ghost in the queue', async () => {
+  test('refuses a tombstoned owner and does not queue it', async () => {
     await acquire(A)
     await acquire(B)
     await abandon(B)
@@ -252,14 +258,14 @@ describe('fair/acquire', () => {
     expect((await acquire(B)).reply).toEqual({ outcome: 'dead' })
   })
 
-  test('foreign: somebody else has a hash there; nobody stands in line for it', async () => {
+  test('returns `foreign` for a hash of unrelated data and does not queue the caller', async () => {
     await stage.raw.command('HSET', lock, 'item:42', '3')
     const { reply, keys: left } = await acquire(A)
     expect(reply).toEqual({ outcome: 'foreign' })
     expect(Object.keys(left)).toEqual([lock])
   })
 
-  test.each([lock, queue])('another type under %s answers WRONGTYPE and changes nothing', async (key) => {
+  test.each([lock, queue])('fails with WRONGTYPE and changes nothing if %s has another type', async (key) => {
     if (key === queue) await acquire(A)
     await stage.raw.command('SET', key, 'theirs')
     const step = await stage.act(() =>
@@ -269,12 +275,12 @@ describe('fair/acquire', () => {
     expect(step.keys[deadlines]).toBeUndefined()
   })
 
-  test('the head moves its deadline on while the holder holds on, and all behind it likewise', async () => {
+  test('postpones all deadlines when the first waiter polls a lock that is still held', async () => {
     await acquire(A)
     await acquire(B)
     await acquire(C)
     const before = await Promise.all([B, C].map(deadlineOf))
-    // Not the second: its deadline counts from that of the first.
+    // A poll by the second waiter postpones nothing: its deadline derives from the first waiter's.
     await acquire(C, { nowMs: START + 60_000 })
     expect(await Promise.all([B, C].map(deadlineOf))).toEqual(before)
     await acquire(B, { nowMs: START + 60_000 })
@@ -285,7 +291,7 @@ describe('fair/acquire', () => {
     expect(await deadlineOf(B)).toBe(b)
   })
 
-  test('a queue that never empties keeps its living, however many turns go by', async () => {
+  test('never evicts a live waiter from a queue that stays non-empty over many hand-offs', async () => {
     const comers = Array.from({ length: 60 }, (_, i) => `${CLIENT}:${i}`)
     for (const owner of comers.slice(0, 3)) await acquire(owner)
     for (const [i, owner] of comers.slice(0, -3).entries()) {
@@ -298,7 +304,7 @@ describe('fair/acquire', () => {
     }
   })
 
-  test('so it does when every other one is a Java program, whose grants do not move the deadlines on', async () => {
+  test('never evicts a live waiter when every other waiter is a Redisson client', async () => {
     const comers = Array.from({ length: 80 }, (_, i) => `${CLIENT}:${i}`)
     const javaOf = (i: number) =>
       i % 2 === 0 ? undefined : new PeerFairLock(stage.raw, lock, { owner: comers[i] ?? '' })
@@ -315,7 +321,7 @@ describe('fair/acquire', () => {
     }
   })
 
-  test('the caller is alive, even if its deadline is over: the head keeps its place', async () => {
+  test('keeps the first waiter queued when that waiter calls after its deadline', async () => {
     await acquire(A)
     await acquire(B)
     await acquire(C)
@@ -323,7 +329,7 @@ describe('fair/acquire', () => {
     expect(left[queue]?.value).toEqual([B, C])
   })
 
-  test('heads whose deadline is over are dropped, and only heads', async () => {
+  test('evicts waiters from the front of the queue once their deadlines have passed', async () => {
     await acquire(A, { leaseMs: 90_000 })
     await acquire(B, { waitMs: 1_000 })
     await acquire(C, { waitMs: 1_000 })
@@ -334,7 +340,7 @@ describe('fair/acquire', () => {
     expect((await acquire(E, { nowMs: START + 2_000 })).keys[queue]?.value).toEqual([D, E])
   })
 
-  test("a client whose clock is ahead of the server's drops nobody before its time", async () => {
+  test("evicts no waiter early when the caller's clock is ahead of the server's", async () => {
     const realMs = Date.now()
     await acquire(A)
     await acquire(B, { nowMs: realMs })
@@ -345,10 +351,10 @@ describe('fair/acquire', () => {
     expect((await once(D, { nowMs: ahead })).keys[queue]?.value).toEqual([B, C])
   })
 
-  describe('tells a new head, if it must look before its own next look', () => {
+  describe('notifies a new first waiter only if its next poll would come too late', () => {
     test.each([
-      { what: 'a long lease', leaseMs: 30_000, messages: [] },
-      { what: 'a lease shorter than that', leaseMs: 10_000, messages: [toHead(C)] },
+      { what: 'does not notify it if the new holder has a long lease', leaseMs: 30_000, messages: [] },
+      { what: 'notifies it if the new holder has a short lease', leaseMs: 10_000, messages: [toHead(C)] },
     ])('$what', async ({ leaseMs, messages }) => {
       await acquire(A, { leaseMs: 10_000 })
       await acquire(B)
@@ -358,7 +364,7 @@ describe('fair/acquire', () => {
       expect(await acquire(B, { leaseMs, nowMs })).toMatchObject({ reply: { outcome: 'granted' }, messages })
     })
 
-    test('a place kept for a shorter time than that, because somebody took too much out of its deadline', async () => {
+    test('notifies it if another client has moved its deadline too close', async () => {
       await acquire(A, { leaseMs: 10_000 })
       await acquire(B)
       await acquire(C)
@@ -369,7 +375,7 @@ describe('fair/acquire', () => {
       expect(await deadlineOf(C)).toBe(START + 15_000)
     })
 
-    test('a free lock that comes to it, because the head before is dead', async () => {
+    test('notifies it if the lock is free and the previous first waiter was evicted', async () => {
       await acquire(A)
       await acquire(B)
       await acquire(C)
@@ -381,66 +387,66 @@ describe('fair/acquire', () => {
   })
 })
 
-describe('a queue that somebody has touched', () => {
+describe('fair lock scripts on an inconsistent queue', () => {
   beforeEach(async () => {
     await acquire(A)
     for (const owner of [B, C, D]) await acquire(owner)
   })
 
-  test('a head without a deadline counts as dead', async () => {
+  test('evict a first waiter that has no deadline', async () => {
     await stage.raw.command('ZREM', deadlines, B)
     expect((await acquire(E)).keys[queue]?.value).toEqual([C, D, E])
   })
 
-  test('deadlines without a queue: whoever still waits joins anew', async () => {
+  test('discard deadlines whose queue is missing, and queue the caller again', async () => {
     await stage.raw.command('DEL', queue)
     const { keys: left } = await acquire(C)
     expect(left[queue]?.value).toEqual([C])
     expect(Object.keys(left[deadlines]?.value as object)).toEqual([C])
   })
 
-  test('a queue without deadlines is nobody', async () => {
+  test('discard a queue whose deadlines are missing', async () => {
     await stage.raw.command('DEL', deadlines)
     const { keys: left } = await acquire(C)
     expect(left[queue]?.value).toEqual([C])
   })
 
-  test('an owner that stands there twice has one place, the first', async () => {
+  test('keep only the first entry of an owner that is queued twice', async () => {
     await stage.raw.command('RPUSH', queue, B)
     expect((await acquire(E)).keys[queue]?.value).toEqual([B, C, D, E])
     await stage.raw.command('RPUSH', queue, C)
     expect((await abandon(C)).keys[queue]?.value).toEqual([B, D, E])
   })
 
-  test('no orphan is left when the lock is free', async () => {
+  test('delete orphaned deadlines when they grant a free lock', async () => {
     await stage.raw.command('DEL', queue, lock)
     expect((await acquire(E)).keys).toEqual({ [lock]: hash({ [E]: '1' }, 30_000) })
   })
 })
 
-describe('a queue that was lost', () => {
-  test('who had a place and finds the lock free gets it, and tells all others', async () => {
+describe('fair lock scripts after the queue was deleted', () => {
+  test('grant a free lock to a previously queued caller and notify all waiters', async () => {
     expect(await acquire(A, { wasQueued: 1 })).toMatchObject({
       reply: { outcome: 'granted' },
       messages: [toAll],
     })
   })
 
-  test('the first who stands there again tells all others, and none after it', async () => {
+  test('notify all waiters only when the first of them rejoins', async () => {
     await acquire(A)
     expect((await acquire(B, { wasQueued: 1 })).messages).toEqual([toAll])
     expect((await acquire(C, { wasQueued: 1 })).messages).toEqual([])
     expect((await acquire(B, { wasQueued: 1 })).messages).toEqual([])
   })
 
-  test('whoever gets the lock behind a head that was none leaves no deadline behind', async () => {
+  test('delete the stale queue and deadlines when they grant the lock past an invalid first entry', async () => {
     await stage.raw.command('RPUSH', queue, B)
     await stage.raw.command('ZADD', deadlines, START - 2_000, A)
     expect(await acquire(A)).toMatchObject({ reply: { outcome: 'granted' } })
     expect(await stage.raw.command('EXISTS', queue, deadlines)).toBe(0)
   })
 
-  test('a release that finds neither the lock nor a queue tells all', async () => {
+  test('notify all waiters if a release finds neither the lock nor a queue', async () => {
     await acquire(A)
     await acquire(B)
     await stage.raw.command('DEL', lock, queue, deadlines)
@@ -448,8 +454,8 @@ describe('a queue that was lost', () => {
   })
 })
 
-describe('fair/release', () => {
-  test('the key goes and the head is told; it stays the head', async () => {
+describe('the fair/release script', () => {
+  test('deletes the lock and notifies the first waiter, which stays queued', async () => {
     await acquire(A)
     await acquire(B)
     await acquire(C)
@@ -459,7 +465,7 @@ describe('fair/release', () => {
     expect(step.keys[lock]).toBeUndefined()
   })
 
-  test('without a queue all are told: waiters of plain locks have the same key', async () => {
+  test("publishes on the plain lock's channel if the queue is empty, as do force and abandon", async () => {
     await acquire(A)
     expect(await release(A)).toEqual({ reply: { outcome: 'released' }, keys: {}, messages: [toAll] })
     await acquire(A)
@@ -468,7 +474,7 @@ describe('fair/release', () => {
     expect((await abandon(B)).messages).toEqual([toAll])
   })
 
-  test('a dead head is dropped, and the next one told', async () => {
+  test('evicts an expired first waiter and notifies the next one', async () => {
     await acquire(A, { leaseMs: 400_000 })
     await acquire(B, { waitMs: 1_000 })
     await acquire(C)
@@ -478,14 +484,14 @@ describe('fair/release', () => {
     expect(step.keys[queue]?.value).toEqual([C])
   })
 
-  test('gone: the lock had expired; that is told, and the head is woken', async () => {
+  test('returns `gone` for an expired lock and still wakes the first waiter', async () => {
     await acquire(A)
     await acquire(B)
     await stage.raw.command('DEL', lock)
     expect(await release(A)).toMatchObject({ reply: { outcome: 'gone' }, messages: [toHead(B)] })
   })
 
-  test('taken: somebody else has it; nothing changes', async () => {
+  test('returns `taken` and changes nothing if another owner holds the lock', async () => {
     await acquire(A)
     await acquire(B)
     await stage.raw.command('DEL', lock)
@@ -493,7 +499,7 @@ describe('fair/release', () => {
     expect(await release(A)).toEqual({ reply: { outcome: 'taken' }, keys: before, messages: [] })
   })
 
-  test('a minimum hold: the rest under another name, and the head told that the TTL is another', async () => {
+  test('keeps the lock under a placeholder owner for the remaining minimum hold and notifies the first waiter', async () => {
     await acquire(A)
     await acquire(B)
     const step = await stage.run(scripts.fairRelease, releaseArgs(A, { keepMs: 5_000 }), { mayShorten: true })
@@ -506,7 +512,7 @@ describe('fair/release', () => {
     expect(await release(A)).toMatchObject({ reply: { outcome: 'released' }, messages: [toHead(B)] })
   })
 
-  test('twice: the second copy finds it gone, or taken, and leaves a tombstone if asked', async () => {
+  test('returns `gone` when run twice, and leaves the requested tombstone', async () => {
     await acquire(A)
     await release(A, { tombstoneMs: 60_000 })
     const again = await release(A, { tombstoneMs: 60_000 })
@@ -518,8 +524,8 @@ describe('fair/release', () => {
   })
 })
 
-describe('fair/force', () => {
-  test('only those that were seen, and the head is told', async () => {
+describe('the fair/force script', () => {
+  test('removes only the listed owners and notifies the first waiter', async () => {
     await acquire(A)
     await acquire(B)
     expect(await force([C])).toMatchObject({ reply: { outcome: 'none' }, messages: [] })
@@ -530,15 +536,15 @@ describe('fair/force', () => {
   })
 })
 
-describe('fair/skip', () => {
+describe('the fair/skip script', () => {
   const skip = (owner: string) => stage.run(scripts.fairSkip, { ...keys, ...told, owner, nowMs: START })
 
-  test('a head that somebody listens for is told, and keeps its place', async () => {
+  test('keeps a subscribed first waiter queued, and notifies it if the lock is free', async () => {
     await acquire(A)
     await acquire(B)
     expect(await skip(B)).toMatchObject({ reply: { outcome: 'kept' }, messages: [] })
     await release(A)
-    // The recorder listens for everybody.
+    // The fixture subscribes to all channels, so every waiter counts as subscribed.
     const kept = await skip(B)
     expect(kept).toMatchObject({ reply: { outcome: 'kept' }, messages: [toHead(B)] })
     expect(kept.keys[queue]?.value).toEqual([B])
@@ -546,8 +552,8 @@ describe('fair/skip', () => {
   })
 })
 
-describe('fair/abandon', () => {
-  test('twice: those behind move up once (fault 72)', async () => {
+describe('the fair/abandon script', () => {
+  test('moves later deadlines only once when run twice (fault 72)', async () => {
     await acquire(A)
     await acquire(B)
     await acquire(C)
@@ -555,7 +561,7 @@ describe('fair/abandon', () => {
     expect(await abandon(B)).toEqual({ ...first, reply: { outcome: 'none' }, messages: [] })
   })
 
-  test('an owner that got the lock meanwhile gives it back, and the head is told', async () => {
+  test('releases a lock that the owner acquired in the meantime and notifies the first waiter', async () => {
     await acquire(A)
     await acquire(B)
     const step = await abandon(A)
@@ -564,7 +570,7 @@ describe('fair/abandon', () => {
     expect((await acquire(A)).reply).toEqual({ outcome: 'dead' })
   })
 
-  test('the head leaves a free lock: the next one is told', async () => {
+  test('notifies the next waiter when the first waiter leaves the queue of a free lock', async () => {
     await acquire(A)
     await acquire(B)
     await acquire(C)
@@ -574,7 +580,7 @@ describe('fair/abandon', () => {
     expect(await abandon(B)).toMatchObject({ reply: { outcome: 'left' }, messages: [toHead(D)] })
   })
 
-  test('the head leaves a lock that is held: the next one looks by itself, unless that is too late', async () => {
+  test('notifies the next waiter of a held lock only if the lease ends before its next poll', async () => {
     await acquire(A, { leaseMs: 30_000 })
     for (const owner of [B, C]) await acquire(owner)
     expect((await abandon(B)).messages).toEqual([])
@@ -583,7 +589,7 @@ describe('fair/abandon', () => {
     expect((await abandon(C)).messages).toEqual([toHead(D)])
   })
 
-  test('whatever is under the name of the lock, the owner leaves the queue', async () => {
+  test('removes the owner from the queue even if the lock key has another type', async () => {
     await acquire(A)
     await acquire(B)
     await stage.raw.command('SET', lock, 'theirs')
@@ -593,7 +599,7 @@ describe('fair/abandon', () => {
     expect(step.keys[lock]?.value).toBe('theirs')
   })
 
-  test('of an owner whose attempts were all answered no tombstone is left', async () => {
+  test('writes no tombstone if `tombstoneMs` is 0', async () => {
     await acquire(A)
     await acquire(B)
     const { reply, keys: left } = await abandon(B, { tombstoneMs: 0 })
@@ -601,7 +607,7 @@ describe('fair/abandon', () => {
     expect(Object.keys(left)).toEqual([lock])
   })
 
-  test('an owner that never came leaves only its tombstone', async () => {
+  test('writes only a tombstone for an owner that was never queued', async () => {
     expect(await abandon(A)).toEqual({
       reply: { outcome: 'none' },
       keys: { [tombstoneOf(A)]: text('1', 60_000) },
@@ -610,10 +616,10 @@ describe('fair/abandon', () => {
   })
 })
 
-describe('in trouble', () => {
+describe('fair lock scripts under adverse conditions', () => {
   const full = (on: boolean) => stage.raw.command('CONFIG', 'SET', 'maxmemory', on ? '1' : '0')
 
-  test('a full server lets go: release, force and abandon do all their work', async () => {
+  test('abandon and release succeed when the server is out of memory, while acquire fails', async () => {
     await acquire(A)
     for (const owner of [B, C, D]) await acquire(owner)
     await full(true)
@@ -631,7 +637,7 @@ describe('in trouble', () => {
     expect((await force([B])).messages).toEqual([toHead(D)])
   })
 
-  test('a refused message undoes nothing, and is said', async () => {
+  test('take effect and return `unannounced` if publishing fails', async () => {
     await acquire(A)
     for (const owner of [B, C]) await acquire(owner)
     const mute = { publish: 'NOT-A-COMMAND' }
@@ -643,7 +649,7 @@ describe('in trouble', () => {
     expect((await forced).reply).toEqual({ outcome: 'unannounced' })
   })
 
-  test('the longest times', async () => {
+  test('accept the maximum wait time, 2^53 - 1 ms', async () => {
     const longest = Number.MAX_SAFE_INTEGER
     await acquire(A, { leaseMs: 30_000 })
     const [b, c] = [await acquire(B, { waitMs: longest }), await acquire(C, { waitMs: longest })]

@@ -1,4 +1,4 @@
-/** The state that the fenced lock's scripts leave: what is not as with a plain lock, whose scripts do the rest. */
+/** The state that the fenced lock's own scripts leave. Its other operations use the plain lock's scripts. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import * as scripts from '../../../../src/stores/redis/scripts.js'
 import { raw } from '../../../support/raw.js'
@@ -25,8 +25,8 @@ const acquire = (some: Partial<scripts.LockAcquireArgs> = {}): Promise<Step<scri
 const granted = (token: number | string) => ({ outcome: 'granted', token: String(token) })
 const token = async () => (await stage.run(scripts.fencedToken, { token: TOKEN })).reply
 
-describe('fenced/acquire', () => {
-  test('granted: the hash of a lock, and the token 1 in a key without a TTL; no message', async () => {
+describe('the fenced/acquire script', () => {
+  test('writes the lock hash, stores token 1 without a TTL, and publishes nothing', async () => {
     expect(await acquire({ leaseMs: 20_000 })).toEqual({
       reply: granted(1),
       keys: { [lock]: hash({ [OWNER]: '1' }, 20_000), [TOKEN]: text('1', 'none') },
@@ -34,7 +34,7 @@ describe('fenced/acquire', () => {
     })
   })
 
-  test('entered again: the next token, the count that was asked for, the TTL raised and never cut', async () => {
+  test('issues the next token on re-entry, sets the requested hold count, and only ever extends the TTL', async () => {
     await acquire({ leaseMs: 30_000 })
     expect(await acquire({ count: 2, leaseMs: 10_000 })).toEqual({
       reply: granted(2),
@@ -46,9 +46,9 @@ describe('fenced/acquire', () => {
   })
 
   test.each([
-    ['of the first entry', 1],
-    ['of a nested entry', 2],
-  ])('a repeated copy %s: granted as before, with a token that is not lower', async (_, count) => {
+    ['first acquire', 1],
+    ['re-entry', 2],
+  ])('grants a duplicate %s with a higher token and the same hold count', async (_, count) => {
     await acquire()
     const first = await acquire({ count })
     const again = await acquire({ count })
@@ -57,14 +57,14 @@ describe('fenced/acquire', () => {
     expect(again.keys[lock]).toEqual(hash({ [OWNER]: String(count) }, 30_000))
   })
 
-  test('a late copy of the first entry does not lower the count of a nested one', async () => {
+  test('does not lower the hold count when a duplicate of the first acquire arrives after a re-entry', async () => {
     await acquire()
     await acquire({ count: 2 })
     const late = await acquire()
     expect(late).toMatchObject({ reply: granted(3), keys: { [lock]: hash({ [OWNER]: '2' }, 30_000) } })
   })
 
-  test('busy, lost, dead: no token is spent, and none is made', async () => {
+  test('issues no token when it returns `busy`, `lost` or `dead`', async () => {
     await acquire({ owner: OTHER })
     const busy = await acquire({ leaseMs: 60_000 })
     expect(busy.reply).toMatchObject({ outcome: 'busy', holder: OTHER })
@@ -76,21 +76,21 @@ describe('fenced/acquire', () => {
     expect(await acquire()).toEqual({ reply: { outcome: 'dead' }, keys: { [DEAD]: dead }, messages: [] })
   })
 
-  test("busy on a Java program's lock without a TTL: says so, and is no success", async () => {
+  test("returns `busy` for another owner's lock without a TTL", async () => {
     await stage.raw.command('HSET', lock, OTHER, '1')
     const step = await acquire()
     expect(step.reply).toEqual({ outcome: 'busy', ttlMs: -1, holder: OTHER })
     expect(step.keys).toEqual({ [lock]: hash({ [OTHER]: '1' }, 'none') })
   })
 
-  test("foreign: somebody's hash stays as it is, and no token is spent", async () => {
+  test('returns `foreign` for a hash of unrelated data, leaves it intact and issues no token', async () => {
     await stage.raw.command('HSET', lock, 'name', 'Ada')
     const step = await acquire()
     expect(step.reply).toEqual({ outcome: 'foreign' })
     expect(step.keys).toEqual({ [lock]: hash({ name: 'Ada' }, 'none') })
   })
 
-  test('the token outlives release, force and the key, and goes on from there', async () => {
+  test('keeps counting tokens after a release, a forced release and the deletion of the lock key', async () => {
     await acquire()
     const released = await stage.run(scripts.lockRelease, locks.release())
     expect(released).toEqual({
@@ -106,7 +106,7 @@ describe('fenced/acquire', () => {
     expect(await token()).toEqual({ outcome: 'known', token: '4' })
   })
 
-  test('the highest token is told to the last digit', async () => {
+  test('returns exact tokens up to 2^53 - 1, then `badToken`', async () => {
     await stage.raw.command('SET', TOKEN, '9007199254740989')
     expect((await acquire()).reply).toEqual(granted('9007199254740990'))
     expect((await acquire()).reply).toEqual(granted(HIGHEST))
@@ -124,28 +124,25 @@ describe('fenced/acquire', () => {
     ' 1',
     'x',
     '',
-  ])(
-    'badToken: "%s" in its place is neither given nor touched, whether the lock is free or ours',
-    async (value) => {
-      await stage.raw.command('SET', TOKEN, value)
-      const free = await acquire()
-      expect(free).toEqual({
-        reply: { outcome: 'badToken' },
-        keys: { [TOKEN]: text(value, 'none') },
-        messages: [],
-      })
-      expect(await token()).toEqual({ outcome: 'badToken' })
-      await stage.run(scripts.lockAcquire, locks.acquire())
-      const nested = await acquire({ count: 2, leaseMs: 60_000 })
-      expect(nested.reply).toEqual({ outcome: 'badToken' })
-      expect(nested.keys).toEqual({
-        [lock]: hash({ [OWNER]: '1' }, 30_000),
-        [TOKEN]: text(value, 'none'),
-      })
-    },
-  )
+  ])('returns `badToken` and changes nothing if the token counter is "%s"', async (value) => {
+    await stage.raw.command('SET', TOKEN, value)
+    const free = await acquire()
+    expect(free).toEqual({
+      reply: { outcome: 'badToken' },
+      keys: { [TOKEN]: text(value, 'none') },
+      messages: [],
+    })
+    expect(await token()).toEqual({ outcome: 'badToken' })
+    await stage.run(scripts.lockAcquire, locks.acquire())
+    const nested = await acquire({ count: 2, leaseMs: 60_000 })
+    expect(nested.reply).toEqual({ outcome: 'badToken' })
+    expect(nested.keys).toEqual({
+      [lock]: hash({ [OWNER]: '1' }, 30_000),
+      [TOKEN]: text(value, 'none'),
+    })
+  })
 
-  test('badToken: another type in its place', async () => {
+  test('returns `badToken` if the token key has another type', async () => {
     await stage.raw.command('RPUSH', TOKEN, 'theirs')
     const step = await acquire()
     expect(step.reply).toEqual({ outcome: 'badToken' })
@@ -153,7 +150,7 @@ describe('fenced/acquire', () => {
     expect(await token()).toEqual({ outcome: 'badToken' })
   })
 
-  test('a full server refuses it before anything is changed, free or nested', async () => {
+  test('fails without changing anything when the server is out of memory, also on re-entry', async () => {
     await acquire()
     const full = (on: boolean) => stage.raw.command('CONFIG', 'SET', 'maxmemory', on ? '1' : '0')
     const step = await stage.act(async () => {
@@ -169,7 +166,7 @@ describe('fenced/acquire', () => {
     expect(step.keys).toEqual({ [TOKEN]: text('1', 'none') })
   })
 
-  test('a user without a right to the token is told so, and not that it is broken', async () => {
+  test('fails with a permission error, not `badToken`, if the ACL denies the token key', async () => {
     await stage.raw.command(
       'ACL',
       'SETUSER',
@@ -187,8 +184,8 @@ describe('fenced/acquire', () => {
   })
 })
 
-describe('fenced/token', () => {
-  test('0 before the first; makes nothing', async () => {
+describe('the fenced/token script', () => {
+  test('returns 0 before the first grant and creates no key', async () => {
     expect(await stage.run(scripts.fencedToken, { token: TOKEN })).toEqual({
       reply: { outcome: 'known', token: '0' },
       keys: {},
@@ -197,7 +194,7 @@ describe('fenced/token', () => {
   })
 })
 
-test('fenced/raise: the counter goes up to a floor, and never down', async () => {
+test('the fenced/raise script raises the token counter to a minimum and never lowers it', async () => {
   const raise = (floor: number) => stage.run(scripts.fencedRaise, { token: TOKEN, floor })
   const known = (token: string) => ({
     reply: { outcome: 'known', token },

@@ -1,4 +1,4 @@
-/** The state that each script of the latch leaves: keys, values, messages, for every outcome that it declares. */
+/** The keys and messages that each count-down latch script leaves, for every declared outcome. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import * as scripts from '../../../../src/stores/redis/scripts.js'
 import type { ScriptDefinition } from '../../../../src/stores/redis/script.js'
@@ -48,8 +48,8 @@ const count = (value: number) => text(value, 'none')
 const note = (value: number | string) => text(value, 60_000)
 const round = (value: Record<string, string>) => hash(value, 60_000)
 
-describe('set', () => {
-  test('set, and 1 is told; kept where one is; copies answer the same', async () => {
+describe('the latch/set script', () => {
+  test('sets the count and publishes 1, keeps an existing count, and repeats its reply to a duplicate', async () => {
     expect(await set(2)).toEqual({
       reply: { outcome: 'set' },
       keys: { [N]: count(2), [NOTE]: note('set'), [ROUND]: round({ id: 'r1' }) },
@@ -63,7 +63,7 @@ describe('set', () => {
   })
 
   test.each([undefined, 0, -3])(
-    'a count of zero leaves no key, and is told to nobody; before: %s',
+    'leaves no latch key and publishes nothing for a count of zero (previous count: %s)',
     async (value) => {
       if (value !== undefined) await seed(value)
       const zero = { reply: { outcome: 'set' }, keys: { [NOTE]: note('set') }, messages: [] }
@@ -73,7 +73,7 @@ describe('set', () => {
     },
   )
 
-  test('an open one that has a key, as Java may leave it, is set', async () => {
+  test('overwrites a negative count, which Redisson can leave behind', async () => {
     await seed(-3)
     expect(await set(2)).toMatchObject({
       reply: { outcome: 'set' },
@@ -83,7 +83,7 @@ describe('set', () => {
     expect((await set(0, link, OTHER)).reply).toEqual({ outcome: 'kept' })
   })
 
-  test('dead after it was cancelled', async () => {
+  test('returns `dead` and sets nothing for a cancelled request', async () => {
     await cancel()
     expect(await set(2)).toEqual({
       reply: { outcome: 'dead' },
@@ -93,8 +93,8 @@ describe('set', () => {
   })
 })
 
-describe('count-down', () => {
-  test('one less, told to nobody; a copy counts nothing', async () => {
+describe('the latch/count-down script', () => {
+  test('decrements the count without publishing, and ignores a duplicate', async () => {
     await seed(3)
     const first = await countDown()
     expect(first).toEqual({
@@ -105,7 +105,7 @@ describe('count-down', () => {
     expect(await countDown()).toEqual(first)
   })
 
-  test('the last one removes the key and tells 0; its copy tells nothing, even if the latch is set anew', async () => {
+  test('deletes the key and publishes 0 at zero; a duplicate leaves a newly set latch alone', async () => {
     await seed(1)
     expect(await countDown()).toEqual({
       reply: { outcome: 'counted', left: '0' },
@@ -120,14 +120,14 @@ describe('count-down', () => {
     })
   })
 
-  test('the note says which round it was', async () => {
+  test("stores the ID of the latch's current round in the idempotency record", async () => {
     await set(3, link, OTHER)
     const first = await countDown()
     expect(first).toMatchObject({ reply: { outcome: 'counted', left: '2' }, keys: { [NOTE]: note('2 r2') } })
     expect((await countDown()).reply).toEqual(first.reply)
   })
 
-  test.each([undefined, 0, -3])('at %s there is nothing to count, and nothing to tell', async (value) => {
+  test.each([undefined, 0, -3])('returns 0 and publishes nothing if the count is %s', async (value) => {
     if (value !== undefined) await seed(value)
     expect(await countDown()).toEqual({
       reply: { outcome: 'counted', left: '0' },
@@ -136,15 +136,15 @@ describe('count-down', () => {
     })
   })
 
-  test('dead after it was cancelled', async () => {
+  test('returns `dead` and keeps the count for a cancelled request', async () => {
     await seed(2)
     await cancel()
     expect(await countDown()).toMatchObject({ reply: { outcome: 'dead' }, keys: { [N]: count(2) } })
   })
 })
 
-describe('cancel', () => {
-  test('undone once', async () => {
+describe('the latch/cancel script', () => {
+  test('undoes a count-down exactly once', async () => {
     await seed(3)
     await countDown()
     expect(await cancel()).toEqual({
@@ -155,7 +155,7 @@ describe('cancel', () => {
     expect(await cancel()).toMatchObject({ reply: { outcome: 'marked' }, keys: { [N]: count(3) } })
   })
 
-  test('all of one round are undone', async () => {
+  test('undoes several count-downs of the same round', async () => {
     await set(5, link, OTHER)
     await link.command('DEL', OTHER)
     await countDown()
@@ -167,7 +167,7 @@ describe('cancel', () => {
     })
   })
 
-  test.each([1, 2, 9])('nothing is undone in the next round, set to %i', async (value) => {
+  test.each([1, 2, 9])('undoes nothing after the latch was deleted and set again to %i', async (value) => {
     await seed(3)
     await countDown()
     await remove(link, OTHER)
@@ -182,14 +182,14 @@ describe('cancel', () => {
     expect(await cancel()).toMatchObject(spared)
   })
 
-  test('nothing is undone in a round of a peer with a higher count', async () => {
+  test('undoes nothing after another client has set a higher count', async () => {
     await seed(3)
     await countDown()
     await seed(3)
     expect(await cancel()).toMatchObject({ reply: { outcome: 'marked' }, keys: { [N]: count(3) } })
   })
 
-  test('what opened the latch is not undone', async () => {
+  test('undoes nothing once the latch has opened', async () => {
     await seed(2)
     await countDown()
     await countDown(OTHER)
@@ -202,8 +202,8 @@ describe('cancel', () => {
   })
 })
 
-describe('delete', () => {
-  test('gone, and 0 is told, which wakes; copies answer the same', async () => {
+describe('the latch/delete script', () => {
+  test('deletes the latch and publishes 0; a duplicate leaves a newly set latch alone', async () => {
     await seed(3)
     expect(await remove()).toEqual({
       reply: { outcome: 'deleted' },
@@ -218,7 +218,7 @@ describe('delete', () => {
     })
   })
 
-  test('missing: nothing is told', async () => {
+  test('returns `missing` and publishes nothing if the latch does not exist', async () => {
     expect(await remove()).toEqual({
       reply: { outcome: 'missing' },
       keys: { [NOTE]: note('missing') },
@@ -227,14 +227,14 @@ describe('delete', () => {
     expect((await remove()).reply).toEqual({ outcome: 'missing' })
   })
 
-  test('dead after it was cancelled', async () => {
+  test('returns `dead` and keeps the latch for a cancelled request', async () => {
     await seed(2)
     await cancel()
     expect(await remove()).toMatchObject({ reply: { outcome: 'dead' }, keys: { [N]: count(2) } })
   })
 })
 
-describe('in trouble', () => {
+describe('latch scripts under adverse conditions', () => {
   const EACH = [
     ['set', () => set(1)],
     ['count-down', () => countDown()],
@@ -242,7 +242,7 @@ describe('in trouble', () => {
     ['inspect', () => inspect()],
   ] as const
 
-  test.each(EACH)('%s: a string that is no whole number is left alone', async (_, step) => {
+  test.each(EACH)('%s returns `foreign` for a non-integer value and leaves it intact', async (_, step) => {
     await seed('1.5')
     expect(await step()).toEqual({
       reply: { outcome: 'foreign' },
@@ -251,13 +251,16 @@ describe('in trouble', () => {
     })
   })
 
-  test.each(EACH)('%s: another type is WRONGTYPE, and untouched', async (_, step) => {
-    await link.command('HSET', N, 'colour', 'red')
-    await expect(step()).rejects.toThrow(/WRONGTYPE/)
-    expect(await link.command('HGET', N, 'colour')).toBe('red')
-  })
+  test.each(EACH)(
+    '%s fails with WRONGTYPE on a key of another type and leaves it intact',
+    async (_, step) => {
+      await link.command('HSET', N, 'colour', 'red')
+      await expect(step()).rejects.toThrow(/WRONGTYPE/)
+      expect(await link.command('HGET', N, 'colour')).toBe('red')
+    },
+  )
 
-  test('who may not publish counts all the same, and is told that nobody was', async () => {
+  test('take effect and return `unannounced` if the user may not publish', async () => {
     await link.command('ACL', 'SETUSER', 'quiet', 'on', '>secret', '~*', '+@all', 'resetchannels')
     await using quiet = await raw(server.port)
     await quiet.command('AUTH', 'quiet', 'secret')
@@ -270,7 +273,7 @@ describe('in trouble', () => {
     expect(await remove(quiet)).toMatchObject(refused)
   })
 
-  test('on a full server the latch is counted down and deleted', async () => {
+  test('count-down and delete succeed when the server is out of memory', async () => {
     await seed(3)
     await link.command('SET', 'ballast', 'x'.repeat(2_000_000))
     await link.command('CONFIG', 'SET', 'maxmemory', '1mb')

@@ -1,4 +1,4 @@
-/** Copies of a script that come twice, late, or both: clients send again, old links deliver after new ones. */
+/** Duplicate and late script calls. Clients resend commands, and an old connection can deliver after a new one. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import * as scripts from '../../../../src/stores/redis/scripts.js'
 import type { ScriptDefinition } from '../../../../src/stores/redis/script.js'
@@ -31,7 +31,7 @@ const leave = (count: number): Promise<Step<scripts.LockLeaveReply>> =>
 const release = (args: Partial<scripts.LockReleaseArgs> = {}): Promise<Step<scripts.LockReleaseReply>> =>
   stage.run(scripts.lockRelease, locks.release(args))
 
-/** Runs a script twice; the second copy must leave what the first one left. */
+/** Runs a script twice and asserts that the second run changes no key. */
 async function twice<A, R>(
   definition: ScriptDefinition<A, R>,
   args: A,
@@ -42,21 +42,21 @@ async function twice<A, R>(
   return [first, second]
 }
 
-describe('each lock script, twice', () => {
-  test('acquire: granted both times, one hold', async () => {
+describe('a lock script that runs twice', () => {
+  test('acquire is granted both times and leaves a hold count of 1', async () => {
     const [first, second] = await twice(scripts.lockAcquire, locks.acquire())
     expect([first.reply, second.reply]).toEqual([{ outcome: 'granted' }, { outcome: 'granted' }])
     expect(second.keys).toEqual({ [lock]: hash({ [OWNER]: '1' }, 30_000) })
   })
 
-  test('nested acquire: granted both times, counted once', async () => {
+  test('re-entry is granted both times and counted once', async () => {
     await acquire(1)
     const [first, second] = await twice(scripts.lockAcquire, locks.acquire({ count: 2 }))
     expect([first.reply, second.reply]).toEqual([{ outcome: 'granted' }, { outcome: 'granted' }])
     expect(second.keys).toEqual({ [lock]: hash({ [OWNER]: '2' }, 30_000) })
   })
 
-  test('leave: kept both times, counted once', async () => {
+  test('leave returns `kept` both times and lowers the hold count once', async () => {
     await acquire(1)
     await acquire(3)
     const [first, second] = await twice(scripts.lockLeave, { lock, owner: OWNER, count: 2 })
@@ -64,7 +64,7 @@ describe('each lock script, twice', () => {
     expect(second.keys).toEqual({ [lock]: hash({ [OWNER]: '2' }, 30_000) })
   })
 
-  test('release: the second copy finds nothing and wakes nobody', async () => {
+  test('release returns `gone` the second time and publishes only once', async () => {
     await acquire(1)
     const [first, second] = await twice(scripts.lockRelease, locks.release({ tombstoneMs: 60_000 }))
     expect([first.reply, second.reply]).toEqual([{ outcome: 'released' }, { outcome: 'gone' }])
@@ -72,7 +72,7 @@ describe('each lock script, twice', () => {
     expect(second.keys).toEqual({ [DEAD]: dead })
   })
 
-  test('release with a minimum hold: the second copy leaves the same rest', async () => {
+  test('release with a minimum hold leaves the same remaining TTL', async () => {
     await acquire(1)
     const options = { mayShorten: true }
     const args = locks.release({ keepMs: 5_000 })
@@ -85,7 +85,7 @@ describe('each lock script, twice', () => {
     })
   })
 
-  test('release with a minimum hold: a late renewal does not raise the rest, a late acquire does not enter it', async () => {
+  test('release with a minimum hold is not undone by a late renewal or a late acquire', async () => {
     await acquire(1)
     const rest = { [lock]: hash({ [`${OWNER}:0`]: '1' }, 5_000) }
     await stage.run(scripts.lockRelease, locks.release({ keepMs: 5_000 }), { mayShorten: true })
@@ -96,14 +96,14 @@ describe('each lock script, twice', () => {
     expect(freed.keys).toEqual({})
   })
 
-  test('renew: raised once', async () => {
+  test('renew extends the TTL once', async () => {
     await acquire(1)
     const [, second] = await twice(scripts.lockRenew, { locks: [lock], ttlMs: 60_000, owners: [OWNER] })
     expect(second.reply).toEqual({ results: [1] })
     expect(second.keys).toEqual({ [lock]: hash({ [OWNER]: '1' }, 60_000) })
   })
 
-  test('force: the second copy finds nothing and wakes nobody', async () => {
+  test('force returns `none` the second time and publishes only once', async () => {
     await acquire(1)
     const [first, second] = await twice(scripts.lockForce, locks.force([OWNER]))
     expect([first.reply, second.reply]).toEqual([{ outcome: 'freed' }, { outcome: 'none' }])
@@ -111,14 +111,14 @@ describe('each lock script, twice', () => {
   })
 })
 
-describe('each mutex script, twice', () => {
-  test('acquire: granted both times', async () => {
+describe('a mutex script that runs twice', () => {
+  test('acquire is granted both times', async () => {
     const [first, second] = await twice(scripts.mutexAcquire, mutexes.acquire())
     expect([first.reply, second.reply]).toEqual([{ outcome: 'granted' }, { outcome: 'granted' }])
     expect(second.keys).toEqual({ [mutex]: text(OWNER, 30_000) })
   })
 
-  test('release: the second copy finds nothing and wakes nobody', async () => {
+  test('release returns `gone` the second time and publishes only once', async () => {
     await stage.run(scripts.mutexAcquire, mutexes.acquire())
     const [first, second] = await twice(scripts.mutexRelease, mutexes.release({ tombstoneMs: 60_000 }))
     expect([first.reply, second.reply]).toEqual([{ outcome: 'released' }, { outcome: 'gone' }])
@@ -126,7 +126,7 @@ describe('each mutex script, twice', () => {
     expect(second.keys).toEqual({ [MUTEX_DEAD]: dead })
   })
 
-  test('release with a minimum hold: the second copy leaves the same rest', async () => {
+  test('release with a minimum hold leaves the same remaining TTL', async () => {
     await stage.run(scripts.mutexAcquire, mutexes.acquire())
     const args = mutexes.release({ keepMs: 5_000 })
     await stage.run(scripts.mutexRelease, args, { mayShorten: true })
@@ -138,7 +138,7 @@ describe('each mutex script, twice', () => {
     })
   })
 
-  test('release with a minimum hold: a late renewal does not raise the rest, a late acquire does not enter it', async () => {
+  test('release with a minimum hold is not undone by a late renewal or a late acquire', async () => {
     await stage.run(scripts.mutexAcquire, mutexes.acquire())
     const rest = { [mutex]: text(`${OWNER}:0`, 5_000) }
     await stage.run(scripts.mutexRelease, mutexes.release({ keepMs: 5_000 }), { mayShorten: true })
@@ -149,14 +149,14 @@ describe('each mutex script, twice', () => {
     expect((await stage.run(scripts.mutexRelease, mutexes.release())).keys).toEqual({})
   })
 
-  test('renew: raised once', async () => {
+  test('renew extends the TTL once', async () => {
     await stage.run(scripts.mutexAcquire, mutexes.acquire())
     const [, second] = await twice(scripts.mutexRenew, { mutexes: [mutex], ttlMs: 60_000, owners: [OWNER] })
     expect(second.reply).toEqual({ results: [1] })
     expect(second.keys).toEqual({ [mutex]: text(OWNER, 60_000) })
   })
 
-  test('force: the second copy finds nothing and wakes nobody', async () => {
+  test('force returns `none` the second time and publishes only once', async () => {
     await stage.run(scripts.mutexAcquire, mutexes.acquire())
     const [first, second] = await twice(scripts.mutexForce, mutexes.force(OWNER))
     expect([first.reply, second.reply]).toEqual([{ outcome: 'freed' }, { outcome: 'none' }])
@@ -164,8 +164,8 @@ describe('each mutex script, twice', () => {
   })
 })
 
-describe('a late copy, after the owner went on', () => {
-  test('of the first acquire does not lower a nested count', async () => {
+describe('a duplicate script call that arrives late', () => {
+  test('a first acquire does not lower the hold count after a re-entry', async () => {
     await acquire(1)
     await acquire(2)
     const late = await acquire(1)
@@ -173,7 +173,7 @@ describe('a late copy, after the owner went on', () => {
     expect(late.keys).toEqual({ [lock]: hash({ [OWNER]: '2' }, 30_000) })
   })
 
-  test('of a leave does not raise the count', async () => {
+  test('a leave does not raise the hold count', async () => {
     await acquire(1)
     await acquire(3)
     await leave(1)
@@ -181,7 +181,7 @@ describe('a late copy, after the owner went on', () => {
     expect(late.keys).toEqual({ [lock]: hash({ [OWNER]: '1' }, 30_000) })
   })
 
-  test('of a nested acquire may leave the count too high, and the release frees the lock all the same', async () => {
+  test('a re-entry that inflates the hold count does not stop the release from freeing the lock', async () => {
     await acquire(1)
     await acquire(2)
     await leave(1)
@@ -190,14 +190,14 @@ describe('a late copy, after the owner went on', () => {
     expect(step).toEqual({ reply: { outcome: 'released' }, keys: {}, messages: [unlocked] })
   })
 
-  test('of a nested acquire, after the release, takes nothing', async () => {
+  test('a re-entry after the release returns `lost` and acquires nothing', async () => {
     await acquire(1)
     await acquire(2)
     await release()
     expect(await acquire(2)).toEqual({ reply: { outcome: 'lost' }, keys: {}, messages: [] })
   })
 
-  test('of leave, renew, release or force, after the release, creates nothing and wakes nobody', async () => {
+  test('a leave, renew, release or force after the release writes and publishes nothing', async () => {
     await acquire(1)
     await release()
     const nothing = { keys: {}, messages: [] }
@@ -209,7 +209,7 @@ describe('a late copy, after the owner went on', () => {
     expect(forced).toEqual({ reply: { outcome: 'none' }, ...nothing })
   })
 
-  test("of any lock script leaves the next owner's hold as it is", async () => {
+  test("no lock script changes the next owner's hold", async () => {
     await acquire(1)
     await release()
     await stage.run(scripts.lockAcquire, locks.acquire({ owner: OTHER, leaseMs: 20_000 }))
@@ -225,7 +225,7 @@ describe('a late copy, after the owner went on', () => {
     expect(forced).toEqual({ reply: { outcome: 'none' }, ...untouched })
   })
 
-  test("of any mutex script leaves the next token's hold as it is", async () => {
+  test("no mutex script changes the next owner's hold", async () => {
     await stage.run(scripts.mutexAcquire, mutexes.acquire({ owner: OTHER, leaseMs: 20_000 }))
     const untouched = { keys: { [mutex]: text(OTHER, 20_000) }, messages: [] }
     const acquired = await stage.run(scripts.mutexAcquire, mutexes.acquire({ leaseMs: 60_000 }))
@@ -241,8 +241,8 @@ describe('a late copy, after the owner went on', () => {
   })
 })
 
-describe('the tombstone', () => {
-  test('refuses an acquire that arrives after the release that gave it up', async () => {
+describe('the tombstone that a release writes', () => {
+  test('refuses an acquire by the same owner that arrives after the release', async () => {
     expect((await release({ tombstoneMs: 60_000 })).reply).toEqual({ outcome: 'gone' })
     expect(await acquire(1)).toEqual({ reply: { outcome: 'dead' }, keys: { [DEAD]: dead }, messages: [] })
     await stage.run(scripts.mutexRelease, mutexes.release({ tombstoneMs: 60_000 }))
@@ -251,7 +251,7 @@ describe('the tombstone', () => {
     expect(late.keys).toEqual({ [DEAD]: dead, [MUTEX_DEAD]: dead })
   })
 
-  test('stands in the way of its own owner only', async () => {
+  test('does not block other owners', async () => {
     await release({ tombstoneMs: 60_000 })
     const { reply, keys } = await acquire(1, OTHER)
     expect(reply).toEqual({ outcome: 'granted' })
@@ -261,7 +261,7 @@ describe('the tombstone', () => {
     expect(token.reply).toEqual({ outcome: 'granted' })
   })
 
-  test('is left by a copy of the entombing release that finds the next owner, who is not disturbed', async () => {
+  test('is written even if another owner holds the lock, whose hold is unchanged', async () => {
     await acquire(1, OTHER)
     const step = await release({ tombstoneMs: 60_000 })
     expect(step).toEqual({

@@ -1,4 +1,4 @@
-/** The state that each lock script leaves: keys, fields, TTLs, messages, for every outcome that it declares. */
+/** The keys, TTLs and messages that each lock script leaves, for every declared outcome. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import * as scripts from '../../../../src/stores/redis/scripts.js'
 import { hash, Stage, text } from './stage.js'
@@ -12,8 +12,8 @@ beforeAll(async () => {
 afterAll(() => stage[Symbol.asyncDispose]())
 beforeEach(() => stage.clear())
 
-describe('lock/acquire', () => {
-  test('granted: a hash with the owner, the count 1 and the lease as TTL; nothing else, no message', async () => {
+describe('the lock/acquire script', () => {
+  test('writes a hash with the owner, hold count 1 and the lease as TTL, and publishes nothing', async () => {
     expect(await stage.run(scripts.lockAcquire, locks.acquire({ leaseMs: 30_000 }))).toEqual({
       reply: { outcome: 'granted' },
       keys: { [lock]: hash({ [OWNER]: '1' }, 30_000) },
@@ -21,7 +21,7 @@ describe('lock/acquire', () => {
     })
   })
 
-  test('entered again: the count that was asked for; the TTL is raised, not set', async () => {
+  test('sets the requested hold count on re-entry and only ever extends the TTL', async () => {
     await stage.run(scripts.lockAcquire, locks.acquire({ leaseMs: 30_000 }))
     const shorter = await stage.run(scripts.lockAcquire, locks.acquire({ count: 2, leaseMs: 10_000 }))
     expect(shorter.reply).toEqual({ outcome: 'granted' })
@@ -31,13 +31,13 @@ describe('lock/acquire', () => {
     expect(longer.messages).toEqual([])
   })
 
-  test('entered again: the count is set, not raised by one', async () => {
+  test('sets the hold count to the requested value instead of incrementing it', async () => {
     await stage.run(scripts.lockAcquire, locks.acquire())
     const step = await stage.run(scripts.lockAcquire, locks.acquire({ count: 3 }))
     expect(step.keys).toEqual({ [lock]: hash({ [OWNER]: '3' }, 30_000) })
   })
 
-  test('busy: the rest of the TTL and the holder; the hold is untouched', async () => {
+  test('returns `busy` with the holder and its remaining TTL, and leaves the hold unchanged', async () => {
     await stage.run(scripts.lockAcquire, locks.acquire({ owner: OTHER, leaseMs: 30_000 }))
     const step = await stage.run(scripts.lockAcquire, locks.acquire({ leaseMs: 60_000 }))
     expect(step.reply).toEqual({ outcome: 'busy', ttlMs: expect.any(Number) as number, holder: OTHER })
@@ -49,14 +49,14 @@ describe('lock/acquire', () => {
     expect(step.messages).toEqual([])
   })
 
-  test('busy on a lock without a TTL: says -1 and gives it none', async () => {
+  test('returns `busy` with TTL -1 for a lock without a TTL, and does not set one', async () => {
     await stage.raw.command('HSET', lock, OTHER, '1')
     const step = await stage.run(scripts.lockAcquire, locks.acquire())
     expect(step.reply).toEqual({ outcome: 'busy', ttlMs: -1, holder: OTHER })
     expect(step.keys).toEqual({ [lock]: hash({ [OTHER]: '1' }, 'none') })
   })
 
-  test('its own hold without a TTL gets one', async () => {
+  test('sets a TTL when the owner re-enters a lock that has none', async () => {
     await stage.raw.command('HSET', lock, OWNER, '1')
     const step = await stage.run(scripts.lockAcquire, locks.acquire({ count: 2, leaseMs: 20_000 }))
     expect(step.keys).toEqual({ [lock]: hash({ [OWNER]: '2' }, 20_000) })
@@ -64,27 +64,30 @@ describe('lock/acquire', () => {
 
   test.each([
     ['another thread', '0a1b2c3d-0003-4000-8000-0000000012c1:7'],
-    ['a hold inside a transaction', '0a1b2c3d-0003-4000-8000-0000000012c1:7:0a1b2c3d4e5f'],
-    // Redisson's sorted sets and priority queues draw such a number for each use of their lock.
-    ['a hold under a number below 0', '0a1b2c3d-0003-4000-8000-0000000012c1:-4503599627370497'],
-  ])('busy also names %s', async (_, holder) => {
+    ['a Redisson transaction', '0a1b2c3d-0003-4000-8000-0000000012c1:7:0a1b2c3d4e5f'],
+    // Redisson's sorted sets and priority queues pick a random ID, which can be negative, each time they lock.
+    ['a thread with a negative ID', '0a1b2c3d-0003-4000-8000-0000000012c1:-4503599627370497'],
+  ])('returns `busy` and names the holder when that is %s', async (_, holder) => {
     await stage.raw.command('HSET', lock, holder, '1')
     const { reply } = await stage.run(scripts.lockAcquire, locks.acquire())
     expect(reply).toEqual({ outcome: 'busy', ttlMs: -1, holder })
   })
 
-  test.each(['read', 'write'] as const)('foreign: a read/write lock that is held to %s', async (mode) => {
-    const holder = `0a1b2c3d-0003-4000-8000-0000000012c1:7${mode === 'write' ? ':write' : ''}`
-    await stage.raw.command('HSET', lock, 'mode', mode, holder, '1')
-    const { reply, keys } = await stage.run(scripts.lockAcquire, locks.acquire())
-    expect(reply).toEqual({ outcome: 'foreign' })
-    expect(keys).toEqual({ [lock]: hash({ mode, [holder]: '1' }, 'none') })
-  })
+  test.each(['read', 'write'] as const)(
+    'returns `foreign` for a read/write lock held in %s mode',
+    async (mode) => {
+      const holder = `0a1b2c3d-0003-4000-8000-0000000012c1:7${mode === 'write' ? ':write' : ''}`
+      await stage.raw.command('HSET', lock, 'mode', mode, holder, '1')
+      const { reply, keys } = await stage.run(scripts.lockAcquire, locks.acquire())
+      expect(reply).toEqual({ outcome: 'foreign' })
+      expect(keys).toEqual({ [lock]: hash({ mode, [holder]: '1' }, 'none') })
+    },
+  )
 
   test.each([
     ['free', undefined],
     ['held by another owner', OTHER],
-  ])('lost: a nested entry does not take a lock that is %s', async (_, holder) => {
+  ])('returns `lost` for a re-entry into a lock that is %s', async (_, holder) => {
     if (holder !== undefined)
       await stage.run(scripts.lockAcquire, locks.acquire({ owner: holder, leaseMs: 30_000 }))
     const step = await stage.run(scripts.lockAcquire, locks.acquire({ count: 2, leaseMs: 60_000 }))
@@ -92,7 +95,7 @@ describe('lock/acquire', () => {
     expect(step.keys).toEqual(holder === undefined ? {} : { [lock]: hash({ [holder]: '1' }, 30_000) })
   })
 
-  test('dead: an entombed owner does not take a free lock, nor look at a held one', async () => {
+  test('returns `dead` to a tombstoned owner, whether the lock is free or held', async () => {
     await stage.raw.command('SET', DEAD, '1', 'PX', 60_000)
     const free = await stage.run(scripts.lockAcquire, locks.acquire())
     expect(free.reply).toEqual({ outcome: 'dead' })
@@ -105,14 +108,14 @@ describe('lock/acquire', () => {
   })
 
   test.each([
-    ['no field like an owner', { name: 'Ada', city: 'London' }],
-    ['articles and how many of each', { 'item:42': '3', 'item:43': '1' }],
-    ['one field too many', { [OTHER]: '1', name: 'Ada' }],
-    ['only a mode', { mode: 'read' }],
-    ['a colon, but no number behind it', { 'user:ada': '1' }],
-    ['a number, but nothing before it', { ':7': '1' }],
-    ['a third part that is neither hexadecimal nor write', { 'user:7:read': '1' }],
-  ])("foreign: somebody's hash with %s stays as it is", async (_, fields) => {
+    ['no field that looks like an owner', { name: 'Ada', city: 'London' }],
+    ['item IDs and quantities', { 'item:42': '3', 'item:43': '1' }],
+    ['an owner and an unrelated field', { [OTHER]: '1', name: 'Ada' }],
+    ['only a mode field', { mode: 'read' }],
+    ['a field with no number after its colon', { 'user:ada': '1' }],
+    ['a field with nothing before its colon', { ':7': '1' }],
+    ['a field whose third part is neither hexadecimal nor "write"', { 'user:7:read': '1' }],
+  ])('returns `foreign` for a hash with %s, and leaves it intact', async (_, fields) => {
     await stage.raw.command('HSET', lock, ...Object.entries(fields).flat())
     const step = await stage.run(scripts.lockAcquire, locks.acquire())
     expect(step.reply).toEqual({ outcome: 'foreign' })
@@ -120,8 +123,8 @@ describe('lock/acquire', () => {
   })
 })
 
-describe('lock/leave', () => {
-  test('kept: the count goes down to what was asked for, the TTL stays', async () => {
+describe('the lock/leave script', () => {
+  test('lowers the hold count to the requested value and keeps the TTL', async () => {
     await stage.run(scripts.lockAcquire, locks.acquire({ leaseMs: 30_000 }))
     await stage.run(scripts.lockAcquire, locks.acquire({ count: 3, leaseMs: 30_000 }))
     const step = await stage.run(scripts.lockLeave, { lock, owner: OWNER, count: 2 })
@@ -132,19 +135,19 @@ describe('lock/leave', () => {
     })
   })
 
-  test('kept: never raises a count', async () => {
+  test('never raises the hold count', async () => {
     await stage.run(scripts.lockAcquire, locks.acquire({ leaseMs: 30_000 }))
     const step = await stage.run(scripts.lockLeave, { lock, owner: OWNER, count: 2 })
     expect(step.reply).toEqual({ outcome: 'kept' })
     expect(step.keys).toEqual({ [lock]: hash({ [OWNER]: '1' }, 30_000) })
   })
 
-  test('gone: creates nothing', async () => {
+  test('returns `gone` for a missing lock and creates nothing', async () => {
     const step = await stage.run(scripts.lockLeave, { lock, owner: OWNER, count: 1 })
     expect(step).toEqual({ reply: { outcome: 'gone' }, keys: {}, messages: [] })
   })
 
-  test("taken: leaves another owner's hold alone", async () => {
+  test("returns `taken` and leaves another owner's hold unchanged", async () => {
     await stage.run(scripts.lockAcquire, locks.acquire({ owner: OTHER, leaseMs: 30_000 }))
     const step = await stage.run(scripts.lockLeave, { lock, owner: OWNER, count: 1 })
     expect(step.reply).toEqual({ outcome: 'taken' })
@@ -152,34 +155,34 @@ describe('lock/leave', () => {
   })
 })
 
-describe('lock/release', () => {
-  test.each([1, 5])(
-    'released from the count %i: the key is gone and one message 0 is sent',
-    async (count) => {
-      await stage.run(scripts.lockAcquire, locks.acquire())
-      await stage.run(scripts.lockAcquire, locks.acquire({ count }))
-      expect(await stage.run(scripts.lockRelease, locks.release())).toEqual({
+describe('the lock/release script', () => {
+  test.each([1, 5])('deletes the key and publishes 0 once at hold count %i', async (count) => {
+    await stage.run(scripts.lockAcquire, locks.acquire())
+    await stage.run(scripts.lockAcquire, locks.acquire({ count }))
+    expect(await stage.run(scripts.lockRelease, locks.release())).toEqual({
+      reply: { outcome: 'released' },
+      keys: {},
+      messages: [unlocked],
+    })
+  })
+
+  test.each([
+    ['shorter', 60_000, 5_000],
+    ['longer', 5_000, 60_000],
+  ])(
+    'sets the TTL to the remaining minimum hold when that is %s than the lease',
+    async (_, leaseMs, keepMs) => {
+      await stage.run(scripts.lockAcquire, locks.acquire({ leaseMs }))
+      const step = await stage.run(scripts.lockRelease, locks.release({ keepMs }), { mayShorten: true })
+      expect(step).toEqual({
         reply: { outcome: 'released' },
-        keys: {},
+        keys: { [lock]: hash({ [`${OWNER}:0`]: '1' }, keepMs) },
         messages: [unlocked],
       })
     },
   )
 
-  test.each([
-    ['shorter', 60_000, 5_000],
-    ['longer', 5_000, 60_000],
-  ])('released with a minimum hold: the rest is the TTL, also where it is %s', async (_, leaseMs, keepMs) => {
-    await stage.run(scripts.lockAcquire, locks.acquire({ leaseMs }))
-    const step = await stage.run(scripts.lockRelease, locks.release({ keepMs }), { mayShorten: true })
-    expect(step).toEqual({
-      reply: { outcome: 'released' },
-      keys: { [lock]: hash({ [`${OWNER}:0`]: '1' }, keepMs) },
-      messages: [unlocked],
-    })
-  })
-
-  test('gone: no key, no message', async () => {
+  test('returns `gone` for a missing lock, and writes and publishes nothing', async () => {
     const step = await stage.run(scripts.lockRelease, locks.release())
     expect(step).toEqual({ reply: { outcome: 'gone' }, keys: {}, messages: [] })
     const kept = await stage.run(scripts.lockRelease, locks.release({ keepMs: 5_000 }))
@@ -187,7 +190,7 @@ describe('lock/release', () => {
   })
 
   test.each([0, 5_000])(
-    "taken: another owner's hold stays, without a message (keepMs %i)",
+    "returns `taken`, keeps another owner's hold and publishes nothing (keepMs %i)",
     async (keepMs) => {
       await stage.run(scripts.lockAcquire, locks.acquire({ owner: OTHER, leaseMs: 30_000 }))
       const step = await stage.run(scripts.lockRelease, locks.release({ keepMs }))
@@ -199,13 +202,13 @@ describe('lock/release', () => {
     },
   )
 
-  test('the entombing release frees what is held, and marks the owner', async () => {
+  test('frees the lock and writes a tombstone if `tombstoneMs` is set', async () => {
     await stage.run(scripts.lockAcquire, locks.acquire())
     const step = await stage.run(scripts.lockRelease, locks.release({ tombstoneMs: 60_000 }))
     expect(step).toEqual({ reply: { outcome: 'released' }, keys: { [DEAD]: dead }, messages: [unlocked] })
   })
 
-  test('the entombing release marks the owner where nothing is held, or somebody else holds', async () => {
+  test('writes the tombstone even if the lock is free or held by another owner', async () => {
     const gone = await stage.run(scripts.lockRelease, locks.release({ tombstoneMs: 60_000 }))
     expect(gone).toEqual({ reply: { outcome: 'gone' }, keys: { [DEAD]: dead }, messages: [] })
     await stage.clear()
@@ -219,8 +222,8 @@ describe('lock/release', () => {
   })
 })
 
-describe('lock/renew', () => {
-  test('raises what is held, tells what is gone or taken, and creates nothing', async () => {
+describe('the lock/renew script', () => {
+  test('extends held locks, reports missing and taken ones, and creates nothing', async () => {
     const held = [1, 2, 3].map((number) => `${lock}:${number}`)
     for (const name of held)
       await stage.run(scripts.lockAcquire, locks.acquire({ lock: name, leaseMs: 20_000 }))
@@ -245,7 +248,7 @@ describe('lock/renew', () => {
     })
   })
 
-  test('each key goes with its own owner', async () => {
+  test('checks each key against the owner at the same index', async () => {
     await stage.run(scripts.lockAcquire, locks.acquire({ lock: 'a', owner: OWNER, leaseMs: 20_000 }))
     await stage.run(scripts.lockAcquire, locks.acquire({ lock: 'b', owner: OTHER, leaseMs: 20_000 }))
     const renew = (owners: string[]): Promise<unknown> =>
@@ -257,7 +260,7 @@ describe('lock/renew', () => {
     })
   })
 
-  test('never shortens a TTL, and gives one to a hold that lost it', async () => {
+  test('never shortens a TTL, and sets one on a lock that has none', async () => {
     await stage.run(scripts.lockAcquire, locks.acquire({ leaseMs: 60_000 }))
     await stage.raw.command('HSET', 'bare', OWNER, '1')
     const args = { locks: [lock, 'bare'], ttlMs: 30_000, owners: [OWNER, OWNER] }
@@ -270,8 +273,8 @@ describe('lock/renew', () => {
   })
 })
 
-describe('lock/inspect', () => {
-  test('held: the rest of the TTL, then owners and counts', async () => {
+describe('the lock/inspect script', () => {
+  test('returns the remaining TTL and each owner with its hold count', async () => {
     await stage.run(scripts.lockAcquire, locks.acquire({ leaseMs: 30_000 }))
     await stage.run(scripts.lockAcquire, locks.acquire({ count: 2, leaseMs: 30_000 }))
     const { reply, keys } = await stage.run(scripts.lockInspect, { lock })
@@ -283,7 +286,7 @@ describe('lock/inspect', () => {
     expect(both.reply).toEqual({ outcome: 'held', ttlMs: -1, holders: [OWNER, '2', OTHER, '7'] })
   })
 
-  test('free, and foreign', async () => {
+  test('returns `free` for a missing key and `foreign` for unrelated data', async () => {
     expect(await stage.run(scripts.lockInspect, { lock })).toEqual({
       reply: { outcome: 'free' },
       keys: {},
@@ -295,14 +298,14 @@ describe('lock/inspect', () => {
   })
 })
 
-describe('lock/force', () => {
-  test('freed: removes the owners that were seen and sends one message', async () => {
+describe('the lock/force script', () => {
+  test('removes the listed owners and publishes once', async () => {
     await stage.run(scripts.lockAcquire, locks.acquire())
     const step = await stage.run(scripts.lockForce, locks.force([OTHER, OWNER]))
     expect(step).toEqual({ reply: { outcome: 'freed' }, keys: {}, messages: [unlocked] })
   })
 
-  test('none: an owner that came later keeps its hold, and nobody is woken', async () => {
+  test('returns `none` and publishes nothing if the holder is not listed', async () => {
     await stage.run(scripts.lockAcquire, locks.acquire({ owner: OTHER, leaseMs: 30_000 }))
     for (const owners of [[OWNER], []]) {
       expect(await stage.run(scripts.lockForce, locks.force(owners))).toEqual({
@@ -313,7 +316,7 @@ describe('lock/force', () => {
     }
   })
 
-  test('removes only the seen one of two owners', async () => {
+  test('removes only the listed one of two owners', async () => {
     await stage.run(scripts.lockAcquire, locks.acquire({ leaseMs: 30_000 }))
     await stage.raw.command('HSET', lock, OTHER, '1')
     const step = await stage.run(scripts.lockForce, locks.force([OWNER]))

@@ -1,4 +1,4 @@
-/** The state that the scripts on several locks leave: keys, fields, TTLs, messages, for every outcome that they declare. */
+/** The keys, TTLs and messages that the multi-lock scripts leave, for every declared outcome. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import * as scripts from '../../../../src/stores/redis/scripts.js'
 import { hash, Stage } from './stage.js'
@@ -29,8 +29,8 @@ beforeAll(async () => {
 afterAll(() => stage[Symbol.asyncDispose]())
 beforeEach(() => stage.clear())
 
-describe('multi/acquire', () => {
-  test('granted: a hash with the owner, the count 1 and the lease as TTL under each name; no message', async () => {
+describe('the multi/acquire script', () => {
+  test('writes a hash with the owner, hold count 1 and the lease for each lock, and publishes nothing', async () => {
     expect(await stage.run(scripts.multiAcquire, taking)).toEqual({
       reply: { outcome: 'granted' },
       keys: Object.fromEntries(NAMES.map((name) => [name, ours])),
@@ -38,7 +38,7 @@ describe('multi/acquire', () => {
     })
   })
 
-  test('repeated: counts stay, TTLs are raised and never cut', async () => {
+  test('keeps the hold counts and only ever extends the TTLs when repeated', async () => {
     await stage.run(scripts.multiAcquire, taking)
     const again = await stage.run(scripts.multiAcquire, { ...taking, leaseMs: 60_000 })
     expect(again.keys).toEqual(
@@ -49,21 +49,21 @@ describe('multi/acquire', () => {
     expect(shorter.reply).toEqual({ outcome: 'granted' })
   })
 
-  test('busy: says which, and takes none', async () => {
+  test("acquires no lock if one is busy, and returns that lock's index", async () => {
     await stage.run(scripts.lockAcquire, locks.acquire({ lock: NAMES[1], owner: OTHER }))
     const step = await stage.run(scripts.multiAcquire, taking)
     expect(step.reply).toMatchObject({ outcome: 'busy', index: 1, holder: OTHER })
     expect(step.keys).toEqual({ [NAMES[1]]: hash({ [OTHER]: '1' }, 30_000) })
   })
 
-  test('dead: a tombstone beside one of them refuses all', async () => {
+  test('acquires no lock if the owner has a tombstone for one of them', async () => {
     await stage.run(scripts.lockRelease, locks.release({ lock: NAMES[0], tombstoneMs: 60_000 }))
     const step = await stage.run(scripts.multiAcquire, taking)
     expect(step.reply).toEqual({ outcome: 'dead', index: 0 })
     expect(step.keys).toEqual({ [DEAD[0]]: dead })
   })
 
-  test('foreign: other data under one of them refuses all, and stays', async () => {
+  test('acquires no lock if one name holds unrelated data, and keeps that key', async () => {
     for (const command of [
       ['RPUSH', NAMES[2], 'theirs'],
       ['HSET', NAMES[2], 'colour', 'red'],
@@ -77,8 +77,8 @@ describe('multi/acquire', () => {
   })
 })
 
-describe('multi/release', () => {
-  test('frees all that the owner has, with one message for each', async () => {
+describe('the multi/release script', () => {
+  test("frees all of the owner's locks and publishes once for each", async () => {
     await stage.run(scripts.multiAcquire, taking)
     expect(await stage.run(scripts.multiRelease, freeing)).toEqual({
       reply: { results: [1, 1, 1] },
@@ -87,7 +87,7 @@ describe('multi/release', () => {
     })
   })
 
-  test('goes on behind what is gone, taken or no lock, and tells only of what it freed', async () => {
+  test('continues past missing, taken and wrong-type keys, and publishes only for freed locks', async () => {
     await stage.run(scripts.lockAcquire, locks.acquire({ lock: NAMES[1] }))
     await stage.raw.command('RPUSH', NAMES[2], 'theirs')
     const step = await stage.run(scripts.multiRelease, freeing)
@@ -97,7 +97,7 @@ describe('multi/release', () => {
     expect((await stage.run(scripts.multiRelease, freeing)).reply).toEqual({ results: [-1, 0, -3] })
   })
 
-  test('is refused as a whole by a server that takes no writes, which is no loss', async () => {
+  test('fails as a whole while the server refuses writes, and succeeds on retry', async () => {
     await stage.run(scripts.multiAcquire, taking)
     await stage.raw.command('CONFIG', 'SET', 'min-replicas-to-write', 1)
     try {
@@ -108,14 +108,14 @@ describe('multi/release', () => {
     expect((await stage.run(scripts.multiRelease, freeing)).reply).toEqual({ results: [1, 1, 1] })
   })
 
-  test('leaves tombstones where it is asked to', async () => {
+  test('writes a tombstone for each lock if `tombstoneMs` is set', async () => {
     await stage.run(scripts.multiAcquire, taking)
     const step = await stage.run(scripts.multiRelease, { ...freeing, tombstoneMs: 60_000 })
     expect(step.keys).toEqual(Object.fromEntries(DEAD.map((key) => [key, dead])))
   })
 })
 
-test('server/identify: the run of the server and the id of its data; nothing is stored', async () => {
+test('the server/identify script returns the run ID and the replication ID, and writes nothing', async () => {
   const step = await stage.run(scripts.serverIdentify, { name: NAMES[0] })
   const id = expect.stringMatching(/^[0-9a-f]{40}$/) as string
   expect(step).toEqual({ reply: { outcome: 'known', runId: id, dataId: id }, keys: {}, messages: [] })

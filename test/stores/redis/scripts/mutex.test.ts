@@ -1,4 +1,4 @@
-/** The state that each mutex script leaves: keys, values, TTLs, messages, for every outcome that it declares. */
+/** The keys, TTLs and messages that each mutex script leaves, for every declared outcome. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import * as scripts from '../../../../src/stores/redis/scripts.js'
 import { hash, Stage, text } from './stage.js'
@@ -12,8 +12,8 @@ beforeAll(async () => {
 afterAll(() => stage[Symbol.asyncDispose]())
 beforeEach(() => stage.clear())
 
-describe('mutex/acquire', () => {
-  test('granted: a string with the token and the lease as TTL, as SET NX PX leaves it', async () => {
+describe('the mutex/acquire script', () => {
+  test('stores the owner as a string with the lease as TTL, like SET NX PX', async () => {
     expect(await stage.run(scripts.mutexAcquire, mutexes.acquire({ leaseMs: 30_000 }))).toEqual({
       reply: { outcome: 'granted' },
       keys: { [mutex]: text(OWNER, 30_000) },
@@ -21,7 +21,7 @@ describe('mutex/acquire', () => {
     })
   })
 
-  test('granted again to the same token; the TTL is raised, not set', async () => {
+  test('grants a repeated request by the same owner and only ever extends the TTL', async () => {
     await stage.run(scripts.mutexAcquire, mutexes.acquire({ leaseMs: 30_000 }))
     const shorter = await stage.run(scripts.mutexAcquire, mutexes.acquire({ leaseMs: 10_000 }))
     expect(shorter.reply).toEqual({ outcome: 'granted' })
@@ -30,7 +30,7 @@ describe('mutex/acquire', () => {
     expect(longer.keys).toEqual({ [mutex]: text(OWNER, 60_000) })
   })
 
-  test('busy: the rest of the TTL and the token of the holder; the hold is untouched', async () => {
+  test('returns `busy` with the holder and its remaining TTL, and leaves the hold unchanged', async () => {
     await stage.run(scripts.mutexAcquire, mutexes.acquire({ owner: OTHER, leaseMs: 30_000 }))
     const step = await stage.run(scripts.mutexAcquire, mutexes.acquire({ leaseMs: 60_000 }))
     expect(step.reply).toEqual({ outcome: 'busy', ttlMs: expect.any(Number) as number, holder: OTHER })
@@ -41,7 +41,7 @@ describe('mutex/acquire', () => {
     expect(step.keys).toEqual({ [mutex]: text(OTHER, 30_000) })
   })
 
-  test("busy on another library's lock without a TTL: says -1 and gives it none; its own gets one", async () => {
+  test('sets a TTL on a key without one only if the caller is the holder', async () => {
     await stage.raw.command('SET', mutex, OTHER)
     const busy = await stage.run(scripts.mutexAcquire, mutexes.acquire())
     expect(busy.reply).toEqual({ outcome: 'busy', ttlMs: -1, holder: OTHER })
@@ -51,13 +51,13 @@ describe('mutex/acquire', () => {
     expect(own.keys).toEqual({ [mutex]: text(OWNER, 20_000) })
   })
 
-  test('busy on an empty value', async () => {
+  test('returns `busy` if the key holds an empty string', async () => {
     await stage.raw.command('SET', mutex, '')
     const { reply } = await stage.run(scripts.mutexAcquire, mutexes.acquire())
     expect(reply).toEqual({ outcome: 'busy', ttlMs: -1, holder: '' })
   })
 
-  test('dead: an entombed token does not take a free mutex, nor look at a held one', async () => {
+  test('returns `dead` to a tombstoned owner, whether the mutex is free or held', async () => {
     await stage.raw.command('SET', MUTEX_DEAD, '1', 'PX', 60_000)
     const free = await stage.run(scripts.mutexAcquire, mutexes.acquire())
     expect(free.reply).toEqual({ outcome: 'dead' })
@@ -69,8 +69,8 @@ describe('mutex/acquire', () => {
   })
 })
 
-describe('mutex/release', () => {
-  test('released: the key is gone and one message 0 is sent', async () => {
+describe('the mutex/release script', () => {
+  test('deletes the key and publishes 0 once', async () => {
     await stage.run(scripts.mutexAcquire, mutexes.acquire())
     expect(await stage.run(scripts.mutexRelease, mutexes.release())).toEqual({
       reply: { outcome: 'released' },
@@ -82,23 +82,29 @@ describe('mutex/release', () => {
   test.each([
     ['shorter', 60_000, 5_000],
     ['longer', 5_000, 60_000],
-  ])('released with a minimum hold: the rest is the TTL, also where it is %s', async (_, leaseMs, keepMs) => {
-    await stage.run(scripts.mutexAcquire, mutexes.acquire({ leaseMs }))
-    const step = await stage.run(scripts.mutexRelease, mutexes.release({ keepMs }), { mayShorten: true })
-    expect(step).toEqual({
-      reply: { outcome: 'released' },
-      keys: { [mutex]: text(`${OWNER}:0`, keepMs) },
-      messages: [mutexUnlocked],
-    })
-  })
-
-  test.each([0, 5_000])('gone: no key, no message (keepMs %i)', async (keepMs) => {
-    const step = await stage.run(scripts.mutexRelease, mutexes.release({ keepMs }))
-    expect(step).toEqual({ reply: { outcome: 'gone' }, keys: {}, messages: [] })
-  })
+  ])(
+    'sets the TTL to the remaining minimum hold when that is %s than the lease',
+    async (_, leaseMs, keepMs) => {
+      await stage.run(scripts.mutexAcquire, mutexes.acquire({ leaseMs }))
+      const step = await stage.run(scripts.mutexRelease, mutexes.release({ keepMs }), { mayShorten: true })
+      expect(step).toEqual({
+        reply: { outcome: 'released' },
+        keys: { [mutex]: text(`${OWNER}:0`, keepMs) },
+        messages: [mutexUnlocked],
+      })
+    },
+  )
 
   test.each([0, 5_000])(
-    "taken: another token's hold stays, without a message (keepMs %i)",
+    'returns `gone` for a missing key, and writes and publishes nothing (keepMs %i)',
+    async (keepMs) => {
+      const step = await stage.run(scripts.mutexRelease, mutexes.release({ keepMs }))
+      expect(step).toEqual({ reply: { outcome: 'gone' }, keys: {}, messages: [] })
+    },
+  )
+
+  test.each([0, 5_000])(
+    "returns `taken`, keeps another owner's hold and publishes nothing (keepMs %i)",
     async (keepMs) => {
       await stage.run(scripts.mutexAcquire, mutexes.acquire({ owner: OTHER, leaseMs: 30_000 }))
       const step = await stage.run(scripts.mutexRelease, mutexes.release({ keepMs }))
@@ -110,7 +116,7 @@ describe('mutex/release', () => {
     },
   )
 
-  test('the entombing release frees what is held, and marks the token', async () => {
+  test('frees the mutex and writes a tombstone if `tombstoneMs` is set', async () => {
     await stage.run(scripts.mutexAcquire, mutexes.acquire())
     const step = await stage.run(scripts.mutexRelease, mutexes.release({ tombstoneMs: 60_000 }))
     expect(step).toEqual({
@@ -120,7 +126,7 @@ describe('mutex/release', () => {
     })
   })
 
-  test('the entombing release marks the token where nothing is held, or somebody else holds', async () => {
+  test('writes the tombstone even if the mutex is free or held by another owner', async () => {
     const gone = await stage.run(scripts.mutexRelease, mutexes.release({ tombstoneMs: 60_000 }))
     expect(gone).toEqual({ reply: { outcome: 'gone' }, keys: { [MUTEX_DEAD]: dead }, messages: [] })
     await stage.clear()
@@ -134,8 +140,8 @@ describe('mutex/release', () => {
   })
 })
 
-describe('mutex/renew', () => {
-  test('raises what is held, tells what is gone or taken, and creates nothing', async () => {
+describe('the mutex/renew script', () => {
+  test('extends held mutexes, reports missing and taken ones, and creates nothing', async () => {
     await stage.run(scripts.mutexAcquire, mutexes.acquire({ mutex: 'short', leaseMs: 20_000 }))
     await stage.run(scripts.mutexAcquire, mutexes.acquire({ mutex: 'long', leaseMs: 60_000 }))
     await stage.run(scripts.mutexAcquire, mutexes.acquire({ mutex: 'taken', owner: OTHER, leaseMs: 20_000 }))
@@ -160,7 +166,7 @@ describe('mutex/renew', () => {
     })
   })
 
-  test('each key goes with its own token', async () => {
+  test('checks each key against the owner at the same index', async () => {
     await stage.run(scripts.mutexAcquire, mutexes.acquire({ mutex: 'a', owner: OWNER, leaseMs: 20_000 }))
     await stage.run(scripts.mutexAcquire, mutexes.acquire({ mutex: 'b', owner: OTHER, leaseMs: 20_000 }))
     const renew = (owners: string[]): Promise<unknown> =>
@@ -173,8 +179,8 @@ describe('mutex/renew', () => {
   })
 })
 
-describe('mutex/inspect', () => {
-  test('held: the rest of the TTL and the token; free: nothing', async () => {
+describe('the mutex/inspect script', () => {
+  test('returns the holder and its remaining TTL, or `free`', async () => {
     expect((await stage.run(scripts.mutexInspect, { mutex })).reply).toEqual({ outcome: 'free' })
     await stage.run(scripts.mutexAcquire, mutexes.acquire({ leaseMs: 30_000 }))
     const { reply, keys } = await stage.run(scripts.mutexInspect, { mutex })
@@ -190,14 +196,14 @@ describe('mutex/inspect', () => {
   })
 })
 
-describe('mutex/force', () => {
-  test('freed: removes the token that was seen and sends one message', async () => {
+describe('the mutex/force script', () => {
+  test('removes the given holder and publishes once', async () => {
     await stage.run(scripts.mutexAcquire, mutexes.acquire())
     const step = await stage.run(scripts.mutexForce, mutexes.force(OWNER))
     expect(step).toEqual({ reply: { outcome: 'freed' }, keys: {}, messages: [mutexUnlocked] })
   })
 
-  test('none: a token that came later keeps its hold, and nobody is woken', async () => {
+  test('returns `none` and publishes nothing if the mutex is free or has another holder', async () => {
     const free = await stage.run(scripts.mutexForce, mutexes.force(OWNER))
     expect(free).toEqual({ reply: { outcome: 'none' }, keys: {}, messages: [] })
     await stage.run(scripts.mutexAcquire, mutexes.acquire({ owner: OTHER, leaseMs: 30_000 }))

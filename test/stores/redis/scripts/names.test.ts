@@ -1,4 +1,4 @@
-/** The same keys and channels as Redisson, whatever the name. */
+/** Key and channel names match Redisson's, whatever characters the lock name contains. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import {
   fencingTokenKey,
@@ -20,7 +20,7 @@ beforeAll(async () => {
 afterAll(() => stage[Symbol.asyncDispose]())
 beforeEach(() => stage.clear())
 
-/** Base name, then what stands for it in derived names. */
+/** Each lock name, and the form in which derived keys and channels embed it. */
 const NAMES: readonly (readonly [name: string, inside: string])[] = [
   ['n', '{n}'],
   ['{a}b', '{a}b'],
@@ -35,14 +35,14 @@ const NAMES: readonly (readonly [name: string, inside: string])[] = [
   ['-1', '{-1}'],
 ]
 
-describe.each(NAMES)('the name %j', (name, inside) => {
+describe.each(NAMES)('with the lock name %j', (name, inside) => {
   const lock = {
     tombstone: lockTombstoneKey(name, OWNER),
     channel: lockChannel(name),
     publish: 'PUBLISH',
   }
 
-  test('derives the names of the wire, and the peer the same', () => {
+  test("derived key and channel names follow Redisson's format", () => {
     expect(lockChannel(name)).toBe(`redisson_lock__channel:${inside}`)
     expect(lockTombstoneKey(name, OWNER)).toBe(`redisson_unlock_latch:${inside}:${OWNER}`)
     const peer = new PeerLock(stage.raw, name, OTHER)
@@ -52,7 +52,7 @@ describe.each(NAMES)('the name %j', (name, inside) => {
     expect(mutexTombstoneKey(name, OWNER)).toBe(`holdfast_mutex_tombstone:${inside}:${OWNER}`)
   })
 
-  test('a lock is taken, busy for the peer, and released to it by one message', async () => {
+  test("a lock excludes a Redisson client until the release, which publishes on Redisson's channel", async () => {
     const args = { lock: name, tombstone: lock.tombstone, owner: OWNER, count: 1, leaseMs: 30_000 }
     const taken = await stage.run(scripts.lockAcquire, { ...UNRESERVED, ...args })
     expect(taken.keys).toEqual({ [name]: hash({ [OWNER]: '1' }, 30_000) })
@@ -73,7 +73,7 @@ describe.each(NAMES)('the name %j', (name, inside) => {
     expect(await peer.tryAcquire()).toBeUndefined()
   })
 
-  test("the peer's hold is seen, and its release is heard", async () => {
+  test("inspect sees a Redisson holder, whose unlock publishes on Holdfast's channel", async () => {
     const peer = new PeerLock(stage.raw, name, OTHER)
     await peer.tryAcquire(20_000)
     const seen = await stage.run(scripts.lockInspect, { lock: name })
@@ -82,7 +82,7 @@ describe.each(NAMES)('the name %j', (name, inside) => {
     expect(messages).toEqual([{ channel: lockChannel(name), payload: '0' }])
   })
 
-  test('a mutex is taken and released', async () => {
+  test('a mutex can be acquired and released', async () => {
     const names = { mutex: name, tombstone: mutexTombstoneKey(name, OWNER), owner: OWNER }
     const taken = await stage.run(scripts.mutexAcquire, { ...UNRESERVED, ...names, leaseMs: 30_000 })
     expect(taken.keys).toEqual({ [name]: text(OWNER, 30_000) })
@@ -96,9 +96,9 @@ describe.each(NAMES)('the name %j', (name, inside) => {
   })
 })
 
-describe('owners', () => {
+describe('the lock scripts', () => {
   test.each(['mode', '', 'x', 'ünïcödé:1', 'with space:2', '%d+:3', 'a:b:c:4'])(
-    'the owner %j is compared as it is, never as a pattern',
+    'compare the owner %j literally, not as a pattern',
     async (owner) => {
       const lock = { lock: 'n', tombstone: lockTombstoneKey('n', owner), owner, leaseMs: 30_000 }
       const taken = await stage.run(scripts.lockAcquire, { ...UNRESERVED, ...lock, count: 1 })

@@ -1,4 +1,4 @@
-/** Our scripts and a stand-in for Redisson take turns on one lock. */
+/** Holdfast's scripts and a simulated Redisson client share one lock. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import * as scripts from '../../../../src/stores/redis/scripts.js'
 import { eventually } from '../../../support/eventually.js'
@@ -21,8 +21,8 @@ const acquire = (args: Partial<scripts.LockAcquireArgs> = {}): Promise<scripts.L
 
 const LATCH = 'redisson_unlock_latch:{orders:42}:3f0c'
 
-describe('the peer by itself, as the wire describes it', () => {
-  test('lock, lock, unlock, unlock, unlock', async () => {
+describe('the simulated Redisson lock', () => {
+  test('counts re-entries, publishes only on the final unlock, and ignores an extra unlock', async () => {
     const first = await stage.act(() => peer.tryAcquire(20_000))
     expect(first).toEqual({
       reply: undefined,
@@ -44,7 +44,7 @@ describe('the peer by itself, as the wire describes it', () => {
     expect(nothing).toMatchObject({ reply: undefined, messages: [] })
   })
 
-  test('an unlock that is sent again says what the first one said', async () => {
+  test('answers a resent unlock with the first result and does not unlock again', async () => {
     await peer.tryAcquire()
     expect(await peer.unlock('3f0c', { keepLatch: true })).toBe(1)
     await peer.tryAcquire()
@@ -53,8 +53,8 @@ describe('the peer by itself, as the wire describes it', () => {
   })
 })
 
-describe('ours, as the peer sees it', () => {
-  test('lock, lock, leave, release: the state and the messages of the wire', async () => {
+describe('a lock held by Holdfast, as Redisson sees it', () => {
+  test('shows the hold count through acquire, re-entry, leave and release', async () => {
     const step1 = await stage.run(scripts.lockAcquire, locks.acquire({ leaseMs: 20_000 }))
     expect(step1.keys).toEqual({ [lock]: hash({ [OWNER]: '1' }, 20_000) })
     const step2 = await stage.run(scripts.lockAcquire, locks.acquire({ count: 2, leaseMs: 20_000 }))
@@ -71,7 +71,7 @@ describe('ours, as the peer sees it', () => {
     expect(await peer.isLocked()).toBe(false)
   })
 
-  test('its tryAcquire sees our TTL and changes nothing; its unlock and renewal find nothing of its own', async () => {
+  test("reports its TTL to Redisson's tryAcquire, and is unaffected by Redisson's unlock and renewal", async () => {
     await acquire({ leaseMs: 20_000 })
     const ttl = await peer.tryAcquire(60_000)
     expect(ttl).toSatisfy((ms: number) => ms > 0 && ms <= 20_000)
@@ -85,7 +85,7 @@ describe('ours, as the peer sees it', () => {
     })
   })
 
-  test('its subscriber hears exactly one 0 on the channel of the lock, at the last release only', async () => {
+  test('publishes exactly one 0 on the final or forced release, and nothing otherwise', async () => {
     const heard = await stage.raw.subscribe(peer.channel)
     await acquire()
     await acquire({ count: 2 })
@@ -101,7 +101,7 @@ describe('ours, as the peer sees it', () => {
     expect(await heard.take()).toEqual([{ channel: LOCK_CHANNEL, payload: '0' }])
   })
 
-  test('our tombstone does not answer for its unlock latch', async () => {
+  test('leaves a tombstone that Redisson does not mistake for its own unlock latch', async () => {
     await stage.run(scripts.lockRelease, locks.release({ tombstoneMs: 60_000 }))
     expect(await peer.tryAcquire(20_000)).toBeUndefined()
     expect(await peer.unlock('3f0c')).toBe(1)
@@ -109,8 +109,8 @@ describe('ours, as the peer sees it', () => {
   })
 })
 
-describe('the peer, as our scripts see it', () => {
-  test('they take turns, each seeing the other', async () => {
+describe("a lock shared with Redisson, as Holdfast's scripts see it", () => {
+  test('alternates between the two clients, each excluding the other', async () => {
     for (let turn = 0; turn < 3; turn += 1) {
       expect(await peer.tryAcquire(20_000)).toBeUndefined()
       expect(await acquire()).toMatchObject({ outcome: 'busy', holder: OTHER })
@@ -122,7 +122,7 @@ describe('the peer, as our scripts see it', () => {
     }
   })
 
-  test('a hold that is never given back ends with its TTL, without a message', async () => {
+  test('is granted without a message once a Redisson hold expires', async () => {
     await peer.tryAcquire()
     expect(await acquire()).toMatchObject({ outcome: 'busy', holder: OTHER })
     await stage.raw.command('PEXPIRE', lock, 50)
@@ -132,7 +132,7 @@ describe('the peer, as our scripts see it', () => {
     expect(messages).toEqual([])
   })
 
-  test('a hold without a TTL stays busy until it is given back', async () => {
+  test('stays busy until Redisson unlocks if the hold has no TTL', async () => {
     await peer.tryAcquire()
     await stage.raw.command('PERSIST', lock)
     expect(await acquire()).toEqual({ outcome: 'busy', ttlMs: -1, holder: OTHER })
@@ -141,13 +141,13 @@ describe('the peer, as our scripts see it', () => {
     expect(await acquire()).toEqual({ outcome: 'granted' })
   })
 
-  test('its latch does not stand in our way', async () => {
+  test("is granted even if Redisson's unlock latch key still exists", async () => {
     await peer.tryAcquire()
     await peer.unlock('3f0c', { keepLatch: true })
     expect(await acquire()).toEqual({ outcome: 'granted' })
   })
 
-  test('its nested hold is shown with its count, and none of our scripts touches it', async () => {
+  test("shows Redisson's hold count, which leave, release and renew do not change", async () => {
     await peer.tryAcquire(20_000)
     await peer.tryAcquire(20_000)
     const seen = await stage.run(scripts.lockInspect, { lock })
@@ -159,7 +159,7 @@ describe('the peer, as our scripts see it', () => {
     expect(renewed.keys).toEqual(untouched)
   })
 
-  test('forced away from us, the loss shows at the next renewal, and our release leaves the new owner alone', async () => {
+  test("fails to renew after Redisson's forceUnlock, and a release leaves the new holder alone", async () => {
     await acquire()
     const forced = await stage.act(() => peer.forceUnlock())
     expect(forced).toEqual({ reply: true, keys: {}, messages: [unlocked] })
@@ -175,7 +175,7 @@ describe('the peer, as our scripts see it', () => {
     })
   })
 
-  test('forced away by us, its unlock finds nothing and is not taken for a success', async () => {
+  test("is not freed by Redisson's unlock after Holdfast has force-released and acquired it", async () => {
     await peer.tryAcquire()
     const { reply, messages } = await stage.run(scripts.lockForce, locks.force([OTHER]))
     expect({ reply, messages }).toEqual({ reply: { outcome: 'freed' }, messages: [unlocked] })
@@ -188,7 +188,7 @@ describe('the peer, as our scripts see it', () => {
     })
   })
 
-  test('what it cuts from our TTL, our renewal raises again', async () => {
+  test('gets its TTL back at the next renewal after another client shortened it', async () => {
     await acquire({ leaseMs: 60_000 })
     await stage.raw.command('PEXPIRE', lock, 5_000)
     const { keys } = await stage.run(scripts.lockRenew, { locks: [lock], ttlMs: 30_000, owners: [OWNER] })

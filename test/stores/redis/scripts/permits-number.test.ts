@@ -1,4 +1,4 @@
-/** The number of permits, as scripts set and change it: keys, TTLs, messages, to the largest numbers. */
+/** The scripts that set and change a permit semaphore's counter, up to the largest safe integers. */
 import { describe, expect, test } from 'vitest'
 import { text } from '../../../compat/imitation/snapshot.js'
 import {
@@ -26,10 +26,10 @@ import {
 
 onPermitServer()
 
-describe('permits/try-set, set and add', () => {
+describe('the scripts that change the permit counter', () => {
   const marked = (note = 'set') => ({ [MARK]: text(note, 60_000) })
 
-  test('try-set: set once, told once, and the repeated call answers like the first', async () => {
+  test('try-set initialises the counter and publishes once, and repeats its reply to a duplicate', async () => {
     const first = await trySet(5)
     expect(first).toEqual({
       reply: { outcome: 'set' },
@@ -45,7 +45,7 @@ describe('permits/try-set, set and add', () => {
     })
   })
 
-  test('set: the total is what is asked for, whatever is out', async () => {
+  test('set subtracts outstanding permits from the requested total', async () => {
     expect(await set(5)).toMatchObject({ keys: { [N]: text(5, 'none') }, messages: told(5) })
     await recorder.clear()
     await seed(1, { [A]: T, [B]: 1_000 })
@@ -56,12 +56,12 @@ describe('permits/try-set, set and add', () => {
       keys: { [N]: text(-1, 'none'), ...marked() },
       messages: told(1),
     })
-    // A late copy does not undo what came after it.
+    // A late duplicate must not undo a later change.
     await link.command('SET', N, 8)
     expect(await set(1)).toMatchObject({ keys: { [N]: text(8, 'none') }, messages: [] })
   })
 
-  test('set: what changes nothing leaves a note all the same, for its late copies', async () => {
+  test('set writes an idempotency record even if the total is unchanged, so a late duplicate is ignored', async () => {
     await seed(5)
     expect(await set(5)).toEqual({
       reply: { outcome: 'set' },
@@ -72,7 +72,7 @@ describe('permits/try-set, set and add', () => {
     expect((await set(5)).keys[N]).toEqual(text(2, 'none'))
   })
 
-  test('try-set: what was refused is refused later, too', async () => {
+  test('try-set repeats `exists` to a duplicate even after the counter was deleted', async () => {
     await seed(5)
     expect((await trySet(3)).keys).toEqual({ [N]: text(5, 'none'), ...marked('exists') })
     await link.command('DEL', N)
@@ -80,24 +80,27 @@ describe('permits/try-set, set and add', () => {
   })
 
   test.each([
-    ['what is available', MOST, 0, 1],
-    ['what is out and comes back', MOST - 1, 1, 1],
-    ['what is below zero', 1 - MOST, 0, -2],
-  ])('add: overflow by %s changes nothing, then or later', async (_what, available, out, change) => {
-    await seed(available, Object.fromEntries([A, B].slice(0, out).map((id) => [id, T])))
-    expect(await addPermits(change)).toMatchObject({
-      reply: { outcome: 'overflow' },
-      keys: { [N]: text(available, 'none'), ...marked('overflow') },
-      messages: [],
-    })
-    await link.command('SET', N, 0)
-    expect(await addPermits(change)).toMatchObject({
-      reply: { outcome: 'overflow' },
-      keys: { [N]: text(0, 'none') },
-    })
-  })
+    ['available permits', MOST, 0, 1],
+    ['available plus outstanding permits', MOST - 1, 1, 1],
+    ['a negative counter', 1 - MOST, 0, -2],
+  ])(
+    'add returns `overflow` and changes nothing if %s would leave the safe integer range',
+    async (_what, available, out, change) => {
+      await seed(available, Object.fromEntries([A, B].slice(0, out).map((id) => [id, T])))
+      expect(await addPermits(change)).toMatchObject({
+        reply: { outcome: 'overflow' },
+        keys: { [N]: text(available, 'none'), ...marked('overflow') },
+        messages: [],
+      })
+      await link.command('SET', N, 0)
+      expect(await addPermits(change)).toMatchObject({
+        reply: { outcome: 'overflow' },
+        keys: { [N]: text(0, 'none') },
+      })
+    },
+  )
 
-  test('the largest numbers are counted exactly, to the last one', async () => {
+  test('count exactly up to 2^53 - 1', async () => {
     await trySet(MOST)
     expect((await acquire([A, B])).reply).toMatchObject({ left: String(MOST - 2) })
     expect((await count()).reply).toMatchObject({ available: String(MOST - 2) })
@@ -110,7 +113,7 @@ describe('permits/try-set, set and add', () => {
     expect((await set(MOST)).keys[N]).toEqual(text(MOST, 'none'))
   })
 
-  test('a number that another program has set too high takes no permits along', async () => {
+  test('cap the counter at 2^53 - 1 when permits are returned', async () => {
     await seed(MOST, { [A]: T, [B]: T, [C]: 1_000 })
     expect((await release([A])).keys[N]).toEqual(text(MOST, 'none'))
     expect((await give([B], { nowMs: 0 })).keys[N]).toEqual(text(MOST, 'none'))
@@ -118,7 +121,7 @@ describe('permits/try-set, set and add', () => {
     expect((await acquire([D])).reply).toMatchObject({ outcome: 'granted', left: String(MOST - 1) })
   })
 
-  test('the TTL of the number stays with each change', async () => {
+  test("set and add keep the counter's TTL", async () => {
     await seed(1)
     await link.command('PEXPIRE', N, 60_000)
     const before = await link.command('PEXPIRETIME', N)
@@ -128,7 +131,7 @@ describe('permits/try-set, set and add', () => {
     expect(await link.command('PEXPIRETIME', N)).toBe(before)
   })
 
-  test('add: more is told, less is not, and a repeated call changes nothing', async () => {
+  test('add publishes an increase but not a decrease, and ignores a duplicate', async () => {
     await seed(1, { [A]: T })
     const first = await addPermits(4)
     expect(first).toMatchObject({
@@ -144,7 +147,7 @@ describe('permits/try-set, set and add', () => {
   test.each([
     [-1, 4],
     [10, 14],
-  ])('add to a number that is missing begins with what the caller knows (%i)', async (total, sum) => {
+  ])("add starts a missing counter from the caller's configured total (%i)", async (total, sum) => {
     expect((await addPermits(4, total)).keys).toMatchObject({ [N]: text(sum, 'none') })
   })
 })

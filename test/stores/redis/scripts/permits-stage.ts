@@ -1,4 +1,4 @@
-/** A server on which the scripts of the permit semaphore run one at a time, and what each of them leaves. */
+/** A Redis server for one test file, and helpers that run each permit semaphore script and record its effects. */
 import { afterAll, beforeAll, beforeEach } from 'vitest'
 import * as scripts from '../../../../src/stores/redis/scripts.js'
 import type { ScriptDefinition } from '../../../../src/stores/redis/script.js'
@@ -15,10 +15,10 @@ export const DEAD = 'redisson_unlock_latch:{downloads}:'
 export const MARK = 'holdfast_request:{downloads}:r1'
 export const ENDLESS = 922_337_203_685_477
 export const MOST = Number.MAX_SAFE_INTEGER
-/** A client's clock that is far ahead of the server's: then every score is exact. */
+/** A client clock far ahead of the server's. The scripts use the later clock, so expiry scores are exact. */
 export const T = 4_000_000_000_000
 
-// With what breaks text protocols and Lua patterns.
+// These permit IDs contain bytes that are special in text protocols and Lua patterns.
 export const A = '00000d0a0a0dff00ff2525255d5b5c00'
 export const B = 'ff0102030405060708090a0b0c0d0e0f'
 export const C = '0000000000000000000000000000000c'
@@ -29,7 +29,7 @@ export let link: Raw
 export let recorder: Recorder
 export let peer: PeerPermits
 
-/** Starts a server for the tests of a file, empty before each. */
+/** Registers hooks that start a server for the file and flush it before each test. */
 export function onPermitServer(): void {
   beforeAll(async () => {
     server = await startRedis()
@@ -101,7 +101,7 @@ export const addPermits = (permits: number, total = -1) =>
 export const renew = (owners: readonly string[], { ttlMs = 30_000, nowMs = T, via = link } = {}) =>
   run(scripts.permitsRenew, { leases: owners.map(() => Z), nowMs, ttlMs, owners }, via)
 
-/** What is there, as a program without our scripts would have put it. */
+/** Writes the counter and the outstanding permits directly, without the scripts. */
 export async function seed(available: number, out: Readonly<Record<string, number>> = {}): Promise<void> {
   await link.command('SET', N, available)
   for (const [id, score] of Object.entries(out)) await add(id, score)

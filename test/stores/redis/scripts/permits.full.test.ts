@@ -1,4 +1,4 @@
-/** The state that each script of the permit semaphore leaves: keys, scores, TTLs, messages. */
+/** The keys, scores, TTLs and messages that each permit semaphore script leaves. */
 import { describe, expect, test } from 'vitest'
 import * as scripts from '../../../../src/stores/redis/scripts.js'
 import { permitId } from '../../../compat/imitation/permit-semaphore.js'
@@ -39,12 +39,12 @@ import {
 
 onPermitServer()
 
-describe('permits/acquire', () => {
-  test('uninitialised: nobody has said how many there are, and nothing is left behind', async () => {
+describe('the permits/acquire script', () => {
+  test('returns `uninitialised` and writes nothing if no total was set', async () => {
     expect(await acquire([A])).toEqual({ reply: { outcome: 'uninitialised' }, keys: {}, messages: [] })
   })
 
-  test('the table of the wire: for ever, then with a lease, then the wait for the first to expire', async () => {
+  test("stores expiries in Redisson's format, and returns the time to the next expiry when busy", async () => {
     await trySet(2)
     const first = await acquire([A], { leaseMs: Number.MAX_SAFE_INTEGER })
     expect(first.reply).toEqual({ outcome: 'granted', left: '1', total: '2', ttlMs: 0 })
@@ -65,7 +65,7 @@ describe('permits/acquire', () => {
     expect(await peer.tryAcquire()).toEqual({ ids: undefined, nextExpiry: T + 6_000 })
   })
 
-  test("a permit of the peer's that has expired is taken by the next one, and its return is told", async () => {
+  test('reclaims an expired Redisson permit and publishes its return', async () => {
     await peer.trySet(2)
     await peer.tryAcquire({ ids: [A], now: 0 })
     await peer.tryAcquire({ ids: [B], now: 0, leaseMs: 6_000 })
@@ -81,7 +81,7 @@ describe('permits/acquire', () => {
     expect(await peer.ids()).toEqual([C, A])
   })
 
-  test('does with what has expired what the peer does with it', async () => {
+  test('leaves the same keys and messages as Redisson when it reclaims expired permits', async () => {
     const ids = [A, B, C, D]
     const theirs = async (wanted: number) => {
       await recorder.clear()
@@ -104,7 +104,7 @@ describe('permits/acquire', () => {
     }
   })
 
-  test('all or none; who gets none is told how many there are', async () => {
+  test('grants all requested permits or none, and reports how many are available', async () => {
     await seed(2)
     expect(await acquire([A, B, C])).toEqual({
       reply: { outcome: 'busy', available: '2', total: '2', ttlMs: -1 },
@@ -117,7 +117,7 @@ describe('permits/acquire', () => {
     })
   })
 
-  test('the first one sets the number, and tells it', async () => {
+  test('initialises and publishes the total on the first call only', async () => {
     expect(await acquire([A], { total: 3 })).toEqual({
       reply: { outcome: 'granted', left: '2', total: '3', ttlMs: 0 },
       keys: { [N]: text(2, 'none'), [Z]: zset({ [A]: T + 30_000 }) },
@@ -126,7 +126,7 @@ describe('permits/acquire', () => {
     expect((await acquire([B], { total: 7 })).keys).toMatchObject({ [N]: text(1, 'none') })
   })
 
-  test('a number that was removed under permits that are out comes back without them', async () => {
+  test('recreates a deleted counter minus outstanding permits', async () => {
     await seed(0, { [A]: T + 5_000, [B]: 1_000 })
     await link.command('DEL', N)
     const step = await acquire([C], { total: 2 })
@@ -134,7 +134,7 @@ describe('permits/acquire', () => {
     expect(step.keys).toEqual({ [N]: text(0, 'none'), [Z]: zset({ [A]: T + 5_000, [C]: T + 30_000 }) })
   })
 
-  test('a repeated attempt finds its permits, and raises their expiry only', async () => {
+  test('grants a duplicate request the same permits and only ever extends their expiry', async () => {
     await seed(3)
     await acquire([A, B], { leaseMs: 30_000 })
     for (const [leaseMs, restMs] of [
@@ -148,7 +148,7 @@ describe('permits/acquire', () => {
       })
   })
 
-  test('a repeated attempt of which one permit was taken back meanwhile takes all of them anew', async () => {
+  test('reacquires all permits of a duplicate request if one was released in the meantime', async () => {
     await seed(3)
     await acquire([A, B])
     await give([A])
@@ -157,7 +157,7 @@ describe('permits/acquire', () => {
     expect(step.keys).toEqual({ [N]: text(1, 'none'), [Z]: zset({ [A]: T + 60_000, [B]: T + 60_000 }) })
   })
 
-  test('dead: an entombed owner takes nothing', async () => {
+  test('returns `dead` to a tombstoned owner and takes no permit', async () => {
     await seed(3)
     await link.command('SET', DEAD + A, '1', 'PX', 60_000)
     const step = await acquire([A, B])
@@ -166,14 +166,14 @@ describe('permits/acquire', () => {
     expect(step.keys).not.toHaveProperty([Z])
   })
 
-  test('makes up for a total that was lowered under what is out', async () => {
+  test('reclaims enough expired permits to cover a negative counter', async () => {
     await seed(-2, { [A]: 1_000, [B]: 1_001, [C]: 1_002, [D]: T })
     const step = await acquire([flipped(A)])
     expect(step.reply).toMatchObject({ outcome: 'granted', left: '0' })
     expect(step.messages).toEqual(told(1))
   })
 
-  test('the leases live as long as the number, and no shorter than before', async () => {
+  test('makes the lease set live at least as long as the counter', async () => {
     const ends = async (key: string) => Number(await link.command('PEXPIRETIME', key))
     await seed(5)
     await link.command('PEXPIRE', N, 60_000)
@@ -188,13 +188,13 @@ describe('permits/acquire', () => {
     expect([await ends(N), await ends(Z)]).toEqual([-1, -1])
   })
 
-  test('an expiry counts from the clock that is ahead, and has come by the one that is behind', async () => {
+  test('starts a lease on the later of the client and server clocks, and expires it on the earlier', async () => {
     await seed(1)
     const nowMs = (await serverTime(link)) - 60_000
     await acquire([A], { nowMs, leaseMs: 20_000 })
     const [, score] = await scoreOf(A)
     expect(score).toBeGreaterThanOrEqual(nowMs + 80_000)
-    // Somebody who is a minute ahead does not take it away.
+    // A client whose clock is a minute ahead must not reclaim the permit.
     expect((await acquire([B], { nowMs: nowMs + 120_000 })).reply).toMatchObject({ outcome: 'busy' })
     await link.command('FLUSHALL')
     await seed(0, { [A]: (await serverTime(link)) - 10_000 })
@@ -203,8 +203,8 @@ describe('permits/acquire', () => {
   })
 })
 
-describe('permits/release', () => {
-  test('released: one permit tells what is available, several tell how many they are', async () => {
+describe('the permits/release script', () => {
+  test('publishes the available count for one permit, and the released count for several', async () => {
     await seed(2, { [A]: T, [B]: T, [C]: T })
     expect(await release([A])).toEqual({
       reply: { outcome: 'released' },
@@ -218,7 +218,7 @@ describe('permits/release', () => {
     })
   })
 
-  test('gone: a repeated release adds nothing and tells nothing', async () => {
+  test('returns `gone` to a duplicate, and neither adds permits nor publishes', async () => {
     await seed(2, { [A]: T })
     await release([A])
     expect(await release([A])).toEqual({
@@ -228,7 +228,7 @@ describe('permits/release', () => {
     })
   })
 
-  test('gone in part: the rest goes back, too', async () => {
+  test('returns `gone` if some permits are missing, and still releases the others', async () => {
     await seed(2, { [B]: T })
     expect(await release([A, B])).toEqual({
       reply: { outcome: 'gone' },
@@ -237,17 +237,17 @@ describe('permits/release', () => {
     })
   })
 
-  test('never tells a negative number', async () => {
+  test('publishes 0 instead of a negative count', async () => {
     await seed(-4, { [A]: T })
     expect(await release([A])).toMatchObject({ keys: { [N]: text(-3, 'none') }, messages: told(0) })
   })
 
-  test('does not begin a number that is missing', async () => {
+  test('does not create a missing counter', async () => {
     await add(A, T)
     expect(await release([A])).toEqual({ reply: { outcome: 'released' }, keys: {}, messages: told(1) })
   })
 
-  test('leaves a tombstone where it is asked for, whether it finds permits or not', async () => {
+  test('writes the requested tombstone whether or not it finds the permits', async () => {
     await seed(2, { [A]: T })
     for (const outcome of ['released', 'gone'])
       expect(await release([A], { tombstoneMs: 60_000 })).toMatchObject({
@@ -257,22 +257,25 @@ describe('permits/release', () => {
   })
 })
 
-describe('permits/release-by-ids', () => {
-  test.each([true, false])('gives back what is out, as the peer does (all: %s)', async (all) => {
-    await seed(2, { [A]: T, [B]: T, [C]: T })
-    expect(await give([A], { all, nowMs: 0 })).toEqual({
-      reply: { outcome: 'released', number: 1 },
-      keys: { [N]: text(3, 'none'), [Z]: zset({ [B]: T, [C]: T }) },
-      messages: told(3),
-    })
-    expect(await give([B, C], { all, nowMs: 0 })).toEqual({
-      reply: { outcome: 'released', number: 2 },
-      keys: { [N]: text(5, 'none') },
-      messages: told(2),
-    })
-  })
+describe('the permits/release-by-ids script', () => {
+  test.each([true, false])(
+    'releases outstanding permits and publishes the same counts as Redisson (all: %s)',
+    async (all) => {
+      await seed(2, { [A]: T, [B]: T, [C]: T })
+      expect(await give([A], { all, nowMs: 0 })).toEqual({
+        reply: { outcome: 'released', number: 1 },
+        keys: { [N]: text(3, 'none'), [Z]: zset({ [B]: T, [C]: T }) },
+        messages: told(3),
+      })
+      expect(await give([B, C], { all, nowMs: 0 })).toEqual({
+        reply: { outcome: 'released', number: 2 },
+        keys: { [N]: text(5, 'none') },
+        messages: told(2),
+      })
+    },
+  )
 
-  test('two expired and three live: none, or the three', async () => {
+  test('releases nothing if `all` is set and some permits have expired, otherwise the live ones', async () => {
     const ids = Array.from({ length: 5 }, permitId)
     const nowMs = await serverTime(link)
     const out = Object.fromEntries(ids.map((id, i) => [id, i < 2 ? nowMs - 1_000 : T]))
@@ -288,7 +291,7 @@ describe('permits/release-by-ids', () => {
     expect(step.messages).toEqual(told(3))
   })
 
-  test('none: unknown ids, and those of old versions, which stood there as text', async () => {
+  test('returns `none` for an ID that an old Redisson version stored as hexadecimal text', async () => {
     await seed(2)
     await link.command('ZADD', Z, T, A)
     for (const all of [true, false])
@@ -300,8 +303,8 @@ describe('permits/release-by-ids', () => {
   })
 })
 
-describe('permits/renew', () => {
-  test('raises what is out and tells what is not', async () => {
+describe('the permits/renew script', () => {
+  test('extends live permits and reports expired or unknown ones', async () => {
     await seed(0, { [A]: T + 5_000, [B]: T + 90_000, [C]: 1_000, [D]: ENDLESS })
     const owners = [A, `${A},${B}`, C, flipped(A), `${A},${C}`, D]
     expect(await renew(owners)).toEqual({
@@ -314,14 +317,14 @@ describe('permits/renew', () => {
     })
   })
 
-  test('nothing is renewed of an owner of which something is gone', async () => {
+  test("extends none of an owner's permits if one of them is missing", async () => {
     await seed(0, { [A]: T + 5_000 })
     const { reply, keys } = await renew([`${A},${B}`])
     expect(reply).toEqual({ results: [0] })
     expect(keys[Z]).toEqual(zset({ [A]: T + 5_000 }))
   })
 
-  test('tells what is of another type, and goes on', async () => {
+  test('reports a key of another type and continues with the next key', async () => {
     await seed(0, { [A]: T + 5_000 })
     await link.command('RPUSH', 'list', 'theirs')
     const step = await run(scripts.permitsRenew, {
@@ -334,10 +337,10 @@ describe('permits/renew', () => {
   })
 })
 
-describe('permits/update and permits/ttl', () => {
+describe('the permits/update and permits/ttl scripts', () => {
   const rest = (id: string, nowMs = 0) => run(scripts.permitsTtl, { leases: Z, nowMs, id })
 
-  test('an expiry is set sooner and later; what has expired or was never out stays as it is', async () => {
+  test('update shortens or extends a lease, and returns `gone` for an expired or unknown permit', async () => {
     const nowMs = await serverTime(link)
     await seed(0, { [A]: T, [B]: nowMs - 1 })
     expect((await update(A, 5_000)).keys[Z]).toMatchObject({ value: { [A]: T + 5_000 } })
@@ -349,7 +352,7 @@ describe('permits/update and permits/ttl', () => {
     }
   })
 
-  test('a late copy changes nothing, and answers as the first one did', async () => {
+  test('update repeats its reply to a late duplicate and changes nothing', async () => {
     await seed(0, { [A]: T })
     expect(await update(A, 5_000, MARK)).toMatchObject({
       reply: { outcome: 'updated' },
@@ -362,7 +365,7 @@ describe('permits/update and permits/ttl', () => {
     })
   })
 
-  test('the rest is told; that of a permit for ever is -1', async () => {
+  test('ttl returns the remaining time, -1 for a permit without expiry, or `gone`', async () => {
     await seed(0, { [A]: 6_000, [B]: ENDLESS })
     expect((await rest(A)).reply).toEqual({ outcome: 'held', ttlMs: 6_000 })
     expect((await rest(B)).reply).toEqual({ outcome: 'held', ttlMs: -1 })
@@ -371,8 +374,8 @@ describe('permits/update and permits/ttl', () => {
   })
 })
 
-describe('permits/count', () => {
-  test('counts, takes back what has expired, and tells of it', async () => {
+describe('the permits/count script', () => {
+  test('reclaims expired permits, publishes the available count once, and returns the counts', async () => {
     await seed(1, { [A]: 1_000, [B]: 2_000, [C]: T })
     expect(await count(1_500)).toEqual({
       reply: { outcome: 'counted', available: '2', acquired: 2 },
@@ -385,7 +388,7 @@ describe('permits/count', () => {
     })
   })
 
-  test('takes back at most 1,000 at a time, and counts the rest as available', async () => {
+  test('reclaims at most 1,000 expired permits per call and counts the others as available', async () => {
     const ids = Array.from({ length: 1_000 }, (_, i) => i.toString(16).padStart(32, '0'))
     await seed(0, { ...Object.fromEntries(ids.map((id) => [id, 1_000])), [A]: 1_001 })
     expect(await count(1_500)).toEqual({
@@ -395,13 +398,13 @@ describe('permits/count', () => {
     })
   })
 
-  test('a number that is missing', async () => {
+  test('returns `uninitialised` with the acquired count if the counter is missing', async () => {
     expect((await count()).reply).toEqual({ outcome: 'uninitialised', acquired: 0 })
     await add(A, T)
     expect(await count(0)).toMatchObject({ reply: { outcome: 'uninitialised', acquired: 1 }, messages: [] })
   })
 
-  test('so many that no Lua call takes them at once are right from the first look, and gone after some', async () => {
+  test('counts 20,000 expired permits correctly at once, and reclaims them over several calls', async () => {
     await seed(1)
     const fill = `for i = 1, 20000 do redis.call('ZADD', KEYS[1], i, 'expired' .. i) end`
     await link.command('EVAL', fill, 1, Z)
@@ -416,7 +419,7 @@ describe('permits/count', () => {
   })
 })
 
-describe('what is in the way', () => {
+describe('permit semaphore scripts under adverse conditions', () => {
   const everything = () => [
     () => acquire([A], { total: 3 }),
     () => release([A]),
@@ -428,7 +431,7 @@ describe('what is in the way', () => {
   ]
 
   test.each(['12 monkeys', '007', '-0', '+1', '1.0', '9007199254740992', '9223372036854775807', ''])(
-    "foreign: somebody's text under the name is left alone: %j",
+    'return `foreign` and change nothing if the counter holds %j',
     async (data) => {
       await link.command('SET', N, data)
       await add(D, T)
@@ -440,18 +443,18 @@ describe('what is in the way', () => {
     },
   )
 
-  test.each([N, Z])('another type under %s stops everything before the first write', async (key) => {
+  test.each([N, Z])('fail with WRONGTYPE before any write if %s has another type', async (key) => {
     if (key === Z) await link.command('SET', N, 3)
     await link.command('RPUSH', key, 'theirs')
     const { keys } = await recorder.act(() => Promise.resolve())
-    // A number is read in the leases' place only by those that need them.
+    // Only the first four scripts always read the lease set.
     for (const step of key === N ? everything() : everything().slice(0, 4)) {
       await expect(step()).rejects.toThrow(/WRONGTYPE/)
       expect((await recorder.act(() => Promise.resolve())).keys).toEqual(keys)
     }
   })
 
-  test('a full server: nothing new is taken, but what is held is renewed and given back', async () => {
+  test('refuse to acquire but still renew and release when the server is out of memory', async () => {
     await seed(2, { [A]: T + 1_000, [B]: T, [C]: T })
     await link.command('CONFIG', 'SET', 'maxmemory', '1mb')
     try {
@@ -466,7 +469,7 @@ describe('what is in the way', () => {
     }
   })
 
-  test('the documented rights are enough for everything', async () => {
+  test('all work with only the documented ACL permissions', async () => {
     await link.command('ACL', 'SETUSER', 'app', 'on', 'nopass', ...documentedAclRules(['permitSemaphore'], N))
     const app = await raw(server.port)
     await app.command('AUTH', 'app', 'x')
@@ -499,7 +502,7 @@ describe('what is in the way', () => {
     await app[Symbol.asyncDispose]()
   })
 
-  test('unannounced: where messages are forbidden everything else is done', async () => {
+  test('still release and acquire if the user may not publish; release returns `unannounced`', async () => {
     await link.command('ACL', 'SETUSER', 'mute', 'on', 'nopass', '+@all', 'allkeys', 'resetchannels')
     const mute = await raw(server.port)
     await mute.command('AUTH', 'mute', 'x')
@@ -514,7 +517,7 @@ describe('what is in the way', () => {
   })
 })
 
-/** Another id, with the same awkward bytes. */
+/** Returns a different permit ID with the same special bytes. */
 function flipped(id: string): string {
   return Buffer.from(id, 'hex').reverse().toString('hex')
 }

@@ -1,4 +1,4 @@
-/** A reader costs the same however many others there are: counted in the commands that its scripts run. */
+/** A reader's cost, counted in the commands that its scripts run, does not grow with the number of readers. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import * as scripts from '../../../../src/stores/redis/scripts.js'
 import type { ScriptDefinition } from '../../../../src/stores/redis/script.js'
@@ -9,7 +9,7 @@ import { UNRESERVED } from './words.js'
 
 const lock = 'catalogue'
 const to = { channel: 'redisson_rwlock:{catalogue}', publish: 'PUBLISH' }
-/** Every fifth reader has a lease of its own. */
+/** Every fifth reader has a longer lease. */
 const leaseOf = (i: number) => (i % 5 === 0 ? 60_000 : 30_000)
 const ownerOf = (i: number) => `9b1deb4d-3b7d-4bad-9bdd-2b0d7b3dcb6d:${i}`
 const keysOf = (owner: string) => ({ lock, tombstone: `redisson_unlock_latch:{catalogue}:${owner}`, owner })
@@ -32,7 +32,7 @@ const leave = (i: number) =>
   run(scripts.readRelease, { ...keysOf(ownerOf(i)), ...to, keepMs: 0, tombstoneMs: 0 })
 const renew = (i: number) => run(scripts.readRenew, { locks: [lock], ttlMs: 30_000, owners: [ownerOf(i)] })
 
-/** Runs a script and counts the commands inside of it. */
+/** Runs a script and returns the number of commands that it executed. */
 async function run<A, R>(definition: ScriptDefinition<A, R>, args: A): Promise<number> {
   await link.command('CONFIG', 'RESETSTAT')
   await evaluate(link, definition, args)
@@ -46,10 +46,10 @@ async function fill(readers: number): Promise<void> {
   for (let i = 0; i < readers; i++) await enter(i)
 }
 
-describe('with one other reader, and with 500', () => {
+describe('the number of commands that a read lock script runs', () => {
   const costs: Record<string, number[]> = {}
 
-  test.for([1, 4, 16, 100, 500])('%i', async (readers) => {
+  test.for([1, 4, 16, 100, 500])('is measured with %i other readers', async (readers) => {
     await fill(readers)
     const cost = {
       enter: await enter(9_999, 30_000),
@@ -60,43 +60,46 @@ describe('with one other reader, and with 500', () => {
     for (const [what, calls] of Object.entries(cost)) (costs[what] ??= []).push(calls)
   })
 
-  test('each step runs as many commands, but for a look at a few others', () => {
+  test('stays at 15 or fewer and does not grow with the number of readers', () => {
     for (const calls of Object.values(costs)) {
       expect(calls).toHaveLength(5)
       const [few, many] = [calls.slice(0, 2), calls.slice(2)]
-      // Whether times have to be raised depends on the millisecond.
+      // Whether a TTL needs extending depends on timing, which can add two commands.
       expect(Math.max(...many)).toBeLessThanOrEqual(Math.max(...few) + 2)
       expect(Math.max(...calls)).toBeLessThanOrEqual(15)
     }
     const spread = (calls: readonly number[] = []) => Math.max(...calls) - Math.min(...calls)
     expect(spread(costs['enter'])).toBe(0)
-    // Whether a time has to be raised depends on the millisecond.
+    // Whether a TTL needs extending depends on timing.
     expect(spread(costs['renew'])).toBeLessThanOrEqual(2)
   })
 })
 
 test.for([
-  ['in the order of their coming', (i: number) => i],
-  ['the last first', (i: number, n: number) => n - 1 - i],
-] as const)('500 readers leave %s: few commands each, and the lock is free', async ([, whose]) => {
-  await fill(500)
-  let total = 0
-  for (let i = 0; i < 500; i++) {
-    const calls = await leave(whose(i, 500))
-    total += calls
-  }
-  expect(total / 500).toBeLessThan(15)
-  expect(await link.command('EXISTS', lock)).toBe(0)
-})
+  ['in arrival order', (i: number) => i],
+  ['in reverse order', (i: number, n: number) => n - 1 - i],
+] as const)(
+  '500 readers that release %s average under 15 commands each and free the lock',
+  async ([, whose]) => {
+    await fill(500)
+    let total = 0
+    for (let i = 0; i < 500; i++) {
+      const calls = await leave(whose(i, 500))
+      total += calls
+    }
+    expect(total / 500).toBeLessThan(15)
+    expect(await link.command('EXISTS', lock)).toBe(0)
+  },
+)
 
-test('a reader costs no more when all others were renewed together a while ago', async () => {
+test('a read release runs under 15 commands when 200 other readers have slightly shorter leases', async () => {
   await fill(0)
   for (let i = 0; i < 200; i++) await enter(i, 21_000)
   await enter(9_999, 30_000)
   expect(await leave(9_999)).toBeLessThan(15)
 })
 
-test('the one reader with a long lease pays for a look at all, so that nobody waits for it in vain', async () => {
+test('releasing a much longer read lease scans all readers and shortens the lock TTL', async () => {
   await fill(0)
   for (let i = 0; i < 200; i++) await enter(i, 30_000)
   await enter(9_999, 3_600_000)

@@ -1,4 +1,4 @@
-/** Copies of the read/write lock's scripts that come twice, late, or both. */
+/** Duplicate and late calls of the read/write lock scripts. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import * as scripts from '../../../../src/stores/redis/scripts.js'
 import { hash, Stage, text } from './stage.js'
@@ -51,8 +51,8 @@ const endWrite = (owner: string, { tombstoneMs = 0 } = {}) =>
   )
 const fieldsOf = async () => (await stage.act(() => Promise.resolve())).keys[lock]?.value
 
-describe('each script, twice', () => {
-  test('acquires and leaves leave what the first copy left', async () => {
+describe('a read/write lock script that runs twice', () => {
+  test('acquire, re-entry and leave change nothing the second time', async () => {
     for (const step of [() => read(OWNER), () => read(OWNER, { count: 2 }), () => leaveRead(OWNER, 1)]) {
       const first = await step()
       const second = await step()
@@ -65,7 +65,7 @@ describe('each script, twice', () => {
     }
   })
 
-  test('a release tells once, and its copy says that nothing is there, or somebody else', async () => {
+  test('release publishes only the first time, then returns `gone` or `taken`', async () => {
     await read(OWNER)
     expect((await endRead(OWNER)).messages).toHaveLength(1)
     expect(await endRead(OWNER)).toEqual({ reply: { outcome: 'gone' }, keys: {}, messages: [] })
@@ -78,13 +78,13 @@ describe('each script, twice', () => {
   })
 })
 
-describe('a copy that comes late', () => {
-  test('of a first entry, after the end: refused where a tombstone lies, for each side its own', async () => {
+describe('a duplicate read/write lock call that arrives late', () => {
+  test('an acquire after the release is refused by the tombstone of the same mode only', async () => {
     await read(OWNER)
     await endRead(OWNER, { tombstoneMs: 60_000 })
     expect((await read(OWNER)).reply).toEqual({ outcome: 'dead' })
     expect((await write(OWNER)).reply).toEqual({ outcome: 'granted' })
-    // A read inside the write, as a new owner: the old name is dead.
+    // A read inside the write needs a new owner ID, because the old one has a tombstone.
     expect((await read(OWNER, { writer: OWNER })).reply).toEqual({ outcome: 'dead' })
     expect((await read(OTHER, { writer: OWNER })).reply).toEqual({ outcome: 'granted' })
     await endRead(OTHER)
@@ -92,7 +92,7 @@ describe('a copy that comes late', () => {
     expect((await write(OWNER)).reply).toEqual({ outcome: 'dead' })
   })
 
-  test('of a nested entry, after the end, neither takes nor joins', async () => {
+  test('a re-entry after the release returns `lost` and acquires nothing', async () => {
     await read(OTHER)
     await read(OWNER)
     await endRead(OWNER)
@@ -103,7 +103,7 @@ describe('a copy that comes late', () => {
     expect(await fieldsOf()).toBeUndefined()
   })
 
-  test('of a nested entry, after it was left, is undone by the end, hold key and all', async () => {
+  test('a re-entry after its leave is removed, with its hold key, by the final release', async () => {
     await read(OWNER)
     await read(OWNER, { count: 2 })
     await leaveRead(OWNER, 1)
@@ -111,7 +111,7 @@ describe('a copy that comes late', () => {
     expect((await endRead(OWNER)).keys).toEqual({})
   })
 
-  test('of a leave, while the hold is entered again, takes nothing from under it', async () => {
+  test('a leave after a new re-entry keeps the lock held', async () => {
     await read(OWNER)
     await read(OWNER, { count: 2 })
     await leaveRead(OWNER, 1)
@@ -122,7 +122,7 @@ describe('a copy that comes late', () => {
     })
   })
 
-  test("of a writer's end, while reads inside of it go on, does not end them", async () => {
+  test('a write release does not end the reads that were acquired inside the write', async () => {
     await write(OWNER)
     await read(OWNER, { writer: OWNER })
     await endWrite(OWNER)
@@ -131,7 +131,7 @@ describe('a copy that comes late', () => {
     expect(await fieldsOf()).toEqual({ mode: 'read', [OWNER]: '1' })
   })
 
-  test("of a reader's end does not end the write of that name", async () => {
+  test("a read release does not end the same owner's write lock", async () => {
     await write(OWNER)
     await read(OWNER, { writer: OWNER })
     await endRead(OWNER)
@@ -139,7 +139,7 @@ describe('a copy that comes late', () => {
     expect(await fieldsOf()).toEqual({ mode: 'write', [`${OWNER}:write`]: '1' })
   })
 
-  test('of a renewal brings nobody back', async () => {
+  test('a renewal does not restore a released reader', async () => {
     await read(OWNER)
     await endRead(OWNER)
     await read(OTHER)
@@ -153,8 +153,8 @@ describe('a copy that comes late', () => {
   })
 })
 
-describe('trouble of the server', () => {
-  test('a full server lets readers and writers go, also those who left a tombstone', async () => {
+describe('read/write lock scripts under adverse conditions', () => {
+  test('release readers and writers, with tombstones, when the server is out of memory', async () => {
     await read(OWNER)
     await read(OTHER)
     await stage.raw.command('CONFIG', 'SET', 'maxmemory', '1')
@@ -176,7 +176,7 @@ describe('trouble of the server', () => {
     }
   })
 
-  test('a message that is refused does not keep the lock', async () => {
+  test('free the lock and return `unannounced` if publishing fails', async () => {
     const refused = { ...to, publish: 'NOSUCHCOMMAND' }
     await read(OWNER)
     const args = { lock, tombstone: latchOf(OWNER), owner: OWNER, keepMs: 0, tombstoneMs: 0 }

@@ -1,4 +1,4 @@
-/** The state that each script of the read/write lock leaves: keys, fields, TTLs, messages, for every outcome that it declares. */
+/** The keys, TTLs and messages that each read/write lock script leaves, for every declared outcome. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import * as scripts from '../../../../src/stores/redis/scripts.js'
 import { hash, Stage, text, type Entry } from './stage.js'
@@ -15,7 +15,7 @@ const all = [
 const one = { channel, payload: '0' }
 const busyWith = (holder: string) => ({ outcome: 'busy', ttlMs: expect.any(Number) as number, holder })
 
-/** What is left of a hold that was taken before. */
+/** Matches the remaining TTL of a lease of `ms` that began up to 5 s ago. */
 const restOf = (ms: number) =>
   expect.toSatisfy((ttl) => Number(ttl) <= ms && Number(ttl) > ms - 5_000) as unknown as number
 
@@ -65,8 +65,8 @@ beforeAll(async () => {
 afterAll(() => stage[Symbol.asyncDispose]())
 beforeEach(() => stage.clear())
 
-describe('read/acquire', () => {
-  test('granted: mode, owner, and a hold key with the lease; nothing else, no message', async () => {
+describe('the read/acquire script', () => {
+  test('writes the mode, the owner and a hold key with the lease, and publishes nothing', async () => {
     expect(await read(OWNER)).toEqual({
       reply: { outcome: 'granted' },
       keys: {
@@ -77,7 +77,7 @@ describe('read/acquire', () => {
     })
   })
 
-  test('granted beside readers: each has a hold of its own, and the hash the longest', async () => {
+  test('gives each reader its own hold key, and the hash the longest TTL', async () => {
     await read(OWNER, 60_000)
     await read(OTHER, 10_000)
     const { keys, messages } = await read(THIRD, 90_000)
@@ -88,7 +88,7 @@ describe('read/acquire', () => {
     expect(messages).toEqual([])
   })
 
-  test('entered again: a hold of its own; the first one lasts at least as long; a copy changes nothing', async () => {
+  test('adds a hold key per re-entry, extends the first key to cover it, and ignores a duplicate', async () => {
     await read(OWNER, 30_000)
     await read(OWNER, 10_000, { count: 2 })
     const third = await read(OWNER, 60_000, { count: 3 })
@@ -101,7 +101,7 @@ describe('read/acquire', () => {
     expect((await read(OWNER, 20_000)).keys).toEqual(keys)
   })
 
-  test('granted inside the write of that owner, and of no other', async () => {
+  test('grants a read during a write only if the caller names the current writer', async () => {
     await write(OWNER, 30_000)
     expect((await read(OTHER)).reply).toEqual(busyWith(OWNER))
     expect((await read(OTHER, 30_000, { writer: THIRD })).reply).toEqual(busyWith(OWNER))
@@ -114,14 +114,14 @@ describe('read/acquire', () => {
     })
   })
 
-  test('busy: the rest of the TTL and the writer as its lease calls it; nothing is changed', async () => {
+  test("returns `busy` with the writer's owner ID and remaining TTL, and changes nothing", async () => {
     await write(OTHER, 30_000)
     const { reply, keys } = await read(OWNER, 60_000)
     expect(reply).toEqual(busyWith(OTHER))
     expect(keys).toEqual({ [lock]: hash({ mode: 'write', [`${OTHER}:write`]: '1' }, 30_000) })
   })
 
-  test('lost: a nested entry does not take what is free, read by others, or has run out', async () => {
+  test('returns `lost` for a re-entry if the owner holds no read lock or its hold has expired', async () => {
     expect((await read(OWNER, 30_000, { count: 2 })).reply).toEqual({ outcome: 'lost' })
     await read(OTHER)
     expect((await read(OWNER, 30_000, { count: 2 })).reply).toEqual({ outcome: 'lost' })
@@ -130,7 +130,7 @@ describe('read/acquire', () => {
     expect((await read(OWNER, 30_000, { count: 2 })).reply).toEqual({ outcome: 'lost' })
   })
 
-  test('a first entry takes anew what has run out beside others', async () => {
+  test('restarts an expired reader at hold count 1 while other readers remain', async () => {
     await read(OTHER, 60_000)
     await read(OWNER)
     await read(OWNER, 30_000, { count: 3 })
@@ -142,7 +142,7 @@ describe('read/acquire', () => {
     })
   })
 
-  test('dead: an entombed owner neither takes nor joins', async () => {
+  test('returns `dead` to a tombstoned owner, whether the lock is free or has readers', async () => {
     await stage.raw.command('SET', latchOf(OWNER), '1', 'PX', 60_000)
     expect((await read(OWNER)).reply).toEqual({ outcome: 'dead' })
     await read(OTHER)
@@ -152,18 +152,18 @@ describe('read/acquire', () => {
   })
 
   test.each([
-    ['of other things', { colour: 'red' }],
+    ['of unrelated data', { colour: 'red' }],
     ['of a plain lock', { [OTHER]: '1' }],
-    ['with a mode and other things', { mode: 'read', size: 'A4' }],
-    ['with another mode', { mode: 'dark', colour: 'red' }],
-    ['with nothing but a mode', { mode: 'read' }],
-  ])('foreign: a hash %s stays as it is', async (_, fields) => {
+    ['with a mode and unrelated fields', { mode: 'read', size: 'A4' }],
+    ['with an unknown mode', { mode: 'dark', colour: 'red' }],
+    ['with only a mode field', { mode: 'read' }],
+  ])('returns `foreign` for a hash %s and leaves it intact, as does write/acquire', async (_, fields) => {
     await stage.raw.command('HSET', lock, ...Object.entries(fields).flat())
     for (const step of [await read(OWNER), await write(OWNER)])
       expect(step).toMatchObject({ reply: { outcome: 'foreign' }, keys: { [lock]: hash(fields, 'none') } })
   })
 
-  test('a lock that lost its TTL is joined, and gets one', async () => {
+  test('joins a read lock that has no TTL and sets one', async () => {
     await stage.raw.command('HSET', lock, 'mode', 'read', OTHER, '1')
     expect((await read(OWNER, 20_000)).keys[lock]).toEqual(
       hash({ mode: 'read', [OTHER]: '1', [OWNER]: '1' }, 20_000),
@@ -171,7 +171,7 @@ describe('read/acquire', () => {
   })
 })
 
-describe('a write inside a transaction of Redisson', () => {
+describe('a write lock held by a Redisson transaction', () => {
   const holder = '0a1b2c3d-0003-4000-8000-0000000012c1:7:write:0a1b2c3d4e5f60718293a4b5c6d7e8f9'
   const force = (side: 'readForce' | 'writeForce') =>
     stage.run(scripts[side], { lock, ...to, owners: [holder] }, { mayShorten: true })
@@ -180,28 +180,28 @@ describe('a write inside a transaction of Redisson', () => {
     await stage.raw.command('PEXPIRE', lock, 30_000)
   })
 
-  test('busy: it keeps readers and writers out', async () => {
+  test('makes read and write acquires return `busy`', async () => {
     for (const { reply, keys } of [await read(OWNER), await write(OWNER)]) {
       expect(reply).toEqual(busyWith(holder))
       expect(Object.keys(keys)).toEqual([lock])
     }
   })
 
-  test('held to write, and not to read', async () => {
+  test('is reported by write/inspect but not by read/inspect', async () => {
     const ttlMs = expect.any(Number) as number
     const writers = (await stage.run(scripts.writeInspect, { lock })).reply
     expect(writers).toEqual({ outcome: 'held', ttlMs, holders: [holder, '1'] })
     expect((await stage.run(scripts.readInspect, { lock })).reply).toEqual({ outcome: 'free' })
   })
 
-  test('freed by the name under which it was seen', async () => {
+  test('is freed by write/force but not by read/force', async () => {
     expect((await force('readForce')).reply).toEqual({ outcome: 'none' })
     expect(await force('writeForce')).toEqual({ reply: { outcome: 'freed' }, keys: {}, messages: all })
   })
 })
 
-describe('read/leave', () => {
-  test('kept: the count and the upper holds go, the TTL stays', async () => {
+describe('the read/leave script', () => {
+  test('lowers the hold count, deletes the inner hold keys and keeps the TTL', async () => {
     await read(OWNER, 10_000)
     await read(OWNER, 60_000, { count: 2 })
     await read(OWNER, 10_000, { count: 3 })
@@ -218,7 +218,7 @@ describe('read/leave', () => {
     expect(await leave()).toEqual(left)
   })
 
-  test('gone, and taken: nothing is changed', async () => {
+  test('returns `gone` for a missing lock, and `taken` if the owner has no live hold', async () => {
     const leave = async () => (await stage.run(scripts.readLeave, { lock, owner: OWNER, count: 1 })).reply
     expect(await leave()).toEqual({ outcome: 'gone' })
     await read(OTHER)
@@ -229,14 +229,14 @@ describe('read/leave', () => {
   })
 })
 
-describe('read/release', () => {
-  test('released: the last reader frees the lock whatever its count, with one message 0', async () => {
+describe('the read/release script', () => {
+  test('frees the lock and publishes 0 once for the last reader, whatever its hold count', async () => {
     await read(OWNER)
     await read(OWNER, 30_000, { count: 3 })
     expect(await endRead(OWNER)).toEqual({ reply: { outcome: 'released' }, keys: {}, messages: [one] })
   })
 
-  test('released: one of several sends no message; the longest hold that remains is the TTL', async () => {
+  test('sets the TTL to the longest remaining hold and publishes nothing while other readers remain', async () => {
     await read(OWNER, 30_000)
     await read(OTHER, 60_000)
     await read(THIRD, 10_000)
@@ -252,7 +252,7 @@ describe('read/release', () => {
     expect((await endRead(THIRD)).keys[lock]).toEqual(hash({ mode: 'read', [OWNER]: '1' }, restOf(30_000)))
   })
 
-  test('released: one message 0 if that brings the end of the lock within 5 s, and none if the end stays', async () => {
+  test('publishes 0 if it shortens the TTL to under 5 s, and nothing if the TTL is unchanged', async () => {
     await read(OWNER, 60_000)
     await read(THIRD, 4_000)
     await read(OTHER, 4_900)
@@ -260,14 +260,14 @@ describe('read/release', () => {
     expect((await endRead(THIRD)).messages).toEqual([])
   })
 
-  test('released: only readers that ran out remain, so the lock is free', async () => {
+  test('frees the lock if all remaining readers have expired', async () => {
     await read(OWNER)
     await read(OTHER)
     await stage.raw.command('DEL', holdOf(OTHER))
     expect(await endRead(OWNER)).toEqual({ reply: { outcome: 'released' }, keys: {}, messages: [one] })
   })
 
-  test("released inside a write: the writer's time stays, no message", async () => {
+  test("keeps the writer's TTL and publishes nothing for a read inside a write", async () => {
     await write(OWNER, 60_000)
     await read(OWNER, 10_000, { writer: OWNER })
     expect(await endRead(OWNER)).toEqual({
@@ -277,7 +277,7 @@ describe('read/release', () => {
     })
   })
 
-  test('gone, and taken; a hold that ran out is cleared away, and told if it was the last', async () => {
+  test('removes an expired reader, returning `taken` if others remain, or else `gone` and publishing 0', async () => {
     expect((await endRead(OWNER)).reply).toEqual({ outcome: 'gone' })
     await read(OTHER)
     await read(OWNER)
@@ -289,7 +289,7 @@ describe('read/release', () => {
     expect(await endRead(OTHER)).toEqual({ reply: { outcome: 'gone' }, keys: {}, messages: [one] })
   })
 
-  test('with a minimum hold: a name that nobody renews keeps the rest of it, beside other readers', async () => {
+  test('keeps a placeholder reader for the remaining minimum hold, alongside other readers', async () => {
     await read(OWNER, 60_000)
     await read(OTHER, 10_000)
     const rest = {
@@ -302,7 +302,7 @@ describe('read/release', () => {
     expect(again).toEqual({ reply: { outcome: 'released' }, keys: rest, messages: [] })
   })
 
-  test('entombing marks the owner in every case', async () => {
+  test('writes the requested tombstone whether or not the owner holds the lock', async () => {
     await read(OWNER)
     expect((await endRead(OWNER, { tombstoneMs: 60_000 })).keys).toEqual({
       [latchOf(OWNER)]: text('1', 60_000),
@@ -314,8 +314,8 @@ describe('read/release', () => {
   })
 })
 
-describe('read/renew', () => {
-  test('raises all holds of the owner and the hash, and no hold of others', async () => {
+describe('the read/renew script', () => {
+  test("extends the hash and all of the owner's hold keys, but not other readers' keys", async () => {
     await read(OWNER, 10_000)
     await read(OWNER, 20_000, { count: 2 })
     await read(OTHER, 10_000)
@@ -334,7 +334,7 @@ describe('read/renew', () => {
     })
   })
 
-  test('never shortens, and raises the hash again that another renewal has cut', async () => {
+  test('never shortens a hold key, and restores a hash TTL that another client shortened', async () => {
     await read(OWNER, 90_000)
     await stage.raw.command('PEXPIRE', lock, 10_000)
     const args = { locks: [lock], ttlMs: 80_000, owners: [OWNER] }
@@ -344,7 +344,7 @@ describe('read/renew', () => {
     })
   })
 
-  test('a hold whose key is gone is not renewed, whatever keeps the hash alive', async () => {
+  test('does not renew a reader whose hold key is gone, even if the hash exists', async () => {
     await read(OTHER, 10_000)
     await read(OWNER, 10_000)
     await stage.raw.command('DEL', holdOf(OWNER))
@@ -355,7 +355,7 @@ describe('read/renew', () => {
   })
 })
 
-describe('read/inspect and write/inspect', () => {
+describe('the read/inspect and write/inspect scripts', () => {
   const looks = async () => [
     (await stage.run(scripts.readInspect, { lock })).reply,
     (await stage.run(scripts.writeInspect, { lock })).reply,
@@ -367,7 +367,7 @@ describe('read/inspect and write/inspect', () => {
   })
   const free = { outcome: 'free' }
 
-  test('each side tells its own holders, of both at once those of a writer that reads', async () => {
+  test('report readers and writers separately, including a writer that also reads', async () => {
     expect(await looks()).toEqual([free, free])
     await write(OWNER)
     await write(OWNER, 30_000, 2)
@@ -378,7 +378,7 @@ describe('read/inspect and write/inspect', () => {
     expect(await looks()).toEqual([heldBy(OWNER, '1'), free])
   })
 
-  test('a reader that ran out counts 0; data of others is foreign', async () => {
+  test('report hold count 0 for an expired reader, and `foreign` for a plain lock', async () => {
     await read(OWNER)
     await read(OTHER)
     await stage.raw.command('DEL', holdOf(OWNER))
@@ -388,7 +388,7 @@ describe('read/inspect and write/inspect', () => {
     expect(await looks()).toEqual([{ outcome: 'foreign' }, { outcome: 'foreign' }])
   })
 
-  test('what is left of a minimum hold is told by its side', async () => {
+  test('report a minimum-hold placeholder in the mode that it was released from', async () => {
     await write(OWNER)
     await endWrite(OWNER, { keepMs: 10_000 })
     expect(await looks()).toEqual([free, heldBy(`${OWNER}:00`, '1')])
@@ -399,7 +399,7 @@ describe('read/inspect and write/inspect', () => {
   })
 })
 
-describe('read/force and write/force', () => {
+describe('the read/force and write/force scripts', () => {
   const force = (side: 'read' | 'write', ...owners: string[]) =>
     stage.run(
       side === 'read' ? scripts.readForce : scripts.writeForce,
@@ -407,7 +407,7 @@ describe('read/force and write/force', () => {
       { mayShorten: true },
     )
 
-  test('freed: the readers that were seen, and their holds; a message only when nobody is left', async () => {
+  test('read/force removes the listed readers and publishes only when no reader remains', async () => {
     await read(OWNER, 60_000)
     await read(OTHER, 10_000)
     expect(await force('read', OWNER, THIRD)).toEqual({
@@ -421,7 +421,7 @@ describe('read/force and write/force', () => {
     expect(await force('read', OTHER)).toEqual({ reply: { outcome: 'freed' }, keys: {}, messages: [one] })
   })
 
-  test('freed: the writer that was seen; reads inside go on as readers', async () => {
+  test('write/force removes the listed writer and keeps its nested reads as ordinary readers', async () => {
     await write(OWNER, 60_000)
     expect(await force('write', OWNER)).toEqual({ reply: { outcome: 'freed' }, keys: {}, messages: all })
     await write(OWNER, 60_000)
@@ -436,7 +436,7 @@ describe('read/force and write/force', () => {
     })
   })
 
-  test('none: in the other mode, or for owners that were not seen', async () => {
+  test('return `none` for the other mode or for unlisted owners', async () => {
     await read(OWNER)
     const reading = { [lock]: hash({ mode: 'read', [OWNER]: '1' }, 30_000) }
     for (const step of [await force('write', OWNER), await force('read', OTHER), await force('read')])
@@ -448,7 +448,7 @@ describe('read/force and write/force', () => {
       expect(step).toMatchObject({ reply: { outcome: 'none' }, keys: writing, messages: [] })
   })
 
-  test('what is left of a minimum hold goes by its name', async () => {
+  test('remove a minimum-hold placeholder by its owner ID', async () => {
     await write(OWNER)
     await endWrite(OWNER, { keepMs: 10_000 })
     expect(await force('write', `${OWNER}:00`)).toMatchObject({ reply: { outcome: 'freed' }, keys: {} })
@@ -458,8 +458,8 @@ describe('read/force and write/force', () => {
   })
 })
 
-describe('write/acquire', () => {
-  test('granted, entered again, repeated: the count that was asked for; the TTL is raised, never added up', async () => {
+describe('the write/acquire script', () => {
+  test('sets the requested hold count and extends the TTL without adding leases together', async () => {
     expect(await write(OWNER, 30_000)).toEqual({
       reply: { outcome: 'granted' },
       keys: { [lock]: hash({ mode: 'write', [`${OWNER}:write`]: '1' }, 30_000) },
@@ -471,7 +471,7 @@ describe('write/acquire', () => {
     expect((await write(OWNER, 10_000)).keys).toEqual(entered)
   })
 
-  test('busy: a writer, or a reader, even of the same owner', async () => {
+  test('returns `busy` while another owner writes, and `reading` while the same owner reads', async () => {
     await write(OTHER)
     expect((await write(OWNER)).reply).toEqual(busyWith(OTHER))
     await stage.clear()
@@ -479,7 +479,7 @@ describe('write/acquire', () => {
     expect((await write(OWNER)).reply).toEqual({ ...busyWith(OWNER), outcome: 'reading' })
   })
 
-  test('lost, and dead: the tombstone is that of the writer, not of a reader of that name', async () => {
+  test('returns `lost` for a re-entry without a hold, and `dead` for a write tombstone, which allows reads', async () => {
     expect((await write(OWNER, 30_000, 2)).reply).toEqual({ outcome: 'lost' })
     await stage.raw.command('SET', latchOf(`${OWNER}:write`), '1', 'PX', 60_000)
     expect((await write(OWNER)).reply).toEqual({ outcome: 'dead' })
@@ -487,14 +487,14 @@ describe('write/acquire', () => {
   })
 })
 
-describe('write/release', () => {
-  test('released: the lock is free, and everybody is told', async () => {
+describe('the write/release script', () => {
+  test('frees the lock at any hold count and notifies readers and writers', async () => {
     await write(OWNER)
     await write(OWNER, 30_000, 3)
     expect(await endWrite(OWNER)).toEqual({ reply: { outcome: 'released' }, keys: {}, messages: all })
   })
 
-  test('downgrade: reads inside go on as readers, with their own time, and everybody is told', async () => {
+  test('downgrades to read mode if nested reads remain, and notifies readers and writers', async () => {
     await write(OWNER, 60_000)
     await read(OWNER, 30_000, { writer: OWNER })
     await read(OTHER, 10_000, { writer: OWNER })
@@ -509,14 +509,14 @@ describe('write/release', () => {
     expect((await read(THIRD)).reply).toEqual({ outcome: 'granted' })
   })
 
-  test('a read inside that ran out does not keep the lock', async () => {
+  test('frees the lock if the only nested read has expired', async () => {
     await write(OWNER)
     await read(OWNER, 30_000, { writer: OWNER })
     await stage.raw.command('DEL', holdOf(OWNER))
     expect(await endWrite(OWNER)).toEqual({ reply: { outcome: 'released' }, keys: {}, messages: all })
   })
 
-  test('gone, and taken, leave others alone, and readers of that name too', async () => {
+  test("returns `gone` or `taken` without a write hold, and keeps the same owner's read lock", async () => {
     expect((await endWrite(OWNER)).reply).toEqual({ outcome: 'gone' })
     await read(OWNER)
     const step = await endWrite(OWNER, { tombstoneMs: 60_000 })
@@ -531,7 +531,7 @@ describe('write/release', () => {
     })
   })
 
-  test('with a minimum hold: the lock stays shut for the rest of it; a copy does not find it again', async () => {
+  test('keeps the lock for the remaining minimum hold, which a duplicate release does not change', async () => {
     await write(OWNER, 60_000)
     const rest = { [lock]: hash({ mode: 'write', [`${OWNER}:00`]: '1' }, 20_000) }
     expect(await endWrite(OWNER, { keepMs: 20_000 })).toEqual({
@@ -550,7 +550,7 @@ describe('write/release', () => {
   })
 })
 
-test('names with braces of their own: hold keys, tombstone and channel share the slot', async () => {
+test('read hold keys reuse the hash tag of a lock name that contains braces', async () => {
   const name = 'a{b}c'
   const args = { lock: name, tombstone: `redisson_unlock_latch:${name}:${OWNER}`, owner: OWNER }
   await stage.run(scripts.readAcquire, { ...UNRESERVED, ...args, writer: '', count: 1, leaseMs: 30_000 })

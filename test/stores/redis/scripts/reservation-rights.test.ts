@@ -8,7 +8,7 @@ import { eventually } from '../../../support/eventually.js'
 import { startProxy } from '../../../support/proxy.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
 
-// The lines of docs/deploy.md at c80bc81. They must not grow.
+// The ACL rules that docs/deploy.md gave at commit c80bc81. Existing users rely on them, so do not add any.
 const EVERY_USER = '~app:* +evalsha +eval +publish +subscribe +unsubscribe +ping +info +wait'
 const LOCK =
   '+del +exists +hdel +hexists +hget +hgetall +hscan +hset +pexpire +pttl +set ' +
@@ -33,7 +33,7 @@ beforeAll(async () => {
 afterAll(() => server.stop())
 
 test.for(['lock', 'read-write', 'mutex', 'semaphore'] as const)(
-  'a name with and without braces has separate reservations: %s',
+  'the %s reservation keys of "a" and "{a}" differ',
   (family, { expect }) => {
     expect(reservationKey(family, '{a}')).not.toBe(reservationKey(family, 'a'))
   },
@@ -54,7 +54,7 @@ function objectOf(
 }
 
 test.concurrent.for(Object.keys(RULES) as Kind[])(
-  'an overtaken waiter reserves a %s, and is served before a newcomer',
+  'under the ACL rules of the earlier release, an overtaken waiter reserves a %s and is served before a newcomer',
   async (kind, { expect, onTestFinished }) => {
     await server.send('ACL', 'SETUSER', kind, 'on', '>secret', ...`${EVERY_USER} ${RULES[kind]}`.split(' '))
     const proxy = await startProxy({ port: server.port })

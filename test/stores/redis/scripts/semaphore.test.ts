@@ -1,4 +1,4 @@
-/** The state that each script of the semaphore leaves: keys, values, TTLs, messages, for every outcome that it declares. */
+/** The keys, TTLs and messages that each semaphore script leaves, for every declared outcome. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import * as scripts from '../../../../src/stores/redis/scripts.js'
 import type { ScriptDefinition } from '../../../../src/stores/redis/script.js'
@@ -45,15 +45,15 @@ const set = (permits: number, ttlMs = 0, via?: Raw) =>
 const inspect = () => run(scripts.semaphoreInspect, { semaphore: N })
 
 const seed = (value: number | string) => link.command('SET', N, String(value))
-// Seen at once, so that its TTL is known exactly.
+// Record the write immediately, so that the recorder knows the exact TTL.
 const seedFor = (value: number, ttlMs: number) =>
   recorder.act(() => link.command('SET', N, value, 'PX', ttlMs))
 const told = (payload: number) => [{ channel: CHANNEL, payload: String(payload) }]
 const count = (value: number) => text(value, 'none')
 const note = (value: number | string) => text(value, 60_000)
 
-describe('acquire', () => {
-  test('granted: the number falls, a note says by how much, nothing is told', async () => {
+describe('the semaphore/acquire script', () => {
+  test('decrements the counter, records the change, and publishes nothing', async () => {
     await seed(3)
     expect(await acquire(2)).toEqual({
       reply: { outcome: 'granted', left: '1' },
@@ -62,13 +62,13 @@ describe('acquire', () => {
     })
   })
 
-  test('granted again to a copy: nothing falls twice', async () => {
+  test('grants a duplicate request without decrementing again', async () => {
     await seed(3)
     const first = await acquire(2)
     expect(await acquire(2)).toEqual(first)
   })
 
-  test('a copy writes all the same, since replicas confirm the last write of a connection', async () => {
+  test('refreshes the idempotency record for a duplicate, so that WAIT has a write to confirm', async () => {
     await seed(3)
     await acquire(2)
     const again = await run(scripts.semaphoreAcquire, {
@@ -81,7 +81,7 @@ describe('acquire', () => {
     expect(again.keys[NOTE]).toMatchObject({ ttl: 90_000 })
   })
 
-  test('busy: nothing changes, and there is no note', async () => {
+  test('returns `busy` with the available count and writes nothing', async () => {
     await seed(1)
     expect(await acquire(2)).toEqual({
       reply: { outcome: 'busy', available: '1' },
@@ -92,7 +92,7 @@ describe('acquire', () => {
     expect((await acquire(1)).reply).toEqual({ outcome: 'busy', available: '-4' })
   })
 
-  test('a missing number: uninitialised, or begun and the rest told', async () => {
+  test('returns `uninitialised` for a missing counter, or initialises it and publishes the remainder', async () => {
     expect(await acquire(1)).toEqual({ reply: { outcome: 'uninitialised' }, keys: {}, messages: [] })
     expect(await acquire(1, 5)).toEqual({
       reply: { outcome: 'granted', left: '4' },
@@ -101,7 +101,7 @@ describe('acquire', () => {
     })
   })
 
-  test('begun with too few: they are there for others', async () => {
+  test('initialises and publishes the counter even if the request exceeds it', async () => {
     expect(await acquire(3, 2)).toEqual({
       reply: { outcome: 'busy', available: '2' },
       keys: { [N]: count(2) },
@@ -109,30 +109,30 @@ describe('acquire', () => {
     })
   })
 
-  test('begun and all taken: there is nothing to tell', async () => {
+  test('publishes nothing if it initialises the counter and takes every permit', async () => {
     expect((await acquire(2, 2)).messages).toEqual([])
   })
 
-  test('the number that is there counts, not the initial one', async () => {
+  test('ignores the initial value if the counter exists', async () => {
     await seed(0)
     expect((await acquire(1, 5)).reply).toEqual({ outcome: 'busy', available: '0' })
   })
 
-  test('dead: a request that was ended takes nothing', async () => {
+  test('returns `dead` and takes nothing for a cancelled request', async () => {
     await seed(3)
     await end(0)
     expect(await acquire(1)).toMatchObject({ reply: { outcome: 'dead' }, keys: { [N]: count(3) } })
   })
 
-  test('the largest number is read exactly', async () => {
+  test('returns exact counts up to 2^53 - 1', async () => {
     await seed(String(MOST))
     expect((await acquire(1)).reply).toEqual({ outcome: 'granted', left: String(MOST - 1) })
     expect((await inspect()).reply).toEqual({ outcome: 'counted', count: String(MOST - 1) })
   })
 })
 
-describe('end', () => {
-  test('released: given back, told, and noted', async () => {
+describe('the semaphore/end script', () => {
+  test('returns the permits and publishes the new count exactly once', async () => {
     await seed(3)
     await acquire(2)
     expect(await end(2)).toEqual({
@@ -147,12 +147,12 @@ describe('end', () => {
     })
   })
 
-  test('released although the note of the acquire has expired', async () => {
+  test("returns the permits even if the acquire's idempotency record has expired", async () => {
     await seed(1)
     expect(await end(2)).toMatchObject({ keys: { [N]: count(3) }, messages: told(3) })
   })
 
-  test('gone: a number that is missing is not made', async () => {
+  test('returns `gone` and does not create a missing counter', async () => {
     await seed(3)
     await acquire(2)
     await link.command('DEL', N)
@@ -161,7 +161,7 @@ describe('end', () => {
     expect(await end(2)).toMatchObject({ reply: { outcome: 'gone' }, keys: { [N]: count(3) } })
   })
 
-  test('cancelled: undone once if it was applied, else only marked', async () => {
+  test('undoes a cancelled acquire once if it was applied, and otherwise only marks it as ended', async () => {
     await seed(3)
     await acquire(2)
     expect(await end(0)).toMatchObject({
@@ -179,24 +179,24 @@ describe('end', () => {
     })
   })
 
-  test('undoing what was added takes it off again, and tells nobody', async () => {
+  test('undoes a cancelled add without publishing', async () => {
     await seed(1)
     await add(5)
     expect(await end(0)).toMatchObject({ keys: { [N]: count(1) }, messages: [] })
   })
 
-  test('a number below zero is told as zero', async () => {
+  test('publishes 0 instead of a negative count', async () => {
     await seed(-5)
     expect(await end(2)).toMatchObject({ keys: { [N]: count(-3) }, messages: told(0) })
   })
 
-  test('the TTL of the number stays', async () => {
+  test("keeps the counter's TTL", async () => {
     await seedFor(1, 50_000)
     await acquire(1)
     expect((await end(1)).keys[N]).toEqual(text(1, 50_000))
   })
 
-  test('at the largest number there is no room', async () => {
+  test('returns `gone` and keeps the counter if it is already 2^53 - 1', async () => {
     await seed(String(MOST))
     expect(await end(1)).toMatchObject({
       reply: { outcome: 'gone' },
@@ -205,8 +205,8 @@ describe('end', () => {
   })
 })
 
-describe('add', () => {
-  test('added: the new total is told; a copy adds nothing', async () => {
+describe('the semaphore/add script', () => {
+  test('adds permits, publishes the new count, and ignores a duplicate', async () => {
     await seed(1)
     expect(await add(2)).toEqual({
       reply: { outcome: 'added' },
@@ -216,7 +216,7 @@ describe('add', () => {
     expect(await add(2)).toMatchObject({ reply: { outcome: 'added' }, keys: { [N]: count(3) }, messages: [] })
   })
 
-  test('made where it was missing, or left missing', async () => {
+  test('creates a missing counter from the initial value, or returns `missing` without one', async () => {
     expect(await add(2, 5)).toMatchObject({ keys: { [N]: count(7) }, messages: told(7) })
     await recorder.clear()
     expect(await add(2, -1)).toEqual({
@@ -228,27 +228,27 @@ describe('add', () => {
     expect((await add(2, -1)).reply).toEqual({ outcome: 'missing' })
   })
 
-  test('taken off: below zero it is told as zero, and the TTL stays', async () => {
+  test('subtracts below zero, publishes 0 and keeps the TTL', async () => {
     await seedFor(1, 50_000)
     expect(await add(-3)).toMatchObject({ keys: { [N]: text(-2, 50_000) }, messages: told(0) })
   })
 
-  test('overflow: nothing changes, now and later', async () => {
+  test('returns `overflow` beyond 2^53 - 1, and repeats that reply to a duplicate', async () => {
     await seed(String(MOST))
     expect(await add(1)).toMatchObject({ reply: { outcome: 'overflow' }, messages: [] })
     await seed(1)
     expect(await add(1)).toMatchObject({ reply: { outcome: 'overflow' }, keys: { [N]: count(1) } })
   })
 
-  test('dead: a request that was ended adds nothing', async () => {
+  test('returns `dead` and adds nothing for a cancelled request', async () => {
     await seed(1)
     await end(0)
     expect(await add(1)).toMatchObject({ reply: { outcome: 'dead' }, keys: { [N]: count(1) } })
   })
 })
 
-describe('drain', () => {
-  test('all that is free, once; the TTL stays, and nothing is told', async () => {
+describe('the semaphore/drain script', () => {
+  test('takes all available permits exactly once, keeps the TTL and publishes nothing', async () => {
     await seedFor(4, 50_000)
     expect(await drain()).toEqual({
       reply: { outcome: 'drained', permits: '4' },
@@ -262,7 +262,7 @@ describe('drain', () => {
     })
   })
 
-  test('nothing of a missing number, nor of one below zero', async () => {
+  test('takes nothing from a missing or negative counter', async () => {
     expect(await drain()).toEqual({
       reply: { outcome: 'drained', permits: '0' },
       keys: { [NOTE]: note(0) },
@@ -274,18 +274,18 @@ describe('drain', () => {
     expect((await drain()).reply).toEqual({ outcome: 'drained', permits: '0' })
   })
 
-  test('what it would begin with', async () => {
+  test('takes the initial permits if the counter is missing', async () => {
     expect(await drain(5)).toMatchObject({ reply: { permits: '5' }, keys: { [N]: count(0) } })
   })
 
-  test('dead: a request that was ended drains nothing', async () => {
+  test('returns `dead` for a cancelled request', async () => {
     await end(0)
     expect((await drain()).reply).toEqual({ outcome: 'dead' })
   })
 })
 
-describe('set', () => {
-  test('set and told; kept where one is; copies answer the same', async () => {
+describe('the semaphore/set script', () => {
+  test('sets and publishes the count, keeps an existing counter, and repeats its reply to a duplicate', async () => {
     expect(await set(3)).toEqual({
       reply: { outcome: 'set' },
       keys: { [N]: count(3), [NOTE]: note('set') },
@@ -302,17 +302,17 @@ describe('set', () => {
     expect(await set(9)).toMatchObject({ reply: { outcome: 'kept' }, keys: { [NOTE]: note('kept') } })
   })
 
-  test('with a TTL', async () => {
+  test('sets the requested TTL on the counter', async () => {
     expect((await set(2, 20_000)).keys[N]).toEqual(text(2, 20_000))
   })
 
-  test('dead: a request that was ended sets nothing', async () => {
+  test('returns `dead` and publishes nothing for a cancelled request', async () => {
     await end(0)
     expect(await set(2)).toMatchObject({ reply: { outcome: 'dead' }, messages: [] })
   })
 })
 
-describe('in trouble', () => {
+describe('semaphore scripts under adverse conditions', () => {
   const EACH = [
     ['acquire', () => acquire(1)],
     ['add', () => add(1)],
@@ -321,27 +321,33 @@ describe('in trouble', () => {
     ['inspect', () => inspect()],
   ] as const
 
-  test.each(EACH)('%s: a string that is no whole number is left alone', async (_, step) => {
-    for (const value of ['', 'x', '1.5', '1e3', ' 1', '+1', '01', '-0', '9007199254740992', '12 ']) {
-      await recorder.clear()
-      await seed(value)
-      expect(await step()).toEqual({
-        reply: { outcome: 'foreign' },
-        keys: { [N]: text(value, 'none') },
-        messages: [],
+  test.each(EACH)(
+    '%s returns `foreign` for a value that is not a plain safe integer, and leaves it intact',
+    async (_, step) => {
+      for (const value of ['', 'x', '1.5', '1e3', ' 1', '+1', '01', '-0', '9007199254740992', '12 ']) {
+        await recorder.clear()
+        await seed(value)
+        expect(await step()).toEqual({
+          reply: { outcome: 'foreign' },
+          keys: { [N]: text(value, 'none') },
+          messages: [],
+        })
+      }
+    },
+  )
+
+  test.each(EACH)(
+    '%s fails with WRONGTYPE on a key of another type and leaves it intact',
+    async (_, step) => {
+      await link.command('RPUSH', N, 'theirs')
+      await expect(step()).rejects.toThrow(/WRONGTYPE/)
+      expect((await recorder.act(() => Promise.resolve())).keys).toEqual({
+        [N]: { type: 'list', value: ['theirs'], ttl: 'none' },
       })
-    }
-  })
+    },
+  )
 
-  test.each(EACH)('%s: another type is WRONGTYPE, and untouched', async (_, step) => {
-    await link.command('RPUSH', N, 'theirs')
-    await expect(step()).rejects.toThrow(/WRONGTYPE/)
-    expect((await recorder.act(() => Promise.resolve())).keys).toEqual({
-      [N]: { type: 'list', value: ['theirs'], ttl: 'none' },
-    })
-  })
-
-  test('who may not publish gives back all the same, and is told that nobody was', async () => {
+  test('take effect and return `unannounced` if the user may not publish', async () => {
     await link.command('ACL', 'SETUSER', 'quiet', 'on', '>secret', '~*', '+@all', 'resetchannels')
     await using quiet = await raw(server.port)
     await quiet.command('AUTH', 'quiet', 'secret')
@@ -358,7 +364,7 @@ describe('in trouble', () => {
     expect(await end(2, quiet)).toMatchObject({ reply: { outcome: 'unannounced' }, keys: { [N]: count(5) } })
   })
 
-  test('on a full server permits are given back and added', async () => {
+  test('release and add permits but refuse to acquire when the server is out of memory', async () => {
     await seed(3)
     await acquire(1)
     await link.command('SET', 'ballast', 'x'.repeat(2_000_000))

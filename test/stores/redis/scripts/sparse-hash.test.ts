@@ -1,4 +1,7 @@
-/** Hashes that thousands have left while the server took a copy of its data: their table is nearly empty, and so is a page of it. */
+/**
+ * Hashes that lose thousands of fields during a background save. The table cannot shrink, so HSCAN returns
+ * empty pages.
+ */
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest'
 import * as scripts from '../../../../src/stores/redis/scripts.js'
 import type { ScriptDefinition } from '../../../../src/stores/redis/script.js'
@@ -9,7 +12,7 @@ import { evaluate } from './stage.js'
 import { LOCK, locks, OWNER, UNRESERVED } from './words.js'
 
 const HOLDERS = Array.from({ length: 4_000 }, (_, i) => `9b1deb4d-3b7d-4bad-9bdd-2b0d7b3dcb6d:${i + 1}`)
-/** So the copy is not done before all have left; FLUSHALL ends it. */
+/** Keeps the background save running until all holders are deleted. FLUSHALL aborts it. */
 const KEY_TAKES_US = 60_000_000
 
 let server: RedisServer
@@ -27,17 +30,17 @@ afterAll(async () => {
   await server.stop()
 })
 
-/** All holders but one leave; gives the one that stays, which a scan comes to last. */
+/** Adds all holders, then deletes all but the one that HSCAN returns last. Returns that holder. */
 async function left(...mode: readonly string[]): Promise<string> {
   await link.command('HSET', LOCK, ...mode, ...HOLDERS.flatMap((holder) => [holder, '1']))
   const last = (await scanned()).filter((field) => field !== 'mode').at(-1) ?? ''
-  // While the copy is made the server leaves the table as large as it is.
-  await eventually(copying, 'a copy is begun')
+  // The server does not resize hash tables during a background save.
+  await eventually(copying, 'a background save has started')
   await link.command('HDEL', LOCK, ...HOLDERS.filter((holder) => holder !== last))
   return last
 }
 
-/** Begins a copy; not before the server has noticed the end of the one before. */
+/** Tries to start a background save. Fails until the server has noticed that the previous one ended. */
 function copying(): Promise<boolean> {
   return link.command('BGSAVE').then(
     () => true,
@@ -60,7 +63,7 @@ async function reply<A, R>(definition: ScriptDefinition<A, R>, args: A): Promise
   return definition.decode(await evaluate(link, definition, args))
 }
 
-test('the last of thousands of readers keeps a writer out, and both sides can be looked at', async () => {
+test('the last of 4,000 readers in a sparse hash blocks a writer and is found by inspect', async () => {
   const holder = await left('mode', 'read')
   const terms = { lock: LOCK, tombstone: 'none', owner: OWNER, count: 1, leaseMs: 30_000 }
   expect(await reply(scripts.writeAcquire, { ...UNRESERVED, ...terms })).toEqual({
@@ -72,13 +75,13 @@ test('the last of thousands of readers keeps a writer out, and both sides can be
   expect(await reply(scripts.readInspect, { lock: LOCK })).toMatchObject({ outcome: 'held' })
 })
 
-test('the last of thousands of holders keeps others out of a plain lock', async () => {
+test('the last of 4,000 holders in a sparse hash blocks another owner of a plain lock', async () => {
   const holder = await left()
   const busy = { outcome: 'busy', ttlMs: -1, holder }
   expect(await reply(scripts.lockAcquire, locks.acquire({ owner: 'another' }))).toEqual(busy)
 })
 
-test("what is somebody's data is told to be so, however far behind it stands", async () => {
+test('write/acquire returns `foreign` for an unrelated field in a sparse hash', async () => {
   const last = await left('mode', 'read')
   await link.command('HDEL', LOCK, last)
   await link.command('HSET', LOCK, 'colour', 'red')

@@ -1,4 +1,4 @@
-/** The state that the spin lock's scripts leave: as a plain lock's, without a message. */
+/** The state that the spin lock scripts leave: the same as for a plain lock, but without messages. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import * as scripts from '../../../../src/stores/redis/scripts.js'
 import { hash, Stage } from './stage.js'
@@ -19,8 +19,8 @@ const release = (args: Partial<scripts.SpinReleaseArgs> = {}, mayShorten = false
   return stage.run(scripts.spinRelease, all, { mayShorten })
 }
 
-describe('spin/release', () => {
-  test.each([1, 5])('released from the count %i: the key is gone, and nobody is told', async (count) => {
+describe('the spin/release script', () => {
+  test.each([1, 5])('deletes the key without publishing at hold count %i', async (count) => {
     await acquire()
     await acquire({ count })
     expect(await release()).toEqual({ reply: { outcome: 'released' }, keys: {}, messages: [] })
@@ -29,21 +29,24 @@ describe('spin/release', () => {
   test.each([
     ['shorter', 60_000, 5_000],
     ['longer', 5_000, 60_000],
-  ])('released with a minimum hold: the rest is the TTL, also where it is %s', async (_, leaseMs, keepMs) => {
-    await acquire({ leaseMs })
-    expect(await release({ keepMs }, true)).toEqual({
-      reply: { outcome: 'released' },
-      keys: { [lock]: hash({ [`${OWNER}:0`]: '1' }, keepMs) },
-      messages: [],
-    })
-    // A late copy finds it kept already; a later one, when the time is over, frees it.
-    expect((await release({ keepMs: 90_000 })).keys).toEqual({
-      [lock]: hash({ [`${OWNER}:0`]: '1' }, keepMs),
-    })
-    expect(await release()).toEqual({ reply: { outcome: 'released' }, keys: {}, messages: [] })
-  })
+  ])(
+    'sets the TTL to the remaining minimum hold when that is %s than the lease',
+    async (_, leaseMs, keepMs) => {
+      await acquire({ leaseMs })
+      expect(await release({ keepMs }, true)).toEqual({
+        reply: { outcome: 'released' },
+        keys: { [lock]: hash({ [`${OWNER}:0`]: '1' }, keepMs) },
+        messages: [],
+      })
+      // A duplicate keeps the remaining TTL. A release without a minimum hold frees the lock.
+      expect((await release({ keepMs: 90_000 })).keys).toEqual({
+        [lock]: hash({ [`${OWNER}:0`]: '1' }, keepMs),
+      })
+      expect(await release()).toEqual({ reply: { outcome: 'released' }, keys: {}, messages: [] })
+    },
+  )
 
-  test('gone and taken: nothing is touched', async () => {
+  test("returns `gone` for a missing lock and `taken` for another owner's, and changes nothing", async () => {
     expect(await release()).toEqual({ reply: { outcome: 'gone' }, keys: {}, messages: [] })
     expect(await release({ keepMs: 5_000 })).toEqual({ reply: { outcome: 'gone' }, keys: {}, messages: [] })
     await acquire({ owner: OTHER })
@@ -55,7 +58,7 @@ describe('spin/release', () => {
       })
   })
 
-  test('the entombing release marks its owner, whether something is held or not', async () => {
+  test('writes the requested tombstone whether or not the owner holds the lock', async () => {
     await acquire()
     const held = await release({ tombstoneMs: 60_000 })
     expect(held).toEqual({ reply: { outcome: 'released' }, keys: { [DEAD]: dead }, messages: [] })
@@ -64,7 +67,7 @@ describe('spin/release', () => {
     expect((await acquire()).reply).toEqual({ outcome: 'dead' })
   })
 
-  test('a full server allows it', async () => {
+  test('succeeds when the server is out of memory', async () => {
     await acquire()
     await stage.raw.command('CONFIG', 'SET', 'maxmemory', '1')
     try {
@@ -78,14 +81,14 @@ describe('spin/release', () => {
   })
 })
 
-describe('spin/force', () => {
-  test('freed: the owners that were seen are gone, and nobody is told', async () => {
+describe('the spin/force script', () => {
+  test('removes the listed owners without publishing', async () => {
     await acquire()
     const step = await stage.run(scripts.spinForce, { lock, owners: [OTHER, OWNER] })
     expect(step).toEqual({ reply: { outcome: 'freed' }, keys: {}, messages: [] })
   })
 
-  test('none: an owner that came later keeps its hold', async () => {
+  test('returns `none` and keeps a holder that is not listed', async () => {
     await acquire({ owner: OTHER })
     for (const owners of [[OWNER], []])
       expect(await stage.run(scripts.spinForce, { lock, owners })).toEqual({

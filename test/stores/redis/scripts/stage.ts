@@ -1,4 +1,4 @@
-/** A server on which one script runs at a time, and what is to be seen after each: keys, times, messages. */
+/** A Redis server that runs one script at a time and records the keys, TTLs and messages after each run. */
 import { expect } from 'vitest'
 import type { RawReply } from '../../../../src/stores/redis/clients/adapter.js'
 import type { ScriptDefinition } from '../../../../src/stores/redis/script.js'
@@ -6,17 +6,17 @@ import { raw, type Message, type Messages, type Raw } from '../../../support/raw
 import { startRedis, type RedisServer } from '../../../support/server.js'
 import type { Value } from '../../../support/resp.js'
 
-/** The rest of a key's life in milliseconds, counted from the run that set it. */
+/** A key's TTL in milliseconds, measured from the run that set it. */
 export type Ttl = number | 'none'
 
-/** A key as the tests write it down. */
+/** A key's type, value and TTL, in the form that tests assert on. */
 export interface Entry {
   readonly type: string
   readonly value: unknown
   readonly ttl: Ttl
 }
 
-/** What one run left behind. */
+/** The reply of one run, all keys after it, and the messages that it published. */
 export interface Step<R> {
   readonly reply: R
   readonly keys: Readonly<Record<string, Entry>>
@@ -29,20 +29,20 @@ interface Seen {
   readonly expiresAt: number | undefined
 }
 
-/** Server time around a run, in epoch milliseconds. */
+/** Server time before and after a run, in epoch milliseconds. */
 interface Span {
   readonly start: number
   readonly end: number
 }
 
 export interface RunOptions {
-  /** Another connection, for instance one with fewer rights. */
+  /** Runs the script on another connection, for example one with fewer permissions. */
   readonly via?: Raw | undefined
-  /** The one case in which a TTL may become shorter: a release that keeps its minimum hold. */
+  /** Allows the script to shorten a TTL, as a release with a minimum hold or a read release does. */
   readonly mayShorten?: boolean | undefined
 }
 
-// The server's time is cut to milliseconds here, and cached there.
+// Tolerance for the server's clock, which the server caches and the fixture truncates to milliseconds.
 const CLOCK_MS = 2
 
 /** Redisson gives these keys no TTL. */
@@ -67,7 +67,7 @@ export class Stage implements AsyncDisposable {
   readonly raw: Raw
   readonly #messages: Messages
   #seen: ReadonlyMap<string, Seen> = new Map()
-  /** Server time in epoch milliseconds; what has changed by now has changed since then. */
+  /** Server time of the last snapshot, in epoch milliseconds. */
   #seenAt = 0
 
   private constructor(server: RedisServer, connection: Raw, messages: Messages) {
@@ -90,19 +90,19 @@ export class Stage implements AsyncDisposable {
     this.#seenAt = await now(this.raw)
   }
 
-  /** Runs one of the library's scripts and holds it to what is true of all of them. */
+  /** Runs a script and asserts that it neither leaves a key without a TTL nor shortens one. */
   async run<A, R>(definition: ScriptDefinition<A, R>, args: A, options: RunOptions = {}): Promise<Step<R>> {
     await this.#settle()
     const before = this.#seen
     const on = options.via ?? this.raw
-    // In one go, so that a slow test does not widen the time in which the script ran.
+    // Pipeline the three commands, so that a slow test process does not widen the measured span.
     const [start, reply, end] = await Promise.all([now(on), evaluate(on, definition, args), now(on)])
     const step = await this.#report(definition.decode(reply), { start, end })
     this.#expectLiveTtls(before, options.mayShorten ?? false)
     return step
   }
 
-  /** Does anything else and reports in the same way. */
+  /** Runs any action and records its effects like `run`, without the TTL assertions. */
   async act<R>(action: () => Promise<R>): Promise<Step<R>> {
     await this.#settle()
     const start = await now(this.raw)
@@ -115,7 +115,7 @@ export class Stage implements AsyncDisposable {
     await this.server.stop()
   }
 
-  /** A lock without a TTL outlives its holder, and a shortened one ends under it. */
+  /** A lock without a TTL would outlive a crashed holder, and a shortened TTL would expire while the lock is held. */
   #expectLiveTtls(before: ReadonlyMap<string, Seen>, mayShorten: boolean): void {
     for (const [key, { expiresAt }] of this.#seen) {
       const old = before.get(key)
@@ -126,7 +126,7 @@ export class Stage implements AsyncDisposable {
     }
   }
 
-  /** What happened in between, unseen, must not count as the next step's doing. */
+  /** Takes a snapshot first, so that changes between steps are not attributed to the next step. */
   async #settle(): Promise<void> {
     this.#seen = await this.#look({ start: this.#seenAt, end: await now(this.raw) })
   }
@@ -150,7 +150,7 @@ export class Stage implements AsyncDisposable {
     )
   }
 
-  /** An unchanged time of death keeps the TTL under which it was first seen, however slow the test is. */
+  /** If the expiry time is unchanged, keeps the TTL that was first recorded, so results do not depend on test speed. */
   #dated(key: string, { entry, expiresAt }: Seen, during: Span): Seen {
     if (expiresAt === undefined) return { entry, expiresAt }
     const old = this.#seen.get(key)
@@ -159,7 +159,10 @@ export class Stage implements AsyncDisposable {
   }
 }
 
-/** The whole number of seconds that fits the time of the run, or, where none does, what was measured. */
+/**
+ * Returns the TTL that the run set: a whole number of seconds if one matches the span, otherwise the measured
+ * value.
+ */
 function ttlOf(expiresAt: number, { start, end }: Span): number {
   const seconds = Math.ceil((expiresAt - end - CLOCK_MS) / 1000) * 1000
   return seconds <= expiresAt - start + CLOCK_MS ? seconds : expiresAt - start
@@ -169,7 +172,7 @@ async function now(on: Raw): Promise<number> {
   return epochMs(await on.command('TIME'))
 }
 
-/** Runs a script by its text; rejects with the server's words. */
+/** Runs a script with EVAL. Rejects with the server's error. */
 export async function evaluate<A, R>(
   on: Raw,
   definition: ScriptDefinition<A, R>,

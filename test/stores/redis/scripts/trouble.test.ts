@@ -1,4 +1,7 @@
-/** Other data under the name, a full server, a refused message, the longest TTL. */
+/**
+ * Lock and mutex scripts with unrelated data under the name, no free memory, denied publishing, and the
+ * maximum TTL.
+ */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import type { ScriptDefinition } from '../../../../src/stores/redis/script.js'
 import * as scripts from '../../../../src/stores/redis/scripts.js'
@@ -37,8 +40,8 @@ const LOCK_CALLS: Readonly<Record<string, Call>> = {
   'nested acquire': call(scripts.lockAcquire, locks.acquire({ count: 2 })),
   leave: call(scripts.lockLeave, { lock, owner: OWNER, count: 1 }),
   release: call(scripts.lockRelease, locks.release()),
-  'entombing release': call(scripts.lockRelease, locks.release({ tombstoneMs: 60_000 })),
-  'keeping release': call(scripts.lockRelease, locks.release({ keepMs: 5_000 })),
+  'release with a tombstone': call(scripts.lockRelease, locks.release({ tombstoneMs: 60_000 })),
+  'release with a minimum hold': call(scripts.lockRelease, locks.release({ keepMs: 5_000 })),
   inspect: call(scripts.lockInspect, { lock }),
   force: call(scripts.lockForce, locks.force([OWNER])),
 }
@@ -46,21 +49,21 @@ const LOCK_CALLS: Readonly<Record<string, Call>> = {
 const MUTEX_CALLS: Readonly<Record<string, Call>> = {
   acquire: call(scripts.mutexAcquire, mutexes.acquire()),
   release: call(scripts.mutexRelease, mutexes.release()),
-  'entombing release': call(scripts.mutexRelease, mutexes.release({ tombstoneMs: 60_000 })),
-  'keeping release': call(scripts.mutexRelease, mutexes.release({ keepMs: 5_000 })),
+  'release with a tombstone': call(scripts.mutexRelease, mutexes.release({ tombstoneMs: 60_000 })),
+  'release with a minimum hold': call(scripts.mutexRelease, mutexes.release({ keepMs: 5_000 })),
   inspect: call(scripts.mutexInspect, { mutex }),
   force: call(scripts.mutexForce, mutexes.force(OWNER)),
 }
 
-describe('another type under the name', () => {
-  test.each(Object.keys(LOCK_CALLS))('lock/%s answers WRONGTYPE and changes nothing', async (name) => {
+describe('when the key has another type', () => {
+  test.each(Object.keys(LOCK_CALLS))('lock/%s fails with WRONGTYPE and changes nothing', async (name) => {
     await stage.raw.command('SET', lock, 'a value', 'PX', 20_000)
     const step = await stage.act(() => expect(LOCK_CALLS[name]?.run(stage.raw)).rejects.toThrow(/WRONGTYPE/))
     expect(step).toMatchObject({ keys: { [lock]: { type: 'string', value: 'a value' } }, messages: [] })
     expect(Object.keys(step.keys)).toEqual([lock])
   })
 
-  test.each(Object.keys(MUTEX_CALLS))('mutex/%s answers WRONGTYPE and changes nothing', async (name) => {
+  test.each(Object.keys(MUTEX_CALLS))('mutex/%s fails with WRONGTYPE and changes nothing', async (name) => {
     await stage.raw.command('RPUSH', mutex, 'a', 'b')
     const step = await stage.act(() => expect(MUTEX_CALLS[name]?.run(stage.raw)).rejects.toThrow(/WRONGTYPE/))
     expect(step.keys).toEqual({ [mutex]: { type: 'list', value: ['a', 'b'], ttl: 'none' } })
@@ -68,17 +71,17 @@ describe('another type under the name', () => {
   })
 })
 
-describe("somebody's hash under the name", () => {
+describe('when the lock key is a hash of unrelated data', () => {
   const data = { name: 'Ada', city: 'London' }
 
-  test.each(Object.keys(LOCK_CALLS))('lock/%s leaves it as it is', async (name) => {
+  test.each(Object.keys(LOCK_CALLS))('lock/%s leaves the hash intact', async (name) => {
     await stage.raw.command('HSET', lock, ...Object.entries(data).flat())
     const step = await stage.act(async () => LOCK_CALLS[name]?.run(stage.raw))
     expect(step.keys[lock]).toEqual(hash(data, 'none'))
     expect(step.messages).toEqual([])
   })
 
-  test('a large one is recognised from its first fields', async () => {
+  test('acquire and inspect return `foreign` for a hash of 2,000 fields', async () => {
     const fields = Array.from({ length: 2_000 }, (_, index) => [`field${index}`, 'x'.repeat(100)])
     await stage.raw.command('HSET', lock, ...fields.flat())
     const acquired = await stage.run(scripts.lockAcquire, locks.acquire())
@@ -89,7 +92,7 @@ describe("somebody's hash under the name", () => {
   })
 })
 
-describe('a full server', () => {
+describe('lock and mutex scripts on a server that is out of memory', () => {
   const OOM = /OOM/
 
   beforeEach(async () => {
@@ -118,7 +121,7 @@ describe('a full server', () => {
     }
   }
 
-  test('refuses a first acquire, and leaves nothing of it', async () => {
+  test('refuse a new acquire and write nothing', async () => {
     await fill()
     const args = locks.acquire({ lock: 'new' })
     await expect(stage.run(scripts.lockAcquire, args)).rejects.toThrow(OOM)
@@ -126,7 +129,7 @@ describe('a full server', () => {
     expect(await stage.raw.command('EXISTS', 'new', args.tombstone)).toBe(0)
   })
 
-  test('still repeats an acquire whose reply was lost', async () => {
+  test('still grant a repeated acquire by the holder', async () => {
     await fill()
     expect((await full(scripts.lockAcquire, locks.acquire({ leaseMs: 30_000 }))).reply).toEqual({
       outcome: 'granted',
@@ -136,7 +139,7 @@ describe('a full server', () => {
     expect(again.keys).toEqual({ [lock]: hash({ [OWNER]: '1' }, 30_000), [mutex]: text(OWNER, 30_000) })
   })
 
-  test('still leaves', async () => {
+  test('still lower the hold count', async () => {
     await stage.run(scripts.lockAcquire, locks.acquire({ count: 2, leaseMs: 20_000 }))
     await fill()
     const step = await full(scripts.lockLeave, { lock, owner: OWNER, count: 1 })
@@ -144,7 +147,7 @@ describe('a full server', () => {
     expect(step.keys[lock]).toEqual(hash({ [OWNER]: '1' }, 20_000))
   })
 
-  test('still leaves a lock that somebody made permanent', async () => {
+  test('still lower the hold count of a lock without a TTL', async () => {
     await stage.run(scripts.lockAcquire, locks.acquire({ count: 2, leaseMs: 20_000 }))
     await stage.raw.command('PERSIST', lock)
     await fill()
@@ -153,7 +156,7 @@ describe('a full server', () => {
     expect(step.keys[lock]).toEqual(hash({ [OWNER]: '1' }, 'none'))
   })
 
-  test('still renews, without storing anything', async () => {
+  test('still renew, without creating keys', async () => {
     await fill()
     const renewed = await full(scripts.lockRenew, {
       locks: [lock, 'gone'],
@@ -170,7 +173,7 @@ describe('a full server', () => {
     expect(both.keys).toEqual({ [lock]: hash({ [OWNER]: '1' }, 30_000), [mutex]: text(OWNER, 30_000) })
   })
 
-  test('still releases, and tells the waiters', async () => {
+  test('still release and notify waiters', async () => {
     await fill()
     const released = await full(scripts.lockRelease, locks.release())
     expect(released.reply).toEqual({ outcome: 'released' })
@@ -192,29 +195,32 @@ describe('a full server', () => {
     })
   })
 
-  test.each([0, 5_000])('still entombs, also an owner that holds nothing (keepMs %i)', async (keepMs) => {
-    const ended = { keepMs, tombstoneMs: 60_000 }
-    await fill()
-    expect((await full(scripts.lockRelease, locks.release(ended), true)).reply).toEqual({
-      outcome: 'released',
-    })
-    expect((await full(scripts.mutexRelease, mutexes.release(ended), true)).reply).toEqual({
-      outcome: 'released',
-    })
-    const gone = await full(scripts.lockRelease, locks.release({ ...ended, lock: 'gone' }), true)
-    expect(gone.reply).toEqual({ outcome: 'gone' })
-    const both = await full(scripts.mutexRelease, mutexes.release({ ...ended, mutex: 'gone' }), true)
-    expect(both.reply).toEqual({ outcome: 'gone' })
-    const tombs = [
-      DEAD,
-      MUTEX_DEAD,
-      `redisson_unlock_latch:{gone}:${OWNER}`,
-      `holdfast_mutex_tombstone:{gone}:${OWNER}`,
-    ]
-    for (const tomb of tombs) expect(both.keys[tomb]).toEqual(dead)
-  })
+  test.each([0, 5_000])(
+    'still write tombstones, also for an owner that holds nothing (keepMs %i)',
+    async (keepMs) => {
+      const ended = { keepMs, tombstoneMs: 60_000 }
+      await fill()
+      expect((await full(scripts.lockRelease, locks.release(ended), true)).reply).toEqual({
+        outcome: 'released',
+      })
+      expect((await full(scripts.mutexRelease, mutexes.release(ended), true)).reply).toEqual({
+        outcome: 'released',
+      })
+      const gone = await full(scripts.lockRelease, locks.release({ ...ended, lock: 'gone' }), true)
+      expect(gone.reply).toEqual({ outcome: 'gone' })
+      const both = await full(scripts.mutexRelease, mutexes.release({ ...ended, mutex: 'gone' }), true)
+      expect(both.reply).toEqual({ outcome: 'gone' })
+      const tombs = [
+        DEAD,
+        MUTEX_DEAD,
+        `redisson_unlock_latch:{gone}:${OWNER}`,
+        `holdfast_mutex_tombstone:{gone}:${OWNER}`,
+      ]
+      for (const tomb of tombs) expect(both.keys[tomb]).toEqual(dead)
+    },
+  )
 
-  test('still inspects and forces', async () => {
+  test('still inspect and force-release', async () => {
     await fill()
     expect((await full(scripts.lockInspect, { lock })).reply).toMatchObject({
       outcome: 'held',
@@ -230,7 +236,7 @@ describe('a full server', () => {
   })
 })
 
-describe('a user who may not publish', () => {
+describe('lock and mutex scripts that cannot publish', () => {
   let quiet: Raw
 
   beforeAll(async () => {
@@ -240,7 +246,7 @@ describe('a user who may not publish', () => {
   })
   afterAll(() => quiet[Symbol.asyncDispose]())
 
-  test('releases and forces all the same, and is told that nobody was', async () => {
+  test('still release and force-release, and return `unannounced`', async () => {
     const refused = { reply: { outcome: 'unannounced' }, keys: {}, messages: [] }
     const via = { via: quiet }
     await stage.run(scripts.lockAcquire, locks.acquire(), via)
@@ -253,27 +259,27 @@ describe('a user who may not publish', () => {
     expect(await stage.run(scripts.mutexForce, mutexes.force(OWNER), via)).toEqual(refused)
   })
 
-  test('releases with a minimum hold, and says that nobody was told', async () => {
+  test('return `unannounced` for a release with a minimum hold', async () => {
     await stage.run(scripts.lockAcquire, locks.acquire())
     const args = locks.release({ keepMs: 5_000 })
     const { reply } = await stage.run(scripts.lockRelease, args, { via: quiet, mayShorten: true })
     expect(reply).toEqual({ outcome: 'unannounced' })
   })
 
-  test('entombs all the same', async () => {
+  test('still write the tombstone', async () => {
     await stage.run(scripts.lockAcquire, locks.acquire())
     const step = await stage.run(scripts.lockRelease, locks.release({ tombstoneMs: 60_000 }), { via: quiet })
     expect(step).toEqual({ reply: { outcome: 'unannounced' }, keys: { [DEAD]: dead }, messages: [] })
   })
 
-  test('a publish command that the server does not know releases too', async () => {
+  test('still release if the server does not know the publish command', async () => {
     await stage.run(scripts.lockAcquire, locks.acquire())
     const step = await stage.run(scripts.lockRelease, locks.release({ publish: 'NOSUCHPUBLISH' }))
     expect(step).toEqual({ reply: { outcome: 'unannounced' }, keys: {}, messages: [] })
   })
 })
 
-describe('the longest lease, 2^53 - 1 ms', () => {
+describe('the maximum TTL, 2^53 - 1 ms', () => {
   const FOR_EVER = Number.MAX_SAFE_INTEGER
   const DAY = 86_400_000
 
@@ -283,7 +289,7 @@ describe('the longest lease, 2^53 - 1 ms', () => {
     )
   }
 
-  test('is set, raised to, kept, and told', async () => {
+  test("works for a lock's lease, renewal, minimum hold and tombstone", async () => {
     await stage.run(scripts.lockAcquire, locks.acquire({ leaseMs: FOR_EVER }))
     await expectTtl(lock)
     await stage.run(scripts.lockAcquire, locks.acquire({ count: 2, leaseMs: 1 }))
@@ -302,7 +308,7 @@ describe('the longest lease, 2^53 - 1 ms', () => {
     await expectTtl(DEAD)
   })
 
-  test('the same for the mutex', async () => {
+  test("works for a mutex's lease, renewal, minimum hold and tombstone", async () => {
     await stage.run(scripts.mutexAcquire, mutexes.acquire({ leaseMs: FOR_EVER }))
     await expectTtl(mutex)
     const busy = await stage.run(scripts.mutexAcquire, mutexes.acquire({ owner: OTHER }))

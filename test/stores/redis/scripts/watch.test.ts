@@ -1,4 +1,4 @@
-/** Looks at real values of every type. */
+/** The watch scripts, run against real values of every type. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import {
   watchSnapshot,
@@ -34,7 +34,7 @@ async function look(keys: readonly string[], exactBytes = 65_536, budgetBytes = 
   )
 }
 
-/** The words that make a value, that change it, and that make the first value again. */
+/** For each type, commands that create a value, change it, and restore it. */
 const TYPES: Readonly<Record<string, readonly (readonly string[])[]>> = {
   string: [
     ['SET', 'k', 'one'],
@@ -75,21 +75,24 @@ const TYPES: Readonly<Record<string, readonly (readonly string[])[]>> = {
   ],
 }
 
-describe('a look', () => {
-  test.each(Object.entries(TYPES))('tells a changed %s, and the same one again', async (_type, steps) => {
-    const marks: (string | undefined)[] = []
-    for (const words of steps) {
-      await stage.raw.command(...words)
-      const [seen] = await look(['k'])
-      expect(seen?.exact).toBe(true)
-      expect((await look(['k']))[0]?.mark).toBe(seen?.mark)
-      marks.push(seen?.mark)
-    }
-    expect(marks[1]).not.toBe(marks[0])
-    expect(marks.at(-1)).toBe(marks[0])
-  })
+describe('the watch snapshot script', () => {
+  test.each(Object.entries(TYPES))(
+    'changes the fingerprint when a %s changes, and restores it with the value',
+    async (_type, steps) => {
+      const marks: (string | undefined)[] = []
+      for (const words of steps) {
+        await stage.raw.command(...words)
+        const [seen] = await look(['k'])
+        expect(seen?.exact).toBe(true)
+        expect((await look(['k']))[0]?.mark).toBe(seen?.mark)
+        marks.push(seen?.mark)
+      }
+      expect(marks[1]).not.toBe(marks[0])
+      expect(marks.at(-1)).toBe(marks[0])
+    },
+  )
 
-  test('tells the time to live, which is no part of the fingerprint, and what is not there', async () => {
+  test('reports the TTL separately from the fingerprint, and a missing key as type `none`', async () => {
     await stage.raw.command('SET', 'k', 'one')
     await stage.raw.command('SET', 'l', 'one', 'PX', '90000')
     const [k, l, none] = await look(['k', 'l', 'm'])
@@ -103,7 +106,7 @@ describe('a look', () => {
     expect((await look(['e']))[0]?.mark).toBe(before[0]?.mark)
   })
 
-  test('changes nothing', async () => {
+  test('writes and publishes nothing', async () => {
     await stage.raw.command('SET', 'k', 'one', 'PX', '90000')
     const args = { keys: ['k', 'm'], exactBytes: 65_536, budgetBytes: BUDGET }
     const { keys, messages } = await stage.run(watchSnapshot, args)
@@ -111,7 +114,7 @@ describe('a look', () => {
     expect(messages).toEqual([])
   })
 
-  test('of large values a sample is taken: the count and both ends', async () => {
+  test('fingerprints a large string by its length and both ends only', async () => {
     const big = 'x'.repeat(5_000)
     const ends: [change: readonly string[], told: boolean][] = [
       [['SET', 'k', big], true],
@@ -172,22 +175,25 @@ describe('a look', () => {
       ],
       ['HSET', 'k', '8', 'x'],
     ],
-  ] as const)('of a large %s, too', async (type, make, told, untold) => {
-    await stage.raw.command(...make)
-    const [first] = await look(['k'], 1_000)
-    expect(first).toMatchObject({ type, exact: false })
-    let before = first?.mark
-    for (const words of told) {
-      await stage.raw.command(...words)
-      const [seen] = await look(['k'], 1_000)
-      expect(seen?.mark, words.join(' ')).not.toBe(before)
-      before = seen?.mark
-    }
-    if (untold !== undefined) await stage.raw.command(...untold)
-    expect((await look(['k'], 1_000))[0]?.mark).toBe(before)
-  })
+  ] as const)(
+    'fingerprints a large %s from a sample, which detects a change of size',
+    async (type, make, told, untold) => {
+      await stage.raw.command(...make)
+      const [first] = await look(['k'], 1_000)
+      expect(first).toMatchObject({ type, exact: false })
+      let before = first?.mark
+      for (const words of told) {
+        await stage.raw.command(...words)
+        const [seen] = await look(['k'], 1_000)
+        expect(seen?.mark, words.join(' ')).not.toBe(before)
+        before = seen?.mark
+      }
+      if (untold !== undefined) await stage.raw.command(...untold)
+      expect((await look(['k'], 1_000))[0]?.mark).toBe(before)
+    },
+  )
 
-  test('of a stream its newest entry and its count', async () => {
+  test('fingerprints a stream by its newest entry and its length', async () => {
     await stage.raw.command('XADD', 'k', '1-1', 'a', 'b')
     const [first] = await look(['k'])
     expect(first).toMatchObject({ type: 'stream', exact: false })
@@ -201,7 +207,7 @@ describe('a look', () => {
     expect((await look(['k']))[0]?.mark).not.toBe(second?.mark)
   })
 
-  test('stops when much was read, but not before the first key', async () => {
+  test('stops when the byte budget is used up, but always reads the first key', async () => {
     for (const key of ['a', 'b', 'c']) await stage.raw.command('SET', key, key.repeat(1_000))
     expect(await look(['a', 'b', 'c'], 65_536, 1)).toHaveLength(1)
     expect(await look(['none', 'a', 'b', 'c'], 65_536, 1_500)).toHaveLength(3)
@@ -210,8 +216,8 @@ describe('a look', () => {
   })
 })
 
-describe('a scan', () => {
-  test('goes through all keys that fit', async () => {
+describe('the watch scan script', () => {
+  test('returns every key that matches the pattern', async () => {
     const names = Array.from({ length: 300 }, (_, i) => `in:${String(i)}`)
     for (const name of [...names, 'out:1']) await stage.raw.command('SET', name, '1')
     const found = new Set<string>()
@@ -225,8 +231,8 @@ describe('a scan', () => {
   })
 })
 
-describe('notes', () => {
-  test('are written, removed and read, and live as long as was last asked for, at least', async () => {
+describe('the watch checkpoint scripts', () => {
+  test('write, delete and read checkpoints, and only ever extend the TTL', async () => {
     const write = (ttlMs: number, ...notes: string[]) =>
       stage.run(watchWriteCheckpoints, { checkpoints: 'notes', ttlMs, entries: notes })
     const first = await write(60_000, 'a', '1', 'b', '2')

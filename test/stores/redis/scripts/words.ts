@@ -1,4 +1,7 @@
-/** The names that the script tests share. Keys and channels are spelled out, as Redisson has them. */
+/**
+ * Names and default arguments for the script tests. Keys and channels are literals, so they also check the
+ * naming code.
+ */
 import type {
   LockAcquireArgs,
   LockForceArgs,
@@ -24,14 +27,14 @@ export const MUTEX_DEAD = `holdfast_mutex_tombstone:{report}:${OWNER}`
 /** The arguments of a first attempt on an object without a reservation. */
 export const UNRESERVED = { reservation: 'redisson_unlock_latch:{orders:42}:reservation', waitedMs: 0 }
 
-/** What one release tells the waiters. */
+/** The message that a release publishes. */
 export const unlocked: Message = { channel: LOCK_CHANNEL, payload: '0' }
 export const mutexUnlocked: Message = { channel: MUTEX_CHANNEL, payload: '0' }
 
-/** A tombstone of 60 s. */
+/** A tombstone with a TTL of 60 s. */
 export const dead: Entry = text('1', 60_000)
 
-/** Arguments of the lock scripts, with what a test does not care about filled in. */
+/** Builds arguments for the lock scripts, with defaults. */
 export const locks = {
   acquire(args: Partial<LockAcquireArgs> = {}): LockAcquireArgs {
     const { lock = LOCK, owner = OWNER } = args
@@ -49,7 +52,7 @@ export const locks = {
   },
 }
 
-/** The same for the mutex. */
+/** Builds arguments for the mutex scripts, with defaults. */
 export const mutexes = {
   acquire(args: Partial<MutexAcquireArgs> = {}): MutexAcquireArgs {
     const { mutex = MUTEX, owner = OWNER } = args

@@ -14,7 +14,7 @@ const texts = fc.sample(
   { numRuns: 400, seed: 7 },
 )
 
-test('patterns without a mistake mean what they mean to Redis', async () => {
+test('globMatcher() matches the same keys as Redis KEYS for valid patterns', async () => {
   await using server = await startRedis()
   await using link = await raw(server.port)
   await link.command('MSET', ...texts.flatMap((text) => [text, '1']))
@@ -33,7 +33,7 @@ test('patterns without a mistake mean what they mean to Redis', async () => {
   expect(fitting).toBeGreaterThan(100)
 })
 
-test('an escaped text fits itself and nothing else', () => {
+test('globEscape() returns a pattern that matches only the original string', () => {
   for (const text of texts) {
     expect(findGlobMistake(globEscape(text))).toBeUndefined()
     expect(texts.filter(globMatcher(globEscape(text))).every((other) => other === text)).toBe(true)
@@ -50,10 +50,10 @@ test.each([
   ['a\\', 'it ends with a backslash'],
   ['[aü]', 'it has a character outside ASCII in a set'],
   ['[a-ü]', 'it has a character outside ASCII in a set'],
-])('the pattern %s is refused: %s', (pattern, mistake) => {
+])('findGlobMistake() rejects the pattern %s because %s', (pattern, mistake) => {
   expect(findGlobMistake(pattern)).toBe(mistake)
 })
 
-test('many stars end in time', () => {
+test('globMatcher() avoids exponential backtracking on a pattern with many stars', () => {
   expect(globMatcher('*a'.repeat(30))('a'.repeat(29) + 'b'.repeat(2_000))).toBe(false)
 })

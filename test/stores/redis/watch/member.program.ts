@@ -1,4 +1,4 @@
-// One of several processes that watch under one lock. Arguments: port, name, `slow` or `quick`.
+// One of several processes that watch a key while competing for one lock. Arguments: port, name, `slow` or `quick`.
 import { Redis } from 'ioredis'
 import { Holdfast } from '../../../../src/index.js'
 

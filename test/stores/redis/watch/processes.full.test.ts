@@ -1,4 +1,4 @@
-/** Watching in processes of their own. */
+/** Watches that run in child processes. */
 import { execFile } from 'node:child_process'
 import { expect, test } from 'vitest'
 import { Child } from '../../../faults/child.js'
@@ -9,21 +9,24 @@ import { watchScene } from './watcher.js'
 const member = (scene: Scene, name: string, pace: 'slow' | 'quick'): Child =>
   new Child('../../stores/redis/watch/member.program', [String(scene.port), name, pace])
 
-test.each(['', 'KEA'] as const)('two processes under one lock handle a change once (%j)', async (flags) => {
-  await using scene = await watchScene(flags)
-  await scene.command('SET', 'config', '0')
-  await using first = member(scene, 'first', 'quick')
-  await eventually(() => first.lines.length > 0, 'the first one leads')
-  await using second = member(scene, 'second', 'quick')
-  await second.printed('second: waiting')
-  for (let i = 1; i <= 5; i++) {
-    await scene.command('SET', 'config', i)
-    await eventually(() => first.lines.length === 1 + 2 * i, `change ${i} is handled`)
-  }
-  expect(second.lines).toEqual(['second: waiting'])
-})
+test.each(['', 'KEA'] as const)(
+  'only the lock holder among two watching processes handles each change (keyspace events %j)',
+  async (flags) => {
+    await using scene = await watchScene(flags)
+    await scene.command('SET', 'config', '0')
+    await using first = member(scene, 'first', 'quick')
+    await eventually(() => first.lines.length > 0, 'the first process holds the lock')
+    await using second = member(scene, 'second', 'quick')
+    await second.printed('second: waiting')
+    for (let i = 1; i <= 5; i++) {
+      await scene.command('SET', 'config', i)
+      await eventually(() => first.lines.length === 1 + 2 * i, `change ${i} is handled`)
+    }
+    expect(second.lines).toEqual(['second: waiting'])
+  },
+)
 
-test('when the leader dies while it handles a change, the next one handles it again', async () => {
+test('another watching process handles a change again if the lock holder dies while handling it', async () => {
   await using scene = await watchScene('KEA')
   await scene.command('SET', 'config', '0')
   await using first = member(scene, 'first', 'slow')
@@ -36,19 +39,19 @@ test('when the leader dies while it handles a change, the next one handles it ag
   first.kill('SIGKILL')
   await eventually(
     () => [...second.lines, ...third.lines].some((line) => line.endsWith('ends')),
-    'it is handled',
+    'another process has handled the change',
   )
   await scene.command('SET', 'config', '2')
   await eventually(
     () => [...second.lines, ...third.lines].filter((line) => line.endsWith('ends')).length === 2,
     'the next change is handled, too',
   )
-  // All by one of the two.
+  // One of the two processes handled both changes.
   expect([second.lines.length, third.lines.length].sort()).toEqual([1, 5])
   expect(first.lines).toEqual(['first: notifications', 'first begins'])
 })
 
-/** What a program prints and how it ends; it says `alive` if something keeps it until then. */
+/** Runs a program and returns its output, which is `alive` if the event loop is still running after one second. */
 function run(body: string): Promise<string> {
   const library = JSON.stringify(new URL('../../../../src/index.ts', import.meta.url).href)
   const program = `
@@ -67,26 +70,42 @@ function run(body: string): Promise<string> {
 }
 
 test.each([
-  ['a watch with callbacks', `holdfast.watch('a', { onChange() {} })`, 'alive'],
-  ['one that takes them later', `holdfast.watch('a', { interval: 100_000 }).on('change', () => {})`, 'alive'],
-  ['one that is not to', `holdfast.watch('a', { onChange() {}, keepAlive: false })`, ''],
-  ['one without any', `const watch = holdfast.watch('a'); await watch.ready`, ''],
+  ['a watch with callbacks keeps the process alive', `holdfast.watch('a', { onChange() {} })`, 'alive'],
   [
-    'one that has ended',
+    'a watch with a listener added later keeps the process alive',
+    `holdfast.watch('a', { interval: 100_000 }).on('change', () => {})`,
+    'alive',
+  ],
+  [
+    'a watch with `keepAlive: false` lets the process exit',
+    `holdfast.watch('a', { onChange() {}, keepAlive: false })`,
+    '',
+  ],
+  [
+    'a watch without callbacks lets the process exit',
+    `const watch = holdfast.watch('a'); await watch.ready`,
+    '',
+  ],
+  [
+    'a closed watch lets the process exit',
     `const watch = holdfast.watch('a', { onChange() {} }); await watch.ready; await watch.close()`,
     '',
   ],
   [
-    'one whose callbacks were taken away',
+    'a watch whose callbacks were removed lets the process exit',
     `const f = () => {}; const watch = holdfast.watch('a', { onChange: f }); await watch.ready; watch.off('change', f)`,
     '',
   ],
   [
-    'an iteration that waits',
+    'a pending iteration over a watch keeps the process alive',
     `for await (const change of holdfast.watch('a', { keepAlive: false }));`,
     'alive',
   ],
-  ['one whose Holdfast is closed', `holdfast.watch('a', { onChange() {} }); await holdfast.close()`, ''],
-])('whether the process is kept alive: %s', async (_what, body, printed) => {
+  [
+    'a watch on a closed Holdfast lets the process exit',
+    `holdfast.watch('a', { onChange() {} }); await holdfast.close()`,
+    '',
+  ],
+])('%s', async (_what, body, printed) => {
   expect(await run(body)).toBe(printed)
 })

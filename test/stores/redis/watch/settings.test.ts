@@ -1,12 +1,12 @@
-/** Rights, databases, prefixes and subscribers of one's own. */
+/** Watches with restricted permissions, other databases, key prefixes and user-supplied subscribers. */
 import { createClient } from 'redis'
 import { describe, expect, test } from 'vitest'
 import { Holdfast } from '../../../../src/index.js'
 import { rulesFor } from '../../../support/acl-page.js'
 import { HOUR, untilMode, watching, watchScene } from './watcher.js'
 
-describe('with fewer rights', () => {
-  test('CONFIG refused: it polls, and messages bring looks forward all the same', async () => {
+describe('a watch with restricted ACL permissions', () => {
+  test('reports polling mode if CONFIG is denied, but still reacts to keyspace notifications', async () => {
     await using scene = await watchScene('KEA')
     await scene.command('ACL', 'SETUSER', 'app', 'on', '>pw', '~*', '&*', '+@all', '-config')
     for (const client of [
@@ -23,7 +23,7 @@ describe('with fewer rights', () => {
     }
   })
 
-  test('channels refused: it polls', async () => {
+  test('polls if channels are denied', async () => {
     await using scene = await watchScene('KEA')
     await scene.command('ACL', 'SETUSER', 'app', 'on', '>pw', '~*', 'resetchannels', '+@all')
     const client = scene.ioredis({ username: 'app', password: 'pw' })
@@ -33,7 +33,7 @@ describe('with fewer rights', () => {
     await told.until('create a')
   })
 
-  test('a key refused: told as trouble, and watched from when it is allowed', async () => {
+  test('reports one error for a denied key, and becomes ready once the key is allowed', async () => {
     await using scene = await watchScene('')
     await scene.command('ACL', 'SETUSER', 'app', 'on', '>pw', '~other:*', '+@all')
     await scene.command('SET', 'a', '1')
@@ -52,7 +52,7 @@ describe('with fewer rights', () => {
     expect(errors).toHaveLength(1)
   })
 
-  test('the pattern is what the right is judged by', async () => {
+  test('watches a pattern if the ACL allows only the keys that match it', async () => {
     await using scene = await watchScene('KEA')
     await scene.command('ACL', 'SETUSER', 'app', 'on', '>pw', '~app:*', '&*', '+@all')
     const client = scene.ioredis({ username: 'app', password: 'pw' })
@@ -65,8 +65,8 @@ describe('with fewer rights', () => {
   })
 })
 
-describe('which keys are meant', () => {
-  test('those of the database of the client', async () => {
+describe('a watch on Redis', () => {
+  test("observes keys in the client's database only", async () => {
     await using scene = await watchScene('KEA')
     for (const client of [scene.ioredis({ db: 3 }), await nodeRedis(scene, { database: 3 })]) {
       const told = await watching(scene, scene.holdfast({}, client), { keys: 'a', interval: HOUR })
@@ -83,7 +83,7 @@ describe('which keys are meant', () => {
     }
   })
 
-  test('a prefix of the client applies, whatever is in it; keyPrefix and nameMapper do not', async () => {
+  test("applies the client's key prefix literally, and ignores Holdfast's keyPrefix and nameMapper", async () => {
     await using scene = await watchScene('KEA')
     for (const client of [
       scene.ioredis({ keyPrefix: 'a[b]*:' }),
@@ -105,8 +105,8 @@ describe('which keys are meant', () => {
   })
 })
 
-describe('how messages come', () => {
-  test('over a client that the user keeps for messages', async () => {
+describe("a watch's subscriber connection", () => {
+  test('can be a user-supplied client, which resubscribes after a disconnect and unsubscribes on close()', async () => {
     await using scene = await watchScene('KEA')
     const pairs: [object, object][] = [
       [scene.ioredis(), scene.ioredis()],
@@ -128,7 +128,7 @@ describe('how messages come', () => {
     }
   })
 
-  test('without a subscriber it polls', async () => {
+  test('is replaced by polling with `subscriber: off`', async () => {
     await using scene = await watchScene('KEA')
     const told = await watching(scene, scene.holdfast({ subscriber: 'off' }), { keys: 'a', interval: 20 })
     expect(told.watch.mode).toBe('polling')
@@ -136,7 +136,7 @@ describe('how messages come', () => {
     await told.until('create a')
   })
 
-  test('nothing is subscribed any more after the end', async () => {
+  test('has no subscriptions left after the watches close', async () => {
     await using scene = await watchScene('KEA')
     const holdfast = scene.holdfast()
     const byName = await watching(scene, holdfast, { keys: ['a', 'b'], interval: HOUR })
@@ -148,8 +148,8 @@ describe('how messages come', () => {
   })
 })
 
-describe('with notifications', () => {
-  test('a key that went and came back between two looks is told as both', async () => {
+describe('a watch with keyspace notifications', () => {
+  test('reports a delete and a create for a key that is recreated between two reads', async () => {
     await using scene = await watchScene('KEA')
     await scene.command('SET', 'a', '1')
     const told = await watching(scene, scene.holdfast(), { keys: ['a', 'b'], interval: HOUR })
@@ -159,7 +159,7 @@ describe('with notifications', () => {
     await expect.poll(() => [...told.lines].sort()).toEqual(['create a', 'create b', 'delete a', 'delete a'])
   })
 
-  test('a key that is written all the time costs a look every 20 ms at most', async () => {
+  test('reads a constantly written key at most once every 20 ms', async () => {
     await using scene = await watchScene('KEA')
     const told = await watching(scene, scene.holdfast(), { keys: 'a', interval: HOUR })
     await scene.forgetCalls()
@@ -185,7 +185,7 @@ async function nodeRedis(
   return client
 }
 
-test('Holdfast.connect watches, too', async () => {
+test('a watch works on an instance from Holdfast.connect()', async () => {
   await using scene = await watchScene('KEA')
   const holdfast = await Holdfast.connect(scene.server.url)
   scene.atEnd(() => holdfast.close())
@@ -194,8 +194,8 @@ test('Holdfast.connect watches, too', async () => {
   await told.until('create a')
 })
 
-describe('with no more rights than the documents name', () => {
-  test('values of every type are watched, by name and by pattern, and under a lock', async () => {
+describe('a watch with only the documented ACL permissions', () => {
+  test('reports values of every type, by name, by pattern and while holding a lock', async () => {
     await using scene = await watchScene('KEA')
     const rights = [...rulesFor('watch', 'hearing writes', 'lock'), '~lock', '+client', '+hello']
     await scene.command('ACL', 'SETUSER', 'app', 'reset', 'on', '>pw', ...rights)
@@ -224,7 +224,7 @@ describe('with no more rights than the documents name', () => {
   })
 })
 
-test('other data where the notes of a lock belong is told, and left alone', async () => {
+test('a watch reports HOLDFAST_WRONG_TYPE once if its checkpoint key has another type, and starts when that key is deleted', async () => {
   await using scene = await watchScene('')
   await scene.command('SET', 'holdfast_watch:{lock}', 'theirs')
   const holdfast = scene.holdfast()

@@ -1,4 +1,4 @@
-/** Watching while links, servers and settings change. */
+/** Watches during connection failures, server restarts and configuration changes. */
 import { Redis } from 'ioredis'
 import { describe, expect, test } from 'vitest'
 import type { Scene } from '../../../faults/support/fixture.js'
@@ -10,15 +10,15 @@ const CLIENTS = [
   ['node-redis', (scene: Scene, port: number) => scene.nodeRedis(port)],
 ] as const
 
-describe.each(CLIENTS)('over %s', (_name, client) => {
-  test('what is written while the subscriber link is cut is told when it is back', async () => {
+describe.each(CLIENTS)('a watch over %s', (_name, client) => {
+  test('reports writes made while the subscriber was disconnected once it reconnects', async () => {
     await using scene = await watchScene('KEA')
     const holdfast = scene.holdfast({}, await client(scene, scene.port))
     const byName = await watching(scene, holdfast, { keys: ['a', 'b'], interval: HOUR })
     const byPattern = await watching(scene, holdfast, { keys: { pattern: '[ab]' }, interval: HOUR })
     expect([byName.watch.mode, byPattern.watch.mode]).toEqual(['notifications', 'notifications'])
     for (let i = 0; i < 3; i++) {
-      // In one go: nobody is subscribed when the key is written.
+      // Pipeline both commands, so that the key is written while there is no subscriber.
       await Promise.all([
         scene.command('CLIENT', 'KILL', 'TYPE', 'pubsub'),
         scene.command('SET', 'a', `value ${i}`),
@@ -33,7 +33,7 @@ describe.each(CLIENTS)('over %s', (_name, client) => {
     expect(byName.errors).toEqual([])
   })
 
-  test('while the subscriber link cannot be had it polls, and stops polling when it can', async () => {
+  test('polls while it cannot subscribe, and returns to notifications when it can', async () => {
     await using scene = await watchScene('KEA')
     const proxy = await scene.proxy()
     const holdfast = scene.holdfast({}, await client(scene, proxy.port))
@@ -48,7 +48,7 @@ describe.each(CLIENTS)('over %s', (_name, client) => {
     await untilMode(told, 'notifications')
   })
 
-  test('a restart of the server: what it forgot is told as removed, and the trouble once', async () => {
+  test('reports keys lost in a server restart as deleted, and one error per outage', async () => {
     await using scene = await watchScene('KEA')
     const holdfast = scene.holdfast({ commandTimeout: 300 }, await client(scene, scene.port))
     await scene.command('SET', 'a', '1')
@@ -56,12 +56,12 @@ describe.each(CLIENTS)('over %s', (_name, client) => {
     const told = await watching(scene, holdfast, { keys: ['a', 'b'], interval: 50 })
     for (let outage = 1; outage <= 2; outage++) {
       await scene.server.kill()
-      await eventually(() => told.errors.length === outage, 'the trouble is told')
+      await eventually(() => told.errors.length === outage, 'the outage is reported')
       await scene.server.start()
       await scene.reconnect()
       if (outage === 1) await told.until('delete a', 'delete b')
       await untilMode(told, 'notifications')
-      // Also after several failed looks.
+      // Several failed polls still count as one error.
       expect(told.errors).toHaveLength(outage)
       expect(told.errors[0]).toMatchObject({ code: 'HOLDFAST_UNAVAILABLE' })
     }
@@ -69,7 +69,7 @@ describe.each(CLIENTS)('over %s', (_name, client) => {
     await told.until('delete a', 'delete b', 'create b')
   })
 
-  test('a server that is away at the beginning is waited for', async () => {
+  test('waits for a server that is unreachable at the start', async () => {
     await using scene = await watchScene('KEA')
     const proxy = await scene.proxy()
     const used = await client(scene, proxy.port)
@@ -77,7 +77,7 @@ describe.each(CLIENTS)('over %s', (_name, client) => {
     proxy.cutAll()
     const holdfast = scene.holdfast({ commandTimeout: 200 }, used)
     const told = begin(holdfast, { keys: 'a', interval: 50 })
-    await eventually(() => told.errors.length === 1, 'the trouble is told')
+    await eventually(() => told.errors.length === 1, 'the outage is reported')
     expect(told.watch.mode).toBe('starting')
     await proxy.accept()
     await told.watch.ready
@@ -85,7 +85,7 @@ describe.each(CLIENTS)('over %s', (_name, client) => {
     await told.until('create a')
   })
 
-  test('a setting of the server that changes is found out', async () => {
+  test('switches between polling and notifications when notify-keyspace-events changes', async () => {
     await using scene = await watchScene('KEA')
     const holdfast = scene.holdfast({}, await client(scene, scene.port))
     const told = await watching(scene, holdfast, { keys: 'a', interval: 20 })
@@ -99,7 +99,7 @@ describe.each(CLIENTS)('over %s', (_name, client) => {
     await told.until('create a', 'change a')
   })
 
-  test('a database that is emptied, which the server tells nobody, is found out by a check', async () => {
+  test('detects FLUSHALL, which sends no notification, by its safety poll', async () => {
     await using scene = await watchScene('KEA')
     const holdfast = scene.holdfast({}, await client(scene, scene.port))
     await scene.command('SET', 'a', '1')
@@ -111,7 +111,7 @@ describe.each(CLIENTS)('over %s', (_name, client) => {
     await untilMode(told, 'notifications')
   })
 
-  test('ends with the client under it', async () => {
+  test('ends with HOLDFAST_UNAVAILABLE when its client is closed', async () => {
     await using scene = await watchScene('KEA')
     const used = await client(scene, scene.port)
     const told = await watching(scene, scene.holdfast({}, used), { keys: 'a', interval: 20 })

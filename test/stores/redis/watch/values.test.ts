@@ -1,11 +1,11 @@
-/** Large values and streams, as a watch tells of them. */
+/** How a watch reports large values and streams. */
 import { expect, test } from 'vitest'
 import { eventually } from '../../../support/eventually.js'
 import { HOUR, watching, watchScene } from './watcher.js'
 
 const BIG = 'x'.repeat(10_000)
 
-test('with notifications each write of a large value is told, whatever was written', async () => {
+test('a watch with notifications reports a write to a large value even outside the sampled part', async () => {
   await using scene = await watchScene('KEA')
   await scene.command('SET', 'a', BIG)
   const diagnoses = scene.hear('holdfast:diagnosis')
@@ -19,7 +19,7 @@ test('with notifications each write of a large value is told, whatever was writt
   await told.until('change a', 'create b')
 })
 
-test('by polling only what the sample shows; with a higher limit all of it', async () => {
+test('a polling watch misses a change outside the sampled part unless the value is within `exactUpTo`', async () => {
   await using scene = await watchScene('')
   await scene.command('SET', 'a', BIG)
   const holdfast = scene.holdfast()
@@ -33,17 +33,20 @@ test('by polling only what the sample shows; with a higher limit all of it', asy
   expect(exact.changes.map(({ sampled }) => sampled)).toEqual([false, false])
 })
 
-test.each(['', 'KEA'] as const)('the entries of a stream are told (%j)', async (flags) => {
-  await using scene = await watchScene(flags)
-  const told = await watching(scene, scene.holdfast(), { keys: 'a', interval: 20 })
-  await scene.command('XADD', 'a', '*', 'k', 'v')
-  await told.until('create a')
-  await scene.command('XADD', 'a', '*', 'k', 'v')
-  await told.until('create a', 'change a')
-  expect(told.changes[1]).toMatchObject({ type: 'stream', sampled: true })
-})
+test.each(['', 'KEA'] as const)(
+  'a watch reports entries added to a stream (keyspace events %j)',
+  async (flags) => {
+    await using scene = await watchScene(flags)
+    const told = await watching(scene, scene.holdfast(), { keys: 'a', interval: 20 })
+    await scene.command('XADD', 'a', '*', 'k', 'v')
+    await told.until('create a')
+    await scene.command('XADD', 'a', '*', 'k', 'v')
+    await told.until('create a', 'change a')
+    expect(told.changes[1]).toMatchObject({ type: 'stream', sampled: true })
+  },
+)
 
-test('many large values are looked at in pieces', async () => {
+test('a watch reads many large values in several script calls and reports every change', async () => {
   await using scene = await watchScene('')
   const keys = Array.from({ length: 40 }, (_, i) => `k${i}`)
   for (const key of keys) await scene.command('SET', key, key + BIG + BIG)
@@ -52,6 +55,6 @@ test('many large values are looked at in pieces', async () => {
   expect(await scene.scripts()).toBeGreaterThanOrEqual(4)
   for (const key of keys) await scene.command('APPEND', key, '!')
   told.watch.interval = 50
-  await eventually(() => told.lines.length === 40, 'all are told')
+  await eventually(() => told.lines.length === 40, 'all changes are reported')
   expect(told.lines.sort()).toEqual(keys.map((key) => `change ${key}`).sort())
 })

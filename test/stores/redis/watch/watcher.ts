@@ -1,28 +1,31 @@
-/** A scene of watching: a server that tells of writes or not, watches on it, and what they told. */
+/**
+ * Helpers for the watch tests: a server with or without keyspace notifications, and watches that record their
+ * events.
+ */
 import { expect } from 'vitest'
 import type { Change, Holdfast, Watch, WatchKeys, WatchOptions } from '../../../../src/index.js'
 import { openScene, type Scene } from '../../../faults/support/fixture.js'
 import { eventually } from '../../../support/eventually.js'
 
-/** No check and no poll of its own falls into a test. */
+/** An interval long enough that no poll runs during a test. */
 export const HOUR = 3_600_000
 
-/** A watch and what it told. */
+/** A watch and the events that it has reported. */
 export interface Told {
   readonly watch: Watch
   readonly lines: string[]
   readonly changes: Change[]
   readonly errors: unknown[]
-  /** Waits until exactly these lines were told since the start. */
+  /** Waits until the watch has reported exactly these lines since it started. */
   until(...lines: readonly string[]): Promise<void>
 }
 
-/** A scene on a server with this setting of `notify-keyspace-events`. */
+/** Starts a server with the given `notify-keyspace-events` setting. */
 export function watchScene(flags: '' | 'KEA'): Promise<Scene> {
   return openScene(['--notify-keyspace-events', flags])
 }
 
-/** A watch after its first look; ended with the scene. */
+/** Starts a recording watch and waits for its first snapshot. The watch is closed when the test's server stops. */
 export async function watching(
   scene: Scene,
   holdfast: Holdfast,
@@ -34,7 +37,7 @@ export async function watching(
   return told
 }
 
-/** A watch from its first turn on. */
+/** Starts a recording watch without waiting for it to be ready. */
 export function begin(
   holdfast: Holdfast,
   { keys, ...options }: WatchOptions & { readonly keys: WatchKeys },
