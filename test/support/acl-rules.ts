@@ -1,4 +1,4 @@
-/** What a user may do who has the rules of docs/deploy.md. `test/stores/redis/doctor/acl-lines.test.ts` compares the page with the same table. */
+/** What a user may do who has the rules of docs/deploy.md. `test/stores/redis/doctor/acl-rules.test.ts` compares the page with the same table. */
 import type { ObjectKind } from '../../src/engine/facts.js'
 import { ACL_REQUIREMENTS } from '../../src/stores/redis/doctor/requirements.js'
 

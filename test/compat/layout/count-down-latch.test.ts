@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest'
 import { PeerLatch } from '../imitation/count-down-latch.js'
 import { text } from '../imitation/snapshot.js'
 import { eventually } from '../../support/eventually.js'
-import { goldenHoldfast, goldenStage, hear, shared } from './stage.js'
+import { goldenHoldfast, goldenStage, hear, shared } from './fixture.js'
 
 const stage = goldenStage()
 const act = async <R>(action: () => Promise<R>) => {

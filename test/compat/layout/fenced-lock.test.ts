@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest'
 import { PeerFencedLock } from '../imitation/lock.js'
 import { hash, text } from '../imitation/snapshot.js'
 import { eventually } from '../../support/eventually.js'
-import { A, B, goldenHoldfast, goldenStage } from './stage.js'
+import { A, B, goldenHoldfast, goldenStage } from './fixture.js'
 
 const stage = goldenStage()
 const act = <R>(action: () => Promise<R>) => stage.recorder.act(action)

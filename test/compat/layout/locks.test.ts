@@ -7,7 +7,7 @@ import { hash, text, type KeySnapshot } from '../imitation/snapshot.js'
 import { prefixed } from '../imitation/wire.js'
 import { eventually } from '../../support/eventually.js'
 import type { Raw } from '../../support/raw.js'
-import { A, B, goldenHoldfast, goldenStage, hear } from './stage.js'
+import { A, B, goldenHoldfast, goldenStage, hear } from './fixture.js'
 
 const stage = goldenStage()
 const act = <R>(action: () => Promise<R>) => stage.recorder.act(action)

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import { PeerFairLock } from '../imitation/fair-lock.js'
 import { PeerLock } from '../imitation/lock.js'
 import { hash } from '../imitation/snapshot.js'
-import { A, goldenHoldfast, goldenStage } from './stage.js'
+import { A, goldenHoldfast, goldenStage } from './fixture.js'
 
 const stage = goldenStage()
 const act = <R>(action: () => Promise<R>) => stage.recorder.act(action)

@@ -4,7 +4,7 @@ import { PeerFairLock } from '../imitation/fair-lock.js'
 import { PeerFencedLock, PeerNonReentrantLock, PeerSpinLock } from '../imitation/lock.js'
 import { PeerReadWriteLock } from '../imitation/read-write-lock.js'
 import { hash, list, text, zset } from '../imitation/snapshot.js'
-import { A, B, C, goldenStage } from './stage.js'
+import { A, B, C, goldenStage } from './fixture.js'
 
 const stage = goldenStage()
 const act = <R>(action: () => Promise<R>) => stage.recorder.act(action)

@@ -5,7 +5,7 @@ import { PeerPermits } from '../imitation/permit-semaphore.js'
 import { PeerSemaphore } from '../imitation/semaphore.js'
 import { text, zset } from '../imitation/snapshot.js'
 import { NO_LEASE } from '../imitation/wire.js'
-import { goldenStage } from './stage.js'
+import { goldenStage } from './fixture.js'
 
 const stage = goldenStage()
 const act = <R>(action: () => Promise<R>) => stage.recorder.act(action)

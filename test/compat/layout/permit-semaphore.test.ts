@@ -4,7 +4,7 @@ import { PeerPermits, permitId } from '../imitation/permit-semaphore.js'
 import { text, zset } from '../imitation/snapshot.js'
 import { NO_LEASE } from '../imitation/wire.js'
 import { eventually } from '../../support/eventually.js'
-import { goldenHoldfast, goldenStage, shared } from './stage.js'
+import { goldenHoldfast, goldenStage, shared } from './fixture.js'
 
 const stage = goldenStage()
 const act = async <R>(action: () => Promise<R>) => {

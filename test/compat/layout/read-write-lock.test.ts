@@ -4,7 +4,7 @@ import type { Lease } from '../../../src/index.js'
 import { PeerReadWriteLock } from '../imitation/read-write-lock.js'
 import { hash, text } from '../imitation/snapshot.js'
 import { eventually } from '../../support/eventually.js'
-import { A, B, goldenHoldfast, goldenStage } from './stage.js'
+import { A, B, goldenHoldfast, goldenStage } from './fixture.js'
 
 const stage = goldenStage()
 const act = <R>(action: () => Promise<R>) => stage.recorder.act(action)

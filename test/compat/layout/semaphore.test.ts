@@ -6,7 +6,7 @@ import { PeerSemaphore } from '../imitation/semaphore.js'
 import { text } from '../imitation/snapshot.js'
 import { eventually } from '../../support/eventually.js'
 import { documentedAclRules } from '../../support/acl-rules.js'
-import { goldenHoldfast, goldenStage, hear, shared } from './stage.js'
+import { goldenHoldfast, goldenStage, hear, shared } from './fixture.js'
 
 const stage = goldenStage()
 const act = async <R>(action: () => Promise<R>) => {

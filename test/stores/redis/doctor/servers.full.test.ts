@@ -16,7 +16,7 @@ import {
 import { eventually } from '../../../support/eventually.js'
 import { freePort } from '../../../support/ports.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
-import { codesIn, found, member, memberOver } from './stage.js'
+import { codesIn, found, member, memberOver } from './fixture.js'
 
 const KEEPS_ALL = ['--appendonly', 'yes', '--appendfsync', 'always', '--notify-keyspace-events', 'KA']
 const VARIANTS = [IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2]

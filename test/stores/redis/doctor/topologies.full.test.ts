@@ -11,7 +11,7 @@ import { startMasters } from '../../../support/masters.js'
 import { startReplicas, type Replicas } from '../../../support/replicas.js'
 import { PRIMARY_NAME, startSentinelGroup } from '../../../support/sentinel.js'
 import { eventually } from '../../../support/eventually.js'
-import { codesIn, found, member, memberOver } from './stage.js'
+import { codesIn, found, member, memberOver } from './fixture.js'
 
 const LONG = 60_000
 

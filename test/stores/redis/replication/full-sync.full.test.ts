@@ -2,7 +2,7 @@
 import type { ReplicationOptions } from 'holdfast'
 import { expect, test } from 'vitest'
 import { IOREDIS_6, NODE_REDIS_6 } from '../clients/variants.js'
-import { codesIn, found, member } from '../doctor/stage.js'
+import { codesIn, found, member } from '../doctor/fixture.js'
 import { eventually } from '../../../support/eventually.js'
 import { waitForReplicas } from '../../../support/replicas.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest'
 import type { ReplicationOptions } from 'holdfast'
 import { IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2, type Variant } from '../clients/variants.js'
-import { member } from '../doctor/stage.js'
+import { member } from '../doctor/fixture.js'
 import { eventually } from '../../../support/eventually.js'
 import { startProxy, type Proxy } from '../../../support/proxy.js'
 import type { Request } from '../../../support/proxy-rules.js'

@@ -5,7 +5,7 @@ import { describe, expect, test } from 'vitest'
 import type { RawReply } from '../../../../src/stores/redis/clients/adapter.js'
 import * as scripts from '../../../../src/stores/redis/scripts.js'
 import { startRedis } from '../../../support/server.js'
-import { locks, mutexes } from './words.js'
+import { locks, mutexes } from './arguments.js'
 
 const all = Object.values(scripts)
 

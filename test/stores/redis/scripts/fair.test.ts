@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import * as scripts from '../../../../src/stores/redis/scripts.js'
 import { PeerFairLock } from '../../../compat/imitation/fair-lock.js'
-import { evaluate, hash, Stage, text, type Entry, type Step } from './stage.js'
+import { evaluate, hash, Stage, text, type Entry, type Step } from './fixture.js'
 
 const CLIENT = '9b1deb4d-3b7d-4bad-9bdd-2b0d7b3dcb6d'
 const [A, B, C, D, E] = [1, 2, 3, 4, 5].map((i) => `${CLIENT}:${i}`) as [

@@ -2,8 +2,8 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import * as scripts from '../../../../src/stores/redis/scripts.js'
 import { raw } from '../../../support/raw.js'
-import { evaluate, hash, Stage, text, type Step } from './stage.js'
-import { DEAD, LOCK as lock, OTHER, OWNER, dead, locks, unlocked } from './words.js'
+import { evaluate, hash, Stage, text, type Step } from './fixture.js'
+import { DEAD, LOCK as lock, OTHER, OWNER, dead, locks, unlocked } from './arguments.js'
 
 const TOKEN = 'redisson_lock_token:{orders:42}'
 const HIGHEST = '9007199254740991'

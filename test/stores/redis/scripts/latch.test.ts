@@ -5,7 +5,7 @@ import type { ScriptDefinition } from '../../../../src/stores/redis/script.js'
 import { hash, Recorder, text, type Step } from '../../../compat/imitation/snapshot.js'
 import { raw, type Raw } from '../../../support/raw.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
-import { evaluate } from './stage.js'
+import { evaluate } from './fixture.js'
 
 const N = 'arrivals'
 const CHANNEL = 'redisson_countdownlatch__channel__{arrivals}'

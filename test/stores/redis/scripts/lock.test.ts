@@ -1,8 +1,8 @@
 /** The keys, TTLs and messages that each lock script leaves, for every declared outcome. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import * as scripts from '../../../../src/stores/redis/scripts.js'
-import { hash, Stage, text } from './stage.js'
-import { DEAD, LOCK as lock, OTHER, OWNER, dead, locks, unlocked } from './words.js'
+import { hash, Stage, text } from './fixture.js'
+import { DEAD, LOCK as lock, OTHER, OWNER, dead, locks, unlocked } from './arguments.js'
 
 let stage: Stage
 

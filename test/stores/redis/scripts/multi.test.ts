@@ -1,8 +1,8 @@
 /** The keys, TTLs and messages that the multi-lock scripts leave, for every declared outcome. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import * as scripts from '../../../../src/stores/redis/scripts.js'
-import { hash, Stage } from './stage.js'
-import { OTHER, OWNER, dead, locks } from './words.js'
+import { hash, Stage } from './fixture.js'
+import { OTHER, OWNER, dead, locks } from './arguments.js'
 
 const NAMES = ['orders:1', 'orders:2', '{t1}:orders'] as const
 const DEAD = [

@@ -1,8 +1,8 @@
 /** The keys, TTLs and messages that each mutex script leaves, for every declared outcome. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import * as scripts from '../../../../src/stores/redis/scripts.js'
-import { hash, Stage, text } from './stage.js'
-import { MUTEX as mutex, MUTEX_DEAD, OTHER, OWNER, dead, mutexUnlocked, mutexes } from './words.js'
+import { hash, Stage, text } from './fixture.js'
+import { MUTEX as mutex, MUTEX_DEAD, OTHER, OWNER, dead, mutexUnlocked, mutexes } from './arguments.js'
 
 let stage: Stage
 

@@ -9,8 +9,8 @@ import {
 } from '../../../../src/stores/redis/names.js'
 import * as scripts from '../../../../src/stores/redis/scripts.js'
 import { PeerLock } from '../../../compat/imitation/lock.js'
-import { hash, Stage, text } from './stage.js'
-import { OTHER, OWNER, UNRESERVED } from './words.js'
+import { hash, Stage, text } from './fixture.js'
+import { OTHER, OWNER, UNRESERVED } from './arguments.js'
 
 let stage: Stage
 

@@ -35,7 +35,7 @@ import {
   trySet,
   update,
   server,
-} from './permits-stage.js'
+} from './permits-fixture.js'
 
 onPermitServer()
 

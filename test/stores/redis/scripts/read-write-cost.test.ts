@@ -4,8 +4,8 @@ import * as scripts from '../../../../src/stores/redis/scripts.js'
 import type { ScriptDefinition } from '../../../../src/stores/redis/script.js'
 import { raw, type Raw } from '../../../support/raw.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
-import { evaluate } from './stage.js'
-import { UNRESERVED } from './words.js'
+import { evaluate } from './fixture.js'
+import { UNRESERVED } from './arguments.js'
 
 const lock = 'catalogue'
 const to = { channel: 'redisson_rwlock:{catalogue}', publish: 'PUBLISH' }

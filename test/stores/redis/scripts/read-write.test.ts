@@ -1,8 +1,8 @@
 /** The keys, TTLs and messages that each read/write lock script leaves, for every declared outcome. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import * as scripts from '../../../../src/stores/redis/scripts.js'
-import { hash, Stage, text, type Entry } from './stage.js'
-import { OTHER, OWNER, UNRESERVED } from './words.js'
+import { hash, Stage, text, type Entry } from './fixture.js'
+import { OTHER, OWNER, UNRESERVED } from './arguments.js'
 
 const lock = 'orders:42'
 const channel = 'redisson_rwlock:{orders:42}'

@@ -8,8 +8,8 @@ import type { ScriptDefinition } from '../../../../src/stores/redis/script.js'
 import { eventually } from '../../../support/eventually.js'
 import { raw, type Raw } from '../../../support/raw.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
-import { evaluate } from './stage.js'
-import { LOCK, locks, OWNER, UNRESERVED } from './words.js'
+import { evaluate } from './fixture.js'
+import { LOCK, locks, OWNER, UNRESERVED } from './arguments.js'
 
 const HOLDERS = Array.from({ length: 4_000 }, (_, i) => `9b1deb4d-3b7d-4bad-9bdd-2b0d7b3dcb6d:${i + 1}`)
 /** Keeps the background save running until all holders are deleted. FLUSHALL aborts it. */

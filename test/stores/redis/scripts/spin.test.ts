@@ -1,8 +1,8 @@
 /** The state that the spin lock scripts leave: the same as for a plain lock, but without messages. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import * as scripts from '../../../../src/stores/redis/scripts.js'
-import { hash, Stage } from './stage.js'
-import { DEAD, LOCK as lock, OTHER, OWNER, dead, locks } from './words.js'
+import { hash, Stage } from './fixture.js'
+import { DEAD, LOCK as lock, OTHER, OWNER, dead, locks } from './arguments.js'
 
 let stage: Stage
 

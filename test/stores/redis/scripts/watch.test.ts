@@ -6,7 +6,7 @@ import {
   watchReadCheckpoints,
   watchScan,
 } from '../../../../src/stores/redis/scripts.js'
-import { Stage } from './stage.js'
+import { Stage } from './fixture.js'
 
 const BUDGET = 262_144
 let stage: Stage

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import { Child } from '../../../faults/child.js'
 import type { Scene } from '../../../faults/support/fixture.js'
 import { eventually } from '../../../support/eventually.js'
-import { watchScene } from './watcher.js'
+import { watchScene } from './fixture.js'
 
 const member = (scene: Scene, name: string, pace: 'slow' | 'quick'): Child =>
   new Child('../../stores/redis/watch/member.program', [String(scene.port), name, pace])

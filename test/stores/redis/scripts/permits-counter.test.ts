@@ -22,7 +22,7 @@ import {
   set,
   told,
   trySet,
-} from './permits-stage.js'
+} from './permits-fixture.js'
 
 onPermitServer()
 

@@ -3,8 +3,8 @@ import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import * as scripts from '../../../../src/stores/redis/scripts.js'
 import { eventually } from '../../../support/eventually.js'
 import { PeerLock } from '../../../compat/imitation/lock.js'
-import { hash, Stage, text } from './stage.js'
-import { DEAD, LOCK as lock, LOCK_CHANNEL, OTHER, OWNER, dead, locks, unlocked } from './words.js'
+import { hash, Stage, text } from './fixture.js'
+import { DEAD, LOCK as lock, LOCK_CHANNEL, OTHER, OWNER, dead, locks, unlocked } from './arguments.js'
 
 let stage: Stage
 let peer: PeerLock

@@ -6,7 +6,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import type { ScriptDefinition } from '../../../../src/stores/redis/script.js'
 import * as scripts from '../../../../src/stores/redis/scripts.js'
 import { raw, type Raw } from '../../../support/raw.js'
-import { evaluate, hash, Stage, text, type Step } from './stage.js'
+import { evaluate, hash, Stage, text, type Step } from './fixture.js'
 import {
   DEAD,
   LOCK as lock,
@@ -17,7 +17,7 @@ import {
   dead,
   locks,
   mutexes,
-} from './words.js'
+} from './arguments.js'
 
 let stage: Stage
 

@@ -8,7 +8,7 @@ import { createsKey, probeCommand } from '../../../../src/stores/redis/doctor/pr
 import { IOREDIS_6, NODE_REDIS_6, type Variant } from '../clients/variants.js'
 import { documentedAclRules } from '../../../support/acl-rules.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
-import { codesIn, found, member, memberOver } from './stage.js'
+import { codesIn, found, member, memberOver } from './fixture.js'
 
 /** Commands that clients send when they connect. */
 const OF_CLIENTS = ['+client', '+hello', '+info']

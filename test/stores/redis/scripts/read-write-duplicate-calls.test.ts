@@ -1,8 +1,8 @@
 /** Duplicate and late calls of the read/write lock scripts. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import * as scripts from '../../../../src/stores/redis/scripts.js'
-import { hash, Stage, text } from './stage.js'
-import { OTHER, OWNER, UNRESERVED } from './words.js'
+import { hash, Stage, text } from './fixture.js'
+import { OTHER, OWNER, UNRESERVED } from './arguments.js'
 
 const lock = 'orders:42'
 const to = { channel: 'redisson_rwlock:{orders:42}', publish: 'PUBLISH' }

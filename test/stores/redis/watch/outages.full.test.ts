@@ -3,7 +3,7 @@ import { Redis } from 'ioredis'
 import { describe, expect, test } from 'vitest'
 import type { Scene } from '../../../faults/support/fixture.js'
 import { eventually } from '../../../support/eventually.js'
-import { begin, HOUR, untilMode, watching, watchScene } from './watcher.js'
+import { begin, HOUR, untilMode, watching, watchScene } from './fixture.js'
 
 const CLIENTS = [
   ['ioredis', async (scene: Scene, port: number) => scene.ioredis({ port })],

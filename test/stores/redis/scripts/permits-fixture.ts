@@ -6,7 +6,7 @@ import { PeerPermits } from '../../../compat/imitation/permit-semaphore.js'
 import { Recorder, type Step } from '../../../compat/imitation/snapshot.js'
 import { raw, type Raw } from '../../../support/raw.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
-import { evaluate } from './stage.js'
+import { evaluate } from './fixture.js'
 
 export const N = 'downloads'
 export const Z = '{downloads}:timeout'

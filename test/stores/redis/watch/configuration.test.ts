@@ -3,7 +3,7 @@ import { createClient } from 'redis'
 import { describe, expect, test } from 'vitest'
 import { Holdfast } from '../../../../src/index.js'
 import { rulesFor } from '../../../support/acl-page.js'
-import { HOUR, untilMode, watching, watchScene } from './watcher.js'
+import { HOUR, untilMode, watching, watchScene } from './fixture.js'
 
 describe('a watch with restricted ACL permissions', () => {
   test('reports polling mode if CONFIG is denied, but still reacts to keyspace notifications', async () => {

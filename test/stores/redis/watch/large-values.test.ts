@@ -1,7 +1,7 @@
 /** How a watch reports large values and streams. */
 import { expect, test } from 'vitest'
 import { eventually } from '../../../support/eventually.js'
-import { HOUR, watching, watchScene } from './watcher.js'
+import { HOUR, watching, watchScene } from './fixture.js'
 
 const BIG = 'x'.repeat(10_000)
 

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import * as scripts from '../../../../src/stores/redis/scripts.js'
 import type { ScriptDefinition } from '../../../../src/stores/redis/script.js'
-import { hash, Stage, text, type Step } from './stage.js'
+import { hash, Stage, text, type Step } from './fixture.js'
 import {
   DEAD,
   LOCK as lock,
@@ -14,7 +14,7 @@ import {
   locks,
   mutexes,
   unlocked,
-} from './words.js'
+} from './arguments.js'
 
 let stage: Stage
 
