@@ -3,23 +3,23 @@ import { describe, expect, test } from 'vitest'
 import { PeerLatch } from '../imitation/count-down-latch.js'
 import { text } from '../imitation/snapshot.js'
 import { eventually } from '../../support/eventually.js'
-import { goldenHoldfast, goldenStage, hear, shared } from './fixture.js'
+import { openHoldfast, setUpLayoutFixture, collectEvents, redissonKeys } from './fixture.js'
 
-const stage = goldenStage()
+const fixture = setUpLayoutFixture()
 const act = async <R>(action: () => Promise<R>) => {
-  const step = await stage.recorder.act(action)
-  return { ...step, keys: shared(step.keys) }
+  const step = await fixture.recorder.act(action)
+  return { ...step, keys: redissonKeys(step.keys) }
 }
-const AGES = 600_000
+const LONG_MS = 600_000
 
 const channelOf = (name: string) => `redisson_countdownlatch__channel__{${name}}`
-const peer = (name = 'n') => new PeerLatch(stage.raw, name)
-const ours = async (name = 'n') => (await goldenHoldfast(stage)).countDownLatch(name)
-const told = (payload: number, name = 'n') => [{ channel: channelOf(name), payload: String(payload) }]
+const peer = (name = 'n') => new PeerLatch(fixture.raw, name)
+const ours = async (name = 'n') => (await openHoldfast(fixture)).countDownLatch(name)
+const published = (payload: number, name = 'n') => [{ channel: channelOf(name), payload: String(payload) }]
 
-const listened = (name = 'n') =>
+const untilSubscribed = (name = 'n') =>
   eventually(async () => {
-    const reply = await stage.raw.command('PUBSUB', 'NUMSUB', channelOf(name))
+    const reply = await fixture.raw.command('PUBSUB', 'NUMSUB', channelOf(name))
     return Array.isArray(reply) && Number(reply[1]) >= 1
   }, 'the waiter has subscribed')
 
@@ -30,7 +30,7 @@ describe('the Redis layout of a count-down latch', () => {
     expect(await act(() => latch.trySetCount(2))).toEqual({
       reply: true,
       keys: { n: text(2, 'none') },
-      messages: told(1),
+      messages: published(1),
     })
     expect(await act(() => latch.trySetCount(9))).toMatchObject({ reply: false, messages: [] })
     expect(await act(() => latch.countDown())).toEqual({
@@ -38,7 +38,7 @@ describe('the Redis layout of a count-down latch', () => {
       keys: { n: text(1, 'none') },
       messages: [],
     })
-    expect(await act(() => latch.countDown())).toEqual({ reply: 0, keys: {}, messages: told(0) })
+    expect(await act(() => latch.countDown())).toEqual({ reply: 0, keys: {}, messages: published(0) })
   })
 
   test('leaves no key for a count of zero, so Redisson can set the next count', async () => {
@@ -60,14 +60,14 @@ describe('the Redis layout of a count-down latch', () => {
     expect(await act(() => latch.trySetCount(2))).toEqual({
       reply: true,
       keys: { n: text(2, 'none') },
-      messages: told(1),
+      messages: published(1),
     })
   })
 
   test('publishes 0 on delete(), which opens the latch for Redisson waiters', async () => {
     const latch = await ours()
     await latch.trySetCount(3)
-    expect(await act(() => latch.delete())).toEqual({ reply: true, keys: {}, messages: told(0) })
+    expect(await act(() => latch.delete())).toEqual({ reply: true, keys: {}, messages: published(0) })
     expect(await act(() => latch.delete())).toEqual({ reply: false, keys: {}, messages: [] })
   })
 
@@ -75,9 +75,9 @@ describe('the Redis layout of a count-down latch', () => {
     'always wraps the name %j in braces in the channel name',
     async (name) => {
       const latch = await ours(name)
-      expect((await act(() => latch.trySetCount(1))).messages).toEqual(told(1, name))
-      const waiting = latch.wait({ pollInterval: AGES })
-      await listened(name)
+      expect((await act(() => latch.trySetCount(1))).messages).toEqual(published(1, name))
+      const waiting = latch.wait({ pollInterval: LONG_MS })
+      await untilSubscribed(name)
       await peer(name).countDown()
       await waiting
     },
@@ -88,9 +88,9 @@ describe('a count-down latch shared with Redisson', () => {
   test("wakes a waiter on Redisson's final count-down", async () => {
     const latch = await ours()
     await peer().trySetCount(2)
-    const woken = hear('holdfast:wakeup', 'n')
-    const waiting = latch.wait({ pollInterval: AGES })
-    await listened()
+    const woken = collectEvents('holdfast:wakeup', 'n')
+    const waiting = latch.wait({ pollInterval: LONG_MS })
+    await untilSubscribed()
     await eventually(
       () => woken.some(({ cause }) => cause === 'resync'),
       'the waiter has polled after subscribing',
@@ -105,8 +105,8 @@ describe('a count-down latch shared with Redisson', () => {
   test('wakes a waiter when Redisson deletes it', async () => {
     const latch = await ours()
     await latch.trySetCount(2)
-    const waiting = latch.wait({ pollInterval: AGES })
-    await listened()
+    const waiting = latch.wait({ pollInterval: LONG_MS })
+    await untilSubscribed()
     expect(await peer().delete()).toBe(true)
     await waiting
   })
@@ -117,7 +117,7 @@ describe('a count-down latch shared with Redisson', () => {
     expect(await peer().trySetCount(5)).toBe(false)
     expect(await peer().count()).toBe(2)
     await peer().countDown()
-    expect(await act(() => latch.countDown())).toMatchObject({ reply: 0, messages: told(0) })
+    expect(await act(() => latch.countDown())).toMatchObject({ reply: 0, messages: published(0) })
     expect(await peer().count()).toBe(0)
   })
 
@@ -134,16 +134,16 @@ describe('a count-down latch shared with Redisson', () => {
     async (payload) => {
       const latch = await ours()
       await peer().trySetCount(1)
-      const woken = hear('holdfast:wakeup', 'n')
-      const waiting = latch.wait({ pollInterval: AGES })
+      const woken = collectEvents('holdfast:wakeup', 'n')
+      const waiting = latch.wait({ pollInterval: LONG_MS })
       let open = false
       void waiting.then(() => (open = true))
-      await listened()
+      await untilSubscribed()
       await eventually(
         () => woken.some(({ cause }) => cause === 'resync'),
         'the waiter has polled after subscribing',
       )
-      await stage.raw.command('PUBLISH', channelOf('n'), payload)
+      await fixture.raw.command('PUBLISH', channelOf('n'), payload)
       await eventually(
         () => woken.some(({ cause }) => cause === 'message'),
         'the message has woken the waiter',

@@ -3,15 +3,15 @@ import { describe, expect, test } from 'vitest'
 import { PeerFairLock } from '../imitation/fair-lock.js'
 import { hash, list } from '../imitation/snapshot.js'
 import { eventually } from '../../support/eventually.js'
-import { A, B, C, goldenHoldfast, goldenStage } from './fixture.js'
+import { A, B, C, openHoldfast, setUpLayoutFixture } from './fixture.js'
 
-const stage = goldenStage()
-const act = <R>(action: () => Promise<R>) => stage.recorder.act(action)
-const AGES = 600_000
+const fixture = setUpLayoutFixture()
+const act = <R>(action: () => Promise<R>) => fixture.recorder.act(action)
+const LONG_MS = 600_000
 
 const [QUEUE, DEADLINES] = ['redisson_lock_queue:{n}', 'redisson_lock_timeout:{n}']
-const peer = (owner: string) => new PeerFairLock(stage.raw, 'n', { owner })
-const ours = async () => (await goldenHoldfast(stage)).fairLock('n')
+const peer = (owner: string) => new PeerFairLock(fixture.raw, 'n', { owner })
+const ours = async () => (await openHoldfast(fixture)).fairLock('n')
 
 /** Waits until the queue has `count` entries. */
 const queued = (count: number) =>
@@ -56,7 +56,7 @@ describe('the Redis layout of a fair lock', () => {
   )
 
   test("adds the wait time to a preceding Redisson waiter's deadline, and moves it earlier when that waiter acquires", async () => {
-    const holder = await (await ours()).acquire({ leaseTime: AGES })
+    const holder = await (await ours()).acquire({ leaseTime: LONG_MS })
     await peer(A).tryWaiting({ waitMs: 100_000 })
     const waiting = (await ours()).acquire()
     await queued(2)
@@ -74,7 +74,7 @@ describe('the Redis layout of a fair lock', () => {
 
 describe('a fair lock with Redisson waiters', () => {
   test('notifies only the first waiter on release, and leaves it queued', async () => {
-    const lease = await (await ours()).acquire({ leaseTime: AGES })
+    const lease = await (await ours()).acquire({ leaseTime: LONG_MS })
     await peer(A).tryWaiting()
     await peer(B).tryWaiting()
     const { messages } = await act(() => lease.release())
@@ -84,7 +84,7 @@ describe('a fair lock with Redisson waiters', () => {
 
   test('notifies the first waiter on forceRelease()', async () => {
     const lock = await ours()
-    await peer(C).tryWaiting({ leaseMs: AGES })
+    await peer(C).tryWaiting({ leaseMs: LONG_MS })
     await peer(A).tryWaiting()
     const { reply, messages } = await act(() => lock.forceRelease())
     expect(reply).toBe(true)
@@ -92,7 +92,7 @@ describe('a fair lock with Redisson waiters', () => {
   })
 
   test('removes an aborted Holdfast waiter and moves later deadlines earlier by its wait time', async () => {
-    await peer(C).tryWaiting({ leaseMs: AGES })
+    await peer(C).tryWaiting({ leaseMs: LONG_MS })
     const abort = new AbortController()
     const waiting = (await ours()).acquire({ signal: abort.signal, waitTime: 100_000 })
     await queued(1)
@@ -138,19 +138,19 @@ describe('a fair lock queue left behind by Redisson', () => {
     { what: 'an owner that is queued twice', queue: [A, A], deadlines: { [A]: Date.now() - 1 } },
   ])('does not block the lock forever if it has $what', async ({ queue, deadlines }) => {
     await seed(queue, deadlines)
-    const lease = await (await ours()).acquire({ leaseTime: AGES, pollInterval: 100 })
+    const lease = await (await ours()).acquire({ leaseTime: LONG_MS, pollInterval: 100 })
     expect(await lease.release()).toBe('released')
     expect(await peer(B).tryWaiting()).toBeUndefined()
   })
 })
 
 async function seed(queue: readonly string[], deadlines: Readonly<Record<string, number>>): Promise<void> {
-  if (queue.length > 0) await stage.raw.command('RPUSH', QUEUE, ...queue)
-  for (const [owner, ms] of Object.entries(deadlines)) await stage.raw.command('ZADD', DEADLINES, ms, owner)
+  if (queue.length > 0) await fixture.raw.command('RPUSH', QUEUE, ...queue)
+  for (const [owner, ms] of Object.entries(deadlines)) await fixture.raw.command('ZADD', DEADLINES, ms, owner)
 }
 
 async function scriptCalls(): Promise<number> {
-  const info = String(await stage.raw.command('INFO', 'commandstats'))
+  const info = String(await fixture.raw.command('INFO', 'commandstats'))
   const calls = [...info.matchAll(/^cmdstat_eval(?:sha)?:calls=(\d+)/gm)]
   return calls.reduce((sum, [, count]) => sum + Number(count), 0)
 }

@@ -3,16 +3,16 @@ import { describe, expect, test } from 'vitest'
 import { PeerFencedLock } from '../imitation/lock.js'
 import { hash, text } from '../imitation/snapshot.js'
 import { eventually } from '../../support/eventually.js'
-import { A, B, goldenHoldfast, goldenStage } from './fixture.js'
+import { A, B, openHoldfast, setUpLayoutFixture } from './fixture.js'
 
-const stage = goldenStage()
-const act = <R>(action: () => Promise<R>) => stage.recorder.act(action)
+const fixture = setUpLayoutFixture()
+const act = <R>(action: () => Promise<R>) => fixture.recorder.act(action)
 
 const TOKEN = 'redisson_lock_token:{n}'
 const tokenKey = (token: number) => ({ [TOKEN]: text(token, 'none') })
 const released = [{ channel: 'redisson_lock__channel:{n}', payload: '0' }]
-const ours = async () => (await goldenHoldfast(stage)).fencedLock('n')
-const peer = (owner = A) => new PeerFencedLock(stage.raw, 'n', owner)
+const ours = async () => (await openHoldfast(fixture)).fencedLock('n')
+const peer = (owner = A) => new PeerFencedLock(fixture.raw, 'n', owner)
 
 describe('a fenced lock on Redis', () => {
   test('increments the token on every acquire and re-entry, and keeps it after release, force and expiry', async () => {
@@ -73,7 +73,7 @@ describe('a fenced lock shared with Redisson', () => {
   test('is busy while Redisson holds it without a TTL', async () => {
     const lock = await ours()
     await peer().acquireWithToken()
-    await stage.raw.command('PERSIST', 'n')
+    await fixture.raw.command('PERSIST', 'n')
     expect(await lock.tryAcquire()).toBeNull()
     await expect(lock.acquire({ waitTime: 100 })).rejects.toMatchObject({
       code: 'HOLDFAST_WAIT_TIMEOUT',
@@ -94,7 +94,7 @@ describe('a fenced lock shared with Redisson', () => {
 })
 
 async function scriptCalls(): Promise<number> {
-  const info = String(await stage.raw.command('INFO', 'commandstats'))
+  const info = String(await fixture.raw.command('INFO', 'commandstats'))
   const calls = [...info.matchAll(/^cmdstat_eval(?:sha)?:calls=(\d+)/gm)]
   return calls.reduce((sum, [, count]) => sum + Number(count), 0)
 }

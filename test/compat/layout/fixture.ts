@@ -12,45 +12,45 @@ export const B = '1c6e9b0a-0d7c-4f55-8a56-0f6c1f1f2f3f:4503599627370497'
 export const C = '1c6e9b0a-0d7c-4f55-8a56-0f6c1f1f2f3f:8'
 
 /** The server, a raw connection and a recorder, shared by the tests of one file. */
-export interface GoldenStage {
+export interface LayoutFixture {
   readonly server: RedisServer
   readonly raw: Raw
   readonly recorder: Recorder
 }
 
 /** Registers hooks that start a server for the file and flush it before each test. Use the result only inside tests. */
-export function goldenStage(): GoldenStage {
-  let parts: GoldenStage | undefined
-  const there = (): GoldenStage => {
-    if (parts === undefined) throw new Error('The layout fixture is available only inside a test')
-    return parts
+export function setUpLayoutFixture(): LayoutFixture {
+  let current: LayoutFixture | undefined
+  const requireFixture = (): LayoutFixture => {
+    if (current === undefined) throw new Error('The layout fixture is available only inside a test')
+    return current
   }
   beforeAll(async () => {
     const server = await startRedis()
-    const link = await raw(server.port)
-    parts = { server, raw: link, recorder: await Recorder.on(link) }
+    const connection = await raw(server.port)
+    current = { server, raw: connection, recorder: await Recorder.on(connection) }
   })
-  beforeEach(() => there().recorder.clear())
+  beforeEach(() => requireFixture().recorder.clear())
   afterAll(async () => {
-    await parts?.raw[Symbol.asyncDispose]()
-    await parts?.server.stop()
+    await current?.raw[Symbol.asyncDispose]()
+    await current?.server.stop()
   })
   return {
     get server() {
-      return there().server
+      return requireFixture().server
     },
     get raw() {
-      return there().raw
+      return requireFixture().raw
     },
     get recorder() {
-      return there().recorder
+      return requireFixture().recorder
     },
   }
 }
 
 /** Creates a Holdfast on the fixture's server and closes it when the test finishes. */
-export async function goldenHoldfast(
-  { server }: GoldenStage,
+export async function openHoldfast(
+  { server }: LayoutFixture,
   options: HoldfastOptions = {},
 ): Promise<Holdfast> {
   const client = await open(IOREDIS_6, server.port)
@@ -63,24 +63,24 @@ export async function goldenHoldfast(
 }
 
 /** Collects a diagnostics channel's events for one lock until the test finishes. */
-export function hear<N extends keyof HoldfastEvents>(event: N, lock: string): HoldfastEvents[N][] {
-  const heard: HoldfastEvents[N][] = []
+export function collectEvents<N extends keyof HoldfastEvents>(event: N, lock: string): HoldfastEvents[N][] {
+  const events: HoldfastEvents[N][] = []
   const listener = (message: unknown) => {
     const about = message as HoldfastEvents[N]
-    if (about.lock === lock) heard.push(about)
+    if (about.lock === lock) events.push(about)
   }
   subscribe(event, listener)
   onTestFinished(() => {
     unsubscribe(event, listener)
   })
-  return heard
+  return events
 }
 
 /**
  * Returns the keys that Redisson also uses. Drops Holdfast's idempotency records after asserting that each
  * has a TTL.
  */
-export function shared(keys: Step<unknown>['keys']): Step<unknown>['keys'] {
+export function redissonKeys(keys: Step<unknown>['keys']): Step<unknown>['keys'] {
   const own = Object.entries(keys).filter(([key]) => key.startsWith('holdfast_request:'))
   for (const [key, { ttl }] of own) expect(ttl, `${key} has no TTL`).not.toBe('none')
   return Object.fromEntries(Object.entries(keys).filter(([key]) => !key.startsWith('holdfast_request:')))

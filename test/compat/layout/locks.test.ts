@@ -7,55 +7,55 @@ import { hash, text, type KeySnapshot } from '../imitation/snapshot.js'
 import { prefixed } from '../imitation/wire.js'
 import { eventually } from '../../support/eventually.js'
 import type { Raw } from '../../support/raw.js'
-import { A, B, goldenHoldfast, goldenStage, hear } from './fixture.js'
+import { A, B, openHoldfast, setUpLayoutFixture, collectEvents } from './fixture.js'
 
-const stage = goldenStage()
-const act = <R>(action: () => Promise<R>) => stage.recorder.act(action)
+const fixture = setUpLayoutFixture()
+const act = <R>(action: () => Promise<R>) => fixture.recorder.act(action)
 /** Long enough that no lease expires and no poll runs during a test. */
-const AGES = 600_000
+const LONG_MS = 600_000
 
 interface Kind {
   readonly title: string
   readonly Peer: new (raw: Raw, name: string, owner: string) => PeerLock
-  readonly ours: (holdfast: Holdfast, name: string) => CountingLock
+  readonly create: (holdfast: Holdfast, name: string) => CountingLock
   readonly reentrant: boolean
-  readonly tells: boolean
+  readonly publishes: boolean
   /** The keys that exist besides the lock's own after `grants` grants. */
-  readonly beside: (name: string, grants: number) => Readonly<Record<string, KeySnapshot>>
+  readonly extraKeys: (name: string, grants: number) => Readonly<Record<string, KeySnapshot>>
 }
 
 const KINDS: readonly Kind[] = [
   {
     title: 'lock',
     Peer: PeerLock,
-    ours: (holdfast, name) => holdfast.lock(name),
+    create: (holdfast, name) => holdfast.lock(name),
     reentrant: true,
-    tells: true,
-    beside: () => ({}),
+    publishes: true,
+    extraKeys: () => ({}),
   },
   {
     title: 'non-reentrant lock',
     Peer: PeerNonReentrantLock,
-    ours: (holdfast, name) => holdfast.lock(name, { reentrant: false }),
+    create: (holdfast, name) => holdfast.lock(name, { reentrant: false }),
     reentrant: false,
-    tells: true,
-    beside: () => ({}),
+    publishes: true,
+    extraKeys: () => ({}),
   },
   {
     title: 'spin lock',
     Peer: PeerSpinLock,
-    ours: (holdfast, name) => holdfast.spinLock(name),
+    create: (holdfast, name) => holdfast.spinLock(name),
     reentrant: true,
-    tells: false,
-    beside: () => ({}),
+    publishes: false,
+    extraKeys: () => ({}),
   },
   {
     title: 'fenced lock',
     Peer: PeerFencedLock,
-    ours: (holdfast, name) => holdfast.fencedLock(name),
+    create: (holdfast, name) => holdfast.fencedLock(name),
     reentrant: true,
-    tells: true,
-    beside: (name, grants) => ({ [prefixed('redisson_lock_token', name)]: text(grants, 'none') }),
+    publishes: true,
+    extraKeys: (name, grants) => ({ [prefixed('redisson_lock_token', name)]: text(grants, 'none') }),
   },
 ]
 
@@ -72,12 +72,12 @@ const NAMES = [
 ]
 
 describe.each(KINDS)('$title shared with Redisson', (kind) => {
-  const { title, Peer, ours, reentrant, tells, beside } = kind
-  const told = (name: string) =>
+  const { title, Peer, create: ours, reentrant, publishes: tells, extraKeys: beside } = kind
+  const published = (name: string) =>
     tells ? [{ channel: prefixed('redisson_lock__channel', name), payload: '0' }] : []
 
   test.each(NAMES)('uses the same keys and channel as Redisson for the name %s', async (name) => {
-    const lock = ours(await goldenHoldfast(stage), name)
+    const lock = ours(await openHoldfast(fixture), name)
     const taken = await act(() => lock.acquire({ leaseTime: 20_000 }))
     const { owner } = taken.reply
     expect(taken).toMatchObject({
@@ -86,25 +86,25 @@ describe.each(KINDS)('$title shared with Redisson', (kind) => {
     })
     expect(Object.keys(taken.keys)).toHaveLength(1 + Object.keys(beside(name, 1)).length)
     const freed = await act(() => taken.reply.release())
-    expect(freed).toEqual({ reply: 'released', keys: beside(name, 1), messages: told(name) })
-    const peer = new Peer(stage.raw, name, A)
+    expect(freed).toEqual({ reply: 'released', keys: beside(name, 1), messages: published(name) })
+    const peer = new Peer(fixture.raw, name, A)
     const theirs = await act(() => peer.tryAcquire(20_000))
     expect(theirs.keys).toEqual({ [name]: hash({ [A]: 1 }, 20_000), ...beside(name, 2) })
     expect(await act(() => peer.unlock('1'))).toEqual({
       reply: 1,
       keys: beside(name, 2),
-      messages: told(name),
+      messages: published(name),
     })
   })
 
   test('formats the owner ID as a UUID, a colon and a number', async () => {
-    const { owner } = await ours(await goldenHoldfast(stage), 'n').acquire({ leaseTime: AGES })
+    const { owner } = await ours(await openHoldfast(fixture), 'n').acquire({ leaseTime: LONG_MS })
     expect(owner).toMatch(/^[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}:[1-9][0-9]*$/)
   })
 
   if (reentrant)
     test('counts a re-entry, keeps the longer TTL, and publishes nothing before the final release', async () => {
-      const lock = ours(await goldenHoldfast(stage), 'n')
+      const lock = ours(await openHoldfast(fixture), 'n')
       const outer = await lock.acquire({ leaseTime: 20_000 })
       const { owner } = outer
       const nested = await act(() => lock.acquire({ within: outer, leaseTime: 40_000 }))
@@ -115,14 +115,14 @@ describe.each(KINDS)('$title shared with Redisson', (kind) => {
       expect(await act(() => outer.release())).toEqual({
         reply: 'released',
         keys: beside('n', 2),
-        messages: told('n'),
+        messages: published('n'),
       })
     })
 
   test('refuses a Redisson client with the remaining TTL and ignores its unlock', async () => {
-    const lease = await ours(await goldenHoldfast(stage), 'n').acquire({ leaseTime: 20_000 })
+    const lease = await ours(await openHoldfast(fixture), 'n').acquire({ leaseTime: 20_000 })
     const before = (await act(() => Promise.resolve())).keys
-    const peer = new Peer(stage.raw, 'n', A)
+    const peer = new Peer(fixture.raw, 'n', A)
     expect(await peer.tryAcquire(60_000)).toSatisfy((ms: number) => ms > 0 && ms <= 20_000)
     const refused = await act(() => peer.unlock('1'))
     expect(refused).toEqual({ reply: undefined, keys: before, messages: [] })
@@ -134,39 +134,39 @@ describe.each(KINDS)('$title shared with Redisson', (kind) => {
   })
 
   test('is granted when the lease of a crashed Redisson holder expires', async () => {
-    await new Peer(stage.raw, 'n', A).tryAcquire(500)
-    const lease = await ours(await goldenHoldfast(stage), 'n').acquire({ pollInterval: AGES })
+    await new Peer(fixture.raw, 'n', A).tryAcquire(500)
+    const lease = await ours(await openHoldfast(fixture), 'n').acquire({ pollInterval: LONG_MS })
     expect(lease.held).toBe(true)
   })
 
   test('stays busy until the key is deleted if a Redisson hold has no TTL', async () => {
-    const lock = ours(await goldenHoldfast(stage), 'n')
-    await new Peer(stage.raw, 'n', A).tryAcquire()
-    await stage.raw.command('PERSIST', 'n')
+    const lock = ours(await openHoldfast(fixture), 'n')
+    await new Peer(fixture.raw, 'n', A).tryAcquire()
+    await fixture.raw.command('PERSIST', 'n')
     expect(await lock.tryAcquire()).toBeNull()
     expect(await lock.tryAcquire({ waitTime: 100 })).toBeNull()
     expect(await lock.remainingTime()).toBe(Infinity)
     const waiting = lock.acquire({ pollInterval: 50 })
-    await stage.raw.command('DEL', 'n')
+    await fixture.raw.command('DEL', 'n')
     expect((await waiting).held).toBe(true)
   })
 
   test("reports the lease as stolen after Redisson's forceUnlock, and leaves the next holder alone", async () => {
-    const lease = await ours(await goldenHoldfast(stage, { lockWatchdogTimeout: 3_000 }), 'n').acquire()
-    const [peer, next] = [new Peer(stage.raw, 'n', A), new Peer(stage.raw, 'n', B)]
+    const lease = await ours(await openHoldfast(fixture, { lockWatchdogTimeout: 3_000 }), 'n').acquire()
+    const [peer, next] = [new Peer(fixture.raw, 'n', A), new Peer(fixture.raw, 'n', B)]
     const forced = await act(() => peer.forceUnlock())
-    expect(forced).toMatchObject({ reply: true, messages: told('n') })
-    const { keys } = await act(() => next.tryAcquire(AGES))
+    expect(forced).toMatchObject({ reply: true, messages: published('n') })
+    const { keys } = await act(() => next.tryAcquire(LONG_MS))
     await eventually(() => lease.signal.aborted, 'the lease signal has aborted')
     expect(lease.signal.reason).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'stolen' })
     expect(await act(() => lease.release())).toEqual({ reply: 'stolen', keys, messages: [] })
   })
 
   test('extends the TTL over three renewals without the key ever expiring', async () => {
-    const lease = await ours(await goldenHoldfast(stage, { lockWatchdogTimeout: 1_800 }), 'n').acquire()
+    const lease = await ours(await openHoldfast(fixture, { lockWatchdogTimeout: 1_800 }), 'n').acquire()
     let [raised, last] = [0, 1_800]
     await eventually(async () => {
-      const ttl = Number(await stage.raw.command('PTTL', 'n'))
+      const ttl = Number(await fixture.raw.command('PTTL', 'n'))
       expect(ttl).toBeGreaterThan(0)
       if (ttl > last) raised += 1
       last = ttl
@@ -176,11 +176,11 @@ describe.each(KINDS)('$title shared with Redisson', (kind) => {
   })
 
   test(`never lets Holdfast and Redisson clients hold the ${title} at the same time`, async () => {
-    const locks = [ours(await goldenHoldfast(stage), 'n'), ours(await goldenHoldfast(stage), 'n')]
-    let [inside, worst] = [0, 0]
+    const locks = [ours(await openHoldfast(fixture), 'n'), ours(await openHoldfast(fixture), 'n')]
+    let [inside, maxInside] = [0, 0]
     const visit = async () => {
       inside += 1
-      worst = Math.max(worst, inside)
+      maxInside = Math.max(maxInside, inside)
       await sleep(Math.random() * 3)
       inside -= 1
     }
@@ -188,31 +188,31 @@ describe.each(KINDS)('$title shared with Redisson', (kind) => {
       for (let turn = 0; turn < 8; turn++) await lock.using(visit)
     })
     const peers = [0, 1].map(async (i) => {
-      const peer = new Peer(stage.raw, 'n', `${A}${i}`)
+      const peer = new Peer(fixture.raw, 'n', `${A}${i}`)
       for (let turn = 0; turn < 8; turn++) {
-        while ((await peer.tryAcquire(AGES)) !== undefined) await sleep(3)
+        while ((await peer.tryAcquire(LONG_MS)) !== undefined) await sleep(3)
         await visit()
         expect(await peer.unlock(`${i}-${turn}`)).toBe(1)
       }
     })
     await Promise.all([...callers, ...peers])
-    expect([worst, inside]).toEqual([1, 0])
-    expect(await stage.raw.command('EXISTS', 'n')).toBe(0)
+    expect([maxInside, inside]).toEqual([1, 0])
+    expect(await fixture.raw.command('EXISTS', 'n')).toBe(0)
   })
 
-  if (tells) messages(kind)
+  if (tells) testReleaseMessages(kind)
 })
 
-function messages({ Peer, ours }: Kind): void {
+function testReleaseMessages({ Peer, create: ours }: Kind): void {
   test("wakes one waiter on Redisson's unlock, long before the lease would expire", async () => {
-    const lock = ours(await goldenHoldfast(stage), 'n')
-    const peer = new Peer(stage.raw, 'n', A)
-    await peer.tryAcquire(AGES)
+    const lock = ours(await openHoldfast(fixture), 'n')
+    const peer = new Peer(fixture.raw, 'n', A)
+    await peer.tryAcquire(LONG_MS)
     const leases: Lease[] = []
     const waiting = [1, 2, 3].map(async () => {
-      leases.push(await lock.acquire({ leaseTime: AGES, pollInterval: AGES }))
+      leases.push(await lock.acquire({ leaseTime: LONG_MS, pollInterval: LONG_MS }))
     })
-    await listened(1)
+    await untilSubscribed(1)
     await peer.unlock('1')
     await eventually(() => leases.length > 0, 'one waiter has acquired the lock')
     expect(leases).toHaveLength(1)
@@ -226,48 +226,48 @@ function messages({ Peer, ours }: Kind): void {
   test.each(['1', '7', '-3', '', 'no number', '\u0000\u00ff'])(
     'still grants a waiter the lock after the unexpected message %j',
     async (payload) => {
-      const lock = ours(await goldenHoldfast(stage), 'n')
-      const peer = new Peer(stage.raw, 'n', A)
-      await peer.tryAcquire(AGES)
-      const waiting = lock.acquire({ pollInterval: AGES })
-      await listened(1)
-      await stage.raw.command('PUBLISH', peer.channel, payload)
+      const lock = ours(await openHoldfast(fixture), 'n')
+      const peer = new Peer(fixture.raw, 'n', A)
+      await peer.tryAcquire(LONG_MS)
+      const waiting = lock.acquire({ pollInterval: LONG_MS })
+      await untilSubscribed(1)
+      await fixture.raw.command('PUBLISH', peer.channel, payload)
       await peer.unlock('1')
       expect((await waiting).held).toBe(true)
     },
   )
 
   test('publishes once on release, and not on acquire or a repeated release', async () => {
-    const lock = ours(await goldenHoldfast(stage), 'n')
-    const heard = await stage.raw.subscribe(prefixed('redisson_lock__channel', 'n'))
+    const lock = ours(await openHoldfast(fixture), 'n')
+    const subscription = await fixture.raw.subscribe(prefixed('redisson_lock__channel', 'n'))
     const lease = await lock.acquire()
-    expect(await heard.take()).toEqual([])
+    expect(await subscription.take()).toEqual([])
     await lease.release()
-    expect(await heard.take()).toHaveLength(1)
+    expect(await subscription.take()).toHaveLength(1)
     await lease.release()
-    expect(await heard.take()).toEqual([])
-    heard.close()
+    expect(await subscription.take()).toEqual([])
+    subscription.close()
   })
 
   test('grants a waiter the lock at its next poll if the release message is lost', async () => {
-    const lock = ours(await goldenHoldfast(stage), 'n')
-    const wakeups = hear('holdfast:wakeup', 'n')
-    await new Peer(stage.raw, 'n', A).tryAcquire(AGES)
+    const lock = ours(await openHoldfast(fixture), 'n')
+    const wakeups = collectEvents('holdfast:wakeup', 'n')
+    await new Peer(fixture.raw, 'n', A).tryAcquire(LONG_MS)
     const waiting = lock.acquire({ pollInterval: 100 })
     const causes = () => wakeups.map(({ cause }) => cause)
     // Wait until the poll that follows the subscription is over, so that it cannot be the one that finds the lock free.
-    const looksAgain = () => causes().includes('resync') && causes().at(-1) === 'poll'
-    await eventually(() => Promise.resolve(looksAgain()), 'the waiter has subscribed and is polling')
-    await stage.raw.command('DEL', 'n')
+    const isPolling = () => causes().includes('resync') && causes().at(-1) === 'poll'
+    await eventually(() => Promise.resolve(isPolling()), 'the waiter has subscribed and is polling')
+    await fixture.raw.command('DEL', 'n')
     await waiting
     expect(causes().at(-1)).toBe('poll')
   })
 }
 
 /** Waits until at least `count` connections have subscribed to the lock's channel. */
-function listened(count: number): Promise<void> {
+function untilSubscribed(count: number): Promise<void> {
   return eventually(async () => {
-    const reply = await stage.raw.command('PUBSUB', 'NUMSUB', prefixed('redisson_lock__channel', 'n'))
+    const reply = await fixture.raw.command('PUBSUB', 'NUMSUB', prefixed('redisson_lock__channel', 'n'))
     return Array.isArray(reply) && Number(reply[1]) >= count
   }, 'the waiter has subscribed')
 }

@@ -3,13 +3,13 @@ import { expect, test } from 'vitest'
 import { PeerFairLock } from '../imitation/fair-lock.js'
 import { PeerLock } from '../imitation/lock.js'
 import { hash } from '../imitation/snapshot.js'
-import { A, goldenHoldfast, goldenStage } from './fixture.js'
+import { A, openHoldfast, setUpLayoutFixture } from './fixture.js'
 
-const stage = goldenStage()
-const act = <R>(action: () => Promise<R>) => stage.recorder.act(action)
+const fixture = setUpLayoutFixture()
+const act = <R>(action: () => Promise<R>) => fixture.recorder.act(action)
 
 test('a multi-lock of two locks writes only their two hashes and publishes on both channels', async () => {
-  const holdfast = await goldenHoldfast(stage)
+  const holdfast = await openHoldfast(fixture)
   const both = holdfast.multiLock([holdfast.lock('a'), holdfast.lock('b')])
   const { reply: lease, keys } = await act(() => both.acquire({ leaseTime: 60_000 }))
   const owners = Object.fromEntries(lease.leases.map(({ lock, owner }) => [lock, owner]))
@@ -25,27 +25,27 @@ test('a multi-lock of two locks writes only their two hashes and publishes on bo
 })
 
 test('a multi-lock leaves its other members free if Redisson holds one of them', async () => {
-  const holdfast = await goldenHoldfast(stage)
+  const holdfast = await openHoldfast(fixture)
   const all = holdfast.multiLock([holdfast.lock('a'), holdfast.fairLock('b'), holdfast.spinLock('c')])
-  const peer = new PeerLock(stage.raw, 'c', A)
+  const peer = new PeerLock(fixture.raw, 'c', A)
   await act(() => peer.tryAcquire(60_000))
   const { reply, keys } = await act(() => all.tryAcquire({ leaseTime: 60_000 }))
   expect([reply, keys]).toEqual([null, { c: hash({ [A]: 1 }, 60_000) }])
   await peer.unlock('1')
   const lease = await all.acquire({ leaseTime: 60_000 })
-  expect(await new PeerFairLock(stage.raw, 'b', { owner: A }).tryOnce()).toBe(1)
+  expect(await new PeerFairLock(fixture.raw, 'b', { owner: A }).tryOnce()).toBe(1)
   expect(await lease.release()).toBe('released')
   expect((await act(() => Promise.resolve())).keys).toEqual({})
 })
 
 test('a multi-lock release succeeds after the server has briefly refused writes', async () => {
-  const holdfast = await goldenHoldfast(stage)
+  const holdfast = await openHoldfast(fixture)
   const lease = await holdfast.multiLock([holdfast.lock('a'), holdfast.lock('b')]).acquire()
   // The server has no replica, so this setting makes it refuse writes.
-  await stage.raw.command('CONFIG', 'SET', 'min-replicas-to-write', 1)
+  await fixture.raw.command('CONFIG', 'SET', 'min-replicas-to-write', 1)
   const released = lease.release()
   await new Promise((resolve) => setTimeout(resolve, 200))
-  await stage.raw.command('CONFIG', 'SET', 'min-replicas-to-write', 0)
+  await fixture.raw.command('CONFIG', 'SET', 'min-replicas-to-write', 0)
   expect(await released).toBe('released')
-  expect(await stage.raw.command('EXISTS', 'a', 'b')).toBe(0)
+  expect(await fixture.raw.command('EXISTS', 'a', 'b')).toBe(0)
 })

@@ -4,16 +4,16 @@ import { PeerFairLock } from '../imitation/fair-lock.js'
 import { PeerFencedLock, PeerNonReentrantLock, PeerSpinLock } from '../imitation/lock.js'
 import { PeerReadWriteLock } from '../imitation/read-write-lock.js'
 import { hash, list, text, zset } from '../imitation/snapshot.js'
-import { A, B, C, goldenStage } from './fixture.js'
+import { A, B, C, setUpLayoutFixture } from './fixture.js'
 
-const stage = goldenStage()
-const act = <R>(action: () => Promise<R>) => stage.recorder.act(action)
+const fixture = setUpLayoutFixture()
+const act = <R>(action: () => Promise<R>) => fixture.recorder.act(action)
 
 const RW_CHANNEL = 'redisson_rwlock:{n}'
 
 describe('the simulated Redisson client', () => {
   test('rejects re-entry into a non-reentrant lock, and returns the TTL to another owner', async () => {
-    const [mine, theirs] = [A, B].map((owner) => new PeerNonReentrantLock(stage.raw, 'n', owner))
+    const [mine, theirs] = [A, B].map((owner) => new PeerNonReentrantLock(fixture.raw, 'n', owner))
     expect((await act(async () => mine?.tryAcquire(20_000))).reply).toBeUndefined()
     await expect(mine?.tryAcquire(20_000)).rejects.toThrow(/NON_REENTRANT_REACQUIRE/)
     expect(await theirs?.tryAcquire()).toBeGreaterThan(0)
@@ -21,7 +21,7 @@ describe('the simulated Redisson client', () => {
   })
 
   test('publishes nothing when it unlocks a spin lock', async () => {
-    const spin = new PeerSpinLock(stage.raw, 'n', A)
+    const spin = new PeerSpinLock(fixture.raw, 'n', A)
     await spin.tryAcquire()
     expect(await act(() => spin.unlock('1'))).toEqual({ reply: 1, keys: {}, messages: [] })
     await spin.tryAcquire()
@@ -29,7 +29,7 @@ describe('the simulated Redisson client', () => {
   })
 
   test('keeps incrementing fencing tokens after expiry, and restarts at 1 after delete', async () => {
-    const fenced = new PeerFencedLock(stage.raw, 'n', A)
+    const fenced = new PeerFencedLock(fixture.raw, 'n', A)
     const token = 'redisson_lock_token:{n}'
     expect(await act(() => fenced.acquireWithToken(20_000))).toEqual({
       reply: [-1, 1],
@@ -37,10 +37,10 @@ describe('the simulated Redisson client', () => {
       messages: [],
     })
     expect(await fenced.acquireWithToken(20_000)).toEqual([-1, 2])
-    const [ttl, none] = await new PeerFencedLock(stage.raw, 'n', B).acquireWithToken()
+    const [ttl, none] = await new PeerFencedLock(fixture.raw, 'n', B).acquireWithToken()
     expect(ttl).toBeGreaterThan(0)
     expect(none).toBe(-1)
-    await stage.raw.command('DEL', 'n')
+    await fixture.raw.command('DEL', 'n')
     expect(await fenced.acquireWithToken()).toEqual([-1, 3])
     await fenced.unlock('1')
     expect(await fenced.token()).toBe(3)
@@ -51,11 +51,11 @@ describe('the simulated Redisson client', () => {
 
 describe('the simulated Redisson fair lock', () => {
   const NOW = 1_000_000
-  const fair = (owner: string) => new PeerFairLock(stage.raw, 'n', { owner })
+  const fair = (owner: string) => new PeerFairLock(fixture.raw, 'n', { owner })
   const [QUEUE, DEADLINES] = ['redisson_lock_queue:{n}', 'redisson_lock_timeout:{n}']
 
   /** Resets the TTL, because the server's clock keeps running while the client's is frozen. */
-  const freeze = () => stage.raw.command('PEXPIRE', 'n', 30_000)
+  const freeze = () => fixture.raw.command('PEXPIRE', 'n', 30_000)
 
   test('queues waiters with cumulative deadlines, and grants a free lock only to the first', async () => {
     expect(await fair(A).tryWaiting({ now: NOW })).toBeUndefined()
@@ -67,7 +67,7 @@ describe('the simulated Redisson fair lock', () => {
     expect(await fair(C).tryWaiting({ now: NOW + 20 })).toBe(deadline - NOW - 20)
     expect(await fair(C).deadlineOf()).toBe(deadline + 300_000)
     expect(await fair(B).tryOnce({ now: NOW + 40 })).toBe(1)
-    const { keys } = await act(() => stage.raw.command('DEL', 'n'))
+    const { keys } = await act(() => fixture.raw.command('DEL', 'n'))
     expect(keys).toEqual({
       [QUEUE]: list(B, C),
       [DEADLINES]: zset({ [B]: deadline, [C]: deadline + 300_000 }),
@@ -120,11 +120,11 @@ describe('the simulated Redisson fair lock', () => {
 
   test('returns delays of 30, 35, 40 and 45 s to four 5 s waiters on a 30 s lease', async () => {
     await fair(A).tryWaiting({ now: NOW })
-    const told = []
+    const delays = []
     for (const i of [1, 2, 3, 4]) {
-      told.push(Number(await fair(`${B}${i}`).tryWaiting({ now: NOW, waitMs: 5_000 })))
+      delays.push(Number(await fair(`${B}${i}`).tryWaiting({ now: NOW, waitMs: 5_000 })))
     }
-    expect(told.map((ms) => Math.ceil(ms / 1_000))).toEqual([30, 35, 40, 45])
+    expect(delays.map((ms) => Math.ceil(ms / 1_000))).toEqual([30, 35, 40, 45])
     await fair(`${B}2`).acquireFailed(5_000)
     const again = await Promise.all(
       [1, 3, 4].map((i) => fair(`${B}${i}`).tryWaiting({ now: NOW, waitMs: 5_000 })),
@@ -136,7 +136,7 @@ describe('the simulated Redisson fair lock', () => {
 })
 
 describe('the simulated Redisson read/write lock', () => {
-  const rw = (owner: string) => new PeerReadWriteLock(stage.raw, 'n', owner)
+  const rw = (owner: string) => new PeerReadWriteLock(fixture.raw, 'n', owner)
   const holdOf = (owner: string, i: number) => `{n}:${owner}:rwlock_timeout:${i}`
 
   test('adds the leases of a write re-entry together, and downgrades to read mode without publishing', async () => {
@@ -144,7 +144,7 @@ describe('the simulated Redisson read/write lock', () => {
       n: hash({ mode: 'write', [`${A}:write`]: 1 }, 20_000),
     })
     await rw(A).write(20_000)
-    const ttl = Number(await stage.raw.command('PTTL', 'n'))
+    const ttl = Number(await fixture.raw.command('PTTL', 'n'))
     expect(ttl).toSatisfy((ms: number) => ms > 38_000 && ms <= 40_000)
     await rw(A).read(10_000)
     expect((await act(() => rw(A).unlockWrite('1', 20_000))).keys).toEqual({
@@ -171,7 +171,7 @@ describe('the simulated Redisson read/write lock', () => {
     const step = await act(() => rw(A).unlockRead('1'))
     expect(step).toMatchObject({ reply: 0, messages: [] })
     expect(Object.keys(step.keys).sort()).toEqual(['n', holdOf(B, 1), holdOf(B, 2)].sort())
-    expect(await stage.raw.command('PTTL', 'n')).toBeLessThanOrEqual(20_000)
+    expect(await fixture.raw.command('PTTL', 'n')).toBeLessThanOrEqual(20_000)
     expect(Object.keys((await act(() => rw(B).unlockRead('2'))).keys).sort()).toEqual(
       ['n', holdOf(B, 1)].sort(),
     )

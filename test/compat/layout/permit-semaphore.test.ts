@@ -4,25 +4,25 @@ import { PeerPermits, permitId } from '../imitation/permit-semaphore.js'
 import { text, zset } from '../imitation/snapshot.js'
 import { NO_LEASE } from '../imitation/wire.js'
 import { eventually } from '../../support/eventually.js'
-import { goldenHoldfast, goldenStage, shared } from './fixture.js'
+import { openHoldfast, setUpLayoutFixture, redissonKeys } from './fixture.js'
 
-const stage = goldenStage()
+const fixture = setUpLayoutFixture()
 const act = async <R>(action: () => Promise<R>) => {
-  const step = await stage.recorder.act(action)
-  return { ...step, keys: shared(step.keys) }
+  const step = await fixture.recorder.act(action)
+  return { ...step, keys: redissonKeys(step.keys) }
 }
-const AGES = 600_000
+const LONG_MS = 600_000
 
 const CHANNEL = 'redisson_sc:{n}'
 const PERMITS = '{n}:timeout'
-const peer = () => new PeerPermits(stage.raw, 'n')
-const ours = async (permits?: number) => (await goldenHoldfast(stage)).permitSemaphore('n', { permits })
-const told = (payload: number) => [{ channel: CHANNEL, payload: String(payload) }]
+const peer = () => new PeerPermits(fixture.raw, 'n')
+const ours = async (permits?: number) => (await openHoldfast(fixture)).permitSemaphore('n', { permits })
+const published = (payload: number) => [{ channel: CHANNEL, payload: String(payload) }]
 
 /** Waits until at least `count` connections have subscribed to the semaphore's channel. */
-const listened = (count = 1) =>
+const untilSubscribed = (count = 1) =>
   eventually(async () => {
-    const reply = await stage.raw.command('PUBSUB', 'NUMSUB', CHANNEL)
+    const reply = await fixture.raw.command('PUBSUB', 'NUMSUB', CHANNEL)
     return Array.isArray(reply) && Number(reply[1]) >= count
   }, 'the waiter has subscribed')
 
@@ -32,43 +32,43 @@ describe('the Redis layout of a permit semaphore', () => {
     expect(await act(() => semaphore.trySet(3))).toEqual({
       reply: true,
       keys: { n: text(3, 'none') },
-      messages: told(3),
+      messages: published(3),
     })
     const before = Date.now()
-    const { reply: lease, keys, messages } = await act(() => semaphore.acquire({ leaseTime: AGES }))
+    const { reply: lease, keys, messages } = await act(() => semaphore.acquire({ leaseTime: LONG_MS }))
     const after = Date.now()
     expect(messages).toEqual([])
     expect(Object.keys(keys).sort()).toEqual(['n', PERMITS].sort())
     expect(keys['n']).toEqual(text(2, 'none'))
     expect(await peer().ids()).toEqual(lease.ids)
     expect(
-      await stage.raw.command('EVAL', "return #redis.call('ZRANGE', KEYS[1], 0, 0)[1]", 1, PERMITS),
+      await fixture.raw.command('EVAL', "return #redis.call('ZRANGE', KEYS[1], 0, 0)[1]", 1, PERMITS),
     ).toBe(16)
     const end = Number(Object.values(keys[PERMITS]?.value as Record<string, number>)[0])
-    expect(end).toSatisfy((ms: number) => ms >= before + AGES && ms <= after + AGES)
+    expect(end).toSatisfy((ms: number) => ms >= before + LONG_MS && ms <= after + LONG_MS)
     expect(await act(() => lease.release())).toMatchObject({
       reply: 'released',
       keys: { n: text(3, 'none') },
-      messages: told(3),
+      messages: published(3),
     })
   })
 
   test('gets its counter from the `permits` option on the first acquire', async () => {
-    const { keys } = await act(async () => (await ours(2)).acquire({ leaseTime: AGES }))
+    const { keys } = await act(async () => (await ours(2)).acquire({ leaseTime: LONG_MS }))
     expect(keys['n']).toEqual(text(1, 'none'))
   })
 
   test("applies the counter's TTL to the set of permit IDs", async () => {
-    await stage.raw.command('SET', 'n', 2, 'PX', 50_000)
+    await fixture.raw.command('SET', 'n', 2, 'PX', 50_000)
     await (await ours()).acquire({ leaseTime: 20_000 })
-    const ttls = await Promise.all(['n', PERMITS].map((key) => stage.raw.command('PTTL', key)))
+    const ttls = await Promise.all(['n', PERMITS].map((key) => fixture.raw.command('PTTL', key)))
     for (const ttl of ttls) expect(ttl).toSatisfy((ms: number) => ms > 0 && ms <= 50_000)
   })
 
   test('reflects set() and add() in the counts that Redisson reads', async () => {
     const semaphore = await ours()
     await semaphore.trySet(2)
-    await semaphore.acquire({ leaseTime: AGES })
+    await semaphore.acquire({ leaseTime: LONG_MS })
     expect((await act(() => semaphore.set(5))).keys['n']).toEqual(text(4, 'none'))
     expect((await act(() => semaphore.add(-5))).keys['n']).toEqual(text(-1, 'none'))
     expect([await peer().available(), await peer().total(), await peer().acquired()]).toEqual([-1, 0, 1])
@@ -83,8 +83,8 @@ describe('a permit semaphore with permits acquired by Redisson', () => {
     await peer().tryAcquire({ ids: odd, leaseMs: 60_000 })
     expect(await semaphore.acquired()).toBe(4)
     for (const id of odd) {
-      expect(await semaphore.updateLeaseTime(id, AGES)).toBe(true)
-      expect(await semaphore.remainingTime(id)).toBeGreaterThan(AGES / 2)
+      expect(await semaphore.updateLeaseTime(id, LONG_MS)).toBe(true)
+      expect(await semaphore.remainingTime(id)).toBeGreaterThan(LONG_MS / 2)
       await semaphore.release(id)
     }
     expect((await act(() => Promise.resolve())).keys).toEqual({ n: text(4, 'none') })
@@ -94,7 +94,7 @@ describe('a permit semaphore with permits acquired by Redisson', () => {
     const semaphore = await ours()
     await semaphore.trySet(2)
     await peer().tryAcquire({ ids: [permitId(), permitId()], leaseMs: 1, now: Date.now() - 1_000 })
-    const { reply, messages } = await act(() => semaphore.tryAcquire({ leaseTime: AGES }))
+    const { reply, messages } = await act(() => semaphore.tryAcquire({ leaseTime: LONG_MS }))
     expect(reply?.ids).toHaveLength(1)
     for (const { payload } of messages) expect(Number(payload)).toBeGreaterThanOrEqual(0)
     expect(await semaphore.available()).toBe(1)
@@ -104,7 +104,7 @@ describe('a permit semaphore with permits acquired by Redisson', () => {
     const semaphore = await ours()
     await semaphore.trySet(1)
     await peer().tryAcquire({ leaseMs: 500 })
-    expect((await semaphore.acquire({ leaseTime: AGES, pollInterval: AGES })).held).toBe(true)
+    expect((await semaphore.acquire({ leaseTime: LONG_MS, pollInterval: LONG_MS })).held).toBe(true)
   })
 
   test('never reclaims a permit that has no lease', async () => {
@@ -122,11 +122,11 @@ describe('a permit semaphore with permits acquired by Redisson', () => {
   test('rejects the release of an ID stored in the text format from before Redisson 3.17, and keeps it', async () => {
     const semaphore = await ours()
     await semaphore.trySet(1)
-    await stage.raw.command('ZADD', PERMITS, Date.now() + AGES, '0123456789abcdef0123456789abcdef')
+    await fixture.raw.command('ZADD', PERMITS, Date.now() + LONG_MS, '0123456789abcdef0123456789abcdef')
     await expect(semaphore.release('0123456789abcdef0123456789abcdef')).rejects.toMatchObject({
       code: 'HOLDFAST_NOT_HELD',
     })
-    expect(await stage.raw.command('ZCARD', PERMITS)).toBe(1)
+    expect(await fixture.raw.command('ZCARD', PERMITS)).toBe(1)
   })
 })
 
@@ -136,10 +136,10 @@ describe('the pub/sub channel of a permit semaphore', () => {
     async (payload) => {
       const semaphore = await ours()
       await semaphore.trySet(1)
-      const { ids } = await peer().tryAcquire({ leaseMs: AGES })
-      const waiting = semaphore.acquire({ pollInterval: AGES })
-      await listened()
-      await stage.raw.command('PUBLISH', CHANNEL, payload)
+      const { ids } = await peer().tryAcquire({ leaseMs: LONG_MS })
+      const waiting = semaphore.acquire({ pollInterval: LONG_MS })
+      await untilSubscribed()
+      await fixture.raw.command('PUBLISH', CHANNEL, payload)
       expect(await peer().tryRelease(ids?.[0] ?? '')).toBe(true)
       expect((await waiting).held).toBe(true)
     },
@@ -147,14 +147,14 @@ describe('the pub/sub channel of a permit semaphore', () => {
 
   test('never carries a negative count from Holdfast', async () => {
     const semaphore = await ours()
-    const heard = await stage.raw.subscribe(CHANNEL)
+    const subscription = await fixture.raw.subscribe(CHANNEL)
     await semaphore.trySet(1)
-    const lease = await semaphore.acquire({ leaseTime: AGES })
+    const lease = await semaphore.acquire({ leaseTime: LONG_MS })
     await semaphore.set(0)
     await semaphore.add(-3)
     await lease.release()
     await semaphore.add(1)
-    for (const { payload } of await heard.take()) expect(payload).toMatch(/^[0-9]+$/)
-    heard.close()
+    for (const { payload } of await subscription.take()) expect(payload).toMatch(/^[0-9]+$/)
+    subscription.close()
   })
 })

@@ -4,22 +4,22 @@ import type { Lease } from '../../../src/index.js'
 import { PeerReadWriteLock } from '../imitation/read-write-lock.js'
 import { hash, text } from '../imitation/snapshot.js'
 import { eventually } from '../../support/eventually.js'
-import { A, B, goldenHoldfast, goldenStage } from './fixture.js'
+import { A, B, openHoldfast, setUpLayoutFixture } from './fixture.js'
 
-const stage = goldenStage()
-const act = <R>(action: () => Promise<R>) => stage.recorder.act(action)
-const AGES = 600_000
+const fixture = setUpLayoutFixture()
+const act = <R>(action: () => Promise<R>) => fixture.recorder.act(action)
+const LONG_MS = 600_000
 
 const CHANNEL = 'redisson_rwlock:{n}'
-const peer = (owner: string) => new PeerReadWriteLock(stage.raw, 'n', owner)
-const ours = async (name = 'n') => (await goldenHoldfast(stage)).readWriteLock(name)
+const peer = (owner: string) => new PeerReadWriteLock(fixture.raw, 'n', owner)
+const ours = async (name = 'n') => (await openHoldfast(fixture)).readWriteLock(name)
 const holdOf = (owner: string, i = 1) => `{n}:${owner}:rwlock_timeout:${i}`
-const told = (...payloads: readonly ('0' | '1')[]) =>
+const published = (...payloads: readonly ('0' | '1')[]) =>
   payloads.map((payload) => ({ channel: CHANNEL, payload }))
 
-const listened = () =>
+const untilSubscribed = () =>
   eventually(async () => {
-    const reply = await stage.raw.command('PUBSUB', 'NUMSUB', CHANNEL)
+    const reply = await fixture.raw.command('PUBSUB', 'NUMSUB', CHANNEL)
     return Array.isArray(reply) && Number(reply[1]) >= 1
   }, 'the waiter has subscribed')
 
@@ -34,7 +34,7 @@ describe('the Redis layout of a read/write lock', () => {
     expect(await act(() => lease.release())).toEqual({
       reply: 'released',
       keys: {},
-      messages: told('1', '0'),
+      messages: published('1', '0'),
     })
   })
 
@@ -45,7 +45,11 @@ describe('the Redis layout of a read/write lock', () => {
       n: hash({ mode: 'read', [lease.owner]: 1 }, 20_000),
       [holdOf(lease.owner)]: text(1, 20_000),
     })
-    expect(await act(() => lease.release())).toEqual({ reply: 'released', keys: {}, messages: told('0') })
+    expect(await act(() => lease.release())).toEqual({
+      reply: 'released',
+      keys: {},
+      messages: published('0'),
+    })
   })
 
   test.each(['{a}b', 'a{b}c{d}', 'with:colons', 'näme ☃'])(
@@ -53,7 +57,7 @@ describe('the Redis layout of a read/write lock', () => {
     async (name) => {
       const { read } = await ours(name)
       const { reply: lease, keys } = await act(() => read.acquire({ leaseTime: 20_000 }))
-      const view = new PeerReadWriteLock(stage.raw, name, lease.owner)
+      const view = new PeerReadWriteLock(fixture.raw, name, lease.owner)
       expect(Object.keys(keys).sort()).toEqual([name, view.holdKey(1)].sort())
       expect((await act(() => lease.release())).messages).toEqual([{ channel: view.channel, payload: '0' }])
     },
@@ -69,22 +73,22 @@ describe('the Redis layout of a read/write lock', () => {
       [holdOf(A)]: { type: 'string' },
       [holdOf(long.owner)]: { type: 'string' },
     })
-    expect(Number(await stage.raw.command('PTTL', 'n'))).toBeGreaterThan(40_000)
+    expect(Number(await fixture.raw.command('PTTL', 'n'))).toBeGreaterThan(40_000)
     expect(await peer(A).unlockRead('1')).toBe(0)
-    expect(Number(await stage.raw.command('PTTL', 'n'))).toBeLessThanOrEqual(40_000)
+    expect(Number(await fixture.raw.command('PTTL', 'n'))).toBeLessThanOrEqual(40_000)
     expect(await act(() => long.release())).toMatchObject({
       reply: 'released',
       keys: {},
-      messages: told('0'),
+      messages: published('0'),
     })
   })
 
   test('a downgrade from write to read sets the mode to read and publishes 1 and 0', async () => {
     const lock = await ours()
-    const writing = await lock.write.acquire({ leaseTime: AGES })
-    const reading = await writing.run(() => lock.read.acquire({ leaseTime: AGES }))
+    const writing = await lock.write.acquire({ leaseTime: LONG_MS })
+    const reading = await writing.run(() => lock.read.acquire({ leaseTime: LONG_MS }))
     const down = await act(() => writing.release())
-    expect(down).toMatchObject({ reply: 'released', messages: told('1', '0') })
+    expect(down).toMatchObject({ reply: 'released', messages: published('1', '0') })
     expect(down.keys['n']).toMatchObject({ value: { mode: 'read', [reading.owner]: '1' } })
     expect(await peer(A).write()).toBeGreaterThan(0)
     expect(await peer(A).read()).toBeUndefined()
@@ -96,10 +100,10 @@ describe('the Redis layout of a read/write lock', () => {
 describe('a read/write lock shared with Redisson', () => {
   test("lets either client's writer exclude the other's readers and writers", async () => {
     const lock = await ours()
-    await peer(A).write(AGES)
+    await peer(A).write(LONG_MS)
     expect([await lock.read.tryAcquire(), await lock.write.tryAcquire()]).toEqual([null, null])
     await peer(A).unlockWrite('1')
-    const lease = await lock.write.acquire({ leaseTime: AGES })
+    const lease = await lock.write.acquire({ leaseTime: LONG_MS })
     expect([typeof (await peer(A).read()), typeof (await peer(A).write())]).toEqual(['number', 'number'])
     expect((await act(() => peer(A).unlockWrite('2'))).messages).toEqual([])
     expect(lease.held && (await lock.write.isHeldBy(lease.owner))).toBe(true)
@@ -107,20 +111,20 @@ describe('a read/write lock shared with Redisson', () => {
 
   test('grants all waiting Holdfast readers when the Redisson writer unlocks', async () => {
     const lock = await ours()
-    await peer(A).write(AGES)
-    const waiting = [1, 2, 3].map(() => lock.read.acquire({ leaseTime: AGES, pollInterval: AGES }))
-    await listened()
+    await peer(A).write(LONG_MS)
+    const waiting = [1, 2, 3].map(() => lock.read.acquire({ leaseTime: LONG_MS, pollInterval: LONG_MS }))
+    await untilSubscribed()
     await peer(A).unlockWrite('1')
     expect((await Promise.all(waiting)).map(({ held }) => held)).toEqual([true, true, true])
   })
 
   test('grants a waiting Holdfast writer when the last Redisson reader unlocks', async () => {
     const { write } = await ours()
-    await peer(A).read(AGES)
-    await peer(B).read(AGES)
+    await peer(A).read(LONG_MS)
+    await peer(B).read(LONG_MS)
     const waiting: Lease[] = []
-    const writing = write.acquire({ pollInterval: AGES }).then((lease) => waiting.push(lease))
-    await listened()
+    const writing = write.acquire({ pollInterval: LONG_MS }).then((lease) => waiting.push(lease))
+    await untilSubscribed()
     await peer(A).unlockRead('1')
     expect(waiting).toEqual([])
     await peer(B).unlockRead('2')
@@ -130,53 +134,56 @@ describe('a read/write lock shared with Redisson', () => {
   test('removes an expired Redisson reader when the last live reader releases', async () => {
     const { read, write } = await ours()
     await peer(A).read(300)
-    const lease = await read.acquire({ leaseTime: AGES })
+    const lease = await read.acquire({ leaseTime: LONG_MS })
     await eventually(
-      async () => (await stage.raw.command('EXISTS', holdOf(A))) === 0,
+      async () => (await fixture.raw.command('EXISTS', holdOf(A))) === 0,
       'the Redisson hold has expired',
     )
     expect(await write.tryAcquire()).toBeNull()
     expect(await act(() => lease.release())).toMatchObject({
       reply: 'released',
       keys: {},
-      messages: told('0'),
+      messages: published('0'),
     })
   })
 
   test("renews Holdfast's hold keys without changing Redisson's", async () => {
-    const lock = (await goldenHoldfast(stage, { lockWatchdogTimeout: 1_800 })).readWriteLock('n')
+    const lock = (await openHoldfast(fixture, { lockWatchdogTimeout: 1_800 })).readWriteLock('n')
     const lease = await lock.read.acquire()
     await act(() => peer(A).read(60_000))
-    const before = await stage.raw.command('PEXPIRETIME', holdOf(A))
+    const before = await fixture.raw.command('PEXPIRETIME', holdOf(A))
     let [raised, last] = [0, 1_800]
     await eventually(async () => {
-      const ttl = Number(await stage.raw.command('PTTL', holdOf(lease.owner)))
+      const ttl = Number(await fixture.raw.command('PTTL', holdOf(lease.owner)))
       expect(ttl).toBeGreaterThan(0)
       if (ttl > last) raised += 1
       last = ttl
       return raised === 3
     }, 'the third renewal')
-    expect(await stage.raw.command('PEXPIRETIME', holdOf(A))).toBe(before)
-    expect(Number(await stage.raw.command('PTTL', 'n'))).toBeGreaterThan(10_000)
+    expect(await fixture.raw.command('PEXPIRETIME', holdOf(A))).toBe(before)
+    expect(Number(await fixture.raw.command('PTTL', 'n'))).toBeGreaterThan(10_000)
   })
 
   test("restores a long Holdfast lease after Redisson's renewal has shortened the TTL", async () => {
-    const lock = (await goldenHoldfast(stage, { lockWatchdogTimeout: 1_800 })).readWriteLock('n')
-    const lease = await lock.read.acquire({ leaseTime: AGES })
+    const lock = (await openHoldfast(fixture, { lockWatchdogTimeout: 1_800 })).readWriteLock('n')
+    const lease = await lock.read.acquire({ leaseTime: LONG_MS })
     await peer(A).read(1_800)
     expect(await peer(A).renewRead(1_800)).toBe(true)
     await eventually(
-      async () => (await stage.raw.command('EXISTS', holdOf(A))) === 0,
+      async () => (await fixture.raw.command('EXISTS', holdOf(A))) === 0,
       'the Redisson hold has expired',
     )
-    await eventually(async () => Number(await stage.raw.command('PTTL', 'n')) > 10_000, 'the TTL is restored')
+    await eventually(
+      async () => Number(await fixture.raw.command('PTTL', 'n')) > 10_000,
+      'the TTL is restored',
+    )
     expect(lease.held).toBe(true)
     expect(await peer(B).write()).toBeGreaterThan(0)
     expect(await lease.release()).toBe('released')
   })
 
   test("reports read and write leases as stolen after Redisson's forceUnlock", async () => {
-    const lock = (await goldenHoldfast(stage, { lockWatchdogTimeout: 3_000 })).readWriteLock('n')
+    const lock = (await openHoldfast(fixture, { lockWatchdogTimeout: 3_000 })).readWriteLock('n')
     const writing = await lock.write.acquire()
     expect(await peer(A).forceUnlock('write')).toBe(true)
     await eventually(() => writing.signal.aborted, 'the write lease has aborted')

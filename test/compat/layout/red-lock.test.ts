@@ -18,9 +18,9 @@ const OWNERS = [
 
 test('a red lock waiter subscribes on every server and wakes when Redisson releases', async () => {
   await using servers = await openServers(3)
-  for (const [place, owner] of OWNERS.entries()) {
-    await servers.at(place).command('HSET', NAME, owner, 1)
-    await servers.at(place).command('PEXPIRE', NAME, 600_000)
+  for (const [index, owner] of OWNERS.entries()) {
+    await servers.at(index).command('HSET', NAME, owner, 1)
+    await servers.at(index).command('PEXPIRE', NAME, 600_000)
   }
   const wakeups = servers.at(0).hear('holdfast:wakeup')
   const red = await servers.red(NAME)
@@ -35,9 +35,9 @@ test('a red lock waiter subscribes on every server and wakes when Redisson relea
   await sleep(100)
   expect(waiting.settled).toBe(false)
   wakeups.length = 0
-  for (const place of [0, 1, 2]) {
-    await servers.at(place).command('DEL', NAME)
-    await servers.at(place).command('PUBLISH', CHANNEL, 0)
+  for (const index of [0, 1, 2]) {
+    await servers.at(index).command('DEL', NAME)
+    await servers.at(index).command('PUBLISH', CHANNEL, 0)
   }
   expect((await acquiring).held).toBe(true)
   expect(wakeups.map(({ cause }) => cause)).toContain('message')
@@ -46,7 +46,7 @@ test('a red lock waiter subscribes on every server and wakes when Redisson relea
 test('a red lock waiter stops retrying quickly when three different owners each keep one server', async () => {
   await using servers = await openServers(3)
   const red = await servers.red(NAME)
-  for (const [place, owner] of OWNERS.entries()) await servers.at(place).command('HSET', NAME, owner, 1)
+  for (const [index, owner] of OWNERS.entries()) await servers.at(index).command('HSET', NAME, owner, 1)
   const acquiring = red.acquire()
   const waiting = watch(acquiring)
   await eventually(async () => {

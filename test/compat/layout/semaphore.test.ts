@@ -6,51 +6,59 @@ import { PeerSemaphore } from '../imitation/semaphore.js'
 import { text } from '../imitation/snapshot.js'
 import { eventually } from '../../support/eventually.js'
 import { documentedAclRules } from '../../support/acl-rules.js'
-import { goldenHoldfast, goldenStage, hear, shared } from './fixture.js'
+import { openHoldfast, setUpLayoutFixture, collectEvents, redissonKeys } from './fixture.js'
 
-const stage = goldenStage()
+const fixture = setUpLayoutFixture()
 const act = async <R>(action: () => Promise<R>) => {
-  const step = await stage.recorder.act(action)
-  return { ...step, keys: shared(step.keys) }
+  const step = await fixture.recorder.act(action)
+  return { ...step, keys: redissonKeys(step.keys) }
 }
-const AGES = 600_000
+const LONG_MS = 600_000
 
 const CHANNEL = 'redisson_sc:{n}'
-const peer = () => new PeerSemaphore(stage.raw, 'n')
-const ours = async (permits?: number) => (await goldenHoldfast(stage)).semaphore('n', { permits })
-const told = (payload: number) => [{ channel: CHANNEL, payload: String(payload) }]
+const peer = () => new PeerSemaphore(fixture.raw, 'n')
+const ours = async (permits?: number) => (await openHoldfast(fixture)).semaphore('n', { permits })
+const published = (payload: number) => [{ channel: CHANNEL, payload: String(payload) }]
 const count = (value: number) => ({ n: text(value, 'none') })
 
 /** Waits until at least `connections` connections have subscribed to the semaphore's channel. */
-const listened = (connections = 1) =>
+const untilSubscribed = (connections = 1) =>
   eventually(async () => {
-    const reply = await stage.raw.command('PUBSUB', 'NUMSUB', CHANNEL)
+    const reply = await fixture.raw.command('PUBSUB', 'NUMSUB', CHANNEL)
     return Array.isArray(reply) && Number(reply[1]) >= connections
   }, 'the waiter has subscribed')
 
 describe('the Redis layout of a semaphore', () => {
   test('is one counter, whose new value is published on set, release and add', async () => {
     const semaphore = await ours()
-    expect(await act(() => semaphore.trySet(3))).toEqual({ reply: true, keys: count(3), messages: told(3) })
+    expect(await act(() => semaphore.trySet(3))).toEqual({
+      reply: true,
+      keys: count(3),
+      messages: published(3),
+    })
     expect(await act(() => semaphore.trySet(5))).toEqual({ reply: false, keys: count(3), messages: [] })
     const { reply: grant, ...taken } = await act(() => semaphore.acquire(2))
     expect(taken).toEqual({ keys: count(1), messages: [] })
     expect(await act(() => semaphore.tryAcquire(2))).toEqual({ reply: null, keys: count(1), messages: [] })
-    expect(await act(() => grant.release())).toEqual({ reply: 'released', keys: count(3), messages: told(3) })
+    expect(await act(() => grant.release())).toEqual({
+      reply: 'released',
+      keys: count(3),
+      messages: published(3),
+    })
     expect(await act(() => semaphore.release(2))).toEqual({
       reply: undefined,
       keys: count(5),
-      messages: told(5),
+      messages: published(5),
     })
     expect(await act(() => semaphore.releaseIfExists())).toEqual({
       reply: true,
       keys: count(6),
-      messages: told(6),
+      messages: published(6),
     })
     expect(await act(() => semaphore.add(4))).toEqual({
       reply: undefined,
       keys: count(10),
-      messages: told(10),
+      messages: published(10),
     })
     expect(await act(() => semaphore.drain())).toEqual({ reply: 10, keys: count(0), messages: [] })
   })
@@ -61,13 +69,13 @@ describe('the Redis layout of a semaphore', () => {
     expect(await act(() => semaphore.release(2))).toEqual({
       reply: undefined,
       keys: count(2),
-      messages: told(2),
+      messages: published(2),
     })
   })
 
   test('gets its counter from the `permits` option on the first acquire, which publishes the remainder', async () => {
     const { keys, messages } = await act(async () => (await ours(4)).acquire())
-    expect([keys, messages]).toEqual([count(3), told(3)])
+    expect([keys, messages]).toEqual([count(3), published(3)])
     expect(await peer().tryAcquire(3)).toBe(true)
   })
 
@@ -84,12 +92,12 @@ describe('the Redis layout of a semaphore', () => {
     expect(await act(() => semaphore.add(-4))).toEqual({
       reply: undefined,
       keys: count(-3),
-      messages: told(0),
+      messages: published(0),
     })
     expect(await act(() => semaphore.release())).toEqual({
       reply: undefined,
       keys: count(-2),
-      messages: told(0),
+      messages: published(0),
     })
   })
 
@@ -97,16 +105,19 @@ describe('the Redis layout of a semaphore', () => {
     ['{a}b', 'redisson_sc:{a}b', 'holdfast_request:{a}b:'],
     ['a{b}c{d}', 'redisson_sc:a{b}c{d}', 'holdfast_request:a{b}c{d}:'],
     ['zwei Wörter:%d*', 'redisson_sc:{zwei Wörter:%d*}', 'holdfast_request:{zwei Wörter:%d*}:'],
-  ])('derives the channel and the idempotency record key from the name %j', async (name, channel, note) => {
-    const semaphore = (await goldenHoldfast(stage)).semaphore(name)
-    const { keys, messages } = await stage.recorder.act(() => semaphore.trySet(2))
-    expect(messages).toEqual([{ channel, payload: '2' }])
-    expect(
-      Object.keys(keys)
-        .map((key) => (key === name ? key : key.slice(0, note.length)))
-        .sort(),
-    ).toEqual([name, note].sort())
-  })
+  ])(
+    'derives the channel and the idempotency record key from the name %j',
+    async (name, channel, recordPrefix) => {
+      const semaphore = (await openHoldfast(fixture)).semaphore(name)
+      const { keys, messages } = await fixture.recorder.act(() => semaphore.trySet(2))
+      expect(messages).toEqual([{ channel, payload: '2' }])
+      expect(
+        Object.keys(keys)
+          .map((key) => (key === name ? key : key.slice(0, recordPrefix.length)))
+          .sort(),
+      ).toEqual([name, recordPrefix].sort())
+    },
+  )
 })
 
 describe('a semaphore shared with Redisson', () => {
@@ -126,7 +137,7 @@ describe('a semaphore shared with Redisson', () => {
   test('wakes a waiter when Redisson releases, adds or sets permits', async () => {
     const semaphore = await ours()
     await peer().trySet(0)
-    const woken = hear('holdfast:wakeup', 'n')
+    const woken = collectEvents('holdfast:wakeup', 'n')
     for (const give of [
       () => peer().release(),
       () => peer().add(2),
@@ -135,8 +146,8 @@ describe('a semaphore shared with Redisson', () => {
         await peer().trySet(7)
       },
     ]) {
-      const waiting = semaphore.acquire(1, { pollInterval: AGES })
-      await listened()
+      const waiting = semaphore.acquire(1, { pollInterval: LONG_MS })
+      await untilSubscribed()
       // Wait for the poll that follows the subscription, so that only the message can wake the waiter.
       await eventually(
         () => woken.some(({ cause }) => cause === 'resync'),
@@ -152,8 +163,8 @@ describe('a semaphore shared with Redisson', () => {
   test('grants a waiter three permits after three single releases', async () => {
     const semaphore = await ours()
     await peer().trySet(0)
-    const waiting = semaphore.acquire(3, { pollInterval: AGES })
-    await listened()
+    const waiting = semaphore.acquire(3, { pollInterval: LONG_MS })
+    await untilSubscribed()
     for (let i = 0; i < 3; i++) await peer().release()
     expect((await waiting).permits).toBe(3)
   })
@@ -163,9 +174,9 @@ describe('a semaphore shared with Redisson', () => {
     async (payload) => {
       const semaphore = await ours()
       await peer().trySet(0)
-      const waiting = semaphore.acquire(1, { pollInterval: AGES })
-      await listened()
-      await stage.raw.command('PUBLISH', CHANNEL, payload)
+      const waiting = semaphore.acquire(1, { pollInterval: LONG_MS })
+      await untilSubscribed()
+      await fixture.raw.command('PUBLISH', CHANNEL, payload)
       await peer().release()
       expect((await waiting).permits).toBe(1)
     },
@@ -177,53 +188,53 @@ describe('a semaphore shared with Redisson', () => {
     await peer().add(-3)
     expect(await semaphore.available()).toBe(-2)
     expect(await semaphore.tryAcquire()).toBeNull()
-    const waiting = semaphore.acquire(1, { pollInterval: AGES })
-    await listened()
+    const waiting = semaphore.acquire(1, { pollInterval: LONG_MS })
+    await untilSubscribed()
     await peer().release(3)
     expect((await waiting).permits).toBe(1)
   })
 
   test('publishes only non-negative integers', async () => {
     const semaphore = await ours()
-    const heard = await stage.raw.subscribe(CHANNEL)
+    const subscription = await fixture.raw.subscribe(CHANNEL)
     await semaphore.trySet(1)
     const grant = await semaphore.acquire()
     await semaphore.add(-5)
     await grant.release()
     await semaphore.release(2)
     await semaphore.add(9)
-    const messages = await heard.take()
+    const messages = await subscription.take()
     expect(messages).toHaveLength(5)
     for (const { payload } of messages) expect(payload).toMatch(/^[0-9]+$/)
-    heard.close()
+    subscription.close()
   })
 })
 
 test('semaphores and latches work with only the documented ACL permissions', async () => {
   const rights = documentedAclRules(['semaphore', 'countDownLatch'], 'n')
-  const ofClients = ['+info', '+client', '+hello']
-  await stage.raw.command('ACL', 'SETUSER', 'app', 'reset', 'on', '>secret', ...ofClients, ...rights)
-  const client = await open(IOREDIS_6, stage.server.port, { username: 'app', password: 'secret' })
+  const handshakeRules = ['+info', '+client', '+hello']
+  await fixture.raw.command('ACL', 'SETUSER', 'app', 'reset', 'on', '>secret', ...handshakeRules, ...rights)
+  const client = await open(IOREDIS_6, fixture.server.port, { username: 'app', password: 'secret' })
   const holdfast = new Holdfast(client.raw as object, { identity: false })
   onTestFinished(async () => {
     await holdfast.close({ drain: 0 })
     client.destroy()
   })
-  const diagnoses = hear('holdfast:diagnosis', 'n')
+  const diagnoses = collectEvents('holdfast:diagnosis', 'n')
   const semaphore = holdfast.semaphore('n', { permits: 2 })
   const grant = await semaphore.acquire(2)
-  const waiting = semaphore.acquire(1, { pollInterval: AGES })
-  await listened()
+  const waiting = semaphore.acquire(1, { pollInterval: LONG_MS })
+  await untilSubscribed()
   await grant.release()
   await (await waiting).release()
   await semaphore.add(-1)
   expect([await semaphore.drain(), await semaphore.available()]).toEqual([1, 0])
-  await stage.raw.command('DEL', 'n')
-  await semaphore.trySet(3, { ttl: AGES })
-  await stage.raw.command('DEL', 'n')
+  await fixture.raw.command('DEL', 'n')
+  await semaphore.trySet(3, { ttl: LONG_MS })
+  await fixture.raw.command('DEL', 'n')
   const latch = holdfast.countDownLatch('n')
   await latch.trySetCount(2)
-  const opened = latch.wait({ pollInterval: AGES })
+  const opened = latch.wait({ pollInterval: LONG_MS })
   expect([await latch.countDown(), await latch.countDown()]).toEqual([1, 0])
   await opened
   await latch.trySetCount(2)

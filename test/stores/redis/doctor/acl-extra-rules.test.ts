@@ -10,7 +10,7 @@ import { startMasters } from '../../../support/masters.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
 import { rulesFor } from '../../../support/acl-page.js'
 
-const LONG = 120_000
+const TIMEOUT_MS = 120_000
 
 function allow(server: RedisServer, rules: readonly string[]): Promise<unknown> {
   return server.send('ACL', 'SETUSER', 'orders', 'reset', 'on', '>secret', ...rules)
@@ -30,7 +30,7 @@ function connect(port: number): Holdfast {
 }
 
 /** Hands a lock over. The waiter's poll interval exceeds its wait time, so it depends on the release message. */
-async function handedOver(one: Holdfast, other: Holdfast): Promise<void> {
+async function expectHandOver(one: Holdfast, other: Holdfast): Promise<void> {
   const first = await one.lock('app:x').acquire({ leaseTime: 60_000 })
   const next = other.lock('app:x').acquire({ waitTime: 20_000, pollInterval: 30_000 })
   await eventually(() => other.stats().contests > 0, 'the second instance is waiting')
@@ -50,12 +50,12 @@ describe('with the ACL rules from docs/deploy.md', () => {
         const url = `redis+cluster://orders:secret@127.0.0.1:${String(cluster.port)}`
         const own = await connectTo(url, 10_000, find)
         const [one, other] = [new Holdfast(own.client), new Holdfast(own.client)]
-        await handedOver(one, other)
+        await expectHandOver(one, other)
         await Promise.all([one.close(), other.close()])
         await own.close()
       }
     },
-    LONG,
+    TIMEOUT_MS,
   )
 
   it('a red lock can be acquired and released', async () => {

@@ -50,11 +50,11 @@ const CLIENT_USES: Readonly<Partial<Record<ObjectKind, (client: Redis) => Promis
   },
 }
 
-interface Takes {
+interface Acquirable {
   acquire(options: { waitTime: number }): Promise<{ release(): Promise<unknown> }>
 }
 
-function handOver(of: (holdfast: Holdfast) => Takes): Use {
+function handOver(of: (holdfast: Holdfast) => Acquirable): Use {
   return async (one, other) => {
     const first = await of(one).acquire({ waitTime: 10_000 })
     const next = of(other).acquire({ waitTime: 10_000 })

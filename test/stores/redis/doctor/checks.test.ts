@@ -12,19 +12,19 @@ import type {
   PrimaryFacts,
   UnavailableServer,
 } from '../../../../src/engine/facts.js'
-import { judged, primary, type Otherwise } from './facts.js'
+import { findingsFor, primary, type Overrides } from './facts.js'
 
 const any = { acks: 'any', timeoutMs: 1_000, explicit: false } as const
-const acks = (count: number): Otherwise['standard'] => ({
+const acks = (count: number): Overrides['checkOptions'] => ({
   replication: { acks: count, timeoutMs: 1_000, explicit: true },
 })
 const alone = { slave0: '', slave1: '', min_slaves_good_slaves: '0' }
-const clock = (offsetMs: number, uncertaintyMs: number): Otherwise['facts'] => ({
+const clock = (offsetMs: number, uncertaintyMs: number): Overrides['facts'] => ({
   clock: { value: { offsetMs, uncertaintyMs } },
   replicas: [],
 })
 /** Two replicas with the given priority. The first has the given clock offset. */
-const replicas = (offsetMs: number, priority = 100): Otherwise['facts'] => ({
+const replicas = (offsetMs: number, priority = 100): Overrides['facts'] => ({
   replicas: [offsetMs, 0].map((offset, i) => ({
     address: `10.0.0.${String(i + 2)}:6379`,
     clock: { value: { offsetMs: offset, uncertaintyMs: 10 } },
@@ -34,16 +34,16 @@ const replicas = (offsetMs: number, priority = 100): Otherwise['facts'] => ({
 const refused = { why: 'NOPERM' }
 
 test('the doctor reports nothing for a healthy server, standalone or in a cluster', () => {
-  expect(judged()).toEqual([])
-  expect(judged({ cluster: true })).toEqual([])
+  expect(findingsFor()).toEqual([])
+  expect(findingsFor({ cluster: true })).toEqual([])
 })
 
 test('the doctor ignores a failed snapshot if snapshots are disabled', () => {
-  expect(judged({ info: { rdb_last_bgsave_status: 'err' }, settings: { save: '' } })).toEqual([])
+  expect(findingsFor({ info: { rdb_last_bgsave_status: 'err' }, settings: { save: '' } })).toEqual([])
 })
 
 /** Each case: the only expected finding, its severity, the overrides that cause it, and a pattern for its text. */
-const BAD: readonly (readonly [FindingCode, FindingSeverity, Otherwise, RegExp])[] = [
+const PROBLEMS: readonly (readonly [FindingCode, FindingSeverity, Overrides, RegExp])[] = [
   [
     'eviction',
     'error',
@@ -87,10 +87,10 @@ const BAD: readonly (readonly [FindingCode, FindingSeverity, Otherwise, RegExp])
   ['replica-clock', 'warning', { facts: replicas(-2_000) }, /2003 ms behind/],
   ['replica-priority', 'warning', { facts: replicas(0, 0) }, /0 on each of the 2 replicas/],
   ['min-replicas-unmet', 'error', { settings: { 'min-replicas-to-write': '3' } }, /is 3, and 2 replicas/],
-  ['replication-any', 'note', { standard: { replication: any } }, /waits for any/],
+  ['replication-any', 'note', { checkOptions: { replication: any } }, /waits for any/],
   ['replication-single', 'note', { info: { slave1: '' } }, /one replica/],
-  ['replication-off', 'warning', { standard: acks(0) }, /2 replicas/],
-  ['replication-unmet', 'error', { standard: acks(3) }, /asks for 3 replicas, and 2/],
+  ['replication-off', 'warning', { checkOptions: acks(0) }, /2 replicas/],
+  ['replication-unmet', 'error', { checkOptions: acks(3) }, /asks for 3 replicas, and 2/],
   ['acl-wait', 'error', { facts: { wait: refused } }, /NOPERM/],
   ['acl-database', 'error', { facts: { database: refused } }, /NOPERM/],
   ['clock-offset', 'warning', { facts: clock(2_000, 10) }, /2000 ms ahead of/],
@@ -116,13 +116,13 @@ const BAD: readonly (readonly [FindingCode, FindingSeverity, Otherwise, RegExp])
   ['not-told', 'note', { facts: { missingPermissions: { why: 'no name' } } }, /EVAL \(no name\)/],
 ]
 
-function state(name: string, slots: string): Otherwise['facts'] {
+function state(name: string, slots: string): Overrides['facts'] {
   return { cluster: { value: new Map(Object.entries({ cluster_state: name, cluster_slots_ok: slots })) } }
 }
 
-describe.each(BAD)('the doctor finding %s (%s)', (code, severity, otherwise, what) => {
+describe.each(PROBLEMS)('the doctor finding %s (%s)', (code, severity, overrides, what) => {
   it('is the only finding for a server with that problem', () => {
-    const findings = judged(otherwise)
+    const findings = findingsFor(overrides)
     expect(findings.map((finding) => [finding.code, finding.severity])).toEqual([[code, severity]])
     expect(findings[0]?.what).toMatch(what)
     expect(findings[0]?.subject).toBe('10.0.0.1:6379')
@@ -131,9 +131,11 @@ describe.each(BAD)('the doctor finding %s (%s)', (code, severity, otherwise, wha
 
 test('the doctor reports min-replicas-off only for a server that has replicas', () => {
   const info = new Map(infoWithout('min_slaves_good_slaves'))
-  expect(judged({ facts: { info: { value: info } } }).map(({ code }) => code)).toEqual(['min-replicas-off'])
+  expect(findingsFor({ facts: { info: { value: info } } }).map(({ code }) => code)).toEqual([
+    'min-replicas-off',
+  ])
   const none = new Map([...info, ['slave0', ''], ['slave1', '']] as const)
-  expect(judged({ facts: { info: { value: none } } }).map(({ code }) => code)).toEqual(['no-replica'])
+  expect(findingsFor({ facts: { info: { value: none } } }).map(({ code }) => code)).toEqual(['no-replica'])
 })
 
 function infoWithout(field: string): readonly (readonly [string, string])[] {
@@ -143,27 +145,30 @@ function infoWithout(field: string): readonly (readonly [string, string])[] {
 
 test('the doctor reports a denied WAIT as a warning under default replication, and not at all if WAIT is unused', () => {
   const facts = { wait: refused }
-  const soft = judged({ facts, standard: { replication: { ...any, acks: 'all' } } })
+  const soft = findingsFor({ facts, checkOptions: { replication: { ...any, acks: 'all' } } })
   expect(soft).toMatchObject([{ code: 'acl-wait', severity: 'warning' }])
-  expect(judged({ facts, standard: acks(0) }).map(({ code }) => code)).toEqual(['replication-off'])
-  expect(judged({ facts, info: { ...alone }, settings: { 'min-replicas-to-write': '0' } })).toMatchObject([
-    { code: 'no-replica' },
-  ])
+  expect(findingsFor({ facts, checkOptions: acks(0) }).map(({ code }) => code)).toEqual(['replication-off'])
+  expect(
+    findingsFor({ facts, info: { ...alone }, settings: { 'min-replicas-to-write': '0' } }),
+  ).toMatchObject([{ code: 'no-replica' }])
 })
 
 test('the doctor reports a clock offset only if it exceeds the tolerance plus the measurement uncertainty', () => {
-  expect(judged({ facts: clock(1_400, 500) })).toEqual([])
-  expect(judged({ facts: clock(1_600, 500) })).toMatchObject([{ code: 'clock-offset' }])
-  expect(judged({ facts: clock(1_600, 500), standard: { clockToleranceMs: 5_000 } })).toEqual([])
+  expect(findingsFor({ facts: clock(1_400, 500) })).toEqual([])
+  expect(findingsFor({ facts: clock(1_600, 500) })).toMatchObject([{ code: 'clock-offset' }])
+  expect(findingsFor({ facts: clock(1_600, 500), checkOptions: { clockToleranceMs: 5_000 } })).toEqual([])
 })
 
 test('the doctor reports replication-any only if a grant waits for fewer than all replicas', () => {
   const majority = { replication: { acks: 'majority', timeoutMs: 1, explicit: true } } as const
-  expect(judged({ standard: majority })).toMatchObject([
+  expect(findingsFor({ checkOptions: majority })).toMatchObject([
     { code: 'replication-any', what: 'There are 2 replicas, and a grant waits for 1 of them.' },
   ])
-  expect(judged({ standard: acks(2) })).toEqual([])
-  const alone = judged({ standard: { replication: any }, info: { slave1: '', min_slaves_good_slaves: '1' } })
+  expect(findingsFor({ checkOptions: acks(2) })).toEqual([])
+  const alone = findingsFor({
+    checkOptions: { replication: any },
+    info: { slave1: '', min_slaves_good_slaves: '1' },
+  })
   expect(alone.map(({ code }) => code)).toEqual(['replication-single'])
 })
 
@@ -174,24 +179,28 @@ test('the doctor does not count a replica in its initial sync, and lists it once
     slave1: `${copies}wait_bgsave,offset=0,lag=0,type=rdb-channel`,
     slave2: `${copies}bg_transfer,offset=0,lag=0,type=main-channel`,
   }
-  expect(judged({ info, standard: acks(2) })).toMatchObject([
+  expect(findingsFor({ info, checkOptions: acks(2) })).toMatchObject([
     { code: 'replica-behind', what: 'These replicas are not in sync: 10.0.0.3:6379.' },
     { code: 'replication-unmet', what: expect.stringMatching(/asks for 2 replicas, and 1 /) as unknown },
   ])
-  expect(judged({ info, standard: { replication: any } }).map(({ code }) => code)).toEqual(['replica-behind'])
-  expect(judged({ info: { ...info, slave0: '' } }).map(({ code }) => code)).toEqual(['replica-behind'])
+  expect(findingsFor({ info, checkOptions: { replication: any } }).map(({ code }) => code)).toEqual([
+    'replica-behind',
+  ])
+  expect(findingsFor({ info: { ...info, slave0: '' } }).map(({ code }) => code)).toEqual(['replica-behind'])
 })
 
 test('the doctor reports only not-told when the server refuses INFO and CONFIG GET', () => {
   const empty = { value: new Map<string, string>() }
-  const silent = judged({ facts: { info: refused, settings: new Map([['save', refused]]), cluster: empty } })
+  const silent = findingsFor({
+    facts: { info: refused, settings: new Map([['save', refused]]), cluster: empty },
+  })
   expect(silent.map(({ code }) => code)).toEqual(['not-told'])
   expect(silent[0]?.consequence).toContain('eviction, persistence and replicas; durability settings')
 })
 
 test('the doctor ignores disabled keyspace events unless watches are used', () => {
   const settings = { 'notify-keyspace-events': '' }
-  expect(judged({ settings, standard: { objects: ['lock'] } })).toEqual([])
+  expect(findingsFor({ settings, checkOptions: { objects: ['lock'] } })).toEqual([])
 })
 
 test('the doctor reports missing permissions per object, as an error if the object was listed explicitly', () => {
@@ -199,7 +208,7 @@ test('the doctor reports missing permissions per object, as an error if the obje
     value: [{ object: 'mutex' as const, commands: ['get'], keys: ['<your names>'], channels: ['c:*'] }],
   }
   const facts = { missingPermissions: lacking, user: undefined }
-  expect(judged({ facts })).toMatchObject([
+  expect(findingsFor({ facts })).toMatchObject([
     {
       code: 'acl-object',
       severity: 'warning',
@@ -211,7 +220,7 @@ test('the doctor reports missing permissions per object, as an error if the obje
       what: 'The user may not publish on the channels for mutex: c:*.',
     },
   ])
-  expect(judged({ facts, standard: { objectsExplicit: true } })).toMatchObject([
+  expect(findingsFor({ facts, checkOptions: { objectsExplicit: true } })).toMatchObject([
     { severity: 'error' },
     { severity: 'warning' },
   ])
@@ -219,28 +228,31 @@ test('the doctor reports missing permissions per object, as an error if the obje
 
 test('the doctor names the objects that need a missing command', () => {
   const missing = { value: new Map([['zadd', ['fairLock', 'permitSemaphore'] as const]]) }
-  expect(judged({ facts: { missingCommands: missing } })).toMatchObject([
+  expect(findingsFor({ facts: { missingCommands: missing } })).toMatchObject([
     { code: 'command-missing', consequence: 'these features do not work: fairLock, permitSemaphore.' },
   ])
 })
 
 describe("the doctor's client checks", () => {
-  const examination = (subscriber: ProbeResult<true> | undefined): RedisFacts => ({ ...member(), subscriber })
+  const withSubscriber = (subscriber: ProbeResult<true> | undefined): RedisFacts => ({
+    ...member(),
+    subscriber,
+  })
 
   it('report a subscriber that fails or is turned off', () => {
-    expect(checkSubscriber(examination({ value: true }), false)).toEqual([])
-    expect(checkSubscriber(examination(undefined), false)).toEqual([])
-    expect(checkSubscriber(examination({ why: 'NOPERM' }), false)).toMatchObject([
+    expect(checkSubscriber(withSubscriber({ value: true }), false)).toEqual([])
+    expect(checkSubscriber(withSubscriber(undefined), false)).toEqual([])
+    expect(checkSubscriber(withSubscriber({ why: 'NOPERM' }), false)).toMatchObject([
       { code: 'subscriber-fails', severity: 'warning', subject: 'client' },
     ])
-    expect(checkSubscriber(examination(undefined), true)).toMatchObject([
+    expect(checkSubscriber(withSubscriber(undefined), true)).toMatchObject([
       { code: 'subscriber-off', severity: 'note' },
     ])
   })
 
   it('report each risky client setting, with a warning only for disabled reconnection', () => {
     expect(checkClient('ioredis', [])).toEqual([])
-    const hurts = [
+    const problems = [
       'offline-queue',
       'no-timeout',
       'endless-retries',
@@ -251,9 +263,9 @@ describe("the doctor's client checks", () => {
     ] as const
     const findings = checkClient(
       'ioredis',
-      hurts.map((hurt) => ({ problem: hurt, setting: 'a: 1', recommended: 'a: 2' })),
+      problems.map((hurt) => ({ problem: hurt, setting: 'a: 1', recommended: 'a: 2' })),
     )
-    expect(findings.map(({ code }) => code)).toEqual(hurts.map((hurt) => `client-${hurt}`))
+    expect(findings.map(({ code }) => code)).toEqual(problems.map((hurt) => `client-${hurt}`))
     expect(findings[0]).toMatchObject({ what: 'The client (ioredis) has a: 1.', remedy: 'set a: 2.' })
     expect(findings.filter(({ severity }) => severity === 'warning').map(({ code }) => code)).toEqual([
       'client-no-reconnect',
@@ -337,22 +349,22 @@ describe("the doctor's checks of red lock members", () => {
 })
 
 describe('a doctor report', () => {
-  const words = { what: 'What is.', consequence: 'so.', remedy: 'this.' }
+  const texts = { what: 'What is.', consequence: 'so.', remedy: 'this.' }
   const find = findingFactory('db:1')
   const report = createReport(
     ['db:1', 'db:2'],
     [
-      find('note', 'no-replica', words),
-      find('error', 'eviction', words),
-      find('warning', 'no-persistence', words),
+      find('note', 'no-replica', texts),
+      find('error', 'eviction', texts),
+      find('warning', 'no-persistence', texts),
     ],
   )
 
   it('sorts findings by severity, and is `ok` only without errors and warnings', () => {
     expect(report.findings.map(({ severity }) => severity)).toEqual(['error', 'warning', 'note'])
     expect(report.ok).toBe(false)
-    expect(createReport([], [find('warning', 'eviction', words)]).ok).toBe(false)
-    expect(createReport([], [find('note', 'no-replica', words)]).ok).toBe(true)
+    expect(createReport([], [find('warning', 'eviction', texts)]).ok).toBe(false)
+    expect(createReport([], [find('note', 'no-replica', texts)]).ok).toBe(true)
     expect(createReport([], []).ok).toBe(true)
   })
 
@@ -383,15 +395,15 @@ describe('a doctor report', () => {
   })
 
   it('merges identical findings from several servers in its text', () => {
-    const other = findingFactory('db:2')('note', 'no-replica', words)
-    const all = createReport(['db:1', 'db:2'], [find('note', 'no-replica', words), other])
+    const other = findingFactory('db:2')('note', 'no-replica', texts)
+    const all = createReport(['db:1', 'db:2'], [find('note', 'no-replica', texts), other])
     expect(all.findings).toHaveLength(2)
     expect(all.text().match(/no-replica.*/g)).toEqual(['no-replica (db:1, db:2)'])
     expect(all.text()).toMatch(/^2 notes/)
   })
 
   it('wraps its text between words at 100 columns', () => {
-    const long = { ...words, what: 'word '.repeat(60).trim() }
+    const long = { ...texts, what: 'word '.repeat(60).trim() }
     const lines = createReport([], [find('note', 'no-replica', long)])
       .text()
       .split('\n')

@@ -29,17 +29,17 @@ export const GOOD_SETTINGS = {
 }
 
 /** How a test's server differs from the healthy one. */
-export interface Otherwise {
+export interface Overrides {
   readonly info?: Readonly<Record<string, string>> | undefined
   readonly settings?: Readonly<Record<string, string>> | undefined
   readonly facts?: Partial<PrimaryFacts> | undefined
-  readonly standard?: Partial<RedisCheckOptions> | undefined
+  readonly checkOptions?: Partial<RedisCheckOptions> | undefined
   readonly cluster?: boolean | undefined
   readonly shardedPubSub?: 'auto' | 'on' | 'off' | undefined
 }
 
 /** Returns the healthy primary's facts with the overrides applied. */
-export function primary({ info = {}, settings = {}, facts = {} }: Otherwise = {}): PrimaryFacts {
+export function primary({ info = {}, settings = {}, facts = {} }: Overrides = {}): PrimaryFacts {
   return {
     address: '10.0.0.1:6379',
     info: { value: new Map(Object.entries({ ...GOOD_INFO, ...info })) },
@@ -65,9 +65,9 @@ export function primary({ info = {}, settings = {}, facts = {} }: Otherwise = {}
 }
 
 /** Returns the doctor's findings for the healthy primary with the overrides applied. */
-export function judged(otherwise: Otherwise = {}): readonly Finding[] {
-  const { cluster = false, shardedPubSub = 'auto', standard } = otherwise
-  return checkPrimary({ cluster, shardedPubSub }, primary(otherwise), {
+export function findingsFor(overrides: Overrides = {}): readonly Finding[] {
+  const { cluster = false, shardedPubSub = 'auto', checkOptions: standard } = overrides
+  return checkPrimary({ cluster, shardedPubSub }, primary(overrides), {
     replication: { acks: 'all', timeoutMs: 1_000, explicit: true },
     clockToleranceMs: 1_000,
     objects: ['lock', 'watch'],

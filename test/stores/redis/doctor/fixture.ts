@@ -3,23 +3,27 @@ import { Holdfast, type DoctorReport, type Finding, type FindingCode, type Holdf
 import { open, type Settings, type Variant } from '../clients/variants.js'
 
 /** A Holdfast and its client. Disposing of it closes both. */
-export interface Member extends AsyncDisposable {
+export interface Instance extends AsyncDisposable {
   readonly holdfast: Holdfast
   readonly client: object
 }
 
 /** Opens a client and creates a Holdfast on it. */
-export async function member(
+export async function openInstance(
   variant: Variant,
   port: number,
   { client: settings = {}, ...options }: HoldfastOptions & { readonly client?: Settings } = {},
-): Promise<Member> {
+): Promise<Instance> {
   const client = await open(variant, port, settings)
-  return memberOver(client.raw as object, () => client.destroy(), options)
+  return instanceOver(client.raw as object, () => client.destroy(), options)
 }
 
 /** Creates a Holdfast on an existing client. `destroy` closes the client on disposal. */
-export function memberOver(client: object, destroy: () => unknown, options: HoldfastOptions = {}): Member {
+export function instanceOver(
+  client: object,
+  destroy: () => unknown,
+  options: HoldfastOptions = {},
+): Instance {
   const holdfast = new Holdfast(client, options)
   const dispose = async (): Promise<void> => {
     await holdfast.close({ drain: 0 })
@@ -34,6 +38,9 @@ export function codesIn({ findings }: Pick<DoctorReport, 'findings'>): readonly 
 }
 
 /** Returns the report's findings with the given code. */
-export function found({ findings }: Pick<DoctorReport, 'findings'>, code: FindingCode): readonly Finding[] {
+export function findingsWithCode(
+  { findings }: Pick<DoctorReport, 'findings'>,
+  code: FindingCode,
+): readonly Finding[] {
   return findings.filter((finding) => finding.code === code)
 }

@@ -8,10 +8,10 @@ import { createsKey, probeCommand } from '../../../../src/stores/redis/doctor/pr
 import { IOREDIS_6, NODE_REDIS_6, type Variant } from '../clients/variants.js'
 import { documentedAclRules } from '../../../support/acl-rules.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
-import { codesIn, found, member, memberOver } from './fixture.js'
+import { codesIn, findingsWithCode, openInstance, instanceOver } from './fixture.js'
 
 /** Commands that clients send when they connect. */
-const OF_CLIENTS = ['+client', '+hello', '+info']
+const HANDSHAKE_RULES = ['+client', '+hello', '+info']
 
 let server: RedisServer
 let users = 0
@@ -20,7 +20,7 @@ beforeAll(async () => {
 })
 afterAll(() => server.stop())
 
-async function examined(
+async function runDoctorAs(
   rights: readonly string[],
   options: DoctorOptions = {},
   variant: Variant = NODE_REDIS_6,
@@ -28,35 +28,35 @@ async function examined(
   users += 1
   const username = `app${String(users)}`
   await server.send('ACL', 'SETUSER', username, 'reset', 'on', '>secret', ...rights)
-  await using one = await member(variant, server.port, { client: { username, password: 'secret' } })
+  await using one = await openInstance(variant, server.port, { client: { username, password: 'secret' } })
   return await one.holdfast.doctor({ name: 'app:doctor', ...options })
 }
 
 const everything = ['+@all', '~*', '&*']
-const rightsOf = (report: DoctorReport): readonly string[] =>
+const permissionCodes = (report: DoctorReport): readonly string[] =>
   codesIn(report).filter((code) => code.startsWith('acl-') || code === 'subscriber-fails')
 
 describe.each([IOREDIS_6, NODE_REDIS_6])('doctor() over $name', (variant) => {
   test('accepts the documented ACL permissions and leaves no keys behind', async () => {
     const objects = OBJECT_KINDS.filter((object) => object !== 'watch')
-    const report = await examined(
-      [...OF_CLIENTS, ...documentedAclRules(objects, 'app:*')],
+    const report = await runDoctorAs(
+      [...HANDSHAKE_RULES, ...documentedAclRules(objects, 'app:*')],
       { objects },
       variant,
     )
-    expect(rightsOf(report)).toEqual([])
+    expect(permissionCodes(report)).toEqual([])
     expect(await server.send('DBSIZE')).toBe(0)
   })
 
   test('reports a denied command only for the objects that need it', async () => {
     const lacking = ['-hget', '-zscore', '-decrby']
-    const report = await examined([...everything, ...lacking], {}, variant)
-    const told = found(report, 'acl-object').map(({ what }) => what)
+    const report = await runDoctorAs([...everything, ...lacking], {}, variant)
+    const reported = findingsWithCode(report, 'acl-object').map(({ what }) => what)
     const readers = OBJECT_KINDS.filter((object) => ACL_REQUIREMENTS[object].commands.includes('hget'))
-    expect(told.filter((what) => / hget\b/.test(what)).length).toBe(readers.length)
-    expect(told.find((what) => what.includes('for fairLock:'))).toContain('commands hget zscore.')
-    expect(told.find((what) => what.includes('for semaphore:'))).toContain('commands decrby.')
-    expect(told.some((what) => what.includes('for mutex:'))).toBe(false)
+    expect(reported.filter((what) => / hget\b/.test(what)).length).toBe(readers.length)
+    expect(reported.find((what) => what.includes('for fairLock:'))).toContain('commands hget zscore.')
+    expect(reported.find((what) => what.includes('for semaphore:'))).toContain('commands decrby.')
+    expect(reported.some((what) => what.includes('for mutex:'))).toBe(false)
     expect(await server.send('DBSIZE')).toBe(0)
   })
 })
@@ -66,8 +66,8 @@ describe.each(OBJECT_KINDS)('doctor() checking the permissions for %s', (object)
 
   test('reports exactly the denied command, for each required command', async () => {
     for (const command of commands) {
-      const report = await examined([...everything, `-${command}`], { objects: [object] })
-      const [finding, ...more] = found(report, 'acl-object')
+      const report = await runDoctorAs([...everything, `-${command}`], { objects: [object] })
+      const [finding, ...more] = findingsWithCode(report, 'acl-object')
       expect(more).toEqual([])
       // A command that creates a key is probed only if the user may also delete the key.
       const [severity, what] = [finding?.severity, finding?.what]
@@ -85,38 +85,38 @@ describe.each(OBJECT_KINDS)('doctor() checking the permissions for %s', (object)
     const patterns = ['app:*', ...keys.map(({ pattern }) => pattern)]
     for (const missing of patterns) {
       const rest = patterns.filter((pattern) => pattern !== missing).map((pattern) => `~${pattern}`)
-      const report = await examined(['+@all', '&*', ...rest], { objects: [object] })
-      const [finding] = found(report, 'acl-object')
+      const report = await runDoctorAs(['+@all', '&*', ...rest], { objects: [object] })
+      const [finding] = findingsWithCode(report, 'acl-object')
       expect(finding?.what).toContain(`keys ${missing === 'app:*' ? '<your names>' : missing}`)
     }
   })
 
   test('reports a denied channel if the object needs one', async () => {
-    const report = await examined(['+@all', '~*', 'resetchannels'], { objects: [object] })
+    const report = await runDoctorAs(['+@all', '~*', 'resetchannels'], { objects: [object] })
     const [channel] = channels
     if (channel === undefined) {
-      expect(rightsOf(report)).toEqual([])
+      expect(permissionCodes(report)).toEqual([])
       return
     }
     const { pattern } = channel
-    expect(found(report, 'acl-channel').map(({ what }) => what)).toEqual([
+    expect(findingsWithCode(report, 'acl-channel').map(({ what }) => what)).toEqual([
       `app${String(users)} may not publish on the channels for ${object}: ${pattern}.`,
     ])
-    expect(rightsOf(report)).toEqual(['acl-channel', 'subscriber-fails'])
-    const allowed = await examined(['+@all', '~*', `&${pattern}`], { objects: [object] })
-    expect(rightsOf(allowed)).toEqual([])
+    expect(permissionCodes(report)).toEqual(['acl-channel', 'subscriber-fails'])
+    const allowed = await runDoctorAs(['+@all', '~*', `&${pattern}`], { objects: [object] })
+    expect(permissionCodes(allowed)).toEqual([])
   })
 })
 
 test('doctor() reports subscriber-fails if SUBSCRIBE is denied', async () => {
-  const report = await examined([...everything, '-subscribe'])
-  expect(rightsOf(report)).toEqual(['subscriber-fails'])
+  const report = await runDoctorAs([...everything, '-subscribe'])
+  expect(permissionCodes(report)).toEqual(['subscriber-fails'])
 })
 
 test.each(['eval', 'evalsha'])('doctor() reports acl-scripts if %s is denied', async (command) => {
-  const report = await examined([...everything, `-${command}`])
-  expect(rightsOf(report)).toEqual(['acl-scripts'])
-  expect(found(report, 'acl-scripts')[0]?.what).toContain(command)
+  const report = await runDoctorAs([...everything, `-${command}`])
+  expect(permissionCodes(report)).toEqual(['acl-scripts'])
+  expect(findingsWithCode(report, 'acl-scripts')[0]?.what).toContain(command)
 })
 
 test('doctor() reports acl-database if SELECT is denied to a client of database 1', async () => {
@@ -124,34 +124,36 @@ test('doctor() reports acl-database if SELECT is denied to a client of database 
     await server.send('ACL', 'SETUSER', 'elsewhere', 'reset', 'on', '>secret', ...everything, ...rights)
     const client = new Redis({ port: server.port, db: 1, username: 'elsewhere', password: 'secret' })
     client.on('error', () => undefined)
-    await using one = memberOver(client, () => client.disconnect())
-    return rightsOf(await one.holdfast.doctor())
+    await using one = instanceOver(client, () => client.disconnect())
+    return permissionCodes(await one.holdfast.doctor())
   }
   expect(await codes('-select')).toEqual(['acl-database'])
   expect(await codes()).toEqual([])
 })
 
 test('doctor() lists the missing permissions and refused queries for a user who may only run scripts', async () => {
-  const report = await examined(['+client', '+hello', '+eval', '+evalsha'], {}, NODE_REDIS_6)
-  const told = found(report, 'acl-object').map(({ what }) => what)
+  const report = await runDoctorAs(['+client', '+hello', '+eval', '+evalsha'], {}, NODE_REDIS_6)
+  const reported = findingsWithCode(report, 'acl-object').map(({ what }) => what)
   for (const object of OBJECT_KINDS) {
-    const what = told.find((text) => text.includes(`for ${object}:`)) ?? ''
-    const untold = ACL_REQUIREMENTS[object].commands.filter(
+    const what = reported.find((text) => text.includes(`for ${object}:`)) ?? ''
+    const unreported = ACL_REQUIREMENTS[object].commands.filter(
       (command) => !createsKey(command) && !what.includes(command),
     )
-    expect(untold, object).toEqual([])
+    expect(unreported, object).toEqual([])
   }
-  const [{ what } = { what: '' }] = found(report, 'not-told')
+  const [{ what } = { what: '' }] = findingsWithCode(report, 'not-told')
   for (const question of ['INFO', 'CONFIG GET', 'TIME']) expect(what).toContain(question)
   // The probes have already shown which commands exist.
   expect(what).not.toContain('COMMAND INFO')
 })
 
 test('doctor() only warns about objects that were not listed, and suggests the `name` option for denied keys', async () => {
-  const report = await examined(['+@all', '&*', '~other:*'])
-  expect(new Set(found(report, 'acl-object').map(({ severity }) => severity))).toEqual(new Set(['warning']))
-  expect(found(report, 'acl-object')[0]?.remedy).toContain('set the name option')
-  expect(found(report, 'acl-object').length).toBe(OBJECT_KINDS.length)
+  const report = await runDoctorAs(['+@all', '&*', '~other:*'])
+  expect(new Set(findingsWithCode(report, 'acl-object').map(({ severity }) => severity))).toEqual(
+    new Set(['warning']),
+  )
+  expect(findingsWithCode(report, 'acl-object')[0]?.remedy).toContain('set the name option')
+  expect(findingsWithCode(report, 'acl-object').length).toBe(OBJECT_KINDS.length)
 })
 
 test("the doctor's probes create no key unless they are marked as creating one", async () => {
@@ -162,22 +164,24 @@ test("the doctor's probes create no key unless they are marked as creating one",
 })
 
 test('doctor() reports commands that the server lacks, even if COMMAND is denied', async () => {
-  await using poor = await startRedis({ args: ['--rename-command', 'ZSCORE', ''] })
-  await using one = await member(IOREDIS_6, poor.port)
+  await using withoutZscore = await startRedis({ args: ['--rename-command', 'ZSCORE', ''] })
+  await using one = await openInstance(IOREDIS_6, withoutZscore.port)
   const report = await one.holdfast.doctor()
-  expect(found(report, 'command-missing')).toMatchObject([{ severity: 'error' }])
-  expect(found(report, 'command-missing')[0]).toMatchObject({
+  expect(findingsWithCode(report, 'command-missing')).toMatchObject([{ severity: 'error' }])
+  expect(findingsWithCode(report, 'command-missing')[0]).toMatchObject({
     what: 'The server lacks these commands: zscore.',
     consequence: 'these features do not work: fairLock, permitSemaphore.',
   })
-  expect(found(report, 'acl-object')).toEqual([])
-  await using deaf = await startRedis({ args: ['--rename-command', 'SUBSCRIBE', ''] })
-  await using waiter = await member(NODE_REDIS_6, deaf.port)
-  const told = found(await waiter.holdfast.doctor(), 'command-missing')
-  expect(told.map(({ what }) => what)).toEqual(['The server lacks these commands: subscribe.'])
-  await poor.send('ACL', 'SETUSER', 'app', 'reset', 'on', '>secret', '+@all', '-command', '~*', '&*')
-  await using few = await member(IOREDIS_6, poor.port, { client: { username: 'app', password: 'secret' } })
-  expect(found(await few.holdfast.doctor(), 'command-missing')).toHaveLength(1)
-  await using rich = await member(IOREDIS_6, server.port)
-  expect(found(await rich.holdfast.doctor(), 'command-missing')).toEqual([])
+  expect(findingsWithCode(report, 'acl-object')).toEqual([])
+  await using withoutSubscribe = await startRedis({ args: ['--rename-command', 'SUBSCRIBE', ''] })
+  await using waiter = await openInstance(NODE_REDIS_6, withoutSubscribe.port)
+  const reported = findingsWithCode(await waiter.holdfast.doctor(), 'command-missing')
+  expect(reported.map(({ what }) => what)).toEqual(['The server lacks these commands: subscribe.'])
+  await withoutZscore.send('ACL', 'SETUSER', 'app', 'reset', 'on', '>secret', '+@all', '-command', '~*', '&*')
+  await using restricted = await openInstance(IOREDIS_6, withoutZscore.port, {
+    client: { username: 'app', password: 'secret' },
+  })
+  expect(findingsWithCode(await restricted.holdfast.doctor(), 'command-missing')).toHaveLength(1)
+  await using unrestricted = await openInstance(IOREDIS_6, server.port)
+  expect(findingsWithCode(await unrestricted.holdfast.doctor(), 'command-missing')).toEqual([])
 })

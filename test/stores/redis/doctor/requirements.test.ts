@@ -7,7 +7,7 @@ import { ACL_REQUIREMENTS } from '../../../../src/stores/redis/doctor/requiremen
 import { createsKey, probeCommand } from '../../../../src/stores/redis/doctor/probes.js'
 
 const LUA = fileURLToPath(new URL('../../../../src/stores/redis/lua/', import.meta.url))
-const FAMILIES = fileURLToPath(new URL('../../../../src/stores/redis/handlers/', import.meta.url))
+const HANDLERS = fileURLToPath(new URL('../../../../src/stores/redis/handlers/', import.meta.url))
 
 /** The scripts of each object, as folder names or paths of single scripts. */
 const SCRIPTS: Readonly<Record<ObjectKind, readonly string[]>> = {
@@ -29,17 +29,17 @@ const SCRIPTS: Readonly<Record<ObjectKind, readonly string[]>> = {
   locks: ['list', 'lock/inspect', 'mutex/inspect'],
 }
 /** Commands that an object sends directly, outside a script. */
-const BARE: Readonly<Partial<Record<ObjectKind, readonly string[]>>> = {
+const DIRECT_COMMANDS: Readonly<Partial<Record<ObjectKind, readonly string[]>>> = {
   identity: ['set', 'get', 'del'],
   locks: ['scan'],
 }
 /** Script folders that belong to no object. */
-const OF_NO_OBJECT = ['doctor', 'include']
+const SHARED_FOLDERS = ['doctor', 'include']
 
 function commandsIn(file: string, seen = new Set<string>()): readonly string[] {
   const text = readFileSync(`${LUA}${file}.lua`, 'utf8')
   const called = [...text.matchAll(/redis\.p?call\(\s*(?:'([a-z]+)'|([A-Za-z]+)\[?)/g)].flatMap(
-    ([, word, name]) => (word === undefined ? wordsBehind(name ?? '', text) : [word]),
+    ([, word, name]) => (word === undefined ? commandsInVariable(name ?? '', text) : [word]),
   )
   const included = [...text.matchAll(/^-- INCLUDE: (.*)$/gm)].flatMap(([, names = '']) =>
     names.trim().split(/[\s,]+/),
@@ -50,36 +50,34 @@ function commandsIn(file: string, seen = new Set<string>()): readonly string[] {
 }
 
 /** Resolves a command that a script passes as a variable: the entries of a table, or none for the publish command. */
-function wordsBehind(name: string, text: string): readonly string[] {
+function commandsInVariable(name: string, text: string): readonly string[] {
   if (name === 'ARGV' || name === 'publish') return []
   const table = new RegExp(`local ${name} = \\{(.*)\\}`).exec(text)?.[1]
   if (table === undefined) throw new Error(`Cannot determine which command the Lua variable ${name} holds`)
   return [...table.matchAll(/'([a-z]+)'/g)].map(([, word = '']) => word)
 }
 
-function filesOf(place: string): readonly string[] {
-  return place.includes('/')
-    ? [place]
-    : readdirSync(LUA + place).map((file) => `${place}/${file.slice(0, -4)}`)
+function filesOf(path: string): readonly string[] {
+  return path.includes('/') ? [path] : readdirSync(LUA + path).map((file) => `${path}/${file.slice(0, -4)}`)
 }
 
 describe("the doctor's table of ACL requirements", () => {
   it.each(OBJECT_KINDS)('lists exactly the commands that %s runs', (object) => {
     const scripts = SCRIPTS[object].flatMap(filesOf).flatMap((file) => commandsIn(file))
-    const called = [...scripts, ...(BARE[object] ?? [])]
+    const called = [...scripts, ...(DIRECT_COMMANDS[object] ?? [])]
     expect([...ACL_REQUIREMENTS[object].commands].sort()).toEqual([...new Set(called)].sort())
   })
 
   it('is checked against every folder of Lua scripts', () => {
     const folders = Object.values(SCRIPTS)
       .flat()
-      .map((place) => place.split('/')[0] ?? '')
-    expect([...new Set([...folders, ...OF_NO_OBJECT])].sort()).toEqual(readdirSync(LUA).sort())
+      .map((path) => path.split('/')[0] ?? '')
+    expect([...new Set([...folders, ...SHARED_FOLDERS])].sort()).toEqual(readdirSync(LUA).sort())
   })
 
   it('covers every key and channel name that the handlers derive', () => {
-    const derived = readdirSync(FAMILIES)
-      .map((file) => readFileSync(FAMILIES + file, 'utf8'))
+    const derived = readdirSync(HANDLERS)
+      .map((file) => readFileSync(HANDLERS + file, 'utf8'))
       .flatMap((text) => [...text.matchAll(/import \{([^}]*)\} from '\.\.\/names\.js'/g)])
       .flatMap(([, names = '']) =>
         names
@@ -108,8 +106,8 @@ describe("the doctor's table of ACL requirements", () => {
 
   it('has a probe for each command, of which only four create a key', () => {
     const commands = [...new Set(Object.values(ACL_REQUIREMENTS).flatMap((needs) => needs.commands))]
-    const words = commands.map((command) => probeCommand(command, 'key'))
-    expect(words.map(([command]) => command)).toEqual(commands)
+    const probes = commands.map((command) => probeCommand(command, 'key'))
+    expect(probes.map(([command]) => command)).toEqual(commands)
     expect(commands.filter(createsKey).sort()).toEqual(['decr', 'incr', 'rpush', 'sadd'])
   })
 })

@@ -16,14 +16,14 @@ import {
 import { eventually } from '../../../support/eventually.js'
 import { freePort } from '../../../support/ports.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
-import { codesIn, found, member, memberOver } from './fixture.js'
+import { codesIn, findingsWithCode, openInstance, instanceOver } from './fixture.js'
 
-const KEEPS_ALL = ['--appendonly', 'yes', '--appendfsync', 'always', '--notify-keyspace-events', 'KA']
+const DURABLE_ARGS = ['--appendonly', 'yes', '--appendfsync', 'always', '--notify-keyspace-events', 'KA']
 const VARIANTS = [IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2]
 
 let good: RedisServer
 beforeAll(async () => {
-  good = await startRedis({ args: KEEPS_ALL })
+  good = await startRedis({ args: DURABLE_ARGS })
 })
 afterAll(() => good.stop())
 
@@ -33,14 +33,14 @@ async function codesWith(
   options: HoldfastOptions = {},
   variant: Variant = IOREDIS_6,
 ): Promise<readonly FindingCode[]> {
-  await using server = await startRedis({ args: [...KEEPS_ALL, ...args] })
-  await using one = await member(variant, server.port, options)
+  await using server = await startRedis({ args: [...DURABLE_ARGS, ...args] })
+  await using one = await openInstance(variant, server.port, options)
   return codesIn(await one.holdfast.doctor()).filter((code) => !code.startsWith('client-'))
 }
 
 describe.each(VARIANTS)('doctor() over $name', (variant) => {
   test('reports only no-replica for a durable standalone server, and leaves no keys behind', async () => {
-    await using one = await member(variant, good.port)
+    await using one = await openInstance(variant, good.port)
     const report = await one.holdfast.doctor()
     expect(codesIn(report).filter((code) => !code.startsWith('client-'))).toEqual(['no-replica'])
     expect(report.ok).toBe(true)
@@ -58,10 +58,10 @@ describe.each(VARIANTS)('doctor() over $name', (variant) => {
   })
 
   test('gives the same findings with custom reply types and with RESP3', async () => {
-    await using one = await member(variant, good.port, { client: { oddReplies: true } })
+    await using one = await openInstance(variant, good.port, { client: { oddReplies: true } })
     const report = await one.holdfast.doctor()
     expect(codesIn(report).filter((code) => !code.startsWith('client-'))).toEqual(['no-replica'])
-    await using resp = await member(variant, good.port, { client: { resp: 3 } })
+    await using resp = await openInstance(variant, good.port, { client: { resp: 3 } })
     const same = codesIn(await resp.holdfast.doctor())
     expect(same.filter((code) => !code.startsWith('client-'))).toEqual(['no-replica'])
   })
@@ -72,18 +72,18 @@ describe.each(VARIANTS)('doctor() over $name', (variant) => {
   })
 
   test('reports a stopped server as unreachable', async () => {
-    await using server = await startRedis({ args: KEEPS_ALL })
-    await using one = await member(variant, server.port, { commandTimeout: 300 })
+    await using server = await startRedis({ args: DURABLE_ARGS })
+    await using one = await openInstance(variant, server.port, { commandTimeout: 300 })
     await server.kill()
     const report = await one.holdfast.doctor()
-    expect(found(report, 'unreachable')).toMatchObject([{ severity: 'error' }])
+    expect(findingsWithCode(report, 'unreachable')).toMatchObject([{ severity: 'error' }])
     expect(report.ok).toBe(false)
     expect(codesIn(report).filter((code) => !code.startsWith('client-'))).toEqual(['unreachable'])
   })
 
   test('reports a server that stops responding as unreachable', async () => {
-    await using server = await startRedis({ args: KEEPS_ALL })
-    await using one = await member(variant, server.port, { commandTimeout: 300 })
+    await using server = await startRedis({ args: DURABLE_ARGS })
+    await using one = await openInstance(variant, server.port, { commandTimeout: 300 })
     await one.holdfast.lock('a').isLocked()
     server.pause()
     try {
@@ -95,11 +95,11 @@ describe.each(VARIANTS)('doctor() over $name', (variant) => {
   })
 
   test('reports a closed client as unreachable', async () => {
-    const one = await member(variant, good.port)
+    const one = await openInstance(variant, good.port)
     await one[Symbol.asyncDispose]()
     const holdfast = new Holdfast(one.client)
     const report = await holdfast.doctor()
-    expect(found(report, 'unreachable')[0]?.what).toContain('the client is closed')
+    expect(findingsWithCode(report, 'unreachable')[0]?.what).toContain('the client is closed')
     await holdfast.close()
   })
 })
@@ -116,8 +116,8 @@ test.each<[FindingCode, readonly string[]]>([
 })
 
 test('doctor() reports memory-full when used memory reaches maxmemory', async () => {
-  await using server = await startRedis({ args: KEEPS_ALL })
-  await using one = await member(IOREDIS_6, server.port)
+  await using server = await startRedis({ args: DURABLE_ARGS })
+  await using one = await openInstance(IOREDIS_6, server.port)
   expect(codesIn(await one.holdfast.doctor())).not.toContain('memory-full')
   const used = Number(/used_memory:(\d+)/.exec(String(await server.send('INFO', 'memory')))?.[1])
   await server.send('CONFIG', 'SET', 'maxmemory', used)
@@ -130,7 +130,7 @@ test('doctor() reports replication-unmet if `acks` requires a replica that does 
 
 test('doctor() reports persistence-failing after a snapshot fails', async () => {
   await using server = await startRedis({ args: ['--save', '3600 1', '--dbfilename', 'dump.rdb'] })
-  await using one = await member(IOREDIS_6, server.port)
+  await using one = await openInstance(IOREDIS_6, server.port)
   expect(codesIn(await one.holdfast.doctor())).not.toContain('persistence-failing')
   // The snapshot fails because a file cannot replace a directory.
   mkdirSync(join(server.dir, 'dump.rdb'))
@@ -155,31 +155,31 @@ test('doctor() reports not-told for a server that disables INFO and CONFIG, as m
       '',
     ],
   })
-  await using one = await member(NODE_REDIS_6, server.port)
+  await using one = await openInstance(NODE_REDIS_6, server.port)
   const report = await one.holdfast.doctor()
-  expect(found(report, 'not-told')).toMatchObject([{ severity: 'note' }])
-  expect(found(report, 'not-told')[0]?.what).toMatch(/INFO \(.*\), CONFIG GET \(.*\)/)
+  expect(findingsWithCode(report, 'not-told')).toMatchObject([{ severity: 'note' }])
+  expect(findingsWithCode(report, 'not-told')[0]?.what).toMatch(/INFO \(.*\), CONFIG GET \(.*\)/)
   // Red locks call INFO in a script.
-  expect(found(report, 'command-missing')[0]?.what).toBe('The server lacks these commands: info.')
+  expect(findingsWithCode(report, 'command-missing')[0]?.what).toBe('The server lacks these commands: info.')
   expect(codesIn(report).filter((code) => !code.startsWith('client-'))).toEqual([
     'command-missing',
     'not-told',
   ])
-  await using plain = await member(IOREDIS_6, good.port)
-  expect(found(await plain.holdfast.doctor(), 'not-told')).toEqual([])
+  await using plain = await openInstance(IOREDIS_6, good.port)
+  expect(findingsWithCode(await plain.holdfast.doctor(), 'not-told')).toEqual([])
 })
 
 test('doctor() reports a clock offset above `clockTolerance`', async () => {
   const clock = new ManualClock(Date.now() + 60_000)
-  await using one = await member(IOREDIS_6, good.port, { clock })
+  await using one = await openInstance(IOREDIS_6, good.port, { clock })
   const report = await one.holdfast.doctor()
-  expect(found(report, 'clock-offset')[0]?.what).toMatch(/behind the local clock/)
-  expect(found(await one.holdfast.doctor({ clockTolerance: 120_000 }), 'clock-offset')).toEqual([])
+  expect(findingsWithCode(report, 'clock-offset')[0]?.what).toMatch(/behind the local clock/)
+  expect(findingsWithCode(await one.holdfast.doctor({ clockTolerance: 120_000 }), 'clock-offset')).toEqual([])
 })
 
 describe('doctor() checking the client', () => {
   const codesOf = async (client: object, destroy: () => unknown): Promise<readonly FindingCode[]> => {
-    await using one = memberOver(client, destroy)
+    await using one = instanceOver(client, destroy)
     return codesIn(await one.holdfast.doctor()).filter((code) => code.startsWith('client-'))
   }
 
@@ -197,11 +197,11 @@ describe('doctor() checking the client', () => {
       'client-no-timeout',
       'client-offline-queue',
     ])
-    const never = { enableOfflineQueue: false, commandTimeout: 5_000, lazyConnect: true }
-    const lonely = new Redis({ port: good.port, ...never, retryStrategy: null })
-    await lonely.connect()
-    expect(await codesOf(lonely, () => lonely.disconnect())).toEqual(['client-no-reconnect'])
-    const fine = new Redis(good.port, never)
+    const safeOptions = { enableOfflineQueue: false, commandTimeout: 5_000, lazyConnect: true }
+    const noReconnect = new Redis({ port: good.port, ...safeOptions, retryStrategy: null })
+    await noReconnect.connect()
+    expect(await codesOf(noReconnect, () => noReconnect.disconnect())).toEqual(['client-no-reconnect'])
+    const fine = new Redis(good.port, safeOptions)
     await fine.connect()
     expect(await codesOf(fine, () => fine.disconnect())).toEqual([])
   })
@@ -231,22 +231,22 @@ describe('doctor() checking the client', () => {
   })
 
   test('reports a subscriber that is turned off', async () => {
-    await using one = await member(IOREDIS_6, good.port, { subscriber: 'off' })
+    await using one = await openInstance(IOREDIS_6, good.port, { subscriber: 'off' })
     expect(codesIn(await one.holdfast.doctor())).toContain('subscriber-off')
-    await using heard = await member(IOREDIS_6, good.port)
-    expect(codesIn(await heard.holdfast.doctor())).not.toContain('subscriber-off')
+    await using subscribed = await openInstance(IOREDIS_6, good.port)
+    expect(codesIn(await subscribed.holdfast.doctor())).not.toContain('subscriber-off')
   })
 
   test('reports an unreachable user-supplied subscriber, and leaves a working one open', async () => {
     const subscriber = new Redis(await freePort(), { retryStrategy: () => null })
     subscriber.on('error', () => undefined)
-    await using one = await member(IOREDIS_6, good.port, { subscriber, commandTimeout: 300 })
+    await using one = await openInstance(IOREDIS_6, good.port, { subscriber, commandTimeout: 300 })
     expect(codesIn(await one.holdfast.doctor())).toContain('subscriber-fails')
-    const there = new Redis(good.port)
-    await using heard = await member(IOREDIS_6, good.port, { subscriber: there })
-    expect(codesIn(await heard.holdfast.doctor())).not.toContain('subscriber-fails')
-    expect(there.status).toBe('ready')
-    there.disconnect()
+    const reachable = new Redis(good.port)
+    await using subscribed = await openInstance(IOREDIS_6, good.port, { subscriber: reachable })
+    expect(codesIn(await subscribed.holdfast.doctor())).not.toContain('subscriber-fails')
+    expect(reachable.status).toBe('ready')
+    reachable.disconnect()
     subscriber.disconnect()
   })
 
@@ -264,23 +264,23 @@ describe('doctor() checking the client', () => {
     ]
     await good.send('ACL', 'SETUSER', 'prefixed', ...rules)
     const settings = { username: 'prefixed', password: 'secret', keyPrefix: 'app:' }
-    await using one = await member(IOREDIS_6, good.port, { client: settings })
-    expect(found(await one.holdfast.doctor(), 'acl-object')).toEqual([])
-    await using own = await member(IOREDIS_6, good.port, {
+    await using one = await openInstance(IOREDIS_6, good.port, { client: settings })
+    expect(findingsWithCode(await one.holdfast.doctor(), 'acl-object')).toEqual([])
+    await using own = await openInstance(IOREDIS_6, good.port, {
       client: { username: 'prefixed', password: 'secret' },
       keyPrefix: 'app:',
     })
-    expect(found(await own.holdfast.doctor(), 'acl-object')).toEqual([])
+    expect(findingsWithCode(await own.holdfast.doctor(), 'acl-object')).toEqual([])
   })
 })
 
 test('doctor() reports not-told for every query while the client is inside MULTI', async () => {
   const client = new Redis(good.port)
-  await using one = memberOver(client, () => client.disconnect())
+  await using one = instanceOver(client, () => client.disconnect())
   await client.multi({ pipeline: false })
   const report = await one.holdfast.doctor()
   for (const question of ['INFO', 'CONFIG GET', 'TIME', 'COMMAND INFO', 'EVAL'])
-    expect(found(report, 'not-told')[0]?.what).toContain(`${question} (`)
+    expect(findingsWithCode(report, 'not-told')[0]?.what).toContain(`${question} (`)
   await client.discard()
   expect(codesIn(await one.holdfast.doctor())).not.toContain('not-told')
 })
@@ -289,7 +289,7 @@ test('doctor() checks a node-redis pool, although the pool exposes neither its a
   const pool = createClientPool({ url: good.url })
   pool.on('error', () => undefined)
   await pool.connect()
-  await using one = memberOver(pool, () => pool.destroy())
+  await using one = instanceOver(pool, () => pool.destroy())
   const report = await one.holdfast.doctor()
   expect(report.findings.map(({ code, subject }) => [code, subject])).toEqual([
     ['no-replica', 'the server'],
@@ -336,7 +336,7 @@ describe('doctor()', () => {
   })
 
   test('gives concurrent calls the same findings and leaves no keys behind', async () => {
-    await using one = await member(NODE_REDIS_6, good.port)
+    await using one = await openInstance(NODE_REDIS_6, good.port)
     const reports = await Promise.all(Array.from({ length: 5 }, () => one.holdfast.doctor()))
     expect(new Set(reports.map((report) => codesIn(report).join()))).toHaveLength(1)
     expect(await good.send('DBSIZE')).toBe(0)

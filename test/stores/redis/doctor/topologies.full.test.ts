@@ -11,9 +11,9 @@ import { startMasters } from '../../../support/masters.js'
 import { startReplicas, type Replicas } from '../../../support/replicas.js'
 import { PRIMARY_NAME, startSentinelGroup } from '../../../support/sentinel.js'
 import { eventually } from '../../../support/eventually.js'
-import { codesIn, found, member, memberOver } from './fixture.js'
+import { codesIn, findingsWithCode, openInstance, instanceOver } from './fixture.js'
 
-const LONG = 60_000
+const TIMEOUT_MS = 60_000
 
 describe('doctor() on a primary with two replicas', () => {
   let servers: Replicas
@@ -23,11 +23,11 @@ describe('doctor() on a primary with two replicas', () => {
   afterAll(() => servers[Symbol.asyncDispose]())
 
   test('reports min-replicas-off and replication-any with the default settings', async () => {
-    await using one = await member(IOREDIS_6, servers.primary.port)
+    await using one = await openInstance(IOREDIS_6, servers.primary.port)
     const report = await one.holdfast.doctor()
     expect(codesIn(report)).toEqual(expect.arrayContaining(['min-replicas-off', 'replication-any']))
     expect(codesIn(report)).not.toContain('no-replica')
-    expect(found(report, 'replication-any')[0]?.what).toBe(
+    expect(findingsWithCode(report, 'replication-any')[0]?.what).toBe(
       'There are 2 replicas, and a grant waits for any of them.',
     )
   })
@@ -35,7 +35,9 @@ describe('doctor() on a primary with two replicas', () => {
   test('reports no replication problem with min-replicas-to-write and `acks: all`', async () => {
     await servers.primary.send('CONFIG', 'SET', 'min-replicas-to-write', 1)
     try {
-      await using one = await member(NODE_REDIS_6, servers.primary.port, { replication: { acks: 'all' } })
+      await using one = await openInstance(NODE_REDIS_6, servers.primary.port, {
+        replication: { acks: 'all' },
+      })
       const codes = codesIn(await one.holdfast.doctor())
       for (const code of [
         'min-replicas-off',
@@ -54,8 +56,8 @@ describe('doctor() on a primary with two replicas', () => {
     'reads replica-priority from each replica over $name',
     async (variant) => {
       for (const replica of servers.replicas) await replica.send('CONFIG', 'SET', 'replica-priority', 0)
-      await using one = await member(variant, servers.primary.port)
-      expect(found(await one.holdfast.doctor(), 'replica-priority')).toHaveLength(1)
+      await using one = await openInstance(variant, servers.primary.port)
+      expect(findingsWithCode(await one.holdfast.doctor(), 'replica-priority')).toHaveLength(1)
       await servers.replicas[0]?.send('CONFIG', 'SET', 'replica-priority', 100)
       const codes = codesIn(await one.holdfast.doctor())
       expect(codes).not.toContain('replica-priority')
@@ -64,10 +66,10 @@ describe('doctor() on a primary with two replicas', () => {
   )
 
   test('reports an `acks` of 0, and an `acks` above the number of replicas', async () => {
-    await using none = await member(IOREDIS_6, servers.primary.port, { replication: { acks: 0 } })
+    await using none = await openInstance(IOREDIS_6, servers.primary.port, { replication: { acks: 0 } })
     expect(codesIn(await none.holdfast.doctor())).toContain('replication-off')
-    await using many = await member(IOREDIS_6, servers.primary.port, { replication: { acks: 3 } })
-    expect(found(await many.holdfast.doctor(), 'replication-unmet')[0]?.what).toContain(
+    await using many = await openInstance(IOREDIS_6, servers.primary.port, { replication: { acks: 3 } })
+    expect(findingsWithCode(await many.holdfast.doctor(), 'replication-unmet')[0]?.what).toContain(
       'asks for 3 replicas, and 2',
     )
   })
@@ -86,29 +88,34 @@ describe('doctor() on a primary with two replicas', () => {
       '&*',
     )
     const client = { username: 'app', password: 'secret' }
-    await using soft = await member(IOREDIS_6, servers.primary.port, { client })
-    expect(found(await soft.holdfast.doctor(), 'acl-wait')).toMatchObject([{ severity: 'warning' }])
-    await using hard = await member(IOREDIS_6, servers.primary.port, { client, replication: { acks: 'all' } })
-    expect(found(await hard.holdfast.doctor(), 'acl-wait')).toMatchObject([{ severity: 'error' }])
+    await using soft = await openInstance(IOREDIS_6, servers.primary.port, { client })
+    expect(findingsWithCode(await soft.holdfast.doctor(), 'acl-wait')).toMatchObject([
+      { severity: 'warning' },
+    ])
+    await using hard = await openInstance(IOREDIS_6, servers.primary.port, {
+      client,
+      replication: { acks: 'all' },
+    })
+    expect(findingsWithCode(await hard.holdfast.doctor(), 'acl-wait')).toMatchObject([{ severity: 'error' }])
   })
 
   test('reports not-primary if the client is connected to a replica', async () => {
     const [replica] = servers.replicas
-    await using one = await member(IOREDIS_6, replica?.port ?? 0)
+    await using one = await openInstance(IOREDIS_6, replica?.port ?? 0)
     const report = await one.holdfast.doctor()
-    expect(found(report, 'not-primary')[0]?.what).toBe(
+    expect(findingsWithCode(report, 'not-primary')[0]?.what).toBe(
       `The server is a replica (of 127.0.0.1:${String(servers.primary.port)}).`,
     )
-    expect(found(report, 'acl-object')).toEqual([])
-    await using well = await member(IOREDIS_6, servers.primary.port)
+    expect(findingsWithCode(report, 'acl-object')).toEqual([])
+    await using well = await openInstance(IOREDIS_6, servers.primary.port)
     expect(codesIn(await well.holdfast.doctor())).not.toContain('not-primary')
   })
 
   test('reports member-same-data if the primary and its replica are both red lock members', async () => {
-    await using one = await member(IOREDIS_6, servers.primary.port)
-    await using two = await member(NODE_REDIS_6, servers.replicas[0]?.port ?? 0)
+    await using one = await openInstance(IOREDIS_6, servers.primary.port)
+    await using two = await openInstance(NODE_REDIS_6, servers.replicas[0]?.port ?? 0)
     const report = await one.holdfast.doctor({ members: [one.holdfast, two.holdfast] })
-    expect(found(report, 'member-same-data')).toMatchObject([{ severity: 'error' }])
+    expect(findingsWithCode(report, 'member-same-data')).toMatchObject([{ severity: 'error' }])
   })
 })
 
@@ -116,13 +123,15 @@ describe('doctor() with red lock members', () => {
   test('checks every member and reports two members on the same server', async () => {
     await using servers = await startMasters({ count: 2 })
     const [a = 0, b = 0] = servers.servers.map(({ port }) => port)
-    await using one = await member(IOREDIS_6, a)
-    await using same = await member(NODE_REDIS_6, a)
-    await using other = await member(IOREDIS_6, b)
+    await using one = await openInstance(IOREDIS_6, a)
+    await using same = await openInstance(NODE_REDIS_6, a)
+    await using other = await openInstance(IOREDIS_6, b)
     const members = [one.holdfast, same.holdfast, other.holdfast]
     const report = await one.holdfast.doctor({ members })
-    expect(found(report, 'member-same-server')).toHaveLength(1)
-    expect(found(report, 'member-same-server')[0]?.subject).toMatch(/^members 0 \(.*\) and 1 \(.*\)$/)
+    expect(findingsWithCode(report, 'member-same-server')).toHaveLength(1)
+    expect(findingsWithCode(report, 'member-same-server')[0]?.subject).toMatch(
+      /^members 0 \(.*\) and 1 \(.*\)$/,
+    )
     expect(codesIn(report)).not.toContain('member-count')
     expect(report.places.filter((place) => place.endsWith(`:${String(b)}`))).toHaveLength(1)
     expect(codesIn(await one.holdfast.doctor({ members: members.slice(1) }))).toContain('member-count')
@@ -131,7 +140,7 @@ describe('doctor() with red lock members', () => {
 
   test('reports only the shared host for three separate servers, and reports a member that is down', async () => {
     await using servers = await startMasters({ count: 3 })
-    const all = await Promise.all(servers.servers.map(({ port }) => member(NODE_REDIS_6, port)))
+    const all = await Promise.all(servers.servers.map(({ port }) => openInstance(NODE_REDIS_6, port)))
     const [first] = all
     const members = all.map(({ holdfast }) => holdfast)
     const report = await first?.holdfast.doctor({ members })
@@ -154,9 +163,9 @@ test('doctor() checks the current primary through Sentinel, before and after a f
   nodeRedis.on('error', () => undefined)
   ioredis.on('error', () => undefined)
   await nodeRedis.connect()
-  await using one = memberOver(ioredis, () => ioredis.disconnect())
-  await using two = memberOver(nodeRedis, () => nodeRedis.destroy())
-  const asked = async (port: number): Promise<void> => {
+  await using one = instanceOver(ioredis, () => ioredis.disconnect())
+  await using two = instanceOver(nodeRedis, () => nodeRedis.destroy())
+  const untilChecked = async (port: number): Promise<void> => {
     for (const { holdfast } of [one, two])
       await eventually(
         async () => {
@@ -171,12 +180,12 @@ test('doctor() checks the current primary through Sentinel, before and after a f
         `the doctor checks the primary on port ${String(port)}`,
       )
   }
-  await asked((await servers.primary()).port)
+  await untilChecked((await servers.primary()).port)
   // The node-redis Sentinel client does not expose its settings, which the doctor reports.
   expect(codesIn(await two.holdfast.doctor()).filter((code) => code.startsWith('client-'))).toEqual([
     'client-untold',
   ])
-  await asked((await servers.failover()).port)
+  await untilChecked((await servers.failover()).port)
 }, 120_000)
 
 describe('doctor() on a cluster', () => {
@@ -185,12 +194,12 @@ describe('doctor() on a cluster', () => {
   beforeAll(async () => {
     // Use a long node timeout. On a busy machine a slow node would otherwise count as failed, and the doctor would report
     // it.
-    const patient = ['--cluster-node-timeout', '10000']
+    const longNodeTimeout = ['--cluster-node-timeout', '10000']
     cluster = await startCluster({
-      ...{ replicas: 0, args: ['--cluster-require-full-coverage', 'no', ...patient] },
+      ...{ replicas: 0, args: ['--cluster-require-full-coverage', 'no', ...longNodeTimeout] },
     })
     ports = (await cluster.ranges()).map(({ primary }) => primary.port)
-  }, LONG)
+  }, TIMEOUT_MS)
   afterAll(() => cluster[Symbol.asyncDispose]())
 
   const names = Object.keys(CLUSTER_CLIENTS)
@@ -209,9 +218,9 @@ describe('doctor() on a cluster', () => {
 
   test.each(names)('reports sharded-differs over %s only if sharded pub/sub is off', async (name) => {
     await using off = await clusterMember(name, cluster.port, { shardedPubSub: 'off' })
-    expect(found(await off.holdfast.doctor(), 'sharded-differs')).toHaveLength(3)
+    expect(findingsWithCode(await off.holdfast.doctor(), 'sharded-differs')).toHaveLength(3)
     await using on = await clusterMember(name, cluster.port, { shardedPubSub: 'on' })
-    expect(found(await on.holdfast.doctor(), 'sharded-differs')).toEqual([])
+    expect(findingsWithCode(await on.holdfast.doctor(), 'sharded-differs')).toEqual([])
   })
 
   test.each(names)(
@@ -232,10 +241,10 @@ describe('doctor() on a cluster', () => {
   )
 
   test('reports cluster nodes used as red lock members, which the red lock also rejects', async () => {
-    const members = await Promise.all(ports.map((port) => member(IOREDIS_6, port)))
+    const members = await Promise.all(ports.map((port) => openInstance(IOREDIS_6, port)))
     const [one] = members
     const report = await one?.holdfast.doctor({ members: members.map(({ holdfast }) => holdfast) })
-    expect(found(report ?? { findings: [] }, 'member-in-cluster')).toHaveLength(3)
+    expect(findingsWithCode(report ?? { findings: [] }, 'member-in-cluster')).toHaveLength(3)
     const red = one?.holdfast.redLock(
       'orders',
       members.map(({ holdfast }) => holdfast),
@@ -252,7 +261,7 @@ describe('doctor() on a cluster', () => {
       await using one = await clusterMember('ioredis 6', cluster.port)
       const report = await one.holdfast.doctor({ objects: ['fairLock'] })
       expect(
-        found(report, 'acl-object')
+        findingsWithCode(report, 'acl-object')
           .map(({ subject }) => subject)
           .sort(),
       ).toEqual([...report.places].sort())
@@ -272,14 +281,14 @@ describe('doctor() on a cluster', () => {
       await dead.kill()
       const all = members.map(async ({ holdfast }, i) => {
         const report = await holdfast.doctor({ objects: ['lock'] })
-        const silent = found(report, 'unreachable')
+        const silent = findingsWithCode(report, 'unreachable')
         expect(
           silent.map(({ subject, severity }) => [names[i], Number(subject.split(':')[1]), severity]),
         ).toEqual([[names[i], dead.port, 'error']])
         const others = report.places.filter((place) => !place.endsWith(`:${String(dead.port)}`))
         expect(others).toHaveLength(2)
         for (const place of others)
-          expect(found(report, 'no-persistence').map(({ subject }) => subject)).toContain(place)
+          expect(findingsWithCode(report, 'no-persistence').map(({ subject }) => subject)).toContain(place)
       })
       await Promise.all(all)
       const [live] = cluster.nodes.filter(({ running }) => running)
@@ -288,9 +297,9 @@ describe('doctor() on a cluster', () => {
         'the other nodes have marked the primary as failed',
       )
       const report = await members[0]?.holdfast.doctor({ objects: ['lock'] })
-      expect(found(report ?? { findings: [] }, 'cluster-incomplete')).toHaveLength(2)
+      expect(findingsWithCode(report ?? { findings: [] }, 'cluster-incomplete')).toHaveLength(2)
       for (const one of members) await one[Symbol.asyncDispose]()
     },
-    LONG,
+    TIMEOUT_MS,
   )
 })

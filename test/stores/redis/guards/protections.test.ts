@@ -16,21 +16,21 @@ import { startRedis, type RedisServer } from '../../../support/server.js'
 /** How the set is protected from a holder whose lease has expired. */
 interface Protection {
   /** Whether the holder checks `lease.held` just before it writes. */
-  readonly checks: boolean
+  readonly checksLease: boolean
   read(lease: FencedLease): Promise<string>
   write(lease: FencedLease, set: string): Promise<void>
 }
 
-type Step = 'A reads' | 'A checks' | 'A writes' | 'B comes' | 'B reads' | 'B writes'
+type Step = 'A reads' | 'A checks' | 'A writes' | 'B acquires' | 'B reads' | 'B writes'
 
 const FIRST: readonly Step[] = ['A reads', 'A checks', 'A writes']
-const SECOND: readonly Step[] = ['B comes', 'B reads', 'B writes']
+const SECOND: readonly Step[] = ['B acquires', 'B reads', 'B writes']
 const LEASE_MS = 200
 
 let server: RedisServer
 let redis: Redis
 let guard: RedisGuard
-let stories = 0
+let runs = 0
 
 beforeAll(async () => {
   server = await startRedis()
@@ -44,18 +44,18 @@ afterAll(async () => {
 })
 
 /** Returns every interleaving of two sequences of steps. */
-function merges(one: readonly Step[], other: readonly Step[]): Step[][] {
+function interleavings(one: readonly Step[], other: readonly Step[]): Step[][] {
   const [first, ...rest] = one
   const [second, ...others] = other
   if (first === undefined || second === undefined) return [[...one, ...other]]
   return [
-    ...merges(rest, other).map((order) => [first, ...order]),
-    ...merges(one, others).map((order) => [second, ...order]),
+    ...interleavings(rest, other).map((order) => [first, ...order]),
+    ...interleavings(one, others).map((order) => [second, ...order]),
   ]
 }
 
 const plain = (key: string, checks: boolean): Protection => ({
-  checks,
+  checksLease: checks,
   read: async () => (await redis.get(key)) ?? '',
   write: async (_, set) => {
     await redis.set(key, set)
@@ -64,13 +64,13 @@ const plain = (key: string, checks: boolean): Protection => ({
 
 /** Fencing as it is usually described: writes carry a token and reads do not. */
 const fencedOnWrite = (key: string): Protection => ({
-  checks: true,
+  checksLease: true,
   read: async () => (await redis.hget(key, 'value')) ?? '',
   write: (lease, set) => guard.value(key).write(lease.token, set),
 })
 
-const sealedOnRead = (key: string): Protection => ({
-  checks: true,
+const fencedOnReadAndWrite = (key: string): Protection => ({
+  checksLease: true,
   read: async (lease) => (await guard.value(key).read(lease.token)) ?? '',
   write: (lease, set) => guard.value(key).write(lease.token, set),
 })
@@ -87,7 +87,7 @@ class Holder {
   readonly lease: FencedLease
   readonly #protection: Protection
   #seen = ''
-  #may = true
+  #mayWrite = true
 
   constructor(element: string, lease: FencedLease, protection: Protection) {
     this.element = element
@@ -99,17 +99,17 @@ class Holder {
     try {
       this.#seen = await this.#protection.read(this.lease)
     } catch {
-      this.#may = false
+      this.#mayWrite = false
     }
   }
 
   check(): void {
-    if (this.#protection.checks && !this.lease.held) this.#may = false
+    if (this.#protection.checksLease && !this.lease.held) this.#mayWrite = false
   }
 
   /** Returns whether the store acknowledged the write. */
   async write(): Promise<boolean> {
-    if (!this.#may) return false
+    if (!this.#mayWrite) return false
     return this.#protection.write(this.lease, this.#seen + this.element).then(
       () => true,
       (error: unknown) => {
@@ -122,8 +122,8 @@ class Holder {
 
 /** Runs the steps in the given order and reports which writes were acknowledged, refused and lost. */
 async function play(order: readonly Step[], protect: (key: string) => Protection): Promise<Outcome> {
-  stories += 1
-  const protection = protect(`set:${stories}`)
+  runs += 1
+  const protection = protect(`set:${runs}`)
   const clock = new ManualClock()
   const holdfast = await Holdfast.connect('memory:', { clock })
   const lock = holdfast.fencedLock('the set')
@@ -141,8 +141,8 @@ async function play(order: readonly Step[], protect: (key: string) => Protection
       a.check()
     },
     'A writes': () => write(a),
-    'B comes': async () => {
-      b = new Holder('b', await comes(lock, clock), protection)
+    'B acquires': async () => {
+      b = new Holder('b', await acquireAfterExpiry(lock, clock), protection)
     },
     'B reads': () => b?.read(),
     'B writes': () => write(b),
@@ -155,7 +155,7 @@ async function play(order: readonly Step[], protect: (key: string) => Protection
   return { acknowledged, refused, lost: acknowledged.filter((element) => !end.includes(element)) }
 }
 
-async function comes(lock: FencedLock, clock: ManualClock): Promise<FencedLease> {
+async function acquireAfterExpiry(lock: FencedLock, clock: ManualClock): Promise<FencedLease> {
   clock.block(LEASE_MS)
   const lease = await lock.tryAcquire({ leaseTime: LEASE_MS })
   if (lease === null) throw new Error('The lease of holder A has not expired')
@@ -164,13 +164,13 @@ async function comes(lock: FencedLock, clock: ManualClock): Promise<FencedLease>
 
 const PROTECTIONS = {
   'lock only': (key: string) => plain(key, false),
-  'and the lease asked before the write': (key: string) => plain(key, true),
-  'and a fence on writes': fencedOnWrite,
-  'and the fence sealed by reads': sealedOnRead,
+  'lock and lease check': (key: string) => plain(key, true),
+  'lock, lease check and fenced writes': fencedOnWrite,
+  'lock, lease check, fenced reads and writes': fencedOnReadAndWrite,
 } satisfies Record<string, (key: string) => Protection>
 
 describe('a read-modify-write whose first holder outlives its lease', () => {
-  const orders = merges(FIRST, SECOND)
+  const orders = interleavings(FIRST, SECOND)
 
   test('loses no acknowledged write in any interleaving only if both reads and writes are fenced', async () => {
     const losses: Record<string, number> = {}
@@ -189,14 +189,14 @@ describe('a read-modify-write whose first holder outlives its lease', () => {
     // below.
     expect(losses).toEqual({
       'lock only': 15,
-      'and the lease asked before the write': 2,
-      'and a fence on writes': 1,
-      'and the fence sealed by reads': 0,
+      'lock and lease check': 2,
+      'lock, lease check and fenced writes': 1,
+      'lock, lease check, fenced reads and writes': 0,
     })
   })
 
   // A writes after B has read but before B writes. If only writes are fenced, the store has not yet seen B's token.
-  const losing: readonly Step[] = ['A reads', 'A checks', 'B comes', 'B reads', 'A writes', 'B writes']
+  const losing: readonly Step[] = ['A reads', 'A checks', 'B acquires', 'B reads', 'A writes', 'B writes']
 
   test("loses the stale holder's acknowledged write if only writes are fenced", async () => {
     expect(await play(losing, fencedOnWrite)).toEqual({
@@ -207,6 +207,10 @@ describe('a read-modify-write whose first holder outlives its lease', () => {
   })
 
   test("has the stale holder's write refused if reads are fenced too", async () => {
-    expect(await play(losing, sealedOnRead)).toEqual({ acknowledged: ['b'], refused: ['a'], lost: [] })
+    expect(await play(losing, fencedOnReadAndWrite)).toEqual({
+      acknowledged: ['b'],
+      refused: ['a'],
+      lost: [],
+    })
   })
 })

@@ -121,9 +121,9 @@ describe.for(VARIANTS)('a RedisGuard value over $name', (variant) => {
     ['a hash with a value and no token', ['HSET'], ['value', 'theirs']],
   ] as const)(
     'rejects with HOLDFAST_WRONG_TYPE and changes nothing if the key holds %s',
-    async ([, [command], words]) => {
+    async ([, [command], args]) => {
       const { key, value } = make()
-      await peer.command(command, key, ...words)
+      await peer.command(command, key, ...args)
       const before = await peer.command('DUMP', key)
       for (const access of [() => value.read(9), () => value.write(9, 'ours'), () => value.remove(9)])
         await expect(access()).rejects.toMatchObject({ code: 'HOLDFAST_WRONG_TYPE', key })
@@ -187,10 +187,10 @@ describe.for(VARIANTS)('a RedisGuard value over $name', (variant) => {
     const unsent = async () => ((await refused()) as { outcome?: unknown }).outcome === 'not-applied'
     await eventually(unsent, 'a write is rejected without being sent')
     await down.start()
-    const patient = new RedisGuard(other.raw as object, { commandTimeout: 20_000 })
-    expect(await patient.value('x').read(1)).toBeNull()
+    const longTimeoutGuard = new RedisGuard(other.raw as object, { commandTimeout: 20_000 })
+    expect(await longTimeoutGuard.value('x').read(1)).toBeNull()
     await own.close()
-    await patient.close()
+    await longTimeoutGuard.close()
     other.destroy()
     await down.stop()
   })

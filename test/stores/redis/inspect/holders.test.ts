@@ -24,12 +24,12 @@ const nothing = (): void => undefined
 
 let server: RedisServer
 let stores = 0
-const ends: (() => unknown)[] = []
+const cleanups: (() => unknown)[] = []
 beforeAll(async () => {
   server = await startRedis()
 })
 afterEach(async () => {
-  for (const end of ends.splice(0).reverse()) await end()
+  for (const end of cleanups.splice(0).reverse()) await end()
   await server.send('FLUSHALL')
 })
 afterAll(() => server.stop())
@@ -41,7 +41,7 @@ const STORES: Readonly<Record<string, () => Open>> = {
   redis: () => (options) => {
     const client = new Redis({ host: '127.0.0.1', port: server.port })
     const holdfast = new Holdfast(client, options)
-    ends.push(async () => {
+    cleanups.push(async () => {
       await holdfast.close({ drain: 0 })
       client.disconnect()
     })
@@ -51,13 +51,13 @@ const STORES: Readonly<Record<string, () => Open>> = {
     const address = `memory:look-${String((stores += 1))}`
     return async (options) => {
       const holdfast = await Holdfast.connect(address, options)
-      ends.push(() => holdfast.close({ drain: 0 }))
+      cleanups.push(() => holdfast.close({ drain: 0 }))
       return holdfast
     }
   },
 }
 
-async function all(holdfast: Holdfast, options?: LocksOptions): Promise<LockInUse[]> {
+async function listLocks(holdfast: Holdfast, options?: LocksOptions): Promise<LockInUse[]> {
   const found: LockInUse[] = []
   for await (const lock of holdfast.locks(options)) found.push(lock)
   return found.sort((one, other) => (one.name < other.name ? -1 : 1))
@@ -107,11 +107,11 @@ describe.each(Object.keys(STORES))('inspecting locks on the %s store', (store) =
       void lock.acquire().catch(() => undefined)
     }
     await eventually(async () => {
-      const [fair, lock, permits] = await all(other, { pattern: 'a:[lfp]*' })
-      const told = permits?.holders.every((holder) => holder.process !== undefined)
-      return told === true && fair?.queue[0]?.since !== undefined && lock?.queue.length === 1
+      const [fair, lock, permits] = await listLocks(other, { pattern: 'a:[lfp]*' })
+      const reported = permits?.holders.every((holder) => holder.process !== undefined)
+      return reported === true && fair?.queue[0]?.since !== undefined && lock?.queue.length === 1
     }, 'both waiters and the permit holder are published')
-    const found = await all(other, { pattern: 'a:*' })
+    const found = await listLocks(other, { pattern: 'a:*' })
     expect(found.map(({ name, type }) => [name, type])).toEqual([
       ['a:fair', 'fairLock'],
       ['a:lock', 'lock'],
@@ -133,8 +133,8 @@ describe.each(Object.keys(STORES))('inspecting locks on the %s store', (store) =
     const [one, other] = [await make({ keyPrefix: 'one*:' }), await make()]
     await one.lock('x').acquire()
     await other.lock('one: x').acquire()
-    expect((await all(one)).map(({ name }) => name)).toEqual(['x'])
-    expect((await all(other)).map(({ name }) => name)).toEqual(['one*:x', 'one: x'])
+    expect((await listLocks(one)).map(({ name }) => name)).toEqual(['x'])
+    expect((await listLocks(other)).map(({ name }) => name)).toEqual(['one*:x', 'one: x'])
   })
 
   it('locks() finds an exact name with escaped glob characters without scanning for locks', async () => {
@@ -143,11 +143,11 @@ describe.each(Object.keys(STORES))('inspecting locks on the %s store', (store) =
     const name = 'orders[42]?*'
     for (const each of [name, 'orders4??']) await holdfast.lock(each).acquire()
     const scans = await scansOf(store)
-    const found = await all(holdfast, { pattern: name.replace(/[\\*?[\]]/g, '\\$&') })
+    const found = await listLocks(holdfast, { pattern: name.replace(/[\\*?[\]]/g, '\\$&') })
     expect(found.map((lock) => lock.name)).toEqual([name])
     // The only scan allowed is the one for presence records.
     expect((await scansOf(store)) - scans).toBeLessThanOrEqual(1)
-    expect(await all(holdfast, { pattern: 'orders' })).toEqual([])
+    expect(await listLocks(holdfast, { pattern: 'orders' })).toEqual([])
   })
 
   it('locks() lists up to 100 waiters of a crowded lock and still lists the waiters of another', async () => {
@@ -156,7 +156,7 @@ describe.each(Object.keys(STORES))('inspecting locks on the %s store', (store) =
     for (const name of ['crowded', 'quiet']) await one.lock(name).acquire()
     const names = [...Array.from({ length: 120 }, () => 'crowded'), 'quiet', 'quiet']
     for (const name of names) void other.lock(name).acquire({ waitTime: 20_000 }).catch(nothing)
-    const queues = async (): Promise<LockInUse['queue'][]> => (await all(one)).map(({ queue }) => queue)
+    const queues = async (): Promise<LockInUse['queue'][]> => (await listLocks(one)).map(({ queue }) => queue)
     await eventually(async () => (await queues())[1]?.length === 2, 'both waiters are published')
     const [crowded, quiet] = await queues()
     expect(crowded).toHaveLength(100)
@@ -169,7 +169,7 @@ describe.each(Object.keys(STORES))('inspecting locks on the %s store', (store) =
     const [one, other] = [await make(), await make()]
     await one.lock('a').acquire()
     await one.leader('b').campaign()
-    const kinds = async () => (await all(other)).flatMap(({ holders }) => holders[0]?.acquiredAs ?? [])
+    const kinds = async () => (await listLocks(other)).flatMap(({ holders }) => holders[0]?.acquiredAs ?? [])
     await eventually(async () => (await kinds()).length === 2, 'both holds are published')
     expect(await kinds()).toEqual(['lock', 'leader'])
   })
@@ -238,10 +238,10 @@ describe('holder information on Redis', () => {
   it('has control characters in an owner ID replaced in errors and warnings', async () => {
     const open = STORES['redis']?.() as Open
     const holdfast = await open({ longWait: 100 })
-    const told: string[] = []
-    const hear = (message: unknown): void => void told.push((message as DiagnosisEvent).message)
-    subscribe('holdfast:diagnosis', hear)
-    ends.push(() => unsubscribe('holdfast:diagnosis', hear))
+    const reported: string[] = []
+    const onDiagnosis = (message: unknown): void => void reported.push((message as DiagnosisEvent).message)
+    subscribe('holdfast:diagnosis', onDiagnosis)
+    cleanups.push(() => unsubscribe('holdfast:diagnosis', onDiagnosis))
     const owner = 'cron\x1b[2J\nERROR \u202e'
     await server.send('SET', 'theirs', owner)
     const waiting = holdfast.mutex('theirs').acquire({ waitTime: 1_000 })
@@ -249,7 +249,7 @@ describe('holder information on Redis', () => {
       holder: owner,
       message: expect.stringContaining('held by cron?[2J?ERROR ? (no TTL)') as string,
     })
-    expect(told).toContainEqual(expect.stringContaining('held by cron?[2J?ERROR ? (no TTL)'))
+    expect(reported).toContainEqual(expect.stringContaining('held by cron?[2J?ERROR ? (no TTL)'))
   })
 
   it('is optional: locks work if the ACL denies presence records', async () => {
@@ -286,7 +286,7 @@ describe('inspecting locks on Redis', () => {
     const holdfast = new Holdfast(client)
     try {
       await holdfast.lock('app:mine').acquire()
-      expect((await all(holdfast)).map(({ name }) => name)).toEqual(['app:mine'])
+      expect((await listLocks(holdfast)).map(({ name }) => name)).toEqual(['app:mine'])
     } finally {
       await holdfast.close({ drain: 0 })
       client.disconnect()
@@ -302,10 +302,10 @@ describe('inspecting locks on Redis', () => {
     const holdfast = new Holdfast(client)
     try {
       const holders = [{ owner, process: { name: 'billing' } }]
-      expect(await all(holdfast, { pattern: 'app:x' })).toMatchObject([{ name: 'app:x', holders }])
-      await expect(all(holdfast, { pattern: 'app:*' })).rejects.toThrow(/permission/)
+      expect(await listLocks(holdfast, { pattern: 'app:x' })).toMatchObject([{ name: 'app:x', holders }])
+      await expect(listLocks(holdfast, { pattern: 'app:*' })).rejects.toThrow(/permission/)
       await server.send('ACL', 'SETUSER', 'one', '-type')
-      await expect(all(holdfast, { pattern: 'app:x' })).rejects.toThrow(UnavailableError)
+      await expect(listLocks(holdfast, { pattern: 'app:x' })).rejects.toThrow(UnavailableError)
     } finally {
       await holdfast.close({ drain: 0 })
       client.disconnect()
@@ -316,10 +316,10 @@ describe('inspecting locks on Redis', () => {
     const open = STORES['redis']?.() as Open
     const holdfast = await open()
     await Promise.all(Array.from({ length: 30 }, (_, i) => holdfast.lock(`many:${String(i)}`).acquire()))
-    const looking = (async () => {
+    const listing = (async () => {
       for await (const { name } of holdfast.locks()) if (name !== '') await holdfast.close({ drain: 0 })
     })()
-    await expect(looking).rejects.toThrow(ClosedError)
+    await expect(listing).rejects.toThrow(ClosedError)
     const other = await open({ commandTimeout: 60_000 })
     await other.lock('x').using(() => undefined)
     await server.send('CLIENT', 'PAUSE', '4000', 'ALL')

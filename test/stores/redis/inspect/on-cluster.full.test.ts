@@ -12,7 +12,7 @@ beforeAll(async () => {
 afterAll(() => cluster[Symbol.asyncDispose]())
 
 /** Returns one name of the form `job:N` for each primary. */
-async function oneOfEach(): Promise<readonly string[]> {
+async function oneNamePerPrimary(): Promise<readonly string[]> {
   const names = new Map<unknown, string>()
   for (let i = 0; names.size < cluster.nodes.length; i += 1) {
     const name = `job:${String(i)}`
@@ -27,7 +27,7 @@ it.each(Object.keys(CLUSTER_CLIENTS))(
   async (client) => {
     await using one = await member(client, cluster.port, { identity: { name: 'billing' } })
     await using other = await member(client, cluster.port, { identity: { name: 'reports' } })
-    const names = await oneOfEach()
+    const names = await oneNamePerPrimary()
     const leases = await Promise.all(names.map((name) => one.holdfast.lock(name).acquire()))
     const found: LockInUse[] = []
     for await (const lock of other.holdfast.locks({ pattern: 'job:*' })) found.push(lock)

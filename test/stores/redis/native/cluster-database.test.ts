@@ -9,7 +9,7 @@ import { freePort } from '../../../support/ports.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
 
 /** Starts a single-node cluster. */
-async function startOne(args: readonly string[]): Promise<RedisServer> {
+async function startSingleNodeCluster(args: readonly string[]): Promise<RedisServer> {
   const own = ['--cluster-enabled', 'yes', '--cluster-announce-ip', '127.0.0.1']
   const server = await startRedis({ args: [...own, '--cluster-port', String(await freePort()), ...args] })
   await server.send('CLUSTER', 'ADDSLOTSRANGE', 0, 16_383)
@@ -19,7 +19,7 @@ async function startOne(args: readonly string[]): Promise<RedisServer> {
   return server
 }
 
-async function hasSeveral(): Promise<boolean> {
+async function supportsClusterDatabases(): Promise<boolean> {
   await using server = await startRedis()
   return (await findCompareAndDelete((...words) => server.send(...words))) === 'delifeq'
 }
@@ -27,8 +27,8 @@ async function hasSeveral(): Promise<boolean> {
 test.each(['redis', '@valkey/valkey-glide'])(
   '%s uses the cluster database named in the URL, or fails to connect if the server has only one',
   async (library) => {
-    const several = await hasSeveral()
-    await using server = await startOne(several ? ['--cluster-databases', '3'] : [])
+    const several = await supportsClusterDatabases()
+    await using server = await startSingleNodeCluster(several ? ['--cluster-databases', '3'] : [])
     const find = async (name: string): Promise<unknown> =>
       name === library ? ((await import(library)) as unknown) : undefined
     const connecting = connectTo(`redis+cluster://127.0.0.1:${String(server.port)}/2`, 600_000, find)

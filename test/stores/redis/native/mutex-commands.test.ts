@@ -10,17 +10,17 @@ import { eventually } from '../../../support/eventually.js'
 import { findCompareAndDelete } from '../../../support/native-commands.js'
 
 /** Returns a mutex whose Holdfast has already detected the native commands. */
-async function ready(scene: Scene, name: string, client?: object): Promise<Mutex> {
+async function nativeMutex(scene: Scene, name: string, client?: object): Promise<Mutex> {
   const mutex = scene.holdfast({}, client).mutex(name)
   await eventually(async () => {
     await (await mutex.acquire()).release()
-    return (await forms(scene)).deletes > 0
+    return (await commandCounts(scene)).deletes > 0
   }, 'the native commands are in use')
   await scene.forgetCalls()
   return mutex
 }
 
-async function forms(scene: Scene): Promise<{ deletes: number; sets: number; scripts: number }> {
+async function commandCounts(scene: Scene): Promise<{ deletes: number; sets: number; scripts: number }> {
   const calls = await scene.calls()
   const of = (...names: readonly string[]): number =>
     names.reduce((sum, name) => sum + (calls.get(name) ?? 0), 0)
@@ -29,27 +29,27 @@ async function forms(scene: Scene): Promise<{ deletes: number; sets: number; scr
 
 test('a native mutex release sends one delete command and a message, and runs no script', async () => {
   await using scene = await openScene()
-  const mutex = await ready(scene, 'm')
-  const heard: string[] = []
+  const mutex = await nativeMutex(scene, 'm')
+  const messages: string[] = []
   const listener = scene.ioredis()
-  listener.on('message', (channel, payload) => heard.push(`${channel} ${payload}`))
+  listener.on('message', (channel, payload) => messages.push(`${channel} ${payload}`))
   await listener.subscribe('holdfast_mutex__channel:{m}')
   const lease = await mutex.acquire()
   await scene.forgetCalls()
   expect(await lease.release()).toBe('released')
-  expect(await forms(scene)).toEqual({ deletes: 1, sets: 0, scripts: 0 })
+  expect(await commandCounts(scene)).toEqual({ deletes: 1, sets: 0, scripts: 0 })
   expect(await scene.command('EXISTS', 'm')).toBe(0)
-  await eventually(() => heard.length > 0, 'the release message has arrived')
-  expect(heard).toEqual(['holdfast_mutex__channel:{m} 0'])
+  await eventually(() => messages.length > 0, 'the release message has arrived')
+  expect(messages).toEqual(['holdfast_mutex__channel:{m} 0'])
 })
 
 test('a native mutex release sets the remaining minimum hold with one SET', async () => {
   await using scene = await openScene()
-  const mutex = await ready(scene, 'm')
+  const mutex = await nativeMutex(scene, 'm')
   const lease = await mutex.acquire({ minHold: 60_000 })
   await scene.forgetCalls()
   expect(await lease.release()).toBe('released')
-  expect(await forms(scene)).toEqual({ deletes: 0, sets: 1, scripts: 0 })
+  expect(await commandCounts(scene)).toEqual({ deletes: 0, sets: 1, scripts: 0 })
   expect(await scene.command('GET', 'm')).toBe(`${lease.owner}:0`)
   expect(await scene.command('PTTL', 'm')).toBeGreaterThan(50_000)
   expect(await mutex.tryAcquire()).toBeNull()
@@ -57,13 +57,13 @@ test('a native mutex release sets the remaining minimum hold with one SET', asyn
 
 test('a native mutex forceRelease() reads the holder by script and deletes it with one command', async () => {
   await using scene = await openScene()
-  const mutex = await ready(scene, 'm')
+  const mutex = await nativeMutex(scene, 'm')
   await mutex.acquire()
   // Load the inspect script first, so that the call below counts as one script.
   await mutex.isLocked()
   await scene.forgetCalls()
   expect(await mutex.forceRelease()).toBe(true)
-  expect(await forms(scene)).toEqual({ deletes: 1, sets: 0, scripts: 1 })
+  expect(await commandCounts(scene)).toEqual({ deletes: 1, sets: 0, scripts: 1 })
   expect(await scene.command('EXISTS', 'm')).toBe(0)
 })
 
@@ -81,7 +81,7 @@ describe('a native mutex release', () => {
     ],
   ])('changes nothing if the key %s, and returns %s', async (_, outcome, happen) => {
     await using scene = await openScene()
-    const mutex = await ready(scene, 'm')
+    const mutex = await nativeMutex(scene, 'm')
     const lease = await mutex.acquire()
     await happen(scene)
     const before = await scene.command('DUMP', 'm')
@@ -96,7 +96,7 @@ test('a mutex keeps using the native commands after a key of another type causes
   const both = [holdfast.mutex('m'), holdfast.mutex('n')] as const
   await eventually(async () => {
     await (await both[0].acquire()).release()
-    return (await forms(scene)).deletes > 0
+    return (await commandCounts(scene)).deletes > 0
   }, 'the native commands are in use')
   const [lease, other] = [await both[0].acquire(), await both[1].acquire()]
   await scene.command('DEL', 'm')
@@ -104,12 +104,12 @@ test('a mutex keeps using the native commands after a key of another type causes
   expect(await lease.release()).toBe('stolen')
   await scene.forgetCalls()
   expect(await other.release()).toBe('released')
-  expect(await forms(scene)).toEqual({ deletes: 1, sets: 0, scripts: 0 })
+  expect(await commandCounts(scene)).toEqual({ deletes: 1, sets: 0, scripts: 0 })
 })
 
 test('a native mutex release with a minimum hold does not overwrite another owner', async () => {
   await using scene = await openScene()
-  const mutex = await ready(scene, 'm')
+  const mutex = await nativeMutex(scene, 'm')
   const lease = await mutex.acquire({ minHold: 60_000 })
   await scene.command('SET', 'm', 'theirs')
   expect(await lease.release()).toBe('stolen')
@@ -137,7 +137,7 @@ test('a mutex falls back to Lua after one ACL refusal of the native command', as
 test('a native mutex release frees the key and returns `released` or `unknown` if its reply is lost', async () => {
   await using scene = await openScene()
   const proxy = await scene.proxy()
-  const mutex = await ready(scene, 'm', scene.ioredis({ port: proxy.port }))
+  const mutex = await nativeMutex(scene, 'm', scene.ioredis({ port: proxy.port }))
   const lease = await mutex.acquire()
   proxy.dropReply(/^(DELIFEQ|DELEX)/, 1)
   expect(['released', 'unknown']).toContain(await lease.release())
@@ -147,7 +147,7 @@ test('a native mutex release frees the key and returns `released` or `unknown` i
 
 test('a native mutex release succeeds when the server is out of memory', async () => {
   await using scene = await openScene()
-  const mutex = await ready(scene, 'm')
+  const mutex = await nativeMutex(scene, 'm')
   const lease = await mutex.acquire({ minHold: 60_000 })
   const second = await scene.holdfast().mutex('n').acquire()
   await scene.command('CONFIG', 'SET', 'maxmemory', '1')
@@ -158,7 +158,7 @@ test('a native mutex release succeeds when the server is out of memory', async (
 
 test('a native mutex release wakes a waiter in another instance', async () => {
   await using scene = await openScene()
-  const mutex = await ready(scene, 'm')
+  const mutex = await nativeMutex(scene, 'm')
   const other = scene.holdfast()
   const lease = await mutex.acquire()
   const woken = scene.hear('holdfast:wakeup')

@@ -2,7 +2,7 @@
 import type { ReplicationOptions } from 'holdfast'
 import { expect, test } from 'vitest'
 import { IOREDIS_6, NODE_REDIS_6 } from '../clients/variants.js'
-import { codesIn, found, member } from '../doctor/fixture.js'
+import { codesIn, findingsWithCode, openInstance } from '../doctor/fixture.js'
 import { eventually } from '../../../support/eventually.js'
 import { waitForReplicas } from '../../../support/replicas.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
@@ -29,7 +29,7 @@ async function copies(primary: RedisServer): Promise<void> {
 }
 
 async function takes(primary: RedisServer, replication: ReplicationOptions | undefined): Promise<void> {
-  await using one = await member(IOREDIS_6, primary.port, { replication })
+  await using one = await openInstance(IOREDIS_6, primary.port, { replication })
   const lease = await one.holdfast.lock('orders').acquire({ waitTime: 20_000 })
   expect(await lease.release()).toBe('released')
 }
@@ -74,7 +74,7 @@ test(
     await using primary = await startSlow()
     await using replica = await follow(primary)
     await waitForReplicas(primary, 1)
-    await using one = await member(NODE_REDIS_6, primary.port)
+    await using one = await openInstance(NODE_REDIS_6, primary.port)
     const lock = one.holdfast.lock('orders')
     await lock.using(() => undefined)
     await primary.send('CONFIG', 'SET', 'rdb-key-save-delay', ENDLESS)
@@ -92,12 +92,12 @@ test(
     await primary.send('CONFIG', 'SET', 'rdb-key-save-delay', ENDLESS)
     await using replica = await follow(primary)
     await copies(primary)
-    await using one = await member(IOREDIS_6, primary.port, { replication: { acks: 1, timeout: 100 } })
+    await using one = await openInstance(IOREDIS_6, primary.port, { replication: { acks: 1, timeout: 100 } })
     await expect(one.holdfast.lock('orders').tryAcquire()).rejects.toMatchObject({ acks: 0, wanted: 1 })
     const report = await one.holdfast.doctor()
     expect(codesIn(report)).not.toContain('no-replica')
-    expect(found(report, 'replication-unmet')[0]?.what).toMatch(/asks for 1 replicas, and 0 /)
-    expect(found(report, 'replica-behind')[0]?.what).toContain(String(replica.port))
+    expect(findingsWithCode(report, 'replication-unmet')[0]?.what).toMatch(/asks for 1 replicas, and 0 /)
+    expect(findingsWithCode(report, 'replica-behind')[0]?.what).toContain(String(replica.port))
   },
   LONG,
 )

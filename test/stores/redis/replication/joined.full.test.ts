@@ -3,7 +3,7 @@ import type { Holdfast } from 'holdfast'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import { VALKEY_GLIDE_2, IOREDIS_6, NODE_REDIS_6 } from '../clients/variants.js'
-import { member } from '../doctor/fixture.js'
+import { openInstance } from '../doctor/fixture.js'
 import { eventually } from '../../../support/eventually.js'
 import { startProxy } from '../../../support/proxy.js'
 import { waitForReplicas } from '../../../support/replicas.js'
@@ -50,7 +50,7 @@ test.each([IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2])(
   'over $name the first grant after that waits for it, and is one grant',
   async (variant) => {
     await using primary = await startRedis({ args: ['--repl-diskless-sync-delay', '0'] })
-    const members = await Promise.all(Object.keys(OBJECTS).map(() => member(variant, primary.port)))
+    const members = await Promise.all(Object.keys(OBJECTS).map(() => openInstance(variant, primary.port)))
     // They have counted none.
     for (const { holdfast } of members) await holdfast.lock('before').using(() => undefined)
     await using replica = await joined(primary)
@@ -74,7 +74,7 @@ test(
   'a grant that it has not heard of is none',
   async () => {
     await using primary = await startRedis({ args: ['--repl-diskless-sync-delay', '0'] })
-    await using one = await member(IOREDIS_6, primary.port, { replication: { timeout: 100 } })
+    await using one = await openInstance(IOREDIS_6, primary.port, { replication: { timeout: 100 } })
     const lock = one.holdfast.lock('nightly')
     await lock.using(() => undefined)
     await using replica = await joined(primary)
@@ -93,7 +93,7 @@ test(
   async () => {
     await using primary = await startRedis({ args: ['--repl-diskless-sync-delay', '0'] })
     const proxy = await startProxy({ port: primary.port })
-    await using one = await member(IOREDIS_6, proxy.port)
+    await using one = await openInstance(IOREDIS_6, proxy.port)
     const lock = one.holdfast.lock('nightly')
     await lock.using(() => undefined)
     await using replica = await joined(primary)

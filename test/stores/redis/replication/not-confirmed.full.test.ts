@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest'
 import type { ReplicationOptions } from 'holdfast'
 import { IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2, type Variant } from '../clients/variants.js'
-import { member } from '../doctor/fixture.js'
+import { openInstance } from '../doctor/fixture.js'
 import { eventually } from '../../../support/eventually.js'
 import { startProxy, type Proxy } from '../../../support/proxy.js'
 import type { Request } from '../../../support/proxy-rules.js'
@@ -60,7 +60,7 @@ test.each(CASES)(
     const { primary } = servers
     const [replica] = servers.replicas
     using proxy = await startProxy({ port: primary.port })
-    await using one = await member(variant, proxy.port, { ...PATIENT, replication })
+    await using one = await openInstance(variant, proxy.port, { ...PATIENT, replication })
     await one.holdfast.lock('warm').using(() => undefined)
     const answers: string[] = []
     proxy.holdReplies(({ request, value }) => {
@@ -96,7 +96,7 @@ test('how many replicas a demoted primary has says nothing of the one that takes
   using proxy = await startProxy({ port: primary.port })
   await next.send('REPLICAOF', 'NO', 'ONE')
   await primary.send('REPLICAOF', '127.0.0.1', String(next.port))
-  await using one = await member(IOREDIS_6, proxy.port)
+  await using one = await openInstance(IOREDIS_6, proxy.port)
   const acquiring = one.holdfast.lock('orders').acquire({ waitTime: 60_000 })
   const asks = ({ argv }: Request): boolean => argv[1] === 'replication'
   await eventually(() => proxy.count(asks) > 0, 'the old one is asked for its replicas')
@@ -125,9 +125,9 @@ test.each<readonly [what: string, variant: Variant, args: readonly string[]]>([
     String(await primary.send('INFO', 'replication')).includes('state=online')
   await eventually(online, `a replica at ${String(replica.port)} in step`)
   if (args.length === 0) await primary.send('ACL', 'SETUSER', 'default', '-wait')
-  await using soft = await member(variant, primary.port)
+  await using soft = await openInstance(variant, primary.port)
   expect(await (await soft.holdfast.lock('orders').acquire()).release()).toBe('released')
-  await using hard = await member(variant, primary.port, { replication: { acks: 1 } })
+  await using hard = await openInstance(variant, primary.port, { replication: { acks: 1 } })
   await expect(hard.holdfast.lock('orders').acquire({ waitTime: 60_000 })).rejects.toMatchObject({
     code: 'HOLDFAST_REPLICATION',
     cause: { message: expect.stringMatching(/NOPERM|PermissionDenied|unknown command/i) as unknown },

@@ -18,11 +18,11 @@ export const OTHER = '1c6e9b0a-0d7c-4f55-8a56-0f6c1f1f2f3f:4503599627370497'
 
 export const LOCK = 'orders:42'
 export const LOCK_CHANNEL = 'redisson_lock__channel:{orders:42}'
-export const DEAD = `redisson_unlock_latch:{orders:42}:${OWNER}`
+export const TOMBSTONE_KEY = `redisson_unlock_latch:{orders:42}:${OWNER}`
 
 export const MUTEX = 'report'
 export const MUTEX_CHANNEL = 'holdfast_mutex__channel:{report}'
-export const MUTEX_DEAD = `holdfast_mutex_tombstone:{report}:${OWNER}`
+export const MUTEX_TOMBSTONE_KEY = `holdfast_mutex_tombstone:{report}:${OWNER}`
 
 /** The arguments of a first attempt on an object without a reservation. */
 export const UNRESERVED = { reservation: 'redisson_unlock_latch:{orders:42}:reservation', waitedMs: 0 }
@@ -32,7 +32,7 @@ export const unlocked: Message = { channel: LOCK_CHANNEL, payload: '0' }
 export const mutexUnlocked: Message = { channel: MUTEX_CHANNEL, payload: '0' }
 
 /** A tombstone with a TTL of 60 s. */
-export const dead: Entry = text('1', 60_000)
+export const tombstoneEntry: Entry = text('1', 60_000)
 
 /** Builds arguments for the lock scripts, with defaults. */
 export const locks = {

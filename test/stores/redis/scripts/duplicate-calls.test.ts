@@ -2,42 +2,42 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import * as scripts from '../../../../src/stores/redis/scripts.js'
 import type { ScriptDefinition } from '../../../../src/stores/redis/script.js'
-import { hash, Stage, text, type Step } from './fixture.js'
+import { hash, ScriptFixture, text, type Step } from './fixture.js'
 import {
-  DEAD,
+  TOMBSTONE_KEY,
   LOCK as lock,
   MUTEX as mutex,
-  MUTEX_DEAD,
+  MUTEX_TOMBSTONE_KEY,
   OTHER,
   OWNER,
-  dead,
+  tombstoneEntry,
   locks,
   mutexes,
   unlocked,
 } from './arguments.js'
 
-let stage: Stage
+let fixture: ScriptFixture
 
 beforeAll(async () => {
-  stage = await Stage.open()
+  fixture = await ScriptFixture.open()
 })
-afterAll(() => stage[Symbol.asyncDispose]())
-beforeEach(() => stage.clear())
+afterAll(() => fixture[Symbol.asyncDispose]())
+beforeEach(() => fixture.clear())
 
 const acquire = (count: number, owner = OWNER): Promise<Step<scripts.LockAcquireReply>> =>
-  stage.run(scripts.lockAcquire, locks.acquire({ count, owner }))
+  fixture.run(scripts.lockAcquire, locks.acquire({ count, owner }))
 const leave = (count: number): Promise<Step<scripts.LockLeaveReply>> =>
-  stage.run(scripts.lockLeave, { lock, owner: OWNER, count })
+  fixture.run(scripts.lockLeave, { lock, owner: OWNER, count })
 const release = (args: Partial<scripts.LockReleaseArgs> = {}): Promise<Step<scripts.LockReleaseReply>> =>
-  stage.run(scripts.lockRelease, locks.release(args))
+  fixture.run(scripts.lockRelease, locks.release(args))
 
 /** Runs a script twice and asserts that the second run changes no key. */
 async function twice<A, R>(
   definition: ScriptDefinition<A, R>,
   args: A,
 ): Promise<readonly [Step<R>, Step<R>]> {
-  const first = await stage.run(definition, args)
-  const second = await stage.run(definition, args)
+  const first = await fixture.run(definition, args)
+  const second = await fixture.run(definition, args)
   expect(second.keys).toEqual(first.keys)
   return [first, second]
 }
@@ -69,15 +69,15 @@ describe('a lock script that runs twice', () => {
     const [first, second] = await twice(scripts.lockRelease, locks.release({ tombstoneMs: 60_000 }))
     expect([first.reply, second.reply]).toEqual([{ outcome: 'released' }, { outcome: 'gone' }])
     expect([first.messages, second.messages]).toEqual([[unlocked], []])
-    expect(second.keys).toEqual({ [DEAD]: dead })
+    expect(second.keys).toEqual({ [TOMBSTONE_KEY]: tombstoneEntry })
   })
 
   test('release with a minimum hold leaves the same remaining TTL', async () => {
     await acquire(1)
     const options = { mayShorten: true }
     const args = locks.release({ keepMs: 5_000 })
-    await stage.run(scripts.lockRelease, args, options)
-    const second = await stage.run(scripts.lockRelease, args, options)
+    await fixture.run(scripts.lockRelease, args, options)
+    const second = await fixture.run(scripts.lockRelease, args, options)
     expect(second).toEqual({
       reply: { outcome: 'released' },
       keys: { [lock]: hash({ [`${OWNER}:0`]: '1' }, 5_000) },
@@ -87,12 +87,12 @@ describe('a lock script that runs twice', () => {
 
   test('release with a minimum hold is not undone by a late renewal or a late acquire', async () => {
     await acquire(1)
-    const rest = { [lock]: hash({ [`${OWNER}:0`]: '1' }, 5_000) }
-    await stage.run(scripts.lockRelease, locks.release({ keepMs: 5_000 }), { mayShorten: true })
-    const renewed = await stage.run(scripts.lockRenew, { locks: [lock], ttlMs: 60_000, owners: [OWNER] })
-    expect(renewed).toEqual({ reply: { results: [-1] }, keys: rest, messages: [] })
-    expect((await acquire(1)).keys).toEqual(rest)
-    const freed = await stage.run(scripts.lockRelease, locks.release())
+    const minHoldKeys = { [lock]: hash({ [`${OWNER}:0`]: '1' }, 5_000) }
+    await fixture.run(scripts.lockRelease, locks.release({ keepMs: 5_000 }), { mayShorten: true })
+    const renewed = await fixture.run(scripts.lockRenew, { locks: [lock], ttlMs: 60_000, owners: [OWNER] })
+    expect(renewed).toEqual({ reply: { results: [-1] }, keys: minHoldKeys, messages: [] })
+    expect((await acquire(1)).keys).toEqual(minHoldKeys)
+    const freed = await fixture.run(scripts.lockRelease, locks.release())
     expect(freed.keys).toEqual({})
   })
 
@@ -119,18 +119,18 @@ describe('a mutex script that runs twice', () => {
   })
 
   test('release returns `gone` the second time and publishes only once', async () => {
-    await stage.run(scripts.mutexAcquire, mutexes.acquire())
+    await fixture.run(scripts.mutexAcquire, mutexes.acquire())
     const [first, second] = await twice(scripts.mutexRelease, mutexes.release({ tombstoneMs: 60_000 }))
     expect([first.reply, second.reply]).toEqual([{ outcome: 'released' }, { outcome: 'gone' }])
     expect([first.messages.length, second.messages.length]).toEqual([1, 0])
-    expect(second.keys).toEqual({ [MUTEX_DEAD]: dead })
+    expect(second.keys).toEqual({ [MUTEX_TOMBSTONE_KEY]: tombstoneEntry })
   })
 
   test('release with a minimum hold leaves the same remaining TTL', async () => {
-    await stage.run(scripts.mutexAcquire, mutexes.acquire())
+    await fixture.run(scripts.mutexAcquire, mutexes.acquire())
     const args = mutexes.release({ keepMs: 5_000 })
-    await stage.run(scripts.mutexRelease, args, { mayShorten: true })
-    const second = await stage.run(scripts.mutexRelease, args, { mayShorten: true })
+    await fixture.run(scripts.mutexRelease, args, { mayShorten: true })
+    const second = await fixture.run(scripts.mutexRelease, args, { mayShorten: true })
     expect(second).toEqual({
       reply: { outcome: 'released' },
       keys: { [mutex]: text(`${OWNER}:0`, 5_000) },
@@ -139,25 +139,25 @@ describe('a mutex script that runs twice', () => {
   })
 
   test('release with a minimum hold is not undone by a late renewal or a late acquire', async () => {
-    await stage.run(scripts.mutexAcquire, mutexes.acquire())
-    const rest = { [mutex]: text(`${OWNER}:0`, 5_000) }
-    await stage.run(scripts.mutexRelease, mutexes.release({ keepMs: 5_000 }), { mayShorten: true })
+    await fixture.run(scripts.mutexAcquire, mutexes.acquire())
+    const minHoldKeys = { [mutex]: text(`${OWNER}:0`, 5_000) }
+    await fixture.run(scripts.mutexRelease, mutexes.release({ keepMs: 5_000 }), { mayShorten: true })
     const late = { mutexes: [mutex], ttlMs: 60_000, owners: [OWNER] }
-    const renewed = await stage.run(scripts.mutexRenew, late)
-    expect(renewed).toEqual({ reply: { results: [-1] }, keys: rest, messages: [] })
-    expect((await stage.run(scripts.mutexAcquire, mutexes.acquire())).keys).toEqual(rest)
-    expect((await stage.run(scripts.mutexRelease, mutexes.release())).keys).toEqual({})
+    const renewed = await fixture.run(scripts.mutexRenew, late)
+    expect(renewed).toEqual({ reply: { results: [-1] }, keys: minHoldKeys, messages: [] })
+    expect((await fixture.run(scripts.mutexAcquire, mutexes.acquire())).keys).toEqual(minHoldKeys)
+    expect((await fixture.run(scripts.mutexRelease, mutexes.release())).keys).toEqual({})
   })
 
   test('renew extends the TTL once', async () => {
-    await stage.run(scripts.mutexAcquire, mutexes.acquire())
+    await fixture.run(scripts.mutexAcquire, mutexes.acquire())
     const [, second] = await twice(scripts.mutexRenew, { mutexes: [mutex], ttlMs: 60_000, owners: [OWNER] })
     expect(second.reply).toEqual({ results: [1] })
     expect(second.keys).toEqual({ [mutex]: text(OWNER, 60_000) })
   })
 
   test('force returns `none` the second time and publishes only once', async () => {
-    await stage.run(scripts.mutexAcquire, mutexes.acquire())
+    await fixture.run(scripts.mutexAcquire, mutexes.acquire())
     const [first, second] = await twice(scripts.mutexForce, mutexes.force(OWNER))
     expect([first.reply, second.reply]).toEqual([{ outcome: 'freed' }, { outcome: 'none' }])
     expect([first.messages.length, second.messages.length]).toEqual([1, 0])
@@ -203,40 +203,44 @@ describe('a duplicate script call that arrives late', () => {
     const nothing = { keys: {}, messages: [] }
     expect(await leave(1)).toEqual({ reply: { outcome: 'gone' }, ...nothing })
     expect(await release()).toEqual({ reply: { outcome: 'gone' }, ...nothing })
-    const renewed = await stage.run(scripts.lockRenew, { locks: [lock], ttlMs: 60_000, owners: [OWNER] })
+    const renewed = await fixture.run(scripts.lockRenew, { locks: [lock], ttlMs: 60_000, owners: [OWNER] })
     expect(renewed).toEqual({ reply: { results: [0] }, ...nothing })
-    const forced = await stage.run(scripts.lockForce, locks.force([OWNER]))
+    const forced = await fixture.run(scripts.lockForce, locks.force([OWNER]))
     expect(forced).toEqual({ reply: { outcome: 'none' }, ...nothing })
   })
 
   test("no lock script changes the next owner's hold", async () => {
     await acquire(1)
     await release()
-    await stage.run(scripts.lockAcquire, locks.acquire({ owner: OTHER, leaseMs: 20_000 }))
+    await fixture.run(scripts.lockAcquire, locks.acquire({ owner: OTHER, leaseMs: 20_000 }))
     const untouched = { keys: { [lock]: hash({ [OTHER]: '1' }, 20_000) }, messages: [] }
     expect(await acquire(1)).toMatchObject({ reply: { outcome: 'busy' }, ...untouched })
     expect(await acquire(2)).toEqual({ reply: { outcome: 'lost' }, ...untouched })
     expect(await leave(1)).toEqual({ reply: { outcome: 'taken' }, ...untouched })
     expect(await release()).toEqual({ reply: { outcome: 'taken' }, ...untouched })
     expect(await release({ keepMs: 60_000 })).toEqual({ reply: { outcome: 'taken' }, ...untouched })
-    const renewed = await stage.run(scripts.lockRenew, { locks: [lock], ttlMs: 60_000, owners: [OWNER] })
+    const renewed = await fixture.run(scripts.lockRenew, { locks: [lock], ttlMs: 60_000, owners: [OWNER] })
     expect(renewed).toEqual({ reply: { results: [-1] }, ...untouched })
-    const forced = await stage.run(scripts.lockForce, locks.force([OWNER]))
+    const forced = await fixture.run(scripts.lockForce, locks.force([OWNER]))
     expect(forced).toEqual({ reply: { outcome: 'none' }, ...untouched })
   })
 
   test("no mutex script changes the next owner's hold", async () => {
-    await stage.run(scripts.mutexAcquire, mutexes.acquire({ owner: OTHER, leaseMs: 20_000 }))
+    await fixture.run(scripts.mutexAcquire, mutexes.acquire({ owner: OTHER, leaseMs: 20_000 }))
     const untouched = { keys: { [mutex]: text(OTHER, 20_000) }, messages: [] }
-    const acquired = await stage.run(scripts.mutexAcquire, mutexes.acquire({ leaseMs: 60_000 }))
+    const acquired = await fixture.run(scripts.mutexAcquire, mutexes.acquire({ leaseMs: 60_000 }))
     expect(acquired).toMatchObject({ reply: { outcome: 'busy' }, ...untouched })
     for (const keepMs of [0, 60_000]) {
-      const released = await stage.run(scripts.mutexRelease, mutexes.release({ keepMs }))
+      const released = await fixture.run(scripts.mutexRelease, mutexes.release({ keepMs }))
       expect(released).toEqual({ reply: { outcome: 'taken' }, ...untouched })
     }
-    const renewed = await stage.run(scripts.mutexRenew, { mutexes: [mutex], ttlMs: 60_000, owners: [OWNER] })
+    const renewed = await fixture.run(scripts.mutexRenew, {
+      mutexes: [mutex],
+      ttlMs: 60_000,
+      owners: [OWNER],
+    })
     expect(renewed).toEqual({ reply: { results: [-1] }, ...untouched })
-    const forced = await stage.run(scripts.mutexForce, mutexes.force(OWNER))
+    const forced = await fixture.run(scripts.mutexForce, mutexes.force(OWNER))
     expect(forced).toEqual({ reply: { outcome: 'none' }, ...untouched })
   })
 })
@@ -244,20 +248,24 @@ describe('a duplicate script call that arrives late', () => {
 describe('the tombstone that a release writes', () => {
   test('refuses an acquire by the same owner that arrives after the release', async () => {
     expect((await release({ tombstoneMs: 60_000 })).reply).toEqual({ outcome: 'gone' })
-    expect(await acquire(1)).toEqual({ reply: { outcome: 'dead' }, keys: { [DEAD]: dead }, messages: [] })
-    await stage.run(scripts.mutexRelease, mutexes.release({ tombstoneMs: 60_000 }))
-    const late = await stage.run(scripts.mutexAcquire, mutexes.acquire())
+    expect(await acquire(1)).toEqual({
+      reply: { outcome: 'dead' },
+      keys: { [TOMBSTONE_KEY]: tombstoneEntry },
+      messages: [],
+    })
+    await fixture.run(scripts.mutexRelease, mutexes.release({ tombstoneMs: 60_000 }))
+    const late = await fixture.run(scripts.mutexAcquire, mutexes.acquire())
     expect(late.reply).toEqual({ outcome: 'dead' })
-    expect(late.keys).toEqual({ [DEAD]: dead, [MUTEX_DEAD]: dead })
+    expect(late.keys).toEqual({ [TOMBSTONE_KEY]: tombstoneEntry, [MUTEX_TOMBSTONE_KEY]: tombstoneEntry })
   })
 
   test('does not block other owners', async () => {
     await release({ tombstoneMs: 60_000 })
     const { reply, keys } = await acquire(1, OTHER)
     expect(reply).toEqual({ outcome: 'granted' })
-    expect(keys).toEqual({ [DEAD]: dead, [lock]: hash({ [OTHER]: '1' }, 30_000) })
-    await stage.run(scripts.mutexRelease, mutexes.release({ tombstoneMs: 60_000 }))
-    const token = await stage.run(scripts.mutexAcquire, mutexes.acquire({ owner: OTHER }))
+    expect(keys).toEqual({ [TOMBSTONE_KEY]: tombstoneEntry, [lock]: hash({ [OTHER]: '1' }, 30_000) })
+    await fixture.run(scripts.mutexRelease, mutexes.release({ tombstoneMs: 60_000 }))
+    const token = await fixture.run(scripts.mutexAcquire, mutexes.acquire({ owner: OTHER }))
     expect(token.reply).toEqual({ outcome: 'granted' })
   })
 
@@ -266,7 +274,7 @@ describe('the tombstone that a release writes', () => {
     const step = await release({ tombstoneMs: 60_000 })
     expect(step).toEqual({
       reply: { outcome: 'taken' },
-      keys: { [DEAD]: dead, [lock]: hash({ [OTHER]: '1' }, 30_000) },
+      keys: { [TOMBSTONE_KEY]: tombstoneEntry, [lock]: hash({ [OTHER]: '1' }, 30_000) },
       messages: [],
     })
   })

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import * as scripts from '../../../../src/stores/redis/scripts.js'
 import { PeerFairLock } from '../../../compat/imitation/fair-lock.js'
-import { evaluate, hash, Stage, text, type Entry, type Step } from './fixture.js'
+import { evaluate, hash, ScriptFixture, text, type Entry, type Step } from './fixture.js'
 
 const CLIENT = '9b1deb4d-3b7d-4bad-9bdd-2b0d7b3dcb6d'
 const [A, B, C, D, E] = [1, 2, 3, 4, 5].map((i) => `${CLIENT}:${i}`) as [
@@ -19,22 +19,22 @@ const deadlines = 'redisson_lock_timeout:{orders:42}'
 const channel = 'redisson_lock__channel:{orders:42}'
 const START = 1_000_000
 
-let stage: Stage
+let fixture: ScriptFixture
 
 beforeAll(async () => {
-  stage = await Stage.open()
+  fixture = await ScriptFixture.open()
 })
-afterAll(() => stage[Symbol.asyncDispose]())
-beforeEach(() => stage.clear())
+afterAll(() => fixture[Symbol.asyncDispose]())
+beforeEach(() => fixture.clear())
 
 const keys = { lock, queue, deadlines }
-const spare = 'redisson_unlock_latch:{orders:42}:spare'
+const scratchKey = 'redisson_unlock_latch:{orders:42}:spare'
 const tombstoneOf = (owner: string) => `redisson_unlock_latch:{orders:42}:${owner}`
 const toHead = (owner: string) => ({ channel: `${channel}:${owner}`, payload: '0' })
 const toAll = { channel, payload: '0' }
-const told = { channel, publish: 'PUBLISH' }
+const publishArgs = { channel, publish: 'PUBLISH' }
 /** The expected queue and deadline keys for these waiters, in order. */
-const standing = (scores: Readonly<Record<string, number>>): Record<string, Entry> => {
+const queueKeys = (scores: Readonly<Record<string, number>>): Record<string, Entry> => {
   const strings = Object.fromEntries(Object.entries(scores).map(([owner, ms]) => [owner, String(ms)]))
   return {
     [queue]: { type: 'list', value: Object.keys(scores), ttl: 'none' },
@@ -47,38 +47,54 @@ type Abandon = Partial<scripts.FairAbandonArgs>
 type Release = Partial<scripts.FairReleaseArgs>
 
 function acquireArgs(owner: string, args: Acquire = {}): scripts.FairAcquireArgs {
-  const terms = { leaseMs: 30_000, waitMs: 300_000, nowMs: START, join: 1, wasQueued: 0, pollMs: 10_000 }
-  return { ...keys, ...told, scratch: spare, tombstone: tombstoneOf(owner), owner, ...terms, ...args }
+  const defaults = { leaseMs: 30_000, waitMs: 300_000, nowMs: START, join: 1, wasQueued: 0, pollMs: 10_000 }
+  return {
+    ...keys,
+    ...publishArgs,
+    scratch: scratchKey,
+    tombstone: tombstoneOf(owner),
+    owner,
+    ...defaults,
+    ...args,
+  }
 }
 
 const acquire = (owner: string, args?: Acquire): Promise<Step<scripts.FairAcquireReply>> =>
-  stage.run(scripts.fairAcquire, acquireArgs(owner, args))
+  fixture.run(scripts.fairAcquire, acquireArgs(owner, args))
 const once = (owner: string, args?: Acquire) => acquire(owner, { join: 0, ...args })
 
 function abandonArgs(owner: string, args: Abandon = {}): scripts.FairAbandonArgs {
-  const terms = { waitMs: 300_000, tombstoneMs: 60_000, nowMs: START, pollMs: 10_000 }
-  return { ...keys, ...told, scratch: spare, tombstone: tombstoneOf(owner), owner, ...terms, ...args }
+  const defaults = { waitMs: 300_000, tombstoneMs: 60_000, nowMs: START, pollMs: 10_000 }
+  return {
+    ...keys,
+    ...publishArgs,
+    scratch: scratchKey,
+    tombstone: tombstoneOf(owner),
+    owner,
+    ...defaults,
+    ...args,
+  }
 }
 
 const abandon = (owner: string, args?: Abandon): Promise<Step<scripts.FairAbandonReply>> =>
-  stage.run(scripts.fairAbandon, abandonArgs(owner, args))
+  fixture.run(scripts.fairAbandon, abandonArgs(owner, args))
 
 function releaseArgs(owner: string, args: Release = {}): scripts.FairReleaseArgs {
-  const terms = { keepMs: 0, tombstoneMs: 0, nowMs: START }
-  return { ...keys, ...told, tombstone: tombstoneOf(owner), owner, ...terms, ...args }
+  const defaults = { keepMs: 0, tombstoneMs: 0, nowMs: START }
+  return { ...keys, ...publishArgs, tombstone: tombstoneOf(owner), owner, ...defaults, ...args }
 }
 
 const release = (owner: string, args?: Release): Promise<Step<scripts.FairReleaseReply>> =>
-  stage.run(scripts.fairRelease, releaseArgs(owner, args))
+  fixture.run(scripts.fairRelease, releaseArgs(owner, args))
 const force = (owners: readonly string[], nowMs = START): Promise<Step<scripts.FairForceReply>> =>
-  stage.run(scripts.fairForce, { ...keys, ...told, nowMs, owners })
+  fixture.run(scripts.fairForce, { ...keys, ...publishArgs, nowMs, owners })
 
 /**
  * Reads a waiter's deadline. It is earlier than the nominal one by the real time that the holder's TTL had
  * already run.
  */
 async function deadlineOf(owner: string): Promise<number> {
-  return Number(await stage.raw.command('ZSCORE', deadlines, owner))
+  return Number(await fixture.raw.command('ZSCORE', deadlines, owner))
 }
 
 /** The holder's TTL is read by the script itself, so it may be a little shorter than the lease. */
@@ -89,7 +105,7 @@ const about = (ms: number): unknown =>
   }, `at most 500 less than ${ms}`)
 
 /** Removes the holder's TTL, so that elapsed real time does not affect the deadlines. */
-const freeze = () => stage.raw.command('PERSIST', lock)
+const freeze = () => fixture.raw.command('PERSIST', lock)
 
 describe("fair lock deadlines follow Redisson's rules", () => {
   test("each new waiter's deadline adds its wait time to the previous waiter's deadline", async () => {
@@ -109,16 +125,16 @@ describe("fair lock deadlines follow Redisson's rules", () => {
     expect(lost).toBeLessThan(500)
     const third = await acquire(C, { nowMs: START + 20 })
     expect(third.reply).toMatchObject({ outcome: 'queued', untilMs: 329_990 - lost, head: B })
-    expect(third.keys).toMatchObject(standing({ [B]: 1_330_010 - lost, [C]: 1_630_010 - lost }))
+    expect(third.keys).toMatchObject(queueKeys({ [B]: 1_330_010 - lost, [C]: 1_630_010 - lost }))
     const again = await acquire(B, { nowMs: START + 30 })
     expect(again.reply).toMatchObject({ outcome: 'queued', untilMs: about(30_000) })
-    expect(again.keys).toMatchObject(standing({ [B]: 1_330_010 - lost, [C]: 1_630_010 - lost }))
+    expect(again.keys).toMatchObject(queueKeys({ [B]: 1_330_010 - lost, [C]: 1_630_010 - lost }))
     expect((await once(B, { nowMs: START + 30 })).reply).toEqual({
       outcome: 'busy',
       ttlMs: about(30_000),
       holder: A,
     })
-    await stage.raw.command('DEL', lock)
+    await fixture.raw.command('DEL', lock)
     const early = await acquire(C, { nowMs: START + 40 })
     expect(early.reply).toEqual({
       outcome: 'queued',
@@ -132,7 +148,7 @@ describe("fair lock deadlines follow Redisson's rules", () => {
     const granted = await acquire(B, { nowMs: START + 50, leaseMs: 29_000 })
     expect(granted).toEqual({
       reply: { outcome: 'granted' },
-      keys: { [lock]: hash({ [B]: '1' }, 29_000), ...standing({ [C]: 1_330_010 - lost }) },
+      keys: { [lock]: hash({ [B]: '1' }, 29_000), ...queueKeys({ [C]: 1_330_010 - lost }) },
       messages: [],
     })
   })
@@ -184,36 +200,40 @@ describe("fair lock deadlines follow Redisson's rules", () => {
   )
 
   test('a grant moves all remaining deadlines, even 10,000 of them', async () => {
-    const crowd = Array.from({ length: 10_001 }, (_, i) => `${CLIENT}:${i}`)
-    for (let i = 0; i < crowd.length; i += 1_000) {
-      const some = crowd.slice(i, i + 1_000)
-      await stage.raw.command('RPUSH', queue, ...some)
-      await stage.raw.command('ZADD', deadlines, ...some.flatMap((owner, j) => [START * (i + j + 2), owner]))
+    const waiters = Array.from({ length: 10_001 }, (_, i) => `${CLIENT}:${i}`)
+    for (let i = 0; i < waiters.length; i += 1_000) {
+      const some = waiters.slice(i, i + 1_000)
+      await fixture.raw.command('RPUSH', queue, ...some)
+      await fixture.raw.command(
+        'ZADD',
+        deadlines,
+        ...some.flatMap((owner, j) => [START * (i + j + 2), owner]),
+      )
     }
-    const [head = '', ...behind] = crowd
-    expect(await evaluate(stage.raw, scripts.fairAcquire, acquireArgs(head))).toBe(1)
-    expect(await stage.raw.command('LRANGE', queue, 0, -1)).toEqual(behind)
-    const scores = await stage.raw.command('ZRANGE', deadlines, 0, -1, 'WITHSCORES')
+    const [head = '', ...behind] = waiters
+    expect(await evaluate(fixture.raw, scripts.fairAcquire, acquireArgs(head))).toBe(1)
+    expect(await fixture.raw.command('LRANGE', queue, 0, -1)).toEqual(behind)
+    const scores = await fixture.raw.command('ZRANGE', deadlines, 0, -1, 'WITHSCORES')
     expect(scores).toEqual(behind.flatMap((owner, i) => [owner, String(START * (i + 3) - 300_000)]))
-    expect(await stage.raw.command('EXISTS', spare)).toBe(0)
+    expect(await fixture.raw.command('EXISTS', scratchKey)).toBe(0)
   })
 
   test('the same acquire and abandon steps leave the same keys as the simulated Redisson client', async () => {
-    const peers = [A, B, C].map((owner) => new PeerFairLock(stage.raw, lock, { owner }))
+    const peers = [A, B, C].map((owner) => new PeerFairLock(fixture.raw, lock, { owner }))
     await peers[0]?.tryWaiting({ now: START })
     await freeze()
     await peers[1]?.tryWaiting({ now: START + 10 })
     await peers[2]?.tryWaiting({ now: START + 20 })
     await peers[1]?.acquireFailed()
-    const theirs = await stage.act(() => Promise.resolve())
-    await stage.clear()
+    const theirs = await fixture.act(() => Promise.resolve())
+    await fixture.clear()
     await acquire(A)
     await freeze()
     await acquire(B, { nowMs: START + 10 })
     await acquire(C, { nowMs: START + 20 })
     await abandon(B)
-    await stage.raw.command('DEL', tombstoneOf(B))
-    const ours = await stage.act(() => Promise.resolve())
+    await fixture.raw.command('DEL', tombstoneOf(B))
+    const ours = await fixture.act(() => Promise.resolve())
     expect(ours.keys).toEqual(theirs.keys)
   })
 })
@@ -259,7 +279,7 @@ describe('the fair/acquire script', () => {
   })
 
   test('returns `foreign` for a hash of unrelated data and does not queue the caller', async () => {
-    await stage.raw.command('HSET', lock, 'item:42', '3')
+    await fixture.raw.command('HSET', lock, 'item:42', '3')
     const { reply, keys: left } = await acquire(A)
     expect(reply).toEqual({ outcome: 'foreign' })
     expect(Object.keys(left)).toEqual([lock])
@@ -267,9 +287,9 @@ describe('the fair/acquire script', () => {
 
   test.each([lock, queue])('fails with WRONGTYPE and changes nothing if %s has another type', async (key) => {
     if (key === queue) await acquire(A)
-    await stage.raw.command('SET', key, 'theirs')
-    const step = await stage.act(() =>
-      expect(evaluate(stage.raw, scripts.fairAcquire, acquireArgs(B))).rejects.toThrow(/WRONGTYPE/),
+    await fixture.raw.command('SET', key, 'theirs')
+    const step = await fixture.act(() =>
+      expect(evaluate(fixture.raw, scripts.fairAcquire, acquireArgs(B))).rejects.toThrow(/WRONGTYPE/),
     )
     expect(step.keys[key]?.value).toBe('theirs')
     expect(step.keys[deadlines]).toBeUndefined()
@@ -292,32 +312,32 @@ describe('the fair/acquire script', () => {
   })
 
   test('never evicts a live waiter from a queue that stays non-empty over many hand-offs', async () => {
-    const comers = Array.from({ length: 60 }, (_, i) => `${CLIENT}:${i}`)
-    for (const owner of comers.slice(0, 3)) await acquire(owner)
-    for (const [i, owner] of comers.slice(0, -3).entries()) {
+    const owners = Array.from({ length: 60 }, (_, i) => `${CLIENT}:${i}`)
+    for (const owner of owners.slice(0, 3)) await acquire(owner)
+    for (const [i, owner] of owners.slice(0, -3).entries()) {
       const nowMs = START + (i + 1) * 10_000
       const step = await release(owner, { nowMs })
-      const [next = '', second] = comers.slice(i + 1)
+      const [next = '', second] = owners.slice(i + 1)
       expect(step.keys[queue]?.value).toEqual([next, second])
       expect((await acquire(next, { nowMs })).reply).toEqual({ outcome: 'granted' })
-      await acquire(comers[i + 3] ?? '', { nowMs })
+      await acquire(owners[i + 3] ?? '', { nowMs })
     }
   })
 
   test('never evicts a live waiter when every other waiter is a Redisson client', async () => {
-    const comers = Array.from({ length: 80 }, (_, i) => `${CLIENT}:${i}`)
+    const owners = Array.from({ length: 80 }, (_, i) => `${CLIENT}:${i}`)
     const javaOf = (i: number) =>
-      i % 2 === 0 ? undefined : new PeerFairLock(stage.raw, lock, { owner: comers[i] ?? '' })
-    const come = async (i: number, nowMs: number) =>
-      javaOf(i)?.tryWaiting({ now: nowMs }) ?? (await acquire(comers[i] ?? '', { nowMs })).reply
-    for (const i of [0, 1, 2]) await come(i, START)
-    for (const [i, owner] of comers.slice(0, -3).entries()) {
+      i % 2 === 0 ? undefined : new PeerFairLock(fixture.raw, lock, { owner: owners[i] ?? '' })
+    const attempt = async (i: number, nowMs: number) =>
+      javaOf(i)?.tryWaiting({ now: nowMs }) ?? (await acquire(owners[i] ?? '', { nowMs })).reply
+    for (const i of [0, 1, 2]) await attempt(i, START)
+    for (const [i, owner] of owners.slice(0, -3).entries()) {
       const nowMs = START + (i + 1) * 10_000
       await (javaOf(i)?.unlock(String(i), { now: nowMs }) ?? release(owner, { nowMs }))
-      expect(await stage.raw.command('LRANGE', queue, 0, -1)).toEqual(comers.slice(i + 1, i + 3))
-      await come(i + 1, nowMs)
-      expect(await stage.raw.command('HKEYS', lock)).toEqual([comers[i + 1]])
-      await come(i + 3, nowMs)
+      expect(await fixture.raw.command('LRANGE', queue, 0, -1)).toEqual(owners.slice(i + 1, i + 3))
+      await attempt(i + 1, nowMs)
+      expect(await fixture.raw.command('HKEYS', lock)).toEqual([owners[i + 1]])
+      await attempt(i + 3, nowMs)
     }
   })
 
@@ -334,7 +354,7 @@ describe('the fair/acquire script', () => {
     await acquire(B, { waitMs: 1_000 })
     await acquire(C, { waitMs: 1_000 })
     await acquire(D)
-    await stage.raw.command('ZADD', deadlines, START + 1_000, B, START + 2_000, C)
+    await fixture.raw.command('ZADD', deadlines, START + 1_000, B, START + 2_000, C)
     expect((await acquire(E, { nowMs: START + 999 })).keys[queue]?.value).toEqual([B, C, D, E])
     expect((await acquire(E, { nowMs: START + 1_000 })).keys[queue]?.value).toEqual([C, D, E])
     expect((await acquire(E, { nowMs: START + 2_000 })).keys[queue]?.value).toEqual([D, E])
@@ -368,7 +388,7 @@ describe('the fair/acquire script', () => {
       await acquire(A, { leaseMs: 10_000 })
       await acquire(B)
       await acquire(C)
-      await stage.raw.command('ZADD', deadlines, (await deadlineOf(B)) - 55_000, C)
+      await fixture.raw.command('ZADD', deadlines, (await deadlineOf(B)) - 55_000, C)
       await release(A)
       const step = await acquire(B, { leaseMs: 60_000, nowMs: START + 10_000 })
       expect(step).toMatchObject({ reply: { outcome: 'granted' }, messages: [toHead(C)] })
@@ -394,32 +414,32 @@ describe('fair lock scripts on an inconsistent queue', () => {
   })
 
   test('evict a first waiter that has no deadline', async () => {
-    await stage.raw.command('ZREM', deadlines, B)
+    await fixture.raw.command('ZREM', deadlines, B)
     expect((await acquire(E)).keys[queue]?.value).toEqual([C, D, E])
   })
 
   test('discard deadlines whose queue is missing, and queue the caller again', async () => {
-    await stage.raw.command('DEL', queue)
+    await fixture.raw.command('DEL', queue)
     const { keys: left } = await acquire(C)
     expect(left[queue]?.value).toEqual([C])
     expect(Object.keys(left[deadlines]?.value as object)).toEqual([C])
   })
 
   test('discard a queue whose deadlines are missing', async () => {
-    await stage.raw.command('DEL', deadlines)
+    await fixture.raw.command('DEL', deadlines)
     const { keys: left } = await acquire(C)
     expect(left[queue]?.value).toEqual([C])
   })
 
   test('keep only the first entry of an owner that is queued twice', async () => {
-    await stage.raw.command('RPUSH', queue, B)
+    await fixture.raw.command('RPUSH', queue, B)
     expect((await acquire(E)).keys[queue]?.value).toEqual([B, C, D, E])
-    await stage.raw.command('RPUSH', queue, C)
+    await fixture.raw.command('RPUSH', queue, C)
     expect((await abandon(C)).keys[queue]?.value).toEqual([B, D, E])
   })
 
   test('delete orphaned deadlines when they grant a free lock', async () => {
-    await stage.raw.command('DEL', queue, lock)
+    await fixture.raw.command('DEL', queue, lock)
     expect((await acquire(E)).keys).toEqual({ [lock]: hash({ [E]: '1' }, 30_000) })
   })
 })
@@ -440,16 +460,16 @@ describe('fair lock scripts after the queue was deleted', () => {
   })
 
   test('delete the stale queue and deadlines when they grant the lock past an invalid first entry', async () => {
-    await stage.raw.command('RPUSH', queue, B)
-    await stage.raw.command('ZADD', deadlines, START - 2_000, A)
+    await fixture.raw.command('RPUSH', queue, B)
+    await fixture.raw.command('ZADD', deadlines, START - 2_000, A)
     expect(await acquire(A)).toMatchObject({ reply: { outcome: 'granted' } })
-    expect(await stage.raw.command('EXISTS', queue, deadlines)).toBe(0)
+    expect(await fixture.raw.command('EXISTS', queue, deadlines)).toBe(0)
   })
 
   test('notify all waiters if a release finds neither the lock nor a queue', async () => {
     await acquire(A)
     await acquire(B)
-    await stage.raw.command('DEL', lock, queue, deadlines)
+    await fixture.raw.command('DEL', lock, queue, deadlines)
     expect(await release(A)).toEqual({ reply: { outcome: 'gone' }, keys: {}, messages: [toAll] })
   })
 })
@@ -478,7 +498,7 @@ describe('the fair/release script', () => {
     await acquire(A, { leaseMs: 400_000 })
     await acquire(B, { waitMs: 1_000 })
     await acquire(C)
-    await stage.raw.command('ZADD', deadlines, START + 1, B)
+    await fixture.raw.command('ZADD', deadlines, START + 1, B)
     const step = await release(A, { nowMs: START + 1 })
     expect(step.messages).toEqual([toHead(C)])
     expect(step.keys[queue]?.value).toEqual([C])
@@ -487,14 +507,14 @@ describe('the fair/release script', () => {
   test('returns `gone` for an expired lock and still wakes the first waiter', async () => {
     await acquire(A)
     await acquire(B)
-    await stage.raw.command('DEL', lock)
+    await fixture.raw.command('DEL', lock)
     expect(await release(A)).toMatchObject({ reply: { outcome: 'gone' }, messages: [toHead(B)] })
   })
 
   test('returns `taken` and changes nothing if another owner holds the lock', async () => {
     await acquire(A)
     await acquire(B)
-    await stage.raw.command('DEL', lock)
+    await fixture.raw.command('DEL', lock)
     const before = (await acquire(B)).keys
     expect(await release(A)).toEqual({ reply: { outcome: 'taken' }, keys: before, messages: [] })
   })
@@ -502,7 +522,9 @@ describe('the fair/release script', () => {
   test('keeps the lock under a placeholder owner for the remaining minimum hold and notifies the first waiter', async () => {
     await acquire(A)
     await acquire(B)
-    const step = await stage.run(scripts.fairRelease, releaseArgs(A, { keepMs: 5_000 }), { mayShorten: true })
+    const step = await fixture.run(scripts.fairRelease, releaseArgs(A, { keepMs: 5_000 }), {
+      mayShorten: true,
+    })
     expect(step).toMatchObject({ reply: { outcome: 'released' }, messages: [toHead(B)] })
     expect(step.keys[lock]).toEqual(hash({ [`${A}:0`]: '1' }, 5_000))
     expect(await release(A, { keepMs: 4_000 })).toMatchObject({
@@ -537,7 +559,8 @@ describe('the fair/force script', () => {
 })
 
 describe('the fair/skip script', () => {
-  const skip = (owner: string) => stage.run(scripts.fairSkip, { ...keys, ...told, owner, nowMs: START })
+  const skip = (owner: string) =>
+    fixture.run(scripts.fairSkip, { ...keys, ...publishArgs, owner, nowMs: START })
 
   test('keeps a subscribed first waiter queued, and notifies it if the lock is free', async () => {
     await acquire(A)
@@ -584,7 +607,7 @@ describe('the fair/abandon script', () => {
     await acquire(A, { leaseMs: 30_000 })
     for (const owner of [B, C]) await acquire(owner)
     expect((await abandon(B)).messages).toEqual([])
-    await stage.raw.command('PEXPIRE', lock, 9_000)
+    await fixture.raw.command('PEXPIRE', lock, 9_000)
     await acquire(D)
     expect((await abandon(C)).messages).toEqual([toHead(D)])
   })
@@ -592,7 +615,7 @@ describe('the fair/abandon script', () => {
   test('removes the owner from the queue even if the lock key has another type', async () => {
     await acquire(A)
     await acquire(B)
-    await stage.raw.command('SET', lock, 'theirs')
+    await fixture.raw.command('SET', lock, 'theirs')
     const step = await abandon(B)
     expect(step.reply).toEqual({ outcome: 'left' })
     expect(step.keys[queue]).toBeUndefined()
@@ -617,21 +640,21 @@ describe('the fair/abandon script', () => {
 })
 
 describe('fair lock scripts under adverse conditions', () => {
-  const full = (on: boolean) => stage.raw.command('CONFIG', 'SET', 'maxmemory', on ? '1' : '0')
+  const setOutOfMemory = (on: boolean) => fixture.raw.command('CONFIG', 'SET', 'maxmemory', on ? '1' : '0')
 
   test('abandon and release succeed when the server is out of memory, while acquire fails', async () => {
     await acquire(A)
     for (const owner of [B, C, D]) await acquire(owner)
-    await full(true)
+    await setOutOfMemory(true)
     try {
       expect((await abandon(C)).reply).toEqual({ outcome: 'left' })
       expect(await release(A, { tombstoneMs: 60_000 })).toMatchObject({
         reply: { outcome: 'released' },
         messages: [toHead(B)],
       })
-      await expect(evaluate(stage.raw, scripts.fairAcquire, acquireArgs(E))).rejects.toThrow(/OOM/)
+      await expect(evaluate(fixture.raw, scripts.fairAcquire, acquireArgs(E))).rejects.toThrow(/OOM/)
     } finally {
-      await full(false)
+      await setOutOfMemory(false)
     }
     expect((await acquire(B)).reply).toEqual({ outcome: 'granted' })
     expect((await force([B])).messages).toEqual([toHead(D)])
@@ -640,12 +663,18 @@ describe('fair lock scripts under adverse conditions', () => {
   test('take effect and return `unannounced` if publishing fails', async () => {
     await acquire(A)
     for (const owner of [B, C]) await acquire(owner)
-    const mute = { publish: 'NOT-A-COMMAND' }
-    expect((await release(A, mute)).reply).toEqual({ outcome: 'unannounced' })
-    expect((await abandon(B, mute)).reply).toEqual({ outcome: 'unannounced' })
-    expect((await acquire(C, mute)).reply).toEqual({ outcome: 'granted' })
+    const badPublish = { publish: 'NOT-A-COMMAND' }
+    expect((await release(A, badPublish)).reply).toEqual({ outcome: 'unannounced' })
+    expect((await abandon(B, badPublish)).reply).toEqual({ outcome: 'unannounced' })
+    expect((await acquire(C, badPublish)).reply).toEqual({ outcome: 'granted' })
     await acquire(D)
-    const forced = stage.run(scripts.fairForce, { ...keys, ...told, ...mute, nowMs: START, owners: [C] })
+    const forced = fixture.run(scripts.fairForce, {
+      ...keys,
+      ...publishArgs,
+      ...badPublish,
+      nowMs: START,
+      owners: [C],
+    })
     expect((await forced).reply).toEqual({ outcome: 'unannounced' })
   })
 

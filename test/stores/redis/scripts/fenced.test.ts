@@ -2,28 +2,29 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import * as scripts from '../../../../src/stores/redis/scripts.js'
 import { raw } from '../../../support/raw.js'
-import { evaluate, hash, Stage, text, type Step } from './fixture.js'
-import { DEAD, LOCK as lock, OTHER, OWNER, dead, locks, unlocked } from './arguments.js'
+import { evaluate, hash, ScriptFixture, text, type Step } from './fixture.js'
+import { TOMBSTONE_KEY, LOCK as lock, OTHER, OWNER, tombstoneEntry, locks, unlocked } from './arguments.js'
 
 const TOKEN = 'redisson_lock_token:{orders:42}'
 const HIGHEST = '9007199254740991'
 
-let stage: Stage
+let fixture: ScriptFixture
 
 beforeAll(async () => {
-  stage = await Stage.open()
+  fixture = await ScriptFixture.open()
 })
-afterAll(() => stage[Symbol.asyncDispose]())
-beforeEach(() => stage.clear())
+afterAll(() => fixture[Symbol.asyncDispose]())
+beforeEach(() => fixture.clear())
 
-const args = (some: Partial<scripts.LockAcquireArgs> = {}): scripts.FencedAcquireArgs => ({
-  ...locks.acquire(some),
+const args = (overrides: Partial<scripts.LockAcquireArgs> = {}): scripts.FencedAcquireArgs => ({
+  ...locks.acquire(overrides),
   token: TOKEN,
 })
-const acquire = (some: Partial<scripts.LockAcquireArgs> = {}): Promise<Step<scripts.FencedAcquireReply>> =>
-  stage.run(scripts.fencedAcquire, args(some))
+const acquire = (
+  overrides: Partial<scripts.LockAcquireArgs> = {},
+): Promise<Step<scripts.FencedAcquireReply>> => fixture.run(scripts.fencedAcquire, args(overrides))
 const granted = (token: number | string) => ({ outcome: 'granted', token: String(token) })
-const token = async () => (await stage.run(scripts.fencedToken, { token: TOKEN })).reply
+const token = async () => (await fixture.run(scripts.fencedToken, { token: TOKEN })).reply
 
 describe('the fenced/acquire script', () => {
   test('writes the lock hash, stores token 1 without a TTL, and publishes nothing', async () => {
@@ -70,21 +71,25 @@ describe('the fenced/acquire script', () => {
     expect(busy.reply).toMatchObject({ outcome: 'busy', holder: OTHER })
     expect(busy.keys).toEqual({ [lock]: hash({ [OTHER]: '1' }, 30_000), [TOKEN]: text('1', 'none') })
     expect((await acquire({ count: 2 })).reply).toEqual({ outcome: 'lost' })
-    await stage.clear()
+    await fixture.clear()
     expect(await acquire({ count: 2 })).toEqual({ reply: { outcome: 'lost' }, keys: {}, messages: [] })
-    await stage.run(scripts.lockRelease, locks.release({ tombstoneMs: 60_000 }))
-    expect(await acquire()).toEqual({ reply: { outcome: 'dead' }, keys: { [DEAD]: dead }, messages: [] })
+    await fixture.run(scripts.lockRelease, locks.release({ tombstoneMs: 60_000 }))
+    expect(await acquire()).toEqual({
+      reply: { outcome: 'dead' },
+      keys: { [TOMBSTONE_KEY]: tombstoneEntry },
+      messages: [],
+    })
   })
 
   test("returns `busy` for another owner's lock without a TTL", async () => {
-    await stage.raw.command('HSET', lock, OTHER, '1')
+    await fixture.raw.command('HSET', lock, OTHER, '1')
     const step = await acquire()
     expect(step.reply).toEqual({ outcome: 'busy', ttlMs: -1, holder: OTHER })
     expect(step.keys).toEqual({ [lock]: hash({ [OTHER]: '1' }, 'none') })
   })
 
   test('returns `foreign` for a hash of unrelated data, leaves it intact and issues no token', async () => {
-    await stage.raw.command('HSET', lock, 'name', 'Ada')
+    await fixture.raw.command('HSET', lock, 'name', 'Ada')
     const step = await acquire()
     expect(step.reply).toEqual({ outcome: 'foreign' })
     expect(step.keys).toEqual({ [lock]: hash({ name: 'Ada' }, 'none') })
@@ -92,22 +97,22 @@ describe('the fenced/acquire script', () => {
 
   test('keeps counting tokens after a release, a forced release and the deletion of the lock key', async () => {
     await acquire()
-    const released = await stage.run(scripts.lockRelease, locks.release())
+    const released = await fixture.run(scripts.lockRelease, locks.release())
     expect(released).toEqual({
       reply: { outcome: 'released' },
       keys: { [TOKEN]: text('1', 'none') },
       messages: [unlocked],
     })
     expect((await acquire()).reply).toEqual(granted(2))
-    await stage.run(scripts.lockForce, locks.force([OWNER]))
+    await fixture.run(scripts.lockForce, locks.force([OWNER]))
     expect((await acquire({ owner: OTHER })).reply).toEqual(granted(3))
-    await stage.raw.command('DEL', lock)
+    await fixture.raw.command('DEL', lock)
     expect((await acquire()).reply).toEqual(granted(4))
     expect(await token()).toEqual({ outcome: 'known', token: '4' })
   })
 
   test('returns exact tokens up to 2^53 - 1, then `badToken`', async () => {
-    await stage.raw.command('SET', TOKEN, '9007199254740989')
+    await fixture.raw.command('SET', TOKEN, '9007199254740989')
     expect((await acquire()).reply).toEqual(granted('9007199254740990'))
     expect((await acquire()).reply).toEqual(granted(HIGHEST))
     expect((await acquire()).reply).toEqual({ outcome: 'badToken' })
@@ -125,7 +130,7 @@ describe('the fenced/acquire script', () => {
     'x',
     '',
   ])('returns `badToken` and changes nothing if the token counter is "%s"', async (value) => {
-    await stage.raw.command('SET', TOKEN, value)
+    await fixture.raw.command('SET', TOKEN, value)
     const free = await acquire()
     expect(free).toEqual({
       reply: { outcome: 'badToken' },
@@ -133,7 +138,7 @@ describe('the fenced/acquire script', () => {
       messages: [],
     })
     expect(await token()).toEqual({ outcome: 'badToken' })
-    await stage.run(scripts.lockAcquire, locks.acquire())
+    await fixture.run(scripts.lockAcquire, locks.acquire())
     const nested = await acquire({ count: 2, leaseMs: 60_000 })
     expect(nested.reply).toEqual({ outcome: 'badToken' })
     expect(nested.keys).toEqual({
@@ -143,7 +148,7 @@ describe('the fenced/acquire script', () => {
   })
 
   test('returns `badToken` if the token key has another type', async () => {
-    await stage.raw.command('RPUSH', TOKEN, 'theirs')
+    await fixture.raw.command('RPUSH', TOKEN, 'theirs')
     const step = await acquire()
     expect(step.reply).toEqual({ outcome: 'badToken' })
     expect(Object.keys(step.keys)).toEqual([TOKEN])
@@ -152,22 +157,22 @@ describe('the fenced/acquire script', () => {
 
   test('fails without changing anything when the server is out of memory, also on re-entry', async () => {
     await acquire()
-    const full = (on: boolean) => stage.raw.command('CONFIG', 'SET', 'maxmemory', on ? '1' : '0')
-    const step = await stage.act(async () => {
-      await full(true)
+    const setOutOfMemory = (on: boolean) => fixture.raw.command('CONFIG', 'SET', 'maxmemory', on ? '1' : '0')
+    const step = await fixture.act(async () => {
+      await setOutOfMemory(true)
       try {
-        await expect(evaluate(stage.raw, scripts.fencedAcquire, args({ count: 2 }))).rejects.toThrow(/OOM/)
-        await stage.raw.command('DEL', lock)
-        await expect(evaluate(stage.raw, scripts.fencedAcquire, args())).rejects.toThrow(/OOM/)
+        await expect(evaluate(fixture.raw, scripts.fencedAcquire, args({ count: 2 }))).rejects.toThrow(/OOM/)
+        await fixture.raw.command('DEL', lock)
+        await expect(evaluate(fixture.raw, scripts.fencedAcquire, args())).rejects.toThrow(/OOM/)
       } finally {
-        await full(false)
+        await setOutOfMemory(false)
       }
     })
     expect(step.keys).toEqual({ [TOKEN]: text('1', 'none') })
   })
 
   test('fails with a permission error, not `badToken`, if the ACL denies the token key', async () => {
-    await stage.raw.command(
+    await fixture.raw.command(
       'ACL',
       'SETUSER',
       'poor',
@@ -177,16 +182,18 @@ describe('the fenced/acquire script', () => {
       '~redisson_unlock*',
       '+@all',
     )
-    const poor = await raw(stage.server.port)
-    await poor.command('AUTH', 'poor', 'x')
-    await expect(evaluate(poor, scripts.fencedAcquire, args())).rejects.toThrow(/NOPERM|No permissions/i)
-    await poor[Symbol.asyncDispose]()
+    const restricted = await raw(fixture.server.port)
+    await restricted.command('AUTH', 'poor', 'x')
+    await expect(evaluate(restricted, scripts.fencedAcquire, args())).rejects.toThrow(
+      /NOPERM|No permissions/i,
+    )
+    await restricted[Symbol.asyncDispose]()
   })
 })
 
 describe('the fenced/token script', () => {
   test('returns 0 before the first grant and creates no key', async () => {
-    expect(await stage.run(scripts.fencedToken, { token: TOKEN })).toEqual({
+    expect(await fixture.run(scripts.fencedToken, { token: TOKEN })).toEqual({
       reply: { outcome: 'known', token: '0' },
       keys: {},
       messages: [],
@@ -195,7 +202,7 @@ describe('the fenced/token script', () => {
 })
 
 test('the fenced/raise script raises the token counter to a minimum and never lowers it', async () => {
-  const raise = (floor: number) => stage.run(scripts.fencedRaise, { token: TOKEN, floor })
+  const raise = (floor: number) => fixture.run(scripts.fencedRaise, { token: TOKEN, floor })
   const known = (token: string) => ({
     reply: { outcome: 'known', token },
     keys: { [TOKEN]: text(token, 'none') },
@@ -204,7 +211,7 @@ test('the fenced/raise script raises the token counter to a minimum and never lo
   expect(await raise(500)).toEqual(known('500'))
   expect(await raise(7)).toEqual(known('500'))
   expect((await acquire()).reply).toEqual(granted(501))
-  await stage.raw.command('SET', TOKEN, 'theirs')
+  await fixture.raw.command('SET', TOKEN, 'theirs')
   expect((await raise(900)).reply).toEqual({ outcome: 'badToken' })
-  expect(await stage.raw.command('GET', TOKEN)).toBe('theirs')
+  expect(await fixture.raw.command('GET', TOKEN)).toBe('theirs')
 })

@@ -23,7 +23,7 @@ export interface Step<R> {
   readonly messages: readonly Message[]
 }
 
-interface Seen {
+interface KeySnapshot {
   readonly entry: Entry
   /** Server time in epoch milliseconds; undefined where the key has no TTL. */
   readonly expiresAt: number | undefined
@@ -43,12 +43,12 @@ export interface RunOptions {
 }
 
 // Tolerance for the server's clock, which the server caches and the fixture truncates to milliseconds.
-const CLOCK_MS = 2
+const CLOCK_TOLERANCE_MS = 2
 
 /** Redisson gives these keys no TTL. */
-const ENDLESS = /^redisson_lock_(queue|timeout|token):/
+const KEYS_WITHOUT_TTL = /^redisson_lock_(queue|timeout|token):/
 
-const LOOK = `
+const SNAPSHOT_SCRIPT = `
 local seen = {}
 for _, key in ipairs(redis.call('KEYS', '*')) do
   local type = redis.call('TYPE', key).ok
@@ -62,13 +62,13 @@ for _, key in ipairs(redis.call('KEYS', '*')) do
 end
 return seen`
 
-export class Stage implements AsyncDisposable {
+export class ScriptFixture implements AsyncDisposable {
   readonly server: RedisServer
   readonly raw: Raw
   readonly #messages: Messages
-  #seen: ReadonlyMap<string, Seen> = new Map()
+  #snapshot: ReadonlyMap<string, KeySnapshot> = new Map()
   /** Server time of the last snapshot, in epoch milliseconds. */
-  #seenAt = 0
+  #snapshotAtMs = 0
 
   private constructor(server: RedisServer, connection: Raw, messages: Messages) {
     this.server = server
@@ -76,38 +76,42 @@ export class Stage implements AsyncDisposable {
     this.#messages = messages
   }
 
-  static async open(): Promise<Stage> {
+  static async open(): Promise<ScriptFixture> {
     const server = await startRedis()
     const connection = await raw(server.port)
-    return new Stage(server, connection, await connection.subscribe('*'))
+    return new ScriptFixture(server, connection, await connection.subscribe('*'))
   }
 
   /** Empties the server. */
   async clear(): Promise<void> {
     await this.raw.command('FLUSHALL')
     await this.#messages.take()
-    this.#seen = new Map()
-    this.#seenAt = await now(this.raw)
+    this.#snapshot = new Map()
+    this.#snapshotAtMs = await serverTimeMs(this.raw)
   }
 
   /** Runs a script and asserts that it neither leaves a key without a TTL nor shortens one. */
   async run<A, R>(definition: ScriptDefinition<A, R>, args: A, options: RunOptions = {}): Promise<Step<R>> {
-    await this.#settle()
-    const before = this.#seen
-    const on = options.via ?? this.raw
+    await this.#refreshSnapshot()
+    const before = this.#snapshot
+    const connection = options.via ?? this.raw
     // Pipeline the three commands, so that a slow test process does not widen the measured span.
-    const [start, reply, end] = await Promise.all([now(on), evaluate(on, definition, args), now(on)])
+    const [start, reply, end] = await Promise.all([
+      serverTimeMs(connection),
+      evaluate(connection, definition, args),
+      serverTimeMs(connection),
+    ])
     const step = await this.#report(definition.decode(reply), { start, end })
-    this.#expectLiveTtls(before, options.mayShorten ?? false)
+    this.#expectSafeTtls(before, options.mayShorten ?? false)
     return step
   }
 
   /** Runs any action and records its effects like `run`, without the TTL assertions. */
   async act<R>(action: () => Promise<R>): Promise<Step<R>> {
-    await this.#settle()
-    const start = await now(this.raw)
+    await this.#refreshSnapshot()
+    const start = await serverTimeMs(this.raw)
     const reply = await action()
-    return this.#report(reply, { start, end: await now(this.raw) })
+    return this.#report(reply, { start, end: await serverTimeMs(this.raw) })
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -116,10 +120,10 @@ export class Stage implements AsyncDisposable {
   }
 
   /** A lock without a TTL would outlive a crashed holder, and a shortened TTL would expire while the lock is held. */
-  #expectLiveTtls(before: ReadonlyMap<string, Seen>, mayShorten: boolean): void {
-    for (const [key, { expiresAt }] of this.#seen) {
+  #expectSafeTtls(before: ReadonlyMap<string, KeySnapshot>, mayShorten: boolean): void {
+    for (const [key, { expiresAt }] of this.#snapshot) {
       const old = before.get(key)
-      if (expiresAt === undefined && !ENDLESS.test(key))
+      if (expiresAt === undefined && !KEYS_WITHOUT_TTL.test(key))
         expect(old?.entry, `${key} is left without a TTL`).toMatchObject({ ttl: 'none' })
       if (old?.expiresAt === undefined || expiresAt === undefined || mayShorten) continue
       expect(expiresAt, `the TTL of ${key} is shortened`).toBeGreaterThanOrEqual(old.expiresAt)
@@ -127,33 +131,36 @@ export class Stage implements AsyncDisposable {
   }
 
   /** Takes a snapshot first, so that changes between steps are not attributed to the next step. */
-  async #settle(): Promise<void> {
-    this.#seen = await this.#look({ start: this.#seenAt, end: await now(this.raw) })
+  async #refreshSnapshot(): Promise<void> {
+    this.#snapshot = await this.#takeSnapshot({
+      start: this.#snapshotAtMs,
+      end: await serverTimeMs(this.raw),
+    })
   }
 
   async #report<R>(reply: R, during: Span): Promise<Step<R>> {
-    this.#seen = await this.#look(during)
-    const keys = Object.fromEntries([...this.#seen].map(([key, { entry }]) => [key, entry]))
+    this.#snapshot = await this.#takeSnapshot(during)
+    const keys = Object.fromEntries([...this.#snapshot].map(([key, { entry }]) => [key, entry]))
     return { reply, keys, messages: await this.#messages.take() }
   }
 
-  async #look(during: Span): Promise<ReadonlyMap<string, Seen>> {
-    const keys = items(await this.raw.command('EVAL', LOOK, 0))
-    this.#seenAt = during.end
+  async #takeSnapshot(during: Span): Promise<ReadonlyMap<string, KeySnapshot>> {
+    const keys = items(await this.raw.command('EVAL', SNAPSHOT_SCRIPT, 0))
+    this.#snapshotAtMs = during.end
     return new Map(
       keys.map((item) => {
         const [key, type, time, value = null] = items(item)
         const expiresAt = time === '-1' ? undefined : Number(time)
-        const entry = { type: String(type), value: read(String(type), value), ttl: 'none' } as const
-        return [String(key), this.#dated(String(key), { entry, expiresAt }, during)]
+        const entry = { type: String(type), value: decodeValue(String(type), value), ttl: 'none' } as const
+        return [String(key), this.#withTtl(String(key), { entry, expiresAt }, during)]
       }),
     )
   }
 
   /** If the expiry time is unchanged, keeps the TTL that was first recorded, so results do not depend on test speed. */
-  #dated(key: string, { entry, expiresAt }: Seen, during: Span): Seen {
+  #withTtl(key: string, { entry, expiresAt }: KeySnapshot, during: Span): KeySnapshot {
     if (expiresAt === undefined) return { entry, expiresAt }
-    const old = this.#seen.get(key)
+    const old = this.#snapshot.get(key)
     if (old?.expiresAt === expiresAt) return { entry: { ...entry, ttl: old.entry.ttl }, expiresAt }
     return { entry: { ...entry, ttl: ttlOf(expiresAt, during) }, expiresAt }
   }
@@ -164,22 +171,22 @@ export class Stage implements AsyncDisposable {
  * value.
  */
 function ttlOf(expiresAt: number, { start, end }: Span): number {
-  const seconds = Math.ceil((expiresAt - end - CLOCK_MS) / 1000) * 1000
-  return seconds <= expiresAt - start + CLOCK_MS ? seconds : expiresAt - start
+  const seconds = Math.ceil((expiresAt - end - CLOCK_TOLERANCE_MS) / 1000) * 1000
+  return seconds <= expiresAt - start + CLOCK_TOLERANCE_MS ? seconds : expiresAt - start
 }
 
-async function now(on: Raw): Promise<number> {
-  return epochMs(await on.command('TIME'))
+async function serverTimeMs(connection: Raw): Promise<number> {
+  return epochMs(await connection.command('TIME'))
 }
 
 /** Runs a script with EVAL. Rejects with the server's error. */
 export async function evaluate<A, R>(
-  on: Raw,
+  connection: Raw,
   definition: ScriptDefinition<A, R>,
   given: A,
 ): Promise<RawReply> {
   const { keys, args } = definition.encode(given)
-  return rawReply(await on.command('EVAL', definition.script.source, keys.length, ...keys, ...args))
+  return rawReply(await connection.command('EVAL', definition.script.source, keys.length, ...keys, ...args))
 }
 
 /** A hash, as {@link Step.keys} shows it. */
@@ -192,7 +199,7 @@ export function text(value: string, ttl: Ttl): Entry {
   return { type: 'string', value, ttl }
 }
 
-function read(type: string, value: Value): unknown {
+function decodeValue(type: string, value: Value): unknown {
   const values = items(value).map(String)
   if (type === 'string') return values[0]
   if (type !== 'hash' && type !== 'zset') return values

@@ -7,69 +7,88 @@ import { raw, type Raw } from '../../../support/raw.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
 import { evaluate } from './fixture.js'
 
-const N = 'arrivals'
+const LATCH = 'arrivals'
 const CHANNEL = 'redisson_countdownlatch__channel__{arrivals}'
-const NOTE = 'holdfast_request:{arrivals}:r1'
+const RECORD_KEY = 'holdfast_request:{arrivals}:r1'
 const OTHER = 'holdfast_request:{arrivals}:r2'
 const THIRD = 'holdfast_request:{arrivals}:r3'
 const ROUND = 'holdfast_request:{arrivals}:round'
 
 let server: RedisServer
-let link: Raw
+let connection: Raw
 let recorder: Recorder
 
 beforeAll(async () => {
   server = await startRedis()
-  link = await raw(server.port)
-  recorder = await Recorder.on(link)
+  connection = await raw(server.port)
+  recorder = await Recorder.on(connection)
 })
 afterAll(async () => {
   recorder.close()
-  await link[Symbol.asyncDispose]()
+  await connection[Symbol.asyncDispose]()
   await server.stop()
 })
 beforeEach(() => recorder.clear())
 
-function run<Args, R>(definition: ScriptDefinition<Args, R>, args: Args, via: Raw = link): Promise<Step<R>> {
+function run<Args, R>(
+  definition: ScriptDefinition<Args, R>,
+  args: Args,
+  via: Raw = connection,
+): Promise<Step<R>> {
   return recorder.act(async () => definition.decode(await evaluate(via, definition, args)))
 }
 
-const on = { latch: N, request: NOTE, round: ROUND, requestMs: 60_000, channel: CHANNEL, publish: 'PUBLISH' }
-const set = (value: number, via?: Raw, request = NOTE) =>
-  run(scripts.latchSet, { ...on, request, count: value, ttlMs: 0 }, via)
-const countDown = (request = NOTE, via?: Raw) => run(scripts.latchCountDown, { ...on, request }, via)
-const cancel = (request = NOTE) => run(scripts.latchCancel, { ...on, request })
-const remove = (via?: Raw, request = NOTE) => run(scripts.latchDelete, { ...on, request }, via)
-const inspect = () => run(scripts.latchInspect, { latch: N })
+const commonArgs = {
+  latch: LATCH,
+  request: RECORD_KEY,
+  round: ROUND,
+  requestMs: 60_000,
+  channel: CHANNEL,
+  publish: 'PUBLISH',
+}
+const set = (value: number, via?: Raw, request = RECORD_KEY) =>
+  run(scripts.latchSet, { ...commonArgs, request, count: value, ttlMs: 0 }, via)
+const countDown = (request = RECORD_KEY, via?: Raw) =>
+  run(scripts.latchCountDown, { ...commonArgs, request }, via)
+const cancel = (request = RECORD_KEY) => run(scripts.latchCancel, { ...commonArgs, request })
+const remove = (via?: Raw, request = RECORD_KEY) => run(scripts.latchDelete, { ...commonArgs, request }, via)
+const inspect = () => run(scripts.latchInspect, { latch: LATCH })
 
-const seed = (value: number | string) => link.command('SET', N, String(value))
-const told = (payload: number) => [{ channel: CHANNEL, payload: String(payload) }]
+const seed = (value: number | string) => connection.command('SET', LATCH, String(value))
+const published = (payload: number) => [{ channel: CHANNEL, payload: String(payload) }]
 const count = (value: number) => text(value, 'none')
-const note = (value: number | string) => text(value, 60_000)
+const record = (value: number | string) => text(value, 60_000)
 const round = (value: Record<string, string>) => hash(value, 60_000)
 
 describe('the latch/set script', () => {
   test('sets the count and publishes 1, keeps an existing count, and repeats its reply to a duplicate', async () => {
     expect(await set(2)).toEqual({
       reply: { outcome: 'set' },
-      keys: { [N]: count(2), [NOTE]: note('set'), [ROUND]: round({ id: 'r1' }) },
-      messages: told(1),
+      keys: { [LATCH]: count(2), [RECORD_KEY]: record('set'), [ROUND]: round({ id: 'r1' }) },
+      messages: published(1),
     })
     expect(await set(2)).toMatchObject({ reply: { outcome: 'set' }, messages: [] })
-    await link.command('DEL', NOTE)
-    expect(await set(9)).toMatchObject({ reply: { outcome: 'kept' }, keys: { [N]: count(2) }, messages: [] })
-    await link.command('DEL', N)
-    expect(await set(9)).toMatchObject({ reply: { outcome: 'kept' }, keys: { [NOTE]: note('kept') } })
+    await connection.command('DEL', RECORD_KEY)
+    expect(await set(9)).toMatchObject({
+      reply: { outcome: 'kept' },
+      keys: { [LATCH]: count(2) },
+      messages: [],
+    })
+    await connection.command('DEL', LATCH)
+    expect(await set(9)).toMatchObject({ reply: { outcome: 'kept' }, keys: { [RECORD_KEY]: record('kept') } })
   })
 
   test.each([undefined, 0, -3])(
     'leaves no latch key and publishes nothing for a count of zero (previous count: %s)',
     async (value) => {
       if (value !== undefined) await seed(value)
-      const zero = { reply: { outcome: 'set' }, keys: { [NOTE]: note('set') }, messages: [] }
+      const zero = { reply: { outcome: 'set' }, keys: { [RECORD_KEY]: record('set') }, messages: [] }
       expect(await set(0)).toEqual(zero)
       expect(await set(0)).toEqual(zero)
-      expect(await set(2, link, OTHER)).toMatchObject({ reply: { outcome: 'set' }, keys: { [N]: count(2) } })
+      expect(await set(2, connection, OTHER)).toMatchObject({
+        reply: { outcome: 'set' },
+        keys: { [LATCH]: count(2) },
+      })
     },
   )
 
@@ -77,17 +96,17 @@ describe('the latch/set script', () => {
     await seed(-3)
     expect(await set(2)).toMatchObject({
       reply: { outcome: 'set' },
-      keys: { [N]: count(2) },
-      messages: told(1),
+      keys: { [LATCH]: count(2) },
+      messages: published(1),
     })
-    expect((await set(0, link, OTHER)).reply).toEqual({ outcome: 'kept' })
+    expect((await set(0, connection, OTHER)).reply).toEqual({ outcome: 'kept' })
   })
 
   test('returns `dead` and sets nothing for a cancelled request', async () => {
     await cancel()
     expect(await set(2)).toEqual({
       reply: { outcome: 'dead' },
-      keys: { [NOTE]: note('ended') },
+      keys: { [RECORD_KEY]: record('ended') },
       messages: [],
     })
   })
@@ -99,7 +118,7 @@ describe('the latch/count-down script', () => {
     const first = await countDown()
     expect(first).toEqual({
       reply: { outcome: 'counted', left: '2' },
-      keys: { [N]: count(2), [NOTE]: note(2) },
+      keys: { [LATCH]: count(2), [RECORD_KEY]: record(2) },
       messages: [],
     })
     expect(await countDown()).toEqual(first)
@@ -109,21 +128,24 @@ describe('the latch/count-down script', () => {
     await seed(1)
     expect(await countDown()).toEqual({
       reply: { outcome: 'counted', left: '0' },
-      keys: { [NOTE]: note('open'), [ROUND]: round({ id: 'r1' }) },
-      messages: told(0),
+      keys: { [RECORD_KEY]: record('open'), [ROUND]: round({ id: 'r1' }) },
+      messages: published(0),
     })
     await seed(1)
     expect(await countDown()).toEqual({
       reply: { outcome: 'counted', left: '0' },
-      keys: { [N]: count(1), [NOTE]: note('open'), [ROUND]: round({ id: 'r1' }) },
+      keys: { [LATCH]: count(1), [RECORD_KEY]: record('open'), [ROUND]: round({ id: 'r1' }) },
       messages: [],
     })
   })
 
   test("stores the ID of the latch's current round in the idempotency record", async () => {
-    await set(3, link, OTHER)
+    await set(3, connection, OTHER)
     const first = await countDown()
-    expect(first).toMatchObject({ reply: { outcome: 'counted', left: '2' }, keys: { [NOTE]: note('2 r2') } })
+    expect(first).toMatchObject({
+      reply: { outcome: 'counted', left: '2' },
+      keys: { [RECORD_KEY]: record('2 r2') },
+    })
     expect((await countDown()).reply).toEqual(first.reply)
   })
 
@@ -131,7 +153,7 @@ describe('the latch/count-down script', () => {
     if (value !== undefined) await seed(value)
     expect(await countDown()).toEqual({
       reply: { outcome: 'counted', left: '0' },
-      keys: { [NOTE]: note('open') },
+      keys: { [RECORD_KEY]: record('open') },
       messages: [],
     })
   })
@@ -139,7 +161,7 @@ describe('the latch/count-down script', () => {
   test('returns `dead` and keeps the count for a cancelled request', async () => {
     await seed(2)
     await cancel()
-    expect(await countDown()).toMatchObject({ reply: { outcome: 'dead' }, keys: { [N]: count(2) } })
+    expect(await countDown()).toMatchObject({ reply: { outcome: 'dead' }, keys: { [LATCH]: count(2) } })
   })
 })
 
@@ -149,36 +171,36 @@ describe('the latch/cancel script', () => {
     await countDown()
     expect(await cancel()).toEqual({
       reply: { outcome: 'undone' },
-      keys: { [N]: count(3), [NOTE]: note('ended'), [ROUND]: round({ undone: '1' }) },
+      keys: { [LATCH]: count(3), [RECORD_KEY]: record('ended'), [ROUND]: round({ undone: '1' }) },
       messages: [],
     })
-    expect(await cancel()).toMatchObject({ reply: { outcome: 'marked' }, keys: { [N]: count(3) } })
+    expect(await cancel()).toMatchObject({ reply: { outcome: 'marked' }, keys: { [LATCH]: count(3) } })
   })
 
   test('undoes several count-downs of the same round', async () => {
-    await set(5, link, OTHER)
-    await link.command('DEL', OTHER)
+    await set(5, connection, OTHER)
+    await connection.command('DEL', OTHER)
     await countDown()
     await countDown(OTHER)
     expect((await cancel()).reply).toEqual({ outcome: 'undone' })
     expect(await cancel(OTHER)).toMatchObject({
       reply: { outcome: 'undone' },
-      keys: { [N]: count(5), [ROUND]: round({ id: 'r2', undone: '2' }) },
+      keys: { [LATCH]: count(5), [ROUND]: round({ id: 'r2', undone: '2' }) },
     })
   })
 
   test.each([1, 2, 9])('undoes nothing after the latch was deleted and set again to %i', async (value) => {
     await seed(3)
     await countDown()
-    await remove(link, OTHER)
+    await remove(connection, OTHER)
     await seed(value)
-    const spared = { reply: { outcome: 'marked' }, keys: { [N]: count(value) } }
+    const spared = { reply: { outcome: 'marked' }, keys: { [LATCH]: count(value) } }
     expect(await cancel()).toMatchObject(spared)
     await recorder.clear()
-    await set(3, link, OTHER)
+    await set(3, connection, OTHER)
     await countDown()
-    await link.command('DEL', N)
-    await set(value, link, THIRD)
+    await connection.command('DEL', LATCH)
+    await set(value, connection, THIRD)
     expect(await cancel()).toMatchObject(spared)
   })
 
@@ -186,7 +208,7 @@ describe('the latch/cancel script', () => {
     await seed(3)
     await countDown()
     await seed(3)
-    expect(await cancel()).toMatchObject({ reply: { outcome: 'marked' }, keys: { [N]: count(3) } })
+    expect(await cancel()).toMatchObject({ reply: { outcome: 'marked' }, keys: { [LATCH]: count(3) } })
   })
 
   test('undoes nothing once the latch has opened', async () => {
@@ -198,7 +220,7 @@ describe('the latch/cancel script', () => {
     await seed(1)
     await countDown()
     await seed(5)
-    expect(await cancel()).toMatchObject({ reply: { outcome: 'marked' }, keys: { [N]: count(5) } })
+    expect(await cancel()).toMatchObject({ reply: { outcome: 'marked' }, keys: { [LATCH]: count(5) } })
   })
 })
 
@@ -207,13 +229,13 @@ describe('the latch/delete script', () => {
     await seed(3)
     expect(await remove()).toEqual({
       reply: { outcome: 'deleted' },
-      keys: { [NOTE]: note('deleted'), [ROUND]: round({ id: 'r1' }) },
-      messages: told(0),
+      keys: { [RECORD_KEY]: record('deleted'), [ROUND]: round({ id: 'r1' }) },
+      messages: published(0),
     })
     await seed(2)
     expect(await remove()).toMatchObject({
       reply: { outcome: 'deleted' },
-      keys: { [N]: count(2) },
+      keys: { [LATCH]: count(2) },
       messages: [],
     })
   })
@@ -221,7 +243,7 @@ describe('the latch/delete script', () => {
   test('returns `missing` and publishes nothing if the latch does not exist', async () => {
     expect(await remove()).toEqual({
       reply: { outcome: 'missing' },
-      keys: { [NOTE]: note('missing') },
+      keys: { [RECORD_KEY]: record('missing') },
       messages: [],
     })
     expect((await remove()).reply).toEqual({ outcome: 'missing' })
@@ -230,58 +252,58 @@ describe('the latch/delete script', () => {
   test('returns `dead` and keeps the latch for a cancelled request', async () => {
     await seed(2)
     await cancel()
-    expect(await remove()).toMatchObject({ reply: { outcome: 'dead' }, keys: { [N]: count(2) } })
+    expect(await remove()).toMatchObject({ reply: { outcome: 'dead' }, keys: { [LATCH]: count(2) } })
   })
 })
 
 describe('latch scripts under adverse conditions', () => {
-  const EACH = [
+  const CALLS = [
     ['set', () => set(1)],
     ['count-down', () => countDown()],
     ['delete', () => remove()],
     ['inspect', () => inspect()],
   ] as const
 
-  test.each(EACH)('%s returns `foreign` for a non-integer value and leaves it intact', async (_, step) => {
+  test.each(CALLS)('%s returns `foreign` for a non-integer value and leaves it intact', async (_, step) => {
     await seed('1.5')
     expect(await step()).toEqual({
       reply: { outcome: 'foreign' },
-      keys: { [N]: text('1.5', 'none') },
+      keys: { [LATCH]: text('1.5', 'none') },
       messages: [],
     })
   })
 
-  test.each(EACH)(
+  test.each(CALLS)(
     '%s fails with WRONGTYPE on a key of another type and leaves it intact',
     async (_, step) => {
-      await link.command('HSET', N, 'colour', 'red')
+      await connection.command('HSET', LATCH, 'colour', 'red')
       await expect(step()).rejects.toThrow(/WRONGTYPE/)
-      expect(await link.command('HGET', N, 'colour')).toBe('red')
+      expect(await connection.command('HGET', LATCH, 'colour')).toBe('red')
     },
   )
 
   test('take effect and return `unannounced` if the user may not publish', async () => {
-    await link.command('ACL', 'SETUSER', 'quiet', 'on', '>secret', '~*', '+@all', 'resetchannels')
+    await connection.command('ACL', 'SETUSER', 'quiet', 'on', '>secret', '~*', '+@all', 'resetchannels')
     await using quiet = await raw(server.port)
     await quiet.command('AUTH', 'quiet', 'secret')
     const refused = { reply: { outcome: 'unannounced' }, messages: [] }
     expect(await set(1, quiet)).toMatchObject(refused)
     expect(await countDown(OTHER, quiet)).toMatchObject(refused)
-    expect(await link.command('EXISTS', N)).toBe(0)
+    expect(await connection.command('EXISTS', LATCH)).toBe(0)
     await seed(1)
-    await link.command('DEL', NOTE)
+    await connection.command('DEL', RECORD_KEY)
     expect(await remove(quiet)).toMatchObject(refused)
   })
 
   test('count-down and delete succeed when the server is out of memory', async () => {
     await seed(3)
-    await link.command('SET', 'ballast', 'x'.repeat(2_000_000))
-    await link.command('CONFIG', 'SET', 'maxmemory', '1mb')
+    await connection.command('SET', 'ballast', 'x'.repeat(2_000_000))
+    await connection.command('CONFIG', 'SET', 'maxmemory', '1mb')
     try {
       expect((await countDown(OTHER)).reply).toEqual({ outcome: 'counted', left: '2' })
       expect((await remove()).reply).toEqual({ outcome: 'deleted' })
     } finally {
-      await link.command('CONFIG', 'SET', 'maxmemory', 0)
+      await connection.command('CONFIG', 'SET', 'maxmemory', 0)
     }
   })
 })

@@ -1,20 +1,28 @@
 /** The keys, TTLs and messages that each mutex script leaves, for every declared outcome. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import * as scripts from '../../../../src/stores/redis/scripts.js'
-import { hash, Stage, text } from './fixture.js'
-import { MUTEX as mutex, MUTEX_DEAD, OTHER, OWNER, dead, mutexUnlocked, mutexes } from './arguments.js'
+import { hash, ScriptFixture, text } from './fixture.js'
+import {
+  MUTEX as mutex,
+  MUTEX_TOMBSTONE_KEY,
+  OTHER,
+  OWNER,
+  tombstoneEntry,
+  mutexUnlocked,
+  mutexes,
+} from './arguments.js'
 
-let stage: Stage
+let fixture: ScriptFixture
 
 beforeAll(async () => {
-  stage = await Stage.open()
+  fixture = await ScriptFixture.open()
 })
-afterAll(() => stage[Symbol.asyncDispose]())
-beforeEach(() => stage.clear())
+afterAll(() => fixture[Symbol.asyncDispose]())
+beforeEach(() => fixture.clear())
 
 describe('the mutex/acquire script', () => {
   test('stores the owner as a string with the lease as TTL, like SET NX PX', async () => {
-    expect(await stage.run(scripts.mutexAcquire, mutexes.acquire({ leaseMs: 30_000 }))).toEqual({
+    expect(await fixture.run(scripts.mutexAcquire, mutexes.acquire({ leaseMs: 30_000 }))).toEqual({
       reply: { outcome: 'granted' },
       keys: { [mutex]: text(OWNER, 30_000) },
       messages: [],
@@ -22,17 +30,17 @@ describe('the mutex/acquire script', () => {
   })
 
   test('grants a repeated request by the same owner and only ever extends the TTL', async () => {
-    await stage.run(scripts.mutexAcquire, mutexes.acquire({ leaseMs: 30_000 }))
-    const shorter = await stage.run(scripts.mutexAcquire, mutexes.acquire({ leaseMs: 10_000 }))
+    await fixture.run(scripts.mutexAcquire, mutexes.acquire({ leaseMs: 30_000 }))
+    const shorter = await fixture.run(scripts.mutexAcquire, mutexes.acquire({ leaseMs: 10_000 }))
     expect(shorter.reply).toEqual({ outcome: 'granted' })
     expect(shorter.keys).toEqual({ [mutex]: text(OWNER, 30_000) })
-    const longer = await stage.run(scripts.mutexAcquire, mutexes.acquire({ leaseMs: 60_000 }))
+    const longer = await fixture.run(scripts.mutexAcquire, mutexes.acquire({ leaseMs: 60_000 }))
     expect(longer.keys).toEqual({ [mutex]: text(OWNER, 60_000) })
   })
 
   test('returns `busy` with the holder and its remaining TTL, and leaves the hold unchanged', async () => {
-    await stage.run(scripts.mutexAcquire, mutexes.acquire({ owner: OTHER, leaseMs: 30_000 }))
-    const step = await stage.run(scripts.mutexAcquire, mutexes.acquire({ leaseMs: 60_000 }))
+    await fixture.run(scripts.mutexAcquire, mutexes.acquire({ owner: OTHER, leaseMs: 30_000 }))
+    const step = await fixture.run(scripts.mutexAcquire, mutexes.acquire({ leaseMs: 60_000 }))
     expect(step.reply).toEqual({ outcome: 'busy', ttlMs: expect.any(Number) as number, holder: OTHER })
     expect(step.reply).toHaveProperty(
       'ttlMs',
@@ -42,28 +50,28 @@ describe('the mutex/acquire script', () => {
   })
 
   test('sets a TTL on a key without one only if the caller is the holder', async () => {
-    await stage.raw.command('SET', mutex, OTHER)
-    const busy = await stage.run(scripts.mutexAcquire, mutexes.acquire())
+    await fixture.raw.command('SET', mutex, OTHER)
+    const busy = await fixture.run(scripts.mutexAcquire, mutexes.acquire())
     expect(busy.reply).toEqual({ outcome: 'busy', ttlMs: -1, holder: OTHER })
     expect(busy.keys).toEqual({ [mutex]: text(OTHER, 'none') })
-    await stage.raw.command('SET', mutex, OWNER)
-    const own = await stage.run(scripts.mutexAcquire, mutexes.acquire({ leaseMs: 20_000 }))
+    await fixture.raw.command('SET', mutex, OWNER)
+    const own = await fixture.run(scripts.mutexAcquire, mutexes.acquire({ leaseMs: 20_000 }))
     expect(own.keys).toEqual({ [mutex]: text(OWNER, 20_000) })
   })
 
   test('returns `busy` if the key holds an empty string', async () => {
-    await stage.raw.command('SET', mutex, '')
-    const { reply } = await stage.run(scripts.mutexAcquire, mutexes.acquire())
+    await fixture.raw.command('SET', mutex, '')
+    const { reply } = await fixture.run(scripts.mutexAcquire, mutexes.acquire())
     expect(reply).toEqual({ outcome: 'busy', ttlMs: -1, holder: '' })
   })
 
   test('returns `dead` to a tombstoned owner, whether the mutex is free or held', async () => {
-    await stage.raw.command('SET', MUTEX_DEAD, '1', 'PX', 60_000)
-    const free = await stage.run(scripts.mutexAcquire, mutexes.acquire())
+    await fixture.raw.command('SET', MUTEX_TOMBSTONE_KEY, '1', 'PX', 60_000)
+    const free = await fixture.run(scripts.mutexAcquire, mutexes.acquire())
     expect(free.reply).toEqual({ outcome: 'dead' })
     expect(free.keys).not.toHaveProperty([mutex])
-    await stage.run(scripts.mutexAcquire, mutexes.acquire({ owner: OTHER, leaseMs: 30_000 }))
-    const held = await stage.run(scripts.mutexAcquire, mutexes.acquire({ leaseMs: 60_000 }))
+    await fixture.run(scripts.mutexAcquire, mutexes.acquire({ owner: OTHER, leaseMs: 30_000 }))
+    const held = await fixture.run(scripts.mutexAcquire, mutexes.acquire({ leaseMs: 60_000 }))
     expect(held.reply).toEqual({ outcome: 'dead' })
     expect(held.keys[mutex]).toEqual(text(OTHER, 30_000))
   })
@@ -71,8 +79,8 @@ describe('the mutex/acquire script', () => {
 
 describe('the mutex/release script', () => {
   test('deletes the key and publishes 0 once', async () => {
-    await stage.run(scripts.mutexAcquire, mutexes.acquire())
-    expect(await stage.run(scripts.mutexRelease, mutexes.release())).toEqual({
+    await fixture.run(scripts.mutexAcquire, mutexes.acquire())
+    expect(await fixture.run(scripts.mutexRelease, mutexes.release())).toEqual({
       reply: { outcome: 'released' },
       keys: {},
       messages: [mutexUnlocked],
@@ -85,8 +93,8 @@ describe('the mutex/release script', () => {
   ])(
     'sets the TTL to the remaining minimum hold when that is %s than the lease',
     async (_, leaseMs, keepMs) => {
-      await stage.run(scripts.mutexAcquire, mutexes.acquire({ leaseMs }))
-      const step = await stage.run(scripts.mutexRelease, mutexes.release({ keepMs }), { mayShorten: true })
+      await fixture.run(scripts.mutexAcquire, mutexes.acquire({ leaseMs }))
+      const step = await fixture.run(scripts.mutexRelease, mutexes.release({ keepMs }), { mayShorten: true })
       expect(step).toEqual({
         reply: { outcome: 'released' },
         keys: { [mutex]: text(`${OWNER}:0`, keepMs) },
@@ -98,7 +106,7 @@ describe('the mutex/release script', () => {
   test.each([0, 5_000])(
     'returns `gone` for a missing key, and writes and publishes nothing (keepMs %i)',
     async (keepMs) => {
-      const step = await stage.run(scripts.mutexRelease, mutexes.release({ keepMs }))
+      const step = await fixture.run(scripts.mutexRelease, mutexes.release({ keepMs }))
       expect(step).toEqual({ reply: { outcome: 'gone' }, keys: {}, messages: [] })
     },
   )
@@ -106,8 +114,8 @@ describe('the mutex/release script', () => {
   test.each([0, 5_000])(
     "returns `taken`, keeps another owner's hold and publishes nothing (keepMs %i)",
     async (keepMs) => {
-      await stage.run(scripts.mutexAcquire, mutexes.acquire({ owner: OTHER, leaseMs: 30_000 }))
-      const step = await stage.run(scripts.mutexRelease, mutexes.release({ keepMs }))
+      await fixture.run(scripts.mutexAcquire, mutexes.acquire({ owner: OTHER, leaseMs: 30_000 }))
+      const step = await fixture.run(scripts.mutexRelease, mutexes.release({ keepMs }))
       expect(step).toEqual({
         reply: { outcome: 'taken' },
         keys: { [mutex]: text(OTHER, 30_000) },
@@ -117,24 +125,28 @@ describe('the mutex/release script', () => {
   )
 
   test('frees the mutex and writes a tombstone if `tombstoneMs` is set', async () => {
-    await stage.run(scripts.mutexAcquire, mutexes.acquire())
-    const step = await stage.run(scripts.mutexRelease, mutexes.release({ tombstoneMs: 60_000 }))
+    await fixture.run(scripts.mutexAcquire, mutexes.acquire())
+    const step = await fixture.run(scripts.mutexRelease, mutexes.release({ tombstoneMs: 60_000 }))
     expect(step).toEqual({
       reply: { outcome: 'released' },
-      keys: { [MUTEX_DEAD]: dead },
+      keys: { [MUTEX_TOMBSTONE_KEY]: tombstoneEntry },
       messages: [mutexUnlocked],
     })
   })
 
   test('writes the tombstone even if the mutex is free or held by another owner', async () => {
-    const gone = await stage.run(scripts.mutexRelease, mutexes.release({ tombstoneMs: 60_000 }))
-    expect(gone).toEqual({ reply: { outcome: 'gone' }, keys: { [MUTEX_DEAD]: dead }, messages: [] })
-    await stage.clear()
-    await stage.run(scripts.mutexAcquire, mutexes.acquire({ owner: OTHER, leaseMs: 30_000 }))
-    const taken = await stage.run(scripts.mutexRelease, mutexes.release({ tombstoneMs: 60_000 }))
+    const gone = await fixture.run(scripts.mutexRelease, mutexes.release({ tombstoneMs: 60_000 }))
+    expect(gone).toEqual({
+      reply: { outcome: 'gone' },
+      keys: { [MUTEX_TOMBSTONE_KEY]: tombstoneEntry },
+      messages: [],
+    })
+    await fixture.clear()
+    await fixture.run(scripts.mutexAcquire, mutexes.acquire({ owner: OTHER, leaseMs: 30_000 }))
+    const taken = await fixture.run(scripts.mutexRelease, mutexes.release({ tombstoneMs: 60_000 }))
     expect(taken).toEqual({
       reply: { outcome: 'taken' },
-      keys: { [MUTEX_DEAD]: dead, [mutex]: text(OTHER, 30_000) },
+      keys: { [MUTEX_TOMBSTONE_KEY]: tombstoneEntry, [mutex]: text(OTHER, 30_000) },
       messages: [],
     })
   })
@@ -142,13 +154,16 @@ describe('the mutex/release script', () => {
 
 describe('the mutex/renew script', () => {
   test('extends held mutexes, reports missing and taken ones, and creates nothing', async () => {
-    await stage.run(scripts.mutexAcquire, mutexes.acquire({ mutex: 'short', leaseMs: 20_000 }))
-    await stage.run(scripts.mutexAcquire, mutexes.acquire({ mutex: 'long', leaseMs: 60_000 }))
-    await stage.run(scripts.mutexAcquire, mutexes.acquire({ mutex: 'taken', owner: OTHER, leaseMs: 20_000 }))
-    await stage.raw.command('SET', 'bare', OWNER)
-    await stage.raw.command('HSET', 'data', 'name', 'Ada')
+    await fixture.run(scripts.mutexAcquire, mutexes.acquire({ mutex: 'short', leaseMs: 20_000 }))
+    await fixture.run(scripts.mutexAcquire, mutexes.acquire({ mutex: 'long', leaseMs: 60_000 }))
+    await fixture.run(
+      scripts.mutexAcquire,
+      mutexes.acquire({ mutex: 'taken', owner: OTHER, leaseMs: 20_000 }),
+    )
+    await fixture.raw.command('SET', 'bare', OWNER)
+    await fixture.raw.command('HSET', 'data', 'name', 'Ada')
     const names = ['short', 'long', 'taken', 'gone', 'bare', 'data']
-    const step = await stage.run(scripts.mutexRenew, {
+    const step = await fixture.run(scripts.mutexRenew, {
       mutexes: names,
       ttlMs: 30_000,
       owners: names.map(() => OWNER),
@@ -167,10 +182,10 @@ describe('the mutex/renew script', () => {
   })
 
   test('checks each key against the owner at the same index', async () => {
-    await stage.run(scripts.mutexAcquire, mutexes.acquire({ mutex: 'a', owner: OWNER, leaseMs: 20_000 }))
-    await stage.run(scripts.mutexAcquire, mutexes.acquire({ mutex: 'b', owner: OTHER, leaseMs: 20_000 }))
+    await fixture.run(scripts.mutexAcquire, mutexes.acquire({ mutex: 'a', owner: OWNER, leaseMs: 20_000 }))
+    await fixture.run(scripts.mutexAcquire, mutexes.acquire({ mutex: 'b', owner: OTHER, leaseMs: 20_000 }))
     const renew = (owners: string[]): Promise<unknown> =>
-      stage.run(scripts.mutexRenew, { mutexes: ['a', 'b'], ttlMs: 30_000, owners })
+      fixture.run(scripts.mutexRenew, { mutexes: ['a', 'b'], ttlMs: 30_000, owners })
     expect(await renew([OTHER, OWNER])).toMatchObject({ reply: { results: [-1, -1] } })
     expect(await renew([OWNER, OTHER])).toMatchObject({
       reply: { results: [1, 1] },
@@ -181,33 +196,33 @@ describe('the mutex/renew script', () => {
 
 describe('the mutex/inspect script', () => {
   test('returns the holder and its remaining TTL, or `free`', async () => {
-    expect((await stage.run(scripts.mutexInspect, { mutex })).reply).toEqual({ outcome: 'free' })
-    await stage.run(scripts.mutexAcquire, mutexes.acquire({ leaseMs: 30_000 }))
-    const { reply, keys } = await stage.run(scripts.mutexInspect, { mutex })
+    expect((await fixture.run(scripts.mutexInspect, { mutex })).reply).toEqual({ outcome: 'free' })
+    await fixture.run(scripts.mutexAcquire, mutexes.acquire({ leaseMs: 30_000 }))
+    const { reply, keys } = await fixture.run(scripts.mutexInspect, { mutex })
     expect(reply).toEqual({ outcome: 'held', ttlMs: expect.any(Number) as number, holder: OWNER })
     expect(reply).toHaveProperty(
       'ttlMs',
       expect.toSatisfy((ms) => Number(ms) > 0 && Number(ms) <= 30_000),
     )
     expect(keys).toEqual({ [mutex]: text(OWNER, 30_000) })
-    await stage.raw.command('PERSIST', mutex)
-    const bare = await stage.run(scripts.mutexInspect, { mutex })
+    await fixture.raw.command('PERSIST', mutex)
+    const bare = await fixture.run(scripts.mutexInspect, { mutex })
     expect(bare.reply).toEqual({ outcome: 'held', ttlMs: -1, holder: OWNER })
   })
 })
 
 describe('the mutex/force script', () => {
   test('removes the given holder and publishes once', async () => {
-    await stage.run(scripts.mutexAcquire, mutexes.acquire())
-    const step = await stage.run(scripts.mutexForce, mutexes.force(OWNER))
+    await fixture.run(scripts.mutexAcquire, mutexes.acquire())
+    const step = await fixture.run(scripts.mutexForce, mutexes.force(OWNER))
     expect(step).toEqual({ reply: { outcome: 'freed' }, keys: {}, messages: [mutexUnlocked] })
   })
 
   test('returns `none` and publishes nothing if the mutex is free or has another holder', async () => {
-    const free = await stage.run(scripts.mutexForce, mutexes.force(OWNER))
+    const free = await fixture.run(scripts.mutexForce, mutexes.force(OWNER))
     expect(free).toEqual({ reply: { outcome: 'none' }, keys: {}, messages: [] })
-    await stage.run(scripts.mutexAcquire, mutexes.acquire({ owner: OTHER, leaseMs: 30_000 }))
-    expect(await stage.run(scripts.mutexForce, mutexes.force(OWNER))).toEqual({
+    await fixture.run(scripts.mutexAcquire, mutexes.acquire({ owner: OTHER, leaseMs: 30_000 }))
+    expect(await fixture.run(scripts.mutexForce, mutexes.force(OWNER))).toEqual({
       reply: { outcome: 'none' },
       keys: { [mutex]: text(OTHER, 30_000) },
       messages: [],

@@ -9,16 +9,16 @@ import {
 } from '../../../../src/stores/redis/names.js'
 import * as scripts from '../../../../src/stores/redis/scripts.js'
 import { PeerLock } from '../../../compat/imitation/lock.js'
-import { hash, Stage, text } from './fixture.js'
+import { hash, ScriptFixture, text } from './fixture.js'
 import { OTHER, OWNER, UNRESERVED } from './arguments.js'
 
-let stage: Stage
+let fixture: ScriptFixture
 
 beforeAll(async () => {
-  stage = await Stage.open()
+  fixture = await ScriptFixture.open()
 })
-afterAll(() => stage[Symbol.asyncDispose]())
-beforeEach(() => stage.clear())
+afterAll(() => fixture[Symbol.asyncDispose]())
+beforeEach(() => fixture.clear())
 
 /** Each lock name, and the form in which derived keys and channels embed it. */
 const NAMES: readonly (readonly [name: string, inside: string])[] = [
@@ -45,7 +45,7 @@ describe.each(NAMES)('with the lock name %j', (name, inside) => {
   test("derived key and channel names follow Redisson's format", () => {
     expect(lockChannel(name)).toBe(`redisson_lock__channel:${inside}`)
     expect(lockTombstoneKey(name, OWNER)).toBe(`redisson_unlock_latch:${inside}:${OWNER}`)
-    const peer = new PeerLock(stage.raw, name, OTHER)
+    const peer = new PeerLock(fixture.raw, name, OTHER)
     expect([peer.channel, peer.latch(OWNER)]).toEqual([lock.channel, lock.tombstone])
     expect(fencingTokenKey(name)).toBe(`redisson_lock_token:${inside}`)
     expect(mutexChannel(name)).toBe(`holdfast_mutex__channel:${inside}`)
@@ -54,11 +54,11 @@ describe.each(NAMES)('with the lock name %j', (name, inside) => {
 
   test("a lock excludes a Redisson client until the release, which publishes on Redisson's channel", async () => {
     const args = { lock: name, tombstone: lock.tombstone, owner: OWNER, count: 1, leaseMs: 30_000 }
-    const taken = await stage.run(scripts.lockAcquire, { ...UNRESERVED, ...args })
+    const taken = await fixture.run(scripts.lockAcquire, { ...UNRESERVED, ...args })
     expect(taken.keys).toEqual({ [name]: hash({ [OWNER]: '1' }, 30_000) })
-    const peer = new PeerLock(stage.raw, name, OTHER)
+    const peer = new PeerLock(fixture.raw, name, OTHER)
     expect(await peer.tryAcquire()).toBeGreaterThan(0)
-    const released = await stage.run(scripts.lockRelease, {
+    const released = await fixture.run(scripts.lockRelease, {
       lock: name,
       owner: OWNER,
       keepMs: 0,
@@ -74,20 +74,20 @@ describe.each(NAMES)('with the lock name %j', (name, inside) => {
   })
 
   test("inspect sees a Redisson holder, whose unlock publishes on Holdfast's channel", async () => {
-    const peer = new PeerLock(stage.raw, name, OTHER)
+    const peer = new PeerLock(fixture.raw, name, OTHER)
     await peer.tryAcquire(20_000)
-    const seen = await stage.run(scripts.lockInspect, { lock: name })
+    const seen = await fixture.run(scripts.lockInspect, { lock: name })
     expect(seen.reply).toMatchObject({ outcome: 'held', holders: [OTHER, '1'] })
-    const { messages } = await stage.act(() => peer.unlock('a1b2'))
+    const { messages } = await fixture.act(() => peer.unlock('a1b2'))
     expect(messages).toEqual([{ channel: lockChannel(name), payload: '0' }])
   })
 
   test('a mutex can be acquired and released', async () => {
     const names = { mutex: name, tombstone: mutexTombstoneKey(name, OWNER), owner: OWNER }
-    const taken = await stage.run(scripts.mutexAcquire, { ...UNRESERVED, ...names, leaseMs: 30_000 })
+    const taken = await fixture.run(scripts.mutexAcquire, { ...UNRESERVED, ...names, leaseMs: 30_000 })
     expect(taken.keys).toEqual({ [name]: text(OWNER, 30_000) })
     const to = { channel: mutexChannel(name), publish: 'PUBLISH' }
-    const released = await stage.run(scripts.mutexRelease, { ...names, ...to, keepMs: 0, tombstoneMs: 0 })
+    const released = await fixture.run(scripts.mutexRelease, { ...names, ...to, keepMs: 0, tombstoneMs: 0 })
     expect(released).toEqual({
       reply: { outcome: 'released' },
       keys: {},
@@ -101,14 +101,14 @@ describe('the lock scripts', () => {
     'compare the owner %j literally, not as a pattern',
     async (owner) => {
       const lock = { lock: 'n', tombstone: lockTombstoneKey('n', owner), owner, leaseMs: 30_000 }
-      const taken = await stage.run(scripts.lockAcquire, { ...UNRESERVED, ...lock, count: 1 })
+      const taken = await fixture.run(scripts.lockAcquire, { ...UNRESERVED, ...lock, count: 1 })
       expect(taken.keys).toEqual({ n: hash({ [owner]: '1' }, 30_000) })
       const other = { ...lock, owner: OTHER, tombstone: lockTombstoneKey('n', OTHER), count: 1 }
-      expect((await stage.run(scripts.lockAcquire, { ...UNRESERVED, ...other })).reply.outcome).not.toBe(
+      expect((await fixture.run(scripts.lockAcquire, { ...UNRESERVED, ...other })).reply.outcome).not.toBe(
         'granted',
       )
       const to = { channel: lockChannel('n'), publish: 'PUBLISH', keepMs: 0, tombstoneMs: 0 }
-      const step = await stage.run(scripts.lockRelease, { ...lock, ...to })
+      const step = await fixture.run(scripts.lockRelease, { ...lock, ...to })
       expect(step.reply).toEqual({ outcome: 'released' })
       expect(step.keys).toEqual({})
     },

@@ -8,41 +8,42 @@ import { evaluate } from './fixture.js'
 import { UNRESERVED } from './arguments.js'
 
 const lock = 'catalogue'
-const to = { channel: 'redisson_rwlock:{catalogue}', publish: 'PUBLISH' }
+const publishArgs = { channel: 'redisson_rwlock:{catalogue}', publish: 'PUBLISH' }
 /** Every fifth reader has a longer lease. */
 const leaseOf = (i: number) => (i % 5 === 0 ? 60_000 : 30_000)
 const ownerOf = (i: number) => `9b1deb4d-3b7d-4bad-9bdd-2b0d7b3dcb6d:${i}`
 const keysOf = (owner: string) => ({ lock, tombstone: `redisson_unlock_latch:{catalogue}:${owner}`, owner })
 
 let server: RedisServer
-let link: Raw
+let connection: Raw
 
 beforeAll(async () => {
   server = await startRedis()
-  link = await raw(server.port)
+  connection = await raw(server.port)
 })
 afterAll(async () => {
-  await link[Symbol.asyncDispose]()
+  await connection[Symbol.asyncDispose]()
   await server.stop()
 })
 
 const enter = (i: number, leaseMs = leaseOf(i)) =>
-  run(scripts.readAcquire, { ...UNRESERVED, ...keysOf(ownerOf(i)), writer: '', count: 1, leaseMs })
+  countCommands(scripts.readAcquire, { ...UNRESERVED, ...keysOf(ownerOf(i)), writer: '', count: 1, leaseMs })
 const leave = (i: number) =>
-  run(scripts.readRelease, { ...keysOf(ownerOf(i)), ...to, keepMs: 0, tombstoneMs: 0 })
-const renew = (i: number) => run(scripts.readRenew, { locks: [lock], ttlMs: 30_000, owners: [ownerOf(i)] })
+  countCommands(scripts.readRelease, { ...keysOf(ownerOf(i)), ...publishArgs, keepMs: 0, tombstoneMs: 0 })
+const renew = (i: number) =>
+  countCommands(scripts.readRenew, { locks: [lock], ttlMs: 30_000, owners: [ownerOf(i)] })
 
 /** Runs a script and returns the number of commands that it executed. */
-async function run<A, R>(definition: ScriptDefinition<A, R>, args: A): Promise<number> {
-  await link.command('CONFIG', 'RESETSTAT')
-  await evaluate(link, definition, args)
-  const info = String(await link.command('INFO', 'commandstats'))
+async function countCommands<A, R>(definition: ScriptDefinition<A, R>, args: A): Promise<number> {
+  await connection.command('CONFIG', 'RESETSTAT')
+  await evaluate(connection, definition, args)
+  const info = String(await connection.command('INFO', 'commandstats'))
   const calls = [...info.matchAll(/^cmdstat_(?!eval|config|info)\S+?:calls=(\d+)/gm)]
   return calls.reduce((sum, [, count]) => sum + Number(count), 0)
 }
 
 async function fill(readers: number): Promise<void> {
-  await link.command('FLUSHALL')
+  await connection.command('FLUSHALL')
   for (let i = 0; i < readers; i++) await enter(i)
 }
 
@@ -80,15 +81,15 @@ test.for([
   ['in reverse order', (i: number, n: number) => n - 1 - i],
 ] as const)(
   '500 readers that release %s average under 15 commands each and free the lock',
-  async ([, whose]) => {
+  async ([, readerAt]) => {
     await fill(500)
     let total = 0
     for (let i = 0; i < 500; i++) {
-      const calls = await leave(whose(i, 500))
+      const calls = await leave(readerAt(i, 500))
       total += calls
     }
     expect(total / 500).toBeLessThan(15)
-    expect(await link.command('EXISTS', lock)).toBe(0)
+    expect(await connection.command('EXISTS', lock)).toBe(0)
   },
 )
 
@@ -104,5 +105,5 @@ test('releasing a much longer read lease scans all readers and shortens the lock
   for (let i = 0; i < 200; i++) await enter(i, 30_000)
   await enter(9_999, 3_600_000)
   expect(await leave(9_999)).toBeGreaterThan(200)
-  expect(await link.command('PTTL', lock)).toBeLessThanOrEqual(30_000)
+  expect(await connection.command('PTTL', lock)).toBeLessThanOrEqual(30_000)
 })

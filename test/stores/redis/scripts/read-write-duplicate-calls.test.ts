@@ -1,55 +1,55 @@
 /** Duplicate and late calls of the read/write lock scripts. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import * as scripts from '../../../../src/stores/redis/scripts.js'
-import { hash, Stage, text } from './fixture.js'
+import { hash, ScriptFixture, text } from './fixture.js'
 import { OTHER, OWNER, UNRESERVED } from './arguments.js'
 
 const lock = 'orders:42'
-const to = { channel: 'redisson_rwlock:{orders:42}', publish: 'PUBLISH' }
-const latchOf = (owner: string) => `redisson_unlock_latch:{${lock}}:${owner}`
+const publishArgs = { channel: 'redisson_rwlock:{orders:42}', publish: 'PUBLISH' }
+const tombstoneOf = (owner: string) => `redisson_unlock_latch:{${lock}}:${owner}`
 const holdOf = (owner: string, i = 1) => `{${lock}}:${owner}:rwlock_timeout:${i}`
 
-let stage: Stage
+let fixture: ScriptFixture
 
 beforeAll(async () => {
-  stage = await Stage.open()
+  fixture = await ScriptFixture.open()
 })
-afterAll(() => stage[Symbol.asyncDispose]())
-beforeEach(() => stage.clear())
+afterAll(() => fixture[Symbol.asyncDispose]())
+beforeEach(() => fixture.clear())
 
 const read = (owner: string, { count = 1, writer = '' } = {}) =>
-  stage.run(scripts.readAcquire, {
+  fixture.run(scripts.readAcquire, {
     ...UNRESERVED,
     lock,
-    tombstone: latchOf(owner),
+    tombstone: tombstoneOf(owner),
     owner,
     writer,
     count,
     leaseMs: 30_000,
   })
-const leaveRead = (owner: string, count: number) => stage.run(scripts.readLeave, { lock, owner, count })
+const leaveRead = (owner: string, count: number) => fixture.run(scripts.readLeave, { lock, owner, count })
 const endRead = (owner: string, { tombstoneMs = 0 } = {}) =>
-  stage.run(
+  fixture.run(
     scripts.readRelease,
-    { lock, tombstone: latchOf(owner), owner, ...to, keepMs: 0, tombstoneMs },
+    { lock, tombstone: tombstoneOf(owner), owner, ...publishArgs, keepMs: 0, tombstoneMs },
     { mayShorten: true },
   )
 const write = (owner: string, count = 1) =>
-  stage.run(scripts.writeAcquire, {
+  fixture.run(scripts.writeAcquire, {
     ...UNRESERVED,
     lock,
-    tombstone: latchOf(`${owner}:write`),
+    tombstone: tombstoneOf(`${owner}:write`),
     owner,
     count,
     leaseMs: 30_000,
   })
 const endWrite = (owner: string, { tombstoneMs = 0 } = {}) =>
-  stage.run(
+  fixture.run(
     scripts.writeRelease,
-    { lock, tombstone: latchOf(`${owner}:write`), owner, ...to, keepMs: 0, tombstoneMs },
+    { lock, tombstone: tombstoneOf(`${owner}:write`), owner, ...publishArgs, keepMs: 0, tombstoneMs },
     { mayShorten: true },
   )
-const fieldsOf = async () => (await stage.act(() => Promise.resolve())).keys[lock]?.value
+const fieldsOf = async () => (await fixture.act(() => Promise.resolve())).keys[lock]?.value
 
 describe('a read/write lock script that runs twice', () => {
   test('acquire, re-entry and leave change nothing the second time', async () => {
@@ -58,7 +58,7 @@ describe('a read/write lock script that runs twice', () => {
       const second = await step()
       expect(second).toEqual({ ...first, messages: [] })
     }
-    await stage.clear()
+    await fixture.clear()
     for (const step of [() => write(OWNER), () => write(OWNER, 2)]) {
       const first = await step()
       expect(await step()).toEqual(first)
@@ -144,7 +144,7 @@ describe('a duplicate read/write lock call that arrives late', () => {
     await endRead(OWNER)
     await read(OTHER)
     const args = { locks: [lock], ttlMs: 60_000, owners: [OWNER] }
-    const step = await stage.run(scripts.readRenew, args)
+    const step = await fixture.run(scripts.readRenew, args)
     expect(step.reply).toEqual({ results: [-1] })
     expect(step.keys).toEqual({
       [lock]: hash({ mode: 'read', [OTHER]: '1' }, 30_000),
@@ -157,39 +157,39 @@ describe('read/write lock scripts under adverse conditions', () => {
   test('release readers and writers, with tombstones, when the server is out of memory', async () => {
     await read(OWNER)
     await read(OTHER)
-    await stage.raw.command('CONFIG', 'SET', 'maxmemory', '1')
+    await fixture.raw.command('CONFIG', 'SET', 'maxmemory', '1')
     try {
       await expect(read('9b1deb4d-3b7d-4bad-9bdd-2b0d7b3dcb6d:58')).rejects.toThrow(/OOM/)
       expect((await endRead(OWNER, { tombstoneMs: 60_000 })).reply).toEqual({ outcome: 'released' })
       expect((await endRead(OTHER)).reply).toEqual({ outcome: 'released' })
-      await stage.raw.command('CONFIG', 'SET', 'maxmemory', '0')
-      await stage.clear()
+      await fixture.raw.command('CONFIG', 'SET', 'maxmemory', '0')
+      await fixture.clear()
       await write(OWNER)
       await read(OWNER, { writer: OWNER })
       await read(OWNER, { count: 2 })
-      await stage.raw.command('CONFIG', 'SET', 'maxmemory', '1')
+      await fixture.raw.command('CONFIG', 'SET', 'maxmemory', '1')
       expect((await leaveRead(OWNER, 1)).reply).toEqual({ outcome: 'kept' })
       expect((await endWrite(OWNER, { tombstoneMs: 60_000 })).reply).toEqual({ outcome: 'released' })
       expect(await fieldsOf()).toEqual({ mode: 'read', [OWNER]: '1' })
     } finally {
-      await stage.raw.command('CONFIG', 'SET', 'maxmemory', '0')
+      await fixture.raw.command('CONFIG', 'SET', 'maxmemory', '0')
     }
   })
 
   test('free the lock and return `unannounced` if publishing fails', async () => {
-    const refused = { ...to, publish: 'NOSUCHCOMMAND' }
+    const refused = { ...publishArgs, publish: 'NOSUCHCOMMAND' }
     await read(OWNER)
-    const args = { lock, tombstone: latchOf(OWNER), owner: OWNER, keepMs: 0, tombstoneMs: 0 }
-    const reading = await stage.run(scripts.readRelease, { ...args, ...refused })
+    const args = { lock, tombstone: tombstoneOf(OWNER), owner: OWNER, keepMs: 0, tombstoneMs: 0 }
+    const reading = await fixture.run(scripts.readRelease, { ...args, ...refused })
     expect(reading).toEqual({ reply: { outcome: 'unannounced' }, keys: {}, messages: [] })
     await write(OWNER)
-    const writing = await stage.run(scripts.writeRelease, { ...args, ...refused })
+    const writing = await fixture.run(scripts.writeRelease, { ...args, ...refused })
     expect(writing).toEqual({ reply: { outcome: 'unannounced' }, keys: {}, messages: [] })
     await read(OWNER)
-    const forced = await stage.run(scripts.readForce, { lock, ...refused, owners: [OWNER] })
+    const forced = await fixture.run(scripts.readForce, { lock, ...refused, owners: [OWNER] })
     expect(forced.reply).toEqual({ outcome: 'unannounced' })
     await write(OWNER)
-    const taken = await stage.run(scripts.writeForce, { lock, ...refused, owners: [OWNER] })
+    const taken = await fixture.run(scripts.writeForce, { lock, ...refused, owners: [OWNER] })
     expect(taken.reply).toEqual({ outcome: 'unannounced' })
   })
 })

@@ -1,36 +1,36 @@
 /** The keys, TTLs and messages that each read/write lock script leaves, for every declared outcome. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import * as scripts from '../../../../src/stores/redis/scripts.js'
-import { hash, Stage, text, type Entry } from './fixture.js'
+import { hash, ScriptFixture, text, type Entry } from './fixture.js'
 import { OTHER, OWNER, UNRESERVED } from './arguments.js'
 
 const lock = 'orders:42'
 const channel = 'redisson_rwlock:{orders:42}'
 const THIRD = '5d0b8a3e-7c41-4d0e-9f0a-2b1c3d4e5f60:3'
-const to = { channel, publish: 'PUBLISH' }
-const all = [
+const publishArgs = { channel, publish: 'PUBLISH' }
+const wakeAll = [
   { channel, payload: '1' },
   { channel, payload: '0' },
 ]
-const one = { channel, payload: '0' }
+const wakeOne = { channel, payload: '0' }
 const busyWith = (holder: string) => ({ outcome: 'busy', ttlMs: expect.any(Number) as number, holder })
 
 /** Matches the remaining TTL of a lease of `ms` that began up to 5 s ago. */
-const restOf = (ms: number) =>
+const remainingOf = (ms: number) =>
   expect.toSatisfy((ttl) => Number(ttl) <= ms && Number(ttl) > ms - 5_000) as unknown as number
 
 const holdOf = (owner: string, i = 1) => `{${lock}}:${owner}:rwlock_timeout:${i}`
-const latchOf = (owner: string) => `redisson_unlock_latch:{${lock}}:${owner}`
+const tombstoneOf = (owner: string) => `redisson_unlock_latch:{${lock}}:${owner}`
 const holds = (ttls: Readonly<Record<string, number>>): Record<string, Entry> =>
   Object.fromEntries(Object.entries(ttls).map(([key, ttl]) => [key, text('1', ttl)]))
 
-let stage: Stage
+let fixture: ScriptFixture
 
 const read = (owner: string, leaseMs = 30_000, more: { count?: number; writer?: string } = {}) =>
-  stage.run(scripts.readAcquire, {
+  fixture.run(scripts.readAcquire, {
     ...UNRESERVED,
     lock,
-    tombstone: latchOf(owner),
+    tombstone: tombstoneOf(owner),
     owner,
     writer: '',
     count: 1,
@@ -38,32 +38,40 @@ const read = (owner: string, leaseMs = 30_000, more: { count?: number; writer?: 
     ...more,
   })
 const write = (owner: string, leaseMs = 30_000, count = 1) =>
-  stage.run(scripts.writeAcquire, {
+  fixture.run(scripts.writeAcquire, {
     ...UNRESERVED,
     lock,
-    tombstone: latchOf(`${owner}:write`),
+    tombstone: tombstoneOf(`${owner}:write`),
     owner,
     count,
     leaseMs,
   })
 const endRead = (owner: string, more: { keepMs?: number; tombstoneMs?: number } = {}) =>
-  stage.run(
+  fixture.run(
     scripts.readRelease,
-    { lock, tombstone: latchOf(owner), owner, ...to, keepMs: 0, tombstoneMs: 0, ...more },
+    { lock, tombstone: tombstoneOf(owner), owner, ...publishArgs, keepMs: 0, tombstoneMs: 0, ...more },
     { mayShorten: true },
   )
 const endWrite = (owner: string, more: { keepMs?: number; tombstoneMs?: number } = {}) =>
-  stage.run(
+  fixture.run(
     scripts.writeRelease,
-    { lock, tombstone: latchOf(`${owner}:write`), owner, ...to, keepMs: 0, tombstoneMs: 0, ...more },
+    {
+      lock,
+      tombstone: tombstoneOf(`${owner}:write`),
+      owner,
+      ...publishArgs,
+      keepMs: 0,
+      tombstoneMs: 0,
+      ...more,
+    },
     { mayShorten: true },
   )
 
 beforeAll(async () => {
-  stage = await Stage.open()
+  fixture = await ScriptFixture.open()
 })
-afterAll(() => stage[Symbol.asyncDispose]())
-beforeEach(() => stage.clear())
+afterAll(() => fixture[Symbol.asyncDispose]())
+beforeEach(() => fixture.clear())
 
 describe('the read/acquire script', () => {
   test('writes the mode, the owner and a hold key with the lease, and publishes nothing', async () => {
@@ -126,7 +134,7 @@ describe('the read/acquire script', () => {
     await read(OTHER)
     expect((await read(OWNER, 30_000, { count: 2 })).reply).toEqual({ outcome: 'lost' })
     await read(OWNER)
-    await stage.raw.command('DEL', holdOf(OWNER))
+    await fixture.raw.command('DEL', holdOf(OWNER))
     expect((await read(OWNER, 30_000, { count: 2 })).reply).toEqual({ outcome: 'lost' })
   })
 
@@ -134,7 +142,7 @@ describe('the read/acquire script', () => {
     await read(OTHER, 60_000)
     await read(OWNER)
     await read(OWNER, 30_000, { count: 3 })
-    await stage.raw.command('DEL', holdOf(OWNER))
+    await fixture.raw.command('DEL', holdOf(OWNER))
     const { keys } = await read(OWNER, 10_000)
     expect(keys).toMatchObject({
       [lock]: hash({ mode: 'read', [OTHER]: '1', [OWNER]: '1' }, 60_000),
@@ -143,7 +151,7 @@ describe('the read/acquire script', () => {
   })
 
   test('returns `dead` to a tombstoned owner, whether the lock is free or has readers', async () => {
-    await stage.raw.command('SET', latchOf(OWNER), '1', 'PX', 60_000)
+    await fixture.raw.command('SET', tombstoneOf(OWNER), '1', 'PX', 60_000)
     expect((await read(OWNER)).reply).toEqual({ outcome: 'dead' })
     await read(OTHER)
     const { reply, keys } = await read(OWNER)
@@ -158,13 +166,13 @@ describe('the read/acquire script', () => {
     ['with an unknown mode', { mode: 'dark', colour: 'red' }],
     ['with only a mode field', { mode: 'read' }],
   ])('returns `foreign` for a hash %s and leaves it intact, as does write/acquire', async (_, fields) => {
-    await stage.raw.command('HSET', lock, ...Object.entries(fields).flat())
+    await fixture.raw.command('HSET', lock, ...Object.entries(fields).flat())
     for (const step of [await read(OWNER), await write(OWNER)])
       expect(step).toMatchObject({ reply: { outcome: 'foreign' }, keys: { [lock]: hash(fields, 'none') } })
   })
 
   test('joins a read lock that has no TTL and sets one', async () => {
-    await stage.raw.command('HSET', lock, 'mode', 'read', OTHER, '1')
+    await fixture.raw.command('HSET', lock, 'mode', 'read', OTHER, '1')
     expect((await read(OWNER, 20_000)).keys[lock]).toEqual(
       hash({ mode: 'read', [OTHER]: '1', [OWNER]: '1' }, 20_000),
     )
@@ -174,10 +182,10 @@ describe('the read/acquire script', () => {
 describe('a write lock held by a Redisson transaction', () => {
   const holder = '0a1b2c3d-0003-4000-8000-0000000012c1:7:write:0a1b2c3d4e5f60718293a4b5c6d7e8f9'
   const force = (side: 'readForce' | 'writeForce') =>
-    stage.run(scripts[side], { lock, ...to, owners: [holder] }, { mayShorten: true })
+    fixture.run(scripts[side], { lock, ...publishArgs, owners: [holder] }, { mayShorten: true })
   beforeEach(async () => {
-    await stage.raw.command('HSET', lock, 'mode', 'write', holder, '1')
-    await stage.raw.command('PEXPIRE', lock, 30_000)
+    await fixture.raw.command('HSET', lock, 'mode', 'write', holder, '1')
+    await fixture.raw.command('PEXPIRE', lock, 30_000)
   })
 
   test('makes read and write acquires return `busy`', async () => {
@@ -189,14 +197,14 @@ describe('a write lock held by a Redisson transaction', () => {
 
   test('is reported by write/inspect but not by read/inspect', async () => {
     const ttlMs = expect.any(Number) as number
-    const writers = (await stage.run(scripts.writeInspect, { lock })).reply
+    const writers = (await fixture.run(scripts.writeInspect, { lock })).reply
     expect(writers).toEqual({ outcome: 'held', ttlMs, holders: [holder, '1'] })
-    expect((await stage.run(scripts.readInspect, { lock })).reply).toEqual({ outcome: 'free' })
+    expect((await fixture.run(scripts.readInspect, { lock })).reply).toEqual({ outcome: 'free' })
   })
 
   test('is freed by write/force but not by read/force', async () => {
     expect((await force('readForce')).reply).toEqual({ outcome: 'none' })
-    expect(await force('writeForce')).toEqual({ reply: { outcome: 'freed' }, keys: {}, messages: all })
+    expect(await force('writeForce')).toEqual({ reply: { outcome: 'freed' }, keys: {}, messages: wakeAll })
   })
 })
 
@@ -205,7 +213,7 @@ describe('the read/leave script', () => {
     await read(OWNER, 10_000)
     await read(OWNER, 60_000, { count: 2 })
     await read(OWNER, 10_000, { count: 3 })
-    const leave = () => stage.run(scripts.readLeave, { lock, owner: OWNER, count: 1 })
+    const leave = () => fixture.run(scripts.readLeave, { lock, owner: OWNER, count: 1 })
     const left = {
       reply: { outcome: 'kept' },
       keys: {
@@ -219,12 +227,12 @@ describe('the read/leave script', () => {
   })
 
   test('returns `gone` for a missing lock, and `taken` if the owner has no live hold', async () => {
-    const leave = async () => (await stage.run(scripts.readLeave, { lock, owner: OWNER, count: 1 })).reply
+    const leave = async () => (await fixture.run(scripts.readLeave, { lock, owner: OWNER, count: 1 })).reply
     expect(await leave()).toEqual({ outcome: 'gone' })
     await read(OTHER)
     expect(await leave()).toEqual({ outcome: 'taken' })
     await read(OWNER)
-    await stage.raw.command('DEL', holdOf(OWNER))
+    await fixture.raw.command('DEL', holdOf(OWNER))
     expect(await leave()).toEqual({ outcome: 'taken' })
   })
 })
@@ -233,7 +241,7 @@ describe('the read/release script', () => {
   test('frees the lock and publishes 0 once for the last reader, whatever its hold count', async () => {
     await read(OWNER)
     await read(OWNER, 30_000, { count: 3 })
-    expect(await endRead(OWNER)).toEqual({ reply: { outcome: 'released' }, keys: {}, messages: [one] })
+    expect(await endRead(OWNER)).toEqual({ reply: { outcome: 'released' }, keys: {}, messages: [wakeOne] })
   })
 
   test('sets the TTL to the longest remaining hold and publishes nothing while other readers remain', async () => {
@@ -244,27 +252,29 @@ describe('the read/release script', () => {
     expect(longest).toEqual({
       reply: { outcome: 'released' },
       keys: {
-        [lock]: hash({ mode: 'read', [OWNER]: '1', [THIRD]: '1' }, restOf(30_000)),
+        [lock]: hash({ mode: 'read', [OWNER]: '1', [THIRD]: '1' }, remainingOf(30_000)),
         ...holds({ [holdOf(OWNER)]: 30_000, [holdOf(THIRD)]: 10_000 }),
       },
       messages: [],
     })
-    expect((await endRead(THIRD)).keys[lock]).toEqual(hash({ mode: 'read', [OWNER]: '1' }, restOf(30_000)))
+    expect((await endRead(THIRD)).keys[lock]).toEqual(
+      hash({ mode: 'read', [OWNER]: '1' }, remainingOf(30_000)),
+    )
   })
 
   test('publishes 0 if it shortens the TTL to under 5 s, and nothing if the TTL is unchanged', async () => {
     await read(OWNER, 60_000)
     await read(THIRD, 4_000)
     await read(OTHER, 4_900)
-    expect((await endRead(OWNER)).messages).toEqual([one])
+    expect((await endRead(OWNER)).messages).toEqual([wakeOne])
     expect((await endRead(THIRD)).messages).toEqual([])
   })
 
   test('frees the lock if all remaining readers have expired', async () => {
     await read(OWNER)
     await read(OTHER)
-    await stage.raw.command('DEL', holdOf(OTHER))
-    expect(await endRead(OWNER)).toEqual({ reply: { outcome: 'released' }, keys: {}, messages: [one] })
+    await fixture.raw.command('DEL', holdOf(OTHER))
+    expect(await endRead(OWNER)).toEqual({ reply: { outcome: 'released' }, keys: {}, messages: [wakeOne] })
   })
 
   test("keeps the writer's TTL and publishes nothing for a read inside a write", async () => {
@@ -281,35 +291,35 @@ describe('the read/release script', () => {
     expect((await endRead(OWNER)).reply).toEqual({ outcome: 'gone' })
     await read(OTHER)
     await read(OWNER)
-    await stage.raw.command('DEL', holdOf(OWNER))
+    await fixture.raw.command('DEL', holdOf(OWNER))
     const taken = await endRead(OWNER)
     expect(taken).toMatchObject({ reply: { outcome: 'taken' }, messages: [] })
-    expect(taken.keys[lock]).toEqual(hash({ mode: 'read', [OTHER]: '1' }, restOf(30_000)))
-    await stage.raw.command('DEL', holdOf(OTHER))
-    expect(await endRead(OTHER)).toEqual({ reply: { outcome: 'gone' }, keys: {}, messages: [one] })
+    expect(taken.keys[lock]).toEqual(hash({ mode: 'read', [OTHER]: '1' }, remainingOf(30_000)))
+    await fixture.raw.command('DEL', holdOf(OTHER))
+    expect(await endRead(OTHER)).toEqual({ reply: { outcome: 'gone' }, keys: {}, messages: [wakeOne] })
   })
 
   test('keeps a placeholder reader for the remaining minimum hold, alongside other readers', async () => {
     await read(OWNER, 60_000)
     await read(OTHER, 10_000)
-    const rest = {
+    const minHoldKeys = {
       [lock]: hash({ mode: 'read', [OTHER]: '1', [`${OWNER}:0`]: '1' }, 20_000),
       ...holds({ [holdOf(OTHER)]: 10_000, [holdOf(`${OWNER}:0`)]: 20_000 }),
     }
     const kept = await endRead(OWNER, { keepMs: 20_000 })
-    expect(kept).toEqual({ reply: { outcome: 'released' }, keys: rest, messages: [one] })
+    expect(kept).toEqual({ reply: { outcome: 'released' }, keys: minHoldKeys, messages: [wakeOne] })
     const again = await endRead(OWNER, { keepMs: 15_000 })
-    expect(again).toEqual({ reply: { outcome: 'released' }, keys: rest, messages: [] })
+    expect(again).toEqual({ reply: { outcome: 'released' }, keys: minHoldKeys, messages: [] })
   })
 
   test('writes the requested tombstone whether or not the owner holds the lock', async () => {
     await read(OWNER)
     expect((await endRead(OWNER, { tombstoneMs: 60_000 })).keys).toEqual({
-      [latchOf(OWNER)]: text('1', 60_000),
+      [tombstoneOf(OWNER)]: text('1', 60_000),
     })
-    await stage.clear()
+    await fixture.clear()
     expect((await endRead(OWNER, { tombstoneMs: 60_000 })).keys).toEqual({
-      [latchOf(OWNER)]: text('1', 60_000),
+      [tombstoneOf(OWNER)]: text('1', 60_000),
     })
   })
 })
@@ -319,11 +329,11 @@ describe('the read/renew script', () => {
     await read(OWNER, 10_000)
     await read(OWNER, 20_000, { count: 2 })
     await read(OTHER, 10_000)
-    await stage.raw.command('SET', 'text', 'a value')
+    await fixture.raw.command('SET', 'text', 'a value')
     await write(THIRD)
     const names = [lock, lock, 'text', 'gone']
     const owners = [OWNER, THIRD, OWNER, OWNER]
-    const step = await stage.run(scripts.readRenew, { locks: names, ttlMs: 30_000, owners })
+    const step = await fixture.run(scripts.readRenew, { locks: names, ttlMs: 30_000, owners })
     expect(step).toMatchObject({
       reply: { results: [1, -1, -1, 0] },
       keys: {
@@ -336,9 +346,9 @@ describe('the read/renew script', () => {
 
   test('never shortens a hold key, and restores a hash TTL that another client shortened', async () => {
     await read(OWNER, 90_000)
-    await stage.raw.command('PEXPIRE', lock, 10_000)
+    await fixture.raw.command('PEXPIRE', lock, 10_000)
     const args = { locks: [lock], ttlMs: 80_000, owners: [OWNER] }
-    expect((await stage.run(scripts.readRenew, args)).keys).toEqual({
+    expect((await fixture.run(scripts.readRenew, args)).keys).toEqual({
       [lock]: hash({ mode: 'read', [OWNER]: '1' }, 80_000),
       ...holds({ [holdOf(OWNER)]: 90_000 }),
     })
@@ -347,8 +357,8 @@ describe('the read/renew script', () => {
   test('does not renew a reader whose hold key is gone, even if the hash exists', async () => {
     await read(OTHER, 10_000)
     await read(OWNER, 10_000)
-    await stage.raw.command('DEL', holdOf(OWNER))
-    const step = await stage.run(scripts.readRenew, { locks: [lock], ttlMs: 30_000, owners: [OWNER] })
+    await fixture.raw.command('DEL', holdOf(OWNER))
+    const step = await fixture.run(scripts.readRenew, { locks: [lock], ttlMs: 30_000, owners: [OWNER] })
     expect(step.reply).toEqual({ results: [-1] })
     expect(step.keys).not.toHaveProperty([holdOf(OWNER)])
     expect(step.keys[lock]).toMatchObject({ ttl: 10_000 })
@@ -356,9 +366,9 @@ describe('the read/renew script', () => {
 })
 
 describe('the read/inspect and write/inspect scripts', () => {
-  const looks = async () => [
-    (await stage.run(scripts.readInspect, { lock })).reply,
-    (await stage.run(scripts.writeInspect, { lock })).reply,
+  const inspectBoth = async () => [
+    (await fixture.run(scripts.readInspect, { lock })).reply,
+    (await fixture.run(scripts.writeInspect, { lock })).reply,
   ]
   const heldBy = (...holders: string[]) => ({
     outcome: 'held',
@@ -368,42 +378,42 @@ describe('the read/inspect and write/inspect scripts', () => {
   const free = { outcome: 'free' }
 
   test('report readers and writers separately, including a writer that also reads', async () => {
-    expect(await looks()).toEqual([free, free])
+    expect(await inspectBoth()).toEqual([free, free])
     await write(OWNER)
     await write(OWNER, 30_000, 2)
-    expect(await looks()).toEqual([free, heldBy(OWNER, '2')])
+    expect(await inspectBoth()).toEqual([free, heldBy(OWNER, '2')])
     await read(OWNER, 30_000, { writer: OWNER })
-    expect(await looks()).toEqual([heldBy(OWNER, '1'), heldBy(OWNER, '2')])
+    expect(await inspectBoth()).toEqual([heldBy(OWNER, '1'), heldBy(OWNER, '2')])
     await endWrite(OWNER)
-    expect(await looks()).toEqual([heldBy(OWNER, '1'), free])
+    expect(await inspectBoth()).toEqual([heldBy(OWNER, '1'), free])
   })
 
   test('report hold count 0 for an expired reader, and `foreign` for a plain lock', async () => {
     await read(OWNER)
     await read(OTHER)
-    await stage.raw.command('DEL', holdOf(OWNER))
-    expect(await looks()).toEqual([heldBy(OWNER, '0', OTHER, '1'), free])
-    await stage.clear()
-    await stage.raw.command('HSET', lock, OTHER, '1')
-    expect(await looks()).toEqual([{ outcome: 'foreign' }, { outcome: 'foreign' }])
+    await fixture.raw.command('DEL', holdOf(OWNER))
+    expect(await inspectBoth()).toEqual([heldBy(OWNER, '0', OTHER, '1'), free])
+    await fixture.clear()
+    await fixture.raw.command('HSET', lock, OTHER, '1')
+    expect(await inspectBoth()).toEqual([{ outcome: 'foreign' }, { outcome: 'foreign' }])
   })
 
   test('report a minimum-hold placeholder in the mode that it was released from', async () => {
     await write(OWNER)
     await endWrite(OWNER, { keepMs: 10_000 })
-    expect(await looks()).toEqual([free, heldBy(`${OWNER}:00`, '1')])
-    await stage.clear()
+    expect(await inspectBoth()).toEqual([free, heldBy(`${OWNER}:00`, '1')])
+    await fixture.clear()
     await read(OWNER)
     await endRead(OWNER, { keepMs: 10_000 })
-    expect(await looks()).toEqual([heldBy(`${OWNER}:0`, '1'), free])
+    expect(await inspectBoth()).toEqual([heldBy(`${OWNER}:0`, '1'), free])
   })
 })
 
 describe('the read/force and write/force scripts', () => {
   const force = (side: 'read' | 'write', ...owners: string[]) =>
-    stage.run(
+    fixture.run(
       side === 'read' ? scripts.readForce : scripts.writeForce,
-      { lock, ...to, owners },
+      { lock, ...publishArgs, owners },
       { mayShorten: true },
     )
 
@@ -413,26 +423,26 @@ describe('the read/force and write/force scripts', () => {
     expect(await force('read', OWNER, THIRD)).toEqual({
       reply: { outcome: 'freed' },
       keys: {
-        [lock]: hash({ mode: 'read', [OTHER]: '1' }, restOf(10_000)),
+        [lock]: hash({ mode: 'read', [OTHER]: '1' }, remainingOf(10_000)),
         ...holds({ [holdOf(OTHER)]: 10_000 }),
       },
       messages: [],
     })
-    expect(await force('read', OTHER)).toEqual({ reply: { outcome: 'freed' }, keys: {}, messages: [one] })
+    expect(await force('read', OTHER)).toEqual({ reply: { outcome: 'freed' }, keys: {}, messages: [wakeOne] })
   })
 
   test('write/force removes the listed writer and keeps its nested reads as ordinary readers', async () => {
     await write(OWNER, 60_000)
-    expect(await force('write', OWNER)).toEqual({ reply: { outcome: 'freed' }, keys: {}, messages: all })
+    expect(await force('write', OWNER)).toEqual({ reply: { outcome: 'freed' }, keys: {}, messages: wakeAll })
     await write(OWNER, 60_000)
     await read(OWNER, 30_000, { writer: OWNER })
     expect(await force('write', OWNER)).toEqual({
       reply: { outcome: 'freed' },
       keys: {
-        [lock]: hash({ mode: 'read', [OWNER]: '1' }, restOf(30_000)),
+        [lock]: hash({ mode: 'read', [OWNER]: '1' }, remainingOf(30_000)),
         ...holds({ [holdOf(OWNER)]: 30_000 }),
       },
-      messages: all,
+      messages: wakeAll,
     })
   })
 
@@ -474,14 +484,14 @@ describe('the write/acquire script', () => {
   test('returns `busy` while another owner writes, and `reading` while the same owner reads', async () => {
     await write(OTHER)
     expect((await write(OWNER)).reply).toEqual(busyWith(OTHER))
-    await stage.clear()
+    await fixture.clear()
     await read(OWNER)
     expect((await write(OWNER)).reply).toEqual({ ...busyWith(OWNER), outcome: 'reading' })
   })
 
   test('returns `lost` for a re-entry without a hold, and `dead` for a write tombstone, which allows reads', async () => {
     expect((await write(OWNER, 30_000, 2)).reply).toEqual({ outcome: 'lost' })
-    await stage.raw.command('SET', latchOf(`${OWNER}:write`), '1', 'PX', 60_000)
+    await fixture.raw.command('SET', tombstoneOf(`${OWNER}:write`), '1', 'PX', 60_000)
     expect((await write(OWNER)).reply).toEqual({ outcome: 'dead' })
     expect((await read(OWNER)).reply).toEqual({ outcome: 'granted' })
   })
@@ -491,7 +501,7 @@ describe('the write/release script', () => {
   test('frees the lock at any hold count and notifies readers and writers', async () => {
     await write(OWNER)
     await write(OWNER, 30_000, 3)
-    expect(await endWrite(OWNER)).toEqual({ reply: { outcome: 'released' }, keys: {}, messages: all })
+    expect(await endWrite(OWNER)).toEqual({ reply: { outcome: 'released' }, keys: {}, messages: wakeAll })
   })
 
   test('downgrades to read mode if nested reads remain, and notifies readers and writers', async () => {
@@ -501,10 +511,10 @@ describe('the write/release script', () => {
     expect(await endWrite(OWNER)).toEqual({
       reply: { outcome: 'released' },
       keys: {
-        [lock]: hash({ mode: 'read', [OWNER]: '1', [OTHER]: '1' }, restOf(30_000)),
+        [lock]: hash({ mode: 'read', [OWNER]: '1', [OTHER]: '1' }, remainingOf(30_000)),
         ...holds({ [holdOf(OWNER)]: 30_000, [holdOf(OTHER)]: 10_000 }),
       },
-      messages: all,
+      messages: wakeAll,
     })
     expect((await read(THIRD)).reply).toEqual({ outcome: 'granted' })
   })
@@ -512,8 +522,8 @@ describe('the write/release script', () => {
   test('frees the lock if the only nested read has expired', async () => {
     await write(OWNER)
     await read(OWNER, 30_000, { writer: OWNER })
-    await stage.raw.command('DEL', holdOf(OWNER))
-    expect(await endWrite(OWNER)).toEqual({ reply: { outcome: 'released' }, keys: {}, messages: all })
+    await fixture.raw.command('DEL', holdOf(OWNER))
+    expect(await endWrite(OWNER)).toEqual({ reply: { outcome: 'released' }, keys: {}, messages: wakeAll })
   })
 
   test("returns `gone` or `taken` without a write hold, and keeps the same owner's read lock", async () => {
@@ -525,7 +535,7 @@ describe('the write/release script', () => {
       keys: {
         [lock]: hash({ mode: 'read', [OWNER]: '1' }, 30_000),
         ...holds({ [holdOf(OWNER)]: 30_000 }),
-        [latchOf(`${OWNER}:write`)]: text('1', 60_000),
+        [tombstoneOf(`${OWNER}:write`)]: text('1', 60_000),
       },
       messages: [],
     })
@@ -533,28 +543,28 @@ describe('the write/release script', () => {
 
   test('keeps the lock for the remaining minimum hold, which a duplicate release does not change', async () => {
     await write(OWNER, 60_000)
-    const rest = { [lock]: hash({ mode: 'write', [`${OWNER}:00`]: '1' }, 20_000) }
+    const minHoldKeys = { [lock]: hash({ mode: 'write', [`${OWNER}:00`]: '1' }, 20_000) }
     expect(await endWrite(OWNER, { keepMs: 20_000 })).toEqual({
       reply: { outcome: 'released' },
-      keys: rest,
-      messages: all,
+      keys: minHoldKeys,
+      messages: wakeAll,
     })
     expect(await endWrite(OWNER, { keepMs: 10_000 })).toMatchObject({
       reply: { outcome: 'released' },
-      keys: rest,
+      keys: minHoldKeys,
       messages: [],
     })
     expect((await read(OTHER)).reply).toEqual(busyWith(`${OWNER}:00`))
     expect((await write(OWNER, 30_000, 2)).reply).toEqual({ outcome: 'lost' })
-    expect(await endWrite(OWNER)).toEqual({ reply: { outcome: 'released' }, keys: {}, messages: all })
+    expect(await endWrite(OWNER)).toEqual({ reply: { outcome: 'released' }, keys: {}, messages: wakeAll })
   })
 })
 
 test('read hold keys reuse the hash tag of a lock name that contains braces', async () => {
   const name = 'a{b}c'
   const args = { lock: name, tombstone: `redisson_unlock_latch:${name}:${OWNER}`, owner: OWNER }
-  await stage.run(scripts.readAcquire, { ...UNRESERVED, ...args, writer: '', count: 1, leaseMs: 30_000 })
-  const { keys } = await stage.run(scripts.readAcquire, {
+  await fixture.run(scripts.readAcquire, { ...UNRESERVED, ...args, writer: '', count: 1, leaseMs: 30_000 })
+  const { keys } = await fixture.run(scripts.readAcquire, {
     ...UNRESERVED,
     ...args,
     writer: '',

@@ -3,44 +3,53 @@ import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import * as scripts from '../../../../src/stores/redis/scripts.js'
 import { eventually } from '../../../support/eventually.js'
 import { PeerLock } from '../../../compat/imitation/lock.js'
-import { hash, Stage, text } from './fixture.js'
-import { DEAD, LOCK as lock, LOCK_CHANNEL, OTHER, OWNER, dead, locks, unlocked } from './arguments.js'
+import { hash, ScriptFixture, text } from './fixture.js'
+import {
+  TOMBSTONE_KEY,
+  LOCK as lock,
+  LOCK_CHANNEL,
+  OTHER,
+  OWNER,
+  tombstoneEntry,
+  locks,
+  unlocked,
+} from './arguments.js'
 
-let stage: Stage
+let fixture: ScriptFixture
 let peer: PeerLock
 
 beforeAll(async () => {
-  stage = await Stage.open()
-  peer = new PeerLock(stage.raw, lock, OTHER)
+  fixture = await ScriptFixture.open()
+  peer = new PeerLock(fixture.raw, lock, OTHER)
 })
-afterAll(() => stage[Symbol.asyncDispose]())
-beforeEach(() => stage.clear())
+afterAll(() => fixture[Symbol.asyncDispose]())
+beforeEach(() => fixture.clear())
 
 const acquire = (args: Partial<scripts.LockAcquireArgs> = {}): Promise<scripts.LockAcquireReply> =>
-  stage.run(scripts.lockAcquire, locks.acquire(args)).then(({ reply }) => reply)
+  fixture.run(scripts.lockAcquire, locks.acquire(args)).then(({ reply }) => reply)
 
 const LATCH = 'redisson_unlock_latch:{orders:42}:3f0c'
 
 describe('the simulated Redisson lock', () => {
   test('counts re-entries, publishes only on the final unlock, and ignores an extra unlock', async () => {
-    const first = await stage.act(() => peer.tryAcquire(20_000))
+    const first = await fixture.act(() => peer.tryAcquire(20_000))
     expect(first).toEqual({
       reply: undefined,
       keys: { [lock]: hash({ [OTHER]: '1' }, 20_000) },
       messages: [],
     })
-    const second = await stage.act(() => peer.tryAcquire(10_000))
+    const second = await fixture.act(() => peer.tryAcquire(10_000))
     expect(second.keys).toEqual({ [lock]: hash({ [OTHER]: '2' }, 10_000) })
-    const partial = await stage.act(() => peer.unlock('3f0c', { leaseMs: 20_000, keepLatch: true }))
+    const partial = await fixture.act(() => peer.unlock('3f0c', { leaseMs: 20_000, keepLatch: true }))
     expect(partial).toEqual({
       reply: 0,
       keys: { [lock]: hash({ [OTHER]: '1' }, 20_000), [LATCH]: text('0', 16_000) },
       messages: [],
     })
-    const last = await stage.act(() => peer.unlock('77aa'))
+    const last = await fixture.act(() => peer.unlock('77aa'))
     expect(last).toMatchObject({ reply: 1, messages: [unlocked] })
     expect(Object.keys(last.keys)).toEqual([LATCH])
-    const nothing = await stage.act(() => peer.unlock('88bb'))
+    const nothing = await fixture.act(() => peer.unlock('88bb'))
     expect(nothing).toMatchObject({ reply: undefined, messages: [] })
   })
 
@@ -55,18 +64,18 @@ describe('the simulated Redisson lock', () => {
 
 describe('a lock held by Holdfast, as Redisson sees it', () => {
   test('shows the hold count through acquire, re-entry, leave and release', async () => {
-    const step1 = await stage.run(scripts.lockAcquire, locks.acquire({ leaseMs: 20_000 }))
+    const step1 = await fixture.run(scripts.lockAcquire, locks.acquire({ leaseMs: 20_000 }))
     expect(step1.keys).toEqual({ [lock]: hash({ [OWNER]: '1' }, 20_000) })
-    const step2 = await stage.run(scripts.lockAcquire, locks.acquire({ count: 2, leaseMs: 20_000 }))
+    const step2 = await fixture.run(scripts.lockAcquire, locks.acquire({ count: 2, leaseMs: 20_000 }))
     expect(step2.keys).toEqual({ [lock]: hash({ [OWNER]: '2' }, 20_000) })
     expect([await peer.isLocked(), await peer.isHeld(), await peer.holdCount(OWNER)]).toEqual([
       true,
       false,
       2,
     ])
-    const step3 = await stage.run(scripts.lockLeave, { lock, owner: OWNER, count: 1 })
+    const step3 = await fixture.run(scripts.lockLeave, { lock, owner: OWNER, count: 1 })
     expect(step3).toMatchObject({ keys: { [lock]: hash({ [OWNER]: '1' }, 20_000) }, messages: [] })
-    const step4 = await stage.run(scripts.lockRelease, locks.release())
+    const step4 = await fixture.run(scripts.lockRelease, locks.release())
     expect(step4).toMatchObject({ keys: {}, messages: [unlocked] })
     expect(await peer.isLocked()).toBe(false)
   })
@@ -75,9 +84,9 @@ describe('a lock held by Holdfast, as Redisson sees it', () => {
     await acquire({ leaseMs: 20_000 })
     const ttl = await peer.tryAcquire(60_000)
     expect(ttl).toSatisfy((ms: number) => ms > 0 && ms <= 20_000)
-    const renewed = await stage.act(() => peer.renew(60_000))
+    const renewed = await fixture.act(() => peer.renew(60_000))
     expect(renewed).toMatchObject({ reply: false, keys: { [lock]: hash({ [OWNER]: '1' }, 20_000) } })
-    const unlock = await stage.act(() => peer.unlock('3f0c'))
+    const unlock = await fixture.act(() => peer.unlock('3f0c'))
     expect(unlock).toMatchObject({
       reply: undefined,
       keys: { [lock]: hash({ [OWNER]: '1' }, 20_000) },
@@ -86,26 +95,26 @@ describe('a lock held by Holdfast, as Redisson sees it', () => {
   })
 
   test('publishes exactly one 0 on the final or forced release, and nothing otherwise', async () => {
-    const heard = await stage.raw.subscribe(peer.channel)
+    const subscription = await fixture.raw.subscribe(peer.channel)
     await acquire()
     await acquire({ count: 2 })
-    await stage.run(scripts.lockLeave, { lock, owner: OWNER, count: 1 })
-    await stage.run(scripts.lockRenew, { locks: [lock], ttlMs: 60_000, owners: [OWNER] })
-    expect(await heard.take()).toEqual([])
-    await stage.run(scripts.lockRelease, locks.release())
-    expect(await heard.take()).toEqual([{ channel: LOCK_CHANNEL, payload: '0' }])
-    await stage.run(scripts.lockRelease, locks.release())
-    expect(await heard.take()).toEqual([])
+    await fixture.run(scripts.lockLeave, { lock, owner: OWNER, count: 1 })
+    await fixture.run(scripts.lockRenew, { locks: [lock], ttlMs: 60_000, owners: [OWNER] })
+    expect(await subscription.take()).toEqual([])
+    await fixture.run(scripts.lockRelease, locks.release())
+    expect(await subscription.take()).toEqual([{ channel: LOCK_CHANNEL, payload: '0' }])
+    await fixture.run(scripts.lockRelease, locks.release())
+    expect(await subscription.take()).toEqual([])
     await acquire()
-    await stage.run(scripts.lockForce, locks.force([OWNER]))
-    expect(await heard.take()).toEqual([{ channel: LOCK_CHANNEL, payload: '0' }])
+    await fixture.run(scripts.lockForce, locks.force([OWNER]))
+    expect(await subscription.take()).toEqual([{ channel: LOCK_CHANNEL, payload: '0' }])
   })
 
   test('leaves a tombstone that Redisson does not mistake for its own unlock latch', async () => {
-    await stage.run(scripts.lockRelease, locks.release({ tombstoneMs: 60_000 }))
+    await fixture.run(scripts.lockRelease, locks.release({ tombstoneMs: 60_000 }))
     expect(await peer.tryAcquire(20_000)).toBeUndefined()
     expect(await peer.unlock('3f0c')).toBe(1)
-    expect((await stage.act(() => peer.isLocked())).keys).toEqual({ [DEAD]: dead })
+    expect((await fixture.act(() => peer.isLocked())).keys).toEqual({ [TOMBSTONE_KEY]: tombstoneEntry })
   })
 })
 
@@ -117,7 +126,7 @@ describe("a lock shared with Redisson, as Holdfast's scripts see it", () => {
       expect(await peer.unlock(`${turn}`)).toBe(1)
       expect(await acquire()).toEqual({ outcome: 'granted' })
       expect(await peer.tryAcquire()).toBeGreaterThan(0)
-      const { reply } = await stage.run(scripts.lockRelease, locks.release())
+      const { reply } = await fixture.run(scripts.lockRelease, locks.release())
       expect(reply).toEqual({ outcome: 'released' })
     }
   })
@@ -125,18 +134,18 @@ describe("a lock shared with Redisson, as Holdfast's scripts see it", () => {
   test('is granted without a message once a Redisson hold expires', async () => {
     await peer.tryAcquire()
     expect(await acquire()).toMatchObject({ outcome: 'busy', holder: OTHER })
-    await stage.raw.command('PEXPIRE', lock, 50)
+    await fixture.raw.command('PEXPIRE', lock, 50)
     await eventually(async () => (await acquire()).outcome === 'granted', 'the hold of the peer runs out')
-    const { keys, messages } = await stage.run(scripts.lockInspect, { lock })
+    const { keys, messages } = await fixture.run(scripts.lockInspect, { lock })
     expect(keys[lock]).toMatchObject({ type: 'hash', value: { [OWNER]: '1' } })
     expect(messages).toEqual([])
   })
 
   test('stays busy until Redisson unlocks if the hold has no TTL', async () => {
     await peer.tryAcquire()
-    await stage.raw.command('PERSIST', lock)
+    await fixture.raw.command('PERSIST', lock)
     expect(await acquire()).toEqual({ outcome: 'busy', ttlMs: -1, holder: OTHER })
-    const { reply, messages } = await stage.act(() => peer.unlock('3f0c'))
+    const { reply, messages } = await fixture.act(() => peer.unlock('3f0c'))
     expect({ reply, messages }).toEqual({ reply: 1, messages: [unlocked] })
     expect(await acquire()).toEqual({ outcome: 'granted' })
   })
@@ -150,24 +159,24 @@ describe("a lock shared with Redisson, as Holdfast's scripts see it", () => {
   test("shows Redisson's hold count, which leave, release and renew do not change", async () => {
     await peer.tryAcquire(20_000)
     await peer.tryAcquire(20_000)
-    const seen = await stage.run(scripts.lockInspect, { lock })
+    const seen = await fixture.run(scripts.lockInspect, { lock })
     expect(seen.reply).toMatchObject({ outcome: 'held', holders: [OTHER, '2'] })
     const untouched = { [lock]: hash({ [OTHER]: '2' }, 20_000) }
-    expect((await stage.run(scripts.lockLeave, { lock, owner: OWNER, count: 1 })).keys).toEqual(untouched)
-    expect((await stage.run(scripts.lockRelease, locks.release())).keys).toEqual(untouched)
-    const renewed = await stage.run(scripts.lockRenew, { locks: [lock], ttlMs: 60_000, owners: [OWNER] })
+    expect((await fixture.run(scripts.lockLeave, { lock, owner: OWNER, count: 1 })).keys).toEqual(untouched)
+    expect((await fixture.run(scripts.lockRelease, locks.release())).keys).toEqual(untouched)
+    const renewed = await fixture.run(scripts.lockRenew, { locks: [lock], ttlMs: 60_000, owners: [OWNER] })
     expect(renewed.keys).toEqual(untouched)
   })
 
   test("fails to renew after Redisson's forceUnlock, and a release leaves the new holder alone", async () => {
     await acquire()
-    const forced = await stage.act(() => peer.forceUnlock())
+    const forced = await fixture.act(() => peer.forceUnlock())
     expect(forced).toEqual({ reply: true, keys: {}, messages: [unlocked] })
     const args = { locks: [lock], ttlMs: 30_000, owners: [OWNER] }
-    expect((await stage.run(scripts.lockRenew, args)).reply).toEqual({ results: [0] })
+    expect((await fixture.run(scripts.lockRenew, args)).reply).toEqual({ results: [0] })
     await peer.tryAcquire(20_000)
-    expect((await stage.run(scripts.lockRenew, args)).reply).toEqual({ results: [-1] })
-    const released = await stage.run(scripts.lockRelease, locks.release())
+    expect((await fixture.run(scripts.lockRenew, args)).reply).toEqual({ results: [-1] })
+    const released = await fixture.run(scripts.lockRelease, locks.release())
     expect(released).toEqual({
       reply: { outcome: 'taken' },
       keys: { [lock]: hash({ [OTHER]: '1' }, 20_000) },
@@ -177,10 +186,10 @@ describe("a lock shared with Redisson, as Holdfast's scripts see it", () => {
 
   test("is not freed by Redisson's unlock after Holdfast has force-released and acquired it", async () => {
     await peer.tryAcquire()
-    const { reply, messages } = await stage.run(scripts.lockForce, locks.force([OTHER]))
+    const { reply, messages } = await fixture.run(scripts.lockForce, locks.force([OTHER]))
     expect({ reply, messages }).toEqual({ reply: { outcome: 'freed' }, messages: [unlocked] })
     await acquire({ leaseMs: 20_000 })
-    const unlock = await stage.act(() => peer.unlock('3f0c'))
+    const unlock = await fixture.act(() => peer.unlock('3f0c'))
     expect(unlock).toEqual({
       reply: undefined,
       keys: { [lock]: hash({ [OWNER]: '1' }, 20_000) },
@@ -190,8 +199,8 @@ describe("a lock shared with Redisson, as Holdfast's scripts see it", () => {
 
   test('gets its TTL back at the next renewal after another client shortened it', async () => {
     await acquire({ leaseMs: 60_000 })
-    await stage.raw.command('PEXPIRE', lock, 5_000)
-    const { keys } = await stage.run(scripts.lockRenew, { locks: [lock], ttlMs: 30_000, owners: [OWNER] })
+    await fixture.raw.command('PEXPIRE', lock, 5_000)
+    const { keys } = await fixture.run(scripts.lockRenew, { locks: [lock], ttlMs: 30_000, owners: [OWNER] })
     expect(keys).toEqual({ [lock]: hash({ [OWNER]: '1' }, 30_000) })
   })
 })

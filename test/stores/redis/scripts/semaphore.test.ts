@@ -8,56 +8,66 @@ import { startRedis, type RedisServer } from '../../../support/server.js'
 import { evaluate } from './fixture.js'
 import { UNRESERVED } from './arguments.js'
 
-const N = 'downloads'
+const COUNTER = 'downloads'
 const CHANNEL = 'redisson_sc:{downloads}'
-const NOTE = 'holdfast_request:{downloads}:r1'
-const MOST = Number.MAX_SAFE_INTEGER
+const RECORD_KEY = 'holdfast_request:{downloads}:r1'
+const MAX_COUNT = Number.MAX_SAFE_INTEGER
 
 let server: RedisServer
-let link: Raw
+let connection: Raw
 let recorder: Recorder
 
 beforeAll(async () => {
   server = await startRedis()
-  link = await raw(server.port)
-  recorder = await Recorder.on(link)
+  connection = await raw(server.port)
+  recorder = await Recorder.on(connection)
 })
 afterAll(async () => {
   recorder.close()
-  await link[Symbol.asyncDispose]()
+  await connection[Symbol.asyncDispose]()
   await server.stop()
 })
 beforeEach(() => recorder.clear())
 
-function run<Args, R>(definition: ScriptDefinition<Args, R>, args: Args, via: Raw = link): Promise<Step<R>> {
+function run<Args, R>(
+  definition: ScriptDefinition<Args, R>,
+  args: Args,
+  via: Raw = connection,
+): Promise<Step<R>> {
   return recorder.act(async () => definition.decode(await evaluate(via, definition, args)))
 }
 
-const on = { semaphore: N, request: NOTE, requestMs: 60_000, channel: CHANNEL, publish: 'PUBLISH' }
-const acquire = (permits: number, initial = -1, request = NOTE) =>
-  run(scripts.semaphoreAcquire, { ...UNRESERVED, ...on, permits, initial, request })
-const end = (permits: number, via?: Raw) => run(scripts.semaphoreEnd, { ...on, permits }, via)
+const commonArgs = {
+  semaphore: COUNTER,
+  request: RECORD_KEY,
+  requestMs: 60_000,
+  channel: CHANNEL,
+  publish: 'PUBLISH',
+}
+const acquire = (permits: number, initial = -1, request = RECORD_KEY) =>
+  run(scripts.semaphoreAcquire, { ...UNRESERVED, ...commonArgs, permits, initial, request })
+const end = (permits: number, via?: Raw) => run(scripts.semaphoreEnd, { ...commonArgs, permits }, via)
 const add = (permits: number, initial = 0, via?: Raw) =>
-  run(scripts.semaphoreAdd, { ...on, permits, initial }, via)
-const drain = (initial = 0) => run(scripts.semaphoreDrain, { ...on, initial })
+  run(scripts.semaphoreAdd, { ...commonArgs, permits, initial }, via)
+const drain = (initial = 0) => run(scripts.semaphoreDrain, { ...commonArgs, initial })
 const set = (permits: number, ttlMs = 0, via?: Raw) =>
-  run(scripts.semaphoreSet, { ...on, permits, ttlMs }, via)
-const inspect = () => run(scripts.semaphoreInspect, { semaphore: N })
+  run(scripts.semaphoreSet, { ...commonArgs, permits, ttlMs }, via)
+const inspect = () => run(scripts.semaphoreInspect, { semaphore: COUNTER })
 
-const seed = (value: number | string) => link.command('SET', N, String(value))
+const seed = (value: number | string) => connection.command('SET', COUNTER, String(value))
 // Record the write immediately, so that the recorder knows the exact TTL.
 const seedFor = (value: number, ttlMs: number) =>
-  recorder.act(() => link.command('SET', N, value, 'PX', ttlMs))
-const told = (payload: number) => [{ channel: CHANNEL, payload: String(payload) }]
+  recorder.act(() => connection.command('SET', COUNTER, value, 'PX', ttlMs))
+const published = (payload: number) => [{ channel: CHANNEL, payload: String(payload) }]
 const count = (value: number) => text(value, 'none')
-const note = (value: number | string) => text(value, 60_000)
+const record = (value: number | string) => text(value, 60_000)
 
 describe('the semaphore/acquire script', () => {
   test('decrements the counter, records the change, and publishes nothing', async () => {
     await seed(3)
     expect(await acquire(2)).toEqual({
       reply: { outcome: 'granted', left: '1' },
-      keys: { [N]: count(1), [NOTE]: note(-2) },
+      keys: { [COUNTER]: count(1), [RECORD_KEY]: record(-2) },
       messages: [],
     })
   })
@@ -73,19 +83,19 @@ describe('the semaphore/acquire script', () => {
     await acquire(2)
     const again = await run(scripts.semaphoreAcquire, {
       ...UNRESERVED,
-      ...on,
+      ...commonArgs,
       permits: 2,
       initial: -1,
       requestMs: 90_000,
     })
-    expect(again.keys[NOTE]).toMatchObject({ ttl: 90_000 })
+    expect(again.keys[RECORD_KEY]).toMatchObject({ ttl: 90_000 })
   })
 
   test('returns `busy` with the available count and writes nothing', async () => {
     await seed(1)
     expect(await acquire(2)).toEqual({
       reply: { outcome: 'busy', available: '1' },
-      keys: { [N]: count(1) },
+      keys: { [COUNTER]: count(1) },
       messages: [],
     })
     await seed(-4)
@@ -96,16 +106,16 @@ describe('the semaphore/acquire script', () => {
     expect(await acquire(1)).toEqual({ reply: { outcome: 'uninitialised' }, keys: {}, messages: [] })
     expect(await acquire(1, 5)).toEqual({
       reply: { outcome: 'granted', left: '4' },
-      keys: { [N]: count(4), [NOTE]: note(-1) },
-      messages: told(4),
+      keys: { [COUNTER]: count(4), [RECORD_KEY]: record(-1) },
+      messages: published(4),
     })
   })
 
   test('initialises and publishes the counter even if the request exceeds it', async () => {
     expect(await acquire(3, 2)).toEqual({
       reply: { outcome: 'busy', available: '2' },
-      keys: { [N]: count(2) },
-      messages: told(2),
+      keys: { [COUNTER]: count(2) },
+      messages: published(2),
     })
   })
 
@@ -121,13 +131,13 @@ describe('the semaphore/acquire script', () => {
   test('returns `dead` and takes nothing for a cancelled request', async () => {
     await seed(3)
     await end(0)
-    expect(await acquire(1)).toMatchObject({ reply: { outcome: 'dead' }, keys: { [N]: count(3) } })
+    expect(await acquire(1)).toMatchObject({ reply: { outcome: 'dead' }, keys: { [COUNTER]: count(3) } })
   })
 
   test('returns exact counts up to 2^53 - 1', async () => {
-    await seed(String(MOST))
-    expect((await acquire(1)).reply).toEqual({ outcome: 'granted', left: String(MOST - 1) })
-    expect((await inspect()).reply).toEqual({ outcome: 'counted', count: String(MOST - 1) })
+    await seed(String(MAX_COUNT))
+    expect((await acquire(1)).reply).toEqual({ outcome: 'granted', left: String(MAX_COUNT - 1) })
+    expect((await inspect()).reply).toEqual({ outcome: 'counted', count: String(MAX_COUNT - 1) })
   })
 })
 
@@ -137,28 +147,32 @@ describe('the semaphore/end script', () => {
     await acquire(2)
     expect(await end(2)).toEqual({
       reply: { outcome: 'released' },
-      keys: { [N]: count(3), [NOTE]: note('ended') },
-      messages: told(3),
+      keys: { [COUNTER]: count(3), [RECORD_KEY]: record('ended') },
+      messages: published(3),
     })
     expect(await end(2)).toMatchObject({
       reply: { outcome: 'released' },
-      keys: { [N]: count(3) },
+      keys: { [COUNTER]: count(3) },
       messages: [],
     })
   })
 
   test("returns the permits even if the acquire's idempotency record has expired", async () => {
     await seed(1)
-    expect(await end(2)).toMatchObject({ keys: { [N]: count(3) }, messages: told(3) })
+    expect(await end(2)).toMatchObject({ keys: { [COUNTER]: count(3) }, messages: published(3) })
   })
 
   test('returns `gone` and does not create a missing counter', async () => {
     await seed(3)
     await acquire(2)
-    await link.command('DEL', N)
-    expect(await end(2)).toEqual({ reply: { outcome: 'gone' }, keys: { [NOTE]: note('gone') }, messages: [] })
+    await connection.command('DEL', COUNTER)
+    expect(await end(2)).toEqual({
+      reply: { outcome: 'gone' },
+      keys: { [RECORD_KEY]: record('gone') },
+      messages: [],
+    })
     await seed(3)
-    expect(await end(2)).toMatchObject({ reply: { outcome: 'gone' }, keys: { [N]: count(3) } })
+    expect(await end(2)).toMatchObject({ reply: { outcome: 'gone' }, keys: { [COUNTER]: count(3) } })
   })
 
   test('undoes a cancelled acquire once if it was applied, and otherwise only marks it as ended', async () => {
@@ -166,15 +180,15 @@ describe('the semaphore/end script', () => {
     await acquire(2)
     expect(await end(0)).toMatchObject({
       reply: { outcome: 'released' },
-      keys: { [N]: count(3) },
-      messages: told(3),
+      keys: { [COUNTER]: count(3) },
+      messages: published(3),
     })
-    expect(await end(0)).toMatchObject({ keys: { [N]: count(3) }, messages: [] })
+    expect(await end(0)).toMatchObject({ keys: { [COUNTER]: count(3) }, messages: [] })
     await recorder.clear()
     await seed(3)
     expect(await end(0)).toEqual({
       reply: { outcome: 'marked' },
-      keys: { [N]: count(3), [NOTE]: note('ended') },
+      keys: { [COUNTER]: count(3), [RECORD_KEY]: record('ended') },
       messages: [],
     })
   })
@@ -182,25 +196,25 @@ describe('the semaphore/end script', () => {
   test('undoes a cancelled add without publishing', async () => {
     await seed(1)
     await add(5)
-    expect(await end(0)).toMatchObject({ keys: { [N]: count(1) }, messages: [] })
+    expect(await end(0)).toMatchObject({ keys: { [COUNTER]: count(1) }, messages: [] })
   })
 
   test('publishes 0 instead of a negative count', async () => {
     await seed(-5)
-    expect(await end(2)).toMatchObject({ keys: { [N]: count(-3) }, messages: told(0) })
+    expect(await end(2)).toMatchObject({ keys: { [COUNTER]: count(-3) }, messages: published(0) })
   })
 
   test("keeps the counter's TTL", async () => {
     await seedFor(1, 50_000)
     await acquire(1)
-    expect((await end(1)).keys[N]).toEqual(text(1, 50_000))
+    expect((await end(1)).keys[COUNTER]).toEqual(text(1, 50_000))
   })
 
   test('returns `gone` and keeps the counter if it is already 2^53 - 1', async () => {
-    await seed(String(MOST))
+    await seed(String(MAX_COUNT))
     expect(await end(1)).toMatchObject({
       reply: { outcome: 'gone' },
-      keys: { [N]: text(String(MOST), 'none') },
+      keys: { [COUNTER]: text(String(MAX_COUNT), 'none') },
     })
   })
 })
@@ -210,18 +224,22 @@ describe('the semaphore/add script', () => {
     await seed(1)
     expect(await add(2)).toEqual({
       reply: { outcome: 'added' },
-      keys: { [N]: count(3), [NOTE]: note(2) },
-      messages: told(3),
+      keys: { [COUNTER]: count(3), [RECORD_KEY]: record(2) },
+      messages: published(3),
     })
-    expect(await add(2)).toMatchObject({ reply: { outcome: 'added' }, keys: { [N]: count(3) }, messages: [] })
+    expect(await add(2)).toMatchObject({
+      reply: { outcome: 'added' },
+      keys: { [COUNTER]: count(3) },
+      messages: [],
+    })
   })
 
   test('creates a missing counter from the initial value, or returns `missing` without one', async () => {
-    expect(await add(2, 5)).toMatchObject({ keys: { [N]: count(7) }, messages: told(7) })
+    expect(await add(2, 5)).toMatchObject({ keys: { [COUNTER]: count(7) }, messages: published(7) })
     await recorder.clear()
     expect(await add(2, -1)).toEqual({
       reply: { outcome: 'missing' },
-      keys: { [NOTE]: note('missing') },
+      keys: { [RECORD_KEY]: record('missing') },
       messages: [],
     })
     await seed(1)
@@ -230,20 +248,20 @@ describe('the semaphore/add script', () => {
 
   test('subtracts below zero, publishes 0 and keeps the TTL', async () => {
     await seedFor(1, 50_000)
-    expect(await add(-3)).toMatchObject({ keys: { [N]: text(-2, 50_000) }, messages: told(0) })
+    expect(await add(-3)).toMatchObject({ keys: { [COUNTER]: text(-2, 50_000) }, messages: published(0) })
   })
 
   test('returns `overflow` beyond 2^53 - 1, and repeats that reply to a duplicate', async () => {
-    await seed(String(MOST))
+    await seed(String(MAX_COUNT))
     expect(await add(1)).toMatchObject({ reply: { outcome: 'overflow' }, messages: [] })
     await seed(1)
-    expect(await add(1)).toMatchObject({ reply: { outcome: 'overflow' }, keys: { [N]: count(1) } })
+    expect(await add(1)).toMatchObject({ reply: { outcome: 'overflow' }, keys: { [COUNTER]: count(1) } })
   })
 
   test('returns `dead` and adds nothing for a cancelled request', async () => {
     await seed(1)
     await end(0)
-    expect(await add(1)).toMatchObject({ reply: { outcome: 'dead' }, keys: { [N]: count(1) } })
+    expect(await add(1)).toMatchObject({ reply: { outcome: 'dead' }, keys: { [COUNTER]: count(1) } })
   })
 })
 
@@ -252,30 +270,30 @@ describe('the semaphore/drain script', () => {
     await seedFor(4, 50_000)
     expect(await drain()).toEqual({
       reply: { outcome: 'drained', permits: '4' },
-      keys: { [N]: text(0, 50_000), [NOTE]: note(-4) },
+      keys: { [COUNTER]: text(0, 50_000), [RECORD_KEY]: record(-4) },
       messages: [],
     })
-    await link.command('SET', N, 9)
+    await connection.command('SET', COUNTER, 9)
     expect(await drain()).toMatchObject({
       reply: { outcome: 'drained', permits: '4' },
-      keys: { [N]: count(9) },
+      keys: { [COUNTER]: count(9) },
     })
   })
 
   test('takes nothing from a missing or negative counter', async () => {
     expect(await drain()).toEqual({
       reply: { outcome: 'drained', permits: '0' },
-      keys: { [NOTE]: note(0) },
+      keys: { [RECORD_KEY]: record(0) },
       messages: [],
     })
     await recorder.clear()
     await seed(-2)
-    expect(await drain()).toMatchObject({ reply: { permits: '0' }, keys: { [N]: count(-2) } })
+    expect(await drain()).toMatchObject({ reply: { permits: '0' }, keys: { [COUNTER]: count(-2) } })
     expect((await drain()).reply).toEqual({ outcome: 'drained', permits: '0' })
   })
 
   test('takes the initial permits if the counter is missing', async () => {
-    expect(await drain(5)).toMatchObject({ reply: { permits: '5' }, keys: { [N]: count(0) } })
+    expect(await drain(5)).toMatchObject({ reply: { permits: '5' }, keys: { [COUNTER]: count(0) } })
   })
 
   test('returns `dead` for a cancelled request', async () => {
@@ -288,22 +306,22 @@ describe('the semaphore/set script', () => {
   test('sets and publishes the count, keeps an existing counter, and repeats its reply to a duplicate', async () => {
     expect(await set(3)).toEqual({
       reply: { outcome: 'set' },
-      keys: { [N]: count(3), [NOTE]: note('set') },
-      messages: told(3),
+      keys: { [COUNTER]: count(3), [RECORD_KEY]: record('set') },
+      messages: published(3),
     })
     expect(await set(3)).toMatchObject({ reply: { outcome: 'set' }, messages: [] })
-    await link.command('DEL', NOTE)
+    await connection.command('DEL', RECORD_KEY)
     expect(await set(9)).toEqual({
       reply: { outcome: 'kept' },
-      keys: { [N]: count(3), [NOTE]: note('kept') },
+      keys: { [COUNTER]: count(3), [RECORD_KEY]: record('kept') },
       messages: [],
     })
-    await link.command('DEL', N)
-    expect(await set(9)).toMatchObject({ reply: { outcome: 'kept' }, keys: { [NOTE]: note('kept') } })
+    await connection.command('DEL', COUNTER)
+    expect(await set(9)).toMatchObject({ reply: { outcome: 'kept' }, keys: { [RECORD_KEY]: record('kept') } })
   })
 
   test('sets the requested TTL on the counter', async () => {
-    expect((await set(2, 20_000)).keys[N]).toEqual(text(2, 20_000))
+    expect((await set(2, 20_000)).keys[COUNTER]).toEqual(text(2, 20_000))
   })
 
   test('returns `dead` and publishes nothing for a cancelled request', async () => {
@@ -313,7 +331,7 @@ describe('the semaphore/set script', () => {
 })
 
 describe('semaphore scripts under adverse conditions', () => {
-  const EACH = [
+  const CALLS = [
     ['acquire', () => acquire(1)],
     ['add', () => add(1)],
     ['drain', () => drain()],
@@ -321,7 +339,7 @@ describe('semaphore scripts under adverse conditions', () => {
     ['inspect', () => inspect()],
   ] as const
 
-  test.each(EACH)(
+  test.each(CALLS)(
     '%s returns `foreign` for a value that is not a plain safe integer, and leaves it intact',
     async (_, step) => {
       for (const value of ['', 'x', '1.5', '1e3', ' 1', '+1', '01', '-0', '9007199254740992', '12 ']) {
@@ -329,55 +347,58 @@ describe('semaphore scripts under adverse conditions', () => {
         await seed(value)
         expect(await step()).toEqual({
           reply: { outcome: 'foreign' },
-          keys: { [N]: text(value, 'none') },
+          keys: { [COUNTER]: text(value, 'none') },
           messages: [],
         })
       }
     },
   )
 
-  test.each(EACH)(
+  test.each(CALLS)(
     '%s fails with WRONGTYPE on a key of another type and leaves it intact',
     async (_, step) => {
-      await link.command('RPUSH', N, 'theirs')
+      await connection.command('RPUSH', COUNTER, 'theirs')
       await expect(step()).rejects.toThrow(/WRONGTYPE/)
       expect((await recorder.act(() => Promise.resolve())).keys).toEqual({
-        [N]: { type: 'list', value: ['theirs'], ttl: 'none' },
+        [COUNTER]: { type: 'list', value: ['theirs'], ttl: 'none' },
       })
     },
   )
 
   test('take effect and return `unannounced` if the user may not publish', async () => {
-    await link.command('ACL', 'SETUSER', 'quiet', 'on', '>secret', '~*', '+@all', 'resetchannels')
+    await connection.command('ACL', 'SETUSER', 'quiet', 'on', '>secret', '~*', '+@all', 'resetchannels')
     await using quiet = await raw(server.port)
     await quiet.command('AUTH', 'quiet', 'secret')
     expect(await set(1, 0, quiet)).toMatchObject({
       reply: { outcome: 'unannounced' },
-      keys: { [N]: count(1) },
+      keys: { [COUNTER]: count(1) },
     })
-    await link.command('DEL', NOTE)
+    await connection.command('DEL', RECORD_KEY)
     expect(await add(2, 0, quiet)).toMatchObject({
       reply: { outcome: 'unannounced' },
-      keys: { [N]: count(3) },
+      keys: { [COUNTER]: count(3) },
     })
-    await link.command('DEL', NOTE)
-    expect(await end(2, quiet)).toMatchObject({ reply: { outcome: 'unannounced' }, keys: { [N]: count(5) } })
+    await connection.command('DEL', RECORD_KEY)
+    expect(await end(2, quiet)).toMatchObject({
+      reply: { outcome: 'unannounced' },
+      keys: { [COUNTER]: count(5) },
+    })
   })
 
   test('release and add permits but refuse to acquire when the server is out of memory', async () => {
     await seed(3)
     await acquire(1)
-    await link.command('SET', 'ballast', 'x'.repeat(2_000_000))
-    await link.command('CONFIG', 'SET', 'maxmemory', '1mb')
+    await connection.command('SET', 'ballast', 'x'.repeat(2_000_000))
+    await connection.command('CONFIG', 'SET', 'maxmemory', '1mb')
     try {
       expect((await end(1)).reply).toEqual({ outcome: 'released' })
-      await link.command('DEL', NOTE)
+      await connection.command('DEL', RECORD_KEY)
       expect((await add(1)).reply).toEqual({ outcome: 'added' })
-      expect(await link.command('GET', N)).toBe('4')
+      expect(await connection.command('GET', COUNTER)).toBe('4')
       await expect(acquire(1, -1, 'holdfast_request:{downloads}:r2')).rejects.toThrow(/OOM/)
-      expect(await link.command('GET', N)).toBe('4')
+      expect(await connection.command('GET', COUNTER)).toBe('4')
     } finally {
-      await link.command('CONFIG', 'SET', 'maxmemory', 0)
+      await connection.command('CONFIG', 'SET', 'maxmemory', 0)
     }
   })
 })

@@ -1,22 +1,22 @@
 /** The state that the spin lock scripts leave: the same as for a plain lock, but without messages. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import * as scripts from '../../../../src/stores/redis/scripts.js'
-import { hash, Stage } from './fixture.js'
-import { DEAD, LOCK as lock, OTHER, OWNER, dead, locks } from './arguments.js'
+import { hash, ScriptFixture } from './fixture.js'
+import { TOMBSTONE_KEY, LOCK as lock, OTHER, OWNER, tombstoneEntry, locks } from './arguments.js'
 
-let stage: Stage
+let fixture: ScriptFixture
 
 beforeAll(async () => {
-  stage = await Stage.open()
+  fixture = await ScriptFixture.open()
 })
-afterAll(() => stage[Symbol.asyncDispose]())
-beforeEach(() => stage.clear())
+afterAll(() => fixture[Symbol.asyncDispose]())
+beforeEach(() => fixture.clear())
 
 const acquire = (args: Partial<scripts.LockAcquireArgs> = {}) =>
-  stage.run(scripts.lockAcquire, locks.acquire(args))
+  fixture.run(scripts.lockAcquire, locks.acquire(args))
 const release = (args: Partial<scripts.SpinReleaseArgs> = {}, mayShorten = false) => {
-  const all = { lock, tombstone: DEAD, owner: OWNER, keepMs: 0, tombstoneMs: 0, ...args }
-  return stage.run(scripts.spinRelease, all, { mayShorten })
+  const all = { lock, tombstone: TOMBSTONE_KEY, owner: OWNER, keepMs: 0, tombstoneMs: 0, ...args }
+  return fixture.run(scripts.spinRelease, all, { mayShorten })
 }
 
 describe('the spin/release script', () => {
@@ -61,22 +61,30 @@ describe('the spin/release script', () => {
   test('writes the requested tombstone whether or not the owner holds the lock', async () => {
     await acquire()
     const held = await release({ tombstoneMs: 60_000 })
-    expect(held).toEqual({ reply: { outcome: 'released' }, keys: { [DEAD]: dead }, messages: [] })
+    expect(held).toEqual({
+      reply: { outcome: 'released' },
+      keys: { [TOMBSTONE_KEY]: tombstoneEntry },
+      messages: [],
+    })
     const gone = await release({ tombstoneMs: 60_000 })
-    expect(gone).toEqual({ reply: { outcome: 'gone' }, keys: { [DEAD]: dead }, messages: [] })
+    expect(gone).toEqual({
+      reply: { outcome: 'gone' },
+      keys: { [TOMBSTONE_KEY]: tombstoneEntry },
+      messages: [],
+    })
     expect((await acquire()).reply).toEqual({ outcome: 'dead' })
   })
 
   test('succeeds when the server is out of memory', async () => {
     await acquire()
-    await stage.raw.command('CONFIG', 'SET', 'maxmemory', '1')
+    await fixture.raw.command('CONFIG', 'SET', 'maxmemory', '1')
     try {
       expect((await release({ keepMs: 5_000, tombstoneMs: 60_000 }, true)).reply).toEqual({
         outcome: 'released',
       })
       expect((await release({ tombstoneMs: 60_000 })).reply).toEqual({ outcome: 'released' })
     } finally {
-      await stage.raw.command('CONFIG', 'SET', 'maxmemory', '0')
+      await fixture.raw.command('CONFIG', 'SET', 'maxmemory', '0')
     }
   })
 })
@@ -84,14 +92,14 @@ describe('the spin/release script', () => {
 describe('the spin/force script', () => {
   test('removes the listed owners without publishing', async () => {
     await acquire()
-    const step = await stage.run(scripts.spinForce, { lock, owners: [OTHER, OWNER] })
+    const step = await fixture.run(scripts.spinForce, { lock, owners: [OTHER, OWNER] })
     expect(step).toEqual({ reply: { outcome: 'freed' }, keys: {}, messages: [] })
   })
 
   test('returns `none` and keeps a holder that is not listed', async () => {
     await acquire({ owner: OTHER })
     for (const owners of [[OWNER], []])
-      expect(await stage.run(scripts.spinForce, { lock, owners })).toEqual({
+      expect(await fixture.run(scripts.spinForce, { lock, owners })).toEqual({
         reply: { outcome: 'none' },
         keys: { [lock]: hash({ [OTHER]: '1' }, 30_000) },
         messages: [],

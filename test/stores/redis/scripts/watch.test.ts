@@ -6,26 +6,36 @@ import {
   watchReadCheckpoints,
   watchScan,
 } from '../../../../src/stores/redis/scripts.js'
-import { Stage } from './fixture.js'
+import { ScriptFixture } from './fixture.js'
 
-const BUDGET = 262_144
-let stage: Stage
+const BUDGET_BYTES = 262_144
+let fixture: ScriptFixture
 beforeAll(async () => {
-  stage = await Stage.open()
+  fixture = await ScriptFixture.open()
 })
-beforeEach(() => stage.clear())
-afterAll(() => stage[Symbol.asyncDispose]())
+beforeEach(() => fixture.clear())
+afterAll(() => fixture[Symbol.asyncDispose]())
 
-interface Looked {
+interface KeySnapshot {
   readonly type: string | undefined
-  readonly mark: string | undefined
+  readonly fingerprint: string | undefined
   readonly exact: boolean
   readonly ttl: number
 }
 
-async function look(keys: readonly string[], exactBytes = 65_536, budgetBytes = BUDGET): Promise<Looked[]> {
+async function snapshot(
+  keys: readonly string[],
+  exactBytes = 65_536,
+  budgetBytes = BUDGET_BYTES,
+): Promise<KeySnapshot[]> {
   const { keys: names, args } = watchSnapshot.encode({ keys, exactBytes, budgetBytes })
-  const reply = await stage.raw.command('EVAL', watchSnapshot.script.source, names.length, ...names, ...args)
+  const reply = await fixture.raw.command(
+    'EVAL',
+    watchSnapshot.script.source,
+    names.length,
+    ...names,
+    ...args,
+  )
   const { values } = watchSnapshot.decode(reply as string[])
   return values.flatMap((type, i) =>
     i % 4 === 0
@@ -79,37 +89,37 @@ describe('the watch snapshot script', () => {
   test.each(Object.entries(TYPES))(
     'changes the fingerprint when a %s changes, and restores it with the value',
     async (_type, steps) => {
-      const marks: (string | undefined)[] = []
-      for (const words of steps) {
-        await stage.raw.command(...words)
-        const [seen] = await look(['k'])
+      const fingerprints: (string | undefined)[] = []
+      for (const command of steps) {
+        await fixture.raw.command(...command)
+        const [seen] = await snapshot(['k'])
         expect(seen?.exact).toBe(true)
-        expect((await look(['k']))[0]?.mark).toBe(seen?.mark)
-        marks.push(seen?.mark)
+        expect((await snapshot(['k']))[0]?.fingerprint).toBe(seen?.fingerprint)
+        fingerprints.push(seen?.fingerprint)
       }
-      expect(marks[1]).not.toBe(marks[0])
-      expect(marks.at(-1)).toBe(marks[0])
+      expect(fingerprints[1]).not.toBe(fingerprints[0])
+      expect(fingerprints.at(-1)).toBe(fingerprints[0])
     },
   )
 
   test('reports the TTL separately from the fingerprint, and a missing key as type `none`', async () => {
-    await stage.raw.command('SET', 'k', 'one')
-    await stage.raw.command('SET', 'l', 'one', 'PX', '90000')
-    const [k, l, none] = await look(['k', 'l', 'm'])
+    await fixture.raw.command('SET', 'k', 'one')
+    await fixture.raw.command('SET', 'l', 'one', 'PX', '90000')
+    const [k, l, none] = await snapshot(['k', 'l', 'm'])
     expect(k).toMatchObject({ type: 'string', ttl: -1 })
-    expect(l?.mark).toBe(k?.mark)
+    expect(l?.fingerprint).toBe(k?.fingerprint)
     expect(l?.ttl).toBeGreaterThan(80_000)
     expect(none).toEqual({ type: 'none', mark: '', exact: true, ttl: -2 })
-    await stage.raw.command('RPUSH', 'e', 'one')
-    const before = await look(['e'])
-    await stage.raw.command('PEXPIRE', 'e', '90000')
-    expect((await look(['e']))[0]?.mark).toBe(before[0]?.mark)
+    await fixture.raw.command('RPUSH', 'e', 'one')
+    const before = await snapshot(['e'])
+    await fixture.raw.command('PEXPIRE', 'e', '90000')
+    expect((await snapshot(['e']))[0]?.fingerprint).toBe(before[0]?.fingerprint)
   })
 
   test('writes and publishes nothing', async () => {
-    await stage.raw.command('SET', 'k', 'one', 'PX', '90000')
-    const args = { keys: ['k', 'm'], exactBytes: 65_536, budgetBytes: BUDGET }
-    const { keys, messages } = await stage.run(watchSnapshot, args)
+    await fixture.raw.command('SET', 'k', 'one', 'PX', '90000')
+    const args = { keys: ['k', 'm'], exactBytes: 65_536, budgetBytes: BUDGET_BYTES }
+    const { keys, messages } = await fixture.run(watchSnapshot, args)
     expect(keys).toEqual({ k: { type: 'string', value: 'one', ttl: expect.any(Number) as number } })
     expect(messages).toEqual([])
   })
@@ -124,12 +134,12 @@ describe('the watch snapshot script', () => {
       [['APPEND', 'k', 'x'], true],
     ]
     let before: string | undefined = 'none'
-    for (const [words, told] of ends) {
-      await stage.raw.command(...words)
-      const [seen] = await look(['k'], 4_999)
+    for (const [command, detected] of ends) {
+      await fixture.raw.command(...command)
+      const [seen] = await snapshot(['k'], 4_999)
       expect(seen).toMatchObject({ type: 'string', exact: false })
-      expect(seen?.mark !== before, words.join(' ').slice(0, 40)).toBe(told)
-      before = seen?.mark
+      expect(seen?.fingerprint !== before, command.join(' ').slice(0, 40)).toBe(detected)
+      before = seen?.fingerprint
     }
   })
 
@@ -177,53 +187,53 @@ describe('the watch snapshot script', () => {
     ],
   ] as const)(
     'fingerprints a large %s from a sample, which detects a change of size',
-    async (type, make, told, untold) => {
-      await stage.raw.command(...make)
-      const [first] = await look(['k'], 1_000)
+    async (type, make, detected, undetected) => {
+      await fixture.raw.command(...make)
+      const [first] = await snapshot(['k'], 1_000)
       expect(first).toMatchObject({ type, exact: false })
-      let before = first?.mark
-      for (const words of told) {
-        await stage.raw.command(...words)
-        const [seen] = await look(['k'], 1_000)
-        expect(seen?.mark, words.join(' ')).not.toBe(before)
-        before = seen?.mark
+      let before = first?.fingerprint
+      for (const command of detected) {
+        await fixture.raw.command(...command)
+        const [seen] = await snapshot(['k'], 1_000)
+        expect(seen?.fingerprint, command.join(' ')).not.toBe(before)
+        before = seen?.fingerprint
       }
-      if (untold !== undefined) await stage.raw.command(...untold)
-      expect((await look(['k'], 1_000))[0]?.mark).toBe(before)
+      if (undetected !== undefined) await fixture.raw.command(...undetected)
+      expect((await snapshot(['k'], 1_000))[0]?.fingerprint).toBe(before)
     },
   )
 
   test('fingerprints a stream by its newest entry and its length', async () => {
-    await stage.raw.command('XADD', 'k', '1-1', 'a', 'b')
-    const [first] = await look(['k'])
+    await fixture.raw.command('XADD', 'k', '1-1', 'a', 'b')
+    const [first] = await snapshot(['k'])
     expect(first).toMatchObject({ type: 'stream', exact: false })
-    await stage.raw.command('XGROUP', 'CREATE', 'k', 'g', '0')
-    await stage.raw.command('XREADGROUP', 'GROUP', 'g', 'c', 'STREAMS', 'k', '>')
-    expect(await look(['k'])).toEqual([first])
-    await stage.raw.command('XADD', 'k', '2-1', 'a', 'b')
-    const [second] = await look(['k'])
-    expect(second?.mark).not.toBe(first?.mark)
-    await stage.raw.command('XDEL', 'k', '1-1')
-    expect((await look(['k']))[0]?.mark).not.toBe(second?.mark)
+    await fixture.raw.command('XGROUP', 'CREATE', 'k', 'g', '0')
+    await fixture.raw.command('XREADGROUP', 'GROUP', 'g', 'c', 'STREAMS', 'k', '>')
+    expect(await snapshot(['k'])).toEqual([first])
+    await fixture.raw.command('XADD', 'k', '2-1', 'a', 'b')
+    const [second] = await snapshot(['k'])
+    expect(second?.fingerprint).not.toBe(first?.fingerprint)
+    await fixture.raw.command('XDEL', 'k', '1-1')
+    expect((await snapshot(['k']))[0]?.fingerprint).not.toBe(second?.fingerprint)
   })
 
   test('stops when the byte budget is used up, but always reads the first key', async () => {
-    for (const key of ['a', 'b', 'c']) await stage.raw.command('SET', key, key.repeat(1_000))
-    expect(await look(['a', 'b', 'c'], 65_536, 1)).toHaveLength(1)
-    expect(await look(['none', 'a', 'b', 'c'], 65_536, 1_500)).toHaveLength(3)
-    expect(await look(['a', 'b', 'c'], 65_536, 3_001)).toHaveLength(3)
-    expect(await look(['a', 'b', 'c'], 10, 1)).toHaveLength(3)
+    for (const key of ['a', 'b', 'c']) await fixture.raw.command('SET', key, key.repeat(1_000))
+    expect(await snapshot(['a', 'b', 'c'], 65_536, 1)).toHaveLength(1)
+    expect(await snapshot(['none', 'a', 'b', 'c'], 65_536, 1_500)).toHaveLength(3)
+    expect(await snapshot(['a', 'b', 'c'], 65_536, 3_001)).toHaveLength(3)
+    expect(await snapshot(['a', 'b', 'c'], 10, 1)).toHaveLength(3)
   })
 })
 
 describe('the watch scan script', () => {
   test('returns every key that matches the pattern', async () => {
     const names = Array.from({ length: 300 }, (_, i) => `in:${String(i)}`)
-    for (const name of [...names, 'out:1']) await stage.raw.command('SET', name, '1')
+    for (const name of [...names, 'out:1']) await fixture.raw.command('SET', name, '1')
     const found = new Set<string>()
     let cursor = '0'
     do {
-      const { reply } = await stage.run(watchScan, { pattern: 'in:*', cursor, count: 100 })
+      const { reply } = await fixture.run(watchScan, { pattern: 'in:*', cursor, count: 100 })
       for (const key of reply.keys) found.add(key)
       cursor = reply.cursor
     } while (cursor !== '0')
@@ -234,12 +244,12 @@ describe('the watch scan script', () => {
 describe('the watch checkpoint scripts', () => {
   test('write, delete and read checkpoints, and only ever extend the TTL', async () => {
     const write = (ttlMs: number, ...notes: string[]) =>
-      stage.run(watchWriteCheckpoints, { checkpoints: 'notes', ttlMs, entries: notes })
+      fixture.run(watchWriteCheckpoints, { checkpoints: 'notes', ttlMs, entries: notes })
     const first = await write(60_000, 'a', '1', 'b', '2')
     expect(first.reply).toEqual({ outcome: 'marked' })
     expect(first.keys).toEqual({ notes: { type: 'hash', value: { a: '1', b: '2' }, ttl: 60_000 } })
     await write(60_000, 'a', '', 'b', '3')
-    expect((await stage.run(watchReadCheckpoints, { checkpoints: 'notes' })).reply).toEqual({
+    expect((await fixture.run(watchReadCheckpoints, { checkpoints: 'notes' })).reply).toEqual({
       entries: ['b', '3'],
     })
     const longer = await write(90_000)

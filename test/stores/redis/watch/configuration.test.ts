@@ -3,38 +3,38 @@ import { createClient } from 'redis'
 import { describe, expect, test } from 'vitest'
 import { Holdfast } from '../../../../src/index.js'
 import { rulesFor } from '../../../support/acl-page.js'
-import { HOUR, untilMode, watching, watchScene } from './fixture.js'
+import { HOUR_MS, untilMode, readyWatch, openWatchServer } from './fixture.js'
 
 describe('a watch with restricted ACL permissions', () => {
   test('reports polling mode if CONFIG is denied, but still reacts to keyspace notifications', async () => {
-    await using scene = await watchScene('KEA')
+    await using scene = await openWatchServer('KEA')
     await scene.command('ACL', 'SETUSER', 'app', 'on', '>pw', '~*', '&*', '+@all', '-config')
     for (const client of [
       scene.ioredis({ username: 'app', password: 'pw' }),
       await nodeRedis(scene, { username: 'app', password: 'pw' }),
     ]) {
-      const told = await watching(scene, scene.holdfast({}, client), { keys: 'a', interval: HOUR })
-      expect(told.watch.mode).toBe('polling')
+      const recorded = await readyWatch(scene, scene.holdfast({}, client), { keys: 'a', interval: HOUR_MS })
+      expect(recorded.watch.mode).toBe('polling')
       await scene.command('SET', 'a', '1')
-      await told.until('create a')
+      await recorded.until('create a')
       await scene.command('DEL', 'a')
-      await told.until('create a', 'delete a')
-      expect(told.errors).toEqual([])
+      await recorded.until('create a', 'delete a')
+      expect(recorded.errors).toEqual([])
     }
   })
 
   test('polls if channels are denied', async () => {
-    await using scene = await watchScene('KEA')
+    await using scene = await openWatchServer('KEA')
     await scene.command('ACL', 'SETUSER', 'app', 'on', '>pw', '~*', 'resetchannels', '+@all')
     const client = scene.ioredis({ username: 'app', password: 'pw' })
-    const told = await watching(scene, scene.holdfast({}, client), { keys: 'a', interval: 20 })
-    expect(told.watch.mode).toBe('polling')
+    const recorded = await readyWatch(scene, scene.holdfast({}, client), { keys: 'a', interval: 20 })
+    expect(recorded.watch.mode).toBe('polling')
     await scene.command('SET', 'a', '1')
-    await told.until('create a')
+    await recorded.until('create a')
   })
 
   test('reports one error for a denied key, and becomes ready once the key is allowed', async () => {
-    await using scene = await watchScene('')
+    await using scene = await openWatchServer('')
     await scene.command('ACL', 'SETUSER', 'app', 'on', '>pw', '~other:*', '+@all')
     await scene.command('SET', 'a', '1')
     const client = scene.ioredis({ username: 'app', password: 'pw' })
@@ -53,45 +53,45 @@ describe('a watch with restricted ACL permissions', () => {
   })
 
   test('watches a pattern if the ACL allows only the keys that match it', async () => {
-    await using scene = await watchScene('KEA')
+    await using scene = await openWatchServer('KEA')
     await scene.command('ACL', 'SETUSER', 'app', 'on', '>pw', '~app:*', '&*', '+@all')
     const client = scene.ioredis({ username: 'app', password: 'pw' })
-    const told = await watching(scene, scene.holdfast({}, client), {
+    const recorded = await readyWatch(scene, scene.holdfast({}, client), {
       keys: { pattern: 'app:*' },
-      interval: HOUR,
+      interval: HOUR_MS,
     })
     await scene.command('SET', 'app:1', '1')
-    await told.until('create app:1')
+    await recorded.until('create app:1')
   })
 })
 
 describe('a watch on Redis', () => {
   test("observes keys in the client's database only", async () => {
-    await using scene = await watchScene('KEA')
+    await using scene = await openWatchServer('KEA')
     for (const client of [scene.ioredis({ db: 3 }), await nodeRedis(scene, { database: 3 })]) {
-      const told = await watching(scene, scene.holdfast({}, client), { keys: 'a', interval: HOUR })
-      expect(told.watch.mode).toBe('notifications')
+      const recorded = await readyWatch(scene, scene.holdfast({}, client), { keys: 'a', interval: HOUR_MS })
+      expect(recorded.watch.mode).toBe('notifications')
       await scene.command('SET', 'a', 'of database 0')
       await Promise.all([
         scene.command('SELECT', 3),
         scene.command('SET', 'a', '1'),
         scene.command('SELECT', 0),
       ])
-      await told.until('create a')
+      await recorded.until('create a')
       await Promise.all([scene.command('SELECT', 3), scene.command('DEL', 'a'), scene.command('SELECT', 0)])
-      await told.until('create a', 'delete a')
+      await recorded.until('create a', 'delete a')
     }
   })
 
   test("applies the client's key prefix literally, and ignores Holdfast's keyPrefix and nameMapper", async () => {
-    await using scene = await watchScene('KEA')
+    await using scene = await openWatchServer('KEA')
     for (const client of [
       scene.ioredis({ keyPrefix: 'a[b]*:' }),
       await nodeRedis(scene, { keyPrefix: 'a[b]*:' }),
     ]) {
       const holdfast = scene.holdfast({ keyPrefix: 'locks:', nameMapper: (name) => `mapped:${name}` }, client)
-      const byName = await watching(scene, holdfast, { keys: 'config', interval: HOUR })
-      const byPattern = await watching(scene, holdfast, { keys: { pattern: 'con*' }, interval: HOUR })
+      const byName = await readyWatch(scene, holdfast, { keys: 'config', interval: HOUR_MS })
+      const byPattern = await readyWatch(scene, holdfast, { keys: { pattern: 'con*' }, interval: HOUR_MS })
       await scene.command('SET', 'config', 'of somebody else')
       await scene.command('SET', 'ab:config', 'of somebody else')
       await scene.command('SET', 'a[b]*:config', '1')
@@ -107,15 +107,15 @@ describe('a watch on Redis', () => {
 
 describe("a watch's subscriber connection", () => {
   test('can be a user-supplied client, which resubscribes after a disconnect and unsubscribes on close()', async () => {
-    await using scene = await watchScene('KEA')
+    await using scene = await openWatchServer('KEA')
     const pairs: [object, object][] = [
       [scene.ioredis(), scene.ioredis()],
       [await scene.nodeRedis(), await scene.nodeRedis()],
     ]
     for (const [client, subscriber] of pairs) {
       const holdfast = scene.holdfast({ subscriber }, client)
-      const byName = await watching(scene, holdfast, { keys: 'a', interval: HOUR })
-      const byPattern = await watching(scene, holdfast, { keys: { pattern: 'a*' }, interval: HOUR })
+      const byName = await readyWatch(scene, holdfast, { keys: 'a', interval: HOUR_MS })
+      const byPattern = await readyWatch(scene, holdfast, { keys: { pattern: 'a*' }, interval: HOUR_MS })
       expect([byName.watch.mode, byPattern.watch.mode]).toEqual(['notifications', 'notifications'])
       await scene.command('SET', 'a', '1')
       await Promise.all([byName.until('create a'), byPattern.until('create a')])
@@ -129,18 +129,21 @@ describe("a watch's subscriber connection", () => {
   })
 
   test('is replaced by polling with `subscriber: off`', async () => {
-    await using scene = await watchScene('KEA')
-    const told = await watching(scene, scene.holdfast({ subscriber: 'off' }), { keys: 'a', interval: 20 })
-    expect(told.watch.mode).toBe('polling')
+    await using scene = await openWatchServer('KEA')
+    const recorded = await readyWatch(scene, scene.holdfast({ subscriber: 'off' }), {
+      keys: 'a',
+      interval: 20,
+    })
+    expect(recorded.watch.mode).toBe('polling')
     await scene.command('SET', 'a', '1')
-    await told.until('create a')
+    await recorded.until('create a')
   })
 
   test('has no subscriptions left after the watches close', async () => {
-    await using scene = await watchScene('KEA')
+    await using scene = await openWatchServer('KEA')
     const holdfast = scene.holdfast()
-    const byName = await watching(scene, holdfast, { keys: ['a', 'b'], interval: HOUR })
-    const byPattern = await watching(scene, holdfast, { keys: { pattern: 'a*' }, interval: HOUR })
+    const byName = await readyWatch(scene, holdfast, { keys: ['a', 'b'], interval: HOUR_MS })
+    const byPattern = await readyWatch(scene, holdfast, { keys: { pattern: 'a*' }, interval: HOUR_MS })
     expect(await scene.command('PUBSUB', 'NUMPAT')).toBe(1)
     await Promise.all([byName.watch.close(), byPattern.watch.close()])
     await expect.poll(() => scene.command('PUBSUB', 'NUMPAT')).toBe(0)
@@ -150,25 +153,27 @@ describe("a watch's subscriber connection", () => {
 
 describe('a watch with keyspace notifications', () => {
   test('reports a delete and a create for a key that is recreated between two reads', async () => {
-    await using scene = await watchScene('KEA')
+    await using scene = await openWatchServer('KEA')
     await scene.command('SET', 'a', '1')
-    const told = await watching(scene, scene.holdfast(), { keys: ['a', 'b'], interval: HOUR })
+    const recorded = await readyWatch(scene, scene.holdfast(), { keys: ['a', 'b'], interval: HOUR_MS })
     await scene.command('EVAL', `redis.call('del', 'a') return redis.call('set', 'a', '1')`, 0)
-    await told.until('delete a', 'create a')
+    await recorded.until('delete a', 'create a')
     await scene.command('RENAME', 'a', 'b')
-    await expect.poll(() => [...told.lines].sort()).toEqual(['create a', 'create b', 'delete a', 'delete a'])
+    await expect
+      .poll(() => [...recorded.lines].sort())
+      .toEqual(['create a', 'create b', 'delete a', 'delete a'])
   })
 
   test('reads a constantly written key at most once every 20 ms', async () => {
-    await using scene = await watchScene('KEA')
-    const told = await watching(scene, scene.holdfast(), { keys: 'a', interval: HOUR })
+    await using scene = await openWatchServer('KEA')
+    const recorded = await readyWatch(scene, scene.holdfast(), { keys: 'a', interval: HOUR_MS })
     await scene.forgetCalls()
     const startMs = performance.now()
     for (let i = 0; i < 2_000; i++) await scene.command('SET', 'a', i)
     const ms = performance.now() - startMs
-    await untilMode(told, 'notifications')
+    await untilMode(recorded, 'notifications')
     expect(await scene.scripts()).toBeLessThanOrEqual(ms / 20 + 2)
-    expect(told.lines.length).toBeGreaterThan(0)
+    expect(recorded.lines.length).toBeGreaterThan(0)
   })
 })
 
@@ -186,17 +191,17 @@ async function nodeRedis(
 }
 
 test('a watch works on an instance from Holdfast.connect()', async () => {
-  await using scene = await watchScene('KEA')
+  await using scene = await openWatchServer('KEA')
   const holdfast = await Holdfast.connect(scene.server.url)
   scene.atEnd(() => holdfast.close())
-  const told = await watching(scene, holdfast, { keys: 'a', interval: HOUR })
+  const recorded = await readyWatch(scene, holdfast, { keys: 'a', interval: HOUR_MS })
   await scene.command('SET', 'a', '1')
-  await told.until('create a')
+  await recorded.until('create a')
 })
 
 describe('a watch with only the documented ACL permissions', () => {
   test('reports values of every type, by name, by pattern and while holding a lock', async () => {
-    await using scene = await watchScene('KEA')
+    await using scene = await openWatchServer('KEA')
     const rights = [...rulesFor('watch', 'hearing writes', 'lock'), '~lock', '+client', '+hello']
     await scene.command('ACL', 'SETUSER', 'app', 'reset', 'on', '>pw', ...rights)
     const client = scene.ioredis({ username: 'app', password: 'pw' })
@@ -211,21 +216,23 @@ describe('a watch with only the documented ACL permissions', () => {
     ]
     const names = make.map(([, name = '']) => name)
     const watches = [
-      await watching(scene, holdfast, { keys: names, interval: HOUR }),
-      await watching(scene, holdfast, { keys: { pattern: 'app:*' }, interval: HOUR, exactUpTo: 10 }),
-      await watching(scene, holdfast, { keys: names, interval: HOUR, under: holdfast.lock('lock') }),
+      await readyWatch(scene, holdfast, { keys: names, interval: HOUR_MS }),
+      await readyWatch(scene, holdfast, { keys: { pattern: 'app:*' }, interval: HOUR_MS, exactUpTo: 10 }),
+      await readyWatch(scene, holdfast, { keys: names, interval: HOUR_MS, under: holdfast.lock('lock') }),
     ]
     for (const words of make) await scene.command(...words)
-    for (const told of watches) {
-      await expect.poll(() => [...told.lines].sort()).toEqual(names.map((name) => `create ${name}`).sort())
-      expect(told.errors).toEqual([])
-      expect(told.watch.mode).toBe('notifications')
+    for (const recorded of watches) {
+      await expect
+        .poll(() => [...recorded.lines].sort())
+        .toEqual(names.map((name) => `create ${name}`).sort())
+      expect(recorded.errors).toEqual([])
+      expect(recorded.watch.mode).toBe('notifications')
     }
   })
 })
 
 test('a watch reports HOLDFAST_WRONG_TYPE once if its checkpoint key has another type, and starts when that key is deleted', async () => {
-  await using scene = await watchScene('')
+  await using scene = await openWatchServer('')
   await scene.command('SET', 'holdfast_watch:{lock}', 'theirs')
   const holdfast = scene.holdfast()
   const errors: unknown[] = []

@@ -8,10 +8,10 @@ import { openScene, type Scene } from '../../../faults/support/fixture.js'
 import { eventually } from '../../../support/eventually.js'
 
 /** An interval long enough that no poll runs during a test. */
-export const HOUR = 3_600_000
+export const HOUR_MS = 3_600_000
 
 /** A watch and the events that it has reported. */
-export interface Told {
+export interface RecordedWatch {
   readonly watch: Watch
   readonly lines: string[]
   readonly changes: Change[]
@@ -21,27 +21,27 @@ export interface Told {
 }
 
 /** Starts a server with the given `notify-keyspace-events` setting. */
-export function watchScene(flags: '' | 'KEA'): Promise<Scene> {
+export function openWatchServer(flags: '' | 'KEA'): Promise<Scene> {
   return openScene(['--notify-keyspace-events', flags])
 }
 
 /** Starts a recording watch and waits for its first snapshot. The watch is closed when the test's server stops. */
-export async function watching(
+export async function readyWatch(
   scene: Scene,
   holdfast: Holdfast,
   { keys, ...options }: WatchOptions & { readonly keys: WatchKeys },
-): Promise<Told> {
-  const told = begin(holdfast, { keys, ...options })
-  scene.atEnd(() => told.watch.close())
-  await told.watch.ready
-  return told
+): Promise<RecordedWatch> {
+  const recorded = startWatch(holdfast, { keys, ...options })
+  scene.atEnd(() => recorded.watch.close())
+  await recorded.watch.ready
+  return recorded
 }
 
 /** Starts a recording watch without waiting for it to be ready. */
-export function begin(
+export function startWatch(
   holdfast: Holdfast,
   { keys, ...options }: WatchOptions & { readonly keys: WatchKeys },
-): Told {
+): RecordedWatch {
   const [lines, changes, errors]: [string[], Change[], unknown[]] = [[], [], []]
   const onAny = (change: Change): void => {
     changes.push(change)
@@ -58,6 +58,6 @@ export function begin(
 }
 
 /** Resolves when the watch is in this mode. */
-export function untilMode({ watch }: Told, mode: Watch['mode']): Promise<void> {
+export function untilMode({ watch }: RecordedWatch, mode: Watch['mode']): Promise<void> {
   return eventually(() => watch.mode === mode, `the mode is ${mode}`)
 }

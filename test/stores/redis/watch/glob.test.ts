@@ -16,21 +16,21 @@ const texts = fc.sample(
 
 test('globMatcher() matches the same keys as Redis KEYS for valid patterns', async () => {
   await using server = await startRedis()
-  await using link = await raw(server.port)
-  await link.command('MSET', ...texts.flatMap((text) => [text, '1']))
+  await using connection = await raw(server.port)
+  await connection.command('MSET', ...texts.flatMap((text) => [text, '1']))
   const all = [...new Set(texts)]
   const good = fc.array(piece, { minLength: 1, maxLength: 6 }).map((parts) => parts.join(''))
-  let fitting = 0
+  let matches = 0
   await fc.assert(
     fc.asyncProperty(good, async (pattern) => {
       if (findGlobMistake(pattern) !== undefined) return
-      const theirs = ((await link.command('KEYS', pattern)) as string[]).sort()
-      fitting += theirs.length
+      const theirs = ((await connection.command('KEYS', pattern)) as string[]).sort()
+      matches += theirs.length
       expect(all.filter(globMatcher(pattern)).sort(), pattern).toEqual(theirs)
     }),
     { numRuns: 500 },
   )
-  expect(fitting).toBeGreaterThan(100)
+  expect(matches).toBeGreaterThan(100)
 })
 
 test('globEscape() returns a pattern that matches only the original string', () => {

@@ -1,30 +1,34 @@
 /** How a watch reports large values and streams. */
 import { expect, test } from 'vitest'
 import { eventually } from '../../../support/eventually.js'
-import { HOUR, watching, watchScene } from './fixture.js'
+import { HOUR_MS, readyWatch, openWatchServer } from './fixture.js'
 
 const BIG = 'x'.repeat(10_000)
 
 test('a watch with notifications reports a write to a large value even outside the sampled part', async () => {
-  await using scene = await watchScene('KEA')
+  await using scene = await openWatchServer('KEA')
   await scene.command('SET', 'a', BIG)
   const diagnoses = scene.hear('holdfast:diagnosis')
-  const told = await watching(scene, scene.holdfast(), { keys: ['a', 'b'], interval: HOUR, exactUpTo: 5_000 })
+  const recorded = await readyWatch(scene, scene.holdfast(), {
+    keys: ['a', 'b'],
+    interval: HOUR_MS,
+    exactUpTo: 5_000,
+  })
   expect(diagnoses.map(({ kind }) => kind)).toEqual(['watch-sampled'])
   await scene.command('SETRANGE', 'a', 5_000, 'y')
-  await told.until('change a')
-  expect(told.changes[0]).toMatchObject({ sampled: true, type: 'string' })
+  await recorded.until('change a')
+  expect(recorded.changes[0]).toMatchObject({ sampled: true, type: 'string' })
   await scene.command('PEXPIRE', 'a', 100_000)
   await scene.command('SET', 'b', 'x')
-  await told.until('change a', 'create b')
+  await recorded.until('change a', 'create b')
 })
 
 test('a polling watch misses a change outside the sampled part unless the value is within `exactUpTo`', async () => {
-  await using scene = await watchScene('')
+  await using scene = await openWatchServer('')
   await scene.command('SET', 'a', BIG)
   const holdfast = scene.holdfast()
-  const rough = await watching(scene, holdfast, { keys: 'a', interval: 20, exactUpTo: 5_000 })
-  const exact = await watching(scene, holdfast, { keys: 'a', interval: 20 })
+  const rough = await readyWatch(scene, holdfast, { keys: 'a', interval: 20, exactUpTo: 5_000 })
+  const exact = await readyWatch(scene, holdfast, { keys: 'a', interval: 20 })
   await scene.command('SETRANGE', 'a', 5_000, 'y')
   await exact.until('change a')
   await scene.command('APPEND', 'a', 'z')
@@ -36,25 +40,25 @@ test('a polling watch misses a change outside the sampled part unless the value 
 test.each(['', 'KEA'] as const)(
   'a watch reports entries added to a stream (keyspace events %j)',
   async (flags) => {
-    await using scene = await watchScene(flags)
-    const told = await watching(scene, scene.holdfast(), { keys: 'a', interval: 20 })
+    await using scene = await openWatchServer(flags)
+    const recorded = await readyWatch(scene, scene.holdfast(), { keys: 'a', interval: 20 })
     await scene.command('XADD', 'a', '*', 'k', 'v')
-    await told.until('create a')
+    await recorded.until('create a')
     await scene.command('XADD', 'a', '*', 'k', 'v')
-    await told.until('create a', 'change a')
-    expect(told.changes[1]).toMatchObject({ type: 'stream', sampled: true })
+    await recorded.until('create a', 'change a')
+    expect(recorded.changes[1]).toMatchObject({ type: 'stream', sampled: true })
   },
 )
 
 test('a watch reads many large values in several script calls and reports every change', async () => {
-  await using scene = await watchScene('')
+  await using scene = await openWatchServer('')
   const keys = Array.from({ length: 40 }, (_, i) => `k${i}`)
   for (const key of keys) await scene.command('SET', key, key + BIG + BIG)
   await scene.forgetCalls()
-  const told = await watching(scene, scene.holdfast(), { keys, interval: HOUR })
+  const recorded = await readyWatch(scene, scene.holdfast(), { keys, interval: HOUR_MS })
   expect(await scene.scripts()).toBeGreaterThanOrEqual(4)
   for (const key of keys) await scene.command('APPEND', key, '!')
-  told.watch.interval = 50
-  await eventually(() => told.lines.length === 40, 'all changes are reported')
-  expect(told.lines.sort()).toEqual(keys.map((key) => `change ${key}`).sort())
+  recorded.watch.interval = 50
+  await eventually(() => recorded.lines.length === 40, 'all changes are reported')
+  expect(recorded.lines.sort()).toEqual(keys.map((key) => `change ${key}`).sort())
 })

@@ -3,7 +3,7 @@ import { Redis } from 'ioredis'
 import { describe, expect, test } from 'vitest'
 import type { Scene } from '../../../faults/support/fixture.js'
 import { eventually } from '../../../support/eventually.js'
-import { begin, HOUR, untilMode, watching, watchScene } from './fixture.js'
+import { startWatch, HOUR_MS, untilMode, readyWatch, openWatchServer } from './fixture.js'
 
 const CLIENTS = [
   ['ioredis', async (scene: Scene, port: number) => scene.ioredis({ port })],
@@ -12,10 +12,10 @@ const CLIENTS = [
 
 describe.each(CLIENTS)('a watch over %s', (_name, client) => {
   test('reports writes made while the subscriber was disconnected once it reconnects', async () => {
-    await using scene = await watchScene('KEA')
+    await using scene = await openWatchServer('KEA')
     const holdfast = scene.holdfast({}, await client(scene, scene.port))
-    const byName = await watching(scene, holdfast, { keys: ['a', 'b'], interval: HOUR })
-    const byPattern = await watching(scene, holdfast, { keys: { pattern: '[ab]' }, interval: HOUR })
+    const byName = await readyWatch(scene, holdfast, { keys: ['a', 'b'], interval: HOUR_MS })
+    const byPattern = await readyWatch(scene, holdfast, { keys: { pattern: '[ab]' }, interval: HOUR_MS })
     expect([byName.watch.mode, byPattern.watch.mode]).toEqual(['notifications', 'notifications'])
     for (let i = 0; i < 3; i++) {
       // Pipeline both commands, so that the key is written while there is no subscriber.
@@ -34,93 +34,93 @@ describe.each(CLIENTS)('a watch over %s', (_name, client) => {
   })
 
   test('polls while it cannot subscribe, and returns to notifications when it can', async () => {
-    await using scene = await watchScene('KEA')
+    await using scene = await openWatchServer('KEA')
     const proxy = await scene.proxy()
     const holdfast = scene.holdfast({}, await client(scene, proxy.port))
-    const told = await watching(scene, holdfast, { keys: 'a', interval: 30 })
+    const recorded = await readyWatch(scene, holdfast, { keys: 'a', interval: 30 })
     const gate = proxy.holdRequests('SUBSCRIBE')
     await scene.command('CLIENT', 'KILL', 'TYPE', 'pubsub')
     await gate.caught()
-    await untilMode(told, 'polling')
+    await untilMode(recorded, 'polling')
     await scene.command('SET', 'a', '1')
-    await told.until('create a')
+    await recorded.until('create a')
     gate.release()
-    await untilMode(told, 'notifications')
+    await untilMode(recorded, 'notifications')
   })
 
   test('reports keys lost in a server restart as deleted, and one error per outage', async () => {
-    await using scene = await watchScene('KEA')
+    await using scene = await openWatchServer('KEA')
     const holdfast = scene.holdfast({ commandTimeout: 300 }, await client(scene, scene.port))
     await scene.command('SET', 'a', '1')
     await scene.command('SET', 'b', '1')
-    const told = await watching(scene, holdfast, { keys: ['a', 'b'], interval: 50 })
+    const recorded = await readyWatch(scene, holdfast, { keys: ['a', 'b'], interval: 50 })
     for (let outage = 1; outage <= 2; outage++) {
       await scene.server.kill()
-      await eventually(() => told.errors.length === outage, 'the outage is reported')
+      await eventually(() => recorded.errors.length === outage, 'the outage is reported')
       await scene.server.start()
       await scene.reconnect()
-      if (outage === 1) await told.until('delete a', 'delete b')
-      await untilMode(told, 'notifications')
+      if (outage === 1) await recorded.until('delete a', 'delete b')
+      await untilMode(recorded, 'notifications')
       // Several failed polls still count as one error.
-      expect(told.errors).toHaveLength(outage)
-      expect(told.errors[0]).toMatchObject({ code: 'HOLDFAST_UNAVAILABLE' })
+      expect(recorded.errors).toHaveLength(outage)
+      expect(recorded.errors[0]).toMatchObject({ code: 'HOLDFAST_UNAVAILABLE' })
     }
     await scene.command('SET', 'b', '2')
-    await told.until('delete a', 'delete b', 'create b')
+    await recorded.until('delete a', 'delete b', 'create b')
   })
 
   test('waits for a server that is unreachable at the start', async () => {
-    await using scene = await watchScene('KEA')
+    await using scene = await openWatchServer('KEA')
     const proxy = await scene.proxy()
     const used = await client(scene, proxy.port)
     proxy.refuse()
     proxy.cutAll()
     const holdfast = scene.holdfast({ commandTimeout: 200 }, used)
-    const told = begin(holdfast, { keys: 'a', interval: 50 })
-    await eventually(() => told.errors.length === 1, 'the outage is reported')
-    expect(told.watch.mode).toBe('starting')
+    const recorded = startWatch(holdfast, { keys: 'a', interval: 50 })
+    await eventually(() => recorded.errors.length === 1, 'the outage is reported')
+    expect(recorded.watch.mode).toBe('starting')
     await proxy.accept()
-    await told.watch.ready
+    await recorded.watch.ready
     await scene.command('SET', 'a', '1')
-    await told.until('create a')
+    await recorded.until('create a')
   })
 
   test('switches between polling and notifications when notify-keyspace-events changes', async () => {
-    await using scene = await watchScene('KEA')
+    await using scene = await openWatchServer('KEA')
     const holdfast = scene.holdfast({}, await client(scene, scene.port))
-    const told = await watching(scene, holdfast, { keys: 'a', interval: 20 })
+    const recorded = await readyWatch(scene, holdfast, { keys: 'a', interval: 20 })
     await scene.command('CONFIG', 'SET', 'notify-keyspace-events', 'Kx')
-    await untilMode(told, 'polling')
+    await untilMode(recorded, 'polling')
     await scene.command('SET', 'a', '1')
-    await told.until('create a')
+    await recorded.until('create a')
     await scene.command('CONFIG', 'SET', 'notify-keyspace-events', 'AKE')
-    await untilMode(told, 'notifications')
+    await untilMode(recorded, 'notifications')
     await scene.command('SET', 'a', '2')
-    await told.until('create a', 'change a')
+    await recorded.until('create a', 'change a')
   })
 
   test('detects FLUSHALL, which sends no notification, by its safety poll', async () => {
-    await using scene = await watchScene('KEA')
+    await using scene = await openWatchServer('KEA')
     const holdfast = scene.holdfast({}, await client(scene, scene.port))
     await scene.command('SET', 'a', '1')
-    const told = await watching(scene, holdfast, { keys: 'a', interval: 30 })
+    const recorded = await readyWatch(scene, holdfast, { keys: 'a', interval: 30 })
     const diagnoses = scene.hear('holdfast:diagnosis')
     await scene.command('FLUSHALL')
-    await told.until('delete a')
+    await recorded.until('delete a')
     expect(diagnoses.map(({ kind }) => kind)).toEqual(['watch-missed'])
-    await untilMode(told, 'notifications')
+    await untilMode(recorded, 'notifications')
   })
 
   test('ends with HOLDFAST_UNAVAILABLE when its client is closed', async () => {
-    await using scene = await watchScene('KEA')
+    await using scene = await openWatchServer('KEA')
     const used = await client(scene, scene.port)
-    const told = await watching(scene, scene.holdfast({}, used), { keys: 'a', interval: 20 })
-    const waiting = told.watch[Symbol.asyncIterator]().next()
+    const recorded = await readyWatch(scene, scene.holdfast({}, used), { keys: 'a', interval: 20 })
+    const waiting = recorded.watch[Symbol.asyncIterator]().next()
     const turnedAway = expect(waiting).rejects.toMatchObject({ code: 'HOLDFAST_UNAVAILABLE' })
     if (used instanceof Redis) used.disconnect()
     else used.destroy()
     await turnedAway
-    expect(told.watch.mode).toBe('ended')
-    expect(told.errors).toHaveLength(1)
+    expect(recorded.watch.mode).toBe('ended')
+    expect(recorded.errors).toHaveLength(1)
   })
 })

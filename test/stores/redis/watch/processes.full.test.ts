@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import { Child } from '../../../faults/child.js'
 import type { Scene } from '../../../faults/support/fixture.js'
 import { eventually } from '../../../support/eventually.js'
-import { watchScene } from './fixture.js'
+import { openWatchServer } from './fixture.js'
 
 const member = (scene: Scene, name: string, pace: 'slow' | 'quick'): Child =>
   new Child('../../stores/redis/watch/member.program', [String(scene.port), name, pace])
@@ -12,7 +12,7 @@ const member = (scene: Scene, name: string, pace: 'slow' | 'quick'): Child =>
 test.each(['', 'KEA'] as const)(
   'only the lock holder among two watching processes handles each change (keyspace events %j)',
   async (flags) => {
-    await using scene = await watchScene(flags)
+    await using scene = await openWatchServer(flags)
     await scene.command('SET', 'config', '0')
     await using first = member(scene, 'first', 'quick')
     await eventually(() => first.lines.length > 0, 'the first process holds the lock')
@@ -27,7 +27,7 @@ test.each(['', 'KEA'] as const)(
 )
 
 test('another watching process handles a change again if the lock holder dies while handling it', async () => {
-  await using scene = await watchScene('KEA')
+  await using scene = await openWatchServer('KEA')
   await scene.command('SET', 'config', '0')
   await using first = member(scene, 'first', 'slow')
   await first.printed('first: notifications')
