@@ -72,55 +72,55 @@ const NAMES = [
 ]
 
 describe.each(KINDS)('$title shared with Redisson', (kind) => {
-  const { title, Peer, create: ours, reentrant, publishes: tells, extraKeys: beside } = kind
+  const { title, Peer, create, reentrant, publishes, extraKeys } = kind
   const published = (name: string) =>
-    tells ? [{ channel: prefixed('redisson_lock__channel', name), payload: '0' }] : []
+    publishes ? [{ channel: prefixed('redisson_lock__channel', name), payload: '0' }] : []
 
   test.each(NAMES)('uses the same keys and channel as Redisson for the name %s', async (name) => {
-    const lock = ours(await openHoldfast(fixture), name)
+    const lock = create(await openHoldfast(fixture), name)
     const taken = await act(() => lock.acquire({ leaseTime: 20_000 }))
     const { owner } = taken.reply
     expect(taken).toMatchObject({
-      keys: { [name]: hash({ [owner]: 1 }, 20_000), ...beside(name, 1) },
+      keys: { [name]: hash({ [owner]: 1 }, 20_000), ...extraKeys(name, 1) },
       messages: [],
     })
-    expect(Object.keys(taken.keys)).toHaveLength(1 + Object.keys(beside(name, 1)).length)
+    expect(Object.keys(taken.keys)).toHaveLength(1 + Object.keys(extraKeys(name, 1)).length)
     const freed = await act(() => taken.reply.release())
-    expect(freed).toEqual({ reply: 'released', keys: beside(name, 1), messages: published(name) })
+    expect(freed).toEqual({ reply: 'released', keys: extraKeys(name, 1), messages: published(name) })
     const peer = new Peer(fixture.raw, name, A)
     const theirs = await act(() => peer.tryAcquire(20_000))
-    expect(theirs.keys).toEqual({ [name]: hash({ [A]: 1 }, 20_000), ...beside(name, 2) })
+    expect(theirs.keys).toEqual({ [name]: hash({ [A]: 1 }, 20_000), ...extraKeys(name, 2) })
     expect(await act(() => peer.unlock('1'))).toEqual({
       reply: 1,
-      keys: beside(name, 2),
+      keys: extraKeys(name, 2),
       messages: published(name),
     })
   })
 
   test('formats the owner ID as a UUID, a colon and a number', async () => {
-    const { owner } = await ours(await openHoldfast(fixture), 'n').acquire({ leaseTime: LONG_MS })
+    const { owner } = await create(await openHoldfast(fixture), 'n').acquire({ leaseTime: LONG_MS })
     expect(owner).toMatch(/^[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}:[1-9][0-9]*$/)
   })
 
   if (reentrant)
     test('counts a re-entry, keeps the longer TTL, and publishes nothing before the final release', async () => {
-      const lock = ours(await openHoldfast(fixture), 'n')
+      const lock = create(await openHoldfast(fixture), 'n')
       const outer = await lock.acquire({ leaseTime: 20_000 })
       const { owner } = outer
       const nested = await act(() => lock.acquire({ within: outer, leaseTime: 40_000 }))
-      expect(nested.keys).toEqual({ n: hash({ [owner]: 2 }, 40_000), ...beside('n', 2) })
+      expect(nested.keys).toEqual({ n: hash({ [owner]: 2 }, 40_000), ...extraKeys('n', 2) })
       const partial = await act(() => nested.reply.release())
       expect(partial).toMatchObject({ reply: 'still-held', messages: [] })
-      expect(partial.keys).toEqual({ n: hash({ [owner]: 1 }, 40_000), ...beside('n', 2) })
+      expect(partial.keys).toEqual({ n: hash({ [owner]: 1 }, 40_000), ...extraKeys('n', 2) })
       expect(await act(() => outer.release())).toEqual({
         reply: 'released',
-        keys: beside('n', 2),
+        keys: extraKeys('n', 2),
         messages: published('n'),
       })
     })
 
   test('refuses a Redisson client with the remaining TTL and ignores its unlock', async () => {
-    const lease = await ours(await openHoldfast(fixture), 'n').acquire({ leaseTime: 20_000 })
+    const lease = await create(await openHoldfast(fixture), 'n').acquire({ leaseTime: 20_000 })
     const before = (await act(() => Promise.resolve())).keys
     const peer = new Peer(fixture.raw, 'n', A)
     expect(await peer.tryAcquire(60_000)).toSatisfy((ms: number) => ms > 0 && ms <= 20_000)
@@ -135,12 +135,12 @@ describe.each(KINDS)('$title shared with Redisson', (kind) => {
 
   test('is granted when the lease of a crashed Redisson holder expires', async () => {
     await new Peer(fixture.raw, 'n', A).tryAcquire(500)
-    const lease = await ours(await openHoldfast(fixture), 'n').acquire({ pollInterval: LONG_MS })
+    const lease = await create(await openHoldfast(fixture), 'n').acquire({ pollInterval: LONG_MS })
     expect(lease.held).toBe(true)
   })
 
   test('stays busy until the key is deleted if a Redisson hold has no TTL', async () => {
-    const lock = ours(await openHoldfast(fixture), 'n')
+    const lock = create(await openHoldfast(fixture), 'n')
     await new Peer(fixture.raw, 'n', A).tryAcquire()
     await fixture.raw.command('PERSIST', 'n')
     expect(await lock.tryAcquire()).toBeNull()
@@ -152,7 +152,7 @@ describe.each(KINDS)('$title shared with Redisson', (kind) => {
   })
 
   test("reports the lease as stolen after Redisson's forceUnlock, and leaves the next holder alone", async () => {
-    const lease = await ours(await openHoldfast(fixture, { lockWatchdogTimeout: 3_000 }), 'n').acquire()
+    const lease = await create(await openHoldfast(fixture, { lockWatchdogTimeout: 3_000 }), 'n').acquire()
     const [peer, next] = [new Peer(fixture.raw, 'n', A), new Peer(fixture.raw, 'n', B)]
     const forced = await act(() => peer.forceUnlock())
     expect(forced).toMatchObject({ reply: true, messages: published('n') })
@@ -163,7 +163,7 @@ describe.each(KINDS)('$title shared with Redisson', (kind) => {
   })
 
   test('extends the TTL over three renewals without the key ever expiring', async () => {
-    const lease = await ours(await openHoldfast(fixture, { lockWatchdogTimeout: 1_800 }), 'n').acquire()
+    const lease = await create(await openHoldfast(fixture, { lockWatchdogTimeout: 1_800 }), 'n').acquire()
     let [raised, last] = [0, 1_800]
     await eventually(async () => {
       const ttl = Number(await fixture.raw.command('PTTL', 'n'))
@@ -176,7 +176,7 @@ describe.each(KINDS)('$title shared with Redisson', (kind) => {
   })
 
   test(`never lets Holdfast and Redisson clients hold the ${title} at the same time`, async () => {
-    const locks = [ours(await openHoldfast(fixture), 'n'), ours(await openHoldfast(fixture), 'n')]
+    const locks = [create(await openHoldfast(fixture), 'n'), create(await openHoldfast(fixture), 'n')]
     let [inside, maxInside] = [0, 0]
     const visit = async () => {
       inside += 1
@@ -200,12 +200,12 @@ describe.each(KINDS)('$title shared with Redisson', (kind) => {
     expect(await fixture.raw.command('EXISTS', 'n')).toBe(0)
   })
 
-  if (tells) testReleaseMessages(kind)
+  if (publishes) testReleaseMessages(kind)
 })
 
-function testReleaseMessages({ Peer, create: ours }: Kind): void {
+function testReleaseMessages({ Peer, create }: Kind): void {
   test("wakes one waiter on Redisson's unlock, long before the lease would expire", async () => {
-    const lock = ours(await openHoldfast(fixture), 'n')
+    const lock = create(await openHoldfast(fixture), 'n')
     const peer = new Peer(fixture.raw, 'n', A)
     await peer.tryAcquire(LONG_MS)
     const leases: Lease[] = []
@@ -226,7 +226,7 @@ function testReleaseMessages({ Peer, create: ours }: Kind): void {
   test.each(['1', '7', '-3', '', 'no number', '\u0000\u00ff'])(
     'still grants a waiter the lock after the unexpected message %j',
     async (payload) => {
-      const lock = ours(await openHoldfast(fixture), 'n')
+      const lock = create(await openHoldfast(fixture), 'n')
       const peer = new Peer(fixture.raw, 'n', A)
       await peer.tryAcquire(LONG_MS)
       const waiting = lock.acquire({ pollInterval: LONG_MS })
@@ -238,7 +238,7 @@ function testReleaseMessages({ Peer, create: ours }: Kind): void {
   )
 
   test('publishes once on release, and not on acquire or a repeated release', async () => {
-    const lock = ours(await openHoldfast(fixture), 'n')
+    const lock = create(await openHoldfast(fixture), 'n')
     const subscription = await fixture.raw.subscribe(prefixed('redisson_lock__channel', 'n'))
     const lease = await lock.acquire()
     expect(await subscription.take()).toEqual([])
@@ -250,7 +250,7 @@ function testReleaseMessages({ Peer, create: ours }: Kind): void {
   })
 
   test('grants a waiter the lock at its next poll if the release message is lost', async () => {
-    const lock = ours(await openHoldfast(fixture), 'n')
+    const lock = create(await openHoldfast(fixture), 'n')
     const wakeups = collectEvents('holdfast:wakeup', 'n')
     await new Peer(fixture.raw, 'n', A).tryAcquire(LONG_MS)
     const waiting = lock.acquire({ pollInterval: 100 })

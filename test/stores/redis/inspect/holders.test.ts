@@ -48,7 +48,7 @@ const STORES: Readonly<Record<string, () => Open>> = {
     return Promise.resolve(holdfast)
   },
   memory: () => {
-    const address = `memory:look-${String((stores += 1))}`
+    const address = `memory:holders-${String((stores += 1))}`
     return async (options) => {
       const holdfast = await Holdfast.connect(address, options)
       cleanups.push(() => holdfast.close({ drain: 0 }))

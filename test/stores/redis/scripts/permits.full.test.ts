@@ -97,7 +97,7 @@ describe('the permits/acquire script', () => {
     }
     for (const requested of [1, 2, 3, 4]) {
       const expected = await theirs(requested)
-      expect(await ours(requested), `${requested} wanted`).toMatchObject({
+      expect(await ours(requested), `${requested} requested`).toMatchObject({
         keys: expected.keys,
         messages: expected.messages,
       })

@@ -39,7 +39,7 @@ async function snapshot(
   const { values } = watchSnapshot.decode(reply as string[])
   return values.flatMap((type, i) =>
     i % 4 === 0
-      ? [{ type, mark: values[i + 1], exact: values[i + 2] === '1', ttl: Number(values[i + 3]) }]
+      ? [{ type, fingerprint: values[i + 1], exact: values[i + 2] === '1', ttl: Number(values[i + 3]) }]
       : [],
   )
 }
@@ -109,7 +109,7 @@ describe('the watch snapshot script', () => {
     expect(k).toMatchObject({ type: 'string', ttl: -1 })
     expect(l?.fingerprint).toBe(k?.fingerprint)
     expect(l?.ttl).toBeGreaterThan(80_000)
-    expect(none).toEqual({ type: 'none', mark: '', exact: true, ttl: -2 })
+    expect(none).toEqual({ type: 'none', fingerprint: '', exact: true, ttl: -2 })
     await fixture.raw.command('RPUSH', 'e', 'one')
     const before = await snapshot(['e'])
     await fixture.raw.command('PEXPIRE', 'e', '90000')
@@ -126,7 +126,7 @@ describe('the watch snapshot script', () => {
 
   test('fingerprints a large string by its length and both ends only', async () => {
     const big = 'x'.repeat(5_000)
-    const ends: [change: readonly string[], told: boolean][] = [
+    const ends: [change: readonly string[], detected: boolean][] = [
       [['SET', 'k', big], true],
       [['SETRANGE', 'k', '2500', 'y'], false],
       [['SETRANGE', 'k', '0', 'y'], true],
@@ -243,17 +243,17 @@ describe('the watch scan script', () => {
 
 describe('the watch checkpoint scripts', () => {
   test('write, delete and read checkpoints, and only ever extend the TTL', async () => {
-    const write = (ttlMs: number, ...notes: string[]) =>
-      fixture.run(watchWriteCheckpoints, { checkpoints: 'notes', ttlMs, entries: notes })
+    const write = (ttlMs: number, ...entries: string[]) =>
+      fixture.run(watchWriteCheckpoints, { checkpoints: 'checkpoints', ttlMs, entries })
     const first = await write(60_000, 'a', '1', 'b', '2')
     expect(first.reply).toEqual({ outcome: 'marked' })
-    expect(first.keys).toEqual({ notes: { type: 'hash', value: { a: '1', b: '2' }, ttl: 60_000 } })
+    expect(first.keys).toEqual({ checkpoints: { type: 'hash', value: { a: '1', b: '2' }, ttl: 60_000 } })
     await write(60_000, 'a', '', 'b', '3')
-    expect((await fixture.run(watchReadCheckpoints, { checkpoints: 'notes' })).reply).toEqual({
+    expect((await fixture.run(watchReadCheckpoints, { checkpoints: 'checkpoints' })).reply).toEqual({
       entries: ['b', '3'],
     })
     const longer = await write(90_000)
-    expect(longer.keys['notes']?.ttl).toBe(90_000)
+    expect(longer.keys['checkpoints']?.ttl).toBe(90_000)
     await write(10_000, 'b', '')
     expect((await write(10_000)).keys).toEqual({})
   })

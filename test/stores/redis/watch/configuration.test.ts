@@ -92,8 +92,8 @@ describe('a watch on Redis', () => {
       const holdfast = scene.holdfast({ keyPrefix: 'locks:', nameMapper: (name) => `mapped:${name}` }, client)
       const byName = await readyWatch(scene, holdfast, { keys: 'config', interval: HOUR_MS })
       const byPattern = await readyWatch(scene, holdfast, { keys: { pattern: 'con*' }, interval: HOUR_MS })
-      await scene.command('SET', 'config', 'of somebody else')
-      await scene.command('SET', 'ab:config', 'of somebody else')
+      await scene.command('SET', 'config', 'unrelated')
+      await scene.command('SET', 'ab:config', 'unrelated')
       await scene.command('SET', 'a[b]*:config', '1')
       await Promise.all([byName.until('create config'), byPattern.until('create config')])
       await scene.command('DEL', 'a[b]*:config')
@@ -220,7 +220,7 @@ describe('a watch with only the documented ACL permissions', () => {
       await readyWatch(scene, holdfast, { keys: { pattern: 'app:*' }, interval: HOUR_MS, exactUpTo: 10 }),
       await readyWatch(scene, holdfast, { keys: names, interval: HOUR_MS, under: holdfast.lock('lock') }),
     ]
-    for (const words of make) await scene.command(...words)
+    for (const command of make) await scene.command(...command)
     for (const recorded of watches) {
       await expect
         .poll(() => [...recorded.lines].sort())
