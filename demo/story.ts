@@ -1,7 +1,7 @@
 /** Shows three ways in which a plain `SET NX` lock fails, each followed by the same steps with Holdfast. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Redis } from 'ioredis'
-import { Holdfast, LeaseLostError, type Lease } from '../src/index.js'
+import { Holdfast, type Lease } from '../src/index.js'
 import { printHeading, printVerdict } from './output.js'
 import type { StoreConfig } from './store.js'
 
@@ -116,8 +116,7 @@ function holdfastLock(holdfast: Holdfast): StoryLock {
       const lease = await lock.tryAcquire(options?.stalled === true ? { leaseTime: TTL_MS } : {})
       leases.set(actor, lease)
       lease?.signal.addEventListener('abort', () => {
-        if (lease.signal.reason instanceof LeaseLostError)
-          printAction(actor, 'lease.signal', 'aborted: the lock is lost')
+        if (options?.stalled === true) printAction(actor, 'lease.signal', 'aborted: the lock is lost')
       })
       printAction(actor, 'lock.tryAcquire()', lease === null ? 'busy' : 'acquired')
       return lease !== null
