@@ -1,10 +1,10 @@
 /** Calls of one turn of the event loop share a command, and do what they would do one after the other. */
 import { describe } from 'vitest'
-import type { Change } from './changed-port.js'
-import { agree, disagree } from './drawn.js'
+import type { Change } from './script-mutation.js'
+import { agree, disagree } from './compare-histories.js'
 import { lockHistories, mutexHistories } from './history.js'
-import { onSides } from './on-sides.js'
-import { Sides } from './sides.js'
+import { onSides } from './harness-fixture.js'
+import { Sides } from './redis-harness.js'
 
 const BROKEN: readonly (readonly [what: string, Change])[] = [
   [

@@ -1,10 +1,10 @@
 import fc from 'fast-check'
 import { describe, expect } from 'vitest'
-import type { Change } from './changed-port.js'
-import { disagree } from './drawn.js'
+import type { Change } from './script-mutation.js'
+import { disagree } from './compare-histories.js'
 import { lockHistories, mutexHistories, passingHistories, type Act } from './history.js'
-import { onSides } from './on-sides.js'
-import { Sides } from './sides.js'
+import { onSides } from './harness-fixture.js'
+import { Sides } from './redis-harness.js'
 
 /** What is broken, and how. */
 type Breakage = readonly [what: string, change: Change]

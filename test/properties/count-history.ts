@@ -3,7 +3,7 @@ import fc from 'fast-check'
 import type { LatchRound } from '../../src/engine/model/state.js'
 import type { Operation } from '../../src/engine/operations.js'
 import { GRAIN_MS, NAMES, type Act, type Foreign } from './history.js'
-import { LOCKS, written, type Entry, type View } from './sides.js'
+import { LOCKS, written, type Entry, type View } from './redis-harness.js'
 
 /** So few that copies are as frequent as first requests. */
 const REQUESTS = [

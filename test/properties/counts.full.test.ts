@@ -1,11 +1,11 @@
 import type fc from 'fast-check'
 import { describe } from 'vitest'
-import type { Change } from './changed-port.js'
-import { agree, disagree } from './drawn.js'
+import type { Change } from './script-mutation.js'
+import { agree, disagree } from './compare-histories.js'
 import { bothHistories, COUNTS, latchHistories, roundHistories, semaphoreHistories } from './count-history.js'
 import type { Act } from './history.js'
-import { onSides } from './on-sides.js'
-import { Sides } from './sides.js'
+import { onSides } from './harness-fixture.js'
+import { Sides } from './redis-harness.js'
 
 const test = onSides(() => Sides.open())
 

@@ -3,10 +3,10 @@ import { NEVER_EXPIRES_MS } from '../../src/engine/model/permits.js'
 import type { KeyState } from '../../src/engine/model/state.js'
 import { COUNTS } from './count-history.js'
 import { FAIR_NAME, FAIR_OWNERS } from './fair-history.js'
-import { rounded } from './fair-sides.js'
+import { rounded } from './fair-harness.js'
 import { GRAIN_MS } from './history.js'
 import { NAME as PERMITS_NAME } from './permits-history.js'
-import { LOCKS, type Entry, type View } from './sides.js'
+import { LOCKS, type Entry, type View } from './redis-harness.js'
 
 /** Numbers and latches. What a message says beside its hint is known only where it goes over the wire. */
 export const HEARD_COUNTS: View = { ...COUNTS, topics: hintsOf(COUNTS) }

@@ -4,9 +4,9 @@ import { describe } from 'vitest'
 import type { OpenPool } from '../contract/sql-contracts.js'
 import type { DatabaseServer } from '../support/databases/server.js'
 import { bothHistories, latchHistories, roundHistories, semaphoreHistories } from './count-history.js'
-import { DatabaseSides } from './database-sides.js'
+import { DatabaseSides } from './database-harness.js'
 import { FAIR, HEARD_COUNTS, PERMITS } from './database-views.js'
-import { agree } from './drawn.js'
+import { agree } from './compare-histories.js'
 import { fairHistories } from './fair-history.js'
 import {
   fencedHistories,
@@ -18,10 +18,10 @@ import {
   spinHistories,
   type Act,
 } from './history.js'
-import { onSides } from './on-sides.js'
+import { onSides } from './harness-fixture.js'
 import { undisturbedHistories } from './permits-history.js'
 import { READ_WRITE, readWriteAndLockHistories, readWriteHistories } from './read-write-history.js'
-import { LOCKS, TOKENS, type View } from './sides.js'
+import { LOCKS, TOKENS, type View } from './redis-harness.js'
 
 const HISTORIES: readonly (readonly [what: string, histories: fc.Arbitrary<Act[]>, view: View])[] = [
   ['re-entrant locks', lockHistories, LOCKS],

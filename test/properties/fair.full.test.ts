@@ -1,11 +1,11 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import type { Change } from './changed-port.js'
-import { agree, disagree } from './drawn.js'
+import type { Change } from './script-mutation.js'
+import { agree, disagree } from './compare-histories.js'
 import { FAIR_NAME, fairHistories, touchedHistories } from './fair-history.js'
-import { FairModel, FairSides } from './fair-sides.js'
-import { HALVES } from './halves.js'
-import { onSides } from './on-sides.js'
+import { FairModel, FairSides } from './fair-harness.js'
+import { HALVES } from './seed-halves.js'
+import { onSides } from './harness-fixture.js'
 
 describe('the scripts of the fair lock', () => {
   const compared = onSides(() => FairSides.open())

@@ -1,10 +1,10 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import type { Change } from './changed-port.js'
-import { agree, disagree } from './drawn.js'
+import type { Change } from './script-mutation.js'
+import { agree, disagree } from './compare-histories.js'
 import { fencedHistories, spinHistories } from './history.js'
-import { onSides } from './on-sides.js'
-import { LOCKS, Model, Sides, TOKENS } from './sides.js'
+import { onSides } from './harness-fixture.js'
+import { LOCKS, Model, Sides, TOKENS } from './redis-harness.js'
 
 const compared = onSides(() => Sides.open())
 

@@ -1,9 +1,9 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { agree } from './drawn.js'
+import { agree } from './compare-histories.js'
 import { lockHistories, mixedHistories, mutexHistories, passingHistories } from './history.js'
-import { onSides } from './on-sides.js'
-import { Model, Sides } from './sides.js'
+import { onSides } from './harness-fixture.js'
+import { Model, Sides } from './redis-harness.js'
 
 describe('the scripts do what the model says: replies, keys, TTLs and messages, after every step', () => {
   const compared = onSides(() => Sides.open())

@@ -1,11 +1,11 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import type { Change } from './changed-port.js'
-import { agree, disagree } from './drawn.js'
-import { HALVES } from './halves.js'
-import { onSides } from './on-sides.js'
+import type { Change } from './script-mutation.js'
+import { agree, disagree } from './compare-histories.js'
+import { HALVES } from './seed-halves.js'
+import { onSides } from './harness-fixture.js'
 import { permitHistories } from './permits-history.js'
-import { PermitModel, PermitSides } from './permits-sides.js'
+import { PermitModel, PermitSides } from './permits-harness.js'
 
 /** What is broken, and how. */
 const BREAKAGES: readonly (readonly [what: string, change: Change])[] = [

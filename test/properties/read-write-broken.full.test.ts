@@ -1,9 +1,9 @@
 import { describe } from 'vitest'
-import type { Change } from './changed-port.js'
-import { disagree } from './drawn.js'
-import { onSides } from './on-sides.js'
+import type { Change } from './script-mutation.js'
+import { disagree } from './compare-histories.js'
+import { onSides } from './harness-fixture.js'
 import { READ_WRITE as view, readWriteHistories } from './read-write-history.js'
-import { Sides } from './sides.js'
+import { Sides } from './redis-harness.js'
 
 /** What is broken, in which script, and how: these words in place of those. */
 type Breakage = readonly [what: string, script: string, from: string, to: string]

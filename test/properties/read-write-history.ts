@@ -2,7 +2,7 @@
 import fc from 'fast-check'
 import type { Operation } from '../../src/engine/operations.js'
 import { GRAIN_MS, IN_TRANSACTION, NAMES, type Act, type Foreign } from './history.js'
-import { written, type Entry, type View } from './sides.js'
+import { written, type Entry, type View } from './redis-harness.js'
 
 const CLIENT = '9b1deb4d-3b7d-4bad-9bdd-2b0d7b3dcb6d'
 const OWNERS = [`${CLIENT}:1`, `${CLIENT}:2`, `${CLIENT}:3`, '1c6e9b0a-0d7c-4f55-8a56-0f6c1f1f2f3f:57']

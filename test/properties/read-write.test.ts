@@ -1,10 +1,10 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { agree } from './drawn.js'
-import { HALVES } from './halves.js'
-import { onSides } from './on-sides.js'
+import { agree } from './compare-histories.js'
+import { HALVES } from './seed-halves.js'
+import { onSides } from './harness-fixture.js'
 import { READ_WRITE as view, readWriteAndLockHistories, readWriteHistories } from './read-write-history.js'
-import { Model, Sides } from './sides.js'
+import { Model, Sides } from './redis-harness.js'
 
 describe('the scripts of the read/write lock', () => {
   const compared = onSides(() => Sides.open())

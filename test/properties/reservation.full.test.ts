@@ -3,9 +3,9 @@ import fc from 'fast-check'
 import { describe } from 'vitest'
 import type { Topic } from '../../src/engine/engine.js'
 import { ALL_PERMITS, type ReservationSet } from '../../src/engine/operations/reservation.js'
-import type { Change } from './changed-port.js'
+import type { Change } from './script-mutation.js'
 import { COUNTS, semaphoreHistories } from './count-history.js'
-import { agree, disagree } from './drawn.js'
+import { agree, disagree } from './compare-histories.js'
 import {
   fencedHistories,
   GRAIN_MS,
@@ -15,11 +15,11 @@ import {
   passingHistories,
   type Act,
 } from './history.js'
-import { onSides } from './on-sides.js'
+import { onSides } from './harness-fixture.js'
 import { NAME, permitHistories } from './permits-history.js'
-import { PermitSides } from './permits-sides.js'
+import { PermitSides } from './permits-harness.js'
 import { READ_WRITE, readWriteHistories } from './read-write-history.js'
-import { LOCKS, reservationText, Sides, TOKENS, type Entry, type View } from './sides.js'
+import { LOCKS, reservationText, Sides, TOKENS, type Entry, type View } from './redis-harness.js'
 
 type Family = Exclude<Topic['family'], 'latch'>
 

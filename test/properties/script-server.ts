@@ -7,9 +7,9 @@ import type { ClientAdapter, Script } from '../../src/stores/redis/clients/adapt
 import type { ScriptDefinition } from '../../src/stores/redis/script.js'
 import * as scripts from '../../src/stores/redis/scripts.js'
 import { startRedis, type RedisServer } from '../support/server.js'
-import { changed, rewritten, type Change } from './changed-port.js'
+import { changed, rewritten, type Change } from './script-mutation.js'
 import { GRAIN_MS } from './history.js'
-import { FENCE, Listener } from './listener.js'
+import { FENCE, Listener } from './message-recorder.js'
 
 /** Lets time go by: TTLs are whole grains before and after, whatever real time has taken of them. */
 export const PASS = `

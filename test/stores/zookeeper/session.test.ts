@@ -140,7 +140,7 @@ describe.each(ZOOKEEPER_VERSIONS)('on ZooKeeper %s', (version) => {
     })
 
     it('is waited for by a process that does nothing else, and does not keep it alive', async () => {
-      const program = fileURLToPath(new URL('alone.program.ts', import.meta.url))
+      const program = fileURLToPath(new URL('open-session.program.ts', import.meta.url))
       const child = spawn(process.execPath, ['--import', 'tsx', program, ownUrl()], {
         stdio: ['ignore', 'pipe', 'inherit'],
       })

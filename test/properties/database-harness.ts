@@ -13,9 +13,9 @@ import type { OpenPool } from '../contract/sql-contracts.js'
 import type { DatabaseServer } from '../support/databases/server.js'
 import { writeRow } from '../support/databases/write-row.js'
 import type { Act } from './history.js'
-import { lasting, PassingTime } from './passing-time.js'
+import { lasting, PassingTime } from './time-shift.js'
 import { asReply, compare } from './script-server.js'
-import { comparable, foreign, LOCKS, Model, rounded, type Keys, type View } from './sides.js'
+import { comparable, foreign, LOCKS, Model, rounded, type Keys, type View } from './redis-harness.js'
 
 const TABLE = 'holdfast_locks'
 /** How far a TTL may be behind, besides the time that the test itself took. */

@@ -8,7 +8,7 @@ import type { KeyState, Reservation } from '../../src/engine/model/state.js'
 import type { Operation, Replies } from '../../src/engine/operations.js'
 import { RedisEngine } from '../../src/stores/redis/engine.js'
 import { findCompareAndDelete } from '../support/native-commands.js'
-import type { Change } from './changed-port.js'
+import type { Change } from './script-mutation.js'
 import { GRAIN_MS, IN_TRANSACTION, isToken, NAMES, type Act, type Foreign } from './history.js'
 import { asReply, compare, nextTurn, PASS, ScriptServer, type Looked, type Outcome } from './script-server.js'
 

@@ -7,11 +7,11 @@ import type { FairQueue, KeyState } from '../../src/engine/model/state.js'
 import type { Operation } from '../../src/engine/operations.js'
 import type { ClientAdapter } from '../../src/stores/redis/clients/adapter.js'
 import { RedisEngine } from '../../src/stores/redis/engine.js'
-import type { Change } from './changed-port.js'
+import type { Change } from './script-mutation.js'
 import { FAIR_NAME, FAIR_OWNERS, WALL_MS, type FairAct } from './fair-history.js'
 import { GRAIN_MS } from './history.js'
 import { asReply, compare, nextTurn, PASS, ScriptServer, type Looked, type Outcome } from './script-server.js'
-import { valueOf } from './sides.js'
+import { valueOf } from './redis-harness.js'
 
 const QUEUE = `redisson_lock_queue:{${FAIR_NAME}}`
 const DEADLINES = `redisson_lock_timeout:{${FAIR_NAME}}`

@@ -7,10 +7,10 @@ import { FREE, type KeyState, type Transition } from '../../src/engine/model/sta
 import type { PermitsOperation } from '../../src/engine/operations.js'
 import type { ClientAdapter } from '../../src/stores/redis/clients/adapter.js'
 import { RedisEngine } from '../../src/stores/redis/engine.js'
-import type { Change } from './changed-port.js'
+import type { Change } from './script-mutation.js'
 import { GRAIN_MS, NAME, type PermitAct } from './permits-history.js'
 import { asReply, compare, END, nextTurn, ScriptServer, type Looked, type Outcome } from './script-server.js'
-import { reservationText } from './sides.js'
+import { reservationText } from './redis-harness.js'
 
 const LEASES = `{${NAME}}:timeout`
 const CHANNEL = `redisson_sc:{${NAME}}`
