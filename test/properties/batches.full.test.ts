@@ -1,12 +1,12 @@
 /** Calls of one turn of the event loop share a command, and do what they would do one after the other. */
 import { describe } from 'vitest'
-import type { Change } from './script-mutation.js'
-import { agree, disagree } from './compare-histories.js'
+import type { ScriptMutation } from './script-mutation.js'
+import { expectAgreement, expectDisagreement } from './compare-histories.js'
 import { lockHistories, mutexHistories } from './history.js'
-import { onSides } from './harness-fixture.js'
-import { Sides } from './redis-harness.js'
+import { testWithHarness } from './harness-fixture.js'
+import { RedisHarness } from './redis-harness.js'
 
-const BROKEN: readonly (readonly [what: string, Change])[] = [
+const MUTANTS: readonly (readonly [what: string, ScriptMutation])[] = [
   [
     'a call that fails spoils the others',
     {
@@ -26,15 +26,15 @@ const BROKEN: readonly (readonly [what: string, Change])[] = [
 ]
 
 describe('operations of one turn', () => {
-  const test = onSides(() => Sides.open())
+  const test = testWithHarness(() => RedisHarness.open())
 
-  test('of re-entrant locks', ({ sides }) =>
-    agree(lockHistories, (history) => sides.send(history, { together: true }), { numRuns: 500 }))
-  test('of mutexes', ({ sides }) =>
-    agree(mutexHistories, (history) => sides.send(history, { together: true }), { numRuns: 400 }))
+  test('of re-entrant locks', ({ harness }) =>
+    expectAgreement(lockHistories, (history) => harness.send(history, { batched: true }), { numRuns: 500 }))
+  test('of mutexes', ({ harness }) =>
+    expectAgreement(mutexHistories, (history) => harness.send(history, { batched: true }), { numRuns: 400 }))
 
-  test.for(BROKEN)('found: %s', ([, change], { sides }) =>
-    disagree(lockHistories, (history) => sides.send(history, { change, together: true }), {
+  test.for(MUTANTS)('found: %s', ([, mutation], { harness }) =>
+    expectDisagreement(lockHistories, (history) => harness.send(history, { mutation, batched: true }), {
       numRuns: 1_000,
       seed: 42,
     }),

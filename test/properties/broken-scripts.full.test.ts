@@ -1,15 +1,15 @@
 import fc from 'fast-check'
 import { describe, expect } from 'vitest'
-import type { Change } from './script-mutation.js'
-import { disagree } from './compare-histories.js'
-import { lockHistories, mutexHistories, passingHistories, type Act } from './history.js'
-import { onSides } from './harness-fixture.js'
-import { Sides } from './redis-harness.js'
+import type { ScriptMutation } from './script-mutation.js'
+import { expectDisagreement } from './compare-histories.js'
+import { lockHistories, mutexHistories, handOffHistories, type Action } from './history.js'
+import { testWithHarness } from './harness-fixture.js'
+import { RedisHarness } from './redis-harness.js'
 
 /** What is broken, and how. */
-type Breakage = readonly [what: string, change: Change]
+type Mutant = readonly [what: string, mutation: ScriptMutation]
 
-const LOCKS: readonly Breakage[] = [
+const LOCK_MUTANTS: readonly Mutant[] = [
   [
     'acquire ignores the tombstone',
     {
@@ -135,7 +135,7 @@ const LOCKS: readonly Breakage[] = [
   ],
 ]
 
-const PASSES: readonly Breakage[] = [
+const HAND_OFF_MUTANTS: readonly Mutant[] = [
   [
     'pass takes the lock from whoever has it',
     { script: 'lock/pass', from: `redis.call('hdel', lock, ARGV[1])`, to: `redis.call('del', lock)` },
@@ -158,7 +158,7 @@ const PASSES: readonly Breakage[] = [
   ],
 ]
 
-const MUTEXES: readonly Breakage[] = [
+const MUTEX_MUTANTS: readonly Mutant[] = [
   [
     'acquire ignores the tombstone',
     {
@@ -214,26 +214,39 @@ const MUTEXES: readonly Breakage[] = [
   ],
 ]
 
-const MANY = 1_000
+const NUM_RUNS = 1_000
 
 describe('a script that is broken on purpose is found', () => {
-  const test = onSides(() => Sides.open())
+  const test = testWithHarness(() => RedisHarness.open())
 
-  const found = (sides: Sides, histories: fc.Arbitrary<Act[]>, change: Change) =>
-    disagree(histories, (history) => sides.send(history, { change }), { numRuns: MANY, seed: 42 })
+  const expectDetected = (
+    harness: RedisHarness,
+    histories: fc.Arbitrary<Action[]>,
+    mutation: ScriptMutation,
+  ) =>
+    expectDisagreement(histories, (history) => harness.send(history, { mutation }), {
+      numRuns: NUM_RUNS,
+      seed: 42,
+    })
 
-  test.for(LOCKS)('lock: %s', ([, change], { sides }) => found(sides, lockHistories, change))
-  test.for(PASSES)('lock: %s', ([, change], { sides }) => found(sides, passingHistories, change))
-  test.for(MUTEXES)('mutex: %s', ([, change], { sides }) => found(sides, mutexHistories, change))
+  test.for(LOCK_MUTANTS)('lock: %s', ([, mutation], { harness }) =>
+    expectDetected(harness, lockHistories, mutation),
+  )
+  test.for(HAND_OFF_MUTANTS)('lock: %s', ([, mutation], { harness }) =>
+    expectDetected(harness, handOffHistories, mutation),
+  )
+  test.for(MUTEX_MUTANTS)('mutex: %s', ([, mutation], { harness }) =>
+    expectDetected(harness, mutexHistories, mutation),
+  )
 
-  test('and shown by a history of the few steps that it takes', async ({ sides }) => {
-    const [, ignoresTombstone] = LOCKS[0] ?? []
+  test('and shown by a history of the few steps that it takes', async ({ harness }) => {
+    const [, ignoresTombstone] = LOCK_MUTANTS[0] ?? []
     if (ignoresTombstone === undefined) throw new Error('there is nothing broken')
     const { counterexample } = await fc.check(
       fc.asyncProperty(lockHistories, async (history) =>
-        (await sides.send(history, { change: ignoresTombstone }))(),
+        (await harness.send(history, { mutation: ignoresTombstone }))(),
       ),
-      { numRuns: MANY, seed: 42 },
+      { numRuns: NUM_RUNS, seed: 42 },
     )
     const [history = []] = counterexample ?? []
     expect(history.map(({ op }) => op).slice(0, 2)).toEqual(['lock.release', 'lock.acquire'])

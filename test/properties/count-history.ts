@@ -2,8 +2,8 @@
 import fc from 'fast-check'
 import type { LatchRound } from '../../src/engine/model/state.js'
 import type { Operation } from '../../src/engine/operations.js'
-import { GRAIN_MS, NAMES, type Act, type Foreign } from './history.js'
-import { LOCKS, written, type Entry, type View } from './redis-harness.js'
+import { TIME_UNIT_MS, NAMES, type Action, type ForeignValue } from './history.js'
+import { LOCKS, toRedisValue, type KeyEntry, type StateView } from './redis-harness.js'
 
 /** So few that copies are as frequent as first requests. */
 const REQUESTS = [
@@ -12,30 +12,30 @@ const REQUESTS = [
   'c:3',
   'c:4',
 ]
-const MOST = Number.MAX_SAFE_INTEGER
+const MAX_SAFE = Number.MAX_SAFE_INTEGER
 
 const name = fc.oneof(
   { weight: 4, arbitrary: fc.constant(NAMES[0]) },
   { weight: 1, arbitrary: fc.constant(NAMES[1]) },
 )
 const request = fc.constantFrom(...REQUESTS)
-const requestMs = fc.integer({ min: 1, max: 4 }).map((grains) => grains * GRAIN_MS)
+const requestMs = fc.integer({ min: 1, max: 4 }).map((units) => units * TIME_UNIT_MS)
 const ttlMs = fc.oneof(
   { weight: 2, arbitrary: fc.constant(0) },
-  { weight: 1, arbitrary: fc.integer({ min: 1, max: 5 }).map((grains) => grains * GRAIN_MS) },
+  { weight: 1, arbitrary: fc.integer({ min: 1, max: 5 }).map((units) => units * TIME_UNIT_MS) },
 )
-const few = fc.integer({ min: 1, max: 4 })
-const huge = fc.constantFrom(MOST, MOST - 1, -MOST)
+const smallCount = fc.integer({ min: 1, max: 4 })
+const hugeCount = fc.constantFrom(MAX_SAFE, MAX_SAFE - 1, -MAX_SAFE)
 const op = <const O extends string>(word: O) => fc.constant(word)
 const base = { name, request, requestMs }
 
-const semaphoreActs: fc.WeightedArbitrary<Operation>[] = [
+const semaphoreActions: fc.WeightedArbitrary<Operation>[] = [
   {
     weight: 6,
     arbitrary: fc.record({
       op: op('semaphore.acquire'),
       ...base,
-      permits: few,
+      permits: smallCount,
       initial: fc.constantFrom(-1, -1, 0, 1, 5),
     }),
   },
@@ -50,7 +50,7 @@ const semaphoreActs: fc.WeightedArbitrary<Operation>[] = [
       ...base,
       permits: fc.oneof(
         { weight: 6, arbitrary: fc.constantFrom(-5, -1, 1, 2, 3) },
-        { weight: 1, arbitrary: huge },
+        { weight: 1, arbitrary: hugeCount },
       ),
       initial: fc.constantFrom(-1, 0, 5),
     }),
@@ -72,7 +72,7 @@ const semaphoreActs: fc.WeightedArbitrary<Operation>[] = [
   { weight: 1, arbitrary: fc.record({ op: op('semaphore.inspect'), name }) },
 ]
 
-const latchActs: fc.WeightedArbitrary<Operation>[] = [
+const latchActions: fc.WeightedArbitrary<Operation>[] = [
   {
     weight: 3,
     arbitrary: fc.record({ op: op('latch.set'), ...base, count: fc.integer({ min: 0, max: 3 }), ttlMs }),
@@ -83,17 +83,17 @@ const latchActs: fc.WeightedArbitrary<Operation>[] = [
   { weight: 1, arbitrary: fc.record({ op: op('latch.inspect'), name }) },
 ]
 
-const surroundings: fc.WeightedArbitrary<Act>[] = [
+const externalActions: fc.WeightedArbitrary<Action>[] = [
   {
     weight: 4,
-    arbitrary: fc.integer({ min: 1, max: 2 }).map((grains) => ({ op: 'time', ms: grains * GRAIN_MS })),
+    arbitrary: fc.integer({ min: 1, max: 2 }).map((units) => ({ op: 'time', ms: units * TIME_UNIT_MS })),
   },
   {
     weight: 1,
     arbitrary: fc.record({
       op: op('other.write'),
       name,
-      value: fc.constantFrom<Foreign>('list', 'hash', 'string'),
+      value: fc.constantFrom<ForeignValue>('list', 'hash', 'string'),
       ttlMs,
     }),
   },
@@ -103,19 +103,19 @@ const surroundings: fc.WeightedArbitrary<Act>[] = [
   },
 ]
 
-function history(acts: readonly fc.WeightedArbitrary<Act>[]): fc.Arbitrary<Act[]> {
-  return fc.array(fc.oneof(...acts, ...surroundings), { minLength: 1, maxLength: 30, size: 'max' })
+function history(actions: readonly fc.WeightedArbitrary<Action>[]): fc.Arbitrary<Action[]> {
+  return fc.array(fc.oneof(...actions, ...externalActions), { minLength: 1, maxLength: 30, size: 'max' })
 }
 
 /** Histories of semaphores. */
-export const semaphoreHistories = history(semaphoreActs)
+export const semaphoreHistories = history(semaphoreActions)
 
 /** Histories of latches. */
-export const latchHistories = history(latchActs)
+export const latchHistories = history(latchActions)
 
 /** Histories of one latch that is set, opened and set anew, while count-downs of any round are undone. */
 export const roundHistories = fc.array(
-  fc.oneof<fc.WeightedArbitrary<Act>[]>(
+  fc.oneof<fc.WeightedArbitrary<Action>[]>(
     {
       weight: 3,
       arbitrary: fc.record({
@@ -163,10 +163,10 @@ export const roundHistories = fc.array(
 )
 
 /** Histories in which one name is taken for both, by mistake. */
-export const bothHistories = history([...semaphoreActs, ...latchActs])
+export const semaphoreAndLatchHistories = history([...semaphoreActions, ...latchActions])
 
 /** Numbers and the notes of requests beside them. */
-export const COUNTS: View = {
+export const COUNTS: StateView = {
   names: LOCKS.names,
   topics: (key) => [
     [{ family: 'semaphore', name: key }, (_, payload) => `redisson_sc:{${key}} ${String(payload)}`],
@@ -176,18 +176,18 @@ export const COUNTS: View = {
     ],
   ],
   entries: (key, { value, expiresAtMs, requests, round }, nowMs) => {
-    const notes: [string, Entry][] = [...(requests ?? [])].map(([id, { note, endMs }]) => [
+    const records: [string, KeyEntry][] = [...(requests ?? [])].map(([id, { note, endMs }]) => [
       `holdfast_request:{${key}}:${id}`,
       { type: 'string', value: note, ttlMs: endMs - nowMs },
     ])
-    if (round !== undefined) notes.push([`holdfast_request:{${key}}:round`, writtenRound(round, nowMs)])
-    if (value === undefined) return notes
+    if (round !== undefined) records.push([`holdfast_request:{${key}}:round`, roundEntry(round, nowMs)])
+    if (value === undefined) return records
     const ttl = expiresAtMs === Infinity ? -1 : expiresAtMs - nowMs
-    return [...notes, [key, { ...written(value), ttlMs: ttl }] as const]
+    return [...records, [key, { ...toRedisValue(value), ttlMs: ttl }] as const]
   },
 }
 
-function writtenRound({ id, undone, endMs }: LatchRound, nowMs: number): Entry {
+function roundEntry({ id, undone, endMs }: LatchRound, nowMs: number): KeyEntry {
   const value = { ...(id === undefined ? {} : { id }), ...(undone === 0 ? {} : { undone: String(undone) }) }
   return { type: 'hash', value, ttlMs: endMs - nowMs }
 }

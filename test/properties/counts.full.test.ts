@@ -1,27 +1,41 @@
 import type fc from 'fast-check'
 import { describe } from 'vitest'
-import type { Change } from './script-mutation.js'
-import { agree, disagree } from './compare-histories.js'
-import { bothHistories, COUNTS, latchHistories, roundHistories, semaphoreHistories } from './count-history.js'
-import type { Act } from './history.js'
-import { onSides } from './harness-fixture.js'
-import { Sides } from './redis-harness.js'
+import type { ScriptMutation } from './script-mutation.js'
+import { expectAgreement, expectDisagreement } from './compare-histories.js'
+import {
+  semaphoreAndLatchHistories,
+  COUNTS,
+  latchHistories,
+  roundHistories,
+  semaphoreHistories,
+} from './count-history.js'
+import type { Action } from './history.js'
+import { testWithHarness } from './harness-fixture.js'
+import { RedisHarness } from './redis-harness.js'
 
-const test = onSides(() => Sides.open())
+const test = testWithHarness(() => RedisHarness.open())
 
 describe('the scripts do what the model says: replies, keys, TTLs and messages, after every step', () => {
-  test('histories of semaphores', ({ sides }) =>
-    agree(semaphoreHistories, (history) => sides.send(history, { view: COUNTS }), { numRuns: 400 }))
-  test('histories of latches', ({ sides }) =>
-    agree(latchHistories, (history) => sides.send(history, { view: COUNTS }), { numRuns: 300 }))
-  test('histories of rounds of a latch', ({ sides }) =>
-    agree(roundHistories, (history) => sides.send(history, { view: COUNTS }), { numRuns: 300 }))
-  test('histories of both on one name', ({ sides }) =>
-    agree(bothHistories, (history) => sides.send(history, { view: COUNTS }), { numRuns: 200 }))
+  test('histories of semaphores', ({ harness }) =>
+    expectAgreement(semaphoreHistories, (history) => harness.send(history, { view: COUNTS }), {
+      numRuns: 400,
+    }))
+  test('histories of latches', ({ harness }) =>
+    expectAgreement(latchHistories, (history) => harness.send(history, { view: COUNTS }), { numRuns: 300 }))
+  test('histories of rounds of a latch', ({ harness }) =>
+    expectAgreement(roundHistories, (history) => harness.send(history, { view: COUNTS }), { numRuns: 300 }))
+  test('histories of both on one name', ({ harness }) =>
+    expectAgreement(semaphoreAndLatchHistories, (history) => harness.send(history, { view: COUNTS }), {
+      numRuns: 200,
+    }))
 })
 
 describe('a broken script is found', () => {
-  const BROKEN: readonly (readonly [what: string, histories: fc.Arbitrary<Act[]>, change: Change])[] = [
+  const MUTANTS: readonly (readonly [
+    what: string,
+    histories: fc.Arbitrary<Action[]>,
+    mutation: ScriptMutation,
+  ])[] = [
     [
       'a copy of an acquire takes permits again',
       semaphoreHistories,
@@ -167,7 +181,9 @@ describe('a broken script is found', () => {
     ],
   ]
 
-  test.for(BROKEN)('%s', ([, histories, change], { sides }) =>
-    disagree(histories, (history) => sides.send(history, { view: COUNTS, change }), { numRuns: 600 }),
+  test.for(MUTANTS)('%s', ([, histories, mutation], { harness }) =>
+    expectDisagreement(histories, (history) => harness.send(history, { view: COUNTS, mutation }), {
+      numRuns: 600,
+    }),
   )
 })

@@ -12,36 +12,36 @@ import type { Operation } from '../../src/engine/operations.js'
 import type { OpenPool } from '../contract/sql-contracts.js'
 import type { DatabaseServer } from '../support/databases/server.js'
 import { writeRow } from '../support/databases/write-row.js'
-import type { Act } from './history.js'
-import { lasting, PassingTime } from './time-shift.js'
-import { asReply, compare } from './script-server.js'
-import { comparable, foreign, LOCKS, Model, rounded, type Keys, type View } from './redis-harness.js'
+import type { Action } from './history.js'
+import { reuseConnection, TimeShift } from './time-shift.js'
+import { errorAsReply, compare } from './script-server.js'
+import { normalizeReply, foreign, LOCKS, Model, rounded, type Keys, type StateView } from './redis-harness.js'
 
 const TABLE = 'holdfast_locks'
 /** How far a TTL may be behind, besides the time that the test itself took. */
 const SLACK_MS = 1_000
-const PATIENCE_MS = 10_000
+const TIMEOUT_MS = 10_000
 
 /** Two processes on one table, and the model beside them. */
-export class DatabaseSides implements AsyncDisposable {
+export class DatabaseHarness implements AsyncDisposable {
   readonly #server: DatabaseServer
-  readonly #time = new PassingTime()
+  readonly #time = new TimeShift()
   /** Each knows only what itself has written, and must find out what the other one has. */
   readonly #engines: readonly [SqlEngine, SqlEngine]
   /** One for a process that asks once. */
-  readonly #open: () => SqlEngine
-  readonly #lasting: ReturnType<typeof lasting>
+  readonly #openEngine: () => SqlEngine
+  readonly #sharedConnection: ReturnType<typeof reuseConnection>
   readonly #connections: Connections
   readonly #table: Table
-  #histories = 0
+  #historyCount = 0
 
-  private constructor(server: DatabaseServer, users: SqlDriver) {
+  private constructor(server: DatabaseServer, baseDriver: SqlDriver) {
     this.#server = server
-    const [driver, clock] = [this.#time.on(users), this.#time.clock]
-    const limits = { clock, timeoutMs: PATIENCE_MS }
-    this.#lasting = lasting(driver)
-    const open = (over = driver) =>
-      new SqlEngine(over, {
+    const [driver, clock] = [this.#time.on(baseDriver), this.#time.clock]
+    const limits = { clock, timeoutMs: TIMEOUT_MS }
+    this.#sharedConnection = reuseConnection(driver)
+    const open = (engineDriver = driver) =>
+      new SqlEngine(engineDriver, {
         ...limits,
         table: { name: TABLE },
         createTable: true,
@@ -49,96 +49,105 @@ export class DatabaseSides implements AsyncDisposable {
         listener: undefined,
       })
     this.#engines = [open(), open()]
-    this.#open = () => open(this.#lasting.driver)
+    this.#openEngine = () => open(this.#sharedConnection.driver)
     this.#connections = new Connections(driver, { ...limits, maxConnections: 1 })
     this.#table = new Table(this.#connections, driver, { table: { name: TABLE }, createTable: true })
   }
 
-  static async open(start: () => Promise<DatabaseServer>, openPool: OpenPool): Promise<DatabaseSides> {
+  static async open(start: () => Promise<DatabaseServer>, openPool: OpenPool): Promise<DatabaseHarness> {
     const server = await start()
     const { pool, end } = openPool(server.url)
     // Only its settings are used.
     await end()
     const driver = sqlDriverOf(pool)
     if (driver === undefined) throw new Error('no pool')
-    return new DatabaseSides(server, driver)
+    return new DatabaseHarness(server, driver)
   }
 
   /** Runs a history on both sides; what it gives throws if they disagreed after some step. `together`: consecutive operations are concurrent. */
-  async send(history: readonly Act[], view: View = LOCKS, together = false): Promise<() => Promise<void>> {
+  async send(
+    history: readonly Action[],
+    view: StateView = LOCKS,
+    batched = false,
+  ): Promise<() => Promise<void>> {
     // Another program's data is no state that the two sides could share.
-    const acts = history.filter((act) => act.op !== 'other.write' || !['list', 'hash'].includes(act.value))
-    const running = this.#run(together ? stepsOf(acts) : acts.map((act) => [act]), view)
+    const actions = history.filter((act) => act.op !== 'other.write' || !['list', 'hash'].includes(act.value))
+    const running = this.#run(batched ? stepsOf(actions) : actions.map((act) => [act]), view)
     await running.catch(() => undefined)
     return () => running
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     await Promise.all(this.#engines.map((engine) => engine.close().then(() => engine.end())))
-    await this.#lasting.end()
+    await this.#sharedConnection.end()
     await this.#connections.close()
     await this.#server.stop()
   }
 
-  async #run(steps: readonly (readonly Act[])[], view: View): Promise<void> {
-    this.#histories += 1
-    const prefix = `${String(this.#histories)} `
+  async #run(steps: readonly (readonly Action[])[], view: StateView): Promise<void> {
+    this.#historyCount += 1
+    const prefix = `${String(this.#historyCount)} `
     const messages: string[] = []
     const listen = (engine: SqlEngine) => listenTo(engine, { view, prefix, messages })
-    const endings = this.#engines.map(listen)
+    const unsubscribers = this.#engines.map(listen)
     const model = new Model(view)
-    const seen = view.reply ?? comparable
+    const normalize = view.reply ?? normalizeReply
     const startMs = performance.now()
-    for (const [i, acts] of steps.entries()) {
+    for (const [i, actions] of steps.entries()) {
       const replies = await this.#step(
-        acts.map((act) => renamed(act, prefix)),
+        actions.map((act) => withPrefix(act, prefix)),
         listen,
       )
       const slackMs = SLACK_MS + performance.now() - startMs
       const found = {
-        replies: replies.map((reply) => seen(reply, slackMs)),
+        replies: replies.map((reply) => normalize(reply, slackMs)),
         keys: await this.#keys(view, prefix, slackMs),
         messages: messages.splice(0).sort(),
       }
-      const wanted: unknown[] = []
-      for (const act of acts) wanted.push(seen(await model.act(act), 0))
-      const expected = { replies: wanted, keys: model.keys(), messages: [...(await told(model))].sort() }
-      compare(found, expected, { number: i + 1, acts })
+      const expectedReplies: unknown[] = []
+      for (const act of actions) expectedReplies.push(normalize(await model.act(act), 0))
+      const expected = {
+        replies: expectedReplies,
+        keys: model.keys(),
+        messages: [...(await publishedMessages(model))].sort(),
+      }
+      compare(found, expected, { number: i + 1, actions })
     }
-    for (const end of endings) end()
+    for (const end of unsubscribers) end()
   }
 
   /** Several operations go to one engine in the same turn, which must apply them in this order. */
-  async #step(acts: readonly Act[], listen: (engine: SqlEngine) => () => void): Promise<unknown[]> {
-    if (acts.length === 1) return Promise.all(acts.map((act) => this.#act(act, listen).catch(asReply)))
-    const operations = acts as readonly Operation[]
+  async #step(actions: readonly Action[], listen: (engine: SqlEngine) => () => void): Promise<unknown[]> {
+    if (actions.length === 1)
+      return Promise.all(actions.map((act) => this.#act(act, listen).catch(errorAsReply)))
+    const operations = actions as readonly Operation[]
     const executeOn = async (engine: SqlEngine): Promise<unknown[]> => {
       // While these are under way, all the operations queue up, and so share one write.
       const names = new Set(operations.flatMap((operation) => ('name' in operation ? [operation.name] : [])))
       const blockers = [...names].map((name): Operation => ({ op: 'lock.inspect', name }))
       const all = [...blockers, ...operations].map((operation) =>
-        engine.execute(operation, newDelivery()).catch(asReply),
+        engine.execute(operation, newDelivery()).catch(errorAsReply),
       )
       return (await Promise.all(all)).slice(blockers.length)
     }
     if (operations.some((operation) => 'request' in operation)) return this.#inNewProcess(executeOn, listen)
-    return executeOn(this.#engines[acts.length % 2 === 0 ? 1 : 0])
+    return executeOn(this.#engines[actions.length % 2 === 0 ? 1 : 0])
   }
 
-  #act(act: Act, listen: (engine: SqlEngine) => () => void): Promise<unknown> {
+  #act(act: Action, listen: (engine: SqlEngine) => () => void): Promise<unknown> {
     switch (act.op) {
       case 'time':
-        this.#time.passedMs += act.ms
+        this.#time.offsetMs += act.ms
         return Promise.resolve(null)
       case 'other.write':
-        return this.#change(act.name, (nowMs) => ({
+        return this.#updateRow(act.name, (nowMs) => ({
           value: foreign(act.value),
           expiresAtMs: act.ttlMs === 0 ? Infinity : nowMs + act.ttlMs,
         }))
       case 'other.delete':
-        return this.#change(act.name, () => ({ value: undefined, expiresAtMs: Infinity }))
+        return this.#updateRow(act.name, () => ({ value: undefined, expiresAtMs: Infinity }))
       case 'other.persist':
-        return this.#change(act.name, () => ({ expiresAtMs: Infinity }))
+        return this.#updateRow(act.name, () => ({ expiresAtMs: Infinity }))
       default: {
         if ('request' in act)
           return this.#inNewProcess((engine) => engine.execute(act, newDelivery()), listen)
@@ -153,7 +162,7 @@ export class DatabaseSides implements AsyncDisposable {
     work: (engine: SqlEngine) => Promise<T>,
     listen: (engine: SqlEngine) => () => void,
   ): Promise<T> {
-    const engine = this.#open()
+    const engine = this.#openEngine()
     const end = listen(engine)
     try {
       return await work(engine)
@@ -164,10 +173,10 @@ export class DatabaseSides implements AsyncDisposable {
     }
   }
 
-  async #change(name: string, part: (nowMs: number) => Partial<KeyState>): Promise<null> {
+  async #updateRow(name: string, update: (nowMs: number) => Partial<KeyState>): Promise<null> {
     const { state, nowMs, version } = await this.#read(name)
     const row = { id: rowIdOf(name), name: escapeName(name), version: newVersion() }
-    const cells = encode({ ...state, ...part(nowMs) })
+    const cells = encode({ ...state, ...update(nowMs) })
     const isWritten = await writeRow(this.#table, { ...row, ...cells }, version)
     if (!isWritten) throw new Error('somebody else has written the row')
     return null
@@ -183,7 +192,7 @@ export class DatabaseSides implements AsyncDisposable {
     }
   }
 
-  async #keys({ names, entries }: View, prefix: string, slackMs: number): Promise<Keys> {
+  async #keys({ names, entries }: StateView, prefix: string, slackMs: number): Promise<Keys> {
     const keys = names.map(async (name) => {
       const { state, nowMs } = await this.#read(prefix + name)
       return entries(name, state, nowMs).map(
@@ -195,10 +204,10 @@ export class DatabaseSides implements AsyncDisposable {
 }
 
 /** Joins consecutive operations into steps. A renewal ends its step, because the engine applies renewals last. */
-function stepsOf(acts: readonly Act[]): Act[][] {
-  const isOperation = ({ op }: Act) => op !== 'time' && !op.startsWith('other.')
-  const steps: Act[][] = []
-  for (const act of acts) {
+function stepsOf(actions: readonly Action[]): Action[][] {
+  const isOperation = ({ op }: Action) => op !== 'time' && !op.startsWith('other.')
+  const steps: Action[][] = []
+  for (const act of actions) {
     const step = steps.at(-1)
     if (isOperation(act) && step?.every((other) => isOperation(other) && !('holds' in other))) step.push(act)
     else steps.push([act])
@@ -206,14 +215,14 @@ function stepsOf(acts: readonly Act[]): Act[][] {
   return steps
 }
 
-interface Listening {
-  readonly view: View
+interface ListenOptions {
+  readonly view: StateView
   readonly prefix: string
   readonly messages: string[]
 }
 
 /** Writes down what an engine tells those who wait in its process. */
-function listenTo(engine: SqlEngine, { view, prefix, messages }: Listening): () => void {
+function listenTo(engine: SqlEngine, { view, prefix, messages }: ListenOptions): () => void {
   const subscriptions = view.names.flatMap((name) =>
     view.topics(name).map(([topic, message]) =>
       engine.subscribe({ ...topic, name: prefix + name }, (hint: WakeHint) => {
@@ -227,7 +236,7 @@ function listenTo(engine: SqlEngine, { view, prefix, messages }: Listening): () 
 }
 
 /** The same about names that no other history has. */
-function renamed(act: Act, prefix: string): Act {
+function withPrefix(act: Action, prefix: string): Action {
   if ('name' in act) return { ...act, name: prefix + act.name }
   if ('names' in act) return { ...act, names: act.names.map((name) => prefix + name) }
   if (!('holds' in act)) return act
@@ -235,7 +244,7 @@ function renamed(act: Act, prefix: string): Act {
 }
 
 /** The model tells its messages at the end of the turn. */
-async function told(model: Model): Promise<readonly string[]> {
+async function publishedMessages(model: Model): Promise<readonly string[]> {
   await new Promise((resolve) => {
     setImmediate(resolve)
   })

@@ -7,62 +7,70 @@ import type { FairQueue, KeyState } from '../../src/engine/model/state.js'
 import type { Operation } from '../../src/engine/operations.js'
 import type { ClientAdapter } from '../../src/stores/redis/clients/adapter.js'
 import { RedisEngine } from '../../src/stores/redis/engine.js'
-import type { Change } from './script-mutation.js'
-import { FAIR_NAME, FAIR_OWNERS, WALL_MS, type FairAct } from './fair-history.js'
-import { GRAIN_MS } from './history.js'
-import { asReply, compare, nextTurn, PASS, ScriptServer, type Looked, type Outcome } from './script-server.js'
-import { valueOf } from './redis-harness.js'
+import type { ScriptMutation } from './script-mutation.js'
+import { FAIR_NAME, FAIR_OWNERS, WALL_CLOCK_START_MS, type FairAction } from './fair-history.js'
+import { TIME_UNIT_MS } from './history.js'
+import {
+  errorAsReply,
+  compare,
+  nextTick,
+  ADVANCE_TIME_SCRIPT,
+  ScriptServer,
+  type KeySnapshot,
+  type StepOutcome,
+} from './script-server.js'
+import { decodeValue } from './redis-harness.js'
 
 const QUEUE = `redisson_lock_queue:{${FAIR_NAME}}`
 const DEADLINES = `redisson_lock_timeout:{${FAIR_NAME}}`
 const CHANNEL = `redisson_lock__channel:{${FAIR_NAME}}`
 
 /** What is stored, as both sides write it down: times are whole grains. */
-interface Stored {
+interface StoredKey {
   readonly type: string
   readonly value: unknown
   readonly ttlMs: number
 }
 
-type Keys = Record<string, Stored>
+type Keys = Record<string, StoredKey>
 
 /** What one side came to by a step. */
-interface Seen {
+interface StepResult {
   readonly reply: unknown
   readonly keys: Keys
   readonly messages: readonly string[]
 }
 
 /** A step that the server is still busy with, and what it should come to. */
-interface Step {
-  readonly act: FairAct
-  readonly outcome: Promise<Outcome<Looked>>
-  readonly expected: Seen
+interface PendingStep {
+  readonly act: FairAction
+  readonly outcome: Promise<StepOutcome<KeySnapshot>>
+  readonly expected: StepResult
 }
 
 /** The scripts (or what a test made of them) on a server, and the model beside it. */
-export class FairSides implements AsyncDisposable {
+export class FairHarness implements AsyncDisposable {
   readonly #server: ScriptServer
 
   private constructor(server: ScriptServer) {
     this.#server = server
   }
 
-  static async open(): Promise<FairSides> {
-    return new FairSides(await ScriptServer.open())
+  static async open(): Promise<FairHarness> {
+    return new FairHarness(await ScriptServer.open())
   }
 
   /** Sends a history to both sides; what it gives throws at the first step after which they disagree. */
-  async send(history: readonly FairAct[], change?: Change): Promise<() => Promise<void>> {
-    const steps = await this.#sendAll(history, await this.#server.begin(change))
-    return () => this.#judge(steps)
+  async send(history: readonly FairAction[], mutation?: ScriptMutation): Promise<() => Promise<void>> {
+    const steps = await this.#sendAll(history, await this.#server.begin(mutation))
+    return () => this.#check(steps)
   }
 
-  async #judge(steps: readonly Step[]): Promise<void> {
+  async #check(steps: readonly PendingStep[]): Promise<void> {
     for (const [i, { act, outcome, expected }] of steps.entries()) {
-      const { replies, looked, messages } = await outcome
-      const found: Seen = { reply: rounded(replies[0]), keys: keysOf(looked), messages }
-      compare(found, expected, { number: i + 1, acts: [act] })
+      const { replies, snapshot, messages } = await outcome
+      const found: StepResult = { reply: rounded(replies[0]), keys: keysOf(snapshot), messages }
+      compare(found, expected, { number: i + 1, actions: [act] })
     }
   }
 
@@ -71,25 +79,25 @@ export class FairSides implements AsyncDisposable {
   }
 
   /** Sends all steps, each with a look behind it, and has the model do the same meanwhile. */
-  async #sendAll(history: readonly FairAct[], port: ClientAdapter): Promise<readonly Step[]> {
+  async #sendAll(history: readonly FairAction[], adapter: ClientAdapter): Promise<readonly PendingStep[]> {
     const model = new FairModel()
     // Both sides have one wall clock, and no other thing of the engine asks it.
-    const scripts = new RedisEngine(port, { clock: model.clock, subscriber: undefined, batching: 'on' })
-    const steps: Step[] = []
+    const scripts = new RedisEngine(adapter, { clock: model.clock, subscriber: undefined, batching: 'on' })
+    const steps: PendingStep[] = []
     for (const act of history) {
-      const outcome = this.#server.after(Promise.all([this.#act(scripts, act).catch(asReply)]))
+      const outcome = this.#server.after(Promise.all([this.#act(scripts, act).catch(errorAsReply)]))
       const reply = rounded(await model.act(act))
-      await nextTurn()
+      await nextTick()
       steps.push({ act, outcome, expected: { reply, keys: model.keys(), messages: model.takeMessages() } })
     }
     return steps
   }
 
-  #act(scripts: RedisEngine, act: FairAct): Promise<unknown> {
+  #act(scripts: RedisEngine, act: FairAction): Promise<unknown> {
     const { redis } = this.#server
     switch (act.op) {
       case 'time':
-        return redis.eval(PASS, 0, act.ms)
+        return redis.eval(ADVANCE_TIME_SCRIPT, 0, act.ms)
       case 'other.delete':
         return redis.del(FAIR_NAME).then(() => null)
       case 'other.persist':
@@ -113,22 +121,22 @@ export class FairSides implements AsyncDisposable {
   }
 }
 
-function keysOf(looked: Looked): Keys {
-  const keys = looked.map(([key, ttlMs, words, type]): [string, Stored] => {
-    const value = valueOf(type, words)
-    return [key, { type, value: type === 'zset' ? scoresOf(value) : value, ttlMs: whole(ttlMs) }]
+function keysOf(snapshot: KeySnapshot): Keys {
+  const keys = snapshot.map(([key, ttlMs, items, type]): [string, StoredKey] => {
+    const value = decodeValue(type, items)
+    return [key, { type, value: type === 'zset' ? scoresOf(value) : value, ttlMs: roundToUnit(ttlMs) }]
   })
   return Object.fromEntries(keys)
 }
 
 function scoresOf(value: unknown): Record<string, number> {
   const scores = Object.entries(value as Record<string, string>)
-  return Object.fromEntries(scores.map(([owner, score]) => [owner, whole(Number(score))]))
+  return Object.fromEntries(scores.map(([owner, score]) => [owner, roundToUnit(Number(score))]))
 }
 
 /** The model, with the clock of both sides. */
 export class FairModel {
-  readonly clock = new ManualClock(WALL_MS)
+  readonly clock = new ManualClock(WALL_CLOCK_START_MS)
   readonly #store = new MemoryStore(this.clock)
   readonly #engine = new MemoryEngine(this.#store)
   #messages: string[] = []
@@ -141,7 +149,7 @@ export class FairModel {
     this.#store.listen({ family: 'lock', name: FAIR_NAME }, () => this.#messages.push(`${CHANNEL} 0`))
   }
 
-  async act(act: FairAct): Promise<unknown> {
+  async act(act: FairAction): Promise<unknown> {
     const { owners, deadlines } = this.queue
     switch (act.op) {
       case 'time':
@@ -179,9 +187,9 @@ export class FairModel {
     const { owners, deadlines } = this.queue
     const nowMs = this.clock.now()
     const ttlMs = expiresAtMs === Infinity ? -1 : expiresAtMs - nowMs
-    const scored = Object.fromEntries([...deadlines].map(([owner, ms]) => [owner, whole(ms)]))
+    const scored = Object.fromEntries([...deadlines].map(([owner, ms]) => [owner, roundToUnit(ms)]))
     const keys: Keys = {}
-    if (value !== undefined) keys[FAIR_NAME] = { ...written(value), ttlMs }
+    if (value !== undefined) keys[FAIR_NAME] = { ...toRedisValue(value), ttlMs }
     if (owners.length > 0) keys[QUEUE] = { type: 'list', value: [...owners], ttlMs: -1 }
     if (deadlines.size > 0) keys[DEADLINES] = { type: 'zset', value: scored, ttlMs: -1 }
     for (const [owner, endMs] of tombstones)
@@ -199,13 +207,16 @@ export class FairModel {
     return messages
   }
 
-  #write(change: Partial<KeyState>): null {
-    this.#store.write(FAIR_NAME, { ...this.state, ...change })
+  #write(mutation: Partial<KeyState>): null {
+    this.#store.write(FAIR_NAME, { ...this.state, ...mutation })
     return null
   }
 }
 
-function written(value: NonNullable<KeyState['value']>): { readonly type: string; readonly value: unknown } {
+function toRedisValue(value: NonNullable<KeyState['value']>): {
+  readonly type: string
+  readonly value: unknown
+} {
   if (value.kind === 'lock') {
     const counts = [...value.counts].map(([owner, count]) => [owner, String(count)])
     return { type: 'hash', value: Object.fromEntries(counts) }
@@ -216,8 +227,8 @@ function written(value: NonNullable<KeyState['value']>): { readonly type: string
 }
 
 /** Real time takes a little of each TTL, and so of what is counted from it. */
-function whole(ms: number): number {
-  return ms === -1 ? ms : Math.round(ms / GRAIN_MS) * GRAIN_MS
+function roundToUnit(ms: number): number {
+  return ms === -1 ? ms : Math.round(ms / TIME_UNIT_MS) * TIME_UNIT_MS
 }
 
 /** The same of all times in a reply. */
@@ -225,6 +236,6 @@ export function rounded(reply: unknown): unknown {
   if (typeof reply !== 'object' || reply === null) return reply
   const times: Record<string, unknown> = {}
   for (const [key, value] of Object.entries(reply) as [string, unknown][])
-    times[key] = typeof value === 'number' && value > 0 ? whole(value) : value
+    times[key] = typeof value === 'number' && value > 0 ? roundToUnit(value) : value
   return times
 }

@@ -1,27 +1,28 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import type { Change } from './script-mutation.js'
-import { agree, disagree } from './compare-histories.js'
-import { FAIR_NAME, fairHistories, touchedHistories } from './fair-history.js'
-import { FairModel, FairSides } from './fair-harness.js'
-import { HALVES } from './seed-halves.js'
-import { onSides } from './harness-fixture.js'
+import type { ScriptMutation } from './script-mutation.js'
+import { expectAgreement, expectDisagreement } from './compare-histories.js'
+import { FAIR_NAME, fairHistories, tamperedHistories } from './fair-history.js'
+import { FairModel, FairHarness } from './fair-harness.js'
+import { SEED_HALVES } from './seed-halves.js'
+import { testWithHarness } from './harness-fixture.js'
 
 describe('the scripts of the fair lock', () => {
-  const compared = onSides(() => FairSides.open())
+  const harnessTest = testWithHarness(() => FairHarness.open())
 
-  describe.each(HALVES)('%s', (_, seed) => {
-    compared(
+  describe.each(SEED_HALVES)('%s', (_, seed) => {
+    harnessTest(
       'do what the model says: replies, keys, deadlines, TTLs and messages, after every step',
-      ({ sides }) => agree(fairHistories, (history) => sides.send(history), { numRuns: 200, ...seed }),
+      ({ harness }) =>
+        expectAgreement(fairHistories, (history) => harness.send(history), { numRuns: 200, ...seed }),
     )
 
-    compared('also after others have touched lock and queue', ({ sides }) =>
-      agree(touchedHistories, (history) => sides.send(history), { numRuns: 200, ...seed }),
+    harnessTest('also after others have touched lock and queue', ({ harness }) =>
+      expectAgreement(tamperedHistories, (history) => harness.send(history), { numRuns: 200, ...seed }),
     )
   })
 
-  const broken: readonly (readonly [what: string, change: Change])[] = [
+  const mutants: readonly (readonly [what: string, mutation: ScriptMutation])[] = [
     [
       'a late copy joins again',
       { script: 'fair/acquire', from: `redis.call('exists', KEYS[2]) == 1`, to: 'false' },
@@ -76,17 +77,20 @@ describe('the scripts of the fair lock', () => {
       },
     ],
   ]
-  compared.for(broken)('a broken one is found: %s', ([, change], { sides }) =>
-    disagree(fairHistories, (history) => sides.send(history, change), { numRuns: 3_000, seed: 10 }),
+  harnessTest.for(mutants)('a broken one is found: %s', ([, mutation], { harness }) =>
+    expectDisagreement(fairHistories, (history) => harness.send(history, mutation), {
+      numRuns: 3_000,
+      seed: 10,
+    }),
   )
 })
 
 /** What the model itself promises, whatever happens. */
 describe('the model', () => {
-  const FAIR = fc.sample(fairHistories, { numRuns: 400, seed: 7 })
+  const histories = fc.sample(fairHistories, { numRuns: 400, seed: 7 })
 
   test('list and deadlines always agree, and nobody in the queue holds the lock', async () => {
-    for (const history of FAIR) {
+    for (const history of histories) {
       const model = new FairModel()
       for (const act of history) {
         await model.act(act)
@@ -99,7 +103,7 @@ describe('the model', () => {
 
   test('only the head is granted the lock, and nobody who comes later stands before', async () => {
     let grants = 0
-    for (const history of FAIR) {
+    for (const history of histories) {
       const model = new FairModel()
       for (const act of history) {
         const before = model.queue.owners
@@ -126,10 +130,10 @@ describe('the model', () => {
       leaseMs: fc.integer({ min: 10_000, max: 40_000 }),
       waitMs: fc.integer({ min: 1_000, max: 60_000 }),
     })
-    const served = async (turns: readonly { ms: number; leaseMs: number; waitMs: number }[]) => {
+    const expectServedInOrder = async (turns: readonly { ms: number; leaseMs: number; waitMs: number }[]) => {
       const model = new FairModel()
-      const comers = turns.map(({ leaseMs, waitMs }, i) => {
-        const terms = {
+      const requests = turns.map(({ leaseMs, waitMs }, i) => {
+        const fields = {
           name: FAIR_NAME,
           owner: `client:${i}`,
           leaseMs,
@@ -138,26 +142,26 @@ describe('the model', () => {
           wasQueued: false,
           pollMs: 10_000,
         }
-        return { op: 'fair.acquire', ...terms } as const
+        return { op: 'fair.acquire', ...fields } as const
       })
-      for (const comer of comers.slice(0, 4)) await model.act(comer)
-      for (const [i, { owner }] of comers.slice(0, -4).entries()) {
+      for (const request of requests.slice(0, 4)) await model.act(request)
+      for (const [i, { owner }] of requests.slice(0, -4).entries()) {
         await model.act({ op: 'time', ms: turns[i]?.ms ?? 0 })
-        for (const other of comers.slice(i + 2, i + 4)) await model.act(other)
+        for (const other of requests.slice(i + 2, i + 4)) await model.act(other)
         await model.act({ op: 'fair.release', name: FAIR_NAME, owner, keepMs: 0, tombstoneMs: 0 })
-        const line = comers.slice(i + 1, i + 4)
-        expect(model.queue.owners).toEqual(line.map((waiter) => waiter.owner))
-        for (const next of comers.slice(i + 1, i + 2))
+        const expectedQueue = requests.slice(i + 1, i + 4)
+        expect(model.queue.owners).toEqual(expectedQueue.map((waiter) => waiter.owner))
+        for (const next of requests.slice(i + 1, i + 2))
           expect(await model.act(next)).toEqual({ outcome: 'granted' })
-        for (const last of comers.slice(i + 4, i + 5)) await model.act(last)
+        for (const last of requests.slice(i + 4, i + 5)) await model.act(last)
       }
     }
-    await fc.assert(fc.asyncProperty(fc.array(turn, { minLength: 60, maxLength: 120 }), served))
+    await fc.assert(fc.asyncProperty(fc.array(turn, { minLength: 60, maxLength: 120 }), expectServedInOrder))
   })
 
   test('about a third of the steps of time cross an expiry or a deadline', async () => {
     let [steps, crossings] = [0, 0]
-    for (const history of FAIR) {
+    for (const history of histories) {
       const model = new FairModel()
       for (const act of history) {
         const wallMs = model.clock.wall()

@@ -1,25 +1,29 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import type { Change } from './script-mutation.js'
-import { agree, disagree } from './compare-histories.js'
+import type { ScriptMutation } from './script-mutation.js'
+import { expectAgreement, expectDisagreement } from './compare-histories.js'
 import { fencedHistories, spinHistories } from './history.js'
-import { onSides } from './harness-fixture.js'
-import { LOCKS, Model, Sides, TOKENS } from './redis-harness.js'
+import { testWithHarness } from './harness-fixture.js'
+import { LOCKS, Model, RedisHarness, TOKENS } from './redis-harness.js'
 
-const compared = onSides(() => Sides.open())
+const harnessTest = testWithHarness(() => RedisHarness.open())
 
 describe('the scripts do what the model says: replies, keys, TTLs and messages, after every step', () => {
-  compared('histories of fenced locks, with their tokens', ({ sides }) =>
-    agree(fencedHistories, (history) => sides.send(history, { view: TOKENS }), { numRuns: 400 }),
+  harnessTest('histories of fenced locks, with their tokens', ({ harness }) =>
+    expectAgreement(fencedHistories, (history) => harness.send(history, { view: TOKENS }), { numRuns: 400 }),
   )
-  compared('histories of spin locks', ({ sides }) =>
-    agree(spinHistories, (history) => sides.send(history, { view: LOCKS }), { numRuns: 300 }),
+  harnessTest('histories of spin locks', ({ harness }) =>
+    expectAgreement(spinHistories, (history) => harness.send(history, { view: LOCKS }), { numRuns: 300 }),
   )
-  compared('the same where operations share commands', async ({ sides }) => {
-    await agree(fencedHistories, (history) => sides.send(history, { view: TOKENS, together: true }), {
-      numRuns: 200,
-    })
-    await agree(spinHistories, (history) => sides.send(history, { view: LOCKS, together: true }), {
+  harnessTest('the same where operations share commands', async ({ harness }) => {
+    await expectAgreement(
+      fencedHistories,
+      (history) => harness.send(history, { view: TOKENS, batched: true }),
+      {
+        numRuns: 200,
+      },
+    )
+    await expectAgreement(spinHistories, (history) => harness.send(history, { view: LOCKS, batched: true }), {
       numRuns: 200,
     })
   })
@@ -35,7 +39,7 @@ test('whatever happens, no token is given twice, and each is higher than those b
         if (act.op === 'fenced.token')
           expect(reply).toEqual({ outcome: 'known', token: last.get(act.name) ?? 0 })
         if (act.op === 'fenced.raise') last.set(act.name, Math.max(last.get(act.name) ?? 0, act.floor))
-        if ((act.op !== 'fenced.acquire' && act.op !== 'fenced.pass') || !granted(reply)) continue
+        if ((act.op !== 'fenced.acquire' && act.op !== 'fenced.pass') || !isGranted(reply)) continue
         expect(reply.token).toBeGreaterThan(last.get(act.name) ?? 0)
         last.set(act.name, reply.token)
       }
@@ -44,13 +48,13 @@ test('whatever happens, no token is given twice, and each is higher than those b
   )
 })
 
-function granted(reply: unknown): reply is { readonly token: number } {
+function isGranted(reply: unknown): reply is { readonly token: number } {
   return (reply as { readonly outcome: string }).outcome === 'granted'
 }
 
-type Breakage = readonly [what: string, change: Change]
+type Mutant = readonly [what: string, mutation: ScriptMutation]
 
-const FENCED: readonly Breakage[] = [
+const FENCED_MUTANTS: readonly Mutant[] = [
   [
     'a nested entry gets no new token',
     {
@@ -97,7 +101,7 @@ const FENCED: readonly Breakage[] = [
   ],
 ]
 
-const FENCED_PASS: readonly Breakage[] = [
+const FENCED_HAND_OFF_MUTANTS: readonly Mutant[] = [
   [
     'the nextOwner gets the token of the one before',
     { script: 'fenced/pass', from: `redis.call('incr', KEYS[3])`, to: `last` },
@@ -117,7 +121,7 @@ const FENCED_PASS: readonly Breakage[] = [
   ],
 ]
 
-const SPIN: readonly Breakage[] = [
+const SPIN_MUTANTS: readonly Mutant[] = [
   [
     'release does not look for its owner',
     { script: 'spin/release', from: `redis.call('hdel', lock, owner)`, to: `redis.call('del', lock)` },
@@ -145,14 +149,16 @@ const SPIN: readonly Breakage[] = [
 ]
 
 describe('a script that is broken on purpose is found', () => {
-  compared.for([...FENCED, ...FENCED_PASS])('fenced: %s', ([, change], { sides }) =>
-    disagree(fencedHistories, (history) => sides.send(history, { view: TOKENS, change }), {
-      numRuns: 1_000,
-      seed: 42,
-    }),
+  harnessTest.for([...FENCED_MUTANTS, ...FENCED_HAND_OFF_MUTANTS])(
+    'fenced: %s',
+    ([, mutation], { harness }) =>
+      expectDisagreement(fencedHistories, (history) => harness.send(history, { view: TOKENS, mutation }), {
+        numRuns: 1_000,
+        seed: 42,
+      }),
   )
-  compared.for(SPIN)('spin: %s', ([, change], { sides }) =>
-    disagree(spinHistories, (history) => sides.send(history, { view: LOCKS, change }), {
+  harnessTest.for(SPIN_MUTANTS)('spin: %s', ([, mutation], { harness }) =>
+    expectDisagreement(spinHistories, (history) => harness.send(history, { view: LOCKS, mutation }), {
       numRuns: 1_000,
       seed: 42,
     }),

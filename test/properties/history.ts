@@ -3,18 +3,23 @@ import fc from 'fast-check'
 import type { HoldId, Operation } from '../../src/engine/operations.js'
 
 /** Leases and steps of time are multiples of this, so that the time a test takes does not blur what is due. */
-export const GRAIN_MS = 10_000
+export const TIME_UNIT_MS = 10_000
 
 /** What other programs write under the name of a lock; the last one is a write lock inside a transaction of Redisson. */
-export type Foreign = 'list' | 'hash' | 'string' | 'transaction'
+export type ForeignValue = 'list' | 'hash' | 'string' | 'transaction'
 
 /** One step of a history. */
-export type Act =
+export type Action =
   | Operation
   /** Time goes by. */
   | { readonly op: 'time'; readonly ms: number }
   /** Another program writes; 0: without a TTL. */
-  | { readonly op: 'other.write'; readonly name: string; readonly value: Foreign; readonly ttlMs: number }
+  | {
+      readonly op: 'other.write'
+      readonly name: string
+      readonly value: ForeignValue
+      readonly ttlMs: number
+    }
   | { readonly op: 'other.delete'; readonly name: string }
   | { readonly op: 'other.persist'; readonly name: string }
 
@@ -22,7 +27,8 @@ export type Act =
 export const NAMES = ['orders:1', 'orders:2'] as const
 
 /** Who holds a write lock inside a transaction. */
-export const IN_TRANSACTION = '1c6e9b0a-0d7c-4f55-8a56-0f6c1f1f2f3f:58:write:0a1b2c3d4e5f60718293a4b5c6d7e8f9'
+export const TRANSACTION_OWNER =
+  '1c6e9b0a-0d7c-4f55-8a56-0f6c1f1f2f3f:58:write:0a1b2c3d4e5f60718293a4b5c6d7e8f9'
 
 const CLIENT = '9b1deb4d-3b7d-4bad-9bdd-2b0d7b3dcb6d'
 // A program of Redisson's is among them.
@@ -38,7 +44,7 @@ const name = fc.oneof(
   { weight: 3, arbitrary: fc.constant(NAMES[0]) },
   { weight: 1, arbitrary: fc.constant(NAMES[1]) },
 )
-const ttlMs = fc.integer({ min: 1, max: 5 }).map((grains) => grains * GRAIN_MS)
+const ttlMs = fc.integer({ min: 1, max: 5 }).map((units) => units * TIME_UNIT_MS)
 const ttlMsOrZero = fc.oneof({ weight: 2, arbitrary: fc.constant(0) }, { weight: 1, arbitrary: ttlMs })
 const count = fc.oneof(
   { weight: 3, arbitrary: fc.constant(1) },
@@ -54,11 +60,11 @@ function holds(owner: fc.Arbitrary<string>): fc.Arbitrary<HoldId[]> {
 }
 
 /** Who was seen before a forced release; a mutex has one holder at a time. */
-function seen(owner: fc.Arbitrary<string>, maxLength: number): fc.Arbitrary<string[]> {
+function observedOwners(owner: fc.Arbitrary<string>, maxLength: number): fc.Arbitrary<string[]> {
   return fc.array(owner, { minLength: 1, maxLength })
 }
 
-function lockActs(owner: fc.Arbitrary<string>): fc.WeightedArbitrary<Operation>[] {
+function lockActions(owner: fc.Arbitrary<string>): fc.WeightedArbitrary<Operation>[] {
   const op = <const O extends string>(word: O) => fc.constant(word)
   return [
     {
@@ -83,12 +89,12 @@ function lockActs(owner: fc.Arbitrary<string>): fc.WeightedArbitrary<Operation>[
     { weight: 1, arbitrary: fc.record({ op: op('lock.inspect'), name }) },
     {
       weight: 1,
-      arbitrary: fc.record({ op: op('lock.force'), name, owners: seen(owner, 3) }),
+      arbitrary: fc.record({ op: op('lock.force'), name, owners: observedOwners(owner, 3) }),
     },
   ]
 }
 
-function passActs(owner: fc.Arbitrary<string>): fc.WeightedArbitrary<Operation>[] {
+function handOffActions(owner: fc.Arbitrary<string>): fc.WeightedArbitrary<Operation>[] {
   const pass = fc.record({
     op: fc.constant('lock.pass' as const),
     name,
@@ -96,14 +102,14 @@ function passActs(owner: fc.Arbitrary<string>): fc.WeightedArbitrary<Operation>[
     nextOwner: owner,
     leaseMs: ttlMs,
   })
-  return [...lockActs(owner), { weight: 5, arbitrary: pass }]
+  return [...lockActions(owner), { weight: 5, arbitrary: pass }]
 }
 
 /** The fenced lock and the plain one are one lock; only what the former takes has tokens. */
-function fencedActs(owner: fc.Arbitrary<string>): fc.WeightedArbitrary<Operation>[] {
+function fencedActions(owner: fc.Arbitrary<string>): fc.WeightedArbitrary<Operation>[] {
   const op = <const O extends string>(word: O) => fc.constant(word)
   return [
-    ...lockActs(owner),
+    ...lockActions(owner),
     { weight: 12, arbitrary: fc.record({ op: op('fenced.acquire'), name, owner, count, leaseMs: ttlMs }) },
     {
       weight: 4,
@@ -118,18 +124,18 @@ function fencedActs(owner: fc.Arbitrary<string>): fc.WeightedArbitrary<Operation
 }
 
 /** The spin lock and the plain one are one lock; they differ in whom they tell of its end. */
-function spinActs(owner: fc.Arbitrary<string>): fc.WeightedArbitrary<Operation>[] {
+function spinActions(owner: fc.Arbitrary<string>): fc.WeightedArbitrary<Operation>[] {
   const op = <const O extends string>(word: O) => fc.constant(word)
   const keepMs = ttlMsOrZero
   const tombstoneMs = ttlMsOrZero
   return [
-    ...lockActs(owner),
+    ...lockActions(owner),
     { weight: 4, arbitrary: fc.record({ op: op('spin.release'), name, owner, keepMs, tombstoneMs }) },
-    { weight: 2, arbitrary: fc.record({ op: op('spin.force'), name, owners: seen(owner, 3) }) },
+    { weight: 2, arbitrary: fc.record({ op: op('spin.force'), name, owners: observedOwners(owner, 3) }) },
   ]
 }
 
-function multiActs(owner: fc.Arbitrary<string>): fc.WeightedArbitrary<Operation>[] {
+function multiActions(owner: fc.Arbitrary<string>): fc.WeightedArbitrary<Operation>[] {
   const names = fc.constantFrom([...NAMES], [...NAMES].reverse(), [NAMES[0]])
   const op = <const O extends string>(word: O) => fc.constant(word)
   return [
@@ -138,7 +144,7 @@ function multiActs(owner: fc.Arbitrary<string>): fc.WeightedArbitrary<Operation>
   ]
 }
 
-function mutexActs(owner: fc.Arbitrary<string>): fc.WeightedArbitrary<Operation>[] {
+function mutexActions(owner: fc.Arbitrary<string>): fc.WeightedArbitrary<Operation>[] {
   const op = <const O extends string>(word: O) => fc.constant(word)
   return [
     { weight: 6, arbitrary: fc.record({ op: op('mutex.acquire'), name, owner, leaseMs: ttlMs }) },
@@ -156,23 +162,23 @@ function mutexActs(owner: fc.Arbitrary<string>): fc.WeightedArbitrary<Operation>
     { weight: 1, arbitrary: fc.record({ op: op('mutex.inspect'), name }) },
     {
       weight: 1,
-      arbitrary: fc.record({ op: op('mutex.force'), name, owners: seen(owner, 1) }),
+      arbitrary: fc.record({ op: op('mutex.force'), name, owners: observedOwners(owner, 1) }),
     },
   ]
 }
 
-const time: fc.WeightedArbitrary<Act> = {
+const time: fc.WeightedArbitrary<Action> = {
   weight: 4,
-  arbitrary: fc.integer({ min: 1, max: 2 }).map((grains) => ({ op: 'time', ms: grains * GRAIN_MS })),
+  arbitrary: fc.integer({ min: 1, max: 2 }).map((units) => ({ op: 'time', ms: units * TIME_UNIT_MS })),
 }
 
-const others: fc.WeightedArbitrary<Act>[] = [
+const otherProgramActions: fc.WeightedArbitrary<Action>[] = [
   {
     weight: 1,
     arbitrary: fc.record({
       op: fc.constant('other.write' as const),
       name,
-      value: fc.constantFrom<Foreign>('list', 'hash', 'string'),
+      value: fc.constantFrom<ForeignValue>('list', 'hash', 'string'),
       ttlMs: ttlMsOrZero,
     }),
   },
@@ -185,30 +191,37 @@ const others: fc.WeightedArbitrary<Act>[] = [
   },
 ]
 
-function history(acts: readonly fc.WeightedArbitrary<Act>[]): fc.Arbitrary<Act[]> {
-  return fc.array(fc.oneof(...acts, time, ...others), { minLength: 1, maxLength: 30, size: 'max' })
+function history(actions: readonly fc.WeightedArbitrary<Action>[]): fc.Arbitrary<Action[]> {
+  return fc.array(fc.oneof(...actions, time, ...otherProgramActions), {
+    minLength: 1,
+    maxLength: 30,
+    size: 'max',
+  })
 }
 
 /** Histories of re-entrant locks. */
-export const lockHistories = history(lockActs(ownerOf(LOCK_OWNERS)))
+export const lockHistories = history(lockActions(ownerOf(LOCK_OWNERS)))
 
 /** Histories of re-entrant locks that owners hand on. */
-export const passingHistories = history(passActs(ownerOf(LOCK_OWNERS)))
+export const handOffHistories = history(handOffActions(ownerOf(LOCK_OWNERS)))
 
 /** Histories of several re-entrant locks taken as one, and of single ones under the same names. */
-export const multiHistories = history([...lockActs(ownerOf(LOCK_OWNERS)), ...multiActs(ownerOf(LOCK_OWNERS))])
+export const multiHistories = history([
+  ...lockActions(ownerOf(LOCK_OWNERS)),
+  ...multiActions(ownerOf(LOCK_OWNERS)),
+])
 
 /** Histories of fenced locks, and of plain ones under the same names. */
-export const fencedHistories = history(fencedActs(ownerOf(LOCK_OWNERS)))
+export const fencedHistories = history(fencedActions(ownerOf(LOCK_OWNERS)))
 
 /** Histories of spin locks, and of plain ones under the same names. */
-export const spinHistories = history(spinActs(ownerOf(LOCK_OWNERS)))
+export const spinHistories = history(spinActions(ownerOf(LOCK_OWNERS)))
 
 /** Histories of plain locks. */
-export const mutexHistories = history(mutexActs(ownerOf(TOKENS)))
+export const mutexHistories = history(mutexActions(ownerOf(TOKENS)))
 
 /** Histories in which both kinds of lock are taken for one name, by mistake. */
 export const mixedHistories = history([
-  ...lockActs(ownerOf(LOCK_OWNERS.slice(0, 2))),
-  ...mutexActs(ownerOf(TOKENS.slice(0, 2))),
+  ...lockActions(ownerOf(LOCK_OWNERS.slice(0, 2))),
+  ...mutexActions(ownerOf(TOKENS.slice(0, 2))),
 ])

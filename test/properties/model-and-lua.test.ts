@@ -1,24 +1,24 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { agree } from './compare-histories.js'
-import { lockHistories, mixedHistories, mutexHistories, passingHistories } from './history.js'
-import { onSides } from './harness-fixture.js'
-import { Model, Sides } from './redis-harness.js'
+import { expectAgreement } from './compare-histories.js'
+import { lockHistories, mixedHistories, mutexHistories, handOffHistories } from './history.js'
+import { testWithHarness } from './harness-fixture.js'
+import { Model, RedisHarness } from './redis-harness.js'
 
 describe('the scripts do what the model says: replies, keys, TTLs and messages, after every step', () => {
-  const compared = onSides(() => Sides.open())
+  const harnessTest = testWithHarness(() => RedisHarness.open())
 
-  compared('histories of re-entrant locks', ({ sides }) =>
-    agree(lockHistories, (history) => sides.send(history), { numRuns: 500 }),
+  harnessTest('histories of re-entrant locks', ({ harness }) =>
+    expectAgreement(lockHistories, (history) => harness.send(history), { numRuns: 500 }),
   )
-  compared('histories of locks that are handed on', ({ sides }) =>
-    agree(passingHistories, (history) => sides.send(history), { numRuns: 300 }),
+  harnessTest('histories of locks that are handed on', ({ harness }) =>
+    expectAgreement(handOffHistories, (history) => harness.send(history), { numRuns: 300 }),
   )
-  compared('histories of mutexes', ({ sides }) =>
-    agree(mutexHistories, (history) => sides.send(history), { numRuns: 400 }),
+  harnessTest('histories of mutexes', ({ harness }) =>
+    expectAgreement(mutexHistories, (history) => harness.send(history), { numRuns: 400 }),
   )
-  compared('histories of both on one name', ({ sides }) =>
-    agree(mixedHistories, (history) => sides.send(history), { numRuns: 200 }),
+  harnessTest('histories of both on one name', ({ harness }) =>
+    expectAgreement(mixedHistories, (history) => harness.send(history), { numRuns: 200 }),
   )
 })
 

@@ -1,15 +1,15 @@
-import type { Change } from './script-mutation.js'
-import { agree, disagree } from './compare-histories.js'
+import type { ScriptMutation } from './script-mutation.js'
+import { expectAgreement, expectDisagreement } from './compare-histories.js'
 import { multiHistories } from './history.js'
-import { onSides } from './harness-fixture.js'
-import { Sides } from './redis-harness.js'
+import { testWithHarness } from './harness-fixture.js'
+import { RedisHarness } from './redis-harness.js'
 
-const test = onSides(() => Sides.open())
+const test = testWithHarness(() => RedisHarness.open())
 
-test('histories of several locks at once: the scripts do what the model says', ({ sides }) =>
-  agree(multiHistories, (history) => sides.send(history), { numRuns: 400 }))
+test('histories of several locks at once: the scripts do what the model says', ({ harness }) =>
+  expectAgreement(multiHistories, (history) => harness.send(history), { numRuns: 400 }))
 
-const BROKEN: readonly (readonly [what: string, change: Change])[] = [
+const MUTANTS: readonly (readonly [what: string, mutation: ScriptMutation])[] = [
   [
     'takes the free ones of several',
     {
@@ -37,6 +37,6 @@ const BROKEN: readonly (readonly [what: string, change: Change])[] = [
   ],
 ]
 
-test.for(BROKEN)('the comparison finds a script that %s', ([, change], { sides }) =>
-  disagree(multiHistories, (history) => sides.send(history, { change }), { numRuns: 400 }),
+test.for(MUTANTS)('the comparison finds a script that %s', ([, mutation], { harness }) =>
+  expectDisagreement(multiHistories, (history) => harness.send(history, { mutation }), { numRuns: 400 }),
 )

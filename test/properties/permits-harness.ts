@@ -7,30 +7,38 @@ import { FREE, type KeyState, type Transition } from '../../src/engine/model/sta
 import type { PermitsOperation } from '../../src/engine/operations.js'
 import type { ClientAdapter } from '../../src/stores/redis/clients/adapter.js'
 import { RedisEngine } from '../../src/stores/redis/engine.js'
-import type { Change } from './script-mutation.js'
-import { GRAIN_MS, NAME, type PermitAct } from './permits-history.js'
-import { asReply, compare, END, nextTurn, ScriptServer, type Looked, type Outcome } from './script-server.js'
+import type { ScriptMutation } from './script-mutation.js'
+import { TIME_UNIT_MS, NAME, type PermitAction } from './permits-history.js'
+import {
+  errorAsReply,
+  compare,
+  END_STEP_LUA,
+  nextTick,
+  ScriptServer,
+  type KeySnapshot,
+  type StepOutcome,
+} from './script-server.js'
 import { reservationText } from './redis-harness.js'
 
 const LEASES = `{${NAME}}:timeout`
 const CHANNEL = `redisson_sc:{${NAME}}`
 /** How far a time may be behind, besides the time that the test itself took. */
 const SLACK_MS = 1_000
-const AHEAD_MS = 500
+const CLOCK_LEAD_MS = 500
 const ENDLESS = model.NEVER_EXPIRES_MS
 
 /** Both sides as they are compared: times are what is left of them, in milliseconds; -1: no TTL. */
-interface Seen {
+interface StepResult {
   readonly reply: unknown
   readonly keys: Readonly<Record<string, unknown>>
   readonly messages: readonly string[]
 }
 
 // Takes time off the TTLs and off the expiries, in whole grains.
-const PASS = `
+const ADVANCE_TIME_SCRIPT = `
 local time = redis.call('TIME')
 local now = time[1] * 1000 + math.floor(time[2] / 1000)
-local function less(left) return math.ceil(left / ${GRAIN_MS}) * ${GRAIN_MS} - tonumber(ARGV[1]) end
+local function less(left) return math.ceil(left / ${TIME_UNIT_MS}) * ${TIME_UNIT_MS} - tonumber(ARGV[1]) end
 for _, key in ipairs(redis.call('KEYS', '*')) do
   local left = redis.call('PTTL', key)
   if left >= 0 and less(left) <= 0 then redis.call('DEL', key)
@@ -42,7 +50,7 @@ for i = 1, #out, 2 do
   if score < ${ENDLESS} then redis.call('ZADD', KEYS[1], now + less(score - now), out[i]) end
 end`
 
-const LOOK = `
+const SNAPSHOT_SCRIPT = `
 local time = redis.call('TIME')
 local now = time[1] * 1000 + math.floor(time[2] / 1000)
 local seen = {}
@@ -61,44 +69,48 @@ for _, key in ipairs(redis.call('KEYS', '*')) do
   end
   seen[#seen + 1] = {key, redis.call('PTTL', key), value}
 end
-${END}
+${END_STEP_LUA}
 return seen`
 
-type LookedAt = Looked<readonly [string | readonly string[]]>
+type PermitSnapshot = KeySnapshot<readonly [string | readonly string[]]>
 
 /** A step that the server is still busy with, and what it should come to. */
-interface Sent {
-  readonly act: PermitAct
-  readonly outcome: Promise<Outcome<LookedAt>>
-  readonly expected: Seen
+interface PendingStep {
+  readonly act: PermitAction
+  readonly outcome: Promise<StepOutcome<PermitSnapshot>>
+  readonly expected: StepResult
 }
 
 /** The scripts (or what a test made of them) on a server, and the model beside it. */
-export class PermitSides implements AsyncDisposable {
+export class PermitHarness implements AsyncDisposable {
   readonly #server: ScriptServer
 
   private constructor(server: ScriptServer) {
     this.#server = server
   }
 
-  static async open(): Promise<PermitSides> {
-    return new PermitSides(await ScriptServer.open())
+  static async open(): Promise<PermitHarness> {
+    return new PermitHarness(await ScriptServer.open())
   }
 
   /** Sends a history to both sides; what it gives throws at the first step after which they disagree. */
-  async send(history: readonly PermitAct[], change?: Change): Promise<() => Promise<void>> {
-    const port = await this.#server.begin(change)
+  async send(history: readonly PermitAction[], mutation?: ScriptMutation): Promise<() => Promise<void>> {
+    const adapter = await this.#server.begin(mutation)
     const startMs = performance.now()
-    const steps = await this.#sendAll(history, port)
-    return () => this.#judge(steps, startMs)
+    const steps = await this.#sendAll(history, adapter)
+    return () => this.#check(steps, startMs)
   }
 
-  async #judge(steps: readonly Sent[], startMs: number): Promise<void> {
+  async #check(steps: readonly PendingStep[], startMs: number): Promise<void> {
     for (const [i, { act, outcome, expected }] of steps.entries()) {
-      const { replies, looked, messages } = await outcome
+      const { replies, snapshot, messages } = await outcome
       const slackMs = SLACK_MS + performance.now() - startMs
-      const found: Seen = { reply: comparable(replies[0], slackMs), keys: keysOf(looked, slackMs), messages }
-      compare(found, expected, { number: i + 1, acts: [act] })
+      const found: StepResult = {
+        reply: normalizeReply(replies[0], slackMs),
+        keys: keysOf(snapshot, slackMs),
+        messages,
+      }
+      compare(found, expected, { number: i + 1, actions: [act] })
     }
   }
 
@@ -107,31 +119,31 @@ export class PermitSides implements AsyncDisposable {
   }
 
   /** Sends all steps, each with a look behind it, and has the model do the same meanwhile. */
-  async #sendAll(history: readonly PermitAct[], port: ClientAdapter): Promise<readonly Sent[]> {
+  async #sendAll(history: readonly PermitAction[], adapter: ClientAdapter): Promise<readonly PendingStep[]> {
     let skewMs = 0
     const clock = { ...systemClock, wall: () => Date.now() + skewMs }
-    const scripts = new RedisEngine(port, { clock, subscriber: undefined, batching: 'on' })
+    const scripts = new RedisEngine(adapter, { clock, subscriber: undefined, batching: 'on' })
     const expected = new PermitModel()
-    const steps: Sent[] = []
+    const steps: PendingStep[] = []
     for (const act of history) {
       if (act.op === 'skew') skewMs = act.ms
-      const replies = Promise.all([this.#act(scripts, act).catch(asReply)])
+      const replies = Promise.all([this.#act(scripts, act).catch(errorAsReply)])
       // The server writes its own time then: what is sent before that with the client's would be of an earlier one.
       if (act.op === 'time') await replies
-      steps.push({ act, outcome: this.#server.after(replies, LOOK), expected: expected.act(act) })
-      await nextTurn()
+      steps.push({ act, outcome: this.#server.after(replies, SNAPSHOT_SCRIPT), expected: expected.act(act) })
+      await nextTick()
     }
     return steps
   }
 
-  #act(scripts: RedisEngine, act: PermitAct): Promise<unknown> {
+  #act(scripts: RedisEngine, act: PermitAction): Promise<unknown> {
     const { redis } = this.#server
     switch (act.op) {
       case 'skew':
         return Promise.resolve(null)
       case 'time':
         // What is no sorted set has no expiries.
-        return redis.eval(PASS, 1, LEASES, act.ms)
+        return redis.eval(ADVANCE_TIME_SCRIPT, 1, LEASES, act.ms)
       case 'other.write':
         return Promise.all([
           redis.del(NAME),
@@ -145,17 +157,17 @@ export class PermitSides implements AsyncDisposable {
   }
 }
 
-function keysOf(looked: LookedAt, slackMs: number): Seen['keys'] {
-  const keys = looked.map(([key, ttlMs, value]) => {
+function keysOf(snapshot: PermitSnapshot, slackMs: number): StepResult['keys'] {
+  const keys = snapshot.map(([key, ttlMs, value]) => {
     const shown = typeof value === 'string' ? value : leasesOf(value, slackMs)
     return [key, { value: shown, ttlMs: ttlMs === -1 ? -1 : rounded(ttlMs, slackMs) }] as const
   })
   return Object.fromEntries(keys)
 }
 
-type Stepping = (state: KeyState, operation: never, moment: model.PermitClocks) => Transition<unknown>
+type StepFunction = (state: KeyState, operation: never, clocks: model.PermitClocks) => Transition<unknown>
 
-const STEPS: Readonly<Record<Exclude<PermitsOperation['op'], 'permits.renew'>, Stepping>> = {
+const STEPS: Readonly<Record<Exclude<PermitsOperation['op'], 'permits.renew'>, StepFunction>> = {
   'permits.acquire': model.acquire,
   'permits.release': model.release,
   'permits.releaseByIds': model.releaseByIds,
@@ -178,40 +190,40 @@ export class PermitModel {
     return [...(this.state.permits?.values() ?? [])].filter((untilMs) => untilMs <= this.#nowMs).length
   }
 
-  act(act: PermitAct): Seen {
+  act(act: PermitAction): StepResult {
     const { reply, messages } = this.#step(act)
-    return { reply: comparable(reply, 0), keys: this.#keys(), messages }
+    return { reply: normalizeReply(reply, 0), keys: this.#keys(), messages }
   }
 
-  #step(act: PermitAct): { readonly reply: unknown; readonly messages: readonly string[] } {
+  #step(act: PermitAction): { readonly reply: unknown; readonly messages: readonly string[] } {
     switch (act.op) {
       case 'skew':
         this.#skewMs = act.ms
-        return NOTHING
+        return NO_RESULT
       case 'time':
         this.#nowMs += act.ms
-        return NOTHING
+        return NO_RESULT
       case 'other.write':
-        this.state = { ...this.state, value: written(act.value), expiresAtMs: Infinity }
-        return NOTHING
+        this.state = { ...this.state, value: toRedisValue(act.value), expiresAtMs: Infinity }
+        return NO_RESULT
       case 'other.delete':
         this.state = {
           ...this.state,
           ...(act.key === 'count' ? { value: undefined } : { permits: new Map() }),
         }
-        return NOTHING
+        return NO_RESULT
       case 'reservation.set':
         return this.#apply(reserve(this.state, act, this.#nowMs))
       case 'permits.renew': {
         const results = act.holds.map(
           ({ owner }) =>
-            this.#apply(model.renew(this.state, { owner, ttlMs: act.ttlMs }, this.#moment)).reply,
+            this.#apply(model.renew(this.state, { owner, ttlMs: act.ttlMs }, this.#clocks)).reply,
         )
         return { reply: { results }, messages: [] }
       }
       default:
         // The table pairs operations and steps.
-        return this.#apply(STEPS[act.op](this.state, act as never, this.#moment))
+        return this.#apply(STEPS[act.op](this.state, act as never, this.#clocks))
     }
   }
 
@@ -220,17 +232,17 @@ export class PermitModel {
     return { reply, messages: typeof wake === 'object' ? [`${CHANNEL} ${String(wake.payload)}`] : [] }
   }
 
-  get #moment(): model.PermitClocks {
+  get #clocks(): model.PermitClocks {
     return { nowMs: this.#nowMs, clientMs: this.#nowMs + this.#skewMs, serverMs: this.#nowMs }
   }
 
   #keys(): Readonly<Record<string, unknown>> {
     const { value, permits = new Map<string, number>(), tombstones, requests = [], reservation } = this.state
-    const left = (untilMs: number) => (untilMs === ENDLESS ? 'endless' : untilMs - this.#nowMs)
-    const tombs = [...tombstones].map(
+    const remaining = (untilMs: number) => (untilMs === ENDLESS ? 'endless' : untilMs - this.#nowMs)
+    const tombstoneKeys = [...tombstones].map(
       ([id, endMs]) => [`redisson_unlock_latch:{${NAME}}:${id}`, { value: '1', endMs }] as const,
     )
-    const notes = [...requests].map(
+    const recordKeys = [...requests].map(
       ([id, { note, endMs }]) => [`holdfast_request:{${NAME}}:${id}`, { value: note, endMs }] as const,
     )
     const reserved = (reservation === undefined ? [] : [reservation]).map(
@@ -240,22 +252,22 @@ export class PermitModel {
           { value: reservationText(each), endMs: each.endMs },
         ] as const,
     )
-    const marks = [...tombs, ...notes, ...reserved].flatMap(([key, { value, endMs }]) => {
+    const expiringKeys = [...tombstoneKeys, ...recordKeys, ...reserved].flatMap(([key, { value, endMs }]) => {
       const ttlMs = endMs - this.#nowMs
       return ttlMs > 0 ? [[key, { value, ttlMs }] as const] : []
     })
-    const leases = Object.fromEntries([...permits].map(([id, untilMs]) => [id, left(untilMs)]))
+    const leases = Object.fromEntries([...permits].map(([id, untilMs]) => [id, remaining(untilMs)]))
     return Object.fromEntries<unknown>([
-      ...marks,
+      ...expiringKeys,
       ...(value === undefined ? [] : [[NAME, { value: shown(value), ttlMs: -1 }] as const]),
       ...(permits.size === 0 ? [] : [[LEASES, { value: leases, ttlMs: -1 }] as const]),
     ])
   }
 }
 
-const NOTHING = { reply: null, messages: [] }
+const NO_RESULT = { reply: null, messages: [] }
 
-function written(value: string): KeyState['value'] {
+function toRedisValue(value: string): KeyState['value'] {
   if (value === 'list') return { kind: 'foreign', hash: false }
   const whole = /^(0|-?[1-9]\d*)$/.test(value) && Number.isSafeInteger(Number(value))
   return whole ? { kind: 'count', count: Number(value) } : { kind: 'mutex', owner: value }
@@ -266,20 +278,20 @@ function shown(value: NonNullable<KeyState['value']>): string {
   return value.kind === 'mutex' ? value.owner : 'list'
 }
 
-function leasesOf(words: readonly string[], slackMs: number): Readonly<Record<string, unknown>> {
-  const pairs = words.flatMap((id, i) => (i % 2 === 0 ? [[id, words[i + 1]] as const] : []))
-  const left = (rest: string | undefined) => (rest === 'endless' ? rest : rounded(Number(rest), slackMs))
-  return Object.fromEntries(pairs.map(([id, rest]) => [id, left(rest)]))
+function leasesOf(items: readonly string[], slackMs: number): Readonly<Record<string, unknown>> {
+  const pairs = items.flatMap((id, i) => (i % 2 === 0 ? [[id, items[i + 1]] as const] : []))
+  const remaining = (rest: string | undefined) => (rest === 'endless' ? rest : rounded(Number(rest), slackMs))
+  return Object.fromEntries(pairs.map(([id, rest]) => [id, remaining(rest)]))
 }
 
 /** The whole grains, if what is left differs from them by no more than the slack. */
 function rounded(ms: number, slackMs: number): number {
   // A client reads its clock before the server reads its own.
-  const full = Math.ceil((ms - AHEAD_MS) / GRAIN_MS) * GRAIN_MS
+  const full = Math.ceil((ms - CLOCK_LEAD_MS) / TIME_UNIT_MS) * TIME_UNIT_MS
   return full - ms <= slackMs ? full + 0 : ms
 }
 
-function comparable(reply: unknown, slackMs: number): unknown {
+function normalizeReply(reply: unknown, slackMs: number): unknown {
   if (typeof reply !== 'object' || reply === null) return null
   const { ttlMs, ...rest } = { ...(reply as { readonly ttlMs?: number }) }
   return ttlMs === undefined ? rest : { ...rest, ttlMs: rounded(ttlMs, slackMs) }

@@ -3,31 +3,41 @@ import fc from 'fast-check'
 import type { PermitsOperation, ReservationSet } from '../../src/engine/operations.js'
 
 /** Leases and steps of time are multiples of this, so that the time a test takes does not blur what is due. */
-export const GRAIN_MS = 10_000
+export const TIME_UNIT_MS = 10_000
 
 /** The semaphore. */
 export const NAME = 'downloads'
 
 /** Time goes by. */
-interface Passing {
+interface TimeStep {
   readonly op: 'time'
   readonly ms: number
 }
 
 /** One step of a history. */
-export type PermitAct =
+export type PermitAction =
   | PermitsOperation
   | ReservationSet
-  | Passing
+  | TimeStep
   /** The client's clock is so far ahead of the server's from now on. */
   | { readonly op: 'skew'; readonly ms: number }
   /** Another program writes a list or a text in the place of the number. */
-  | { readonly op: 'other.write'; readonly value: (typeof OTHERS)[number] }
+  | { readonly op: 'other.write'; readonly value: (typeof FOREIGN_VALUES)[number] }
   | { readonly op: 'other.delete'; readonly key: 'count' | 'leases' }
 
-const MOST = '9007199254740991'
+const MAX_SAFE = '9007199254740991'
 /** A list, texts that are no numbers, numbers that are written oddly or cannot be counted exactly, and good ones. */
-const OTHERS = ['list', 'somebody', '007', '-0', '9007199254740992', '-3', '2', MOST, `-${MOST}`] as const
+const FOREIGN_VALUES = [
+  'list',
+  'somebody',
+  '007',
+  '-0',
+  '9007199254740992',
+  '-3',
+  '2',
+  MAX_SAFE,
+  `-${MAX_SAFE}`,
+] as const
 
 const IDS = [
   '00000d0a0a0dff00ff2525255d5b5c00',
@@ -45,17 +55,20 @@ const name = fc.constant(NAME)
 const owner = fc.constantFrom(...OWNERS)
 const id = fc.constantFrom(...IDS)
 const leaseMs = fc.oneof(
-  { weight: 12, arbitrary: fc.integer({ min: 1, max: 4 }).map((grains) => grains * GRAIN_MS) },
+  { weight: 12, arbitrary: fc.integer({ min: 1, max: 4 }).map((units) => units * TIME_UNIT_MS) },
   { weight: 1, arbitrary: fc.constant(Number.MAX_SAFE_INTEGER) },
 )
 const total = fc.option(fc.integer({ min: 1, max: 4 }), { nil: undefined, freq: 2 })
 const request = fc.constantFrom('request:1', 'request:2', 'request:3')
 const holds = fc.array(fc.record({ name, owner }), { minLength: 1, maxLength: 3 })
 const ids = fc.uniqueArray(id, { minLength: 1, maxLength: 4 })
-const permits = fc.oneof({ weight: 9, arbitrary: fc.integer({ min: 0, max: 5 }) }, fc.constant(Number(MOST)))
+const permits = fc.oneof(
+  { weight: 9, arbitrary: fc.integer({ min: 0, max: 5 }) },
+  fc.constant(Number(MAX_SAFE)),
+)
 
 /** What the semaphore's own users do, and time. */
-const own: fc.WeightedArbitrary<PermitsOperation | Passing>[] = [
+const userActions: fc.WeightedArbitrary<PermitsOperation | TimeStep>[] = [
   { weight: 12, arbitrary: fc.record({ op: op('permits.acquire'), name, owner, total, leaseMs }) },
   {
     weight: 4,
@@ -64,7 +77,7 @@ const own: fc.WeightedArbitrary<PermitsOperation | Passing>[] = [
       name,
       owner,
       keepMs: fc.constant(0),
-      tombstoneMs: fc.constantFrom(0, 0, 2 * GRAIN_MS),
+      tombstoneMs: fc.constantFrom(0, 0, 2 * TIME_UNIT_MS),
     }),
   },
   { weight: 3, arbitrary: fc.record({ op: op('permits.renew'), ttlMs: leaseMs, holds }) },
@@ -79,27 +92,27 @@ const own: fc.WeightedArbitrary<PermitsOperation | Passing>[] = [
     arbitrary: fc.record({
       op: op('permits.add'),
       name,
-      permits: fc.constantFrom(-2, -1, 1, 3, Number(MOST), -Number(MOST)),
+      permits: fc.constantFrom(-2, -1, 1, 3, Number(MAX_SAFE), -Number(MAX_SAFE)),
       total,
       request,
     }),
   },
   {
     weight: 6,
-    arbitrary: fc.integer({ min: 1, max: 2 }).map((grains) => ({ op: 'time', ms: grains * GRAIN_MS })),
+    arbitrary: fc.integer({ min: 1, max: 2 }).map((units) => ({ op: 'time', ms: units * TIME_UNIT_MS })),
   },
 ]
 
-const others: fc.WeightedArbitrary<PermitAct>[] = [
+const disturbances: fc.WeightedArbitrary<PermitAction>[] = [
   {
     weight: 1,
-    arbitrary: fc.record({ op: op('skew'), ms: fc.constantFrom(-2, 0, 2).map((g) => g * GRAIN_MS) }),
+    arbitrary: fc.record({ op: op('skew'), ms: fc.constantFrom(-2, 0, 2).map((g) => g * TIME_UNIT_MS) }),
   },
   {
     weight: 1,
     arbitrary: fc.record({
       op: op('other.write'),
-      value: fc.constantFrom(...OTHERS),
+      value: fc.constantFrom(...FOREIGN_VALUES),
     }),
   },
   {
@@ -112,11 +125,11 @@ const others: fc.WeightedArbitrary<PermitAct>[] = [
 ]
 
 /** Histories of a semaphore with leases, which other programs and clocks disturb. */
-export const permitHistories = history([...own, ...others])
+export const permitHistories = history([...userActions, ...disturbances])
 
 /** The same without them. */
-export const undisturbedHistories = history(own)
+export const undisturbedHistories = history(userActions)
 
-function history<A>(acts: readonly fc.WeightedArbitrary<A>[]): fc.Arbitrary<A[]> {
-  return fc.array(fc.oneof(...acts), { minLength: 1, maxLength: 30, size: 'max' })
+function history<A>(actions: readonly fc.WeightedArbitrary<A>[]): fc.Arbitrary<A[]> {
+  return fc.array(fc.oneof(...actions), { minLength: 1, maxLength: 30, size: 'max' })
 }

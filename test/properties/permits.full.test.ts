@@ -1,15 +1,15 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import type { Change } from './script-mutation.js'
-import { agree, disagree } from './compare-histories.js'
-import { HALVES } from './seed-halves.js'
-import { onSides } from './harness-fixture.js'
+import type { ScriptMutation } from './script-mutation.js'
+import { expectAgreement, expectDisagreement } from './compare-histories.js'
+import { SEED_HALVES } from './seed-halves.js'
+import { testWithHarness } from './harness-fixture.js'
 import { permitHistories } from './permits-history.js'
-import { PermitModel, PermitSides } from './permits-harness.js'
+import { PermitModel, PermitHarness } from './permits-harness.js'
 
 /** What is broken, and how. */
-const BREAKAGES: readonly (readonly [what: string, change: Change])[] = [
-  ...at('acquire', [
+const MUTANTS: readonly (readonly [what: string, mutation: ScriptMutation])[] = [
+  ...mutantsOf('acquire', [
     ['takes what is not there', `available < requested and`, `available < 0 and`],
     ['takes some of several', `available < requested and`, `available < 1 and`],
     ['ignores the tombstone', `redis.call('exists', KEYS[3]) == 1`, `false`],
@@ -22,7 +22,7 @@ const BREAKAGES: readonly (readonly [what: string, change: Change])[] = [
     ['judges by the clock that is ahead', `local earlierNowMs, laterNowMs`, `local laterNowMs, earlierNowMs`],
     ['tells the wrong wait', `math.max(score - atMs, 0)`, `score`],
   ]),
-  ...at('release', [
+  ...mutantsOf('release', [
     [
       'counts what it did not find',
       `returnPermits(counter, available, removed)`,
@@ -37,17 +37,19 @@ const BREAKAGES: readonly (readonly [what: string, change: Change])[] = [
       `if removed > 0 then available = available or 0`,
     ],
   ]),
-  ...at('release-by-ids', [
+  ...mutantsOf('release-by-ids', [
     ['gives some where all are asked for', `and ARGV[4] == '1'`, `and ARGV[4] == '2'`],
     ['gives what has expired', `if score and tonumber(score) > earlierNowMs then`, `if score then`],
   ]),
-  ...at('renew', [
+  ...mutantsOf('renew', [
     ['brings an expiry forward', `elseif tonumber(score) < expiresAtMs then`, `else`],
     ['renews what has expired', `or tonumber(score) <= earlierNowMs then`, `then`],
     ['renews a part', `if results[i] == 1 and #zaddArgs > 0 then`, `if #zaddArgs > 0 then`],
   ]),
-  ...at('count', [['counts the expired as taken', `'(' .. string.format('%.0f', earlierNowMs)`, `'-inf'`]]),
-  ...at('set', [
+  ...mutantsOf('count', [
+    ['counts the expired as taken', `'(' .. string.format('%.0f', earlierNowMs)`, `'-inf'`],
+  ]),
+  ...mutantsOf('set', [
     ['forgets those that are out', `- redis.call('zcard', KEYS[2])`, `+ 0`],
     ['is applied twice', `if redis.call('exists', request) == 1 then`, `if false then`],
     ['leaves no note where nothing changes', `redis.call('set', request, 'set', 'px', ARGV[4])`, ``],
@@ -57,7 +59,7 @@ const BREAKAGES: readonly (readonly [what: string, change: Change])[] = [
       `newAvailable = newAvailable - available`,
     ],
   ]),
-  ...at('try-set', [
+  ...mutantsOf('try-set', [
     ['answers a copy differently', `if record then`, `if false then`],
     [
       'leaves no note of a refusal',
@@ -65,7 +67,7 @@ const BREAKAGES: readonly (readonly [what: string, change: Change])[] = [
       ``,
     ],
   ]),
-  ...at('add', [
+  ...mutantsOf('add', [
     ['is applied twice', `if record then`, `if false then`],
     ['counts beyond what is exact', `sum < -MAX_SAFE_INTEGER or sum + heldCount > MAX_SAFE_INTEGER`, `false`],
     [
@@ -75,27 +77,30 @@ const BREAKAGES: readonly (readonly [what: string, change: Change])[] = [
     ],
     ['leaves no note of a refusal', `redis.call('set', request, 'overflow', 'px', ARGV[5])`, ``],
   ]),
-  ...at('update', [
+  ...mutantsOf('update', [
     ['finds what has expired', `or tonumber(score) <= earlierNowMs`, ``],
     ['is applied twice', `if redis.call('exists', request) == 1 then`, `if false then`],
   ]),
-  ...at('count', [
+  ...mutantsOf('count', [
     ['takes any digits for a number', `value and parseInteger(value)`, `value and (tonumber(value) or nil)`],
   ]),
-  ...at('ttl', [['finds what has expired', `score <= earlierNowMs`, `score == 0`]]),
+  ...mutantsOf('ttl', [['finds what has expired', `score <= earlierNowMs`, `score == 0`]]),
 ]
 
 describe('the scripts of permits', () => {
-  const compared = onSides(() => PermitSides.open())
+  const harnessTest = testWithHarness(() => PermitHarness.open())
 
-  compared.for(HALVES)(
+  harnessTest.for(SEED_HALVES)(
     'do what the model says: replies, keys, times and messages, after every step: %s',
-    ([, seed], { sides }) =>
-      agree(permitHistories, (history) => sides.send(history), { numRuns: 250, ...seed }),
+    ([, seed], { harness }) =>
+      expectAgreement(permitHistories, (history) => harness.send(history), { numRuns: 250, ...seed }),
   )
 
-  compared.for(BREAKAGES)('are found out when broken: %s', ([, change], { sides }) =>
-    disagree(permitHistories, (history) => sides.send(history, change), { numRuns: 1_000, seed: 42 }),
+  harnessTest.for(MUTANTS)('are found out when broken: %s', ([, mutation], { harness }) =>
+    expectDisagreement(permitHistories, (history) => harness.send(history, mutation), {
+      numRuns: 1_000,
+      seed: 42,
+    }),
   )
 })
 
@@ -117,7 +122,7 @@ test('many steps of time cross an expiry', () => {
 })
 
 test('all the permits there are: what is available and what is out make the total, whatever happens to each', () => {
-  const kept = fc.property(permitHistories, (history) => {
+  const property = fc.property(permitHistories, (history) => {
     const model = new PermitModel()
     const total = () => {
       const { value, permits } = model.state
@@ -131,9 +136,12 @@ test('all the permits there are: what is available and what is out make the tota
       if (exact && !/set|add|other/.test(act.op)) expect(total(), JSON.stringify(act)).toBe(before)
     }
   })
-  fc.assert(kept, { numRuns: 1_000 })
+  fc.assert(property, { numRuns: 1_000 })
 })
 
-function at(script: string, ways: readonly (readonly [string, string, string])[]): [string, Change][] {
-  return ways.map(([what, from, to]) => [`${script} ${what}`, { script: `permits/${script}`, from, to }])
+function mutantsOf(
+  script: string,
+  mutants: readonly (readonly [string, string, string])[],
+): [string, ScriptMutation][] {
+  return mutants.map(([what, from, to]) => [`${script} ${what}`, { script: `permits/${script}`, from, to }])
 }

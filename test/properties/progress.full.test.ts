@@ -8,16 +8,16 @@ import { startRedis } from '../support/server.js'
 
 const NAMES = ['locks:0', 'locks:1', 'locks:2', 'locks:3'] as const
 /** Of those who may wait for each other. */
-const PATIENCE_MS = 200
+const UNSAFE_WAIT_MS = 200
 /** Far more than any plan needs; whoever is not done by then waits for himself. */
-const GIVE_UP_MS = 600_000
-const GIVE_UP_REAL_MS = 60_000
-const ALL_TRIALS_MS = 120_000
+const SIMULATED_TIMEOUT_MS = 600_000
+const REAL_TIMEOUT_MS = 60_000
+const TEST_TIMEOUT_MS = 120_000
 
 /** What a caller does: takes some locks, does more inside, or several things at once. */
 type Step =
   | { readonly take: readonly number[]; readonly inside: readonly Step[] }
-  | { readonly together: readonly (readonly Step[])[] }
+  | { readonly parallel: readonly (readonly Step[])[] }
   | { readonly pauseMs: number }
 
 const { plans } = fc.letrec<{ plans: readonly Step[]; step: Step }>((tie) => ({
@@ -33,7 +33,7 @@ const { plans } = fc.letrec<{ plans: readonly Step[]; step: Step }>((tie) => ({
       take: fc.uniqueArray(fc.nat({ max: NAMES.length - 1 }), { minLength: 2, maxLength: 4 }),
       inside: tie('plans'),
     }),
-    fc.record({ together: fc.array(tie('plans'), { minLength: 2, maxLength: 3 }) }),
+    fc.record({ parallel: fc.array(tie('plans'), { minLength: 2, maxLength: 3 }) }),
   ),
 }))
 
@@ -60,7 +60,7 @@ class Trial {
     for (const step of steps) {
       if ('pauseMs' in step) await this.#pause(step.pauseMs)
       else if ('take' in step) await this.#take(step, caller, held)
-      else await Promise.all(step.together.map((part) => this.#all(part, caller, held)))
+      else await Promise.all(step.parallel.map((branch) => this.#all(branch, caller, held)))
     }
   }
 
@@ -72,33 +72,33 @@ class Trial {
     const lock = this.#lock(caller, take)
     const work = async (): Promise<void> => {
       this.taken += 1
-      for (const place of take) this.#enter(place, caller)
+      for (const index of take) this.#enter(index, caller)
       await this.#all(inside, caller, [...held, ...take])
-      for (const place of take) this.#leave(place, caller)
+      for (const index of take) this.#leave(index, caller)
     }
     // Who waits without end for what is not behind all that he has may wait for one who waits for him: that is no
     // lock's fault. Whoever holds nothing may want anything, in any order.
-    const safe = Math.min(...take) > Math.max(-1, ...held)
-    if (safe) await lock.using(work)
-    else await lock.tryUsing({ waitTime: PATIENCE_MS }, work)
+    const isOrdered = Math.min(...take) > Math.max(-1, ...held)
+    if (isOrdered) await lock.using(work)
+    else await lock.tryUsing({ waitTime: UNSAFE_WAIT_MS }, work)
   }
 
   #lock(caller: number, take: readonly number[]): ExclusiveLock {
     const holdfast = this.#holdfasts[caller % this.#holdfasts.length]
     if (holdfast === undefined) throw new Error('there is no Holdfast')
-    const locks = take.map((place) => holdfast.lock(this.#prefix + String(NAMES[place])))
+    const locks = take.map((index) => holdfast.lock(this.#prefix + String(NAMES[index])))
     const [only] = locks
     return only !== undefined && locks.length === 1 ? only : holdfast.multiLock(locks)
   }
 
-  #enter(place: number, caller: number): void {
-    const inside = this.#inside[place] ?? new Map<number, number>()
+  #enter(index: number, caller: number): void {
+    const inside = this.#inside[index] ?? new Map<number, number>()
     inside.set(caller, (inside.get(caller) ?? 0) + 1)
-    expect([...inside.keys()], `who is inside of ${String(NAMES[place])}`).toEqual([caller])
+    expect([...inside.keys()], `who is inside of ${String(NAMES[index])}`).toEqual([caller])
   }
 
-  #leave(place: number, caller: number): void {
-    const inside = this.#inside[place]
+  #leave(index: number, caller: number): void {
+    const inside = this.#inside[index]
     const count = (inside?.get(caller) ?? 1) - 1
     if (count === 0) inside?.delete(caller)
     else inside?.set(caller, count)
@@ -119,7 +119,7 @@ test('on the memory engine', async () => {
         state.open = false
       }
       running.then(ended, ended)
-      while (state.open && clock.now() < GIVE_UP_MS) await clock.advance(10)
+      while (state.open && clock.now() < SIMULATED_TIMEOUT_MS) await clock.advance(10)
       if (state.open) throw new Error('somebody never gets through')
       await running
       taken += trial.taken
@@ -149,7 +149,7 @@ test(
     const running = trials.map(async (callers, i) => {
       const trial = new Trial(holdfasts, sleep, `trial:${i}:`)
       const late = new AbortController()
-      const limit = sleep(GIVE_UP_REAL_MS, 'late', { signal: late.signal }).catch(() => 'over')
+      const limit = sleep(REAL_TIMEOUT_MS, 'late', { signal: late.signal }).catch(() => 'over')
       const end = await Promise.race([trial.run(callers), limit])
       late.abort()
       expect(end, JSON.stringify(callers)).toBeUndefined()
@@ -159,5 +159,5 @@ test(
     for (const holdfast of holdfasts) await holdfast.close({ drain: 0 })
     for (const client of clients) client.disconnect()
   },
-  ALL_TRIALS_MS,
+  TEST_TIMEOUT_MS,
 )

@@ -1,14 +1,14 @@
 import { describe } from 'vitest'
-import type { Change } from './script-mutation.js'
-import { disagree } from './compare-histories.js'
-import { onSides } from './harness-fixture.js'
+import type { ScriptMutation } from './script-mutation.js'
+import { expectDisagreement } from './compare-histories.js'
+import { testWithHarness } from './harness-fixture.js'
 import { READ_WRITE as view, readWriteHistories } from './read-write-history.js'
-import { Sides } from './redis-harness.js'
+import { RedisHarness } from './redis-harness.js'
 
 /** What is broken, in which script, and how: these words in place of those. */
-type Breakage = readonly [what: string, script: string, from: string, to: string]
+type Mutant = readonly [what: string, script: string, from: string, to: string]
 
-const BREAKAGES: readonly Breakage[] = [
+const MUTANTS: readonly Mutant[] = [
   ['acquire ignores the tombstone', 'read/acquire', `redis.call('exists', KEYS[2]) == 1`, `false`],
   ['acquire lets readers in beside a writer', 'read/acquire', `mode ~= 'read' and`, `false and`],
   [
@@ -81,11 +81,11 @@ const BREAKAGES: readonly Breakage[] = [
 ]
 
 describe('a script of the read/write lock that is broken on purpose is found', () => {
-  const test = onSides(() => Sides.open())
+  const test = testWithHarness(() => RedisHarness.open())
 
-  test.for(BREAKAGES)('%s', ([, script, from, to], { sides }) => {
-    const change: Change = { script, from, to }
-    return disagree(readWriteHistories, (history) => sides.send(history, { change, view }), {
+  test.for(MUTANTS)('%s', ([, script, from, to], { harness }) => {
+    const mutation: ScriptMutation = { script, from, to }
+    return expectDisagreement(readWriteHistories, (history) => harness.send(history, { mutation, view }), {
       numRuns: 1_000,
       seed: 42,
     })

@@ -1,8 +1,8 @@
 /** Random histories of read/write locks, and how the model's state of one is written down as keys and messages. */
 import fc from 'fast-check'
 import type { Operation } from '../../src/engine/operations.js'
-import { GRAIN_MS, IN_TRANSACTION, NAMES, type Act, type Foreign } from './history.js'
-import { written, type Entry, type View } from './redis-harness.js'
+import { TIME_UNIT_MS, TRANSACTION_OWNER, NAMES, type Action, type ForeignValue } from './history.js'
+import { toRedisValue, type KeyEntry, type StateView } from './redis-harness.js'
 
 const CLIENT = '9b1deb4d-3b7d-4bad-9bdd-2b0d7b3dcb6d'
 const OWNERS = [`${CLIENT}:1`, `${CLIENT}:2`, `${CLIENT}:3`, '1c6e9b0a-0d7c-4f55-8a56-0f6c1f1f2f3f:57']
@@ -11,7 +11,7 @@ const name = fc.oneof(
   { weight: 4, arbitrary: fc.constant(NAMES[0]) },
   { weight: 1, arbitrary: fc.constant(NAMES[1]) },
 )
-const ttlMs = fc.integer({ min: 1, max: 5 }).map((grains) => grains * GRAIN_MS)
+const ttlMs = fc.integer({ min: 1, max: 5 }).map((units) => units * TIME_UNIT_MS)
 const ttlMsOrZero = fc.oneof({ weight: 3, arbitrary: fc.constant(0) }, { weight: 1, arbitrary: ttlMs })
 const count = fc.oneof(
   { weight: 4, arbitrary: fc.constant(1) },
@@ -22,15 +22,15 @@ const owner = fc.oneof(
 )
 const writer = fc.oneof({ weight: 2, arbitrary: fc.constant('') }, { weight: 1, arbitrary: owner })
 const holds = fc.array(fc.record({ name, owner }), { minLength: 1, maxLength: 3 })
-const lower = fc.integer({ min: 1, max: 3 })
+const lowerCount = fc.integer({ min: 1, max: 3 })
 
 /** Also who is seen of those that have left the rest of a minimum hold. */
-const seen = fc.array(
+const observedOwners = fc.array(
   fc.oneof(
     { weight: 6, arbitrary: owner },
     { weight: 1, arbitrary: owner.map((each) => `${each}:0`) },
     { weight: 1, arbitrary: owner.map((each) => `${each}:00`) },
-    { weight: 1, arbitrary: fc.constant(IN_TRANSACTION) },
+    { weight: 1, arbitrary: fc.constant(TRANSACTION_OWNER) },
   ),
   { minLength: 1, maxLength: 3 },
 )
@@ -39,31 +39,31 @@ function op<const O extends string>(word: O): fc.Arbitrary<O> {
   return fc.constant(word)
 }
 
-function side(word: 'read' | 'write'): fc.WeightedArbitrary<Operation>[] {
-  const ending = { name, owner, keepMs: ttlMsOrZero, tombstoneMs: ttlMsOrZero }
+function sideActions(word: 'read' | 'write'): fc.WeightedArbitrary<Operation>[] {
+  const releaseFields = { name, owner, keepMs: ttlMsOrZero, tombstoneMs: ttlMsOrZero }
   return [
-    { weight: 2, arbitrary: fc.record({ op: op(`${word}.leave`), name, owner, count: lower }) },
-    { weight: 4, arbitrary: fc.record({ op: op(`${word}.release`), ...ending }) },
+    { weight: 2, arbitrary: fc.record({ op: op(`${word}.leave`), name, owner, count: lowerCount }) },
+    { weight: 4, arbitrary: fc.record({ op: op(`${word}.release`), ...releaseFields }) },
     { weight: 2, arbitrary: fc.record({ op: op(`${word}.renew`), ttlMs, holds }) },
     { weight: 1, arbitrary: fc.record({ op: op(`${word}.inspect`), name }) },
-    { weight: 1, arbitrary: fc.record({ op: op(`${word}.force`), name, owners: seen }) },
+    { weight: 1, arbitrary: fc.record({ op: op(`${word}.force`), name, owners: observedOwners }) },
   ]
 }
 
 /** What a plain lock of the same name does, by mistake. Its owners are others, since each lease has its own. */
-function plain(): fc.WeightedArbitrary<Operation>[] {
-  const one = fc.constantFrom(`${CLIENT}:4`, `${CLIENT}:5`)
-  const ending = { name, owner: one, keepMs: ttlMsOrZero, tombstoneMs: ttlMsOrZero }
-  const them = fc.array(fc.record({ name, owner: one }), { minLength: 1, maxLength: 2 })
-  const owners = fc.array(one, { minLength: 1, maxLength: 2 })
+function plainLockActions(): fc.WeightedArbitrary<Operation>[] {
+  const plainOwner = fc.constantFrom(`${CLIENT}:4`, `${CLIENT}:5`)
+  const releaseFields = { name, owner: plainOwner, keepMs: ttlMsOrZero, tombstoneMs: ttlMsOrZero }
+  const plainHolds = fc.array(fc.record({ name, owner: plainOwner }), { minLength: 1, maxLength: 2 })
+  const owners = fc.array(plainOwner, { minLength: 1, maxLength: 2 })
   return [
     {
       weight: 9,
-      arbitrary: fc.record({ op: op('lock.acquire'), name, owner: one, count, leaseMs: ttlMs }),
+      arbitrary: fc.record({ op: op('lock.acquire'), name, owner: plainOwner, count, leaseMs: ttlMs }),
     },
-    { weight: 1, arbitrary: fc.record({ op: op('lock.leave'), name, owner: one, count: lower }) },
-    { weight: 5, arbitrary: fc.record({ op: op('lock.release'), ...ending }) },
-    { weight: 1, arbitrary: fc.record({ op: op('lock.renew'), ttlMs, holds: them }) },
+    { weight: 1, arbitrary: fc.record({ op: op('lock.leave'), name, owner: plainOwner, count: lowerCount }) },
+    { weight: 5, arbitrary: fc.record({ op: op('lock.release'), ...releaseFields }) },
+    { weight: 1, arbitrary: fc.record({ op: op('lock.renew'), ttlMs, holds: plainHolds }) },
     { weight: 2, arbitrary: fc.record({ op: op('lock.inspect'), name }) },
     { weight: 2, arbitrary: fc.record({ op: op('lock.force'), name, owners }) },
   ]
@@ -84,17 +84,17 @@ const acquires: fc.WeightedArbitrary<Operation>[] = [
   },
 ]
 
-const others: fc.WeightedArbitrary<Act>[] = [
+const externalActions: fc.WeightedArbitrary<Action>[] = [
   {
     weight: 5,
-    arbitrary: fc.integer({ min: 1, max: 2 }).map((grains) => ({ op: 'time', ms: grains * GRAIN_MS })),
+    arbitrary: fc.integer({ min: 1, max: 2 }).map((units) => ({ op: 'time', ms: units * TIME_UNIT_MS })),
   },
   {
     weight: 1,
     arbitrary: fc.record({
       op: op('other.write'),
       name,
-      value: fc.constantFrom<Foreign>('list', 'hash', 'string', 'transaction', 'transaction'),
+      value: fc.constantFrom<ForeignValue>('list', 'hash', 'string', 'transaction', 'transaction'),
       ttlMs: ttlMsOrZero,
     }),
   },
@@ -102,19 +102,25 @@ const others: fc.WeightedArbitrary<Act>[] = [
 ]
 
 /** Histories of read/write locks. */
-export const readWriteHistories: fc.Arbitrary<Act[]> = fc.array(
-  fc.oneof(...acquires, ...side('read'), ...side('write'), ...others),
+export const readWriteHistories: fc.Arbitrary<Action[]> = fc.array(
+  fc.oneof(...acquires, ...sideActions('read'), ...sideActions('write'), ...externalActions),
   { minLength: 1, maxLength: 35, size: 'max' },
 )
 
 /** Histories in which both kinds of lock are taken for one name, by mistake. */
-export const readWriteAndLockHistories: fc.Arbitrary<Act[]> = fc.array(
-  fc.oneof(...acquires, ...side('read'), ...side('write'), ...plain(), ...others),
+export const readWriteAndLockHistories: fc.Arbitrary<Action[]> = fc.array(
+  fc.oneof(
+    ...acquires,
+    ...sideActions('read'),
+    ...sideActions('write'),
+    ...plainLockActions(),
+    ...externalActions,
+  ),
   { minLength: 1, maxLength: 35, size: 'max' },
 )
 
 /** Keys and messages of read/write locks. */
-export const READ_WRITE: View = {
+export const READ_WRITE: StateView = {
   names: NAMES,
   topics: (each) => [
     [{ family: 'lock', name: each }, () => `redisson_lock__channel:{${each}} 0`],
@@ -125,15 +131,17 @@ export const READ_WRITE: View = {
     ],
   ],
   entries: (each, { value, expiresAtMs, tombstones, holds = new Map<string, number>() }, nowMs) => {
-    const key = (whole: string, endMs: number): readonly [string, Entry] => [
-      whole,
+    const key = (keyName: string, endMs: number): readonly [string, KeyEntry] => [
+      keyName,
       { type: 'string', value: '1', ttlMs: endMs - nowMs },
     ]
-    const beside = [
+    const auxiliaryKeys = [
       ...[...tombstones].map(([dead, endMs]) => key(`redisson_unlock_latch:{${each}}:${dead}`, endMs)),
       ...[...holds].map(([hold, endMs]) => key(`{${each}}:${hold}`, endMs)),
     ]
     const ttl = expiresAtMs === Infinity ? -1 : expiresAtMs - nowMs
-    return value === undefined ? beside : [...beside, [each, { ...written(value), ttlMs: ttl }] as const]
+    return value === undefined
+      ? auxiliaryKeys
+      : [...auxiliaryKeys, [each, { ...toRedisValue(value), ttlMs: ttl }] as const]
   },
 }

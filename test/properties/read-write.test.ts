@@ -1,26 +1,33 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { agree } from './compare-histories.js'
-import { HALVES } from './seed-halves.js'
-import { onSides } from './harness-fixture.js'
+import { expectAgreement } from './compare-histories.js'
+import { SEED_HALVES } from './seed-halves.js'
+import { testWithHarness } from './harness-fixture.js'
 import { READ_WRITE as view, readWriteAndLockHistories, readWriteHistories } from './read-write-history.js'
-import { Model, Sides } from './redis-harness.js'
+import { Model, RedisHarness } from './redis-harness.js'
 
 describe('the scripts of the read/write lock', () => {
-  const compared = onSides(() => Sides.open())
+  const harnessTest = testWithHarness(() => RedisHarness.open())
 
-  compared.for(HALVES)(
+  harnessTest.for(SEED_HALVES)(
     'do what the model says: replies, keys, TTLs and messages, after every step: %s',
-    ([, seed], { sides }) =>
-      agree(readWriteHistories, (history) => sides.send(history, { view }), { numRuns: 300, ...seed }),
+    ([, seed], { harness }) =>
+      expectAgreement(readWriteHistories, (history) => harness.send(history, { view }), {
+        numRuns: 300,
+        ...seed,
+      }),
   )
 
-  compared('also where operations share commands', ({ sides }) =>
-    agree(readWriteHistories, (history) => sides.send(history, { view, together: true }), { numRuns: 300 }),
+  harnessTest('also where operations share commands', ({ harness }) =>
+    expectAgreement(readWriteHistories, (history) => harness.send(history, { view, batched: true }), {
+      numRuns: 300,
+    }),
   )
 
-  compared('and those of the lock, where both are taken for one name', ({ sides }) =>
-    agree(readWriteAndLockHistories, (history) => sides.send(history, { view }), { numRuns: 400 }),
+  harnessTest('and those of the lock, where both are taken for one name', ({ harness }) =>
+    expectAgreement(readWriteAndLockHistories, (history) => harness.send(history, { view }), {
+      numRuns: 400,
+    }),
   )
 })
 

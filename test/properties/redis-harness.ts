@@ -8,22 +8,30 @@ import type { KeyState, Reservation } from '../../src/engine/model/state.js'
 import type { Operation, Replies } from '../../src/engine/operations.js'
 import { RedisEngine } from '../../src/stores/redis/engine.js'
 import { findCompareAndDelete } from '../support/native-commands.js'
-import type { Change } from './script-mutation.js'
-import { GRAIN_MS, IN_TRANSACTION, isToken, NAMES, type Act, type Foreign } from './history.js'
-import { asReply, compare, nextTurn, PASS, ScriptServer, type Looked, type Outcome } from './script-server.js'
+import type { ScriptMutation } from './script-mutation.js'
+import { TIME_UNIT_MS, TRANSACTION_OWNER, isToken, NAMES, type Action, type ForeignValue } from './history.js'
+import {
+  errorAsReply,
+  compare,
+  nextTick,
+  ADVANCE_TIME_SCRIPT,
+  ScriptServer,
+  type KeySnapshot,
+  type StepOutcome,
+} from './script-server.js'
 
 /** A key as both sides write it down; a TTL of -1: none. */
-export interface Entry {
+export interface KeyEntry {
   readonly type: string
   readonly value: unknown
   readonly ttlMs: number
 }
 
 /** All keys by name. */
-export type Keys = Record<string, Entry>
+export type Keys = Record<string, KeyEntry>
 
 /** How the model's state of one family is written down as keys and messages. */
-export interface View {
+export interface StateView {
   /** The names that the histories are about. */
   readonly names: readonly string[]
   /** What the model tells on a topic, and the channel and payload that this is on the wire. */
@@ -31,7 +39,7 @@ export interface View {
     name: string,
   ) => readonly (readonly [Topic, (hint: WakeHint, payload?: string) => string | readonly string[]])[]
   /** The keys of a state. */
-  readonly entries: (name: string, state: KeyState, nowMs: number) => (readonly [string, Entry])[]
+  readonly entries: (name: string, state: KeyState, nowMs: number) => (readonly [string, KeyEntry])[]
   /** A reply, where more of it than `ttlMs` is time. */
   readonly reply?: (reply: unknown) => unknown
 }
@@ -39,38 +47,38 @@ export interface View {
 /** How far a TTL may be behind, besides the time that the test itself took. */
 const SLACK_MS = 1_000
 
-const FOREIGN: Record<Foreign, (redis: Redis, name: string) => Promise<unknown>> = {
+const FOREIGN_WRITERS: Record<ForeignValue, (redis: Redis, name: string) => Promise<unknown>> = {
   list: (redis, name) => redis.rpush(name, 'theirs'),
   hash: (redis, name) => redis.hset(name, 'colour', 'red'),
   string: (redis, name) => redis.set(name, 'somebody'),
-  transaction: (redis, name) => redis.hset(name, 'mode', 'write', IN_TRANSACTION, '1'),
+  transaction: (redis, name) => redis.hset(name, 'mode', 'write', TRANSACTION_OWNER, '1'),
 }
 
 /** How a history is run. */
-export interface Terms {
+export interface RunOptions {
   /** What is broken on purpose. */
-  readonly change?: Change | undefined
-  readonly view?: View
+  readonly mutation?: ScriptMutation | undefined
+  readonly view?: StateView
   /** Operations that follow on each other are all asked for in one turn of the event loop. */
-  readonly together?: boolean
+  readonly batched?: boolean
 }
 
 /** What one side came to by a step. */
-interface Seen {
+interface StepResult {
   readonly replies: readonly unknown[]
   readonly keys: Keys
   readonly messages: readonly string[]
 }
 
 /** A step that the server is still busy with, and what it should come to. */
-interface Step {
-  readonly acts: readonly Act[]
-  readonly outcome: Promise<Outcome<Looked>>
-  readonly expected: Seen
+interface PendingStep {
+  readonly actions: readonly Action[]
+  readonly outcome: Promise<StepOutcome<KeySnapshot>>
+  readonly expected: StepResult
 }
 
 /** The scripts (or what a test made of them) on a server, and the model beside it. */
-export class Sides implements AsyncDisposable {
+export class RedisHarness implements AsyncDisposable {
   readonly #server: ScriptServer
   /** The server has commands of its own for what some scripts do. */
   readonly #native: boolean
@@ -80,36 +88,37 @@ export class Sides implements AsyncDisposable {
     this.#native = native
   }
 
-  static async open(): Promise<Sides> {
+  static async open(): Promise<RedisHarness> {
     const server = await ScriptServer.open()
-    const native = (await findCompareAndDelete((...words) => server.redis.call(...words))) !== undefined
-    return new Sides(server, native)
+    const native = (await findCompareAndDelete((...args) => server.redis.call(...args))) !== undefined
+    return new RedisHarness(server, native)
   }
 
   /** Sends a history to both sides; what it gives throws at the first step after which they disagree. */
-  async send(history: readonly Act[], terms: Terms = {}): Promise<() => Promise<void>> {
-    const port = await this.#server.begin(terms.change)
+  async send(history: readonly Action[], options: RunOptions = {}): Promise<() => Promise<void>> {
+    const adapter = await this.#server.begin(options.mutation)
     // Steps are pipelined, so a renewal of several names must not wait for the probe of the topology.
-    const engine = new RedisEngine(port, { clock: systemClock, subscriber: undefined, batching: 'on' })
+    const engine = new RedisEngine(adapter, { clock: systemClock, subscriber: undefined, batching: 'on' })
     const startMs = performance.now()
-    const steps = await this.#sendAll(history, engine, terms)
-    return () => this.#judge(steps, startMs)
+    const steps = await this.#sendAll(history, engine, options)
+    return () => this.#check(steps, startMs)
   }
 
-  async #judge(steps: readonly Step[], startMs: number): Promise<void> {
-    for (const [i, { acts, outcome, expected }] of steps.entries()) {
-      const { replies, looked, messages } = await outcome
+  async #check(steps: readonly PendingStep[], startMs: number): Promise<void> {
+    for (const [i, { actions, outcome, expected }] of steps.entries()) {
+      const { replies, snapshot, messages } = await outcome
       const slackMs = SLACK_MS + performance.now() - startMs
-      const told = expected.messages
+      const expectedMessages = expected.messages
       // By commands, the message goes out with the attempt to end a hold, and so also with one that ends none.
-      const mayHint = this.#native && acts.some(({ op }) => op === 'mutex.release' || op === 'mutex.force')
-      const heard = mayHint && messages.length === told.length + 1 ? messages.slice(1) : messages
-      const found: Seen = {
-        replies: replies.map((reply) => comparable(reply, slackMs)),
-        keys: keysOf(looked, slackMs),
-        messages: heard,
+      const mayHint = this.#native && actions.some(({ op }) => op === 'mutex.release' || op === 'mutex.force')
+      const received =
+        mayHint && messages.length === expectedMessages.length + 1 ? messages.slice(1) : messages
+      const found: StepResult = {
+        replies: replies.map((reply) => normalizeReply(reply, slackMs)),
+        keys: keysOf(snapshot, slackMs),
+        messages: received,
       }
-      compare(found, expected, { number: i + 1, acts })
+      compare(found, expected, { number: i + 1, actions })
     }
   }
 
@@ -119,35 +128,35 @@ export class Sides implements AsyncDisposable {
 
   /** Sends all steps, each with a look behind it, and has the model do the same meanwhile. */
   async #sendAll(
-    history: readonly Act[],
+    history: readonly Action[],
     engine: RedisEngine,
-    { view = LOCKS, together = false }: Terms,
-  ): Promise<readonly Step[]> {
+    { view = LOCKS, batched = false }: RunOptions,
+  ): Promise<readonly PendingStep[]> {
     const model = new Model(view)
-    const steps: Step[] = []
-    for (const acts of together ? turnsOf(history) : history.map((act) => [act])) {
-      const replies = Promise.all(acts.map((act) => this.#act(engine, act).catch(asReply)))
+    const steps: PendingStep[] = []
+    for (const actions of batched ? batchesOf(history) : history.map((act) => [act])) {
+      const replies = Promise.all(actions.map((act) => this.#act(engine, act).catch(errorAsReply)))
       // What cannot be done by a shared command, or by one of the server's own, is sent once more.
-      if (together || this.#native) await replies
+      if (batched || this.#native) await replies
       const outcome = this.#server.after(replies)
-      const wanted: unknown[] = []
-      for (const act of acts) wanted.push(comparable(await model.act(act), 0))
-      await nextTurn()
-      const expected = { replies: wanted, keys: model.keys(), messages: model.takeMessages() }
-      steps.push({ acts, outcome, expected })
+      const expectedReplies: unknown[] = []
+      for (const act of actions) expectedReplies.push(normalizeReply(await model.act(act), 0))
+      await nextTick()
+      const expected = { replies: expectedReplies, keys: model.keys(), messages: model.takeMessages() }
+      steps.push({ actions, outcome, expected })
     }
     return steps
   }
 
-  #act(engine: RedisEngine, act: Act): Promise<unknown> {
+  #act(engine: RedisEngine, act: Action): Promise<unknown> {
     const { redis } = this.#server
     switch (act.op) {
       case 'time':
-        return redis.eval(PASS, 0, act.ms)
+        return redis.eval(ADVANCE_TIME_SCRIPT, 0, act.ms)
       case 'other.write':
         return Promise.all([
           redis.del(act.name),
-          FOREIGN[act.value](redis, act.name),
+          FOREIGN_WRITERS[act.value](redis, act.name),
           ...(act.ttlMs > 0 ? [redis.pexpire(act.name, act.ttlMs)] : []),
         ]).then(() => null)
       case 'other.delete':
@@ -160,25 +169,25 @@ export class Sides implements AsyncDisposable {
   }
 }
 
-function keysOf(looked: Looked, slackMs: number): Keys {
-  const keys = looked.map(([key, ttlMs, value, type]) => {
-    const entry: Entry = { type, value: valueOf(type, value), ttlMs: rounded(ttlMs, slackMs) }
+function keysOf(snapshot: KeySnapshot, slackMs: number): Keys {
+  const keys = snapshot.map(([key, ttlMs, value, type]) => {
+    const entry: KeyEntry = { type, value: decodeValue(type, value), ttlMs: rounded(ttlMs, slackMs) }
     return [key, entry] as const
   })
   return Object.fromEntries(keys)
 }
 
 /** What locks are asked for, up to the next thing that happens to them. */
-function turnsOf(history: readonly Act[]): readonly (readonly Act[])[] {
-  const turns: Act[][] = []
-  let open: Act[] | undefined
+function batchesOf(history: readonly Action[]): readonly (readonly Action[])[] {
+  const batches: Action[][] = []
+  let open: Action[] | undefined
   for (const act of history) {
-    const happens = act.op === 'time' || act.op.startsWith('other.')
-    if (open === undefined || happens) turns.push((open = []))
+    const isExternal = act.op === 'time' || act.op.startsWith('other.')
+    if (open === undefined || isExternal) batches.push((open = []))
     open.push(act)
-    if (happens) open = undefined
+    if (isExternal) open = undefined
   }
-  return turns
+  return batches
 }
 
 /** The model with a clock of its own. */
@@ -187,20 +196,22 @@ export class Model {
   readonly clock = new ManualClock(0)
   readonly #store = new MemoryStore(this.clock)
   readonly #engine = new MemoryEngine(this.#store)
-  readonly #view: View
+  readonly #view: StateView
   #messages: string[] = []
 
-  constructor(view: View = LOCKS) {
+  constructor(view: StateView = LOCKS) {
     this.#view = view
     for (const [topic, message] of view.names.flatMap((name) => view.topics(name))) {
       const { family, name, owner } = topic
       // Who has a channel of its own hears the common one, too.
-      for (const heard of owner === undefined ? [topic] : [topic, { family, name }])
-        this.#store.listen(heard, (hint, payload) => this.#messages.push(...[message(hint, payload)].flat()))
+      for (const received of owner === undefined ? [topic] : [topic, { family, name }])
+        this.#store.listen(received, (hint, payload) =>
+          this.#messages.push(...[message(hint, payload)].flat()),
+        )
     }
   }
 
-  async act(act: Act): Promise<unknown> {
+  async act(act: Action): Promise<unknown> {
     switch (act.op) {
       case 'time':
         this.clock.block(act.ms)
@@ -240,13 +251,13 @@ export class Model {
     return ttlMs === 0 ? Infinity : this.clock.now() + ttlMs
   }
 
-  #write(name: string, change: Partial<KeyState>): void {
-    this.#store.write(name, { ...this.#store.read(name), ...change })
+  #write(name: string, mutation: Partial<KeyState>): void {
+    this.#store.write(name, { ...this.#store.read(name), ...mutation })
   }
 }
 
 /** Re-entrant locks and mutexes. */
-export const LOCKS: View = {
+export const LOCKS: StateView = {
   names: NAMES,
   topics: (name) => [
     [{ family: 'lock', name }, () => `redisson_lock__channel:{${name}} 0`],
@@ -258,12 +269,12 @@ export const LOCKS: View = {
       const prefix = isToken(owner) ? 'holdfast_mutex_tombstone' : 'redisson_unlock_latch'
       return [`${prefix}:{${name}}:${owner}`, { type: 'string', value: '1', ttlMs: endMs - nowMs }] as const
     })
-    return value === undefined ? entries : [...entries, [name, { ...written(value), ttlMs }] as const]
+    return value === undefined ? entries : [...entries, [name, { ...toRedisValue(value), ttlMs }] as const]
   },
 }
 
 /** Fenced locks: the tokens lie beside them, and have no TTL. */
-export const TOKENS: View = {
+export const TOKENS: StateView = {
   ...LOCKS,
   entries: (name, state, nowMs) => {
     const token = state.token ?? 0
@@ -274,28 +285,28 @@ export const TOKENS: View = {
 }
 
 /** What another program writes, as a state has it. */
-export function foreign(value: Foreign): KeyState['value'] {
+export function foreign(value: ForeignValue): KeyState['value'] {
   switch (value) {
     case 'string':
       // To a plain lock any string is somebody's token.
       return { kind: 'mutex', owner: 'somebody' }
     case 'transaction':
-      return { kind: 'read-write', mode: 'write', counts: new Map([[IN_TRANSACTION, 1]]) }
+      return { kind: 'read-write', mode: 'write', counts: new Map([[TRANSACTION_OWNER, 1]]) }
     default:
       return { kind: 'foreign', hash: value === 'hash' }
   }
 }
 
 /** A base key's value as it lies in Redis. */
-export function written(value: NonNullable<KeyState['value']>): {
+export function toRedisValue(value: NonNullable<KeyState['value']>): {
   readonly type: string
   readonly value: unknown
 } {
   switch (value.kind) {
     case 'lock':
-      return { type: 'hash', value: strings(value.counts) }
+      return { type: 'hash', value: stringifyCounts(value.counts) }
     case 'read-write':
-      return { type: 'hash', value: { mode: value.mode, ...strings(value.counts) } }
+      return { type: 'hash', value: { mode: value.mode, ...stringifyCounts(value.counts) } }
     case 'mutex':
       return { type: 'string', value: value.owner }
     case 'count':
@@ -311,12 +322,12 @@ export function reservationText({ waitedMs, permits, id }: Reservation): string 
 }
 
 /** Counts as Redis keeps them. */
-export function strings(counts: ReadonlyMap<string, number>): Record<string, string> {
+export function stringifyCounts(counts: ReadonlyMap<string, number>): Record<string, string> {
   return Object.fromEntries([...counts].map(([owner, count]) => [owner, String(count)]))
 }
 
 /** A value as a look gives it, with the fields of a hash and the scores of a sorted set by their names. */
-export function valueOf(type: string, value: readonly string[]): unknown {
+export function decodeValue(type: string, value: readonly string[]): unknown {
   if (type === 'string') return value[0]
   if (type !== 'hash' && type !== 'zset') return value
   return Object.fromEntries(
@@ -326,12 +337,12 @@ export function valueOf(type: string, value: readonly string[]): unknown {
 
 /** The full TTL, if what is left differs from it by no more than the slack. */
 export function rounded(ttlMs: number, slackMs: number): number {
-  const full = Math.ceil(ttlMs / GRAIN_MS) * GRAIN_MS
+  const full = Math.ceil(ttlMs / TIME_UNIT_MS) * TIME_UNIT_MS
   return ttlMs > 0 && full - ttlMs <= slackMs ? full : ttlMs
 }
 
 /** A reply whose TTL is the full one, if it differs from that by no more than the slack. */
-export function comparable(reply: unknown, slackMs: number): unknown {
+export function normalizeReply(reply: unknown, slackMs: number): unknown {
   const { ttlMs, ...rest } = { ...(reply as Partial<Replies[Operation['op']]> & { readonly ttlMs?: number }) }
   return ttlMs === undefined ? rest : { ...rest, ttlMs: rounded(ttlMs, slackMs) }
 }

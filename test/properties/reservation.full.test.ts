@@ -3,23 +3,30 @@ import fc from 'fast-check'
 import { describe } from 'vitest'
 import type { Topic } from '../../src/engine/engine.js'
 import { ALL_PERMITS, type ReservationSet } from '../../src/engine/operations/reservation.js'
-import type { Change } from './script-mutation.js'
+import type { ScriptMutation } from './script-mutation.js'
 import { COUNTS, semaphoreHistories } from './count-history.js'
-import { agree, disagree } from './compare-histories.js'
+import { expectAgreement, expectDisagreement } from './compare-histories.js'
 import {
   fencedHistories,
-  GRAIN_MS,
+  TIME_UNIT_MS,
   multiHistories,
   mutexHistories,
   NAMES,
-  passingHistories,
-  type Act,
+  handOffHistories,
+  type Action,
 } from './history.js'
-import { onSides } from './harness-fixture.js'
+import { testWithHarness } from './harness-fixture.js'
 import { NAME, permitHistories } from './permits-history.js'
-import { PermitSides } from './permits-harness.js'
+import { PermitHarness } from './permits-harness.js'
 import { READ_WRITE, readWriteHistories } from './read-write-history.js'
-import { LOCKS, reservationText, Sides, TOKENS, type Entry, type View } from './redis-harness.js'
+import {
+  LOCKS,
+  reservationText,
+  RedisHarness,
+  TOKENS,
+  type KeyEntry,
+  type StateView,
+} from './redis-harness.js'
 
 type Family = Exclude<Topic['family'], 'latch'>
 
@@ -30,7 +37,7 @@ const PREFIXES: Readonly<Record<Family, string>> = {
   semaphore: 'holdfast_request',
 }
 
-function reserving<A extends { readonly op: string }>(
+function withReservationSteps<A extends { readonly op: string }>(
   histories: fc.Arbitrary<A[]>,
   family: Family,
   name: string = NAMES[0],
@@ -42,14 +49,14 @@ function reserving<A extends { readonly op: string }>(
     id: fc.constantFrom('queue:1', 'queue:2'),
     waitedMs: fc.constantFrom(1_000, 1_300, 1_301, 6_000, 7_300, 7_301),
     permits: fc.constantFrom(-3, -2, 0, 1, 2, 3, ALL_PERMITS),
-    ttlMs: fc.constantFrom(0, GRAIN_MS, 3 * GRAIN_MS, 5 * GRAIN_MS),
+    ttlMs: fc.constantFrom(0, TIME_UNIT_MS, 3 * TIME_UNIT_MS, 5 * TIME_UNIT_MS),
   })
   const extra = fc.record({
     before: fc.oneof({ weight: 3, arbitrary: fc.constant(undefined) }, { weight: 1, arbitrary: set }),
     waitedMs: fc.constantFrom(undefined, -1, -1, 0, 0, 1_000, 1_300),
   })
-  return fc.tuple(histories, fc.array(extra, { minLength: 35, maxLength: 35 })).map(([acts, extras]) =>
-    acts.flatMap((act, i) => {
+  return fc.tuple(histories, fc.array(extra, { minLength: 35, maxLength: 35 })).map(([actions, extras]) =>
+    actions.flatMap((act, i) => {
       const { before, waitedMs } = extras[i] ?? {}
       const request = /\.(acquire|pass)$/.test(act.op) ? { ...act, waitedMs } : act
       return before === undefined ? [request] : [before, request]
@@ -57,12 +64,12 @@ function reserving<A extends { readonly op: string }>(
   )
 }
 
-function withReservation(view: View, family: Family): View {
-  const entries: View['entries'] = (name, state, nowMs) => {
+function withReservation(view: StateView, family: Family): StateView {
+  const entries: StateView['entries'] = (name, state, nowMs) => {
     const { reservation } = state
     if (reservation === undefined) return view.entries(name, state, nowMs)
     const [text, ttlMs] = [reservationText(reservation), reservation.endMs - nowMs]
-    const entry: Entry =
+    const entry: KeyEntry =
       PREFIXES[family] === 'redisson_unlock_latch'
         ? { type: 'hash', value: { waiter: text }, ttlMs }
         : { type: 'string', value: text, ttlMs }
@@ -71,23 +78,35 @@ function withReservation(view: View, family: Family): View {
   return { ...view, entries }
 }
 
-const ignoring = (script: string): Change => ({ script, from: 'return -5', to: '' })
+const ignoreReservation = (script: string): ScriptMutation => ({ script, from: 'return -5', to: '' })
 
-const OBJECTS: readonly (readonly [string, fc.Arbitrary<Act[]>, Family, View, readonly Change[]])[] = [
+const OBJECTS: readonly (readonly [
+  string,
+  fc.Arbitrary<Action[]>,
+  Family,
+  StateView,
+  readonly ScriptMutation[],
+])[] = [
   [
     'locks',
-    passingHistories,
+    handOffHistories,
     'lock',
     LOCKS,
     [
-      ignoring('lock/acquire'),
-      ignoring('lock/pass'),
+      ignoreReservation('lock/acquire'),
+      ignoreReservation('lock/pass'),
       { script: 'lock/reserve', from: 'or 1300', to: 'or 300' },
       { script: 'lock/reserve', from: 'if theirId == id then', to: 'if theirId then' },
       { script: 'lock/acquire', from: `waitedMs == '-1' and idle`, to: 'false' },
     ],
   ],
-  ['fenced locks', fencedHistories, 'lock', TOKENS, [ignoring('fenced/acquire'), ignoring('fenced/pass')]],
+  [
+    'fenced locks',
+    fencedHistories,
+    'lock',
+    TOKENS,
+    [ignoreReservation('fenced/acquire'), ignoreReservation('fenced/pass')],
+  ],
   [
     'multi-locks',
     multiHistories,
@@ -95,15 +114,15 @@ const OBJECTS: readonly (readonly [string, fc.Arbitrary<Act[]>, Family, View, re
     LOCKS,
     [{ script: 'multi/acquire', from: 'return {-5, i - 1}', to: '' }],
   ],
-  ['mutexes', mutexHistories, 'mutex', LOCKS, [ignoring('mutex/acquire')]],
+  ['mutexes', mutexHistories, 'mutex', LOCKS, [ignoreReservation('mutex/acquire')]],
   [
     'read/write locks',
     readWriteHistories,
     'read-write',
     READ_WRITE,
     [
-      ignoring('read/acquire'),
-      ignoring('write/acquire'),
+      ignoreReservation('read/acquire'),
+      ignoreReservation('write/acquire'),
       { script: 'write/acquire', from: 'liveReader(lock) or', to: '' },
     ],
   ],
@@ -113,36 +132,42 @@ const OBJECTS: readonly (readonly [string, fc.Arbitrary<Act[]>, Family, View, re
     'semaphore',
     COUNTS,
     [
-      ignoring('semaphore/acquire'),
+      ignoreReservation('semaphore/acquire'),
       { script: 'mutex/reserve', from: 'not borrows and', to: '' },
       { script: 'mutex/reserve', from: 'lends or', to: '' },
     ],
   ],
 ]
 
-describe.each(OBJECTS)('reservations of %s', (_, base, family, plain, changes) => {
-  const compared = onSides(() => Sides.open())
-  const histories = reserving(base, family)
+describe.each(OBJECTS)('reservations of %s', (_, base, family, plain, mutations) => {
+  const harnessTest = testWithHarness(() => RedisHarness.open())
+  const histories = withReservationSteps(base, family)
   const view = withReservation(plain, family)
 
-  compared('the scripts agree with the model', ({ sides }) =>
-    agree(histories, (history) => sides.send(history, { view }), { numRuns: 100 }),
+  harnessTest('the scripts agree with the model', ({ harness }) =>
+    expectAgreement(histories, (history) => harness.send(history, { view }), { numRuns: 100 }),
   )
-  for (const change of changes)
-    compared(`the comparison notices ${change.script} without "${change.from}"`, ({ sides }) =>
-      disagree(histories, (history) => sides.send(history, { view, change }), { numRuns: 1_000, seed: 1 }),
+  for (const mutation of mutations)
+    harnessTest(`the comparison notices ${mutation.script} without "${mutation.from}"`, ({ harness }) =>
+      expectDisagreement(histories, (history) => harness.send(history, { view, mutation }), {
+        numRuns: 1_000,
+        seed: 1,
+      }),
     )
 })
 
 describe('reservations of permits with leases', () => {
-  const compared = onSides(() => PermitSides.open())
-  const histories = reserving(permitHistories, 'semaphore', NAME)
+  const harnessTest = testWithHarness(() => PermitHarness.open())
+  const histories = withReservationSteps(permitHistories, 'semaphore', NAME)
 
-  compared('the scripts agree with the model', ({ sides }) =>
-    agree(histories, (history) => sides.send(history), { numRuns: 100 }),
+  harnessTest('the scripts agree with the model', ({ harness }) =>
+    expectAgreement(histories, (history) => harness.send(history), { numRuns: 100 }),
   )
-  compared('the comparison notices a script that ignores the permits that are out', ({ sides }) => {
-    const change = { script: 'permits/acquire', from: `redis.call('zcard', leases) == 0`, to: 'true' }
-    return disagree(histories, (history) => sides.send(history, change), { numRuns: 1_000, seed: 1 })
+  harnessTest('the comparison notices a script that ignores the permits that are out', ({ harness }) => {
+    const mutation = { script: 'permits/acquire', from: `redis.call('zcard', leases) == 0`, to: 'true' }
+    return expectDisagreement(histories, (history) => harness.send(history, mutation), {
+      numRuns: 1_000,
+      seed: 1,
+    })
   })
 })

@@ -3,42 +3,42 @@ import { systemClock, type Clock } from '../../src/util/clock.js'
 import type { SqlConnection, SqlDriver } from '../../src/stores/sql/connections/driver.js'
 
 /** How a connection is told how much later it is, and what its statements say then in place of the time. */
-const LATER = {
+const SHIFT_SQL = {
   postgres: {
-    tell: `SELECT set_config('test.passed', $1::text, false)`,
+    setOffset: `SELECT set_config('test.passed', $1::text, false)`,
     now: 'clock_timestamp()',
-    then: `(clock_timestamp() + current_setting('test.passed')::interval)`,
+    shiftedNow: `(clock_timestamp() + current_setting('test.passed')::interval)`,
     value: (ms: number) => `${String(ms)} milliseconds`,
   },
   mysql: {
-    tell: 'SET @passed = ?',
+    setOffset: 'SET @passed = ?',
     now: 'UTC_TIMESTAMP(6)',
-    then: '(UTC_TIMESTAMP(6) + INTERVAL @passed MICROSECOND)',
+    shiftedNow: '(UTC_TIMESTAMP(6) + INTERVAL @passed MICROSECOND)',
     value: (ms: number) => 1_000 * ms,
   },
 }
 
 /** Time that goes by at once, for the database as for the engines. Statements stay the same, since each is planned once. */
-export class PassingTime {
-  passedMs = 0
-  readonly clock: Clock = clockOf(() => this.passedMs)
+export class TimeShift {
+  offsetMs = 0
+  readonly clock: Clock = clockOf(() => this.offsetMs)
 
   on(driver: SqlDriver): SqlDriver {
     const { name, dialect, address } = driver
-    const connect = async (limitMs?: number) => this.#later(await driver.connect(limitMs), dialect)
+    const connect = async (limitMs?: number) => this.#shifted(await driver.connect(limitMs), dialect)
     return { name, dialect, address, connect }
   }
 
-  #later(connection: SqlConnection, dialect: SqlDriver['dialect']): SqlConnection {
-    const { tell, now, then, value } = LATER[dialect]
-    let toldMs = -1
+  #shifted(connection: SqlConnection, dialect: SqlDriver['dialect']): SqlConnection {
+    const { setOffset, now, shiftedNow, value } = SHIFT_SQL[dialect]
+    let sentOffsetMs = -1
     return {
       run: async (text, values) => {
-        if (toldMs !== this.passedMs) {
-          toldMs = this.passedMs
-          await connection.run(tell, [value(toldMs)])
+        if (sentOffsetMs !== this.offsetMs) {
+          sentOffsetMs = this.offsetMs
+          await connection.run(setOffset, [value(sentOffsetMs)])
         }
-        return connection.run(text.replaceAll(now, then), values)
+        return connection.run(text.replaceAll(now, shiftedNow), values)
       },
       onClosed: (listener) => {
         connection.onClosed(listener)
@@ -51,17 +51,17 @@ export class PassingTime {
   }
 }
 
-function clockOf(passedMs: () => number): Clock {
+function clockOf(offsetMs: () => number): Clock {
   return {
-    now: () => systemClock.now() + passedMs(),
-    wall: () => systemClock.wall() + passedMs(),
-    uptime: () => systemClock.uptime() + passedMs(),
+    now: () => systemClock.now() + offsetMs(),
+    wall: () => systemClock.wall() + offsetMs(),
+    uptime: () => systemClock.uptime() + offsetMs(),
     setTimer: (callback, delayMs, keepAlive) => systemClock.setTimer(callback, delayMs, keepAlive),
   }
 }
 
 /** The same connection each time: for programs that come one after the other. `end` closes it. */
-export function lasting(driver: SqlDriver): {
+export function reuseConnection(driver: SqlDriver): {
   readonly driver: SqlDriver
   readonly end: () => Promise<void>
 } {

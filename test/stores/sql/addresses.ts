@@ -5,7 +5,7 @@ import { openSql } from '../../../src/stores/sql/clients/connect.js'
 import { ensureRelease } from '../../../tools/test/release.mjs'
 import { onlyInstalled } from '../../support/addresses.js'
 
-const LIMIT_MS = 20_000
+const TIMEOUT_MS = 20_000
 
 export async function releasedOpenSql(): Promise<typeof openSql> {
   const path = join(ensureRelease('c80bc81'), 'src', 'engine/sql/clients/connect.ts')
@@ -13,8 +13,8 @@ export async function releasedOpenSql(): Promise<typeof openSql> {
 }
 
 /** The first row of a query over a connection to the address, joined by spaces. */
-export async function rowAt(url: string, { library, sql, open = openSql }: Question): Promise<string> {
-  const driver = await open(url, LIMIT_MS, onlyInstalled(library))
+export async function rowAt(url: string, { library, sql, open = openSql }: RowQuery): Promise<string> {
+  const driver = await open(url, TIMEOUT_MS, onlyInstalled(library))
   const connection = await driver.connect()
   try {
     return ((await connection.run(sql, [])).rows[0] ?? []).map(String).join(' ')
@@ -23,7 +23,7 @@ export async function rowAt(url: string, { library, sql, open = openSql }: Quest
   }
 }
 
-interface Question {
+interface RowQuery {
   readonly library: string
   readonly sql: string
   readonly open?: typeof openSql
@@ -32,8 +32,8 @@ interface Question {
 /** Expects a refusal. Refusals are retried until the time limit, so that starts short and grows on a busy machine. */
 export async function expectRefusal(url: string, library: string, reason: RegExp): Promise<void> {
   let outcome = ''
-  for (const limitMs of [200, 2_000, 10_000]) {
-    outcome = await openSql(url, limitMs, onlyInstalled(library)).then(() => 'connected', String)
+  for (const timeoutMs of [200, 2_000, 10_000]) {
+    outcome = await openSql(url, timeoutMs, onlyInstalled(library)).then(() => 'connected', String)
     if (outcome === 'connected' || reason.test(outcome)) break
   }
   expect(outcome, url).toMatch(reason)

@@ -9,7 +9,7 @@ import { type Brand, openScene, type Scene } from '../../faults/databases/fixtur
 import { eventually } from '../../support/eventually.js'
 
 const HOUR_MS = 3_600_000
-const PATIENT = { commandTimeout: 30_000, lockWatchdogTimeout: HOUR_MS }
+const LONG_TIMEOUTS = { commandTimeout: 30_000, lockWatchdogTimeout: HOUR_MS }
 
 const times = <T>(count: number, make: (index: number) => T): T[] =>
   Array.from({ length: count }, (_, i) => make(i))
@@ -19,21 +19,21 @@ const release = (name: string, owner = 'me') =>
   ({ op: 'lock.release', name, owner, keepMs: 0, tombstoneMs: 0 }) as const
 const read = (name: string, owner: string) =>
   ({ op: 'read.acquire', name, owner, writer: '', count: 1, leaseMs: HOUR_MS }) as const
-const all = (engine: Engine, operations: readonly Operation[]) =>
+const executeAll = (engine: Engine, operations: readonly Operation[]) =>
   Promise.all(operations.map((operation) => engine.execute(operation, newDelivery())))
 
 /** Declares the tests. */
 export function batchesOn(brand: Brand): void {
-  let scene: Scene
+  let fixture: Scene
   beforeAll(async () => {
-    scene = await openScene(brand)
+    fixture = await openScene(brand)
   })
-  afterAll(() => scene[Symbol.asyncDispose]())
+  afterAll(() => fixture[Symbol.asyncDispose]())
 
   /** An engine behind a cable, and how many statements some work sends through it. */
-  async function metered() {
-    const { cable, url } = await scene.cable()
-    const { holdfast, engine } = scene.engine(url, { ...PATIENT, connections: 1 })
+  async function openMetered() {
+    const { cable, url } = await fixture.cable()
+    const { holdfast, engine } = fixture.engine(url, { ...LONG_TIMEOUTS, connections: 1 })
     await holdfast.lock('warm').isLocked()
     const statements = async (work: () => Promise<unknown>) => {
       const before = cable.sent.length
@@ -45,21 +45,21 @@ export function batchesOn(brand: Brand): void {
 
   /** Locks rows as `confirm` does. Resolves to a function that commits. */
   async function lockRows(...names: string[]) {
-    const console = await scene.console()
-    await console.query('BEGIN')
+    const session = await fixture.console()
+    await session.query('BEGIN')
     for (const name of names)
-      await console.query(`SELECT 1 FROM holdfast_locks ${scene.where(name)} FOR UPDATE`)
-    return () => console.query('COMMIT')
+      await session.query(`SELECT 1 FROM holdfast_locks ${fixture.where(name)} FOR UPDATE`)
+    return () => session.query('COMMIT')
   }
 
   describe(`on ${brand.name}`, () => {
     test('concurrent grants and releases of different locks share one statement each', async () => {
-      const { engine, statements } = await metered()
+      const { engine, statements } = await openMetered()
       const names = times(50, (i) => `shared ${i}`)
       const [grants, releases] = [names.map((name) => acquire(name)), names.map((name) => release(name))]
-      for (const operations of [grants, releases]) await all(engine, operations)
-      expect(await statements(() => all(engine, grants))).toBe(1)
-      expect(await statements(() => all(engine, releases))).toBe(1)
+      for (const operations of [grants, releases]) await executeAll(engine, operations)
+      expect(await statements(() => executeAll(engine, grants))).toBe(1)
+      expect(await statements(() => executeAll(engine, releases))).toBe(1)
     })
 
     test.each([
@@ -69,11 +69,11 @@ export function batchesOn(brand: Brand): void {
         (holdfast: Holdfast, name: string) => holdfast.permitSemaphore(name, { permits: 1 }).acquire(),
       ],
     ] as const)('%s renews 50 names with one read and one write', async (op, take) => {
-      const { holdfast, engine, statements } = await metered()
+      const { holdfast, engine, statements } = await openMetered()
       const leases = await Promise.all(times(50, (i) => take(holdfast, `${op} ${i}`)))
       const holds = leases.map(({ lock: name, owner }) => ({ name, owner }))
       const renew = async () =>
-        expect(await all(engine, [{ op, holds, ttlMs: 2 * HOUR_MS }])).toEqual([
+        expect(await executeAll(engine, [{ op, holds, ttlMs: 2 * HOUR_MS }])).toEqual([
           { results: holds.map(() => 'renewed') },
         ])
       expect(await statements(renew)).toBe(2)
@@ -83,7 +83,7 @@ export function batchesOn(brand: Brand): void {
       ['readers', (holdfast: Holdfast, name: string) => holdfast.readWriteLock(name).read],
       ['permits', (holdfast: Holdfast, name: string) => holdfast.permitSemaphore(name, { permits: 1_000 })],
     ])('1,000 %s on one name cost at most three times as many bytes each as 100', async (what, of) => {
-      const { cable, holdfast } = await metered()
+      const { cable, holdfast } = await openMetered()
       const bytesEach = async (count: number) => {
         const before = cable.bytes
         const object = of(holdfast, `${count} ${what}`)
@@ -98,20 +98,20 @@ export function batchesOn(brand: Brand): void {
     })
 
     test('a large row that has not changed is not transferred again', async () => {
-      const { cable, engine } = await metered()
-      await all(
+      const { cable, engine } = await openMetered()
+      await executeAll(
         engine,
         times(200, (i) => read('large', `reader ${i}`)),
       )
-      const size = (await scene.row('large'))?.doc.length ?? 0
+      const size = (await fixture.row('large'))?.doc.length ?? 0
       const before = cable.bytes
-      const seen = await engine.execute({ op: 'read.inspect', name: 'large' }, newDelivery())
-      expect(seen.outcome === 'held' && seen.holders.size).toBe(200)
+      const inspected = await engine.execute({ op: 'read.inspect', name: 'large' }, newDelivery())
+      expect(inspected.outcome === 'held' && inspected.holders.size).toBe(200)
       expect(cable.bytes - before).toBeLessThan(size / 4)
     })
 
     test('refuses the 10,001st permit of a name, and serves the operations beside it', async () => {
-      const { engine } = scene.engine(undefined, PATIENT)
+      const { engine } = fixture.engine(undefined, LONG_TIMEOUTS)
       const name = 'full'
       const take = (owner: string) =>
         ({ op: 'permits.acquire', name, owner, leaseMs: HOUR_MS, total: 20_000 }) as const
@@ -133,21 +133,21 @@ export function batchesOn(brand: Brand): void {
     })
 
     test('a row that the database refuses does not fail its batch', async () => {
-      await scene.query("ALTER TABLE holdfast_locks ADD CONSTRAINT picky CHECK (name <> 'picky 3')")
-      const { engine } = scene.engine()
+      await fixture.query("ALTER TABLE holdfast_locks ADD CONSTRAINT picky CHECK (name <> 'picky 3')")
+      const { engine } = fixture.engine()
       const results = await Promise.allSettled(
         times(8, (i) => engine.execute(acquire(`picky ${i}`), newDelivery())),
       )
-      await scene.query('ALTER TABLE holdfast_locks DROP CONSTRAINT picky')
+      await fixture.query('ALTER TABLE holdfast_locks DROP CONSTRAINT picky')
       expect(results.map(({ status }) => status)).toEqual(
         times(8, (i) => (i === 3 ? 'rejected' : 'fulfilled')),
       )
     })
 
     test('locked rows delay no other row of their batch, and their operations count as not sent', async () => {
-      const { engine } = scene.engine(undefined, { ...PATIENT, connections: 1 })
+      const { engine } = fixture.engine(undefined, { ...LONG_TIMEOUTS, connections: 1 })
       const names = times(20, (i) => `stalled ${i}`)
-      await all(
+      await executeAll(
         engine,
         names.flatMap((name) => [acquire(name), release(name)]),
       )
@@ -160,7 +160,7 @@ export function batchesOn(brand: Brand): void {
       )
       const outcomes = Promise.allSettled(blocked)
       expect(
-        await all(
+        await executeAll(
           engine,
           free.map((name) => acquire(name)),
         ),
@@ -178,25 +178,25 @@ export function batchesOn(brand: Brand): void {
 
     test('reports a locked table', async () => {
       const settings = brand.name === 'PostgreSQL' ? { options: '-c lock_timeout=1000' } : {}
-      const lock = scene
+      const lock = fixture
         .holdfast({ commandTimeout: 30_000, unavailableAfter: 0 }, undefined, settings)
         .fencedLock('table')
       await lock.isLocked()
-      const console = await scene.console()
-      await console.query(
+      const session = await fixture.console()
+      await session.query(
         brand.name === 'PostgreSQL' ? 'BEGIN; LOCK holdfast_locks' : 'LOCK TABLES holdfast_locks WRITE',
       )
-      await expect(lock.acquire().finally(() => console.end())).rejects.toThrow('whole lock table locked')
+      await expect(lock.acquire().finally(() => session.end())).rejects.toThrow('whole lock table locked')
     })
 
     test('a renewal that meets a locked row holds up no operation that only reads', async () => {
-      const { engine } = scene.engine(undefined, PATIENT)
-      await all(engine, [acquire('confirmed')])
+      const { engine } = fixture.engine(undefined, LONG_TIMEOUTS)
+      await executeAll(engine, [acquire('confirmed')])
       const commit = await lockRows('confirmed')
-      const renewal = all(engine, [
+      const renewal = executeAll(engine, [
         { op: 'lock.renew', holds: [{ name: 'confirmed', owner: 'me' }], ttlMs: HOUR_MS },
       ])
-      expect(await all(engine, [acquire('confirmed', 'other')])).toMatchObject([{ outcome: 'busy' }])
+      expect(await executeAll(engine, [acquire('confirmed', 'other')])).toMatchObject([{ outcome: 'busy' }])
       await commit()
       expect(await renewal).toEqual([{ results: ['renewed'] }])
     })
@@ -207,7 +207,7 @@ export function batchesOn(brand: Brand): void {
     ])(
       'a renewal gets its turn among transactions that keep the row locked without a gap, %s',
       async (name, count) => {
-        const holdfast = scene.holdfast(PATIENT)
+        const holdfast = fixture.holdfast(LONG_TIMEOUTS)
         const lease = await holdfast.readWriteLock(name).read.acquire()
         const stalled = times(count, (i) => `${name} ${i}`)
         for (const other of stalled) await holdfast.lock(other).using(() => undefined)
@@ -215,15 +215,15 @@ export function batchesOn(brand: Brand): void {
         const waiters = stalled.map((other) => holdfast.lock(other).tryAcquire({ waitTime: 60_000 }))
         let renewed = false
         const transactions = times(3, async () => {
-          const console = await scene.console()
+          const session = await fixture.console()
           while (!renewed) {
-            await console.query('BEGIN')
-            await console.query(`SELECT 1 FROM holdfast_locks ${scene.where(name)} FOR UPDATE`)
-            await console.query(brand.name === 'PostgreSQL' ? 'SELECT pg_sleep(0.2)' : 'SELECT sleep(0.2)')
-            await console.query('COMMIT')
+            await session.query('BEGIN')
+            await session.query(`SELECT 1 FROM holdfast_locks ${fixture.where(name)} FOR UPDATE`)
+            await session.query(brand.name === 'PostgreSQL' ? 'SELECT pg_sleep(0.2)' : 'SELECT sleep(0.2)')
+            await session.query('COMMIT')
           }
         })
-        await eventually(async () => (await scene.number(brand.waiting)) > 1, 'they queue for the row')
+        await eventually(async () => (await fixture.number(brand.waiting)) > 1, 'they queue for the row')
         await lease.extend(2 * HOUR_MS).finally(() => (renewed = true))
         await commit()
         await Promise.all([...transactions, ...waiters])
@@ -231,7 +231,7 @@ export function batchesOn(brand: Brand): void {
     )
 
     test('a locked row is left out of a renewal of several holds, and the watchdog renews it afterwards', async () => {
-      const { holdfast, engine } = scene.engine(undefined, {
+      const { holdfast, engine } = fixture.engine(undefined, {
         commandTimeout: 30_000,
         lockWatchdogTimeout: 9_000,
       })
@@ -239,12 +239,12 @@ export function batchesOn(brand: Brand): void {
       const leases = await Promise.all(names.map((name) => holdfast.lock(name).acquire()))
       const [locked, free] = ['deferred 0', 'deferred 1']
       const isRenewed = async (name: string) => {
-        const before = (await scene.row(name))?.untilMs ?? 0
-        return async () => ((await scene.row(name))?.untilMs ?? 0) > before
+        const before = (await fixture.row(name))?.untilMs ?? 0
+        return async () => ((await fixture.row(name))?.untilMs ?? 0) > before
       }
       const commit = await lockRows(locked)
       const holds = leases.map(({ lock: name, owner }) => ({ name, owner }))
-      expect(await all(engine, [{ op: 'lock.renew', holds, ttlMs: 1 }])).toEqual([
+      expect(await executeAll(engine, [{ op: 'lock.renew', holds, ttlMs: 1 }])).toEqual([
         { results: names.map((name) => (name === locked ? 'deferred' : 'renewed')) },
       ])
       const failures = hear('holdfast:renew:failed')
@@ -257,11 +257,11 @@ export function batchesOn(brand: Brand): void {
     })
 
     test('an operation that is abandoned while its write waits for a connection is left out', async () => {
-      const { cable, engine } = await metered()
+      const { cable, engine } = await openMetered()
       const reply = cable.holdReply(/./s)
       const [kept, dropped] = [newDelivery(), newDelivery()]
       // The two readers queue up behind this, and so share their write.
-      const looking = all(engine, [{ op: 'read.inspect', name: 'crowd' }])
+      const inspection = executeAll(engine, [{ op: 'read.inspect', name: 'crowd' }])
       const results = Promise.allSettled([
         engine.execute(read('crowd', 'kept'), kept),
         engine.execute(read('crowd', 'dropped'), dropped),
@@ -283,8 +283,8 @@ export function batchesOn(brand: Brand): void {
         { reason: { kind: 'abandoned' } },
       ])
       expect([kept.sends, dropped.sends]).toEqual([1, 0])
-      expect((await scene.row('crowd'))?.doc).not.toContain('dropped')
-      await Promise.all([looking, listing])
+      expect((await fixture.row('crowd'))?.doc).not.toContain('dropped')
+      await Promise.all([inspection, listing])
     })
 
     test.each<[string, (name: string) => Operation, ((name: string) => Operation)?]>([
@@ -294,42 +294,42 @@ export function batchesOn(brand: Brand): void {
     ])(
       '%s that changes nothing still writes, and so waits for a standby',
       async (name, repeat, first = repeat) => {
-        await all(scene.engine().engine, [first(name)])
-        await scene.query(`UPDATE holdfast_locks SET until_ms = until_ms * 2 ${scene.where(name)}`)
-        const before = await scene.row(name)
-        await all(scene.engine().engine, [repeat(name)])
-        const after = await scene.row(name)
+        await executeAll(fixture.engine().engine, [first(name)])
+        await fixture.query(`UPDATE holdfast_locks SET until_ms = until_ms * 2 ${fixture.where(name)}`)
+        const before = await fixture.row(name)
+        await executeAll(fixture.engine().engine, [repeat(name)])
+        const after = await fixture.row(name)
         expect(after).toMatchObject({ doc: before?.doc, untilMs: before?.untilMs })
         expect(after?.version).not.toBe(before?.version)
       },
     )
 
     test('the longest lease is not shortened by a read inside it', async () => {
-      const lock = scene.holdfast().readWriteLock('longest')
+      const lock = fixture.holdfast().readWriteLock('longest')
       const lease = await lock.write.acquire({ leaseTime: Number.MAX_SAFE_INTEGER })
       await lease.run(() => lock.read.using(() => undefined))
-      expect((await scene.row('longest'))?.untilMs).toBe(Number.MAX_SAFE_INTEGER - 1)
+      expect((await fixture.row('longest'))?.untilMs).toBe(Number.MAX_SAFE_INTEGER - 1)
     })
 
     test('a reservation holds back the grant of a free lock, and leaves a confirmed row alone', async () => {
-      const { engine } = scene.engine()
+      const { engine } = fixture.engine()
       const name = 'reserved'
       const reserve = (ttlMs: number) =>
-        all(engine, [
+        executeAll(engine, [
           { op: 'reservation.set', family: 'lock', name, id: 'far', waitedMs: 2_000, permits: 1, ttlMs },
         ])
-      await all(engine, [acquire(name), release(name)])
-      const before = await scene.row(name)
+      await executeAll(engine, [acquire(name), release(name)])
+      const before = await fixture.row(name)
       const commit = await lockRows(name)
       expect(await reserve(HOUR_MS)).toEqual([{ outcome: 'ours' }])
       await commit()
-      expect(await scene.row(name)).toEqual(before)
+      expect(await fixture.row(name)).toEqual(before)
       const companion = `SELECT until_ms FROM holdfast_locks WHERE id = ${brand.bytes(reservationIdOf(rowIdOf(name)))}`
-      expect(await scene.number(companion)).toBe(0)
+      expect(await fixture.number(companion)).toBe(0)
       const newcomer = { ...acquire(name), waitedMs: 0 }
-      expect(await all(engine, [newcomer])).toEqual([{ outcome: 'reserved' }])
+      expect(await executeAll(engine, [newcomer])).toEqual([{ outcome: 'reserved' }])
       await reserve(0)
-      expect(await all(engine, [newcomer])).toEqual([{ outcome: 'granted' }])
+      expect(await executeAll(engine, [newcomer])).toEqual([{ outcome: 'granted' }])
     })
   })
 }

@@ -45,7 +45,7 @@ export const BINDERS: Binders<'sql'> = {
   batches: (db) => batchesOn(DATABASES[db]),
   table: (db) => tableSuite(fastServer(db), DRIVERS[db]),
   // On PostgreSQL, each transaction also sets its idle timeout.
-  costs: (db) => costsOn(DATABASES[db], { together: db === 'postgres' ? 10 : 8 }),
+  costs: (db) => costsOn(DATABASES[db], { multiLockStatements: db === 'postgres' ? 10 : 8 }),
   histories: (db) =>
     historiesOnDatabase(`on ${DATABASES[db].name}`, {
       start: fastServer(db),

@@ -4,8 +4,8 @@ import pg from 'pg'
 import { Holdfast, LeaseLostError } from '../../../src/index.js'
 
 const [url = ''] = process.argv.slice(2)
-const say = (word: string): Promise<unknown> => {
-  process.stdout.write(`${word}\n`)
+const reportAndWait = (stage: string): Promise<unknown> => {
+  process.stdout.write(`${stage}\n`)
   return once(process.stdin, 'data')
 }
 
@@ -14,12 +14,12 @@ const client = new pg.Client({ connectionString: url })
 await client.connect()
 const transfer = holdfast.lock('ledger').using(async (lease) => {
   const { rows: before } = await client.query<{ sum: number }>('SELECT sum FROM account')
-  await say('read')
+  await reportAndWait('read')
   try {
     await client.query('BEGIN')
     await client.query('UPDATE account SET sum = $1', [(before[0]?.sum ?? 0) - 10])
     await lease.confirm((text) => client.query(text))
-    await say('confirmed')
+    await reportAndWait('confirmed')
     await client.query('COMMIT')
   } catch (error) {
     if (!(error instanceof LeaseLostError)) throw error

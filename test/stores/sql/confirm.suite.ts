@@ -12,20 +12,23 @@ import { MYSQL_SHAPES, POSTGRES_SHAPES, type ConnectShaped } from './client-shap
 import { collectWarnings } from './warnings.js'
 
 /** A connection of the user's, on which transactions run. */
-export interface UsersConnection {
+export interface UserConnection {
   run(text: string): Promise<unknown>
   end(): Promise<unknown>
 }
 
-interface Terms {
+interface ConfirmSuiteOptions {
   readonly pool: keyof typeof POOLS
-  readonly connect: (url: string) => Promise<UsersConnection>
+  readonly connect: (url: string) => Promise<UserConnection>
 }
 
-export function confirmSuite(start: () => Promise<DatabaseServer>, { pool, connect }: Terms): void {
+export function confirmSuite(
+  start: () => Promise<DatabaseServer>,
+  { pool, connect }: ConfirmSuiteOptions,
+): void {
   describe('lease.confirm', () => {
     let server: DatabaseServer
-    let user: UsersConnection
+    let user: UserConnection
     const opened: { readonly holdfast: Holdfast; readonly end: () => unknown }[] = []
     const open: OpenPool = POOLS[pool]
     const shapes = pool === 'pg' ? POSTGRES_SHAPES : MYSQL_SHAPES
@@ -84,7 +87,8 @@ export function confirmSuite(start: () => Promise<DatabaseServer>, { pool, conne
     test('understands libraries that parse every text which looks like JSON', async () => {
       const lease = await holdfastOf().lock('parsed').acquire()
       await user.run('BEGIN')
-      const parsing = async (text: string): Promise<unknown[]> => parsed(await user.run(text)) as unknown[]
+      const parsing = async (text: string): Promise<unknown[]> =>
+        parseJsonStrings(await user.run(text)) as unknown[]
       await lease.confirm(parsing)
       await user.run('COMMIT')
       expect(await lease.release()).toBe('released')
@@ -140,11 +144,11 @@ export function confirmSuite(start: () => Promise<DatabaseServer>, { pool, conne
 
     test('refuses every call through a busy pool, without waiting for a confirmed row', async () => {
       const lease = await holdfastOf().readWriteLock('pooled').read.acquire()
-      const users = open(server.url)
+      const userPool = open(server.url)
       onTestFinished(async () => {
-        await users.end()
+        await userPool.end()
       })
-      const shared = users.pool as pg.Pool | Pool
+      const shared = userPool.pool as pg.Pool | Pool
       const query = (text: string) =>
         'promise' in shared ? shared.promise().query(text) : shared.query(text)
       await begin()
@@ -199,8 +203,8 @@ export function confirmSuite(start: () => Promise<DatabaseServer>, { pool, conne
 
     test('keeps the lease if the query function drops the rows', async () => {
       const lease = await holdfastOf().lock('e').acquire()
-      const elsewhere = () => Promise.resolve([])
-      await expect(lease.confirm(elsewhere)).rejects.toThrow(/on the database that has the locks/)
+      const emptyQuery = () => Promise.resolve([])
+      await expect(lease.confirm(emptyQuery)).rejects.toThrow(/on the database that has the locks/)
       expect(lease.held).toBe(true)
       expect(await lease.release()).toBe('released')
     })
@@ -244,9 +248,9 @@ export function confirmSuite(start: () => Promise<DatabaseServer>, { pool, conne
   })
 }
 
-function parsed(value: unknown): unknown {
+function parseJsonStrings(value: unknown): unknown {
   if (typeof value === 'string') return value.startsWith('{') ? (JSON.parse(value) as unknown) : value
   if (typeof value !== 'object' || value === null) return value
-  if (Array.isArray(value)) return value.map(parsed)
-  return Object.fromEntries(Object.entries(value).map(([key, one]) => [key, parsed(one)]))
+  if (Array.isArray(value)) return value.map(parseJsonStrings)
+  return Object.fromEntries(Object.entries(value).map(([key, one]) => [key, parseJsonStrings(one)]))
 }

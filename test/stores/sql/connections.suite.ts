@@ -7,18 +7,18 @@ import type { DatabaseServer } from '../../support/databases/server.js'
 import { eventually } from '../../support/eventually.js'
 
 /** What users pass, and how they end it. */
-export interface UsersClient {
+export interface UserClient {
   readonly driver: SqlDriver
   readonly end: () => Promise<unknown>
 }
 
 /** What differs between the databases. */
-export interface Database {
+export interface DatabaseProfile {
   readonly start: (settings: Readonly<Record<string, string | number>>) => Promise<DatabaseServer>
   /** By name, the usual one first. */
-  readonly clients: Readonly<Record<string, (url: string) => UsersClient | Promise<UsersClient>>>
+  readonly clients: Readonly<Record<string, (url: string) => UserClient | Promise<UserClient>>>
   /** Another user of the database. */
-  readonly other: (url: string) => Promise<OtherUser>
+  readonly openOtherClient: (url: string) => Promise<OtherClient>
   /** What has to be said of a table, so that it takes any text. */
   readonly tableOptions: string
   /** For the value of this number. */
@@ -31,62 +31,62 @@ export interface Database {
   /** Blocks writes to the table `thing` until the connection ends. */
   readonly lockTable: readonly string[]
   /** For a row that somebody else has locked. */
-  readonly locked: { readonly kind: string; readonly outcome: string }
+  readonly lockTimeoutError: { readonly kind: string; readonly outcome: string }
 }
 
-export interface OtherUser {
+export interface OtherClient {
   query(text: string): Promise<readonly (readonly unknown[])[]>
   end(): Promise<unknown>
 }
 
-interface Manner {
+interface OpenOptions {
   readonly clock?: Clock
-  readonly patienceMs?: number
+  readonly timeoutMs?: number
 }
 
-const PATIENCE_MS = 2_500
+const TIMEOUT_MS = 2_500
 /** Longer than a server takes to start on a busy computer. */
-const LONG_MS = 30_000
+const LONG_TIMEOUT_MS = 30_000
 
 /** Counts the sockets that keep the process alive. */
-const sockets = () => process.getActiveResourcesInfo().filter((type) => type === 'TCPSocketWrap').length
+const activeSockets = () => process.getActiveResourcesInfo().filter((type) => type === 'TCPSocketWrap').length
 
 /** Declares the tests. Returns a getter of their server, which later tests of the file may use. */
-export function connectionsOn(database: Database): () => DatabaseServer {
+export function connectionsOn(database: DatabaseProfile): () => DatabaseServer {
   const { clients, placeholder, sleep, count } = database
-  const ends: (() => Promise<unknown>)[] = []
+  const cleanups: (() => Promise<unknown>)[] = []
   const open = async (
     name: string,
     url: string,
-    { clock = systemClock, patienceMs = PATIENCE_MS }: Manner = {},
+    { clock = systemClock, timeoutMs = TIMEOUT_MS }: OpenOptions = {},
   ) => {
     const client = await clients[name]?.(url)
     if (client === undefined) throw new Error(`no ${name}`)
-    const connections = new Connections(client.driver, { maxConnections: 3, timeoutMs: patienceMs, clock })
-    ends.push(() => connections.close(), client.end)
+    const connections = new Connections(client.driver, { maxConnections: 3, timeoutMs: timeoutMs, clock })
+    cleanups.push(() => connections.close(), client.end)
     return connections
   }
-  const other = async (url: string) => {
-    const user = await database.other(url)
-    ends.push(() => user.end())
+  const openOtherClient = async (url: string) => {
+    const user = await database.openOtherClient(url)
+    cleanups.push(() => user.end())
     return user
   }
-  const [usual = ''] = Object.keys(clients)
-  const ask = (connections: Connections, text: string, values: readonly SqlValue[] = []) =>
+  const [defaultClient = ''] = Object.keys(clients)
+  const query = (connections: Connections, text: string, values: readonly SqlValue[] = []) =>
     connections.run({ text, values })
 
   let server: DatabaseServer
   beforeAll(async () => {
     server = await database.start({})
-    const user = await database.other(server.url)
+    const user = await database.openOtherClient(server.url)
     await user.query(
       'CREATE TABLE thing (id int PRIMARY KEY, text varchar(100), number bigint)' + database.tableOptions,
     )
     await user.end()
   })
   afterEach(async () => {
-    for (const end of ends.splice(0)) await end()
-    const user = await database.other(server.url)
+    for (const end of cleanups.splice(0)) await end()
+    const user = await database.openOtherClient(server.url)
     await user.query('DELETE FROM thing')
     await user.end()
   })
@@ -97,55 +97,55 @@ export function connectionsOn(database: Database): () => DatabaseServer {
       const connections = await open(name, server.url)
       const text = "it's 100 % \\ \u{1f600} é"
       const number = 2 ** 48 - 1
-      const into = `INSERT INTO thing VALUES (${[1, 2, 3].map(placeholder).join(', ')})`
-      expect(await ask(connections, into, [1, text, number])).toEqual({ rows: [], count: 1 })
-      await ask(connections, into, [2, null, 0])
-      const { rows } = await ask(connections, 'SELECT text, number FROM thing ORDER BY id')
+      const insert = `INSERT INTO thing VALUES (${[1, 2, 3].map(placeholder).join(', ')})`
+      expect(await query(connections, insert, [1, text, number])).toEqual({ rows: [], count: 1 })
+      await query(connections, insert, [2, null, 0])
+      const { rows } = await query(connections, 'SELECT text, number FROM thing ORDER BY id')
       expect(rows.map(([word, value]) => [word, Number(value)])).toEqual([
         [text, number],
         [null, 0],
       ])
-      expect((await ask(connections, 'UPDATE thing SET number = 5')).count).toBe(2)
-      expect((await ask(connections, 'DELETE FROM thing WHERE id > 5')).count).toBe(0)
+      expect((await query(connections, 'UPDATE thing SET number = 5')).count).toBe(2)
+      expect((await query(connections, 'DELETE FROM thing WHERE id > 5')).count).toBe(0)
     })
 
     it('tells a quicker one, a missing table and a wrong statement apart', async () => {
       const connections = await open(name, server.url)
-      const into = 'INSERT INTO thing VALUES (1, NULL, 1)'
-      await ask(connections, into)
-      await expect(ask(connections, into)).rejects.toMatchObject({ reason: 'write-conflict' })
-      await expect(ask(connections, 'SELECT 1 FROM nothing')).rejects.toMatchObject({ reason: 'no-table' })
+      const insert = 'INSERT INTO thing VALUES (1, NULL, 1)'
+      await query(connections, insert)
+      await expect(query(connections, insert)).rejects.toMatchObject({ reason: 'write-conflict' })
+      await expect(query(connections, 'SELECT 1 FROM nothing')).rejects.toMatchObject({ reason: 'no-table' })
       const refused = { kind: 'refused', outcome: 'not-applied' }
-      await expect(ask(connections, 'SELECT 1; SELECT 2')).rejects.toMatchObject(refused)
+      await expect(query(connections, 'SELECT 1; SELECT 2')).rejects.toMatchObject(refused)
     })
 
     it('goes on when a statement is not answered (S4)', async () => {
       const connections = await open(name, server.url)
-      const lost = ask(connections, sleep(10))
+      const lost = query(connections, sleep(10))
       await expect(lost).rejects.toMatchObject({ kind: 'unavailable', outcome: 'unknown' })
-      await expect(ask(connections, 'SELECT 1')).resolves.toMatchObject({ count: 1 })
+      await expect(query(connections, 'SELECT 1')).resolves.toMatchObject({ count: 1 })
     })
 
     it('lives through a restart of the server, between calls and in the middle of one (S5)', async () => {
       const connections = await open(name, server.url)
-      await ask(connections, 'SELECT 1')
-      const asked = ask(connections, sleep(10)).catch((error: unknown) => error)
+      await query(connections, 'SELECT 1')
+      const running = query(connections, sleep(10)).catch((error: unknown) => error)
       await server.restart()
-      const lost = await asked
+      const lost = await running
       // MySQL answers that the sleep was cut short.
       if (lost instanceof Error) expect(lost).toMatchObject({ kind: 'unavailable' })
-      await expect(ask(connections, 'SELECT 1')).resolves.toMatchObject({ count: 1 })
+      await expect(query(connections, 'SELECT 1')).resolves.toMatchObject({ count: 1 })
       await server.restart()
-      await expect(ask(connections, 'SELECT 1')).resolves.toMatchObject({ count: 1 })
+      await expect(query(connections, 'SELECT 1')).resolves.toMatchObject({ count: 1 })
     })
 
     it('lets the process end while nothing is asked, also over a connection that was never used', async () => {
       const client = await clients[name]?.(server.url)
-      const before = sockets()
+      const before = activeSockets()
       const connection = await client?.driver.connect()
-      expect(sockets()).toBeLessThanOrEqual(before)
+      expect(activeSockets()).toBeLessThanOrEqual(before)
       await connection?.run('SELECT 1', [])
-      expect(sockets()).toBeLessThanOrEqual(before)
+      expect(activeSockets()).toBeLessThanOrEqual(before)
       await connection?.end()
       await client?.end()
     })
@@ -161,19 +161,19 @@ export function connectionsOn(database: Database): () => DatabaseServer {
         await run('INSERT INTO thing VALUES (1, NULL, 1)', [])
       }, {})
       await expect(failed).rejects.toMatchObject({ reason: 'write-conflict' })
-      const { rows } = await ask(connections, 'SELECT number FROM thing')
+      const { rows } = await query(connections, 'SELECT number FROM thing')
       expect(rows.map(([number]) => Number(number))).toEqual([1, 1])
     })
 
     it('leaves no connection to an idle process (S32)', async () => {
       const clock = new ManualClock()
       const connections = await open(name, server.url, { clock })
-      const watcher = await other(server.url)
+      const watcher = await openOtherClient(server.url)
       // By id, because connections of the previous test may still be ending.
       const ids = async () => (await watcher.query(database.ids)).map(([id]) => String(id))
       const before = new Set(await ids())
       const opened = async () => (await ids()).filter((id) => !before.has(id)).length
-      await Promise.all([1, 2, 3].map(() => ask(connections, sleep(0.2))))
+      await Promise.all([1, 2, 3].map(() => query(connections, sleep(0.2))))
       expect(await opened()).toBe(3)
       await clock.advance(10_000)
       await eventually(async () => (await opened()) === 0, 'all connections ended')
@@ -182,23 +182,23 @@ export function connectionsOn(database: Database): () => DatabaseServer {
 
   it.each(Object.keys(clients))('over %s leaves nobody behind who waits for a locked row', async (name) => {
     const connections = await open(name, server.url)
-    await ask(connections, 'INSERT INTO thing VALUES (1, NULL, 0)')
-    const [console, watcher] = [await other(server.url), await other(server.url)]
+    await query(connections, 'INSERT INTO thing VALUES (1, NULL, 0)')
+    const [blocker, watcher] = [await openOtherClient(server.url), await openOtherClient(server.url)]
     const connected = async () => Number((await watcher.query(count))[0]?.[0])
     const before = await connected()
-    await console.query('BEGIN')
-    await console.query('UPDATE thing SET number = 5')
-    const waits = [1, 2, 3].map(() => ask(connections, 'UPDATE thing SET number = 6'))
+    await blocker.query('BEGIN')
+    await blocker.query('UPDATE thing SET number = 5')
+    const waits = [1, 2, 3].map(() => query(connections, 'UPDATE thing SET number = 6'))
     for (const { status } of await Promise.allSettled(waits)) expect(status).toBe('rejected')
     await connections.close()
     await eventually(async () => (await connected()) < before, 'nobody else is there', 5_000)
   })
 
   it('sees a deadlock as somebody who was quicker (S15)', async () => {
-    const connections = await open(usual, server.url)
-    for (const id of [1, 2]) await ask(connections, `INSERT INTO thing VALUES (${String(id)}, NULL, 0)`)
+    const connections = await open(defaultClient, server.url)
+    for (const id of [1, 2]) await query(connections, `INSERT INTO thing VALUES (${String(id)}, NULL, 0)`)
     let arrived = 0
-    const crosswise = (ids: readonly number[]) =>
+    const updateInOrder = (ids: readonly number[]) =>
       connections.transaction(async (run) => {
         for (const id of ids) {
           await run(`UPDATE thing SET number = number + 1 WHERE id = ${String(id)}`, [])
@@ -206,45 +206,49 @@ export function connectionsOn(database: Database): () => DatabaseServer {
           await eventually(() => arrived >= 2, 'both are in the middle')
         }
       }, {})
-    const results = await Promise.allSettled([crosswise([1, 2]), crosswise([2, 1])])
+    const results = await Promise.allSettled([updateInOrder([1, 2]), updateInOrder([2, 1])])
     const failed = results.flatMap((result) =>
       result.status === 'rejected' ? [result.reason as unknown] : [],
     )
     expect(failed).toMatchObject([{ reason: 'write-conflict' }])
-    const { rows } = await ask(connections, 'SELECT number FROM thing')
+    const { rows } = await query(connections, 'SELECT number FROM thing')
     expect(rows.map(([number]) => Number(number))).toEqual([1, 1])
   })
 
   it('does not wait for ever for a row that somebody has locked (S19)', async () => {
-    const connections = await open(usual, server.url)
-    await ask(connections, 'INSERT INTO thing VALUES (1, NULL, 0)')
-    const console = await other(server.url)
-    await console.query('BEGIN')
-    await console.query('UPDATE thing SET number = 5')
-    await expect(ask(connections, 'UPDATE thing SET number = 6')).rejects.toMatchObject(database.locked)
-    await console.query('ROLLBACK')
-    await expect(ask(connections, 'UPDATE thing SET number = 7')).resolves.toMatchObject({ count: 1 })
+    const connections = await open(defaultClient, server.url)
+    await query(connections, 'INSERT INTO thing VALUES (1, NULL, 0)')
+    const blocker = await openOtherClient(server.url)
+    await blocker.query('BEGIN')
+    await blocker.query('UPDATE thing SET number = 5')
+    await expect(query(connections, 'UPDATE thing SET number = 6')).rejects.toMatchObject(
+      database.lockTimeoutError,
+    )
+    await blocker.query('ROLLBACK')
+    await expect(query(connections, 'UPDATE thing SET number = 7')).resolves.toMatchObject({ count: 1 })
   })
 
   it('has the table made by twelve at once (S25)', async () => {
-    const twelve = await Promise.all(Array.from({ length: 12 }, () => open(usual, server.url)))
+    const pools = await Promise.all(Array.from({ length: 12 }, () => open(defaultClient, server.url)))
     // All are connected, so that they come at the same time.
-    await Promise.all(twelve.map((connections) => ask(connections, 'SELECT 1')))
-    const make = 'CREATE TABLE IF NOT EXISTS made (id int PRIMARY KEY)'
-    const ways = twelve.map((connections) => ask(connections, make).catch((error: unknown) => error))
-    for (const way of await Promise.all(ways)) {
-      if (way instanceof Error) expect(way).toMatchObject({ reason: 'write-conflict' })
+    await Promise.all(pools.map((connections) => query(connections, 'SELECT 1')))
+    const createTable = 'CREATE TABLE IF NOT EXISTS made (id int PRIMARY KEY)'
+    const attempts = pools.map((connections) =>
+      query(connections, createTable).catch((error: unknown) => error),
+    )
+    for (const result of await Promise.all(attempts)) {
+      if (result instanceof Error) expect(result).toMatchObject({ reason: 'write-conflict' })
     }
-    await expect(ask(await open(usual, server.url), 'SELECT id FROM made')).resolves.toBeDefined()
-    await (await other(server.url)).query('DROP TABLE made')
+    await expect(query(await open(defaultClient, server.url), 'SELECT id FROM made')).resolves.toBeDefined()
+    await (await openOtherClient(server.url)).query('DROP TABLE made')
   })
 
   it('finds the server again that was killed, while somebody waits', async () => {
-    const connections = await open(usual, server.url, { patienceMs: LONG_MS })
-    await ask(connections, 'SELECT 1')
+    const connections = await open(defaultClient, server.url, { timeoutMs: LONG_TIMEOUT_MS })
+    await query(connections, 'SELECT 1')
     await server.kill()
     await eventually(() => !connections.connected, 'the connection is over')
-    const waiting = ask(connections, 'SELECT 1')
+    const waiting = query(connections, 'SELECT 1')
     await eventually(() => connections.lastError !== undefined, 'tried in vain')
     await server.start()
     await expect(waiting).resolves.toMatchObject({ count: 1 })
@@ -252,7 +256,7 @@ export function connectionsOn(database: Database): () => DatabaseServer {
 
   it.each(Object.keys(clients))('over %s gives up a connection that is not there in time', async (name) => {
     const client = await clients[name]?.(server.url)
-    if (client !== undefined) ends.push(client.end)
+    if (client !== undefined) cleanups.push(client.end)
     server.pause()
     try {
       await expect(client?.driver.connect(200)).rejects.toThrow()
@@ -262,15 +266,15 @@ export function connectionsOn(database: Database): () => DatabaseServer {
   })
 
   it('does not hang with a server that hangs', async () => {
-    const connections = await open(usual, server.url)
-    await ask(connections, 'SELECT 1')
+    const connections = await open(defaultClient, server.url)
+    await query(connections, 'SELECT 1')
     server.pause()
     try {
-      await expect(ask(connections, 'SELECT 1')).rejects.toMatchObject({
+      await expect(query(connections, 'SELECT 1')).rejects.toMatchObject({
         kind: 'unavailable',
         outcome: 'unknown',
       })
-      await expect(ask(connections, 'SELECT 1')).rejects.toMatchObject({
+      await expect(query(connections, 'SELECT 1')).rejects.toMatchObject({
         kind: 'unavailable',
         outcome: 'not-applied',
       })
@@ -279,7 +283,7 @@ export function connectionsOn(database: Database): () => DatabaseServer {
     }
     await eventually(
       () =>
-        ask(connections, 'SELECT 1').then(
+        query(connections, 'SELECT 1').then(
           () => true,
           () => false,
         ),
@@ -289,21 +293,21 @@ export function connectionsOn(database: Database): () => DatabaseServer {
 
   const [last = ''] = Object.keys(clients).slice(-1)
 
-  it.each([usual, last])(
+  it.each([defaultClient, last])(
     'over %s keeps no socket after close() although the server is silent',
     async (name) => {
-      const running = await open(name, server.url, { patienceMs: LONG_MS })
+      const running = await open(name, server.url, { timeoutMs: LONG_TIMEOUT_MS })
       // The handshake timeout must outlast the test, so that only close() can end the attempt.
-      const connecting = await open(name, server.url, { patienceMs: 10 * LONG_MS })
-      await ask(running, 'SELECT 1')
-      const before = sockets()
+      const connecting = await open(name, server.url, { timeoutMs: 10 * LONG_TIMEOUT_MS })
+      await query(running, 'SELECT 1')
+      const before = activeSockets()
       server.pause()
       try {
-        const calls = Promise.allSettled([ask(running, 'SELECT 1'), ask(connecting, 'SELECT 1')])
-        await eventually(() => sockets() >= before + 2, 'both are under way')
+        const calls = Promise.allSettled([query(running, 'SELECT 1'), query(connecting, 'SELECT 1')])
+        await eventually(() => activeSockets() >= before + 2, 'both are under way')
         running.reopen()
         await Promise.all([running.close(), connecting.close(), calls])
-        await eventually(() => sockets() <= before, 'no socket keeps the process alive')
+        await eventually(() => activeSockets() <= before, 'no socket keeps the process alive')
       } finally {
         server.resume()
       }
@@ -311,12 +315,14 @@ export function connectionsOn(database: Database): () => DatabaseServer {
   )
 
   it('leaves no thread behind that waits for a locked table, as during a backup', async () => {
-    const connections = await open(usual, server.url)
-    const [backup, watcher] = [await other(server.url), await other(server.url)]
+    const connections = await open(defaultClient, server.url)
+    const [backup, watcher] = [await openOtherClient(server.url), await openOtherClient(server.url)]
     const connected = async () => Number((await watcher.query(count))[0]?.[0])
     const before = await connected()
     for (const statement of database.lockTable) await backup.query(statement)
-    await expect(ask(connections, 'UPDATE thing SET number = 6')).rejects.toMatchObject(database.locked)
+    await expect(query(connections, 'UPDATE thing SET number = 6')).rejects.toMatchObject(
+      database.lockTimeoutError,
+    )
     await connections.close()
     await eventually(async () => (await connected()) <= before, 'the thread has ended')
   })
@@ -325,8 +331,8 @@ export function connectionsOn(database: Database): () => DatabaseServer {
     const refused = { kind: 'refused', outcome: 'not-applied' }
     const wrong = [server.url.replace(':secret@', ':wrong@'), server.url.replace(/\/\w+$/, '/nowhere')]
     for (const url of wrong) {
-      const connections = await open(usual, url)
-      await expect(ask(connections, 'SELECT 1')).rejects.toMatchObject(refused)
+      const connections = await open(defaultClient, url)
+      await expect(query(connections, 'SELECT 1')).rejects.toMatchObject(refused)
     }
   })
 

@@ -8,38 +8,45 @@ import { PreparedBackend } from '../../../src/engine/backend.js'
 import { createSqlBackend } from '../../../src/stores/sql/backend.js'
 import { type Brand, openScene, type Scene } from '../../faults/databases/fixture.js'
 
-const nothing = () => undefined
+const noop = () => undefined
 
-type Use = (holdfast: Holdfast) => Promise<unknown>
+type LockCycle = (holdfast: Holdfast) => Promise<unknown>
 
 /** What is taken and given back, and by how many statements. */
-const USES: Readonly<Record<string, readonly [number, Use]>> = {
-  lock: [2, (holdfast) => holdfast.lock('a').using(nothing)],
-  mutex: [2, (holdfast) => holdfast.mutex('b').using(nothing)],
-  fairLock: [2, (holdfast) => holdfast.fairLock('c').using(nothing)],
-  'write lock': [2, (holdfast) => holdfast.readWriteLock('d').write.using(nothing)],
-  fencedLock: [3, (holdfast) => holdfast.fencedLock('e').using(nothing)],
-  'read lock': [4, (holdfast) => holdfast.readWriteLock('f').read.using(nothing)],
-  permit: [4, (holdfast) => holdfast.permitSemaphore('g', { permits: 2 }).using(nothing)],
+const CYCLES: Readonly<Record<string, readonly [number, LockCycle]>> = {
+  lock: [2, (holdfast) => holdfast.lock('a').using(noop)],
+  mutex: [2, (holdfast) => holdfast.mutex('b').using(noop)],
+  fairLock: [2, (holdfast) => holdfast.fairLock('c').using(noop)],
+  'write lock': [2, (holdfast) => holdfast.readWriteLock('d').write.using(noop)],
+  fencedLock: [3, (holdfast) => holdfast.fencedLock('e').using(noop)],
+  'read lock': [4, (holdfast) => holdfast.readWriteLock('f').read.using(noop)],
+  permit: [4, (holdfast) => holdfast.permitSemaphore('g', { permits: 2 }).using(noop)],
 }
 
 /** `together`: how many two locks as one need. */
-export function costsOn(brand: Brand, { together }: { readonly together: number }): void {
-  let scene: Scene
+export function costsOn(
+  brand: Brand,
+  { multiLockStatements }: { readonly multiLockStatements: number },
+): void {
+  let fixture: Scene
   beforeAll(async () => {
-    scene = await openScene(brand)
+    fixture = await openScene(brand)
   })
-  afterAll(() => scene[Symbol.asyncDispose]())
+  afterAll(() => fixture[Symbol.asyncDispose]())
 
-  const both: Use = (holdfast) => holdfast.multiLock([holdfast.lock('h'), holdfast.lock('i')]).using(nothing)
-  const uses = Object.entries({ ...USES, 'two locks as one': [together, both] as const })
+  const multiLockCycle: LockCycle = (holdfast) =>
+    holdfast.multiLock([holdfast.lock('h'), holdfast.lock('i')]).using(noop)
+  const uses = Object.entries({
+    ...CYCLES,
+    'two locks as one': [multiLockStatements, multiLockCycle] as const,
+  })
 
   test.each(uses)('%s: as many statements as the page says', async (_name, [count, use]) => {
     let sent = 0
-    const driver = counted(scene.openPool().pool, () => {
+    const driver = countingDriver(fixture.openPool().pool, () => {
       sent += 1
     })
-    const holdfast = scene.holdfastOn(
+    const holdfast = fixture.holdfastOn(
       new PreparedBackend((settings) => createSqlBackend(driver, settings, true)),
     )
     // The first time makes the row. Of the others one may meet the removal of old rows.
@@ -55,11 +62,11 @@ export function costsOn(brand: Brand, { together }: { readonly together: number 
 
   test('many readers of one lock are renewed by one write', async () => {
     let sent = 0
-    const driver = counted(scene.openPool().pool, () => {
+    const driver = countingDriver(fixture.openPool().pool, () => {
       sent += 1
     })
-    const backing = new PreparedBackend((settings) => createSqlBackend(driver, settings, true))
-    const holdfast = scene.holdfastOn(backing, { lockWatchdogTimeout: 6_000 })
+    const backend = new PreparedBackend((settings) => createSqlBackend(driver, settings, true))
+    const holdfast = fixture.holdfastOn(backend, { lockWatchdogTimeout: 6_000 })
     const { read } = holdfast.readWriteLock('many')
     const leases = await Promise.all(Array.from({ length: 30 }, () => read.acquire()))
     sent = 0
@@ -72,7 +79,7 @@ export function costsOn(brand: Brand, { together }: { readonly together: number 
   })
 }
 
-function counted(pool: object, onSend: () => void): SqlDriver {
+function countingDriver(pool: object, onSend: () => void): SqlDriver {
   const driver = sqlDriverOf(pool)
   if (driver === undefined) throw new Error('no pool')
   return {

@@ -7,21 +7,28 @@ import { POOLS } from '../../contract/sql-contracts.js'
 import { PASSWORD, USER } from '../../support/databases/access.js'
 import type { DatabaseOptions, DatabaseServer } from '../../support/databases/server.js'
 import { eventually } from '../../support/eventually.js'
-import { aboveNotes, consult, found, said, WELL, type Consultation } from './doctor.js'
-import { allowed } from './mysql-connections.js'
+import {
+  problemCodes,
+  runDoctor,
+  findingCodes,
+  findingText,
+  HEALTHY_FINDINGS,
+  type DoctorRunOptions,
+} from './doctor.js'
+import { withPublicKeyRetrieval } from './mysql-connections.js'
 
 /** What differs between the two. */
-export interface DoctorTerms {
+export interface DoctorSuiteOptions {
   readonly start: (options?: DatabaseOptions) => Promise<DatabaseServer>
   readonly product: RegExp
   /** Makes a replica of the server at this port, and begins. */
-  readonly follow: (port: number) => readonly string[]
+  readonly replicateFrom: (port: number) => readonly string[]
   /** Turns on semi-synchronous replication at a primary. */
   readonly semiSync: readonly string[]
 }
 
 /** Declares the tests. */
-export function doctorOn({ start, product, follow, semiSync }: DoctorTerms): void {
+export function doctorOn({ start, product, replicateFrom, semiSync }: DoctorSuiteOptions): void {
   let server: DatabaseServer
   let admin: Connection
   beforeAll(async () => {
@@ -33,10 +40,10 @@ export function doctorOn({ start, product, follow, semiSync }: DoctorTerms): voi
     await server.stop()
   })
 
-  const ask = (options?: Consultation, url = urlOf(server)) => consult(POOLS.mysql2, url, options)
+  const diagnose = (options?: DoctorRunOptions, url = urlOf(server)) => runDoctor(POOLS.mysql2, url, options)
 
   /** Runs `work` while the whole server has another setting. */
-  const having = async <T>(setting: string, value: number, work: () => Promise<T>): Promise<T> => {
+  const withGlobalSetting = async <T>(setting: string, value: number, work: () => Promise<T>): Promise<T> => {
     const [[before]] = (await admin.query({
       sql: `SELECT @@GLOBAL.${setting}`,
       rowsAsArray: true,
@@ -50,87 +57,90 @@ export function doctorOn({ start, product, follow, semiSync }: DoctorTerms): voi
   }
 
   test('a server in good order has nothing but notes, and nothing is left there', async () => {
-    const report = await ask({ table: 'never_made' })
-    expect(found(report)).toEqual(WELL)
+    const report = await diagnose({ table: 'never_made' })
+    expect(findingCodes(report)).toEqual(HEALTHY_FINDINGS)
     expect(report.ok).toBe(true)
     expect(report.places).toEqual([`mysql://127.0.0.1:${server.port}/test`])
-    expect(said(report, 'database-table')).toMatch(product)
-    expect(said(report, 'database-table')).toContain(
+    expect(findingText(report, 'database-table')).toMatch(product)
+    expect(findingText(report, 'database-table')).toContain(
       'the table test.never_made, which the first lock will create.',
     )
     expect((await admin.query("SHOW TABLES LIKE 'never_made'"))[0]).toEqual([])
   })
 
   test('a table that is there is told with its size, and with its engine where that is another one', async () => {
-    const report = await ask({ used: true, table: 'kept' })
-    expect(found(report)).toEqual(WELL)
-    expect(said(report, 'database-table')).toMatch(/the table test\.kept of \d+ kB\./)
+    const report = await diagnose({ takeLockFirst: true, table: 'kept' })
+    expect(findingCodes(report)).toEqual(HEALTHY_FINDINGS)
+    expect(findingText(report, 'database-table')).toMatch(/the table test\.kept of \d+ kB\./)
     await admin.query('ALTER TABLE kept ENGINE = MyISAM')
-    expect(found(await ask({ table: 'kept' }))).toEqual([...WELL, 'table-engine (error)'])
+    expect(findingCodes(await diagnose({ table: 'kept' }))).toEqual([
+      ...HEALTHY_FINDINGS,
+      'table-engine (error)',
+    ])
   })
 
   test('a table without its key is found', async () => {
-    await ask({ used: true, table: 'keyless' })
+    await diagnose({ takeLockFirst: true, table: 'keyless' })
     await admin.query('ALTER TABLE keyless DROP PRIMARY KEY')
-    const report = await ask({ table: 'keyless' })
-    expect(aboveNotes(report)).toEqual(['table-unfit (error)'])
-    expect(said(report, 'table-unfit')).toMatch(
+    const report = await diagnose({ table: 'keyless' })
+    expect(problemCodes(report)).toEqual(['table-unfit (error)'])
+    expect(findingText(report, 'table-unfit')).toMatch(
       /Key 'PRIMARY' doesn't exist.*CREATE TABLE IF NOT EXISTS `\w+`\.`keyless`/,
     )
   })
 
   test('reports extra columns that make every INSERT fail, and no others', async () => {
-    await ask({ used: true, table: 'wider' })
+    await diagnose({ takeLockFirst: true, table: 'wider' })
     await admin.query(`ALTER TABLE wider ADD note TEXT, ADD tries INT NOT NULL DEFAULT 0, ADD kind ENUM('a') NOT NULL,
       ADD serial INT NOT NULL AUTO_INCREMENT UNIQUE`)
     await admin.query('TRUNCATE wider')
-    expect(found(await ask({ used: true, table: 'wider' }))).toEqual(WELL)
+    expect(findingCodes(await diagnose({ takeLockFirst: true, table: 'wider' }))).toEqual(HEALTHY_FINDINGS)
     await admin.query('ALTER TABLE wider ADD tenant INT NOT NULL')
-    const report = await ask({ table: 'wider' })
-    expect(aboveNotes(report)).toEqual(['table-unfit (error)'])
-    expect(said(report, 'table-unfit')).toContain('does not set: tenant.')
+    const report = await diagnose({ table: 'wider' })
+    expect(problemCodes(report)).toEqual(['table-unfit (error)'])
+    expect(findingText(report, 'table-unfit')).toContain('does not set: tenant.')
   })
 
   test('commits that do not wait for the disk are found', async () => {
-    const report = await having('innodb_flush_log_at_trx_commit', 2, () => ask())
-    expect(found(report)).toEqual(['commit-not-durable (warning)', ...WELL])
-    expect(said(report, 'commit-not-durable')).toContain('innodb_flush_log_at_trx_commit is 2.')
+    const report = await withGlobalSetting('innodb_flush_log_at_trx_commit', 2, () => diagnose())
+    expect(findingCodes(report)).toEqual(['commit-not-durable (warning)', ...HEALTHY_FINDINGS])
+    expect(findingText(report, 'commit-not-durable')).toContain('innodb_flush_log_at_trx_commit is 2.')
   })
 
   test('a server that only reads is found', async () => {
-    const report = await having('read_only', 1, () => ask())
-    expect(aboveNotes(report)).toEqual(['read-only (error)'])
+    const report = await withGlobalSetting('read_only', 1, () => diagnose())
+    expect(problemCodes(report)).toEqual(['read-only (error)'])
   })
 
   test('an address without a database is found', async () => {
-    const report = await ask({}, urlOf(server).replace('/test', '/'))
-    expect(aboveNotes(report)).toEqual(['table-missing (error)'])
-    expect(said(report, 'table-missing')).toContain('No database selected')
+    const report = await diagnose({}, urlOf(server).replace('/test', '/'))
+    expect(problemCodes(report)).toEqual(['table-missing (error)'])
+    expect(findingText(report, 'table-missing')).toContain('No database selected')
   })
 
   describe('a user', () => {
-    const newUser = async (name: string, right: string): Promise<string> => {
+    const newUser = async (name: string, privilege: string): Promise<string> => {
       await admin.query(`CREATE USER ${name} IDENTIFIED BY '${PASSWORD}'`)
-      await admin.query(`GRANT ${right} TO ${name}`)
+      await admin.query(`GRANT ${privilege} TO ${name}`)
       return urlOf(server).replace(`${USER}:`, `${name}:`)
     }
 
     it('who may not make the table that is missing is told the statement', async () => {
       const url = await newUser('maker', 'SELECT ON test.*')
-      const report = await ask({ table: 'missing' }, url)
-      expect(aboveNotes(report)).toEqual(['table-missing (error)'])
-      expect(said(report, 'not-told')).toMatch(/PROCESS/)
-      expect(said(report, 'table-missing')).toMatch(
+      const report = await diagnose({ table: 'missing' }, url)
+      expect(problemCodes(report)).toEqual(['table-missing (error)'])
+      expect(findingText(report, 'not-told')).toMatch(/PROCESS/)
+      expect(findingText(report, 'table-missing')).toMatch(
         /CREATE command denied.*CREATE TABLE IF NOT EXISTS `\w+`\.`missing` \( id/,
       )
     })
 
     it('is told of the rights that are missing, and of no others', async () => {
-      await ask({ used: true, table: 'guarded' })
+      await diagnose({ takeLockFirst: true, table: 'guarded' })
       const url = await newUser('reader', 'SELECT, INSERT ON test.guarded')
-      const report = await ask({ table: 'guarded' }, url)
-      expect(aboveNotes(report)).toEqual(['table-rights (error)'])
-      expect(said(report, 'table-rights')).toContain('GRANT UPDATE, DELETE ON test.guarded')
+      const report = await diagnose({ table: 'guarded' }, url)
+      expect(problemCodes(report)).toEqual(['table-rights (error)'])
+      expect(findingText(report, 'table-rights')).toContain('GRANT UPDATE, DELETE ON test.guarded')
     })
   })
 
@@ -142,21 +152,21 @@ export function doctorOn({ start, product, follow, semiSync }: DoctorTerms): voi
     rmSync(join(replica.dir, 'data', 'auto.cnf'), { force: true })
     await replica.start()
     const connection = await createConnection(urlOf(replica))
-    for (const statement of follow(primary.port)) await connection.query(statement)
+    for (const statement of replicateFrom(primary.port)) await connection.query(statement)
     await connection.end()
     await eventually(
-      async () => found(await ask({}, urlOf(primary))).includes('replication-async (warning)'),
+      async () => findingCodes(await diagnose({}, urlOf(primary))).includes('replication-async (warning)'),
       'the primary has a replica',
     )
-    const report = await ask({}, urlOf(replica))
-    expect(said(report, 'not-primary')).toContain(`(of 127.0.0.1:${primary.port}) that accepts writes`)
+    const report = await diagnose({}, urlOf(replica))
+    expect(findingText(report, 'not-primary')).toContain(`(of 127.0.0.1:${primary.port}) that accepts writes`)
     const source = await createConnection(urlOf(primary))
     for (const statement of semiSync) await source.query(statement)
     await source.end()
-    expect(said(await ask({}, urlOf(primary)), 'replication-fallback')).toContain('after 10 s')
+    expect(findingText(await diagnose({}, urlOf(primary)), 'replication-fallback')).toContain('after 10 s')
   })
 }
 
 function urlOf({ url }: DatabaseServer): string {
-  return allowed(url).replace(/^mariadb/, 'mysql')
+  return withPublicKeyRetrieval(url).replace(/^mariadb/, 'mysql')
 }

@@ -3,21 +3,21 @@ import { Holdfast, type DoctorReport, type HoldfastOptions } from '../../../src/
 import type { OpenPool } from '../../contract/sql-contracts.js'
 
 /** What a pool is opened with, and what the doctor is asked. */
-export interface Consultation extends HoldfastOptions {
+export interface DoctorRunOptions extends HoldfastOptions {
   /** Whether a lock is taken first, which makes the table. */
-  readonly used?: boolean
+  readonly takeLockFirst?: boolean
 }
 
 /** Asks the doctor over a pool of its own. */
-export async function consult(
+export async function runDoctor(
   openPool: OpenPool,
   url: string,
-  { used = false, ...options }: Consultation = {},
+  { takeLockFirst = false, ...options }: DoctorRunOptions = {},
 ): Promise<DoctorReport> {
   const { pool, end } = openPool(url)
   const holdfast = new Holdfast(pool, options)
   try {
-    if (used) await holdfast.lock('used').using(() => undefined)
+    if (takeLockFirst) await holdfast.lock('used').using(() => undefined)
     return await holdfast.doctor()
   } finally {
     await holdfast.close({ drain: 0 })
@@ -26,17 +26,17 @@ export async function consult(
 }
 
 /** Code and severity of each finding, by the alphabet. */
-export function found({ findings }: DoctorReport): readonly string[] {
+export function findingCodes({ findings }: DoctorReport): readonly string[] {
   return findings.map(({ code, severity }) => `${code} (${severity})`).sort()
 }
 
 /** The same without notes. */
-export function aboveNotes(report: DoctorReport): readonly string[] {
-  return found(report).filter((finding) => !finding.endsWith('(note)'))
+export function problemCodes(report: DoctorReport): readonly string[] {
+  return findingCodes(report).filter((finding) => !finding.endsWith('(note)'))
 }
 
 /** What is said under a code. */
-export function said({ findings }: DoctorReport, code: string): string {
+export function findingText({ findings }: DoctorReport, code: string): string {
   return findings
     .filter((finding) => finding.code === code)
     .map(({ what, remedy }) => `${what} ${remedy}`)
@@ -44,4 +44,4 @@ export function said({ findings }: DoctorReport, code: string): string {
 }
 
 /** Nothing but this is found where all is well: the table, and that nobody takes over from the server. */
-export const WELL = ['database-table (note)', 'no-replica (note)']
+export const HEALTHY_FINDINGS = ['database-table (note)', 'no-replica (note)']

@@ -3,9 +3,9 @@ import mysqlPromised from 'mysql2/promise'
 import { openSql } from '../../../src/stores/sql/clients/connect.js'
 import { sqlDriverOf } from '../../../src/stores/sql/clients/detect.js'
 import type { SqlDriver } from '../../../src/stores/sql/connections/driver.js'
-import type { Database, UsersClient } from './connections.suite.js'
+import type { DatabaseProfile, UserClient } from './connections.suite.js'
 
-const LIMIT_MS = 5_000
+const TIMEOUT_MS = 5_000
 
 /** The driver for what a user passes. */
 export function driverOf(client: unknown): SqlDriver {
@@ -15,7 +15,7 @@ export function driverOf(client: unknown): SqlDriver {
 }
 
 /** What must not matter to us. */
-const ODD: PoolOptions = {
+const UNUSUAL_OPTIONS: PoolOptions = {
   flags: ['-FOUND_ROWS'],
   supportBigNumbers: true,
   bigNumberStrings: true,
@@ -25,29 +25,32 @@ const ODD: PoolOptions = {
   charset: 'latin1',
 }
 
-async function byAddress(url: string, library: string): Promise<UsersClient> {
+async function byAddress(url: string, library: string): Promise<UserClient> {
   const find = (name: string) => (name === library ? import(library) : Promise.resolve(undefined))
-  return { driver: await openSql(allowed(url), LIMIT_MS, find), end: () => Promise.resolve() }
+  return {
+    driver: await openSql(withPublicKeyRetrieval(url), TIMEOUT_MS, find),
+    end: () => Promise.resolve(),
+  }
 }
 
 /** MySQL wants to see a password that it does not remember, and the libraries show it without TLS only to those who allow it. */
-export function allowed(url: string): string {
+export function withPublicKeyRetrieval(url: string): string {
   return `${url}?allowPublicKeyRetrieval=true`
 }
 
 /** All but how to start it, for MySQL and MariaDB. */
-export const MYSQL: Omit<Database, 'start'> = {
+export const MYSQL: Omit<DatabaseProfile, 'start'> = {
   clients: {
     'a pool of mysql2': (uri) => {
-      const pool = mysql.createPool({ ...ODD, uri: allowed(uri) })
+      const pool = mysql.createPool({ ...UNUSUAL_OPTIONS, uri: withPublicKeyRetrieval(uri) })
       return { driver: driverOf(pool), end: () => pool.promise().end() }
     },
     'a pool of mysql2 with promises': (uri) => {
-      const pool = mysqlPromised.createPool(allowed(uri))
+      const pool = mysqlPromised.createPool(withPublicKeyRetrieval(uri))
       return { driver: driverOf(pool), end: () => pool.end() }
     },
     'a connection of mysql2': async (uri) => {
-      const connection = await mysqlPromised.createConnection(allowed(uri))
+      const connection = await mysqlPromised.createConnection(withPublicKeyRetrieval(uri))
       connection.on('error', () => undefined)
       return {
         driver: driverOf(connection),
@@ -59,8 +62,8 @@ export const MYSQL: Omit<Database, 'start'> = {
     'an address and mysql2': (url) => byAddress(url, 'mysql2'),
     'an address and mariadb': (url) => byAddress(url, 'mariadb'),
   },
-  other: async (url) => {
-    const connection = await mysqlPromised.createConnection(allowed(url))
+  openOtherClient: async (url) => {
+    const connection = await mysqlPromised.createConnection(withPublicKeyRetrieval(url))
     connection.on('error', () => undefined)
     return {
       query: async (sql) => {
@@ -76,5 +79,5 @@ export const MYSQL: Omit<Database, 'start'> = {
   count: "SELECT COUNT(*) FROM information_schema.processlist WHERE user = 'holdfast'",
   ids: "SELECT id FROM information_schema.processlist WHERE user = 'holdfast'",
   lockTable: ['LOCK TABLES thing READ LOCAL'],
-  locked: { kind: 'unavailable', outcome: 'not-applied' },
+  lockTimeoutError: { kind: 'unavailable', outcome: 'not-applied' },
 }

@@ -9,7 +9,7 @@ const guard = new SqlGuard({ dialect: 'mysql' })
 const resource = 'account:42'
 const LEVELS = ['READ COMMITTED', 'REPEATABLE READ', 'SERIALIZABLE']
 
-const over =
+const queryOn =
   (connection: Connection): SqlQuery =>
   (text, values) =>
     connection.query(text, values)
@@ -49,17 +49,22 @@ export function mysqlGuardSuite(start: () => Promise<DatabaseServer>): void {
     await Promise.all([a.end(), b.end()])
   })
 
-  const stale = (token: number, floor: number) => ({ code: 'HOLDFAST_STALE_TOKEN', resource, token, floor })
+  const staleTokenError = (token: number, floor: number) => ({
+    code: 'HOLDFAST_STALE_TOKEN',
+    resource,
+    token,
+    floor,
+  })
 
-  async function reads(connection: Connection, token: number): Promise<number> {
-    await guard.seal(over(connection), resource, token)
+  async function sealAndRead(connection: Connection, token: number): Promise<number> {
+    await guard.seal(queryOn(connection), resource, token)
     return balance(connection)
   }
 
-  async function writes(connection: Connection, token: number, value: number): Promise<void> {
+  async function checkAndWrite(connection: Connection, token: number, value: number): Promise<void> {
     await connection.beginTransaction()
     try {
-      await guard.check(over(connection), resource, token)
+      await guard.check(queryOn(connection), resource, token)
       await connection.query('UPDATE accounts SET balance = ? WHERE id = 42', [value])
       await connection.commit()
     } catch (error) {
@@ -69,38 +74,38 @@ export function mysqlGuardSuite(start: () => Promise<DatabaseServer>): void {
   }
 
   /** Until somebody waits for somebody's row. */
-  async function untilWaiting(): Promise<void> {
-    const look = await createConnection(server.url)
+  async function waitForRowLockWaiter(): Promise<void> {
+    const observer = await createConnection(server.url)
     const waiting = "SELECT count(*) FROM information_schema.innodb_trx WHERE trx_state = 'LOCK WAIT'"
     await eventually(async () => {
       // Whoever looks within 0.1 s of the last look sees what that one saw.
       await sleep(150)
-      return (await numberFrom(look, waiting)) > 0
+      return (await numberFrom(observer, waiting)) > 0
     }, 'somebody waits for a row')
-    await look.end()
+    await observer.end()
   }
 
   test('a holder reads and writes, until the next one has read', async () => {
-    expect(await reads(a, 1)).toBe(100)
-    await writes(a, 1, 90)
-    expect(await reads(b, 2)).toBe(90)
-    await expect(writes(a, 1, 0)).rejects.toMatchObject(stale(1, 2))
-    await expect(reads(a, 1)).rejects.toMatchObject(stale(1, 2))
-    await writes(b, 2, 150)
+    expect(await sealAndRead(a, 1)).toBe(100)
+    await checkAndWrite(a, 1, 90)
+    expect(await sealAndRead(b, 2)).toBe(90)
+    await expect(checkAndWrite(a, 1, 0)).rejects.toMatchObject(staleTokenError(1, 2))
+    await expect(sealAndRead(a, 1)).rejects.toMatchObject(staleTokenError(1, 2))
+    await checkAndWrite(b, 2, 150)
     expect(await balance(a)).toBe(150)
   })
 
   test('a check that is in no transaction is refused, as one that goes to the pool', async () => {
-    await reads(a, 1)
-    await expect(guard.check(over(b), resource, 1)).rejects.toThrow('after its BEGIN')
-    expect(await reads(b, 2)).toBe(100)
+    await sealAndRead(a, 1)
+    await expect(guard.check(queryOn(b), resource, 1)).rejects.toThrow('after its BEGIN')
+    expect(await sealAndRead(b, 2)).toBe(100)
   })
 
   test('names are compared byte by byte', async () => {
-    await guard.seal(over(a), 'Straße', 5)
-    await guard.seal(over(a), 'strasse', 1)
-    await guard.seal(over(a), 'STRASSE ', 1)
-    await expect(guard.seal(over(a), 'Straße', 4)).rejects.toMatchObject({ floor: 5 })
+    await guard.seal(queryOn(a), 'Straße', 5)
+    await guard.seal(queryOn(a), 'strasse', 1)
+    await guard.seal(queryOn(a), 'STRASSE ', 1)
+    await expect(guard.seal(queryOn(a), 'Straße', 4)).rejects.toMatchObject({ floor: 5 })
   })
 
   describe.each(LEVELS)('at %s', (level) => {
@@ -110,28 +115,28 @@ export function mysqlGuardSuite(start: () => Promise<DatabaseServer>): void {
     })
 
     test('a new holder waits for a writer that has checked, and sees what it wrote', async () => {
-      await reads(a, 1)
+      await sealAndRead(a, 1)
       await a.beginTransaction()
-      await guard.check(over(a), resource, 1)
+      await guard.check(queryOn(a), resource, 1)
       await b.beginTransaction()
-      const reading = reads(b, 2)
-      await untilWaiting()
+      const reading = sealAndRead(b, 2)
+      await waitForRowLockWaiter()
       await a.query('UPDATE accounts SET balance = 1 WHERE id = 42')
       await a.commit()
       expect(await reading).toBe(1)
       await b.commit()
-      await expect(writes(a, 1, 2)).rejects.toMatchObject(stale(1, 2))
+      await expect(checkAndWrite(a, 1, 2)).rejects.toMatchObject(staleTokenError(1, 2))
     })
 
     test('a writer whose check waits for a seal is refused when that has committed', async () => {
-      await reads(a, 1)
+      await sealAndRead(a, 1)
       await b.beginTransaction()
-      expect(await reads(b, 2)).toBe(100)
-      const late = writes(a, 1, 0)
+      expect(await sealAndRead(b, 2)).toBe(100)
+      const late = checkAndWrite(a, 1, 0)
       late.catch(() => undefined)
-      await untilWaiting()
+      await waitForRowLockWaiter()
       await b.commit()
-      await expect(late).rejects.toMatchObject(stale(1, 2))
+      await expect(late).rejects.toMatchObject(staleTokenError(1, 2))
       expect(await balance(b)).toBe(100)
     })
   })

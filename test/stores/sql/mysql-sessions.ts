@@ -2,10 +2,10 @@
 import { createConnection, type Connection } from 'mysql2/promise'
 import { afterAll, beforeAll, describe } from 'vitest'
 import type { DatabaseServer } from '../../support/databases/server.js'
-import { allowed } from './mysql-connections.js'
-import { sessionTests, type HostileDefault } from './sessions.suite.js'
+import { withPublicKeyRetrieval } from './mysql-connections.js'
+import { sessionTests, type SessionDefault } from './sessions.suite.js'
 
-const COMMON: readonly HostileDefault[] = [
+const COMMON: readonly SessionDefault[] = [
   ['SET autocommit = 0, completion_type = 1', '@@completion_type', 'NO_CHAIN'],
   ['SET completion_type = 2', '@@completion_type', 'NO_CHAIN'],
   ['SET timestamp = 1000000000', '@@timestamp > 1000000000', '1'],
@@ -16,13 +16,13 @@ const COMMON: readonly HostileDefault[] = [
 ]
 const READ_UNCOMMITTED = 'SET SESSION TRANSACTION ISOLATION LEVEL READ UNCOMMITTED'
 
-export const MYSQL_DEFAULTS: readonly HostileDefault[] = [
+export const MYSQL_DEFAULTS: readonly SessionDefault[] = [
   ...COMMON,
   [READ_UNCOMMITTED, '@@transaction_isolation', 'REPEATABLE-READ'],
   ['SET max_execution_time = 1', '@@max_execution_time', '21000'],
 ]
 
-export const MARIADB_DEFAULTS: readonly HostileDefault[] = [
+export const MARIADB_DEFAULTS: readonly SessionDefault[] = [
   ...COMMON,
   // MySQL has no variable that shows an open transaction.
   ['START TRANSACTION', '@@in_transaction', '0'],
@@ -33,22 +33,22 @@ export const MARIADB_DEFAULTS: readonly HostileDefault[] = [
 ]
 
 /** Declares the tests. */
-export function mysqlSessionTests(server: () => DatabaseServer, defaults: readonly HostileDefault[]): void {
-  const usualUrl = () => allowed(server().url)
+export function mysqlSessionTests(server: () => DatabaseServer, defaults: readonly SessionDefault[]): void {
+  const defaultUrl = () => withPublicKeyRetrieval(server().url)
   describe('session defaults', () => {
     let admin: Connection
     beforeAll(async () => {
-      admin = await createConnection(usualUrl())
+      admin = await createConnection(defaultUrl())
       // `init_connect` does not run for administrators.
       await admin.query("CREATE USER plain IDENTIFIED BY 'secret'")
       await admin.query('GRANT ALL ON test.* TO plain')
     })
     afterAll(() => admin.end())
 
-    const impose = async (assignment: string) => {
+    const applyDefault = async (assignment: string) => {
       await admin.query('SET GLOBAL init_connect = ?', [assignment])
-      return usualUrl().replace('//holdfast:', '//plain:')
+      return defaultUrl().replace('//holdfast:', '//plain:')
     }
-    sessionTests({ libraries: ['mysql2', 'mariadb'], defaults, impose, usualUrl })
+    sessionTests({ libraries: ['mysql2', 'mariadb'], defaults, applyDefault, defaultUrl })
   })
 }

@@ -1,8 +1,8 @@
 import { createConnection } from 'mysql2/promise'
-import type { UsersConnection } from './confirm.suite.js'
+import type { UserConnection } from './confirm.suite.js'
 
 /** A connection of the user's to MySQL or MariaDB. */
-export async function connectUser(url: string): Promise<UsersConnection> {
+export async function connectUser(url: string): Promise<UserConnection> {
   const connection = await createConnection(url)
   return { run: (text) => connection.query(text), end: () => connection.end() }
 }

@@ -4,59 +4,59 @@ import { systemClock } from '../../../src/util/clock.js'
 import { Connections } from '../../../src/stores/sql/connections/connections.js'
 import { POSTGRES_CLIENTS } from '../../support/databases/clients.js'
 import { eventually } from '../../support/eventually.js'
-import { driverAt, sessionTests, type HostileDefault } from './sessions.suite.js'
+import { driverAt, sessionTests, type SessionDefault } from './sessions.suite.js'
 
 export const LIBRARIES = ['pg', 'postgres']
 
-function hostile(name: string, value: string, expected: string): HostileDefault {
+function sessionDefault(name: string, value: string, expected: string): SessionDefault {
   return [`${name} = '${value}'`, `current_setting('${name}')`, expected]
 }
 
-export const POSTGRES_DEFAULTS: readonly HostileDefault[] = [
-  hostile('synchronous_commit', 'off', 'on'),
-  hostile('synchronous_commit', 'local', 'on'),
-  hostile('synchronous_commit', 'remote_apply', 'remote_apply'),
-  hostile('client_min_messages', 'error', 'warning'),
+export const POSTGRES_DEFAULTS: readonly SessionDefault[] = [
+  sessionDefault('synchronous_commit', 'off', 'on'),
+  sessionDefault('synchronous_commit', 'local', 'on'),
+  sessionDefault('synchronous_commit', 'remote_apply', 'remote_apply'),
+  sessionDefault('client_min_messages', 'error', 'warning'),
   [
     "default_transaction_isolation = 'serializable'",
     "current_setting('transaction_isolation')",
     'read committed',
   ],
-  hostile('statement_timeout', '900ms', '21s'),
-  hostile('lock_timeout', '1ms', '0'),
-  hostile('array_nulls', 'off', 'on'),
-  hostile('exit_on_error', 'on', 'off'),
-  hostile('client_encoding', 'LATIN1', 'UTF8'),
+  sessionDefault('statement_timeout', '900ms', '21s'),
+  sessionDefault('lock_timeout', '1ms', '0'),
+  sessionDefault('array_nulls', 'off', 'on'),
+  sessionDefault('exit_on_error', 'on', 'off'),
+  sessionDefault('client_encoding', 'LATIN1', 'UTF8'),
   // The statements do not depend on these.
-  hostile('bytea_output', 'escape', 'escape'),
-  hostile('standard_conforming_strings', 'off', 'off'),
+  sessionDefault('bytea_output', 'escape', 'escape'),
+  sessionDefault('standard_conforming_strings', 'off', 'off'),
 ]
 
 /** Where the tests connect. */
-export interface Route {
+export interface PostgresSessionOptions {
   /** A direct address of a superuser. */
   readonly adminUrl: () => string
   /** The address under test, directly or through a pooler. */
   readonly url: () => string
-  readonly defaults: readonly HostileDefault[]
+  readonly defaults: readonly SessionDefault[]
   /** Makes a pooler's later transactions use new sessions. */
   readonly reconnect?: () => Promise<unknown>
 }
 
 /** Declares the tests. */
-export function postgresSessionTests({ adminUrl, url, defaults, reconnect }: Route): void {
+export function postgresSessionTests({ adminUrl, url, defaults, reconnect }: PostgresSessionOptions): void {
   const admin = (statement: string) => POSTGRES_CLIENTS.pg(adminUrl(), statement)
-  const impose = async (assignment: string) => {
+  const applyDefault = async (assignment: string) => {
     await admin(`ALTER ROLE holdfast RESET ALL`)
     await admin(`ALTER ROLE holdfast SET ${assignment}`)
     await reconnect?.()
     return url()
   }
-  sessionTests({ libraries: LIBRARIES, defaults, impose, usualUrl: adminUrl })
+  sessionTests({ libraries: LIBRARIES, defaults, applyDefault, defaultUrl: adminUrl })
 
   describe.each(LIBRARIES)('over %s', (library) => {
     const open = async (assignment: string) => {
-      const driver = await driverAt(await impose(assignment), library)
+      const driver = await driverAt(await applyDefault(assignment), library)
       const connections = new Connections(driver, {
         maxConnections: 1,
         timeoutMs: 20_000,

@@ -8,41 +8,41 @@ import { createSqlBackend } from '../../../src/stores/sql/backend.js'
 import { onlyInstalled } from '../../support/addresses.js'
 
 /** An assignment for new sessions, an expression, and what that must give on Holdfast's connections. */
-export type HostileDefault = readonly [assignment: string, expression: string, expected: string]
+export type SessionDefault = readonly [assignment: string, expression: string, expected: string]
 
-export interface Sessions {
+export interface SessionSuiteOptions {
   readonly libraries: readonly string[]
-  readonly defaults: readonly HostileDefault[]
+  readonly defaults: readonly SessionDefault[]
   /** Applies an assignment to the new sessions of one user, and resolves to that user's address. */
-  readonly impose: (assignment: string) => Promise<string>
+  readonly applyDefault: (assignment: string) => Promise<string>
   /** The address of a user with the usual defaults. */
-  readonly usualUrl: () => string
+  readonly defaultUrl: () => string
 }
 
-const LIMIT_MS = 20_000
+const TIMEOUT_MS = 20_000
 let tables = 0
 
 export function driverAt(url: string, library: string): Promise<SqlDriver> {
-  return openSql(url, LIMIT_MS, onlyInstalled(library))
+  return openSql(url, TIMEOUT_MS, onlyInstalled(library))
 }
 
 /** A Holdfast that is closed when the test ends. */
 export function holdfastOver(driver: SqlDriver, table: string): Holdfast {
-  const backing = new PreparedBackend((settings) => createSqlBackend(driver, settings, false))
-  const holdfast = new Holdfast(backing, { table, subscriber: 'off', commandTimeout: LIMIT_MS })
+  const backend = new PreparedBackend((settings) => createSqlBackend(driver, settings, false))
+  const holdfast = new Holdfast(backend, { table, subscriber: 'off', commandTimeout: TIMEOUT_MS })
   onTestFinished(() => holdfast.close({ drain: 0 }))
   return holdfast
 }
 
 /** Declares one test per default. */
-export function sessionTests({ libraries, defaults, impose, usualUrl }: Sessions): void {
+export function sessionTests({ libraries, defaults, applyDefault, defaultUrl }: SessionSuiteOptions): void {
   test.each(defaults)('locks work in spite of %s', async (assignment, expression, expected) => {
-    const url = await impose(assignment)
+    const url = await applyDefault(assignment)
     for (const library of libraries) {
       const driver = await driverAt(url, library)
       const table = `"zámky_${++tables}"`
-      await useLocks(holdfastOver(driver, table), holdfastOver(await driverAt(usualUrl(), library), table))
-      const connection = await driver.connect(LIMIT_MS)
+      await useLocks(holdfastOver(driver, table), holdfastOver(await driverAt(defaultUrl(), library), table))
+      const connection = await driver.connect(TIMEOUT_MS)
       onTestFinished(() => connection.end())
       const { rows } = await connection.run(`SELECT ${expression}`, [])
       expect(String(rows[0]?.[0]), library).toBe(expected)

@@ -27,7 +27,7 @@ export function tableSuite(start: () => Promise<DatabaseServer>, library: keyof 
     afterAll(() => server.stop())
 
     /** Connections for statements of our own, beside all locks. */
-    const directly = (table = 'holdfast_locks') => {
+    const openDirect = (table = 'holdfast_locks') => {
       const { pool, end } = POOLS[library](server.url)
       const driver = sqlDriverOf(pool)
       if (driver === undefined) throw new Error('no pool')
@@ -91,10 +91,10 @@ export function tableSuite(start: () => Promise<DatabaseServer>, library: keyof 
       await holdfast.lock('held').acquire()
       await holdfast.lock('released').using(() => undefined)
       await holdfast.readWriteLock('left').read.using(() => undefined)
-      const { connections, driver, end } = directly()
+      const { connections, driver, end } = openDirect()
       const table = new Table(connections, driver, { table: { name: 'holdfast_locks' }, createTable: false })
-      const manner = { delivery: newDelivery() }
-      const { nowMs } = await table.readRows([rowIdOf('held')], manner)
+      const statementOptions = { delivery: newDelivery() }
+      const { nowMs } = await table.readRows([rowIdOf('held')], statementOptions)
       const ages = { old: HOUR_MS + 10_000, young: HOUR_MS - 60_000 }
       for (const [name, ageMs] of Object.entries(ages)) {
         const cells = { untilMs: 0, goneMs: nowMs - ageMs, doc: '' }
@@ -102,18 +102,18 @@ export function tableSuite(start: () => Promise<DatabaseServer>, library: keyof 
       }
       await new Sweeper(systemClock, table).sweep()
       const kept = ['young', 'held', 'released', 'left']
-      const { rows } = await table.readRows(['old', ...kept].map(rowIdOf), manner)
+      const { rows } = await table.readRows(['old', ...kept].map(rowIdOf), statementOptions)
       expect([...rows.keys()].sort()).toEqual(kept.map(rowIdOf).sort())
       await end()
     })
 
     test('is swept page after page, also past a page with a locked row', async () => {
-      const { connections, driver, end } = directly()
+      const { connections, driver, end } = openDirect()
       const table = new Table(connections, driver, { table: { name: 'swept' }, createTable: true })
       const ids = Array.from({ length: 1_100 }, (_, i) => rowIdOf(String(i))).sort()
       const rows = ids.map((id) => ({ id, name: '', version: newVersion(), untilMs: 0, goneMs: 0, doc: '' }))
       await table.run((dialect) => dialect.insert(rows))
-      const other = directly('swept')
+      const other = openDirect('swept')
       await other.connections.transaction(async (run) => {
         const { text, values } = other.dialect.lock(ids.slice(0, 1), 0)
         await run(text, values)
@@ -160,7 +160,7 @@ export function tableSuite(start: () => Promise<DatabaseServer>, library: keyof 
     if (library === 'mysql2') mysqlTableSuite(() => server.url)
 
     test('gives nobody a lock if somebody has made it without its key, which keeps two apart', async () => {
-      const { connections, dialect, end } = directly('keyless')
+      const { connections, dialect, end } = openDirect('keyless')
       await connections.run({ text: dialect.create.replace(' PRIMARY KEY', ''), values: [] })
       await using holdfast = await Holdfast.connect(server.url, { table: 'keyless', createTable: false })
       for (const lock of [holdfast.lock('one'), holdfast.fencedLock('other')])

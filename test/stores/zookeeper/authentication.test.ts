@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { Holdfast } from '../../../src/index.js'
-import { found, said } from '../sql/doctor.js'
+import { findingCodes, findingText } from '../sql/doctor.js'
 import { makeCertificates, type Certificates } from '../../support/access.js'
 import type { DatabaseServer } from '../../support/databases/server.js'
 import { resolveNames } from '../../support/zookeeper/dns.js'
@@ -33,7 +33,7 @@ beforeAll(async () => {
   folder = mkdtempSync(join(tmpdir(), 'holdfast-logins-'))
   const [store, logins] = [join(folder, 'server.p12'), join(folder, 'server.jaas')]
   writeForServer(logins, JAAS)
-  ca = certify(store)
+  ca = createKeyStore(store)
   securePort = await freePort()
   server = await startZookeeper({
     version: '3.9',
@@ -54,7 +54,7 @@ afterAll(async () => {
 })
 
 /** Makes a key for 127.0.0.1 and ensemble.test, and gives its certificate. */
-function certify(store: string): string {
+function createKeyStore(store: string): string {
   const key = ['-keystore', store, '-storepass', PASSWORD, '-alias', 'server']
   const name = ['-dname', 'CN=server', '-ext', 'san=ip:127.0.0.1,dns:ensemble.test']
   keytool(['-genkeypair', '-keyalg', 'EC', '-storetype', 'PKCS12', ...key, ...name])
@@ -68,8 +68,8 @@ function keytool(args: readonly string[]): string {
 }
 
 /** The address for somebody, whose nodes are in a folder of that name. */
-function urlFor(who: string, folderName: string): string {
-  return `${server.url.replace('//', `//${who}@`)}/${folderName}`
+function urlFor(credentials: string, folderName: string): string {
+  return `${server.url.replace('//', `//${credentials}@`)}/${folderName}`
 }
 
 describe('whoever logs in', () => {
@@ -77,8 +77,8 @@ describe('whoever logs in', () => {
     ['digest', ANN, 'a'],
     ['sasl', ANN, 'b'],
     ['sasl', MULLER, 'c'],
-  ] as const)('has nodes that others cannot read, by %s as %s', async (login, who, name) => {
-    const url = urlFor(who, name)
+  ] as const)('has nodes that others cannot read, by %s as %s', async (login, credentials, name) => {
+    const url = urlFor(credentials, name)
     await using own = await openTestSession(url, { login, acl: 'creator' })
     await own.create('/mine', Buffer.from('x'), 'ephemeral')
     await using same = await openTestSession(url, { login, acl: 'creator' })
@@ -126,8 +126,8 @@ describe('a connection with TLS', () => {
     const holdfast = await Holdfast.connect(secureUrl(), { zookeeper: { tls: { ca } } })
     const report = await holdfast.doctor()
     await holdfast.close()
-    expect(found(report)).toEqual(['ensemble-path (note)', 'no-replica (note)'])
-    expect(said(report, 'ensemble-path')).toMatch(/^ZooKeeper 3\.9\.\d+, /)
+    expect(findingCodes(report)).toEqual(['ensemble-path (note)', 'no-replica (note)'])
+    expect(findingText(report, 'ensemble-path')).toMatch(/^ZooKeeper 3\.9\.\d+, /)
   })
 
   it('verifies the certificate against the host name, not the address that it resolves to', async () => {

@@ -12,11 +12,11 @@ beforeAll(async () => {
 afterAll(() => server.stop())
 
 test.each([5_000, 3_600_000])('a wall clock that is set forward by %i ms loses no lock', async (aheadMs) => {
-  let setMs = 0
-  const clock: Clock = { ...systemClock, wall: () => systemClock.wall() + setMs }
+  let offsetMs = 0
+  const clock: Clock = { ...systemClock, wall: () => systemClock.wall() + offsetMs }
   await using holdfast = await Holdfast.connect(server.url, { clock, lockWatchdogTimeout: 6_000 })
   const lease = await holdfast.lock(`ahead by ${String(aheadMs)}`).acquire()
-  setMs = aheadMs
+  offsetMs = aheadMs
   // The machine may have slept for so long: until the server has confirmed the lease nobody can tell.
   expect(lease.held).toBe(false)
   await expect.poll(() => lease.held || lease.signal.aborted, { timeout: 15_000 }).toBe(true)
@@ -27,12 +27,12 @@ test.each([5_000, 3_600_000])('a wall clock that is set forward by %i ms loses n
 test('a latch whose time is over leaves nothing behind', async () => {
   const hourMs = 3_600_000
   let aheadMs = 0
-  const later: (() => void)[] = []
+  const longTimers: (() => void)[] = []
   const clock: Clock = {
     ...systemClock,
     wall: () => systemClock.wall() + aheadMs,
     setTimer: (callback, delayMs, keepAlive) => {
-      if (delayMs >= hourMs) later.push(callback)
+      if (delayMs >= hourMs) longTimers.push(callback)
       return systemClock.setTimer(callback, delayMs, keepAlive)
     },
   }
@@ -42,6 +42,6 @@ test('a latch whose time is over leaves nothing behind', async () => {
   await holdfast.countDownLatch('brief').trySetCount(1, { ttl: hourMs })
   expect(await names()).toHaveLength(1)
   aheadMs = 2 * hourMs
-  for (const callback of later) callback()
+  for (const callback of longTimers) callback()
   await expect.poll(names).toEqual([])
 })

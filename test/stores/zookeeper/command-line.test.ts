@@ -17,24 +17,24 @@ beforeAll(async () => {
 afterAll(() => server.stop())
 
 /** Starts it with these words, and gives what it writes. Rejects if it does not end well. */
-async function holdfast(...words: readonly string[]): Promise<string> {
-  const program = ['--import', 'tsx', 'cli/src/main.ts', ...words, '--url', server.url]
+async function holdfast(...args: readonly string[]): Promise<string> {
+  const program = ['--import', 'tsx', 'cli/src/main.ts', ...args, '--url', server.url]
   const env = { ...process.env, NO_COLOR: '1', HOLDFAST_URL: '' }
   return (await promisify(execFile)(process.execPath, program, { cwd: ROOT, env })).stdout
 }
 
 test('doctor says where the locks are, and that nothing is wrong', async () => {
-  const said = await holdfast('doctor')
-  expect(said).toMatch(new RegExp(`^\\d notes\\. Checked: 127\\.0\\.0\\.1:${String(server.port)}\\.$`, 'm'))
-  expect(said).toContain('the locks are below /holdfast.')
+  const output = await holdfast('doctor')
+  expect(output).toMatch(new RegExp(`^\\d notes\\. Checked: 127\\.0\\.0\\.1:${String(server.port)}\\.$`, 'm'))
+  expect(output).toContain('the locks are below /holdfast.')
 })
 
 test('show tells who holds a lock, and no time at which that ends', async () => {
   await using holder = await Holdfast.connect(server.url)
   await using lease = await holder.lock('busy').acquire()
-  const said = await holdfast('show', 'busy')
-  expect(said).toContain('busy (lock), held without a time limit\n')
-  expect(said).toContain(lease.owner)
+  const output = await holdfast('show', 'busy')
+  expect(output).toContain('busy (lock), held without a time limit\n')
+  expect(output).toContain(lease.owner)
 })
 
 describe('run --min-hold', () => {

@@ -12,11 +12,11 @@ import { openScene, strand, type Scene } from './faults/fixture.js'
 
 const NO_DATA = Buffer.alloc(0)
 
-let scene: Scene
+let fixture: Scene
 beforeAll(async () => {
-  scene = await openScene({ settings: { preAllocSize: 1_024 } })
+  fixture = await openScene({ settings: { preAllocSize: 1_024 } })
 })
-afterAll(() => scene[Symbol.asyncDispose]())
+afterAll(() => fixture[Symbol.asyncDispose]())
 
 /** Listens until the test ends, and returns the port. */
 async function listen(host: string, port: number, serve: (socket: Socket) => void): Promise<number> {
@@ -28,7 +28,7 @@ async function listen(host: string, port: number, serve: (socket: Socket) => voi
 
 /** Forwards a connection to the server, and drops it when the client sends something that matches `dropAt`. */
 function forward(client: Socket, dropAt?: RegExp): void {
-  const server = connect(scene.server.port, '127.0.0.1').on('error', () => undefined)
+  const server = connect(fixture.server.port, '127.0.0.1').on('error', () => undefined)
   server.pipe(client).on('close', () => server.destroy())
   client.on('data', (bytes: Buffer) => {
     if (dropAt?.test(bytes.toString('latin1')) === true) client.destroy()
@@ -88,19 +88,19 @@ describe('a connection that drops after the handshake', () => {
 })
 
 test('a missing root is left missing with createRoot off, and ensureRoot creates it at any depth', async () => {
-  await using session = await openTestSession(`${scene.server.url}/a/b/c`, { createRoot: false })
+  await using session = await openTestSession(`${fixture.server.url}/a/b/c`, { createRoot: false })
   await expect(session.getData('/')).rejects.toMatchObject({ code: 'NoNode' })
   await Promise.all([session.ensureRoot(), session.ensureRoot()])
   expect((await session.children('/')).names).toEqual([])
 })
 
 test('a restore from backup leaves no released lock behind, and keeps the locks that are still held', async () => {
-  const { server } = scene
+  const { server } = fixture
   const [data, backup] = [join(server.dir, 'data'), join(server.dir, 'backup')]
   // This process has seen a later zxid than the restored server has.
-  const ahead = await scene.holdfast({ lockWatchdogTimeout: 4_000 })
+  const ahead = await fixture.holdfast({ lockWatchdogTimeout: 4_000 })
   // This one returns after the server has passed its zxid, as a restored ensemble does with its first election.
-  const { holdfast: overtaken, cable } = await scene.cabled({ lockWatchdogTimeout: 60_000 })
+  const { holdfast: overtaken, cable } = await fixture.cabled({ lockWatchdogTimeout: 60_000 })
   const kept = await overtaken.lock('kept').acquire()
   const leases = await Promise.all([
     ahead.lock('ahead').acquire(),
@@ -132,7 +132,7 @@ test('a restore from backup leaves no released lock behind, and keeps the locks 
 }, 60_000)
 
 test('an oversized listing fails alone, and the connection stays open', async () => {
-  const url = `${scene.server.url}/crowded`
+  const url = `${fixture.server.url}/crowded`
   await using session = await openTestSession(url, { timeoutMs: 60_000 })
   const name = 'x'.repeat(MAX_FRAME_BYTES / 32)
   for (let i = 0; i < 33; i++) await session.create(`/${i}${name}`, NO_DATA, 'persistent')
@@ -143,7 +143,7 @@ test('an oversized listing fails alone, and the connection stays open', async ()
   expect(next).toMatchObject({ value: { stat: { numChildren: 33 } } })
   expect(drops).toBe(0)
 
-  const holdfast = await scene.holdfast({ lockWatchdogTimeout: 60_000, commandTimeout: 10_000 }, url)
+  const holdfast = await fixture.holdfast({ lockWatchdogTimeout: 60_000, commandTimeout: 10_000 }, url)
   await using lease = await holdfast.lock('job').acquire()
   await expect(holdfast.locks().next()).rejects.toThrow(/too large to list \/crowded: \d+ bytes/)
   expect((await holdfast.doctor()).findings[0]).toMatchObject({ code: 'path-too-large' })

@@ -24,10 +24,10 @@ beforeEach(async () => {
   return () => cable[Symbol.dispose]()
 })
 
-const cabledUrl = (): string => `zookeeper://127.0.0.1:${cable.port}/links`
+const proxyUrl = (): string => `zookeeper://127.0.0.1:${cable.port}/links`
 
 it('a session whose link breaks says of each request whether it may have been carried out', async () => {
-  await using session = await openTestSession(cabledUrl())
+  await using session = await openTestSession(proxyUrl())
   const stop = cable.holdReply(/lost/)
   const lost = session.create('/lost', data, 'ephemeral')
   const read = session.getData('/')
@@ -60,27 +60,27 @@ it('a session is found behind servers that take connections and say nothing', as
 })
 
 it('a session goes on soon although a server that was being started has taken a connection and forgot it', async () => {
-  const links: Socket[] = []
-  const door = createServer((socket) => {
-    links.push(socket)
+  const sockets: Socket[] = []
+  const relay = createServer((socket) => {
+    sockets.push(socket)
     socket.on('error', () => undefined)
-    if (links.length === 2) socket.resume()
+    if (sockets.length === 2) socket.resume()
     else socket.pipe(connect(server.port, '127.0.0.1')).pipe(socket)
   })
-  await new Promise<void>((resolve) => door.listen(0, '127.0.0.1', resolve))
-  const { port } = door.address() as AddressInfo
-  const patient = { timeoutMs: 3_600_000, openTimeoutMs: 60_000 }
-  await using session = await openTestSession(`zookeeper://127.0.0.1:${port}`, patient)
+  await new Promise<void>((resolve) => relay.listen(0, '127.0.0.1', resolve))
+  const { port } = relay.address() as AddressInfo
+  const longTimeouts = { timeoutMs: 3_600_000, openTimeoutMs: 60_000 }
+  await using session = await openTestSession(`zookeeper://127.0.0.1:${port}`, longTimeouts)
   const { id } = session
-  links[0]?.destroy()
+  sockets[0]?.destroy()
   await expect.poll(() => session.state).toBe('down')
   await session.whenUp(20_000)
-  expect([links.length, session.id]).toEqual([3, id])
-  door.close()
+  expect([sockets.length, session.id]).toEqual([3, id])
+  relay.close()
 })
 
 it('whoever gives up before a permit is asked for has none afterwards', async () => {
-  await using holdfast = await Holdfast.connect(cabledUrl())
+  await using holdfast = await Holdfast.connect(proxyUrl())
   const semaphore = holdfast.permitSemaphore('given-up', { permits: 1 })
   await (await semaphore.acquire()).release()
   const stop = cable.holdReply(/given-up.leases/)
@@ -93,31 +93,31 @@ it('whoever gives up before a permit is asked for has none afterwards', async ()
 })
 
 it('a Holdfast that was closed does not look for ever for servers that stay away', async () => {
-  const holdfast = await Holdfast.connect(cabledUrl(), { lockWatchdogTimeout: 3_000, commandTimeout: 500 })
+  const holdfast = await Holdfast.connect(proxyUrl(), { lockWatchdogTimeout: 3_000, commandTimeout: 500 })
   await holdfast.lock('away').acquire()
   let tries = 0
-  const door = createServer((socket) => {
+  const relay = createServer((socket) => {
     tries += 1
     socket.destroy()
   })
-  await new Promise<void>((resolve) => door.listen(0, '127.0.0.1', resolve))
-  cable.retarget((door.address() as AddressInfo).port)
+  await new Promise<void>((resolve) => relay.listen(0, '127.0.0.1', resolve))
+  cable.retarget((relay.address() as AddressInfo).port)
   cable.cutClients()
   await holdfast.close({ drain: 0 })
   expect(tries).toBeGreaterThan(0)
-  const triesInTime = async (): Promise<number> => {
+  const attemptsPerInterval = async (): Promise<number> => {
     const before = tries
     // The longest pause between two of them is a second.
     await sleep(1_500)
     return tries - before
   }
-  await expect.poll(triesInTime, { timeout: 15_000 }).toBe(0)
-  door.close()
+  await expect.poll(attemptsPerInterval, { timeout: 15_000 }).toBe(0)
+  relay.close()
 })
 
 it('a process that has closed its Holdfast ends, although a new session was being looked for', async () => {
   const program = fileURLToPath(new URL('closing.program.ts', import.meta.url))
-  const child = spawn(process.execPath, ['--import', 'tsx', program, cabledUrl()], {
+  const child = spawn(process.execPath, ['--import', 'tsx', program, proxyUrl()], {
     stdio: ['pipe', 'pipe', 'inherit'],
   })
   onTestFinished(() => void child.kill())
@@ -126,8 +126,8 @@ it('a process that has closed its Holdfast ends, although a new session was bein
   cable.retarget(await freePort())
   cable.cutClients()
   await using other = await openTestSession(`${server.url}/links`)
-  const places = async (): Promise<number> => (await other.children('/closing')).names.length
-  await expect.poll(places, { timeout: 15_000 }).toBe(0)
+  const queueLength = async (): Promise<number> => (await other.children('/closing')).names.length
+  await expect.poll(queueLength, { timeout: 15_000 }).toBe(0)
   // One link more, over which the server says that the session is over.
   const last = cable.holdRequest(/./s)
   cable.retarget(server.port)

@@ -23,7 +23,7 @@ async function connect(lockWatchdogTimeout = 30_000): Promise<Holdfast> {
   return holdfast
 }
 
-async function figure(name: string): Promise<number> {
+async function serverMetric(name: string): Promise<number> {
   return Number(
     new RegExp(`^zk_${name}\\t(\\d+)$`, 'm').exec(await fourLetterCommand(server.port, 'mntr'))?.[1],
   )
@@ -46,21 +46,21 @@ test(`each release wakes one of ${WAITERS} waiters`, async () => {
       inside -= 1
     }),
   )
-  await expect.poll(() => figure('watch_count'), { timeout: 20_000 }).toBe(WAITERS)
-  const before = await figure('sum_node_deleted_watch_count')
+  await expect.poll(() => serverMetric('watch_count'), { timeout: 20_000 }).toBe(WAITERS)
+  const before = await serverMetric('sum_node_deleted_watch_count')
   await lease.release()
   await Promise.all(turns)
-  expect((await figure('sum_node_deleted_watch_count')) - before).toBe(WAITERS)
-  expect(await figure('max_node_deleted_watch_count')).toBe(1)
+  expect((await serverMetric('sum_node_deleted_watch_count')) - before).toBe(WAITERS)
+  expect(await serverMetric('max_node_deleted_watch_count')).toBe(1)
 })
 
 test('callers who come at the same time share a list, and all are in it', async () => {
   await using session = await openTestSession(server.url)
   await session.create('/listed', Buffer.alloc(0), 'persistent')
-  let asked = 0
+  let listCount = 0
   const children = session.children.bind(session)
   session.children = (path) => {
-    asked += 1
+    listCount += 1
     return children(path)
   }
   const listings = new SharedListings(session)
@@ -72,12 +72,12 @@ test('callers who come at the same time share a list, and all are in it', async 
     )
     const listing = listings.list('/listed')
     const { path } = await creating
-    expect((await listing).nodes.map((place) => place.path)).toContain(path)
+    expect((await listing).nodes.map((node) => node.path)).toContain(path)
   })
   await Promise.all(entries)
-  expect(asked).toBe(2)
+  expect(listCount).toBe(2)
   expect((await listings.list('/listed')).nodes).toHaveLength(50)
-  expect(asked).toBe(3)
+  expect(listCount).toBe(3)
 })
 
 describe('a lock that is taken over', () => {
@@ -86,9 +86,9 @@ describe('a lock that is taken over', () => {
     const [holder, next] = [await connect(), await connect(sessionMs)]
     const name = `taken-over-${sessionMs}`
     const lease = await holder.lock(name).acquire()
-    const watches = await figure('watch_count')
+    const watches = await serverMetric('watch_count')
     const waiting = next.lock(name).acquire()
-    await expect.poll(() => figure('watch_count')).toBe(watches + 1)
+    await expect.poll(() => serverMetric('watch_count')).toBe(watches + 1)
     await new Promise((resolve) => setTimeout(resolve, waitMs))
     const before = await writes()
     await lease.release()

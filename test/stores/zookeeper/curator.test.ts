@@ -26,12 +26,12 @@ afterAll(async () => {
   await server.stop()
 })
 
-interface Shared {
+interface LockPair {
   readonly object: CuratorObject
   readonly ours: (name: string) => Pick<ExclusiveLock, 'acquire' | 'tryAcquire'>
 }
 
-const SHARED: readonly Shared[] = [
+const LOCK_PAIRS: readonly LockPair[] = [
   { object: 'lock', ours: (name) => holdfast.lock(name) },
   { object: 'lock', ours: (name) => holdfast.fairLock(name) },
   { object: 'lock', ours: (name) => holdfast.fencedLock(name) },
@@ -40,7 +40,7 @@ const SHARED: readonly Shared[] = [
   { object: 'write', ours: (name) => holdfast.readWriteLock(name).read },
 ]
 
-describe.each(SHARED.map((shared, i) => [`${shared.object} ${String(i)}`, shared] as const))(
+describe.each(LOCK_PAIRS.map((shared, i) => [`${shared.object} ${String(i)}`, shared] as const))(
   "Curator's %s",
   (title, { object, ours }) => {
     const name = title.replace(' ', '-')
@@ -103,10 +103,10 @@ describe.concurrent("permits beside Curator's waiters", () => {
   async function javaLoops(
     name: string,
     { total, threads }: { total: number; threads: number },
-    goOn: () => Promise<boolean> | boolean,
+    shouldContinue: () => Promise<boolean> | boolean,
   ) {
     const loop = async (thread: string) => {
-      while (await goOn()) {
+      while (await shouldContinue()) {
         await java.take(`permits:${total}`, `/locks/${name}`, thread)
         await sleep(HOLD_MS)
         await java.release(`permits:${total}`, `/locks/${name}`, thread)

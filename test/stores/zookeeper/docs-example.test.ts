@@ -13,13 +13,13 @@ const page = readFileSync(join(root, 'docs/zookeeper.md'), 'utf8')
 
 test('Java and Node take turns as the page says', async () => {
   await using server = await startZookeeper()
-  const place = server.url.replace('zookeeper://', '')
+  const address = server.url.replace('zookeeper://', '')
   // Where `holdfast` is found.
   const folder = mkdtempSync(join(root, '.cache', 'sharing-'))
-  const said: string[] = []
+  const output: string[] = []
   const run = async (file: string, args: readonly string[]): Promise<void> => {
-    const child = spawn(file, [...args, place], { cwd: root, stdio: ['ignore', 'pipe', 'inherit'] })
-    child.stdout.on('data', (chunk) => said.push(...String(chunk).trimEnd().split('\n')))
+    const child = spawn(file, [...args, address], { cwd: root, stdio: ['ignore', 'pipe', 'inherit'] })
+    child.stdout.on('data', (chunk) => output.push(...String(chunk).trimEnd().split('\n')))
     const [code] = (await once(child, 'close')) as [number | null]
     expect(code).toBe(0)
   }
@@ -40,8 +40,8 @@ test('Java and Node take turns as the page says', async () => {
   } finally {
     rmSync(folder, { recursive: true })
   }
-  expect(said).toHaveLength(6)
-  const turns = [0, 2, 4].map((i) => said.slice(i, i + 2).join(', '))
+  expect(output).toHaveLength(6)
+  const turns = [0, 2, 4].map((i) => output.slice(i, i + 2).join(', '))
   expect(turns.sort()).toEqual([
     'Java is in, Java is out',
     'Node is in, Node is out',

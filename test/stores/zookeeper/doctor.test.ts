@@ -4,7 +4,7 @@ import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { Holdfast, type DoctorReport, type HoldfastOptions } from '../../../src/index.js'
 import { findZookeeper } from '../../../tools/servers/zookeeper.mjs'
-import { found, said } from '../sql/doctor.js'
+import { findingCodes, findingText } from '../sql/doctor.js'
 import type { DatabaseServer } from '../../support/databases/server.js'
 import { startEnsemble } from '../../support/zookeeper/ensemble.js'
 import { resolveNames } from '../../support/zookeeper/dns.js'
@@ -12,7 +12,7 @@ import { fourLetterCommand, findJava, modeOf, startZookeeper } from '../../suppo
 import { openTestSession } from '../../support/zookeeper/session.js'
 
 const ROOT = join(import.meta.dirname, '../../..')
-const ALONE = ['ensemble-path (note)', 'no-replica (note)']
+const STANDALONE_FINDINGS = ['ensemble-path (note)', 'no-replica (note)']
 
 let server: DatabaseServer
 beforeAll(async () => {
@@ -27,10 +27,10 @@ async function connect(url: string, options?: HoldfastOptions): Promise<Holdfast
 }
 
 /** Runs a command of ZooKeeper's own client, as an operator does. */
-async function zkCli(...words: string[]): Promise<void> {
+async function zkCli(...args: string[]): Promise<void> {
   const files = join(findZookeeper() ?? '', '*')
   const main = ['-cp', files, 'org.apache.zookeeper.ZooKeeperMain', '-server', `127.0.0.1:${server.port}`]
-  await promisify(execFile)(findJava(process.env), [...main, ...words])
+  await promisify(execFile)(findJava(process.env), [...main, ...args])
 }
 
 test('a server in good order has nothing but notes, and nothing is left there', async () => {
@@ -41,10 +41,10 @@ test('a server in good order has nothing but notes, and nothing is left there', 
   await using view = await openTestSession(`${server.url}/good`)
   const before = (await view.children('/')).names
   const report = await holdfast.doctor()
-  expect(found(report)).toEqual(ALONE)
+  expect(findingCodes(report)).toEqual(STANDALONE_FINDINGS)
   expect(report.ok).toBe(true)
   expect(report.places).toEqual([`127.0.0.1:${server.port}`])
-  expect(said(report, 'ensemble-path')).toMatch(
+  expect(findingText(report, 'ensemble-path')).toMatch(
     /^ZooKeeper 3\.8\.\d+, no login, session timeout 30 s: the locks are below \/good\./,
   )
   expect(new Set((await view.children('/')).names)).toEqual(new Set(before))
@@ -52,8 +52,8 @@ test('a server in good order has nothing but notes, and nothing is left there', 
 
 test('a session that the server has cut is found, and what that costs', async () => {
   const report = await (await connect(server.url, { lockWatchdogTimeout: 90_000 })).doctor()
-  expect(found(report)).toEqual([...ALONE, 'session-cut (warning)'])
-  expect(said(report, 'session-cut')).toMatch(/is 90000 ms, .* limit the session timeout to 60000 ms/)
+  expect(findingCodes(report)).toEqual([...STANDALONE_FINDINGS, 'session-cut (warning)'])
+  expect(findingText(report, 'session-cut')).toMatch(/is 90000 ms, .* limit the session timeout to 60000 ms/)
 })
 
 describe('on a server with long ticks and few connections', () => {
@@ -67,7 +67,7 @@ describe('on a server with long ticks and few connections', () => {
 
   test('a session that is too short for the ticks is an error', async () => {
     const report = await (await connect(limited.url, { lockWatchdogTimeout: 5_000 })).doctor()
-    expect(found(report)).toEqual([...ALONE, 'session-short (error)'])
+    expect(findingCodes(report)).toEqual([...STANDALONE_FINDINGS, 'session-short (error)'])
   })
 
   test('the doctor and connect() name maxClientCnxns when it is reached', async () => {
@@ -79,26 +79,26 @@ describe('on a server with long ticks and few connections', () => {
         /handshake: it may have reached maxClientCnxns .*zookeepers:\/\/\)$/,
       ),
     ])
-    expect(found(report)).toEqual(['unreachable (error)'])
-    expect(said(report, 'unreachable')).toContain('It may have reached maxClientCnxns')
+    expect(findingCodes(report)).toEqual(['unreachable (error)'])
+    expect(findingText(report, 'unreachable')).toContain('It may have reached maxClientCnxns')
   })
 })
 
 describe('a host name', () => {
-  const examine = (addresses: readonly string[]): Promise<DoctorReport> => {
+  const runDoctorAt = (addresses: readonly string[]): Promise<DoctorReport> => {
     resolveNames({ 'ensemble.test': addresses })
     return Holdfast.doctor(`zookeeper://ensemble.test:${server.port}`)
   }
 
   test('is examined at each of its addresses', async () => {
-    const report = await examine(['127.0.0.1', '127.0.0.2'])
+    const report = await runDoctorAt(['127.0.0.1', '127.0.0.2'])
     expect(report.findings.filter(({ severity }) => severity !== 'note')).toMatchObject([
       { code: 'unreachable', severity: 'warning', subject: `ensemble.test:${server.port} at 127.0.0.2` },
     ])
   })
 
   test('is one server if it has an IPv4 and an IPv6 address', async () => {
-    expect(await examine(['::1', '127.0.0.1'])).toMatchObject({
+    expect(await runDoctorAt(['::1', '127.0.0.1'])).toMatchObject({
       ok: true,
       places: [`ensemble.test:${server.port}`],
     })
@@ -111,8 +111,8 @@ describe('the path of the locks', () => {
     await using view = await openTestSession(`${server.url}/team`)
     await view.delete('/gone')
     const report = await holdfast.doctor()
-    expect(found(report)).toEqual([...ALONE, 'path-missing (note)'])
-    expect(said(report, 'path-missing')).toContain('/team/gone does not exist')
+    expect(findingCodes(report)).toEqual([...STANDALONE_FINDINGS, 'path-missing (note)'])
+    expect(findingText(report, 'path-missing')).toContain('/team/gone does not exist')
     expect((await view.children('/')).names).toEqual([])
   })
 
@@ -121,7 +121,7 @@ describe('the path of the locks', () => {
     // The root counts as one node, so a lock's container fits, and its queue node does not.
     await zkCli('setquota', '-N', '2', '/small')
     const report = await holdfast.doctor()
-    expect(found(report)).toEqual([...ALONE, 'path-quota (error)'])
+    expect(findingCodes(report)).toEqual([...STANDALONE_FINDINGS, 'path-quota (error)'])
     await expect(holdfast.lock('any').acquire()).rejects.toThrow(/QuotaExceeded.*hard quota/)
   })
 
@@ -129,21 +129,21 @@ describe('the path of the locks', () => {
     await using view = await openTestSession(`${server.url}/odd`)
     await view.create('/ephemeral', Buffer.alloc(0), 'ephemeral')
     const report = await Holdfast.doctor(`${server.url}/odd/ephemeral`)
-    expect(found(report)).toEqual([...ALONE, 'trial-failed (error)'])
-    expect(said(report, 'trial-failed')).toContain('NoChildrenForEphemerals')
+    expect(findingCodes(report)).toEqual([...STANDALONE_FINDINGS, 'trial-failed (error)'])
+    expect(findingText(report, 'trial-failed')).toContain('NoChildrenForEphemerals')
   })
 
   test('where the user may not do all that locks need is found', async () => {
     const holdfast = await connect(`${server.url}/shut`)
     await zkCli('setAcl', '/shut', 'world:anyone:ra')
     const report = await holdfast.doctor()
-    expect(found(report)).toEqual([...ALONE, 'path-rights (error)'])
-    expect(said(report, 'path-rights')).toMatch(/lacks a permission on \/shut: CREATE\./)
+    expect(findingCodes(report)).toEqual([...STANDALONE_FINDINGS, 'path-rights (error)'])
+    expect(findingText(report, 'path-rights')).toMatch(/lacks a permission on \/shut: CREATE\./)
     await expect(holdfast.lock('any').acquire()).rejects.toThrow('NoAuth')
 
     const below = `${server.url}/shut/team/locks`
-    expect(found(await Holdfast.doctor(below))).toEqual([
-      ...ALONE,
+    expect(findingCodes(await Holdfast.doctor(below))).toEqual([
+      ...STANDALONE_FINDINGS,
       'path-missing (note)',
       'path-rights (error)',
     ])
@@ -155,10 +155,10 @@ describe('the path of the locks', () => {
     const holdfast = await connect(url)
     const ann = await connect(url.replace('//', '//ann:secret@'), { zookeeper: { acl: 'creator' } })
     await ann.lock('hers').acquire()
-    expect(found(await ann.doctor())).toEqual(ALONE)
+    expect(findingCodes(await ann.doctor())).toEqual(STANDALONE_FINDINGS)
     const report = await holdfast.doctor()
-    expect(found(report)).toEqual([...ALONE, 'path-rights (error)'])
-    expect(said(report, 'path-rights')).toContain('deny access to this user: "hers".')
+    expect(findingCodes(report)).toEqual([...STANDALONE_FINDINGS, 'path-rights (error)'])
+    expect(findingText(report, 'path-rights')).toContain('deny access to this user: "hers".')
   })
 
   test('that is shared with other programs is found, and their names are quoted', async () => {
@@ -166,8 +166,8 @@ describe('the path of the locks', () => {
     for (const path of ['/brokers', '/brokers/ids', '/two "words"'])
       await view.create(path, Buffer.alloc(0), 'persistent')
     const report = await (await connect(`${server.url}/crowded`)).doctor()
-    expect(found(report)).toEqual([...ALONE, 'path-foreign (warning)'])
-    expect(said(report, 'path-foreign')).toMatch(
+    expect(findingCodes(report)).toEqual([...STANDALONE_FINDINGS, 'path-foreign (warning)'])
+    expect(findingText(report, 'path-foreign')).toMatch(
       /not locks: ("brokers", "two \\"words\\""|"two \\"words\\"", "brokers")\./,
     )
   })
@@ -181,15 +181,19 @@ test('of an ensemble it finds who is away, who has no majority, and who is not i
   const [first, second, third] = ensemble.servers as [DatabaseServer, DatabaseServer, DatabaseServer]
   const holdfast = await connect(ensemble.url)
   const healthy = await holdfast.doctor()
-  expect(found(healthy)).toEqual(['ensemble-path (note)', 'not-told (note)'])
-  expect(said(healthy, 'not-told')).toContain('conf is not in 4lw.commands.whitelist')
+  expect(findingCodes(healthy)).toEqual(['ensemble-path (note)', 'not-told (note)'])
+  expect(findingText(healthy, 'not-told')).toContain('conf is not in 4lw.commands.whitelist')
   const partial = await (await connect(third.url)).doctor()
-  expect(found(partial)).toEqual(['ensemble-partial (note)', 'ensemble-path (note)', 'not-told (note)'])
-  expect(said(partial, 'ensemble-partial')).toMatch(/has 3 voting servers, but the address lists 1\./)
+  expect(findingCodes(partial)).toEqual([
+    'ensemble-partial (note)',
+    'ensemble-path (note)',
+    'not-told (note)',
+  ])
+  expect(findingText(partial, 'ensemble-partial')).toMatch(/has 3 voting servers, but the address lists 1\./)
 
   await first.kill()
   await expect
-    .poll(async () => found(await holdfast.doctor()), { timeout: 20_000 })
+    .poll(async () => findingCodes(await holdfast.doctor()), { timeout: 20_000 })
     .toEqual(['ensemble-path (note)', 'not-told (note)', 'unreachable (warning)'])
   await second.kill()
   await expect.poll(() => modeOf(third.port).catch(() => 'none'), { timeout: 20_000 }).toBe('none')
@@ -214,12 +218,12 @@ test('of an ensemble it finds who is away, who has no majority, and who is not i
     ),
     expectNoQuorum(),
   ])
-  expect(said(report, 'no-quorum')).toContain('The server is in read-only mode')
+  expect(findingText(report, 'no-quorum')).toContain('The server is in read-only mode')
   expect(command).toMatchObject({
     code: 69,
     stderr: expect.stringContaining('it is in read-only mode') as string,
   })
-  expect(found(JSON.parse(command.stdout) as DoctorReport)).toEqual(found(report))
+  expect(findingCodes(JSON.parse(command.stdout) as DoctorReport)).toEqual(findingCodes(report))
 }, 90_000)
 
 test('Holdfast.doctor() refuses invalid settings instead of reporting them', async () => {

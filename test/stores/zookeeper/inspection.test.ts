@@ -48,11 +48,11 @@ test('the list has every kind of lock, who holds it, and who waits', async () =>
   ])
   expect(found.get('plain')?.holders[0]?.owner).toBe(lease.owner)
   // Processes tell of themselves after a moment.
-  const people = async () => {
+  const processNames = async () => {
     const { holders = [], queue = [] } = (await listed(watcher)).get('fair') ?? {}
     return [...holders, ...queue].map(({ process }) => process?.name)
   }
-  await expect.poll(people, { timeout: 10_000 }).toEqual(['orders', 'watcher'])
+  await expect.poll(processNames, { timeout: 10_000 }).toEqual(['orders', 'watcher'])
   await lease.release()
   expect((await listed(watcher)).has('plain')).toBe(false)
 })

@@ -20,16 +20,16 @@ import { Scene, SHORT, strand } from './faults/fixture.js'
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url))
 const EXHAUSTED = ['end-try', 'end-queue', 'end-fenced', 'end-rw', 'end-permits/leases', 'kept/end']
 
-let scene: Scene
+let fixture: Scene
 beforeAll(async () => {
   const server = await startSeeded([
     ...['open:/holdfast', 'open:/holdfast/end-permits'],
     ...['kept', 'stuck', 'stuck-beside'].map((name) => `undeletable:/holdfast/${name}`),
     ...EXHAUSTED.map((name) => `exhausted:/holdfast/${name}`),
   ])
-  scene = new Scene(server, await openTestSession(server.url, { timeoutMs: 30_000 }))
+  fixture = new Scene(server, await openTestSession(server.url, { timeoutMs: 30_000 }))
 })
-afterAll(() => scene[Symbol.asyncDispose]())
+afterAll(() => fixture[Symbol.asyncDispose]())
 
 function node(...args: readonly string[]): Promise<{ stdout: string; stderr: string }> {
   return promisify(execFile)(process.execPath, ['--import', 'tsx', ...args], { cwd: ROOT })
@@ -38,16 +38,16 @@ function node(...args: readonly string[]): Promise<{ stdout: string; stderr: str
 describe('zookeeper.maxEphemeralBytes', () => {
   /** A length of 4 bytes, the path, `/_c_<uuid>-lock-` and ten digits. */
   const bytesOf = (name: string): number => 4 + `/holdfast/${name}`.length + 46 + 10
-  const limited = (maxEphemeralBytes: number) => scene.holdfast({ zookeeper: { maxEphemeralBytes } })
+  const limited = (maxEphemeralBytes: number) => fixture.holdfast({ zookeeper: { maxEphemeralBytes } })
   const REFUSED = /zookeeper\.maxEphemeralBytes/
 
   test('keeps the paths of a session just below 1 MB by default', async () => {
-    await using holdfast = await Holdfast.connect(`${scene.server.url}/default`, { identity: false })
+    await using holdfast = await Holdfast.connect(`${fixture.server.url}/default`, { identity: false })
     const calls = Array.from({ length: 400 }, (_, i) =>
       holdfast.lock(`${String(i)}${'文'.repeat(330)}`).acquire(),
     )
     const results = await Promise.allSettled(calls)
-    const paths = (await fourLetterCommand(scene.server.port, 'dump')).match(/\/default\/.*/g) ?? []
+    const paths = (await fourLetterCommand(fixture.server.port, 'dump')).match(/\/default\/.*/g) ?? []
     const bytes = paths.reduce((sum, path) => sum + 4 + path.length, 0)
     expect(bytes).toBeLessThanOrEqual(1_000_000)
     expect(bytes).toBeGreaterThan(996_000)
@@ -65,10 +65,10 @@ describe('zookeeper.maxEphemeralBytes', () => {
 
   test('counts waiters, and frees the room of released locks and of waiters that give up', async () => {
     const holdfast = await limited(2 * bytesOf('b1'))
-    await (await scene.holdfast()).lock('b1').acquire()
+    await (await fixture.holdfast()).lock('b1').acquire()
     const abort = new AbortController()
     const waiting = holdfast.lock('b1').acquire({ signal: abort.signal })
-    await scene.untilPlaces('b1', 2)
+    await fixture.untilPlaces('b1', 2)
     const lease = await holdfast.lock('b2').acquire()
     await expect(holdfast.lock('b3').acquire()).rejects.toThrow(REFUSED)
     abort.abort()
@@ -80,16 +80,16 @@ describe('zookeeper.maxEphemeralBytes', () => {
 
   test('keeps counting a node that passes to the next local owner', async () => {
     const settings = { timeoutMs: 30_000, openTimeoutMs: 10_000, clock: systemClock, acl: 'open' } as const
-    const address = parseZooKeeperAddress(scene.server.url)
+    const address = parseZooKeeperAddress(fixture.server.url)
     const store = new ZooKeeperStore({ ...settings, address, maxEphemeralBytes: bytesOf('b5') }, undefined)
     const session = await store.open(true)
     onTestFinished(() => session.close())
     const engine = new ZooKeeperEngine(store, session, { clock: systemClock, listTimeoutMs: 3_000 })
-    const terms = { name: 'b5', owner: 'a:1', leaseMs: 30_000 }
+    const fields = { name: 'b5', owner: 'a:1', leaseMs: 30_000 }
     const acquire = (name: string) =>
-      engine.execute({ ...terms, op: 'lock.acquire', name, count: 1 }, newDelivery())
+      engine.execute({ ...fields, op: 'lock.acquire', name, count: 1 }, newDelivery())
     await acquire('b5')
-    await engine.execute({ ...terms, op: 'lock.pass', nextOwner: 'a:2' }, newDelivery())
+    await engine.execute({ ...fields, op: 'lock.pass', nextOwner: 'a:2' }, newDelivery())
     await expect(acquire('b6')).rejects.toThrow(REFUSED)
     await engine.execute(
       { op: 'lock.release', name: 'b5', owner: 'a:2', keepMs: 0, tombstoneMs: 0 },
@@ -99,8 +99,8 @@ describe('zookeeper.maxEphemeralBytes', () => {
   })
 
   test('has all its room again after contention, timeouts and dropped connections', async () => {
-    const { holdfast, cable } = await scene.cabled({ zookeeper: { maxEphemeralBytes: 20 * bytesOf('c0') } })
-    const turns = [holdfast, await scene.holdfast()].flatMap((one) =>
+    const { holdfast, cable } = await fixture.cabled({ zookeeper: { maxEphemeralBytes: 20 * bytesOf('c0') } })
+    const turns = [holdfast, await fixture.holdfast()].flatMap((one) =>
       Array.from({ length: 30 }, (_, i) =>
         one.fencedLock(`c${String(i % 2)}`).tryUsing({ waitTime: i % 3 === 0 ? i : 20_000 }, () => {
           if (i % 10 === 4) cable.cutClients()
@@ -108,7 +108,7 @@ describe('zookeeper.maxEphemeralBytes', () => {
       ),
     )
     await Promise.allSettled(turns)
-    await Promise.all([scene.untilPlaces('c0', 0), scene.untilPlaces('c1', 0)])
+    await Promise.all([fixture.untilPlaces('c0', 0), fixture.untilPlaces('c1', 0)])
     await expect.poll(() => holdfast.stats().compensating, { timeout: 20_000 }).toBe(0)
     const all = Array.from({ length: 20 }, (_, i) => holdfast.lock(String(10 + i)).acquire())
     await Promise.all(all)
@@ -140,10 +140,14 @@ describe('zookeeper.maxEphemeralBytes', () => {
 })
 
 describe('at the end of the sequence counter', () => {
-  const numbers = async (name: string) => (await scene.places(name)).map((child) => Number(child.slice(-10)))
+  const numbers = async (name: string) =>
+    (await fixture.places(name)).map((child) => Number(child.slice(-10)))
 
   test('a lock has one holder, and its numbers restart once it is free', async () => {
-    const [one, other] = [(await scene.holdfast()).lock('end-try'), (await scene.holdfast()).lock('end-try')]
+    const [one, other] = [
+      (await fixture.holdfast()).lock('end-try'),
+      (await fixture.holdfast()).lock('end-try'),
+    ]
     for (let round = 0; round < 4; round++) {
       await using lease = await one.acquire()
       expect(await other.tryAcquire()).toBeNull()
@@ -161,30 +165,30 @@ describe('at the end of the sequence counter', () => {
     const seen: number[] = []
     const work = async () => {
       inside += 1
-      await scene.other.sync('/')
+      await fixture.other.sync('/')
       seen.push(inside--)
     }
-    const instances = await Promise.all(Array.from({ length: 6 }, () => scene.holdfast()))
+    const instances = await Promise.all(Array.from({ length: 6 }, () => fixture.holdfast()))
     await Promise.all(instances.flatMap((one) => [one[kind](name).using(work), one[kind](name).using(work)]))
     expect(seen).toEqual(Array.from({ length: 12 }, () => 1))
   })
 
   test('a reader keeps a writer out, and can still read inside its read', async () => {
-    const elsewhere = AsyncLocalStorage.snapshot()
-    const { read } = (await scene.holdfast()).readWriteLock('end-rw')
-    const { write } = (await scene.holdfast()).readWriteLock('end-rw')
+    const inOuterContext = AsyncLocalStorage.snapshot()
+    const { read } = (await fixture.holdfast()).readWriteLock('end-rw')
+    const { write } = (await fixture.holdfast()).readWriteLock('end-rw')
     await (await write.acquire()).release()
     const { writing } = await read.using(async () => {
       expect(await write.tryAcquire()).toBeNull()
       expect(await read.using(() => 'nested')).toBe('nested')
-      return { writing: elsewhere(() => write.acquire()) }
+      return { writing: inOuterContext(() => write.acquire()) }
     })
     expect((await writing).held).toBe(true)
     expect(await read.tryAcquire()).toBeNull()
   })
 
   test('permits keep their limit', async () => {
-    const instances = await Promise.all(Array.from({ length: 4 }, () => scene.holdfast()))
+    const instances = await Promise.all(Array.from({ length: 4 }, () => fixture.holdfast()))
     const semaphores = instances.map((one) => one.permitSemaphore('end-permits', { permits: 3 }))
     for (let round = 0; round < 10; round++) {
       const leases = await Promise.all(semaphores.map((semaphore) => semaphore.tryAcquire(2)))
@@ -196,7 +200,7 @@ describe('at the end of the sequence counter', () => {
   })
 
   test('the error names a node that Holdfast may not delete to restart them', async () => {
-    const lock = (await scene.holdfast({}, `${scene.server.url}/holdfast/kept`)).lock('end')
+    const lock = (await fixture.holdfast({}, `${fixture.server.url}/holdfast/kept`)).lock('end')
     for (let left = 2; left > 0; left--) await lock.using(() => undefined)
     await expect(lock.acquire()).rejects.toThrow(/numbers of \/holdfast\/kept\/end are used up.*NoAuth/)
   })
@@ -207,27 +211,27 @@ describe('a release that the server refuses', () => {
 
   test('is reported once, and its node is removed with the session; a local waiter then gets the lock', async () => {
     const warnings = collectWarnings('stuck')
-    const holdfast = await scene.holdfast({ handOff: false })
+    const holdfast = await fixture.holdfast({ handOff: false })
     const lease = await holdfast.fairLock('stuck').acquire()
-    const [before] = await scene.places('stuck')
+    const [before] = await fixture.places('stuck')
     const waiting = holdfast.fairLock('stuck').acquire()
-    await scene.untilPlaces('stuck', 2)
+    await fixture.untilPlaces('stuck', 2)
     await lease.release()
     expect((await waiting).held).toBe(true)
-    expect(await scene.places('stuck')).toEqual([expect.not.stringContaining(String(before))])
+    expect(await fixture.places('stuck')).toEqual([expect.not.stringContaining(String(before))])
     expect(warnings).toMatchObject([REFUSAL])
   })
 
   test('does not end the session while another lock is held in it', async () => {
     const warnings = collectWarnings('stuck-beside')
-    const holdfast = await scene.holdfast()
+    const holdfast = await fixture.holdfast()
     const other = await holdfast.lock('beside').acquire()
     expect(await (await holdfast.lock('stuck-beside').acquire()).release()).toBe('unknown')
     await expect.poll(() => warnings).toMatchObject([REFUSAL])
     expect(await holdfast.lock('stuck-beside').tryAcquire()).toBeNull()
-    expect(await scene.places('stuck-beside')).toHaveLength(2)
+    expect(await fixture.places('stuck-beside')).toHaveLength(2)
     expect(await other.release()).toBe('released')
-    await scene.untilPlaces('stuck-beside', 0)
+    await fixture.untilPlaces('stuck-beside', 0)
     expect(warnings).toHaveLength(1)
   })
 })
@@ -239,28 +243,28 @@ describe('minHold', () => {
 
   test('warns at close() while it is running, and not after it is over', async () => {
     const [running, over] = [collectWarnings('running'), collectWarnings('over')]
-    const holdfast = await scene.holdfast()
+    const holdfast = await fixture.holdfast()
     await holdfast.lock('over').using({ minHold: 200 }, () => undefined)
-    await scene.untilPlaces('over', 0)
+    await fixture.untilPlaces('over', 0)
     await holdfast.lock('running').using({ minHold: 60_000 }, () => undefined)
     await holdfast.close()
     await expect.poll(() => running).toMatchObject(warning('Keep the process running'))
     expect(over).toEqual([])
-    expect(await scene.places('running')).toHaveLength(1)
+    expect(await fixture.places('running')).toHaveLength(1)
   })
 
   test('warns when the session expires first', async () => {
     const warnings = collectWarnings('expired')
-    const { holdfast, cable } = await scene.cabled(SHORT)
+    const { holdfast, cable } = await fixture.cabled(SHORT)
     await holdfast.lock('expired').using({ minHold: 600_000 }, () => undefined)
     await strand(cable)
-    await scene.untilPlaces('expired', 0)
-    cable.retarget(scene.server.port)
+    await fixture.untilPlaces('expired', 0)
+    cable.retarget(fixture.server.port)
     await expect.poll(() => warnings, { timeout: 20_000 }).toMatchObject(warning('session has ended'))
   })
 
   test('warns when the process exits without close()', async () => {
-    const { stderr } = await node('test/stores/zookeeper/min-hold.program.ts', scene.server.url)
+    const { stderr } = await node('test/stores/zookeeper/min-hold.program.ts', fixture.server.url)
     expect(stderr).toMatch(
       /\[HOLDFAST_MIN_HOLD\] HoldfastWarning: Lock 'exiting' has \d+ ms of its minHold left/,
     )
@@ -268,5 +272,5 @@ describe('minHold', () => {
 })
 
 describe('process lifetime', () => {
-  lifetimeTests(() => scene.server.url, ['lock', 'multiLock', 'leader', 'campaign'])
+  lifetimeTests(() => fixture.server.url, ['lock', 'multiLock', 'leader', 'campaign'])
 })

@@ -18,9 +18,9 @@ import { freePort } from '../../support/ports.js'
 import { startZookeeper } from '../../support/zookeeper/server.js'
 import { openTestSession } from '../../support/zookeeper/session.js'
 
-const PLACE = /^_c_[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}-lock-\d{10}$/
+const QUEUE_NODE_NAME = /^_c_[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}-lock-\d{10}$/
 /** Short, so that sessions end within a test; long enough for a busy machine. */
-const SHORT = { lockWatchdogTimeout: 3_000 }
+const SHORT_SESSION = { lockWatchdogTimeout: 3_000 }
 
 let server: DatabaseServer
 let other: Session
@@ -43,7 +43,7 @@ async function connect(url = server.url, options?: HoldfastOptions): Promise<Hol
 }
 
 /** A Holdfast whose link can be hurt. */
-async function onCable(options?: HoldfastOptions): Promise<{ holdfast: Holdfast; cable: TcpProxy }> {
+async function connectThroughProxy(options?: HoldfastOptions): Promise<{ holdfast: Holdfast; cable: TcpProxy }> {
   const cable = await startTcpProxy(server.port)
   onTestFinished(() => cable[Symbol.dispose]())
   return { cable, holdfast: await connect(`zookeeper://127.0.0.1:${cable.port}`, options) }
@@ -75,9 +75,9 @@ describe('on the servers', () => {
     const holdfast = await connect()
     const name = newName()
     const lease = await holdfast.lock(name).acquire()
-    const { names: places } = await other.children(`/${name}`)
-    expect(places).toEqual([expect.stringMatching(PLACE)])
-    const { data, stat } = await other.getData(`/${name}/${places[0]}`)
+    const { names: nodes } = await other.children(`/${name}`)
+    expect(nodes).toEqual([expect.stringMatching(QUEUE_NODE_NAME)])
+    const { data, stat } = await other.getData(`/${name}/${nodes[0]}`)
     expect(data.toString().split(' ')).toEqual([lease.owner, expect.any(String), String(process.pid)])
     expect(stat.ephemeralOwner).not.toBe(0n)
   })
@@ -113,7 +113,7 @@ describe('on the servers', () => {
 })
 
 test('a holder whose session has ended gets a new one by itself, in which it can take locks again', async () => {
-  const { holdfast, cable } = await onCable(SHORT)
+  const { holdfast, cable } = await connectThroughProxy(SHORT_SESSION)
   const name = newName()
   const lease = await holdfast.lock(name).acquire()
   const { signal } = lease
@@ -145,8 +145,8 @@ test('a process that was stopped knows in its first turn that others may have it
 
 test('a lock outlives the restart of the only server', async () => {
   await using own = await startZookeeper()
-  const patient = { commandTimeout: 10_000 }
-  const [holder, next] = [await connect(own.url, patient), await connect(own.url, patient)]
+  const longTimeout = { commandTimeout: 10_000 }
+  const [holder, next] = [await connect(own.url, longTimeout), await connect(own.url, longTimeout)]
   const lease = await holder.lock('x').acquire()
   await own.restart()
   expect(await next.lock('x').tryAcquire()).toBeNull()
@@ -158,14 +158,14 @@ test('whoever asks a server that stands still is told that no answer came, not t
   await using own = await startZookeeper()
   const holdfast = await connect(own.url, { commandTimeout: 500 })
   own.pause()
-  const told = await Promise.allSettled([
+  const results = await Promise.allSettled([
     holdfast.lock('x').isLocked(),
     holdfast.fencedLock('x').token(),
     holdfast.countDownLatch('latch').getCount(),
     holdfast.permitSemaphore('permits').available(),
   ])
-  const reasons = told.map((one) => one.status === 'rejected' && String(one.reason))
-  expect(reasons).toEqual(told.map(() => expect.stringContaining('No answer in time') as string))
+  const reasons = results.map((one) => one.status === 'rejected' && String(one.reason))
+  expect(reasons).toEqual(results.map(() => expect.stringContaining('No answer in time') as string))
 })
 
 test('locks go on after somebody has removed all of their nodes by hand', async () => {
@@ -235,7 +235,7 @@ test('a change of permits is told once, however often a waiter has looked before
   const hints: WakeHint[] = []
   engine.subscribe({ family: 'semaphore', name }, (hint) => hints.push(hint))
   const operation = { op: 'permits.acquire', name, total: undefined, leaseMs: 30_000 } as const
-  for (let looks = 1; looks <= 5; looks++) {
+  for (let attempt = 1; attempt <= 5; attempt++) {
     const owner = crypto.randomUUID().replaceAll('-', '')
     const reply = await engine.execute({ ...operation, owner }, newDelivery())
     expect(reply.outcome).toBe('busy')
@@ -246,32 +246,32 @@ test('a change of permits is told once, however often a waiter has looked before
 })
 
 test('a reader that waits for long does not go in with one that reads inside of a write', async () => {
-  const elsewhere = AsyncLocalStorage.snapshot()
+  const inOuterContext = AsyncLocalStorage.snapshot()
   const { read, write } = (await connect()).readWriteLock(newName())
   await write.using(() =>
     read.using(async () => {
       // With a reader that nobody writes around it would go in after 5 s.
-      const stranger = elsewhere(() => read.tryAcquire({ waitTime: 7_000 }))
-      expect(await stranger).toBeNull()
+      const otherReader = inOuterContext(() => read.tryAcquire({ waitTime: 7_000 }))
+      expect(await otherReader).toBeNull()
     }),
   )
 })
 
 test('a writer gets in although readers of another process come faster than they go', async () => {
-  const [name, elsewhere] = [newName(), AsyncLocalStorage.snapshot()]
+  const [name, inOuterContext] = [newName(), AsyncLocalStorage.snapshot()]
   const { read } = (await connect()).readWriteLock(name)
   const { write } = (await connect()).readWriteLock(name)
   const ended = new AbortController()
-  const readOn = async (): Promise<void> => {
+  const keepReading = async (): Promise<void> => {
     while (!ended.signal.aborted) {
-      const reading = elsewhere(() =>
+      const reading = inOuterContext(() =>
         read.using({ signal: ended.signal }, () => sleep(8_000, undefined, ended)),
       )
       reading.catch(() => undefined)
       await sleep(2_000)
     }
   }
-  const reads = readOn()
+  const reads = keepReading()
   await sleep(100)
   const lease = await write.tryAcquire({ waitTime: 28_000 })
   ended.abort()

@@ -4,19 +4,19 @@ import type { Holdfast } from '../../../src/index.js'
 import { startKazoo, type Kazoo } from '../../support/zookeeper/kazoo.js'
 import { openScene, type Scene } from './faults/fixture.js'
 
-const NOTHING = Buffer.alloc(0)
+const NO_DATA = Buffer.alloc(0)
 
-let scene: Scene
+let fixture: Scene
 let holdfast: Holdfast
 let python: Kazoo
 beforeAll(async () => {
-  scene = await openScene()
-  holdfast = await scene.holdfast()
-  python = await startKazoo(scene.server.port)
+  fixture = await openScene()
+  holdfast = await fixture.holdfast()
+  python = await startKazoo(fixture.server.port)
 }, 300_000)
 afterAll(async () => {
   python.kill()
-  await scene[Symbol.asyncDispose]()
+  await fixture[Symbol.asyncDispose]()
 })
 
 async function listed(instance: Holdfast, pattern: string): Promise<readonly string[]> {
@@ -38,9 +38,9 @@ describe.each([
     expect(await lock.tryAcquire()).toBeNull()
     expect(await lock.isLocked()).toBe(true)
     expect(await listed(holdfast, recipe)).toEqual([recipe])
-    await scene.untilPlaces(recipe, 1)
+    await fixture.untilPlaces(recipe, 1)
     const waiting = lock.acquire()
-    await scene.untilPlaces(recipe, 2)
+    await fixture.untilPlaces(recipe, 2)
     await python.send('release', recipe, path)
     expect(await (await waiting).release()).toBe('released')
   })
@@ -48,10 +48,10 @@ describe.each([
   test('Holdfast excludes kazoo, and waiters are served in order', async () => {
     const lease = await holdfast[kind](recipe).acquire()
     expect(await python.send('try', recipe, path)).toBe(false)
-    const second = (await scene.holdfast())[kind](recipe).acquire()
-    await scene.untilPlaces(recipe, 2)
+    const second = (await fixture.holdfast())[kind](recipe).acquire()
+    await fixture.untilPlaces(recipe, 2)
     const third = python.send('take', recipe, path)
-    await scene.untilPlaces(recipe, 3)
+    await fixture.untilPlaces(recipe, 3)
     await lease.release()
     await (await second).release()
     expect(await third).toBe(true)
@@ -65,23 +65,23 @@ test('kazoo ignores a Holdfast holder without extra_lock_patterns, as the manual
 })
 
 test("a node named as go-zookeeper's is a place in the queue", async () => {
-  await scene.other.create('/go', NOTHING, 'container')
-  const { path } = await scene.other.create(
+  await fixture.other.create('/go', NO_DATA, 'container')
+  const { path } = await fixture.other.create(
     `/go/_c_${'0f'.repeat(16)}-lock-`,
-    NOTHING,
+    NO_DATA,
     'ephemeral-sequential',
   )
   const waiting = holdfast.lock('go').acquire()
-  await scene.untilPlaces('go', 2)
+  await fixture.untilPlaces('go', 2)
   expect((await holdfast.lock('go').holder())?.owner).toBe(path.slice('/go/'.length))
-  await scene.other.delete(path)
+  await fixture.other.delete(path)
   expect((await waiting).held).toBe(true)
 })
 
 describe('WrongTypeError names the node and its content', () => {
   test('for another type of object', async () => {
     await holdfast.lock('taken').acquire()
-    const [child] = await scene.places('taken')
+    const [child] = await fixture.places('taken')
     const message = `Node '/holdfast/taken' holds a lock (child node '${String(child)}')`
     const { read } = holdfast.readWriteLock('taken')
     await expect(read.tryAcquire()).rejects.toThrow(message)
@@ -100,8 +100,8 @@ describe('WrongTypeError names the node and its content', () => {
   })
 
   test("for Curator's LeaderLatch", async () => {
-    await scene.other.create('/latched', NOTHING, 'container')
-    await scene.other.create('/latched/_c_1-latch-', NOTHING, 'ephemeral-sequential')
+    await fixture.other.create('/latched', NO_DATA, 'container')
+    await fixture.other.create('/latched/_c_1-latch-', NO_DATA, 'ephemeral-sequential')
     await expect(holdfast.leader('latched').campaign()).rejects.toThrow(
       "holds unrelated data (child node '_c_1-latch-0000000000')",
     )
@@ -114,21 +114,24 @@ test.each<[string, (instance: Holdfast) => Promise<unknown>]>([
   ['latch', (instance) => instance.countDownLatch('x').trySetCount(1)],
   ['token', (instance) => instance.fencedLock('x').raiseToken(1)],
 ])('a root that was deleted with its ancestors is recreated: %s', async (top, use) => {
-  const instance = await scene.holdfast({ identity: false }, `${scene.server.url}/holdfast/${top}/shop/locks`)
-  for (const path of [`/${top}/shop/locks`, `/${top}/shop`, `/${top}`]) await scene.other.delete(path)
+  const instance = await fixture.holdfast(
+    { identity: false },
+    `${fixture.server.url}/holdfast/${top}/shop/locks`,
+  )
+  for (const path of [`/${top}/shop/locks`, `/${top}/shop`, `/${top}`]) await fixture.other.delete(path)
   expect(await listed(instance, '*')).toEqual([])
   expect(await use(instance)).toBeTruthy()
-  expect(await scene.places(`${top}/shop`)).toEqual(['locks'])
+  expect(await fixture.places(`${top}/shop`)).toEqual(['locks'])
 })
 
 test("locks can be listed although another user owns the root's presence nodes", async () => {
-  const url = `127.0.0.1:${String(scene.server.port)}/holdfast/teams`
-  const anybody = await scene.holdfast({ identity: false }, `zookeeper://${url}`)
-  const team = await scene.holdfast({ zookeeper: { acl: 'creator' } }, `zookeeper://team:secret@${url}`)
+  const url = `127.0.0.1:${String(fixture.server.port)}/holdfast/teams`
+  const anybody = await fixture.holdfast({ identity: false }, `zookeeper://${url}`)
+  const team = await fixture.holdfast({ zookeeper: { acl: 'creator' } }, `zookeeper://team:secret@${url}`)
   await team.lock('theirs').acquire()
-  await expect.poll(() => scene.places('teams')).toContain('~processes')
+  await expect.poll(() => fixture.places('teams')).toContain('~processes')
   await anybody.lock('mine').acquire()
-  const observer = await scene.holdfast({}, `zookeeper://${url}`)
+  const observer = await fixture.holdfast({}, `zookeeper://${url}`)
   expect(await listed(observer, '*')).toEqual(['mine'])
   await expect(listed(observer, 'theirs')).rejects.toThrow('NoAuth')
 })

@@ -18,41 +18,41 @@ describe.each(ZOOKEEPER_VERSIONS)('on ZooKeeper %s', (version) => {
   })
   afterAll(() => server.stop())
 
-  let folders = 0
+  let rootCount = 0
   /** An address with a folder of its own. */
-  function ownUrl(): string {
-    return `${server.url}/tests/${++folders}`
+  function uniqueUrl(): string {
+    return `${server.url}/tests/${++rootCount}`
   }
 
   describe('a session', () => {
     it('makes, reads, changes and removes nodes below the path of the address', async () => {
-      await using session = await openTestSession(ownUrl())
-      const made = await session.create('/node', data, 'ephemeral')
-      expect(made).toMatchObject({ path: '/node', stat: { ephemeralOwner: session.id, version: 0 } })
+      await using session = await openTestSession(uniqueUrl())
+      const created = await session.create('/node', data, 'ephemeral')
+      expect(created).toMatchObject({ path: '/node', stat: { ephemeralOwner: session.id, version: 0 } })
       const [read, changed, list] = await Promise.all([
         session.getData('/node'),
         session.setData('/node', Buffer.from('more')),
         session.children('/'),
       ])
       expect(read.data).toEqual(data)
-      expect(changed.stat.mzxid).toBeGreaterThan(made.stat.mzxid)
+      expect(changed.stat.mzxid).toBeGreaterThan(created.stat.mzxid)
       expect(list).toMatchObject({ names: ['node'], stat: { numChildren: 1 } })
       await session.delete('/node', changed.stat.version)
       await expect(session.getData('/node')).rejects.toMatchObject({ code: 'NoNode', outcome: 'not-applied' })
     })
 
     it('is carried out in the order of the calls, which need no answers in between', async () => {
-      await using session = await openTestSession(ownUrl())
-      const places = await Promise.all(
+      await using session = await openTestSession(uniqueUrl())
+      const nodes = await Promise.all(
         [1, 2, 3].map(async () => {
-          const making = session.create('/place-', data, 'ephemeral-sequential')
+          const creating = session.create('/place-', data, 'ephemeral-sequential')
           const listing = session.children('/')
-          return { path: (await making).path, names: (await listing).names }
+          return { path: (await creating).path, names: (await listing).names }
         }),
       )
       const [first, second, third] = ['place-0000000000', 'place-0000000001', 'place-0000000002']
-      expect(places.map(({ path }) => path)).toEqual([`/${first}`, `/${second}`, `/${third}`])
-      expect(places.map(({ names }) => [...names].sort())).toEqual([
+      expect(nodes.map(({ path }) => path)).toEqual([`/${first}`, `/${second}`, `/${third}`])
+      expect(nodes.map(({ names }) => [...names].sort())).toEqual([
         [first],
         [first, second],
         [first, second, third],
@@ -60,7 +60,7 @@ describe.each(ZOOKEEPER_VERSIONS)('on ZooKeeper %s', (version) => {
     })
 
     it('does several steps or none, and says which one failed', async () => {
-      await using session = await openTestSession(ownUrl())
+      await using session = await openTestSession(uniqueUrl())
       const steps: MultiOp[] = [
         { op: 'create', path: '/a', data, mode: 'container' },
         { op: 'create', path: '/a/b-', data, mode: 'persistent-sequential' },
@@ -83,17 +83,17 @@ describe.each(ZOOKEEPER_VERSIONS)('on ZooKeeper %s', (version) => {
     })
 
     it('was last proven by the last write, a check alone among them, and by no read', async () => {
-      await using session = await openTestSession(ownUrl())
+      await using session = await openTestSession(uniqueUrl())
       expect(session.validity).toBeUndefined()
-      const { stat, validity: proof } = await session.create('/node', data, 'ephemeral')
-      expect(session.validity).toBe(proof)
+      const { stat, validity: firstValidity } = await session.create('/node', data, 'ephemeral')
+      expect(session.validity).toBe(firstValidity)
       await session.getData('/node')
       await session.sync('/node')
       await expect(session.delete('/missing')).rejects.toMatchObject({ code: 'NoNode' })
-      expect(session.validity).toBe(proof)
+      expect(session.validity).toBe(firstValidity)
       const later = await session.multi([{ op: 'check', path: '/node' }])
       expect(session.validity).toBe(later.validity)
-      expect(later.validity.sentAtMs).toBeGreaterThan(proof.sentAtMs)
+      expect(later.validity.sentAtMs).toBeGreaterThan(firstValidity.sentAtMs)
       expect(later.validity.durationMs).toBeCloseTo((session.timeoutMs * 2) / 3)
       expect((await session.multi([])).validity.durationMs).toBe(0)
       // It was committed, so the next transaction is not the one behind the create.
@@ -101,22 +101,22 @@ describe.each(ZOOKEEPER_VERSIONS)('on ZooKeeper %s', (version) => {
     })
 
     it('has as much time as the server gives', async () => {
-      await using session = await openTestSession(ownUrl(), { timeoutMs: Number.MAX_SAFE_INTEGER })
+      await using session = await openTestSession(uniqueUrl(), { timeoutMs: Number.MAX_SAFE_INTEGER })
       expect(session.timeoutMs).toBe(60_000)
     })
 
     it('ends with its nodes when it is closed, and everybody is told', async () => {
-      const url = ownUrl()
+      const url = uniqueUrl()
       const session = await openTestSession(url)
-      const told: string[] = []
-      session.listen({ onEnded: ({ code }) => told.push(code) })
+      const events: string[] = []
+      session.listen({ onEnded: ({ code }) => events.push(code) })
       await session.create('/node', data, 'ephemeral')
-      await session.getData('/node', (event) => told.push(event))
-      void session.getData('/node', (event) => told.push(`late ${event}`))
+      await session.getData('/node', (event) => events.push(event))
+      void session.getData('/node', (event) => events.push(`late ${event}`))
       const last = session.create('/other', data, 'persistent')
       await Promise.all([session.close(), session.close()])
       expect((await last).path).toBe('/other')
-      expect(told).toEqual(['ended', 'Closed', 'late ended'])
+      expect(events).toEqual(['ended', 'Closed', 'late ended'])
       expect(session.state).toBe('ended')
       await expect(session.getData('/other')).rejects.toMatchObject({
         code: 'Closed',
@@ -141,7 +141,7 @@ describe.each(ZOOKEEPER_VERSIONS)('on ZooKeeper %s', (version) => {
 
     it('is waited for by a process that does nothing else, and does not keep it alive', async () => {
       const program = fileURLToPath(new URL('open-session.program.ts', import.meta.url))
-      const child = spawn(process.execPath, ['--import', 'tsx', program, ownUrl()], {
+      const child = spawn(process.execPath, ['--import', 'tsx', program, uniqueUrl()], {
         stdio: ['ignore', 'pipe', 'inherit'],
       })
       const exit = once(child, 'exit') as Promise<[number]>
@@ -152,32 +152,32 @@ describe.each(ZOOKEEPER_VERSIONS)('on ZooKeeper %s', (version) => {
 
   describe('a watcher', () => {
     it('hears once that a node was changed or removed, or has other children', async () => {
-      const url = ownUrl()
+      const url = uniqueUrl()
       await using session = await openTestSession(url)
       await using other = await openTestSession(url)
       const events: string[] = []
-      const note = (what: string) => (event: WatchEvent) => void events.push(`${what} ${event}`)
+      const record = (what: string) => (event: WatchEvent) => void events.push(`${what} ${event}`)
       await other.create('/a', data, 'persistent')
-      await session.getData('/a', note('data'))
-      await session.children('/a', note('list'))
+      await session.getData('/a', record('data'))
+      await session.children('/a', record('list'))
       await other.create('/a/b', data, 'persistent')
       await other.delete('/a/b')
       await other.setData('/a', data)
-      await session.getData('/a', note('data'))
-      await session.children('/a', note('list'))
+      await session.getData('/a', record('data'))
+      await session.children('/a', record('list'))
       await other.delete('/a')
       await session.sync('/a')
       expect(events).toEqual(['list children', 'data changed', 'data deleted', 'list deleted'])
     })
 
     it('hears nothing if its request failed, or nobody waits for it any more', async () => {
-      await using session = await openTestSession(ownUrl())
+      await using session = await openTestSession(uniqueUrl())
       const events: WatchEvent[] = []
-      const note = (event: WatchEvent): void => void events.push(event)
-      await expect(session.getData('/a', note)).rejects.toMatchObject({ code: 'NoNode' })
+      const record = (event: WatchEvent): void => void events.push(event)
+      await expect(session.getData('/a', record)).rejects.toMatchObject({ code: 'NoNode' })
       await session.create('/a', data, 'ephemeral')
-      await session.getData('/a', note)
-      session.unwatch('/a', note)
+      await session.getData('/a', record)
+      session.unwatch('/a', record)
       await session.delete('/a')
       await session.sync('/a')
       expect(events).toEqual([])

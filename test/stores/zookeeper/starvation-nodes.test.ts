@@ -13,109 +13,109 @@ import { openScene, type Scene } from './faults/fixture.js'
 
 const LONG_MS = 600_000
 
-let scene: Scene
+let fixture: Scene
 beforeAll(async () => {
-  scene = await openScene()
+  fixture = await openScene()
 })
-afterAll(() => scene[Symbol.asyncDispose]())
+afterAll(() => fixture[Symbol.asyncDispose]())
 
 async function reserve(
   holdfast: Holdfast,
   name: string,
-  terms: Partial<ReservationSet> = {},
+  fields: Partial<ReservationSet> = {},
 ): Promise<string> {
-  const usual = { family: 'semaphore', id: 'one:1', waitedMs: 60_000, permits: 2, ttlMs: LONG_MS } as const
-  const operation = { op: 'reservation.set', name, ...usual, ...terms } as const
+  const defaults = { family: 'semaphore', id: 'one:1', waitedMs: 60_000, permits: 2, ttlMs: LONG_MS } as const
+  const operation = { op: 'reservation.set', name, ...defaults, ...fields } as const
   return (await engineOf(holdfast).execute(operation, newDelivery())).outcome
 }
 
 describe.concurrent('a reservation', () => {
   test('costs no request while there is none', async () => {
-    const { holdfast, cable } = await scene.cabled()
+    const { holdfast, cable } = await fixture.cabled()
     await holdfast.permitSemaphore('free', { permits: 2 }).using(() => undefined)
     expect([cable.count(/free\/leases/) > 0, cable.count(/free\/locks/)]).toEqual([true, 0])
   })
 
   test('belongs to the longest waiter', async () => {
-    const [one, two] = [await scene.holdfast(), await scene.holdfast()]
+    const [one, two] = [await fixture.holdfast(), await fixture.holdfast()]
     expect(await reserve(one, 'longest')).toBe('ours')
     expect(await reserve(two, 'longest', { id: 'two:1', waitedMs: 2_000 })).toBe('theirs')
     expect(await reserve(two, 'longest', { id: 'two:1', waitedMs: 70_000 })).toBe('ours')
     expect(await reserve(one, 'longest')).toBe('theirs')
-    expect(await scene.places('longest/locks')).toHaveLength(1)
+    expect(await fixture.places('longest/locks')).toHaveLength(1)
     await reserve(two, 'longest', { id: 'two:1', ttlMs: 0 })
-    await scene.untilPlaces('longest/locks', 0)
+    await fixture.untilPlaces('longest/locks', 0)
   })
 
   test('that is suspended passes only to a smaller request', async () => {
-    const [one, two] = [await scene.holdfast(), await scene.holdfast()]
+    const [one, two] = [await fixture.holdfast(), await fixture.holdfast()]
     expect(await reserve(one, 'suspended', { permits: -3 })).toBe('ours')
     expect(await reserve(two, 'suspended', { id: 'two:1', waitedMs: 2_000, permits: 3 })).toBe('theirs')
     expect(await reserve(two, 'suspended', { id: 'two:1', waitedMs: 2_000, permits: 2 })).toBe('ours')
   })
 
   test('leaves the other permits to later callers', async () => {
-    const semaphore = (await scene.holdfast()).permitSemaphore('spare', { permits: 4 })
+    const semaphore = (await fixture.holdfast()).permitSemaphore('spare', { permits: 4 })
     await semaphore.acquire()
-    await reserve(await scene.holdfast(), 'spare')
+    await reserve(await fixture.holdfast(), 'spare')
     expect(await semaphore.tryAcquire()).not.toBeNull()
     expect(await semaphore.tryAcquire()).toBeNull()
   })
 
   test("stays ahead of Curator's waiters when a smaller request of its process passes", async () => {
-    const holdfast = await scene.holdfast()
+    const holdfast = await fixture.holdfast()
     await holdfast.permitSemaphore('round').trySet(2)
     await reserve(holdfast, 'round')
     const node = `/round/locks/_c_${crypto.randomUUID()}-lock-`
-    await scene.other.create(node, Buffer.alloc(0), 'ephemeral-sequential')
-    const before = await scene.places('round/locks')
-    const terms = { name: 'round', owner: 'a'.repeat(32), total: 2, leaseMs: LONG_MS, waitedMs: 60_200 }
-    const reply = await engineOf(holdfast).execute({ op: 'permits.acquire', ...terms }, newDelivery())
+    await fixture.other.create(node, Buffer.alloc(0), 'ephemeral-sequential')
+    const before = await fixture.places('round/locks')
+    const fields = { name: 'round', owner: 'a'.repeat(32), total: 2, leaseMs: LONG_MS, waitedMs: 60_200 }
+    const reply = await engineOf(holdfast).execute({ op: 'permits.acquire', ...fields }, newDelivery())
     expect(reply.outcome).toBe('granted')
     // A refresh runs after any deletion that the grant has started.
     await reserve(holdfast, 'round')
-    expect(new Set(await scene.places('round/locks'))).toEqual(new Set(before))
+    expect(new Set(await fixture.places('round/locks'))).toEqual(new Set(before))
   })
 
   test('is deleted by its own process if it is not refreshed', async () => {
-    expect(await reserve(await scene.holdfast(), 'forgotten', { ttlMs: 200 })).toBe('ours')
-    await scene.untilPlaces('forgotten/locks', 0)
+    expect(await reserve(await fixture.holdfast(), 'forgotten', { ttlMs: 200 })).toBe('ours')
+    await fixture.untilPlaces('forgotten/locks', 0)
   })
 
   test('is deleted by a held-back caller only if it is not refreshed', async () => {
-    const line = new ZnodeSession(scene.other, 'elsewhere 1')
-    const semaphore = (await scene.holdfast()).permitSemaphore('stale', { permits: 1 })
-    const terms = { id: 'other:1', waitedMs: LONG_MS, permits: 1, ttlMs: 200 }
-    const entrant = { name: 'stale', kind: 'reservation', id: crypto.randomUUID(), owner: terms.id } as const
-    const place = await line.reservations.create(entrant, terms)
-    const read = await line.reservations.read(place)
-    await line.reservations.update(place, terms)
-    if (read !== undefined) await line.reservations.deleteIfUnchanged(read)
-    expect(await scene.places('stale/locks')).toHaveLength(1)
+    const znodes = new ZnodeSession(fixture.other, 'elsewhere 1')
+    const semaphore = (await fixture.holdfast()).permitSemaphore('stale', { permits: 1 })
+    const fields = { id: 'other:1', waitedMs: LONG_MS, permits: 1, ttlMs: 200 }
+    const entrant = { name: 'stale', kind: 'reservation', id: crypto.randomUUID(), owner: fields.id } as const
+    const queueNode = await znodes.reservations.create(entrant, fields)
+    const read = await znodes.reservations.read(queueNode)
+    await znodes.reservations.update(queueNode, fields)
+    if (read !== undefined) await znodes.reservations.deleteIfUnchanged(read)
+    expect(await fixture.places('stale/locks')).toHaveLength(1)
     await semaphore.acquire()
-    expect(await scene.places('stale/locks')).toEqual([])
+    expect(await fixture.places('stale/locks')).toEqual([])
   })
 
   test('whose creation was not answered is found and deleted', async () => {
-    const { holdfast, cable } = await scene.cabled()
+    const { holdfast, cable } = await fixture.cabled()
     await reserve(holdfast, 'unanswered', { permits: 0 })
     const answer = cable.holdReply(/unanswered\/locks\/_c_[\da-f-]+-reserved-lock-(?!last)/)
     const reserving = reserve(holdfast, 'unanswered').catch(() => 'failed')
     await answer.reached
-    const blocks = async () => (await scene.places('unanswered/locks')).some((name) => /\d$/.test(name))
+    const blocks = async () => (await fixture.places('unanswered/locks')).some((name) => /\d$/.test(name))
     await eventually(blocks, 'the node exists')
     cable.cutClients()
     expect(await reserving).toBe('failed')
-    await scene.untilPlaces('unanswered/locks', 0)
+    await fixture.untilPlaces('unanswered/locks', 0)
   })
 })
 
 describe.concurrent('a reader behind a waiting writer', () => {
   /** Two active readers, a writer, and a reader that waits, with a manual clock for the last one. */
   async function queue(name: string) {
-    const line = new ZnodeSession(scene.other, 'elsewhere 1')
+    const znodes = new ZnodeSession(fixture.other, 'elsewhere 1')
     const entrant = (kind: 'read' | 'write') => ({ name, kind, id: crypto.randomUUID(), owner: 'other:1' })
-    const enter = async (kind: 'read' | 'write') => (await line.enqueue(entrant(kind))).node
+    const enter = async (kind: 'read' | 'write') => (await znodes.enqueue(entrant(kind))).node
     const [first, second] = [
       await enter('read'),
       await enter('read'),
@@ -123,43 +123,43 @@ describe.concurrent('a reader behind a waiting writer', () => {
       await enter('read'),
     ]
     const clock = new ManualClock()
-    const [readers, claim] = [new StalledReaders(clock), new LocalEntry(entrant('read'), line)]
+    const [readers, localEntry] = [new StalledReaders(clock), new LocalEntry(entrant('read'), znodes)]
     const checkAfter = async (ms: number) => {
       await clock.advance(ms)
-      return readers.check(claim, await line.listQueue(name))
+      return readers.check(localEntry, await znodes.listQueue(name))
     }
-    return { line, entrant, first, second, checkAfter }
+    return { znodes, entrant, first, second, checkAfter }
   }
 
   test('joins an active reader only when none has left for five seconds', async () => {
-    const { line, first, second, checkAfter } = await queue('leaving')
+    const { znodes, first, second, checkAfter } = await queue('leaving')
     expect(await checkAfter(0)).toEqual({ recheckAfterMs: 5_000 })
-    await line.deleteNode(first)
+    await znodes.deleteNode(first)
     expect(await checkAfter(5_000)).toEqual({ recheckAfterMs: 5_000 })
     expect(await checkAfter(5_000)).toEqual({ beside: second })
   })
 
   test('waits twice as long as the writer had waited when it was last passed', async () => {
-    const { line, entrant, first, checkAfter } = await queue('doubling')
+    const { znodes, entrant, first, checkAfter } = await queue('doubling')
     await sleep(2_700)
-    await line.createBeside(entrant('read'), first)
+    await znodes.createBeside(entrant('read'), first)
     await checkAfter(0)
     expect(await checkAfter(5_000)).toHaveProperty('recheckAfterMs')
     expect(await checkAfter(LONG_MS)).toHaveProperty('beside')
   })
 
   test('never joins a reader that runs inside a write', async () => {
-    const { line, entrant, first, checkAfter } = await queue('downgrade')
-    await line.createBeside(entrant('write'), first)
+    const { znodes, entrant, first, checkAfter } = await queue('downgrade')
+    await znodes.createBeside(entrant('write'), first)
     await checkAfter(0)
     expect(await checkAfter(LONG_MS)).toEqual({ recheckAfterMs: Infinity })
   })
 })
 
 test("a writer does not join its own owner's read, which other readers may share", async () => {
-  const terms = { name: 'both', owner: `${crypto.randomUUID()}:1`, count: 1, leaseMs: LONG_MS }
-  const [one, two] = [engineOf(await scene.holdfast()), engineOf(await scene.holdfast())]
-  const read = await one.execute({ op: 'read.acquire', writer: '', ...terms }, newDelivery())
-  const write = await two.execute({ op: 'write.acquire', ...terms }, newDelivery())
+  const fields = { name: 'both', owner: `${crypto.randomUUID()}:1`, count: 1, leaseMs: LONG_MS }
+  const [one, two] = [engineOf(await fixture.holdfast()), engineOf(await fixture.holdfast())]
+  const read = await one.execute({ op: 'read.acquire', writer: '', ...fields }, newDelivery())
+  const write = await two.execute({ op: 'write.acquire', ...fields }, newDelivery())
   expect([read.outcome, write.outcome]).toEqual(['granted', 'queued'])
 })

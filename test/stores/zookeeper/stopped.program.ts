@@ -1,7 +1,7 @@
 // Takes a lock, and says in its first turn after a long pause whether it still has that.
 import { Holdfast } from '../../../src/index.js'
 
-const LONG_MS = 2_000
+const LONG_PAUSE_MS = 2_000
 
 const holdfast = await Holdfast.connect(process.argv[2] ?? '', { lockWatchdogTimeout: 3_000 })
 const lease = await holdfast.lock('stopped').acquire()
@@ -11,7 +11,7 @@ setInterval(() => {
   const pausedMs = Date.now() - lastMs
   lastMs = Date.now()
   // On a busy machine it may be lost before.
-  if (pausedMs < LONG_MS && lease.held) return
+  if (pausedMs < LONG_PAUSE_MS && lease.held) return
   console.log(lease.held ? 'held' : 'lost')
   process.exit()
 }, 20)

@@ -8,7 +8,7 @@ import { startMariadb } from '../../../support/databases/mysql.js'
 import type { DatabaseServer } from '../../../support/databases/server.js'
 import { freePort } from '../../../support/ports.js'
 
-const PLACE = 'SELECT database(), @@port'
+const LOCATION_QUERY = 'SELECT database(), @@port'
 const VERSION = "SHOW STATUS LIKE 'Ssl_version'"
 
 let files: CertificateFiles
@@ -42,14 +42,14 @@ describe.each(['mysql2', 'mariadb'])('with %s', (library) => {
       ],
     ]
     for (const url of queries.map((query) => `${plain.url}?${query}`))
-      expect(await rowAt(url, { library, sql: PLACE }), url).toBe(
-        await rowAt(url, { library, sql: PLACE, open }),
+      expect(await rowAt(url, { library, sql: LOCATION_QUERY }), url).toBe(
+        await rowAt(url, { library, sql: LOCATION_QUERY, open }),
       )
   })
 
   it('accepts a JDBC address from an env file', async () => {
     const url = `"jdbc:mysql://127.0.0.1:${plain.port}/test?user=holdfast&password=secret&useSSL=false&serverTimezone=UTC"\r`
-    expect(await rowAt(url, { library, sql: PLACE })).toBe(`test ${plain.port}`)
+    expect(await rowAt(url, { library, sql: LOCATION_QUERY })).toBe(`test ${plain.port}`)
   })
 
   it('uses TLS for every spelling, and refuses a server without it', async () => {

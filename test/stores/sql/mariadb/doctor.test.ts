@@ -6,7 +6,7 @@ doctorOn({
   start: startMariadb,
   product: /^MariaDB \d+\.\d+\.\d+, database test/,
   semiSync: ['SET GLOBAL rpl_semi_sync_master_enabled = ON'],
-  follow: (port) => [
+  replicateFrom: (port) => [
     `CHANGE MASTER TO MASTER_HOST = '127.0.0.1', MASTER_PORT = ${port}, MASTER_USER = '${USER}', MASTER_PASSWORD = '${PASSWORD}'`,
     'START SLAVE',
   ],

@@ -7,21 +7,21 @@ import { POSTGRES_CLIENTS } from '../../../support/databases/clients.js'
 import { startPgbouncer } from '../../../support/databases/pgbouncer.js'
 import type { DatabaseServer } from '../../../support/databases/server.js'
 
-let scene: Scene
+let fixture: Scene
 let pooler: DatabaseServer
 beforeAll(async () => {
-  scene = await openScene(POSTGRES)
-  pooler = await startPgbouncer({ server: scene.server })
+  fixture = await openScene(POSTGRES)
+  pooler = await startPgbouncer({ server: fixture.server })
 })
 afterAll(async () => {
-  await scene[Symbol.asyncDispose]()
+  await fixture[Symbol.asyncDispose]()
   await pooler.stop()
 })
 
 test('S6: a lock stays exclusive behind PgBouncer in transaction mode', async () => {
   const room = new Room()
   const callers = Array.from({ length: 6 }, async () => {
-    const lock = scene.holdfast({}, pooler.url).lock('S6')
+    const lock = fixture.holdfast({}, pooler.url).lock('S6')
     for (let turn = 0; turn < 3; turn++) await lock.using({ pollInterval: 50 }, room.work)
   })
   await Promise.all(callers)
@@ -30,8 +30,8 @@ test('S6: a lock stays exclusive behind PgBouncer in transaction mode', async ()
 
 test('S6: a waiter falls back to polling when PgBouncer drops notifications', async () => {
   const [wakeups, diagnoses] = [hear('holdfast:wakeup'), hear('holdfast:diagnosis')]
-  const lease = await scene.holdfast({}, pooler.url).lock('S6 messages').acquire()
-  const waiting = scene.holdfast({}, pooler.url).lock('S6 messages').acquire()
+  const lease = await fixture.holdfast({}, pooler.url).lock('S6 messages').acquire()
+  const waiting = fixture.holdfast({}, pooler.url).lock('S6 messages').acquire()
   await expect
     .poll(() => diagnoses.map(({ kind }) => kind), { timeout: 15_000 })
     .toContain('subscribe-failed')
@@ -41,15 +41,15 @@ test('S6: a waiter falls back to polling when PgBouncer drops notifications', as
 })
 
 test('S6: a search_path left on a pooled connection does not change which table is used', async () => {
-  await using single = await startPgbouncer({ server: scene.server, settings: { default_pool_size: 1 } })
-  const leave = (statement: string) => POSTGRES_CLIENTS.pg(single.url, statement)
-  await scene.query('CREATE SCHEMA tenant')
-  await leave('CREATE TEMPORARY TABLE holdfast_locks (id int)')
+  await using single = await startPgbouncer({ server: fixture.server, settings: { default_pool_size: 1 } })
+  const runOnPooledSession = (statement: string) => POSTGRES_CLIENTS.pg(single.url, statement)
+  await fixture.query('CREATE SCHEMA tenant')
+  await runOnPooledSession('CREATE TEMPORARY TABLE holdfast_locks (id int)')
   await using pooled = await Holdfast.connect(single.url, { subscriber: 'off' })
   const lease = await pooled.lock('leaked path').acquire()
-  expect(await scene.holdfast().lock('leaked path').tryAcquire()).toBeNull()
-  await leave('SET search_path = tenant')
+  expect(await fixture.holdfast().lock('leaked path').tryAcquire()).toBeNull()
+  await runOnPooledSession('SET search_path = tenant')
   expect(await pooled.lock('leaked path').isLocked()).toBe(true)
   expect(await lease.release()).toBe('released')
-  expect(await scene.number("SELECT count(*) FROM pg_tables WHERE schemaname = 'tenant'")).toBe(0)
+  expect(await fixture.number("SELECT count(*) FROM pg_tables WHERE schemaname = 'tenant'")).toBe(0)
 })

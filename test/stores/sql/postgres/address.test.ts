@@ -16,7 +16,7 @@ import { startPostgres } from '../../../support/databases/postgres.js'
 import type { DatabaseServer } from '../../../support/databases/server.js'
 import { eventually } from '../../../support/eventually.js'
 
-const PLACE = 'SELECT current_database(), current_schema(), inet_server_port()'
+const LOCATION_QUERY = 'SELECT current_database(), current_schema(), inet_server_port()'
 const ENCRYPTED = 'SELECT ssl FROM pg_stat_ssl WHERE pid = pg_backend_pid()'
 /** Users whose logins cannot be bound to the channel, and one who needs a certificate. */
 const METHODS = { trusted: 'trust', cleartext: 'password', localhost: 'cert' }
@@ -70,8 +70,8 @@ describe.each(['pg', 'postgres'])('with %s', (library) => {
     const server = plain.url.replace(/\/postgres$/, '')
     const reached = new Set<string>()
     const compare = async (url: string): Promise<void> => {
-      const before = await rowAt(url, { library, sql: PLACE, open })
-      expect(await rowAt(url, { library, sql: PLACE }), url).toBe(before)
+      const before = await rowAt(url, { library, sql: LOCATION_QUERY, open })
+      expect(await rowAt(url, { library, sql: LOCATION_QUERY }), url).toBe(before)
       reached.add(before)
     }
     const queries = [
@@ -102,7 +102,7 @@ describe.each(['pg', 'postgres'])('with %s', (library) => {
       'ApplicationName=shop&prepareThreshold=0&currentSchema=billing&gssencmode=disable',
     ]
     for (const query of queries)
-      expect(await rowAt(`${plain.url}?${query}`, { library, sql: PLACE })).toBe(
+      expect(await rowAt(`${plain.url}?${query}`, { library, sql: LOCATION_QUERY })).toBe(
         `postgres public ${plain.port}`,
       )
   })

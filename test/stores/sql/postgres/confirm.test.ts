@@ -6,10 +6,10 @@ import pg from 'pg'
 import { expect, test } from 'vitest'
 import { Holdfast } from '../../../../src/index.js'
 import { TrackedPromise } from '../../../contract/concurrency.js'
-import { confirmSuite, type UsersConnection } from '../confirm.suite.js'
+import { confirmSuite, type UserConnection } from '../confirm.suite.js'
 import { startPostgres } from '../../../support/databases/postgres.js'
 
-async function connect(connectionString: string): Promise<UsersConnection> {
+async function connect(connectionString: string): Promise<UserConnection> {
   const client = new pg.Client({ connectionString })
   await client.connect()
   return { run: (text) => client.query(text), end: () => client.end() }
@@ -21,17 +21,17 @@ const PROGRAM = fileURLToPath(new URL('../confirm.program.ts', import.meta.url))
 
 test(
   'S31: a holder paused past its lease before confirm() cannot commit a stale write',
-  () => standStill('read'),
+  () => pauseHolderAt('read'),
   60_000,
 )
 test(
   'S31: a holder paused between confirm() and COMMIT keeps the next owner out until it commits',
-  () => standStill('confirmed'),
+  () => pauseHolderAt('confirmed'),
   60_000,
 )
 
 /** A process is stopped for longer than its lease, and another one wants the lock. */
-async function standStill(moment: 'read' | 'confirmed'): Promise<void> {
+async function pauseHolderAt(stage: 'read' | 'confirmed'): Promise<void> {
   await using server = await startPostgres({ fast: true })
   const user = await connect(server.url)
   await user.run('CREATE TABLE account (sum int)')
@@ -40,20 +40,20 @@ async function standStill(moment: 'read' | 'confirmed'): Promise<void> {
     stdio: ['pipe', 'pipe', 'inherit'],
   })
   const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]()
-  const heard: unknown[] = []
+  const output: unknown[] = []
   const holdfast = await Holdfast.connect(server.url)
   const lock = holdfast.lock('ledger')
-  const takeFive = () => lock.using(() => user.run('UPDATE account SET sum = sum - 5'))
+  const withdrawFive = () => lock.using(() => user.run('UPDATE account SET sum = sum - 5'))
   let other: TrackedPromise<unknown> | undefined
   for (let line = await lines.next(); !line.done; line = await lines.next()) {
-    heard.push(line.value)
-    if (line.value === moment) {
+    output.push(line.value)
+    if (line.value === stage) {
       child.kill('SIGSTOP')
-      other = new TrackedPromise(takeFive())
+      other = new TrackedPromise(withdrawFive())
       // Before its commit nobody enters, however long that takes.
-      if (moment === 'read') await other.promise
+      if (stage === 'read') await other.promise
       else await new Promise((resolve) => setTimeout(resolve, 1_500))
-      expect(other.state).toBe(moment === 'read' ? 'fulfilled' : 'pending')
+      expect(other.state).toBe(stage === 'read' ? 'fulfilled' : 'pending')
       child.kill('SIGCONT')
     }
     child.stdin.write('\n')
@@ -61,8 +61,8 @@ async function standStill(moment: 'read' | 'confirmed'): Promise<void> {
   await other?.promise
   expect(child.exitCode ?? (await once(child, 'exit'))[0]).toBe(0)
   const { rows } = (await user.run('SELECT sum FROM account')) as { rows: unknown }
-  expect(rows).toEqual([{ sum: moment === 'read' ? 95 : 85 }])
-  expect(heard).toEqual(moment === 'read' ? ['read', 'expired'] : ['read', 'confirmed', 'done'])
+  expect(rows).toEqual([{ sum: stage === 'read' ? 95 : 85 }])
+  expect(output).toEqual(stage === 'read' ? ['read', 'expired'] : ['read', 'confirmed', 'done'])
   await holdfast.close()
   await user.end()
 }

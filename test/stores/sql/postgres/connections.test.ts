@@ -6,13 +6,13 @@ import { openSql } from '../../../../src/stores/sql/clients/connect.js'
 import { sqlDriverOf } from '../../../../src/stores/sql/clients/detect.js'
 import type { SqlDriver } from '../../../../src/stores/sql/connections/driver.js'
 import { Connections } from '../../../../src/stores/sql/connections/connections.js'
-import { connectionsOn, type UsersClient } from '../connections.suite.js'
+import { connectionsOn, type UserClient } from '../connections.suite.js'
 import { startPostgres } from '../../../support/databases/postgres.js'
 import type { DatabaseServer } from '../../../support/databases/server.js'
 
 /** As long as a library needs to connect. */
-const LIMIT_MS = 5_000
-const nothing = () => Promise.resolve()
+const TIMEOUT_MS = 5_000
+const noop = () => Promise.resolve()
 
 function driverOf(client: unknown): SqlDriver {
   const driver = sqlDriverOf(client)
@@ -20,27 +20,27 @@ function driverOf(client: unknown): SqlDriver {
   return driver
 }
 
-function pool(connectionString: string): UsersClient {
-  const users = new pg.Pool({ connectionString, types: { getTypeParser: () => () => 'parsed' } })
-  return { driver: driverOf(users), end: () => users.end() }
+function pool(connectionString: string): UserClient {
+  const userPool = new pg.Pool({ connectionString, types: { getTypeParser: () => () => 'parsed' } })
+  return { driver: driverOf(userPool), end: () => userPool.end() }
 }
 
 connectionsOn({
   start: (settings) => startPostgres({ settings }),
   clients: {
     'a pool of pg': pool,
-    'a client of pg': (url) => ({ driver: driverOf(new pg.Client(url)), end: nothing }),
-    'an address and pg': async (url) => ({ driver: await openSql(url, LIMIT_MS), end: nothing }),
+    'a client of pg': (url) => ({ driver: driverOf(new pg.Client(url)), end: noop }),
+    'an address and pg': async (url) => ({ driver: await openSql(url, TIMEOUT_MS), end: noop }),
     'postgres.js': (url) => ({
       driver: driverOf(postgres(url, { transform: postgres.camel })),
-      end: nothing,
+      end: noop,
     }),
     'an address and postgres.js': async (url) => {
       const find = (name: string) => (name === 'postgres' ? import('postgres') : Promise.resolve(undefined))
-      return { driver: await openSql(url, LIMIT_MS, find), end: nothing }
+      return { driver: await openSql(url, TIMEOUT_MS, find), end: noop }
     },
   },
-  other: async (url) => {
+  openOtherClient: async (url) => {
     const client = new pg.Client(url)
     client.on('error', () => undefined)
     await client.connect()
@@ -55,7 +55,7 @@ connectionsOn({
   count: 'SELECT count(*) FROM pg_stat_activity WHERE usename = current_user',
   ids: 'SELECT pid FROM pg_stat_activity WHERE usename = current_user',
   lockTable: ['BEGIN', 'LOCK TABLE thing IN SHARE MODE'],
-  locked: { kind: 'unavailable', outcome: 'unknown' },
+  lockTimeoutError: { kind: 'unavailable', outcome: 'unknown' },
 })
 
 describe('connections to PostgreSQL', () => {
@@ -68,33 +68,39 @@ describe('connections to PostgreSQL', () => {
   })
   afterAll(() => server.stop())
 
-  const over = (driver: SqlDriver) =>
-    new Connections(driver, { maxConnections: 3, timeoutMs: LIMIT_MS, clock: systemClock })
+  const openConnections = (driver: SqlDriver) =>
+    new Connections(driver, { maxConnections: 3, timeoutMs: TIMEOUT_MS, clock: systemClock })
 
   it('ask for the password each time, as the pool does', async () => {
     const { hostname: host, port, username: user, password } = new URL(server.url)
-    const secret = vi.fn(() => Promise.resolve(password))
-    const users = new pg.Pool({ host, port: Number(port), user, database: 'postgres', password: secret })
-    const connections = over(driverOf(users))
+    const getPassword = vi.fn(() => Promise.resolve(password))
+    const userPool = new pg.Pool({
+      host,
+      port: Number(port),
+      user,
+      database: 'postgres',
+      password: getPassword,
+    })
+    const connections = openConnections(driverOf(userPool))
     await Promise.all([1, 2].map(() => connections.run({ text: 'SELECT pg_sleep(0.1)', values: [] })))
-    expect(secret).toHaveBeenCalledTimes(2)
+    expect(getPassword).toHaveBeenCalledTimes(2)
     await connections.close()
   })
 
   it('are there while the user’s pool is used up (S3)', async () => {
-    const users = new pg.Pool({ connectionString: server.url, max: 2 })
-    const lent = await Promise.all([users.connect(), users.connect()])
-    const connections = over(driverOf(users))
+    const userPool = new pg.Pool({ connectionString: server.url, max: 2 })
+    const checkedOut = await Promise.all([userPool.connect(), userPool.connect()])
+    const connections = openConnections(driverOf(userPool))
     await expect(connections.run({ text: 'SELECT 1', values: [] })).resolves.toMatchObject({ count: 1 })
-    expect(users.waitingCount).toBe(0)
-    for (const client of lent) client.release()
-    await Promise.all([connections.close(), users.end()])
+    expect(userPool.waitingCount).toBe(0)
+    for (const client of checkedOut) client.release()
+    await Promise.all([connections.close(), userPool.end()])
   })
 
   it('are waited for where the server has too many', async () => {
     const others = Array.from({ length: 8 }, () => new pg.Client(server.url))
     for (const client of others) await client.connect()
-    const connections = over(driverOf(new pg.Pool({ connectionString: server.url })))
+    const connections = openConnections(driverOf(new pg.Pool({ connectionString: server.url })))
     const waiting = connections.run({ text: 'SELECT 1', values: [] })
     await vi.waitFor(() =>
       expect(connections.lastError?.message).toMatch(/too many clients|remaining connection/),
@@ -105,11 +111,11 @@ describe('connections to PostgreSQL', () => {
   })
 
   it('end with a server that only reads, so that the next one finds the new primary (S27)', async () => {
-    const connections = over(driverOf(new pg.Pool({ connectionString: server.url })))
-    const [readOnly, make] = ['SET default_transaction_read_only = on', 'CREATE TABLE t (id int)']
+    const connections = openConnections(driverOf(new pg.Pool({ connectionString: server.url })))
+    const [readOnly, createTable] = ['SET default_transaction_read_only = on', 'CREATE TABLE t (id int)']
     const first = await connections.run({ text: 'SELECT pg_backend_pid()', values: [] })
     await connections.run({ text: readOnly, values: [] })
-    const refused = connections.run({ text: make, values: [] })
+    const refused = connections.run({ text: createTable, values: [] })
     await expect(refused).rejects.toMatchObject({ kind: 'unavailable', outcome: 'not-applied' })
     const second = await connections.run({ text: 'SELECT pg_backend_pid()', values: [] })
     expect(second.rows).not.toEqual(first.rows)
@@ -117,7 +123,7 @@ describe('connections to PostgreSQL', () => {
   })
 
   it('see a serialization failure as somebody who was quicker (S15)', async () => {
-    const connections = over(driverOf(new pg.Pool({ connectionString: server.url })))
+    const connections = openConnections(driverOf(new pg.Pool({ connectionString: server.url })))
     await connections.run({ text: 'CREATE TABLE n (v int)', values: [] })
     await connections.run({ text: 'INSERT INTO n VALUES (0)', values: [] })
     const late = connections.transaction(async (run) => {
@@ -132,12 +138,12 @@ describe('connections to PostgreSQL', () => {
 
   it.each(['pg', 'postgres'])('hear messages over %s', async (library) => {
     const find = (name: string) => (name === library ? import(library) : Promise.resolve(undefined))
-    const driver = await openSql(server.url, LIMIT_MS, find)
+    const driver = await openSql(server.url, TIMEOUT_MS, find)
     const connection = await driver.connect()
-    const heard = new Promise((resolve) => connection.onNotification?.((...message) => resolve(message)))
+    const received = new Promise((resolve) => connection.onNotification?.((...message) => resolve(message)))
     await connection.run('LISTEN news', [])
     await connection.run("SELECT pg_notify('news', 'hello')", [])
-    await expect(heard).resolves.toEqual(['news', 'hello'])
+    await expect(received).resolves.toEqual(['news', 'hello'])
     await connection.end()
   })
 })

@@ -5,14 +5,14 @@ import { eventually } from '../../../support/eventually.js'
 const WAITERS = 1_000
 
 test('1,000 fair waiters are served in order, with a few statements each', async () => {
-  await using scene = await openScene(POSTGRES)
-  const { cable, url } = await scene.cable()
-  const lock = scene.holdfast({ commandTimeout: 30_000, longWait: 0 }, url).fairLock('crowded')
+  await using fixture = await openScene(POSTGRES)
+  const { cable, url } = await fixture.cable()
+  const lock = fixture.holdfast({ commandTimeout: 30_000, longWait: 0 }, url).fairLock('crowded')
   const first = await lock.acquire()
   const served: number[] = []
   const turns = Array.from({ length: WAITERS }, (_, i) => lock.using(() => served.push(i)))
   const queued = "SELECT json_array_length(doc::json -> 'q' -> 0) FROM holdfast_locks WHERE name = 'crowded'"
-  await eventually(async () => (await scene.number(queued)) === WAITERS, 'all are in the queue')
+  await eventually(async () => (await fixture.number(queued)) === WAITERS, 'all are in the queue')
   await first.release()
   await Promise.all(turns)
   expect(served).toEqual(turns.map((_, i) => i))

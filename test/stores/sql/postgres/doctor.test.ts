@@ -6,7 +6,14 @@ import postgres from 'postgres'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, test } from 'vitest'
 import { Holdfast } from '../../../../src/index.js'
 import { POOLS, type OpenPool } from '../../../contract/sql-contracts.js'
-import { aboveNotes, consult, found, said, WELL, type Consultation } from '../doctor.js'
+import {
+  problemCodes,
+  runDoctor,
+  findingCodes,
+  findingText,
+  HEALTHY_FINDINGS,
+  type DoctorRunOptions,
+} from '../doctor.js'
 import { PASSWORD, USER } from '../../../support/databases/access.js'
 import { startPostgres } from '../../../support/databases/postgres.js'
 import type { DatabaseServer } from '../../../support/databases/server.js'
@@ -25,7 +32,7 @@ afterAll(async () => {
   await server.stop()
 })
 
-const ask = (options?: Consultation, url = server.url) => consult(POOLS.pg, url, options)
+const diagnose = (options?: DoctorRunOptions, url = server.url) => runDoctor(POOLS.pg, url, options)
 const overPostgresJs: OpenPool = (url) => {
   const pool = postgres(url)
   return { pool, end: () => pool.end() }
@@ -38,16 +45,16 @@ async function newUser(name: string): Promise<string> {
 }
 
 /** Runs `work` while the whole server has another setting. */
-async function having<T>(setting: string, value: string, work: () => Promise<T>): Promise<T> {
-  const set = async (statement: string, wanted?: string) => {
+async function withGlobalSetting<T>(setting: string, value: string, work: () => Promise<T>): Promise<T> {
+  const set = async (statement: string, expected?: string) => {
     const { rows: before } = await admin.query<Record<string, string>>(`SHOW ${setting}`)
     await admin.query(statement)
     await admin.query('SELECT pg_reload_conf()')
     await eventually(async () => {
       const { rows } = await admin.query<Record<string, string>>(`SHOW ${setting}`)
-      return wanted === undefined
+      return expected === undefined
         ? rows[0]?.[setting] !== before[0]?.[setting]
-        : rows[0]?.[setting] === wanted
+        : rows[0]?.[setting] === expected
     }, `${setting} has changed`)
   }
   await set(`ALTER SYSTEM SET ${setting} = '${value}'`, value)
@@ -63,11 +70,11 @@ describe.each([
   ['postgres.js', overPostgresJs],
 ])('over %s', (_, openPool) => {
   test('a PostgreSQL in good order has nothing but notes, and nothing is left there', async () => {
-    const report = await consult(openPool, server.url, { table: 'never_made' })
-    expect(found(report)).toEqual(WELL)
+    const report = await runDoctor(openPool, server.url, { table: 'never_made' })
+    expect(findingCodes(report)).toEqual(HEALTHY_FINDINGS)
     expect(report.ok).toBe(true)
     expect(report.places).toEqual([`postgres://127.0.0.1:${server.port}/postgres`])
-    expect(said(report, 'database-table')).toMatch(
+    expect(findingText(report, 'database-table')).toMatch(
       /^PostgreSQL \d+\.\d+, database postgres, user holdfast: .* public\.never_made, which the first lock will create\./,
     )
     const { rowCount } = await admin.query("SELECT FROM pg_class WHERE relname = 'never_made'")
@@ -77,37 +84,37 @@ describe.each([
 
 test('a table that is there is told with its schema and its size', async () => {
   await admin.query('CREATE SCHEMA apart')
-  const report = await ask({ used: true, table: 'apart.locks' })
-  expect(found(report)).toEqual(WELL)
-  expect(said(report, 'database-table')).toMatch(/the table apart\.locks of \d+ kB\./)
+  const report = await diagnose({ takeLockFirst: true, table: 'apart.locks' })
+  expect(findingCodes(report)).toEqual(HEALTHY_FINDINGS)
+  expect(findingText(report, 'database-table')).toMatch(/the table apart\.locks of \d+ kB\./)
 })
 
 test.each(['DROP COLUMN wait_ms', 'DROP CONSTRAINT unfit_pkey'])(
   'a table after %s is found',
   async (change) => {
     await admin.query('DROP TABLE IF EXISTS unfit')
-    await ask({ used: true, table: 'unfit' })
+    await diagnose({ takeLockFirst: true, table: 'unfit' })
     await admin.query(`ALTER TABLE unfit ${change}`)
-    const report = await ask({ table: 'unfit' })
-    expect(found(report)).toEqual([...WELL, 'table-unfit (error)'])
-    expect(said(report, 'table-unfit')).toMatch(
+    const report = await diagnose({ table: 'unfit' })
+    expect(findingCodes(report)).toEqual([...HEALTHY_FINDINGS, 'table-unfit (error)'])
+    expect(findingText(report, 'table-unfit')).toMatch(
       /(wait_ms|constraint).*CREATE TABLE IF NOT EXISTS "public"\."unfit"/,
     )
   },
 )
 
 test('reports extra columns that make every INSERT fail, and no others', async () => {
-  await ask({ used: true, table: 'wider' })
+  await diagnose({ takeLockFirst: true, table: 'wider' })
   await admin.query(`TRUNCATE wider; ALTER TABLE wider ADD note text, ADD created date NOT NULL DEFAULT now(),
     ADD serial int GENERATED ALWAYS AS IDENTITY`)
-  expect(found(await ask({ used: true, table: 'wider' }))).toEqual(WELL)
+  expect(findingCodes(await diagnose({ takeLockFirst: true, table: 'wider' }))).toEqual(HEALTHY_FINDINGS)
   await admin.query('TRUNCATE wider; ALTER TABLE wider ADD tenant int NOT NULL')
-  const report = await ask({ table: 'wider' })
-  expect(aboveNotes(report)).toEqual(['table-unfit (error)'])
-  expect(said(report, 'table-unfit')).toContain('does not set: tenant.')
+  const report = await diagnose({ table: 'wider' })
+  expect(problemCodes(report)).toEqual(['table-unfit (error)'])
+  expect(findingText(report, 'table-unfit')).toContain('does not set: tenant.')
   await admin.query(`CREATE FUNCTION fill() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN NEW.tenant = 1; RETURN NEW; END';
     CREATE TRIGGER fill BEFORE INSERT ON wider FOR EACH ROW EXECUTE FUNCTION fill()`)
-  expect(found(await ask({ used: true, table: 'wider' }))).toEqual(WELL)
+  expect(findingCodes(await diagnose({ takeLockFirst: true, table: 'wider' }))).toEqual(HEALTHY_FINDINGS)
 })
 
 describe('row-level security', () => {
@@ -116,7 +123,7 @@ describe('row-level security', () => {
   let url: string
   beforeAll(async () => {
     url = await newUser('tenant')
-    await ask({ used: true, table })
+    await diagnose({ takeLockFirst: true, table })
     await admin.query('GRANT ALL ON secured TO tenant; ALTER TABLE secured ENABLE ROW LEVEL SECURITY')
   })
 
@@ -143,11 +150,11 @@ describe('row-level security', () => {
         await admin.query(`DROP POLICY p${i} ON secured`)
       })
     }
-    expect(aboveNotes(await ask({ table }, url))).toEqual(expected)
+    expect(problemCodes(await diagnose({ table }, url))).toEqual(expected)
   })
 
   test("is not reported to the table's owner, who bypasses it", async () => {
-    expect(found(await ask({ table }))).toEqual(WELL)
+    expect(findingCodes(await diagnose({ table }))).toEqual(HEALTHY_FINDINGS)
   })
 
   test('does not let a second holder in', async () => {
@@ -159,30 +166,35 @@ describe('row-level security', () => {
 })
 
 test('synchronous_commit = off is not reported, because Holdfast overrides it', async () => {
-  expect(found(await having('synchronous_commit', 'off', () => ask()))).toEqual(WELL)
+  expect(findingCodes(await withGlobalSetting('synchronous_commit', 'off', () => diagnose()))).toEqual(
+    HEALTHY_FINDINGS,
+  )
 })
 
 test('fsync = off is found', async () => {
-  const report = await having('fsync', 'off', () => ask())
-  expect(found(report)).toEqual(['commit-not-durable (warning)', ...WELL])
-  expect(said(report, 'commit-not-durable')).toContain('fsync is off')
+  const report = await withGlobalSetting('fsync', 'off', () => diagnose())
+  expect(findingCodes(report)).toEqual(['commit-not-durable (warning)', ...HEALTHY_FINDINGS])
+  expect(findingText(report, 'commit-not-durable')).toContain('fsync is off')
 })
 
 test('an unlogged table is found', async () => {
-  await ask({ used: true, table: 'loose' })
+  await diagnose({ takeLockFirst: true, table: 'loose' })
   await admin.query('ALTER TABLE loose SET UNLOGGED')
-  expect(found(await ask({ table: 'loose' }))).toEqual([...WELL, 'table-unlogged (warning)'])
+  expect(findingCodes(await diagnose({ table: 'loose' }))).toEqual([
+    ...HEALTHY_FINDINGS,
+    'table-unlogged (warning)',
+  ])
 })
 
 test('commits that wait for a replica that is not there are found, and the doctor does not wait with them', async () => {
-  const report = await having('synchronous_standby_names', 'FIRST 2 (a, b, c)', () => ask())
-  expect(found(report)).toEqual(['database-table (note)', 'replication-unmet (error)'])
-  expect(said(report, 'replication-unmet')).toMatch(/which requires 2, but 0 /)
+  const report = await withGlobalSetting('synchronous_standby_names', 'FIRST 2 (a, b, c)', () => diagnose())
+  expect(findingCodes(report)).toEqual(['database-table (note)', 'replication-unmet (error)'])
+  expect(findingText(report, 'replication-unmet')).toMatch(/which requires 2, but 0 /)
 })
 
 test('transactions that are read only by default are found', async () => {
   const url = `${server.url}?options=${encodeURIComponent('-c default_transaction_read_only=on')}`
-  expect(found(await ask({}, url))).toEqual([
+  expect(findingCodes(await diagnose({}, url))).toEqual([
     'database-table (note)',
     'no-replica (note)',
     'read-only (error)',
@@ -190,76 +202,84 @@ test('transactions that are read only by default are found', async () => {
 })
 
 describe('a user', () => {
-  const NOT_TOLD = 'not-told (note)'
+  const UNDISCLOSED_NOTE = 'not-told (note)'
 
   it('who may not make the table that is missing is told the statement', async () => {
     const url = await newUser('maker')
-    const report = await ask({ table: 'missing' }, url)
-    expect(found(report)).toEqual([
+    const report = await diagnose({ table: 'missing' }, url)
+    expect(findingCodes(report)).toEqual([
       'database-table (note)',
       'no-replica (note)',
-      NOT_TOLD,
+      UNDISCLOSED_NOTE,
       'table-missing (error)',
     ])
-    expect(said(report, 'table-missing')).toMatch(
+    expect(findingText(report, 'table-missing')).toMatch(
       /permission denied.*CREATE TABLE IF NOT EXISTS "public"\."missing" \( id/,
     )
   })
 
   it('is told of the rights that are missing, and of no others', async () => {
-    await ask({ used: true, table: 'guarded' })
+    await diagnose({ takeLockFirst: true, table: 'guarded' })
     const url = await newUser('reader')
     await admin.query('GRANT SELECT, INSERT ON guarded TO reader')
-    const report = await ask({ table: 'guarded' }, url)
-    expect(found(report)).toEqual([...WELL, NOT_TOLD, 'table-rights (error)'])
-    expect(said(report, 'table-rights')).toContain('GRANT UPDATE, DELETE ON public.guarded')
+    const report = await diagnose({ table: 'guarded' }, url)
+    expect(findingCodes(report)).toEqual([...HEALTHY_FINDINGS, UNDISCLOSED_NOTE, 'table-rights (error)'])
+    expect(findingText(report, 'table-rights')).toContain('GRANT UPDATE, DELETE ON public.guarded')
     await admin.query('GRANT UPDATE ON guarded TO reader')
-    expect(found(await ask({ table: 'guarded' }, url))).toContain('table-rights (warning)')
+    expect(findingCodes(await diagnose({ table: 'guarded' }, url))).toContain('table-rights (warning)')
     await admin.query('GRANT DELETE ON guarded TO reader')
-    expect(found(await ask({ table: 'guarded' }, url))).toEqual([...WELL, NOT_TOLD])
+    expect(findingCodes(await diagnose({ table: 'guarded' }, url))).toEqual([
+      ...HEALTHY_FINDINGS,
+      UNDISCLOSED_NOTE,
+    ])
   })
 
   it('who may not see the schema is told so', async () => {
     await admin.query('CREATE SCHEMA secret')
-    await ask({ used: true, table: 'secret.locks' })
-    const report = await ask({ table: 'secret.locks' }, await newUser('stranger'))
-    expect(found(report)).toContain('table-rights (error)')
-    expect(said(report, 'table-rights')).toContain('SELECT, INSERT, UPDATE, DELETE ON secret.locks')
+    await diagnose({ takeLockFirst: true, table: 'secret.locks' })
+    const report = await diagnose({ table: 'secret.locks' }, await newUser('stranger'))
+    expect(findingCodes(report)).toContain('table-rights (error)')
+    expect(findingText(report, 'table-rights')).toContain('SELECT, INSERT, UPDATE, DELETE ON secret.locks')
   })
 
   it('who makes tables by hand is told of one that is missing', async () => {
-    const report = await ask({ table: 'by_hand', createTable: false })
-    expect(found(report)).toEqual([...WELL, 'table-missing (error)'])
-    expect(said(report, 'table-missing')).toContain('createTable is false')
+    const report = await diagnose({ table: 'by_hand', createTable: false })
+    expect(findingCodes(report)).toEqual([...HEALTHY_FINDINGS, 'table-missing (error)'])
+    expect(findingText(report, 'table-missing')).toContain('createTable is false')
   })
 })
 
 describe('the subscriber', () => {
-  const listening = async (subscriber: object | 'off', url = server.url) => {
-    const report = await ask({ subscriber, commandTimeout: 2_000 }, url)
+  const clientFindings = async (subscriber: object | 'off', url = server.url) => {
+    const report = await diagnose({ subscriber, commandTimeout: 2_000 }, url)
     return report.findings.filter(({ subject }) => subject === 'client')
   }
 
   it('that listens to another database is found', async () => {
     await admin.query('CREATE DATABASE other')
     const subscriber = new pg.Pool({ connectionString: server.url.replace(/postgres$/, 'other') })
-    expect(await listening(subscriber)).toMatchObject([
+    expect(await clientFindings(subscriber)).toMatchObject([
       { code: 'message-lost', what: expect.stringContaining('sent by the client') as unknown },
     ])
   })
 
   it('that cannot connect is found, and one that is turned off', async () => {
-    const away = new pg.Pool({ host: '127.0.0.1', port: await freePort() })
-    expect(await listening(away)).toMatchObject([{ code: 'subscriber-fails', severity: 'warning' }])
-    expect(await listening('off')).toMatchObject([{ code: 'subscriber-off', severity: 'note' }])
+    const unreachable = new pg.Pool({ host: '127.0.0.1', port: await freePort() })
+    expect(await clientFindings(unreachable)).toMatchObject([
+      { code: 'subscriber-fails', severity: 'warning' },
+    ])
+    expect(await clientFindings('off')).toMatchObject([{ code: 'subscriber-off', severity: 'note' }])
   })
 })
 
 test('a server that is away is found, within the time for a command', async () => {
-  const report = await ask({ commandTimeout: 300 }, server.url.replace(/:\d+\//, `:${await freePort()}/`))
-  expect(found(report)).toEqual(['unreachable (error)'])
-  const refused = await ask({}, server.url.replace('secret', 'wrong'))
-  expect(said(refused, 'unreachable')).toContain('password authentication failed')
+  const report = await diagnose(
+    { commandTimeout: 300 },
+    server.url.replace(/:\d+\//, `:${await freePort()}/`),
+  )
+  expect(findingCodes(report)).toEqual(['unreachable (error)'])
+  const refused = await diagnose({}, server.url.replace('secret', 'wrong'))
+  expect(findingText(refused, 'unreachable')).toContain('password authentication failed')
 })
 
 test('a primary with a replica, and the replica, are found, also as members of a red lock', async () => {
@@ -283,13 +303,16 @@ test('a primary with a replica, and the replica, are found, also as members of a
     const { rows } = await onPrimary.query("SELECT 1 FROM pg_stat_replication WHERE state = 'streaming'")
     return rows.length === 1
   }, 'a replica that follows')
-  const report = await ask({}, primary.url)
-  expect(found(report)).toContain('replication-async (warning)')
-  expect(found(await ask({}, replica.url))).toEqual(['database-table (note)', 'not-primary (error)'])
+  const report = await diagnose({}, primary.url)
+  expect(findingCodes(report)).toContain('replication-async (warning)')
+  expect(findingCodes(await diagnose({}, replica.url))).toEqual([
+    'database-table (note)',
+    'not-primary (error)',
+  ])
   await using first = await Holdfast.connect(primary.url)
   await using second = await Holdfast.connect(replica.url)
   const both = await first.doctor({ members: [first, second] })
-  expect(found(both)).toContain('member-same-data (error)')
+  expect(findingCodes(both)).toContain('member-same-data (error)')
   const twice = await first.doctor({ members: [first, await Holdfast.connect(primary.url)] })
-  expect(found(twice)).toContain('member-same-server (error)')
+  expect(findingCodes(twice)).toContain('member-same-server (error)')
 })

@@ -9,101 +9,105 @@ import { hear } from '../../../faults/databases/events.js'
 import { openScene, POSTGRES, type Scene } from '../../../faults/databases/fixture.js'
 import { eventually } from '../../../support/eventually.js'
 
-let scene: Scene
+let fixture: Scene
 beforeAll(async () => {
-  scene = await openScene(POSTGRES)
+  fixture = await openScene(POSTGRES)
 })
-afterAll(() => scene[Symbol.asyncDispose]())
+afterAll(() => fixture[Symbol.asyncDispose]())
 
 test('S9: a release sends NOTIFY only if there is a waiter', async () => {
   const topic = { family: 'lock', name: 'S9' } as const
-  const heard: (string | undefined)[] = []
-  const client = new pg.Client(scene.server.url)
+  const received: (string | undefined)[] = []
+  const client = new pg.Client(fixture.server.url)
   client.on('error', () => undefined)
   await client.connect()
-  client.on('notification', ({ payload }) => heard.push(payload))
+  client.on('notification', ({ payload }) => received.push(payload))
   await client.query(`LISTEN ${channelOf(topic)}`)
-  const [one, other] = [scene.holdfast(), scene.holdfast()]
+  const [one, other] = [fixture.holdfast(), fixture.holdfast()]
   for (let turn = 0; turn < 3; turn++) await (await one.lock('S9').acquire()).release()
   await client.query(`SELECT pg_notify('${channelOf(topic)}', 'none before')`)
-  await eventually(() => heard.length > 0, 'that one is heard')
-  expect(heard).toEqual(['none before'])
+  await eventually(() => received.length > 0, 'that one is heard')
+  expect(received).toEqual(['none before'])
   const lease = await one.lock('S9').acquire()
   const wakeups = hear('holdfast:wakeup')
   const waiting = other.lock('S9').acquire()
   await eventually(() => wakeups.some(({ cause }) => cause === 'resync'), 'somebody listens')
   await lease.release()
   await (await waiting).release()
-  await eventually(() => heard.length > 1, 'with a waiter there is one')
+  await eventually(() => received.length > 1, 'with a waiter there is one')
   await client.end()
 })
 
 test('a release succeeds when its notification does not fit into the queue', async () => {
   // Before PostgreSQL 17 the queue has 8 GB, so a function in front of the real one raises the error of a full queue.
-  await scene.query('CREATE SCHEMA full_queue')
-  await scene.query(`CREATE FUNCTION full_queue.pg_notify(text, text) RETURNS void LANGUAGE plpgsql
+  await fixture.query('CREATE SCHEMA full_queue')
+  await fixture.query(`CREATE FUNCTION full_queue.pg_notify(text, text) RETURNS void LANGUAGE plpgsql
     AS 'BEGIN RAISE program_limit_exceeded; END'`)
   const settings = { options: '-c search_path=full_queue,pg_catalog' }
-  const open = () => scene.holdfast({ table: 'public.holdfast_locks' }, undefined, settings)
+  const open = () => fixture.holdfast({ table: 'public.holdfast_locks' }, undefined, settings)
   const [single, several] = [open(), open()]
   const locks = [single.lock('full'), several.multiLock([several.lock('full 1'), several.lock('full 2')])]
   for (const lock of locks) {
     const lease = await lock.acquire()
-    await scene.query("UPDATE holdfast_locks SET wait_ms = 2 * until_ms WHERE name LIKE 'full%'")
+    await fixture.query("UPDATE holdfast_locks SET wait_ms = 2 * until_ms WHERE name LIKE 'full%'")
     expect(await lease.release()).toBe('released')
   }
 })
 
 test('a waiter marks a confirmed row after the commit, without waiting for it on a connection', async () => {
-  await scene.holdfast().lock('marked').acquire()
-  const console = await scene.console()
-  await console.query('BEGIN')
-  await console.query(`SELECT 1 FROM holdfast_locks ${scene.where('marked')} FOR UPDATE`)
-  const { cable, url } = await scene.cable()
-  const subscription = scene.engine(url).engine.subscribe({ family: 'lock', name: 'marked' }, () => undefined)
+  await fixture.holdfast().lock('marked').acquire()
+  const session = await fixture.console()
+  await session.query('BEGIN')
+  await session.query(`SELECT 1 FROM holdfast_locks ${fixture.where('marked')} FOR UPDATE`)
+  const { cable, url } = await fixture.cable()
+  const subscription = fixture
+    .engine(url)
+    .engine.subscribe({ family: 'lock', name: 'marked' }, () => undefined)
   await eventually(() => cable.count(/marked/) > 3, 'it has tried several times')
-  expect(await scene.number(POSTGRES.waiting)).toBe(0)
-  await console.query('COMMIT')
+  expect(await fixture.number(POSTGRES.waiting)).toBe(0)
+  await session.query('COMMIT')
   expect(await subscription.live).toBe(true)
-  expect(await scene.number(`SELECT wait_ms FROM holdfast_locks ${scene.where('marked')}`)).toBeGreaterThan(0)
+  expect(
+    await fixture.number(`SELECT wait_ms FROM holdfast_locks ${fixture.where('marked')}`),
+  ).toBeGreaterThan(0)
   subscription.close()
 })
 
 test('a table that was made without the column for messages gives no lock, since none could be released', async () => {
-  const { create } = scene.brand.dialect
-  await scene.query(create.replace('holdfast_locks', 'older').replace(/.*wait_ms.*\n/, ''))
-  const holdfast = scene.holdfast({ table: 'older' })
+  const { create } = fixture.brand.dialect
+  await fixture.query(create.replace('holdfast_locks', 'older').replace(/.*wait_ms.*\n/, ''))
+  const holdfast = fixture.holdfast({ table: 'older' })
   for (const lock of [holdfast.lock('one'), holdfast.fencedLock('other')])
     await expect(lock.tryAcquire()).rejects.toThrow('column "wait_ms" does not exist')
-  expect(await scene.number('SELECT count(*) FROM older')).toBe(0)
+  expect(await fixture.number('SELECT count(*) FROM older')).toBe(0)
 })
 
 test('S30: most updates of a busy lock stay heap-only while an old transaction is open', async () => {
-  const old = await scene.console()
+  const old = await fixture.console()
   await old.query('BEGIN ISOLATION LEVEL REPEATABLE READ')
   await old.query('SELECT 1 FROM holdfast_locks')
-  const holdfast = scene.holdfast()
+  const holdfast = fixture.holdfast()
   const lock = holdfast.lock('S30')
   for (let turn = 0; turn < 300; turn++) await (await lock.acquire()).release()
   await old.query('COMMIT')
   // The server counts at the end of a connection.
   await holdfast.close()
   const counts = "SELECT n_tup_upd, n_tup_hot_upd FROM pg_stat_user_tables WHERE relname = 'holdfast_locks'"
-  await eventually(async () => (await scene.number(counts)) >= 500, 'the server has counted')
-  const [[all, onTheirPage] = []] = await scene.query(counts)
-  expect(Number(onTheirPage)).toBeGreaterThan(Number(all) / 2)
+  await eventually(async () => (await fixture.number(counts)) >= 500, 'the server has counted')
+  const [[updates, hotUpdates] = []] = await fixture.query(counts)
+  expect(Number(hotUpdates)).toBeGreaterThan(Number(updates) / 2)
 })
 
 test('S7: notifications wake a waiter again after a server restart', async () => {
-  const lease = await scene.holdfast().lock('S7').acquire()
+  const lease = await fixture.holdfast().lock('S7').acquire()
   const wakeups = hear('holdfast:wakeup')
   const causes = () => wakeups.map(({ cause }) => cause)
   const resyncs = () => causes().filter((cause) => cause === 'resync').length
-  const waiting = scene.holdfast().lock('S7').acquire()
+  const waiting = fixture.holdfast().lock('S7').acquire()
   await eventually(() => resyncs() > 0, 'it listens')
   const before = resyncs()
-  await scene.server.restart()
-  await scene.reconnect()
+  await fixture.server.restart()
+  await fixture.reconnect()
   await eventually(() => resyncs() > before, 'it listens again')
   await lease.release()
   await (await waiting).release()
@@ -112,35 +116,35 @@ test('S7: notifications wake a waiter again after a server restart', async () =>
 
 test('S7: a subscription started while the server is down receives releases once it is back', async () => {
   const hints: WakeHint[] = []
-  await scene.server.kill()
-  const subscription = scene
-    .engine(scene.server.url)
+  await fixture.server.kill()
+  const subscription = fixture
+    .engine(fixture.server.url)
     .engine.subscribe({ family: 'lock', name: 'away' }, (hint) => hints.push(hint))
   await eventually(() => hints.includes('down'), 'it has failed')
   expect(await subscription.live).toBe(false)
-  await scene.server.start()
-  await scene.reconnect()
+  await fixture.server.start()
+  await fixture.reconnect()
   await eventually(() => hints.includes('resync'), 'it listens')
-  const lease = await scene.holdfast().lock('away').acquire()
+  const lease = await fixture.holdfast().lock('away').acquire()
   expect(await lease.release()).toBe('released')
   await eventually(() => hints.includes('one'), 'it is told')
   subscription.close()
 })
 
 test('S8: LISTEN is retried with backoff while the server is in recovery', async () => {
-  const { cable, url } = await scene.cable()
-  writeFileSync(join(scene.server.dir, 'data', 'standby.signal'), '')
-  await scene.server.restart()
-  await scene.reconnect()
+  const { cable, url } = await fixture.cable()
+  writeFileSync(join(fixture.server.dir, 'data', 'standby.signal'), '')
+  await fixture.server.restart()
+  await fixture.reconnect()
   const hints: WakeHint[] = []
-  const subscription = scene
+  const subscription = fixture
     .engine(url)
     .engine.subscribe({ family: 'lock', name: 'S8' }, (hint) => hints.push(hint))
   await eventually(() => cable.count(/LISTEN/) > 2, 'it tries again')
   const [tries, from] = [cable.count(/LISTEN/), performance.now()]
   await eventually(() => performance.now() > from + 2_000, 'some time has passed')
   expect(cable.count(/LISTEN/) - tries).toBeLessThan(10)
-  await scene.query('SELECT pg_promote()')
+  await fixture.query('SELECT pg_promote()')
   await eventually(() => hints.includes('resync'), 'it listens when it may')
   subscription.close()
 })

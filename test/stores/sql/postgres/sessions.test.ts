@@ -81,12 +81,12 @@ describe.concurrent('connections', () => {
       const notify = (channel: string, payload = '') =>
         sender.query('SELECT pg_notify($1, $2)', [channel, payload])
       const driver = driverOf(open(`${server.url}?application_name=listens_${name}`))
-      const link = new ListenConnection(driver, handlers, notify)
+      const listenConnection = new ListenConnection(driver, handlers, notify)
       try {
-        await link.ready
+        await listenConnection.ready
         const listeners = () => backends(`application_name = 'listens_${name}'`)
         const first = Math.min(...(await listeners()).map(({ pid }) => pid))
-        await link.subscribe(name)
+        await listenConnection.subscribe(name)
         let sent = 0
         await eventually(async () => {
           const hasEnded = (await listeners()).every(({ pid }) => pid !== first)
@@ -95,10 +95,10 @@ describe.concurrent('connections', () => {
         }, 'the first backend has ended')
         await eventually(() => received.size === sent, 'every notification has arrived')
         expect(drops).toEqual([])
-        link.close()
+        listenConnection.close()
         await eventually(async () => (await listeners()).length === 0, 'no listener is left')
       } finally {
-        link.close()
+        listenConnection.close()
         await sender.end()
       }
     },

@@ -40,7 +40,7 @@ async function connect(): Promise<Client> {
   return client
 }
 
-const over =
+const queryOn =
   (client: Client): SqlQuery =>
   (text, values) =>
     client.query(text, values)
@@ -51,16 +51,16 @@ async function balance(client: Client): Promise<number> {
 }
 
 /** What a holder does: seals, and reads. */
-async function reads(client: Client, token: number): Promise<number> {
-  await guard.seal(over(client), resource, token)
+async function sealAndRead(client: Client, token: number): Promise<number> {
+  await guard.seal(queryOn(client), resource, token)
   return balance(client)
 }
 
 /** And writes, in one transaction with the check. */
-async function writes(client: Client, token: number, value: number): Promise<void> {
+async function checkAndWrite(client: Client, token: number, value: number): Promise<void> {
   await client.query('BEGIN')
   try {
-    await guard.check(over(client), resource, token)
+    await guard.check(queryOn(client), resource, token)
     await client.query('UPDATE accounts SET balance = $1 WHERE id = 42', [value])
     await client.query('COMMIT')
   } catch (error) {
@@ -74,7 +74,7 @@ async function floor(): Promise<unknown> {
   return rows.map(({ token }) => token)
 }
 
-const stale = (token: number, seen: number) => ({
+const staleTokenError = (token: number, seen: number) => ({
   code: 'HOLDFAST_STALE_TOKEN',
   resource,
   token,
@@ -83,20 +83,20 @@ const stale = (token: number, seen: number) => ({
 
 describe('two statements on a real PostgreSQL', () => {
   test('let the holder read and write, as often as it likes', async () => {
-    expect(await reads(a, 1)).toBe(100)
-    await writes(a, 1, 90)
-    await writes(a, 1, 80)
-    expect(await reads(a, 1)).toBe(80)
-    expect(await reads(b, 2)).toBe(80)
+    expect(await sealAndRead(a, 1)).toBe(100)
+    await checkAndWrite(a, 1, 90)
+    await checkAndWrite(a, 1, 80)
+    expect(await sealAndRead(a, 1)).toBe(80)
+    expect(await sealAndRead(b, 2)).toBe(80)
     expect(await floor()).toEqual(['2'])
   })
 
   test('refuse a holder as soon as the next one has read', async () => {
-    expect(await reads(a, 1)).toBe(100)
-    expect(await reads(b, 2)).toBe(100)
-    await expect(writes(a, 1, 0)).rejects.toMatchObject(stale(1, 2))
-    await expect(reads(a, 1)).rejects.toMatchObject(stale(1, 2))
-    await writes(b, 2, 150)
+    expect(await sealAndRead(a, 1)).toBe(100)
+    expect(await sealAndRead(b, 2)).toBe(100)
+    await expect(checkAndWrite(a, 1, 0)).rejects.toMatchObject(staleTokenError(1, 2))
+    await expect(sealAndRead(a, 1)).rejects.toMatchObject(staleTokenError(1, 2))
+    await checkAndWrite(b, 2, 150)
     expect(await balance(a)).toBe(150)
     expect(await floor()).toEqual(['2'])
   })
@@ -104,94 +104,94 @@ describe('two statements on a real PostgreSQL', () => {
   test('without the seal, the same order of things loses a write that was acknowledged', async () => {
     // Both only read, and show their token when they write.
     const [seenByA, seenByB] = [await balance(a), await balance(b)]
-    await writes(a, 1, seenByA + 10)
-    await writes(b, 2, seenByB + 5)
+    await checkAndWrite(a, 1, seenByA + 10)
+    await checkAndWrite(b, 2, seenByB + 5)
     expect(await balance(a)).toBe(105)
   })
 
   test('a new holder that seals waits for a writer that has checked, and sees what it wrote', async () => {
-    await reads(a, 1)
+    await sealAndRead(a, 1)
     await a.query('BEGIN')
-    await guard.check(over(a), resource, 1)
+    await guard.check(queryOn(a), resource, 1)
     const order: string[] = []
-    const reading = reads(b, 2).then((seen) => {
+    const reading = sealAndRead(b, 2).then((seen) => {
       order.push('read')
       return seen
     })
-    await untilWaiting()
+    await waitForRowLockWaiter()
     await a.query('UPDATE accounts SET balance = 1 WHERE id = 42')
     order.push('committing')
     await a.query('COMMIT')
     expect(await reading).toBe(1)
     expect(order).toEqual(['committing', 'read'])
-    await expect(writes(a, 1, 2)).rejects.toMatchObject(stale(1, 2))
+    await expect(checkAndWrite(a, 1, 2)).rejects.toMatchObject(staleTokenError(1, 2))
   })
 
   test('a writer whose check waits for a seal is refused when that has committed', async () => {
-    await reads(a, 1)
+    await sealAndRead(a, 1)
     await b.query('BEGIN')
-    expect(await reads(b, 2)).toBe(100)
-    const late = writes(a, 1, 0)
+    expect(await sealAndRead(b, 2)).toBe(100)
+    const late = checkAndWrite(a, 1, 0)
     late.catch(() => undefined)
-    await untilWaiting()
+    await waitForRowLockWaiter()
     await b.query('COMMIT')
-    await expect(late).rejects.toMatchObject(stale(1, 2))
+    await expect(late).rejects.toMatchObject(staleTokenError(1, 2))
     expect(await balance(b)).toBe(100)
   })
 
   test('a check without a seal before it seals, and is undone with its transaction', async () => {
     await b.query('BEGIN')
-    await guard.check(over(b), resource, 7)
+    await guard.check(queryOn(b), resource, 7)
     await b.query('ROLLBACK')
     expect(await floor()).toEqual([])
-    await writes(b, 7, 50)
+    await checkAndWrite(b, 7, 50)
     expect(await floor()).toEqual(['7'])
-    await writes(b, 8, 60)
+    await checkAndWrite(b, 8, 60)
     expect(await floor()).toEqual(['8'])
-    await expect(writes(a, 7, 0)).rejects.toMatchObject(stale(7, 8))
+    await expect(checkAndWrite(a, 7, 0)).rejects.toMatchObject(staleTokenError(7, 8))
   })
 
   test('keep resources apart, and tell tokens apart up to 2^53−1', async () => {
     const high = Number.MAX_SAFE_INTEGER
-    await guard.seal(over(a), 'one', high)
-    await guard.seal(over(a), "it's; another", 1)
-    await expect(guard.seal(over(b), 'one', high - 1)).rejects.toMatchObject({ floor: high })
+    await guard.seal(queryOn(a), 'one', high)
+    await guard.seal(queryOn(a), "it's; another", 1)
+    await expect(guard.seal(queryOn(b), 'one', high - 1)).rejects.toMatchObject({ floor: high })
     await b.query('BEGIN')
-    await guard.check(over(b), "it's; another", 1)
+    await guard.check(queryOn(b), "it's; another", 1)
   })
 
   test('work in serializable transactions: the late one fails either way', async () => {
-    await reads(a, 1)
+    await sealAndRead(a, 1)
     await a.query('BEGIN ISOLATION LEVEL SERIALIZABLE')
     await balance(a)
-    await reads(b, 2)
-    await expect(guard.check(over(a), resource, 1)).rejects.toThrow()
+    await sealAndRead(b, 2)
+    await expect(guard.check(queryOn(a), resource, 1)).rejects.toThrow()
     await a.query('ROLLBACK')
   })
 
   test('refuse a check that is not in a transaction, as one that goes to the pool', async () => {
-    await reads(a, 1)
-    const error = await guard.check(over(b), resource, 1).catch((reason: unknown) => reason)
+    await sealAndRead(a, 1)
+    const error = await guard.check(queryOn(b), resource, 1).catch((reason: unknown) => reason)
     expect(error).toBeInstanceOf(TypeError)
     expect(error).toMatchObject({
       message: expect.stringContaining('after its BEGIN') as string,
       cause: { code: '25P01' },
     })
     // Nothing is open after it, and what else the table refuses is told as it is.
-    expect(await reads(b, 2)).toBe(100)
+    expect(await sealAndRead(b, 2)).toBe(100)
     await b.query('BEGIN')
-    await expect(new SqlGuard({ table: 'nowhere' }).check(over(b), resource, 2)).rejects.toThrow(/nowhere/)
+    await expect(new SqlGuard({ table: 'nowhere' }).check(queryOn(b), resource, 2)).rejects.toThrow(/nowhere/)
   })
 
   test('go by the name of the table', async () => {
     const other = new SqlGuard({ table: 'fences.floors' })
     await a.query('CREATE SCHEMA fences')
     await a.query(other.schema)
-    await other.seal(over(a), resource, 3)
+    await other.seal(queryOn(a), resource, 3)
     await a.query('BEGIN')
-    await other.check(over(a), resource, 3)
+    await other.check(queryOn(a), resource, 3)
     await a.query('COMMIT')
-    await expect(other.seal(over(b), resource, 2)).rejects.toMatchObject(stale(2, 3))
+    await expect(other.seal(queryOn(b), resource, 2)).rejects.toMatchObject(staleTokenError(2, 3))
     expect(await floor()).toEqual([])
   })
 })
@@ -202,18 +202,18 @@ describe.each(['REPEATABLE READ', 'SERIALIZABLE'])('at %s no write that was comm
   const refused = { code: '40001' }
 
   test('by a new holder that seals while the old one writes', async () => {
-    const seen = await reads(a, 1)
+    const seen = await sealAndRead(a, 1)
     await begin(a)
-    await guard.check(over(a), resource, 1)
+    await guard.check(queryOn(a), resource, 1)
     await a.query('UPDATE accounts SET balance = $1 WHERE id = 42', [seen + 10])
     await begin(b)
-    const sealing = guard.seal(over(b), resource, 2)
+    const sealing = guard.seal(queryOn(b), resource, 2)
     sealing.catch(() => undefined)
-    await untilWaiting()
+    await waitForRowLockWaiter()
     await a.query('COMMIT')
     await expect(sealing).rejects.toMatchObject(refused)
     await b.query('ROLLBACK')
-    await writes(b, 2, (await reads(b, 2)) + 5)
+    await checkAndWrite(b, 2, (await sealAndRead(b, 2)) + 5)
     expect(await balance(a)).toBe(115)
   })
 
@@ -225,11 +225,11 @@ describe.each(['REPEATABLE READ', 'SERIALIZABLE'])('at %s no write that was comm
       return Number(rows[0]?.sum ?? 0)
     }
     await begin(a)
-    await guard.check(over(a), resource, 1)
+    await guard.check(queryOn(a), resource, 1)
     await begin(b)
-    const checking = guard.check(over(b), resource, 1)
+    const checking = guard.check(queryOn(b), resource, 1)
     checking.catch(() => undefined)
-    await untilWaiting()
+    await waitForRowLockWaiter()
     await a.query('INSERT INTO ledger VALUES ($1)', [(await total(a)) + 10])
     await a.query('COMMIT')
     await expect(checking).rejects.toMatchObject(refused)
@@ -239,11 +239,13 @@ describe.each(['REPEATABLE READ', 'SERIALIZABLE'])('at %s no write that was comm
 })
 
 /** Until somebody waits for somebody's row. */
-async function untilWaiting(): Promise<void> {
-  const look = await connect()
+async function waitForRowLockWaiter(): Promise<void> {
+  const observer = await connect()
   await eventually(async () => {
-    const { rows } = await look.query('SELECT 1 FROM pg_stat_activity WHERE wait_event_type = $1', ['Lock'])
+    const { rows } = await observer.query('SELECT 1 FROM pg_stat_activity WHERE wait_event_type = $1', [
+      'Lock',
+    ])
     return rows.length > 0
   }, 'somebody waits for a row')
-  await look.end()
+  await observer.end()
 }

@@ -5,7 +5,7 @@ import postgres from 'postgres'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { Holdfast, type HoldfastOptions } from '../../../../src/index.js'
 import { postgresDialect } from '../../../../src/stores/sql/dialects/postgres.js'
-import { found, said } from '../doctor.js'
+import { findingCodes, findingText } from '../doctor.js'
 import { collectWarnings } from '../warnings.js'
 import { PASSWORD, USER } from '../../../support/databases/access.js'
 import { startPostgres } from '../../../support/databases/postgres.js'
@@ -49,7 +49,7 @@ async function schemasWith(table: string): Promise<string[]> {
   return (await admin.query<{ schemaname: string }>(text, [table])).rows.map((row) => row.schemaname)
 }
 
-function over(pool: object, options: HoldfastOptions): Holdfast {
+function openHoldfast(pool: object, options: HoldfastOptions): Holdfast {
   const holdfast = new Holdfast(pool, options)
   onTestFinished(() => holdfast.close({ drain: 0 }))
   return holdfast
@@ -60,7 +60,7 @@ describe.each([
   ['postgres.js', (url: string) => postgres(url)],
 ])('with %s', (_, poolFor) => {
   const open = async (path: string, options: HoldfastOptions) =>
-    over(poolFor(await userWithPath(path)), options)
+    openHoldfast(poolFor(await userWithPath(path)), options)
 
   test.each([
     ['creates the table in the first schema of the path', 'b, a', [], 'b'],
@@ -74,7 +74,7 @@ describe.each([
     const table = newName()
     for (const name of existing) await create(name, table)
     const url = await userWithPath(path)
-    const holdfast = over(poolFor(url), { table })
+    const holdfast = openHoldfast(poolFor(url), { table })
     await holdfast.lock('job').acquire()
     expect(await holdfast.lockTable()).toEqual({ name: `${schema}.${table}`, exists: true })
     // Released versions leave the choice to the server.
@@ -82,7 +82,7 @@ describe.each([
     await client.connect()
     onTestFinished(() => client.end())
     expect((await client.query(`SELECT FROM "${table}" WHERE name = 'job'`)).rowCount).toBe(1)
-    const qualified = over(poolFor(server.url), { table: `${schema}.${table}` })
+    const qualified = openHoldfast(poolFor(server.url), { table: `${schema}.${table}` })
     expect(await qualified.lock('job').tryAcquire()).toBeNull()
   })
 
@@ -96,11 +96,13 @@ describe.each([
     expect(warnings[0]).toMatch(new RegExp(`share.*table: 'a\\.${table}'.*apart.*table: 'b\\.${table}'`))
     await second.lock('other').acquire()
     const report = await second.doctor()
-    expect(found(report)).toContain('table-ambiguous (warning)')
-    expect(said(report, 'table-ambiguous')).toContain(`uses b.${table}, but the database also has a.${table}`)
-    const deliberate = over(poolFor(server.url), { table: `b.${table}` })
+    expect(findingCodes(report)).toContain('table-ambiguous (warning)')
+    expect(findingText(report, 'table-ambiguous')).toContain(
+      `uses b.${table}, but the database also has a.${table}`,
+    )
+    const deliberate = openHoldfast(poolFor(server.url), { table: `b.${table}` })
     await deliberate.lock('third').acquire()
-    expect(found(await deliberate.doctor())).not.toContain('table-ambiguous (warning)')
+    expect(findingCodes(await deliberate.doctor())).not.toContain('table-ambiguous (warning)')
     expect(warnings).toHaveLength(1)
   })
 
@@ -115,7 +117,7 @@ describe.each([
 
 describe('the resolved table', () => {
   const open = async (path: string, options: HoldfastOptions) =>
-    over(new pg.Pool({ connectionString: await userWithPath(path) }), options)
+    openHoldfast(new pg.Pool({ connectionString: await userWithPath(path) }), options)
 
   test('stays when a table appears earlier in the path, and the doctor reports the new one', async () => {
     const table = newName()
@@ -124,7 +126,7 @@ describe('the resolved table', () => {
     await holdfast.lock('job').acquire()
     await create('a', table)
     expect(await holdfast.lock('job').isLocked()).toBe(true)
-    expect(said(await holdfast.doctor(), 'table-ambiguous')).toContain(`uses b.${table}`)
+    expect(findingText(await holdfast.doctor(), 'table-ambiguous')).toContain(`uses b.${table}`)
   })
 
   test.each([
@@ -197,21 +199,24 @@ describe('a pg pool with a hook', () => {
   ] as const)('%s causes one warning unless the table has a schema', async (hook, settings, event) => {
     const [table, warnings] = [newName(), collectWarnings('HOLDFAST_POOL_HOOK')]
     const pool = new pg.Pool({ connectionString: server.url, ...settings })
-    const [plain, qualified] = [over(pool, { table }), over(pool, { table: `public.${table}` })]
+    const [plain, qualified] = [
+      openHoldfast(pool, { table }),
+      openHoldfast(pool, { table: `public.${table}` }),
+    ]
     if (event !== undefined) pool.on(event, setPath)
     await plain.lock('job').acquire()
     expect(await qualified.lock('job').tryAcquire()).toBeNull()
     expect(warnings).toEqual([
       expect.stringContaining(`(${hook}), so it uses the lock table public.${table}`),
     ])
-    expect(said(await plain.doctor(), 'client-hooks')).toContain(hook)
-    expect(said(await qualified.doctor(), 'client-hooks')).toBe('')
+    expect(findingText(await plain.doctor(), 'client-hooks')).toContain(hook)
+    expect(findingText(await qualified.doctor(), 'client-hooks')).toBe('')
   })
 
   test('for errors causes no warning', async () => {
     const warnings = collectWarnings('HOLDFAST_POOL_HOOK')
     const pool = new pg.Pool({ connectionString: server.url }).on('error', () => undefined)
-    await over(pool, { table: newName() }).lock('job').acquire()
+    await openHoldfast(pool, { table: newName() }).lock('job').acquire()
     expect(warnings).toEqual([])
   })
 })
@@ -240,7 +245,9 @@ describe('a custom stream', () => {
     await client.connect()
     onTestFinished(() => client.end())
     expect(() => new Holdfast(client)).toThrow(/custom stream.*pg\.Pool/)
-    expect((await over(new pg.Pool(settings), { table: newName() }).lock('job').acquire()).held).toBe(true)
+    expect((await openHoldfast(new pg.Pool(settings), { table: newName() }).lock('job').acquire()).held).toBe(
+      true,
+    )
   })
 
   test('that a subclass of Client supplies is used', async () => {
@@ -249,7 +256,7 @@ describe('a custom stream', () => {
         super({ ...settings, stream: () => new Tunnel() })
       }
     }
-    const holdfast = over(new Tunnelled(await login()), { table: newName() })
+    const holdfast = openHoldfast(new Tunnelled(await login()), { table: newName() })
     expect((await holdfast.lock('job').acquire()).held).toBe(true)
   })
 
