@@ -1,4 +1,4 @@
-/** Calls of one turn of the event loop share a command, and do what they would do one after the other. */
+/** Operations issued in the same tick share one Redis command, and behave as if they ran in sequence. */
 import { describe } from 'vitest'
 import type { ScriptMutation } from './script-mutation.js'
 import { expectAgreement, expectDisagreement } from './compare-histories.js'
@@ -8,7 +8,7 @@ import { RedisHarness } from './redis-harness.js'
 
 const MUTANTS: readonly (readonly [what: string, ScriptMutation])[] = [
   [
-    'a call that fails spoils the others',
+    'one failing call fails the whole batch',
     {
       script: 'lock/acquire, many',
       from: 'local ok, reply = pcall(run,',
@@ -16,24 +16,24 @@ const MUTANTS: readonly (readonly [what: string, ScriptMutation])[] = [
     },
   ],
   [
-    'a call gets the arguments of the next one',
+    'a call reads the arguments of the next call',
     { script: 'lock/acquire, many', from: 'ARGV[i * 4 - 1],', to: 'ARGV[i * 4 + 3] or ARGV[i * 4 - 1],' },
   ],
   [
-    'the last call is left out',
+    'the last call of a batch is skipped',
     { script: 'lock/release, many', from: '#KEYS / 2 do', to: '#KEYS / 2 - 1 do' },
   ],
 ]
 
-describe('operations of one turn', () => {
+describe('batched Lua scripts', () => {
   const test = testWithHarness(() => RedisHarness.open())
 
-  test('of re-entrant locks', ({ harness }) =>
+  test('match the model on random re-entrant lock histories', ({ harness }) =>
     expectAgreement(lockHistories, (history) => harness.send(history, { batched: true }), { numRuns: 500 }))
-  test('of mutexes', ({ harness }) =>
+  test('match the model on random mutex histories', ({ harness }) =>
     expectAgreement(mutexHistories, (history) => harness.send(history, { batched: true }), { numRuns: 400 }))
 
-  test.for(MUTANTS)('found: %s', ([, mutation], { harness }) =>
+  test.for(MUTANTS)('differ from the model with the injected bug: %s', ([, mutation], { harness }) =>
     expectDisagreement(lockHistories, (history) => harness.send(history, { mutation, batched: true }), {
       numRuns: 1_000,
       seed: 42,

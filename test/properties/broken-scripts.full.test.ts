@@ -6,7 +6,6 @@ import { lockHistories, mutexHistories, handOffHistories, type Action } from './
 import { testWithHarness } from './harness-fixture.js'
 import { RedisHarness } from './redis-harness.js'
 
-/** What is broken, and how. */
 type Mutant = readonly [what: string, mutation: ScriptMutation]
 
 const LOCK_MUTANTS: readonly Mutant[] = [
@@ -19,7 +18,7 @@ const LOCK_MUTANTS: readonly Mutant[] = [
     },
   ],
   [
-    'acquire counts from where it finds the count',
+    'acquire increments the hold count instead of setting it',
     {
       script: 'lock/acquire',
       from: `redis.call('hset', lock, owner, ARGV[2])`,
@@ -27,7 +26,7 @@ const LOCK_MUTANTS: readonly Mutant[] = [
     },
   ],
   [
-    'a repeated acquire lowers the count',
+    'a repeated acquire lowers the hold count',
     { script: 'lock/acquire', from: `tonumber(held) < count`, to: `tonumber(held) ~= count` },
   ],
   [
@@ -44,11 +43,11 @@ const LOCK_MUTANTS: readonly Mutant[] = [
     },
   ],
   [
-    'acquire enters beside the holder',
+    'acquire grants a lock that another owner holds',
     { script: 'lock/acquire', from: `local held = redis.call('hget', lock, owner)`, to: `local held = '0'` },
   ],
   [
-    'leave resets the TTL',
+    'a nested release resets the TTL',
     {
       script: 'lock/leave',
       from: `redis.call('hset', lock, owner, ARGV[2])`,
@@ -56,7 +55,7 @@ const LOCK_MUTANTS: readonly Mutant[] = [
     },
   ],
   [
-    'a repeated leave lowers the count again',
+    'a repeated nested release lowers the hold count again',
     {
       script: 'lock/leave',
       from: `if tonumber(held) > tonumber(ARGV[2]) then`,
@@ -64,24 +63,27 @@ const LOCK_MUTANTS: readonly Mutant[] = [
     },
   ],
   [
-    'leave does not look for its owner',
+    'a nested release does not check the owner',
     { script: 'lock/leave', from: `if not held then`, to: `held = held or '9' if false then` },
   ],
   [
-    'release does not look for its owner',
+    'release does not check the owner',
     { script: 'lock/release', from: `redis.call('hdel', lock, owner)`, to: `redis.call('del', lock)` },
   ],
   [
-    'release lowers the count only',
+    'release only decrements the hold count',
     {
       script: 'lock/release',
       from: `found = redis.call('hdel', lock, owner)`,
       to: `found = redis.call('hexists', lock, owner) if found == 1 and redis.call('hincrby', lock, owner, -1) == 0 then redis.call('del', lock) end`,
     },
   ],
-  ['release tells nobody', { script: 'lock/release', from: `if released == 1 then`, to: `if false then` }],
   [
-    'a repeated release tells once more that the lock stays shut',
+    'release publishes no notification',
+    { script: 'lock/release', from: `if released == 1 then`, to: `if false then` },
+  ],
+  [
+    'a repeated release during minHold publishes again',
     {
       script: 'lock/release',
       from: `return redis.call('hexists', lock, owner .. suffix), 0`,
@@ -89,11 +91,11 @@ const LOCK_MUTANTS: readonly Mutant[] = [
     },
   ],
   [
-    'release shuts the lock of somebody else',
+    'release applies minHold to a lock of another owner',
     { script: 'lock/release', from: `elseif found == 0 then`, to: `elseif false then` },
   ],
   [
-    'a late copy of a release sets the rest again',
+    'a late duplicate release restarts the remaining minHold',
     {
       script: 'lock/release',
       from: `return redis.call('hexists', lock, owner .. suffix), 0`,
@@ -101,24 +103,21 @@ const LOCK_MUTANTS: readonly Mutant[] = [
     },
   ],
   [
-    'the rest of a minimum hold can be renewed',
+    'the remaining minHold can be renewed after release',
     { script: 'lock/release', from: `local suffix = ':0'`, to: `local suffix = ''` },
   ],
   [
-    'release leaves a tombstone only for an owner that was there',
+    'release writes a tombstone only if the owner held the lock',
     {
       script: 'lock/release',
       from: `writeTombstone(KEYS[2], ARGV[5])`,
       to: `if found == 1 then writeTombstone(KEYS[2], ARGV[5]) end`,
     },
   ],
-  [
-    'renew does not look for its owner',
-    { script: 'lock/renew', from: `if held == 1 then`, to: `if true then` },
-  ],
+  ['renew does not check the owner', { script: 'lock/renew', from: `if held == 1 then`, to: `if true then` }],
   ['renew shortens the TTL', { script: 'lock/renew', from: `redis.call('pttl', lock) < ttlMs`, to: `true` }],
   [
-    'renew takes the lock again',
+    'renew re-acquires a lost lock',
     {
       script: 'lock/renew',
       from: `results[i] = 0`,
@@ -126,22 +125,22 @@ const LOCK_MUTANTS: readonly Mutant[] = [
     },
   ],
   [
-    'inspect takes any hash for a lock',
+    'inspect treats any hash as a lock',
     { script: 'lock/inspect', from: `if not firstOwner(lock) then`, to: `if false then` },
   ],
   [
-    'force takes the lock from whoever has it',
+    'force removes any holder, not only the observed ones',
     { script: 'lock/force', from: `redis.call('hdel', KEYS[1], ARGV[i])`, to: `redis.call('del', KEYS[1])` },
   ],
 ]
 
 const HAND_OFF_MUTANTS: readonly Mutant[] = [
   [
-    'pass takes the lock from whoever has it',
+    'a hand-off does not check the current owner',
     { script: 'lock/pass', from: `redis.call('hdel', lock, ARGV[1])`, to: `redis.call('del', lock)` },
   ],
   [
-    'pass leaves the time of the one before',
+    "a hand-off keeps the previous owner's TTL",
     {
       script: 'lock/pass',
       from: `redis.call('hset', lock, nextOwner, 1)\nredis.call('pexpire', lock, ARGV[3])`,
@@ -149,11 +148,11 @@ const HAND_OFF_MUTANTS: readonly Mutant[] = [
     },
   ],
   [
-    'a repeated pass shortens the TTL',
+    'a repeated hand-off shortens the TTL',
     { script: 'lock/pass', from: `redis.call('pttl', lock) < tonumber(ARGV[3])`, to: `true` },
   ],
   [
-    'pass ignores the tombstone of the nextOwner',
+    "a hand-off ignores the next owner's tombstone",
     { script: 'lock/pass', from: `redis.call('exists', KEYS[2]) == 1`, to: `false` },
   ],
 ]
@@ -168,7 +167,7 @@ const MUTEX_MUTANTS: readonly Mutant[] = [
     },
   ],
   [
-    'acquire does not look whether it is free',
+    'acquire does not check that the mutex is free',
     {
       script: 'mutex/acquire',
       from: `redis.call('exists', mutex, KEYS[2], KEYS[3])`,
@@ -180,7 +179,7 @@ const MUTEX_MUTANTS: readonly Mutant[] = [
     { script: 'mutex/acquire', from: `redis.call('pttl', mutex) < tonumber(ARGV[2])`, to: `true` },
   ],
   [
-    'release does not look for its token',
+    'release does not check the token',
     {
       script: 'mutex/release',
       from: `local ours = holder == ARGV[1] or holder == ARGV[1] .. suffix`,
@@ -191,13 +190,16 @@ const MUTEX_MUTANTS: readonly Mutant[] = [
     'release leaves no tombstone',
     { script: 'mutex/release', from: `writeTombstone(KEYS[2], ARGV[5])`, to: '' },
   ],
-  ['release tells nobody', { script: 'mutex/release', from: `if released then`, to: `if false then` }],
   [
-    'the rest of a minimum hold can be renewed',
+    'release publishes no notification',
+    { script: 'mutex/release', from: `if released then`, to: `if false then` },
+  ],
+  [
+    'the remaining minHold can be renewed after release',
     { script: 'mutex/release', from: `local suffix = ':0'`, to: `local suffix = ''` },
   ],
   [
-    'renew does not look for its token',
+    'renew does not check the token',
     { script: 'mutex/renew', from: `if holder == ARGV[i + 1] then`, to: `if holder then` },
   ],
   [
@@ -205,7 +207,7 @@ const MUTEX_MUTANTS: readonly Mutant[] = [
     { script: 'mutex/renew', from: `redis.call('pttl', mutex) < ttlMs`, to: `true` },
   ],
   [
-    'force takes the mutex from whoever has it',
+    'force removes any holder, not only the observed one',
     {
       script: 'mutex/force',
       from: `redis.call('get', KEYS[1]) ~= ARGV[1]`,
@@ -216,7 +218,7 @@ const MUTEX_MUTANTS: readonly Mutant[] = [
 
 const NUM_RUNS = 1_000
 
-describe('a script that is broken on purpose is found', () => {
+describe('the model comparison detects an injected Lua bug', () => {
   const test = testWithHarness(() => RedisHarness.open())
 
   const expectDetected = (
@@ -239,9 +241,9 @@ describe('a script that is broken on purpose is found', () => {
     expectDetected(harness, mutexHistories, mutation),
   )
 
-  test('and shown by a history of the few steps that it takes', async ({ harness }) => {
+  test('and shrinks the failing history to at most three steps', async ({ harness }) => {
     const [, ignoresTombstone] = LOCK_MUTANTS[0] ?? []
-    if (ignoresTombstone === undefined) throw new Error('there is nothing broken')
+    if (ignoresTombstone === undefined) throw new Error('LOCK_MUTANTS is empty')
     const { counterexample } = await fc.check(
       fc.asyncProperty(lockHistories, async (history) =>
         (await harness.send(history, { mutation: ignoresTombstone }))(),

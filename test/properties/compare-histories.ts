@@ -1,20 +1,22 @@
-/** Drawn histories on two sides, many of them at once. */
+/** Runs many random histories against an implementation and the model, and compares the results. */
 import fc from 'fast-check'
 import { expect } from 'vitest'
 
-/** Sends a history, and gives what judges it: that throws at the first step after which the sides disagree. */
+/** Sends a history. The returned function throws at the first step where the implementation and the model differ. */
 export type SendHistory<H> = (history: H) => Promise<() => Promise<void>>
 
 export interface SampleOptions {
   readonly numRuns: number
-  /** Omitted: the usual one. */
+  /** Defaults to fast-check's global seed. */
   readonly seed?: number
 }
 
-/** So many are sent before the first is judged: on a busy machine, to wait for a reply takes longer than all the rest. */
+/**
+ * Histories sent before the first is checked. On a busy machine, waiting for each reply would dominate the run time.
+ */
 const PIPELINE_DEPTH = 25
 
-/** Fails if the sides disagree, with fast-check's seed and the shortest history that it finds. */
+/** Fails if the implementation differs from the model, reporting the seed and the shrunk history. */
 export async function expectAgreement<H>(
   histories: fc.Arbitrary<H>,
   send: SendHistory<H>,
@@ -25,11 +27,11 @@ export async function expectAgreement<H>(
   if (error === undefined) return
   const property = fc.asyncProperty(histories, async (history) => (await send(history))())
   await fc.assert(property, parameters)
-  // It draws the same histories: one that fails among others only is no less wrong.
+  // fast-check reran the same histories one at a time and they passed. A failure that needs pipelining still counts.
   throw error
 }
 
-/** Fails if the sides agree although something is broken on purpose. */
+/** Fails unless some history exposes a difference from the model. Used to check that injected bugs are detected. */
 export async function expectDisagreement<H>(
   histories: fc.Arbitrary<H>,
   send: SendHistory<H>,

@@ -1,11 +1,11 @@
-/** Random histories of numbers without owners: semaphores and latches, with requests that come again. */
+/** Random histories of semaphores and latches, including duplicate requests. */
 import fc from 'fast-check'
 import type { LatchRound } from '../../src/engine/model/state.js'
 import type { Operation } from '../../src/engine/operations.js'
 import { TIME_UNIT_MS, NAMES, type Action, type ForeignValue } from './history.js'
 import { LOCKS, toRedisValue, type KeyEntry, type StateView } from './redis-harness.js'
 
-/** So few that copies are as frequent as first requests. */
+/** Few request IDs, so that duplicates are as frequent as first requests. */
 const REQUESTS = [
   '9b1deb4d-3b7d-4bad-9bdd-2b0d7b3dcb6d:1',
   '9b1deb4d-3b7d-4bad-9bdd-2b0d7b3dcb6d:2',
@@ -107,13 +107,11 @@ function history(actions: readonly fc.WeightedArbitrary<Action>[]): fc.Arbitrary
   return fc.array(fc.oneof(...actions, ...externalActions), { minLength: 1, maxLength: 30, size: 'max' })
 }
 
-/** Histories of semaphores. */
 export const semaphoreHistories = history(semaphoreActions)
 
-/** Histories of latches. */
 export const latchHistories = history(latchActions)
 
-/** Histories of one latch that is set, opened and set anew, while count-downs of any round are undone. */
+/** Histories of one latch that is set, opened and set again, while count-downs of any round are cancelled. */
 export const roundHistories = fc.array(
   fc.oneof<fc.WeightedArbitrary<Action>[]>(
     {
@@ -146,7 +144,7 @@ export const roundHistories = fc.array(
       }),
     },
     {
-      // A peer that sets a count leaves no trace of a round.
+      // Simulates another library setting the count, which records no round.
       weight: 1,
       arbitrary: fc.record({
         op: op('semaphore.add'),
@@ -162,10 +160,10 @@ export const roundHistories = fc.array(
   { minLength: 1, maxLength: 30, size: 'max' },
 )
 
-/** Histories in which one name is taken for both, by mistake. */
+/** Histories that mistakenly use one name for both a semaphore and a latch. */
 export const semaphoreAndLatchHistories = history([...semaphoreActions, ...latchActions])
 
-/** Numbers and the notes of requests beside them. */
+/** The keys and messages of semaphores and latches: counters and their idempotency records. */
 export const COUNTS: StateView = {
   names: LOCKS.names,
   topics: (key) => [

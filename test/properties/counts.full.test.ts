@@ -15,64 +15,64 @@ import { RedisHarness } from './redis-harness.js'
 
 const test = testWithHarness(() => RedisHarness.open())
 
-describe('the scripts do what the model says: replies, keys, TTLs and messages, after every step', () => {
-  test('histories of semaphores', ({ harness }) =>
+describe('the Lua scripts match the model (replies, keys, TTLs, messages) after every step', () => {
+  test('of random semaphore histories', ({ harness }) =>
     expectAgreement(semaphoreHistories, (history) => harness.send(history, { view: COUNTS }), {
       numRuns: 400,
     }))
-  test('histories of latches', ({ harness }) =>
+  test('of random latch histories', ({ harness }) =>
     expectAgreement(latchHistories, (history) => harness.send(history, { view: COUNTS }), { numRuns: 300 }))
-  test('histories of rounds of a latch', ({ harness }) =>
+  test('of random histories that reuse a latch for several rounds', ({ harness }) =>
     expectAgreement(roundHistories, (history) => harness.send(history, { view: COUNTS }), { numRuns: 300 }))
-  test('histories of both on one name', ({ harness }) =>
+  test('of random histories that use one name for a semaphore and a latch', ({ harness }) =>
     expectAgreement(semaphoreAndLatchHistories, (history) => harness.send(history, { view: COUNTS }), {
       numRuns: 200,
     }))
 })
 
-describe('a broken script is found', () => {
+describe('the model comparison detects an injected Lua bug', () => {
   const MUTANTS: readonly (readonly [
     what: string,
     histories: fc.Arbitrary<Action[]>,
     mutation: ScriptMutation,
   ])[] = [
     [
-      'a copy of an acquire takes permits again',
+      'a duplicate acquire takes permits again',
       semaphoreHistories,
       { script: 'semaphore/acquire', from: 'if record then', to: 'if record == 0 then' },
     ],
     [
-      'an ended request is granted',
+      'acquire grants a request that has already ended',
       semaphoreHistories,
       { script: 'semaphore/acquire', from: 'return -2', to: 'return {1, 0}' },
     ],
     [
-      'too few permits are enough',
+      'acquire succeeds with too few permits',
       semaphoreHistories,
       { script: 'semaphore/acquire', from: 'count >= permits', to: 'count > 0' },
     ],
     [
-      'a request is ended twice',
+      'a duplicate release returns permits again',
       semaphoreHistories,
       { script: 'semaphore/end', from: `if record == 'ended' then`, to: `if record == '' then` },
     ],
     [
-      'giving back makes a number where there is none',
+      'release creates a missing counter',
       semaphoreHistories,
       { script: 'semaphore/end', from: 'if not newCount then', to: 'if false then' },
     ],
     [
-      'undoing gives back what the caller thinks, not what was taken',
+      'an undo returns the requested permits instead of those taken',
       semaphoreHistories,
       { script: 'semaphore/end', from: 'delta and -delta or tonumber(ARGV[1])', to: 'tonumber(ARGV[1])' },
     ],
     [
-      'a negative number is told',
+      'add publishes a negative count',
       semaphoreHistories,
       { script: 'semaphore/add', from: `tonumber(sum) < 0 and '0' or sum`, to: 'sum' },
     ],
     [
-      'adding forgets the TTL',
+      'add clears the TTL',
       semaphoreHistories,
       {
         script: 'semaphore/add',
@@ -81,7 +81,7 @@ describe('a broken script is found', () => {
       },
     ],
     [
-      'draining forgets the TTL',
+      'drain clears the TTL',
       semaphoreHistories,
       {
         script: 'semaphore/drain',
@@ -90,7 +90,7 @@ describe('a broken script is found', () => {
       },
     ],
     [
-      'draining fills up what is below zero',
+      'drain resets a negative count to zero',
       semaphoreHistories,
       {
         script: 'semaphore/drain',
@@ -99,7 +99,7 @@ describe('a broken script is found', () => {
       },
     ],
     [
-      'a note stays for ever',
+      'an idempotency record has no TTL',
       semaphoreHistories,
       {
         script: 'semaphore/acquire',
@@ -108,37 +108,37 @@ describe('a broken script is found', () => {
       },
     ],
     [
-      'setting overwrites',
+      'set overwrites an existing count',
       semaphoreHistories,
       { script: 'semaphore/set', from: 'if value then\nreturn 0', to: 'if false then\nreturn 0' },
     ],
     [
-      'a copy of a count-down counts again',
+      'a duplicate count-down is applied again',
       latchHistories,
       { script: 'latch/count-down', from: 'if record then', to: 'if record == 0 then' },
     ],
     [
-      'zero stays as a key',
+      'a latch that reaches zero keeps its key',
       latchHistories,
       { script: 'latch/count-down', from: `redis.call('del', latch)`, to: `redis.call('set', latch, '0')` },
     ],
     [
-      'a count-down of nothing is told',
+      'a count-down publishes although it did not open the latch',
       latchHistories,
       { script: 'latch/count-down', from: 'if count == 1 then', to: 'if true then' },
     ],
     [
-      'an undone count-down that opened shuts again',
+      'cancelling a count-down closes an open latch again',
       roundHistories,
       { script: 'latch/cancel', from: 'if not count or count < 1 or', to: 'count = count or 0\nif' },
     ],
     [
-      'a count-down is undone in the next round',
+      'cancelling a count-down affects the next round',
       roundHistories,
       { script: 'latch/cancel', from: ' or currentRound[1] and currentRound[1] ~= roundId', to: '' },
     ],
     [
-      'a count-down is undone in a round that a peer has begun',
+      'cancelling a count-down affects a round that another library started',
       roundHistories,
       {
         script: 'latch/cancel',
@@ -147,17 +147,17 @@ describe('a broken script is found', () => {
       },
     ],
     [
-      'of two count-downs of a round one is undone',
+      'only one of two count-downs in a round can be cancelled',
       roundHistories,
       { script: 'latch/cancel', from: `redis.call('hincrby', round, 'undone', 1)`, to: '' },
     ],
     [
-      'a new round does not begin',
+      'setting a latch starts no new round',
       roundHistories,
       { script: 'latch/set', from: 'startRound(round, request, ARGV[2])', to: '' },
     ],
     [
-      'a count of zero leaves a key',
+      'setting a latch to zero leaves a key',
       latchHistories,
       {
         script: 'latch/set',
@@ -166,12 +166,12 @@ describe('a broken script is found', () => {
       },
     ],
     [
-      'deleting tells nobody',
+      'deleting a latch publishes no notification',
       latchHistories,
       { script: 'latch/delete', from: `redis.pcall(ARGV[3], ARGV[2], '0')`, to: '0' },
     ],
     [
-      'deleting tells that the latch is shut',
+      'deleting a latch publishes that it is closed',
       latchHistories,
       {
         script: 'latch/delete',

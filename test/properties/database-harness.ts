@@ -1,4 +1,4 @@
-/** One history on two sides: the engine on a real database, and the model. */
+/** Runs a history against both the SQL engine on a real database and the model. */
 import { newDelivery, type WakeHint } from '../../src/engine/engine.js'
 import { withoutExpired, FREE, type KeyState } from '../../src/engine/model/state.js'
 import type { SqlDriver } from '../../src/stores/sql/connections/driver.js'
@@ -18,17 +18,17 @@ import { errorAsReply, compare } from './script-server.js'
 import { normalizeReply, foreign, LOCKS, Model, rounded, type Keys, type StateView } from './redis-harness.js'
 
 const TABLE = 'holdfast_locks'
-/** How far a TTL may be behind, besides the time that the test itself took. */
+/** Tolerance for TTLs, in addition to the time that the test has taken. */
 const SLACK_MS = 1_000
 const TIMEOUT_MS = 10_000
 
-/** Two processes on one table, and the model beside them. */
+/** Compares two engines that share one table, as two processes would, with the model. */
 export class DatabaseHarness implements AsyncDisposable {
   readonly #server: DatabaseServer
   readonly #time = new TimeShift()
-  /** Each knows only what itself has written, and must find out what the other one has. */
+  /** Each engine caches only its own writes, so it must discover those of the other. */
   readonly #engines: readonly [SqlEngine, SqlEngine]
-  /** One for a process that asks once. */
+  /** Opens an engine that simulates a short-lived process. */
   readonly #openEngine: () => SqlEngine
   readonly #sharedConnection: ReturnType<typeof reuseConnection>
   readonly #connections: Connections
@@ -57,20 +57,23 @@ export class DatabaseHarness implements AsyncDisposable {
   static async open(start: () => Promise<DatabaseServer>, openPool: OpenPool): Promise<DatabaseHarness> {
     const server = await start()
     const { pool, end } = openPool(server.url)
-    // Only its settings are used.
+    // The driver uses only the pool's configuration, not its connections.
     await end()
     const driver = sqlDriverOf(pool)
-    if (driver === undefined) throw new Error('no pool')
+    if (driver === undefined) throw new Error('The pool is not from a supported SQL library')
     return new DatabaseHarness(server, driver)
   }
 
-  /** Runs a history on both sides; what it gives throws if they disagreed after some step. `together`: consecutive operations are concurrent. */
+  /**
+   * Runs a history. The returned function throws if the engine and the model differed after any step. With `batched`,
+   * consecutive operations run concurrently.
+   */
   async send(
     history: readonly Action[],
     view: StateView = LOCKS,
     batched = false,
   ): Promise<() => Promise<void>> {
-    // Another program's data is no state that the two sides could share.
+    // Unrelated Redis lists and hashes have no equivalent in the lock table.
     const actions = history.filter((act) => act.op !== 'other.write' || !['list', 'hash'].includes(act.value))
     const running = this.#run(batched ? stepsOf(actions) : actions.map((act) => [act]), view)
     await running.catch(() => undefined)
@@ -116,13 +119,13 @@ export class DatabaseHarness implements AsyncDisposable {
     for (const end of unsubscribers) end()
   }
 
-  /** Several operations go to one engine in the same turn, which must apply them in this order. */
+  /** Sends the operations of a step to one engine in the same tick. The engine must apply them in order. */
   async #step(actions: readonly Action[], listen: (engine: SqlEngine) => () => void): Promise<unknown[]> {
     if (actions.length === 1)
       return Promise.all(actions.map((act) => this.#act(act, listen).catch(errorAsReply)))
     const operations = actions as readonly Operation[]
     const executeOn = async (engine: SqlEngine): Promise<unknown[]> => {
-      // While these are under way, all the operations queue up, and so share one write.
+      // The operations queue up behind these reads, and so share one write.
       const names = new Set(operations.flatMap((operation) => ('name' in operation ? [operation.name] : [])))
       const blockers = [...names].map((name): Operation => ({ op: 'lock.inspect', name }))
       const all = [...blockers, ...operations].map((operation) =>
@@ -157,7 +160,10 @@ export class DatabaseHarness implements AsyncDisposable {
     }
   }
 
-  /** By a process of its own: one that has its answer asks no more, and a note of that may go. */
+  /**
+   * Runs `work` on a new engine. An engine that has received a reply may drop that request's idempotency record, so a
+   * duplicate has to come from another engine.
+   */
   async #inNewProcess<T>(
     work: (engine: SqlEngine) => Promise<T>,
     listen: (engine: SqlEngine) => () => void,
@@ -178,7 +184,7 @@ export class DatabaseHarness implements AsyncDisposable {
     const row = { id: rowIdOf(name), name: escapeName(name), version: newVersion() }
     const cells = encode({ ...state, ...update(nowMs) })
     const isWritten = await writeRow(this.#table, { ...row, ...cells }, version)
-    if (!isWritten) throw new Error('somebody else has written the row')
+    if (!isWritten) throw new Error('The row was modified concurrently')
     return null
   }
 
@@ -221,7 +227,7 @@ interface ListenOptions {
   readonly messages: string[]
 }
 
-/** Writes down what an engine tells those who wait in its process. */
+/** Records the wake-up notifications that an engine sends to local waiters. Returns a function that unsubscribes. */
 function listenTo(engine: SqlEngine, { view, prefix, messages }: ListenOptions): () => void {
   const subscriptions = view.names.flatMap((name) =>
     view.topics(name).map(([topic, message]) =>
@@ -235,7 +241,7 @@ function listenTo(engine: SqlEngine, { view, prefix, messages }: ListenOptions):
   }
 }
 
-/** The same about names that no other history has. */
+/** Prefixes the names in an action, so that histories do not share rows. */
 function withPrefix(act: Action, prefix: string): Action {
   if ('name' in act) return { ...act, name: prefix + act.name }
   if ('names' in act) return { ...act, names: act.names.map((name) => prefix + name) }
@@ -243,7 +249,7 @@ function withPrefix(act: Action, prefix: string): Action {
   return { ...act, holds: act.holds.map((hold) => ({ ...hold, name: prefix + hold.name })) }
 }
 
-/** The model tells its messages at the end of the turn. */
+/** Returns the model's messages, which it publishes at the end of the tick. */
 async function publishedMessages(model: Model): Promise<readonly string[]> {
   await new Promise((resolve) => {
     setImmediate(resolve)

@@ -1,17 +1,17 @@
-/** How a database's histories look at objects whose keys name times of the clock: those are written as what is left of them. */
+/** State views for the SQL histories. Absolute timestamps are compared as remaining time. */
 import { NEVER_EXPIRES_MS } from '../../src/engine/model/permits.js'
 import type { KeyState } from '../../src/engine/model/state.js'
 import { COUNTS } from './count-history.js'
 import { FAIR_NAME, FAIR_OWNERS } from './fair-history.js'
-import { rounded } from './fair-harness.js'
+import { roundReplyTimes } from './fair-harness.js'
 import { TIME_UNIT_MS } from './history.js'
 import { NAME as PERMITS_NAME } from './permits-history.js'
 import { LOCKS, type KeyEntry, type StateView } from './redis-harness.js'
 
-/** Numbers and latches. What a message says beside its hint is known only where it goes over the wire. */
+/** Semaphores and latches. Only the wake-up hint of a message is compared, because the SQL engine has no payloads. */
 export const DATABASE_COUNTS: StateView = { ...COUNTS, topics: hintsOf(COUNTS) }
 
-/** The lock, its queue, and how long each place in it is kept. */
+/** A fair lock, its queue, and the remaining time of each queue entry. */
 export const FAIR: StateView = {
   names: [FAIR_NAME],
   topics: (name) =>
@@ -19,7 +19,7 @@ export const FAIR: StateView = {
       { family: 'lock', name, ...(owner === undefined ? {} : { owner }) },
       (hint) => `${owner ?? 'everybody'} ${hint}`,
     ]),
-  reply: rounded,
+  reply: roundReplyTimes,
   entries: (name, state, nowMs) => {
     const { owners, deadlines } = state.fair ?? { owners: [], deadlines: new Map<string, number>() }
     return [
@@ -30,7 +30,7 @@ export const FAIR: StateView = {
   },
 }
 
-/** The number of a semaphore with leases, and for how long each permit is out. */
+/** The counter of a permit semaphore, and the remaining time of each acquired permit. */
 export const PERMITS: StateView = {
   names: [PERMITS_NAME],
   topics: hintsOf(COUNTS),
@@ -53,7 +53,7 @@ function auxiliaryEntry(type: string, value: unknown): [string, KeyEntry] {
   return [type, { type, value, ttlMs: -1 }]
 }
 
-/** In whole grains: real time takes a little of each, and a client reads its clock before the database does. */
+/** Rounds to whole time units, because real time passes and the client reads its clock before the database does. */
 function remainingUnits(times: ReadonlyMap<string, number>, nowMs: number): Record<string, number> {
   const units = (endMs: number) =>
     endMs >= NEVER_EXPIRES_MS ? Infinity : Math.round((endMs - nowMs) / TIME_UNIT_MS) + 0

@@ -1,4 +1,4 @@
-/** The engine on a database does what the model says: replies, rows, ends and messages, after every step. */
+/** Checks that the SQL engine matches the model (replies, rows, expiry times, messages) after every step. */
 import type fc from 'fast-check'
 import { describe } from 'vitest'
 import type { OpenPool } from '../contract/sql-contracts.js'
@@ -30,23 +30,23 @@ import { LOCKS, TOKENS, type StateView } from './redis-harness.js'
 
 const HISTORIES: readonly (readonly [what: string, histories: fc.Arbitrary<Action[]>, view: StateView])[] = [
   ['re-entrant locks', lockHistories, LOCKS],
-  ['locks that are handed on', handOffHistories, LOCKS],
+  ['locks with hand-offs', handOffHistories, LOCKS],
   ['mutexes', mutexHistories, LOCKS],
-  ['both on one name', mixedHistories, LOCKS],
+  ['a lock and a mutex with the same name', mixedHistories, LOCKS],
   ['fenced locks, with their tokens', fencedHistories, TOKENS],
   ['spin locks', spinHistories, LOCKS],
-  ['several locks at once', multiHistories, LOCKS],
+  ['multi-locks', multiHistories, LOCKS],
   ['read/write locks', readWriteHistories, READ_WRITE],
-  ['read/write locks and others on one name', readWriteAndLockHistories, READ_WRITE],
+  ['a read/write lock and a plain lock with the same name', readWriteAndLockHistories, READ_WRITE],
   ['fair locks and their queues', fairHistories, FAIR],
   ['semaphores', semaphoreHistories, DATABASE_COUNTS],
   ['latches', latchHistories, DATABASE_COUNTS],
-  ['rounds of a latch', roundHistories, DATABASE_COUNTS],
-  ['semaphores and latches on one name', semaphoreAndLatchHistories, DATABASE_COUNTS],
+  ['a latch that is reused for several rounds', roundHistories, DATABASE_COUNTS],
+  ['a semaphore and a latch with the same name', semaphoreAndLatchHistories, DATABASE_COUNTS],
   ['permits that expire', undisturbedHistories, PERMITS],
 ]
 
-/** Where the histories run, and how many of each kind. */
+/** The database to test, and the number of histories of each kind. */
 export interface DatabaseHistoryOptions {
   readonly start: () => Promise<DatabaseServer>
   readonly openPool: OpenPool
@@ -57,7 +57,7 @@ export function historiesOnDatabase(
   title: string,
   { start, openPool, numRuns }: DatabaseHistoryOptions,
 ): void {
-  describe(`${title} the engine does what the model says, after every step of histories of`, () => {
+  describe(`${title} the SQL engine matches the model after every step of random histories of`, () => {
     const harnessTest = testWithHarness(() => DatabaseHarness.open(start, openPool))
     harnessTest.for(HISTORIES)('%s', ([, histories, view], { harness }) =>
       expectAgreement(histories, (history) => harness.send(history, view), { numRuns }),

@@ -1,4 +1,4 @@
-/** One history of a fair lock on two sides: the Lua scripts in a real server, and the model. */
+/** Runs a fair lock history against both the Lua scripts on a real server and the model. */
 import { ManualClock } from '../../src/util/clock.js'
 import { newDelivery } from '../../src/engine/engine.js'
 import { MemoryEngine } from '../../src/stores/memory/engine.js'
@@ -25,7 +25,7 @@ const QUEUE = `redisson_lock_queue:{${FAIR_NAME}}`
 const DEADLINES = `redisson_lock_timeout:{${FAIR_NAME}}`
 const CHANNEL = `redisson_lock__channel:{${FAIR_NAME}}`
 
-/** What is stored, as both sides write it down: times are whole grains. */
+/** A key in the form that is compared. Times are rounded to whole time units. */
 interface StoredKey {
   readonly type: string
   readonly value: unknown
@@ -34,21 +34,21 @@ interface StoredKey {
 
 type Keys = Record<string, StoredKey>
 
-/** What one side came to by a step. */
+/** The observable result of a step, on the server or in the model. */
 interface StepResult {
   readonly reply: unknown
   readonly keys: Keys
   readonly messages: readonly string[]
 }
 
-/** A step that the server is still busy with, and what it should come to. */
+/** A step in flight, with its expected result. */
 interface PendingStep {
   readonly act: FairAction
   readonly outcome: Promise<StepOutcome<KeySnapshot>>
   readonly expected: StepResult
 }
 
-/** The scripts (or what a test made of them) on a server, and the model beside it. */
+/** Compares the Lua scripts, optionally mutated, on a real server with the model. */
 export class FairHarness implements AsyncDisposable {
   readonly #server: ScriptServer
 
@@ -60,7 +60,7 @@ export class FairHarness implements AsyncDisposable {
     return new FairHarness(await ScriptServer.open())
   }
 
-  /** Sends a history to both sides; what it gives throws at the first step after which they disagree. */
+  /** Sends a history. The returned function throws at the first step where the scripts and the model differ. */
   async send(history: readonly FairAction[], mutation?: ScriptMutation): Promise<() => Promise<void>> {
     const steps = await this.#sendAll(history, await this.#server.begin(mutation))
     return () => this.#check(steps)
@@ -69,7 +69,7 @@ export class FairHarness implements AsyncDisposable {
   async #check(steps: readonly PendingStep[]): Promise<void> {
     for (const [i, { act, outcome, expected }] of steps.entries()) {
       const { replies, snapshot, messages } = await outcome
-      const found: StepResult = { reply: rounded(replies[0]), keys: keysOf(snapshot), messages }
+      const found: StepResult = { reply: roundReplyTimes(replies[0]), keys: keysOf(snapshot), messages }
       compare(found, expected, { number: i + 1, actions: [act] })
     }
   }
@@ -78,15 +78,15 @@ export class FairHarness implements AsyncDisposable {
     return this.#server[Symbol.asyncDispose]()
   }
 
-  /** Sends all steps, each with a look behind it, and has the model do the same meanwhile. */
+  /** Pipelines all steps, each followed by a snapshot, and applies the same steps to the model. */
   async #sendAll(history: readonly FairAction[], adapter: ClientAdapter): Promise<readonly PendingStep[]> {
     const model = new FairModel()
-    // Both sides have one wall clock, and no other thing of the engine asks it.
+    // The engine shares the model's clock. It only uses it for wall-clock time.
     const scripts = new RedisEngine(adapter, { clock: model.clock, subscriber: undefined, batching: 'on' })
     const steps: PendingStep[] = []
     for (const act of history) {
       const outcome = this.#server.after(Promise.all([this.#act(scripts, act).catch(errorAsReply)]))
-      const reply = rounded(await model.act(act))
+      const reply = roundReplyTimes(await model.act(act))
       await nextTick()
       steps.push({ act, outcome, expected: { reply, keys: model.keys(), messages: model.takeMessages() } })
     }
@@ -134,7 +134,7 @@ function scoresOf(value: unknown): Record<string, number> {
   return Object.fromEntries(scores.map(([owner, score]) => [owner, roundToUnit(Number(score))]))
 }
 
-/** The model, with the clock of both sides. */
+/** The model of a fair lock. The Redis engine shares its manual clock. */
 export class FairModel {
   readonly clock = new ManualClock(WALL_CLOCK_START_MS)
   readonly #store = new MemoryStore(this.clock)
@@ -226,13 +226,13 @@ function toRedisValue(value: NonNullable<KeyState['value']>): {
     : { type: 'list', value: ['theirs'] }
 }
 
-/** Real time takes a little of each TTL, and so of what is counted from it. */
+/** Rounds away the real time that has elapsed from a TTL or from a deadline derived from one. */
 function roundToUnit(ms: number): number {
   return ms === -1 ? ms : Math.round(ms / TIME_UNIT_MS) * TIME_UNIT_MS
 }
 
-/** The same of all times in a reply. */
-export function rounded(reply: unknown): unknown {
+/** Rounds all times in a reply to whole time units. */
+export function roundReplyTimes(reply: unknown): unknown {
   if (typeof reply !== 'object' || reply === null) return reply
   const times: Record<string, unknown> = {}
   for (const [key, value] of Object.entries(reply) as [string, unknown][])

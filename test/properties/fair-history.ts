@@ -1,29 +1,31 @@
-/** Random histories of fair locks: owners that come, leave, die; time; and others who touch what they should not. */
+/**
+ * Random histories of a fair lock: waiters join, leave and die, time passes, and other programs tamper with the keys.
+ */
 import fc from 'fast-check'
 import type { Operation } from '../../src/engine/operations.js'
 import { TIME_UNIT_MS } from './history.js'
 
-/** What the lock's own users do, and time. */
+/** A lock operation, or the passing of time. */
 type UserAction = Operation | { readonly op: 'time'; readonly ms: number }
 
 /** One step of a history. */
 export type FairAction =
   | UserAction
-  /** The key of the lock goes. */
+  /** Another program deletes the lock's key or removes its TTL. */
   | { readonly op: 'other.delete' | 'other.persist' }
-  /** Somebody's data stands under the lock's name. */
+  /** Another program writes unrelated data under the lock's name. */
   | { readonly op: 'other.write'; readonly type: 'list' | 'hash' }
-  /** One of the two keys of the queue goes. */
+  /** Another program deletes the queue or the deadline set. */
   | { readonly op: 'queue.delete' | 'deadlines.delete' }
-  /** An owner is written to one of them. */
+  /** Another program adds an owner to the queue or the deadline set. */
   | { readonly op: 'queue.push'; readonly owner: string }
   | { readonly op: 'deadlines.add'; readonly owner: string; readonly atMs: number }
 
-/** The one lock that the histories are about. */
+/** The name of the lock in all fair histories. */
 export const FAIR_NAME = 'orders:1'
-/** Owners with the wait that each of them uses in all its calls. */
+/** The owner IDs. Each owner uses the same `waitMs` in all its calls. */
 export const FAIR_OWNERS = [1, 2, 3, 4].map((i) => `9b1deb4d-3b7d-4bad-9bdd-2b0d7b3dcb6d:${i}`)
-/** Where the clients' clock begins. */
+/** The initial wall-clock time of the clients. */
 export const WALL_CLOCK_START_MS = 1_000_000
 
 const op = <const O extends string>(word: O) => fc.constant(word)
@@ -32,13 +34,13 @@ const owner = fc.constantFrom(...FAIR_OWNERS)
 const units = (min: number, max: number) => fc.integer({ min, max }).map((count) => count * TIME_UNIT_MS)
 const leaseMs = units(1, 4)
 const leaseMsOrZero = fc.oneof({ weight: 2, arbitrary: fc.constant(0) }, { weight: 1, arbitrary: leaseMs })
-/** Not on a grain: what real time takes of a TTL must not decide who is told. */
+/** Not multiples of the time unit, so that elapsed real time cannot change which waiter is notified. */
 const pollMs = fc.constantFrom(5_000, 15_000)
 
-/** Real time may move it a little in both directions. */
+/** Offset from the time unit, because elapsed real time can move a deadline slightly in either direction. */
 const offsetDeadlineMs = units(100, 112).map((ms) => ms - 2_000)
 
-/** Each owner has a wait of its own. */
+/** Returns the fixed `waitMs` of an owner. */
 function waitOf(ownerId: string): number {
   return (2 + (FAIR_OWNERS.indexOf(ownerId) % 3) * 3) * TIME_UNIT_MS
 }
@@ -111,7 +113,7 @@ function history<A>(actions: readonly fc.WeightedArbitrary<A>[]): fc.Arbitrary<A
   return fc.array(fc.oneof(...actions), { minLength: 1, maxLength: 40, size: 'max' })
 }
 
-/** Nobody but the lock's own users touches its keys. */
+/** Histories in which only lock operations modify the keys. */
 export const fairHistories = history(userActions)
-/** Others do, too. */
+/** Histories in which other programs also modify the keys. */
 export const tamperedHistories = history([...userActions, ...tamperingActions])

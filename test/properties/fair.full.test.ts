@@ -7,39 +7,48 @@ import { FairModel, FairHarness } from './fair-harness.js'
 import { SEED_HALVES } from './seed-halves.js'
 import { testWithHarness } from './harness-fixture.js'
 
-describe('the scripts of the fair lock', () => {
+describe('the Lua scripts of the fair lock', () => {
   const harnessTest = testWithHarness(() => FairHarness.open())
 
   describe.each(SEED_HALVES)('%s', (_, seed) => {
     harnessTest(
-      'do what the model says: replies, keys, deadlines, TTLs and messages, after every step',
+      'match the model (replies, keys, deadlines, TTLs, messages) after every step',
       ({ harness }) =>
         expectAgreement(fairHistories, (history) => harness.send(history), { numRuns: 200, ...seed }),
     )
 
-    harnessTest('also after others have touched lock and queue', ({ harness }) =>
+    harnessTest('match the model when other programs modify the lock and its queue', ({ harness }) =>
       expectAgreement(tamperedHistories, (history) => harness.send(history), { numRuns: 200, ...seed }),
     )
   })
 
   const mutants: readonly (readonly [what: string, mutation: ScriptMutation])[] = [
     [
-      'a late copy joins again',
+      'a late duplicate acquire rejoins the queue',
       { script: 'fair/acquire', from: `redis.call('exists', KEYS[2]) == 1`, to: 'false' },
     ],
-    ['a newcomer overtakes', { script: 'fair/acquire', from: `not head or head == owner`, to: 'true' }],
     [
-      'a second one moves its deadline',
+      'a new caller overtakes the queue',
+      { script: 'fair/acquire', from: `not head or head == owner`, to: 'true' },
+    ],
+    [
+      'a waiter that is not first in the queue postpones all deadlines',
       { script: 'fair/acquire', from: `options.head == owner and`, to: '' },
     ],
-    ['nobody moves up', { script: 'fair/abandon', from: `lagMs - waitMs`, to: 'lagMs' }],
-    ['a grant does not move them on', { script: 'fair/acquire', from: `lagMs - waitMs`, to: '-waitMs' }],
     [
-      'a head that gives up does not move them on',
+      'deadlines are not brought forward when a waiter gives up',
+      { script: 'fair/abandon', from: `lagMs - waitMs`, to: 'lagMs' },
+    ],
+    [
+      'a grant does not adjust the other deadlines for elapsed time',
+      { script: 'fair/acquire', from: `lagMs - waitMs`, to: '-waitMs' },
+    ],
+    [
+      'the first waiter giving up does not adjust the other deadlines for elapsed time',
       { script: 'fair/abandon', from: `lagMs - waitMs`, to: '-waitMs' },
     ],
     [
-      'those before it move up, too',
+      'a waiter giving up also shifts the deadlines ahead of it',
       {
         script: 'fair/abandon',
         from: `position + 1, lagMs`,
@@ -47,7 +56,7 @@ describe('the scripts of the fair lock', () => {
       },
     ],
     [
-      'the head is not told',
+      'release does not notify the first waiter',
       {
         script: 'fair/release',
         from: `local published = notify(head, ARGV[2], ARGV[3])`,
@@ -55,7 +64,7 @@ describe('the scripts of the fair lock', () => {
       },
     ],
     [
-      'an expired lock wakes nobody',
+      'releasing an expired lock wakes no waiter',
       {
         script: 'fair/release',
         from: `if released == 0 and (found == 1 or taken) then`,
@@ -63,13 +72,19 @@ describe('the scripts of the fair lock', () => {
       },
     ],
     [
-      'nobody hears that the queue was lost',
+      'the loss of the queue is not reported',
       { script: 'fair/acquire', from: `if ARGV[9] == '1' and not head then`, to: 'if false then' },
     ],
-    ['the dead are kept', { script: 'fair/acquire', from: `not remainingMs or remainingMs > 0`, to: 'true' }],
-    ['the living are dropped', { script: 'fair/acquire', from: `head ~= caller and`, to: '' }],
     [
-      'a new head is not told',
+      'expired waiters stay in the queue',
+      { script: 'fair/acquire', from: `not remainingMs or remainingMs > 0`, to: 'true' },
+    ],
+    [
+      "the caller's own overdue queue entry is dropped",
+      { script: 'fair/acquire', from: `head ~= caller and`, to: '' },
+    ],
+    [
+      'a waiter that becomes first in the queue is not notified',
       {
         script: 'fair/acquire',
         from: `if headChanged and head and head ~= owner and needsWakeUp(ttlMs, headRemainingMs, pollMs) then`,
@@ -77,7 +92,7 @@ describe('the scripts of the fair lock', () => {
       },
     ],
   ]
-  harnessTest.for(mutants)('a broken one is found: %s', ([, mutation], { harness }) =>
+  harnessTest.for(mutants)('differ from the model with the injected bug: %s', ([, mutation], { harness }) =>
     expectDisagreement(fairHistories, (history) => harness.send(history, mutation), {
       numRuns: 3_000,
       seed: 10,
@@ -85,11 +100,11 @@ describe('the scripts of the fair lock', () => {
   )
 })
 
-/** What the model itself promises, whatever happens. */
-describe('the model', () => {
+/** Invariants of the model itself. */
+describe('the fair lock model', () => {
   const histories = fc.sample(fairHistories, { numRuns: 400, seed: 7 })
 
-  test('list and deadlines always agree, and nobody in the queue holds the lock', async () => {
+  test('keeps exactly one deadline for each owner in the queue', async () => {
     for (const history of histories) {
       const model = new FairModel()
       for (const act of history) {
@@ -101,7 +116,7 @@ describe('the model', () => {
     }
   })
 
-  test('only the head is granted the lock, and nobody who comes later stands before', async () => {
+  test('grants the lock only to the first live waiter, and never reorders the queue', async () => {
     let grants = 0
     for (const history of histories) {
       const model = new FairModel()
@@ -112,7 +127,7 @@ describe('the model', () => {
         const after = model.queue.owners
         if (act.op === 'fair.acquire' && !held && reply?.outcome === 'granted' && before.length > 0) {
           grants += 1
-          // All that stood before it were dead.
+          // All waiters ahead of the new holder had expired.
           const rest = before.slice(before.indexOf(act.owner) + 1)
           expect(after).toEqual(before.includes(act.owner) ? rest : [])
         }
@@ -123,8 +138,8 @@ describe('the model', () => {
     expect(grants).toBeGreaterThan(100)
   })
 
-  test('whoever looks every 10 s keeps its place, also if the queue never empties', async () => {
-    // The next one has always just looked: it does not look again while it is the head.
+  test('keeps a waiter queued if it polls every 10 s, even if the queue never empties', async () => {
+    // The first waiter polled just before it became first, and does not poll again until the release.
     const turn = fc.record({
       ms: fc.integer({ min: 1, max: 9_999 }),
       leaseMs: fc.integer({ min: 10_000, max: 40_000 }),
@@ -159,7 +174,7 @@ describe('the model', () => {
     await fc.assert(fc.asyncProperty(fc.array(turn, { minLength: 60, maxLength: 120 }), expectServedInOrder))
   })
 
-  test('about a third of the steps of time cross an expiry or a deadline', async () => {
+  test('passes an expiry or a deadline in 25 to 60 % of the generated time steps', async () => {
     let [steps, crossings] = [0, 0]
     for (const history of histories) {
       const model = new FairModel()

@@ -8,14 +8,14 @@ import { LOCKS, Model, RedisHarness, TOKENS } from './redis-harness.js'
 
 const harnessTest = testWithHarness(() => RedisHarness.open())
 
-describe('the scripts do what the model says: replies, keys, TTLs and messages, after every step', () => {
-  harnessTest('histories of fenced locks, with their tokens', ({ harness }) =>
+describe('the Lua scripts match the model (replies, keys, TTLs, messages) after every step', () => {
+  harnessTest('of random fenced lock histories, including the tokens', ({ harness }) =>
     expectAgreement(fencedHistories, (history) => harness.send(history, { view: TOKENS }), { numRuns: 400 }),
   )
-  harnessTest('histories of spin locks', ({ harness }) =>
+  harnessTest('of random spin lock histories', ({ harness }) =>
     expectAgreement(spinHistories, (history) => harness.send(history, { view: LOCKS }), { numRuns: 300 }),
   )
-  harnessTest('the same where operations share commands', async ({ harness }) => {
+  harnessTest('of random fenced and spin lock histories with batched operations', async ({ harness }) => {
     await expectAgreement(
       fencedHistories,
       (history) => harness.send(history, { view: TOKENS, batched: true }),
@@ -29,7 +29,7 @@ describe('the scripts do what the model says: replies, keys, TTLs and messages, 
   })
 })
 
-test('whatever happens, no token is given twice, and each is higher than those before it', async () => {
+test('the model issues strictly increasing fencing tokens in every history', async () => {
   await fc.assert(
     fc.asyncProperty(fencedHistories, async (history) => {
       const model = new Model(TOKENS)
@@ -64,7 +64,7 @@ const FENCED_MUTANTS: readonly Mutant[] = [
     },
   ],
   [
-    'a token is spent on those who find the lock taken',
+    'a failed acquire consumes a token',
     {
       script: 'fenced/acquire',
       from: `local holder = firstOwner(lock)`,
@@ -72,7 +72,7 @@ const FENCED_MUTANTS: readonly Mutant[] = [
     },
   ],
   [
-    'the token lives as long as the lock',
+    'the token counter expires with the lock',
     {
       script: 'fenced/acquire',
       from: `return {1, string`,
@@ -88,7 +88,7 @@ const FENCED_MUTANTS: readonly Mutant[] = [
     { script: 'fenced/acquire', from: `not held and count > 1`, to: `false` },
   ],
   [
-    'a repeated acquire lowers the count',
+    'a repeated acquire lowers the hold count',
     { script: 'fenced/acquire', from: `tonumber(held) < count`, to: `tonumber(held) ~= count` },
   ],
   [
@@ -96,38 +96,41 @@ const FENCED_MUTANTS: readonly Mutant[] = [
     { script: 'fenced/acquire', from: `redis.call('pttl', lock) < leaseMs`, to: `true` },
   ],
   [
-    'acquire enters beside the holder',
+    'acquire grants a lock that another owner holds',
     { script: 'fenced/acquire', from: `redis.call('exists', lock) == 1`, to: `false` },
   ],
 ]
 
 const FENCED_HAND_OFF_MUTANTS: readonly Mutant[] = [
   [
-    'the nextOwner gets the token of the one before',
+    'a hand-off reuses the previous token',
     { script: 'fenced/pass', from: `redis.call('incr', KEYS[3])`, to: `last` },
   ],
   [
-    'a token is spent although there is nothing to hand on',
+    'a failed hand-off consumes a token',
     {
       script: 'fenced/pass',
       from: `return redis.call('exists', lock) == 1 and -1 or 0`,
       to: `redis.call('incr', KEYS[3]) return redis.call('exists', lock) == 1 and -1 or 0`,
     },
   ],
-  ['both hold the lock', { script: 'fenced/pass', from: `redis.call('hdel', lock, ARGV[1])`, to: `` }],
   [
-    'an nextOwner that was ended comes back',
+    'a hand-off leaves both owners holding the lock',
+    { script: 'fenced/pass', from: `redis.call('hdel', lock, ARGV[1])`, to: `` },
+  ],
+  [
+    "a hand-off ignores the next owner's tombstone",
     { script: 'fenced/pass', from: `redis.call('exists', KEYS[2]) == 1`, to: `false` },
   ],
 ]
 
 const SPIN_MUTANTS: readonly Mutant[] = [
   [
-    'release does not look for its owner',
+    'release does not check the owner',
     { script: 'spin/release', from: `redis.call('hdel', lock, owner)`, to: `redis.call('del', lock)` },
   ],
   [
-    'release tells',
+    'release publishes a notification',
     {
       script: 'spin/release',
       from: `return redis.call('exists', lock) == 1 and -1 or 0\nend`,
@@ -139,16 +142,16 @@ const SPIN_MUTANTS: readonly Mutant[] = [
     { script: 'spin/release', from: `writeTombstone(KEYS[2], ARGV[3])`, to: '' },
   ],
   [
-    'release frees a lock that has to stay shut',
+    'release ignores the remaining minHold',
     { script: 'spin/release', from: `redis.call('hset', lock, owner .. suffix, 1)`, to: `` },
   ],
   [
-    'force takes the lock from whoever has it',
+    'force removes any holder, not only the observed ones',
     { script: 'spin/force', from: `redis.call('hdel', KEYS[1], owner)`, to: `redis.call('del', KEYS[1])` },
   ],
 ]
 
-describe('a script that is broken on purpose is found', () => {
+describe('the model comparison detects an injected Lua bug', () => {
   harnessTest.for([...FENCED_MUTANTS, ...FENCED_HAND_OFF_MUTANTS])(
     'fenced: %s',
     ([, mutation], { harness }) =>

@@ -1,8 +1,8 @@
 import { afterAll, test, type TestAPI } from 'vitest'
 
 /**
- * Tests that are given two sides to compare. They share them until one fails: a test that its time limit has cut off goes on,
- * and what it still asks for must find its own server closed, instead of the keys that the next test is looking at.
+ * Returns a `test` function whose tests share one harness, which is replaced after a failure. A test that timed out
+ * keeps running, so its server must be closed before it can modify the next test's keys.
  */
 export function testWithHarness<S extends AsyncDisposable>(open: () => Promise<S>): TestAPI<{ harness: S }> {
   let current: S | undefined

@@ -1,19 +1,19 @@
-/** Random histories: what several owners, other programs and the clock do to two objects. */
+/** Random histories of locks: operations by several owners, writes by other programs, and the passing of time. */
 import fc from 'fast-check'
 import type { HoldId, Operation } from '../../src/engine/operations.js'
 
-/** Leases and steps of time are multiples of this, so that the time a test takes does not blur what is due. */
+/** Leases and time steps are multiples of this, so that the test's own run time cannot change what expires. */
 export const TIME_UNIT_MS = 10_000
 
-/** What other programs write under the name of a lock; the last one is a write lock inside a transaction of Redisson. */
+/** What another program writes under a lock's name. `transaction` is a write lock inside a Redisson transaction. */
 export type ForeignValue = 'list' | 'hash' | 'string' | 'transaction'
 
 /** One step of a history. */
 export type Action =
   | Operation
-  /** Time goes by. */
+  /** Advances the clock. */
   | { readonly op: 'time'; readonly ms: number }
-  /** Another program writes; 0: without a TTL. */
+  /** Another program overwrites the key. A `ttlMs` of 0 means no TTL. */
   | {
       readonly op: 'other.write'
       readonly name: string
@@ -23,19 +23,22 @@ export type Action =
   | { readonly op: 'other.delete'; readonly name: string }
   | { readonly op: 'other.persist'; readonly name: string }
 
-/** The objects. A renewal may be about both. */
+/** The two lock names. One renewal may cover both. */
 export const NAMES = ['orders:1', 'orders:2'] as const
 
-/** Who holds a write lock inside a transaction. */
+/** The owner ID of a write lock inside a Redisson transaction. */
 export const TRANSACTION_OWNER =
   '1c6e9b0a-0d7c-4f55-8a56-0f6c1f1f2f3f:58:write:0a1b2c3d4e5f60718293a4b5c6d7e8f9'
 
 const CLIENT = '9b1deb4d-3b7d-4bad-9bdd-2b0d7b3dcb6d'
-// A program of Redisson's is among them.
+// The last owner is a Redisson client.
 const LOCK_OWNERS = [`${CLIENT}:1`, `${CLIENT}:4503599627370497`, `1c6e9b0a-0d7c-4f55-8a56-0f6c1f1f2f3f:57`]
 const TOKENS = [`${CLIENT}:11`, `${CLIENT}:12`, 'somebody']
 
-/** An owner names the family that it is of: the tombstones of both would share a name in the model. */
+/**
+ * Whether an owner is a mutex token. The model does not record which lock type wrote a tombstone, so the owner
+ * decides.
+ */
 export function isToken(owner: string): boolean {
   return TOKENS.includes(owner)
 }
@@ -59,7 +62,7 @@ function holds(owner: fc.Arbitrary<string>): fc.Arbitrary<HoldId[]> {
   return fc.array(fc.record({ name, owner }), { minLength: 1, maxLength: 3 })
 }
 
-/** Who was seen before a forced release; a mutex has one holder at a time. */
+/** The holders that were observed before a forced release. A mutex has at most one. */
 function observedOwners(owner: fc.Arbitrary<string>, maxLength: number): fc.Arbitrary<string[]> {
   return fc.array(owner, { minLength: 1, maxLength })
 }
@@ -105,7 +108,7 @@ function handOffActions(owner: fc.Arbitrary<string>): fc.WeightedArbitrary<Opera
   return [...lockActions(owner), { weight: 5, arbitrary: pass }]
 }
 
-/** The fenced lock and the plain one are one lock; only what the former takes has tokens. */
+/** Fenced and plain locks with one name are the same lock, but only fenced grants issue tokens. */
 function fencedActions(owner: fc.Arbitrary<string>): fc.WeightedArbitrary<Operation>[] {
   const op = <const O extends string>(word: O) => fc.constant(word)
   return [
@@ -123,7 +126,7 @@ function fencedActions(owner: fc.Arbitrary<string>): fc.WeightedArbitrary<Operat
   ]
 }
 
-/** The spin lock and the plain one are one lock; they differ in whom they tell of its end. */
+/** Spin and plain locks with one name are the same lock, but only a plain release notifies waiters. */
 function spinActions(owner: fc.Arbitrary<string>): fc.WeightedArbitrary<Operation>[] {
   const op = <const O extends string>(word: O) => fc.constant(word)
   const keepMs = ttlMsOrZero
@@ -202,10 +205,10 @@ function history(actions: readonly fc.WeightedArbitrary<Action>[]): fc.Arbitrary
 /** Histories of re-entrant locks. */
 export const lockHistories = history(lockActions(ownerOf(LOCK_OWNERS)))
 
-/** Histories of re-entrant locks that owners hand on. */
+/** Histories of re-entrant locks with hand-offs between owners. */
 export const handOffHistories = history(handOffActions(ownerOf(LOCK_OWNERS)))
 
-/** Histories of several re-entrant locks taken as one, and of single ones under the same names. */
+/** Histories of multi-locks, mixed with single locks under the same names. */
 export const multiHistories = history([
   ...lockActions(ownerOf(LOCK_OWNERS)),
   ...multiActions(ownerOf(LOCK_OWNERS)),
@@ -217,10 +220,10 @@ export const fencedHistories = history(fencedActions(ownerOf(LOCK_OWNERS)))
 /** Histories of spin locks, and of plain ones under the same names. */
 export const spinHistories = history(spinActions(ownerOf(LOCK_OWNERS)))
 
-/** Histories of plain locks. */
+/** Histories of mutexes. */
 export const mutexHistories = history(mutexActions(ownerOf(TOKENS)))
 
-/** Histories in which both kinds of lock are taken for one name, by mistake. */
+/** Histories that mistakenly use one name for both a re-entrant lock and a mutex. */
 export const mixedHistories = history([
   ...lockActions(ownerOf(LOCK_OWNERS.slice(0, 2))),
   ...mutexActions(ownerOf(TOKENS.slice(0, 2))),

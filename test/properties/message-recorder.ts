@@ -1,9 +1,9 @@
 import type { Redis } from 'ioredis'
 
-/** The channel on which a test says that a step is over. */
+/** The channel on which the test publishes a marker at the end of each step. */
 export const STEP_END_CHANNEL = 'fence:of:the:test'
 
-/** Every message that a server publishes, step by step. */
+/** Records every message that a server publishes, grouped by step. */
 export class MessageRecorder {
   readonly #subscriber: Redis
   readonly #pendingSteps = new Map<string, (messages: readonly string[]) => void>()
@@ -25,7 +25,7 @@ export class MessageRecorder {
     return listener
   }
 
-  /** The messages of the next step, complete as soon as its fence is published behind them. */
+  /** Starts a step. `messages` resolves once `marker` has been published on the step-end channel. */
   next(): { readonly marker: string; readonly messages: Promise<readonly string[]> } {
     this.#stepCount += 1
     const marker = String(this.#stepCount)

@@ -5,24 +5,24 @@ import { lockHistories, mixedHistories, mutexHistories, handOffHistories } from 
 import { testWithHarness } from './harness-fixture.js'
 import { Model, RedisHarness } from './redis-harness.js'
 
-describe('the scripts do what the model says: replies, keys, TTLs and messages, after every step', () => {
+describe('the Lua scripts match the model (replies, keys, TTLs, messages) after every step', () => {
   const harnessTest = testWithHarness(() => RedisHarness.open())
 
-  harnessTest('histories of re-entrant locks', ({ harness }) =>
+  harnessTest('of random re-entrant lock histories', ({ harness }) =>
     expectAgreement(lockHistories, (history) => harness.send(history), { numRuns: 500 }),
   )
-  harnessTest('histories of locks that are handed on', ({ harness }) =>
+  harnessTest('of random lock histories with hand-offs', ({ harness }) =>
     expectAgreement(handOffHistories, (history) => harness.send(history), { numRuns: 300 }),
   )
-  harnessTest('histories of mutexes', ({ harness }) =>
+  harnessTest('of random mutex histories', ({ harness }) =>
     expectAgreement(mutexHistories, (history) => harness.send(history), { numRuns: 400 }),
   )
-  harnessTest('histories of both on one name', ({ harness }) =>
+  harnessTest('of random histories that use one name for a lock and a mutex', ({ harness }) =>
     expectAgreement(mixedHistories, (history) => harness.send(history), { numRuns: 200 }),
   )
 })
 
-test('about a third of the steps of time cross an expiry', async () => {
+test('a key expires in 25 to 45 % of the time steps of generated lock histories', async () => {
   let steps = 0
   let crossings = 0
   for (const history of fc.sample(fc.oneof(lockHistories, mutexHistories), { numRuns: 500, seed: 1 })) {

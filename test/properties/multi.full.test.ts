@@ -6,37 +6,40 @@ import { RedisHarness } from './redis-harness.js'
 
 const test = testWithHarness(() => RedisHarness.open())
 
-test('histories of several locks at once: the scripts do what the model says', ({ harness }) =>
+test('the multi-lock Lua scripts match the model on random histories', ({ harness }) =>
   expectAgreement(multiHistories, (history) => harness.send(history), { numRuns: 400 }))
 
 const MUTANTS: readonly (readonly [what: string, mutation: ScriptMutation])[] = [
   [
-    'takes the free ones of several',
+    'acquires the free members although another member is held',
     {
       script: 'multi/acquire',
       from: "return {0, i - 1, redis.call('pttl', lock), holder}",
       to: "held[i] = '0'",
     },
   ],
-  ['sets the lease anew', { script: 'multi/acquire', from: '< leaseMs', to: '~= leaseMs' }],
   [
-    'does not look for tombstones',
+    'shortens the lease on a repeated acquire',
+    { script: 'multi/acquire', from: '< leaseMs', to: '~= leaseMs' },
+  ],
+  [
+    'ignores tombstones',
     { script: 'multi/acquire', from: "redis.call('exists', KEYS[size + i]) == 1", to: 'false' },
   ],
   [
-    'leaves no tombstones',
+    'writes no tombstones',
     { script: 'multi/release', from: 'writeTombstone(KEYS[size + i], ARGV[2])', to: '' },
   ],
   [
-    'tells of what was not there',
+    'publishes a release for a lock that was not held',
     { script: 'multi/release', from: 'results[i] == 1 and', to: 'results[i] and' },
   ],
   [
-    'leaves what stands for a minimum hold',
+    'does not remove the minHold marker',
     { script: 'multi/release', from: "owner .. ':0'", to: "owner .. ':1'" },
   ],
 ]
 
-test.for(MUTANTS)('the comparison finds a script that %s', ([, mutation], { harness }) =>
+test.for(MUTANTS)('the model comparison detects a multi-lock script that %s', ([, mutation], { harness }) =>
   expectDisagreement(multiHistories, (history) => harness.send(history, { mutation }), { numRuns: 400 }),
 )

@@ -1,4 +1,4 @@
-/** One history of permits on two sides: the Lua scripts in a real server, and the model. */
+/** Runs a permit semaphore history against both the Lua scripts on a real server and the model. */
 import { systemClock } from '../../src/util/clock.js'
 import { newDelivery } from '../../src/engine/engine.js'
 import { reserve } from '../../src/engine/model/reservation.js'
@@ -22,19 +22,19 @@ import { reservationText } from './redis-harness.js'
 
 const LEASES = `{${NAME}}:timeout`
 const CHANNEL = `redisson_sc:{${NAME}}`
-/** How far a time may be behind, besides the time that the test itself took. */
+/** Tolerance for TTLs and expiry times, in addition to the time that the test has taken. */
 const SLACK_MS = 1_000
 const CLOCK_LEAD_MS = 500
 const ENDLESS = model.NEVER_EXPIRES_MS
 
-/** Both sides as they are compared: times are what is left of them, in milliseconds; -1: no TTL. */
+/** The observable result of a step. Times are remaining milliseconds, and -1 means no TTL. */
 interface StepResult {
   readonly reply: unknown
   readonly keys: Readonly<Record<string, unknown>>
   readonly messages: readonly string[]
 }
 
-// Takes time off the TTLs and off the expiries, in whole grains.
+// Simulates the passing of time by reducing TTLs and permit expiry times by whole time units.
 const ADVANCE_TIME_SCRIPT = `
 local time = redis.call('TIME')
 local now = time[1] * 1000 + math.floor(time[2] / 1000)
@@ -74,14 +74,14 @@ return seen`
 
 type PermitSnapshot = KeySnapshot<readonly [string | readonly string[]]>
 
-/** A step that the server is still busy with, and what it should come to. */
+/** A step in flight, with its expected result. */
 interface PendingStep {
   readonly act: PermitAction
   readonly outcome: Promise<StepOutcome<PermitSnapshot>>
   readonly expected: StepResult
 }
 
-/** The scripts (or what a test made of them) on a server, and the model beside it. */
+/** Compares the Lua scripts, optionally mutated, on a real server with the model. */
 export class PermitHarness implements AsyncDisposable {
   readonly #server: ScriptServer
 
@@ -93,7 +93,7 @@ export class PermitHarness implements AsyncDisposable {
     return new PermitHarness(await ScriptServer.open())
   }
 
-  /** Sends a history to both sides; what it gives throws at the first step after which they disagree. */
+  /** Sends a history. The returned function throws at the first step where the scripts and the model differ. */
   async send(history: readonly PermitAction[], mutation?: ScriptMutation): Promise<() => Promise<void>> {
     const adapter = await this.#server.begin(mutation)
     const startMs = performance.now()
@@ -118,7 +118,7 @@ export class PermitHarness implements AsyncDisposable {
     return this.#server[Symbol.asyncDispose]()
   }
 
-  /** Sends all steps, each with a look behind it, and has the model do the same meanwhile. */
+  /** Pipelines all steps, each followed by a snapshot, and applies the same steps to the model. */
   async #sendAll(history: readonly PermitAction[], adapter: ClientAdapter): Promise<readonly PendingStep[]> {
     let skewMs = 0
     const clock = { ...systemClock, wall: () => Date.now() + skewMs }
@@ -128,7 +128,8 @@ export class PermitHarness implements AsyncDisposable {
     for (const act of history) {
       if (act.op === 'skew') skewMs = act.ms
       const replies = Promise.all([this.#act(scripts, act).catch(errorAsReply)])
-      // The server writes its own time then: what is sent before that with the client's would be of an earlier one.
+      // The script rewrites expiry times from the server's clock. Wait for it, or later steps would carry an older
+      // client time.
       if (act.op === 'time') await replies
       steps.push({ act, outcome: this.#server.after(replies, SNAPSHOT_SCRIPT), expected: expected.act(act) })
       await nextTick()
@@ -142,7 +143,7 @@ export class PermitHarness implements AsyncDisposable {
       case 'skew':
         return Promise.resolve(null)
       case 'time':
-        // What is no sorted set has no expiries.
+        // Permit expiry times exist only in the sorted set of leases.
         return redis.eval(ADVANCE_TIME_SCRIPT, 1, LEASES, act.ms)
       case 'other.write':
         return Promise.all([
@@ -222,7 +223,7 @@ export class PermitModel {
         return { reply: { results }, messages: [] }
       }
       default:
-        // The table pairs operations and steps.
+        // The cast is safe because `STEPS` maps each operation to its own function.
         return this.#apply(STEPS[act.op](this.state, act as never, this.#clocks))
     }
   }
@@ -284,7 +285,7 @@ function leasesOf(items: readonly string[], slackMs: number): Readonly<Record<st
   return Object.fromEntries(pairs.map(([id, rest]) => [id, remaining(rest)]))
 }
 
-/** The whole grains, if what is left differs from them by no more than the slack. */
+/** Rounds up to whole time units if the difference is within `slackMs`. */
 function rounded(ms: number, slackMs: number): number {
   // A client reads its clock before the server reads its own.
   const full = Math.ceil((ms - CLOCK_LEAD_MS) / TIME_UNIT_MS) * TIME_UNIT_MS

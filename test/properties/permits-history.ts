@@ -1,14 +1,14 @@
-/** Random histories of permits: what several owners, other programs and clocks do to one semaphore. */
+/** Random histories of a permit semaphore: operations by several owners, writes by other programs, and clock skew. */
 import fc from 'fast-check'
 import type { PermitsOperation, ReservationSet } from '../../src/engine/operations.js'
 
-/** Leases and steps of time are multiples of this, so that the time a test takes does not blur what is due. */
+/** Leases and time steps are multiples of this, so that the test's own run time cannot change what expires. */
 export const TIME_UNIT_MS = 10_000
 
-/** The semaphore. */
+/** The name of the semaphore in all permit histories. */
 export const NAME = 'downloads'
 
-/** Time goes by. */
+/** Advances the clock. */
 interface TimeStep {
   readonly op: 'time'
   readonly ms: number
@@ -19,14 +19,14 @@ export type PermitAction =
   | PermitsOperation
   | ReservationSet
   | TimeStep
-  /** The client's clock is so far ahead of the server's from now on. */
+  /** Sets how far the client's clock is ahead of the server's. */
   | { readonly op: 'skew'; readonly ms: number }
-  /** Another program writes a list or a text in the place of the number. */
+  /** Another program replaces the counter with a list or a string. */
   | { readonly op: 'other.write'; readonly value: (typeof FOREIGN_VALUES)[number] }
   | { readonly op: 'other.delete'; readonly key: 'count' | 'leases' }
 
 const MAX_SAFE = '9007199254740991'
-/** A list, texts that are no numbers, numbers that are written oddly or cannot be counted exactly, and good ones. */
+/** A list, a non-numeric string, non-canonical and unsafe integers, and valid counts. */
 const FOREIGN_VALUES = [
   'list',
   'somebody',
@@ -47,7 +47,7 @@ const IDS = [
   'e1e1e1e1e1e1e1e1e1e1e1e1e1e1e1e1',
   'f2f2f2f2f2f2f2f2f2f2f2f2f2f2f2f2',
 ] as const
-/** The permits of one acquire each. */
+/** Each owner is the comma-separated permit IDs of one acquire. */
 const OWNERS = [IDS[0], IDS[1], `${IDS[2]},${IDS[3]}`, `${IDS[4]},${IDS[5]}`] as const
 
 const op = <const O extends string>(word: O) => fc.constant(word)
@@ -67,7 +67,7 @@ const permits = fc.oneof(
   fc.constant(Number(MAX_SAFE)),
 )
 
-/** What the semaphore's own users do, and time. */
+/** Semaphore operations, and the passing of time. */
 const userActions: fc.WeightedArbitrary<PermitsOperation | TimeStep>[] = [
   { weight: 12, arbitrary: fc.record({ op: op('permits.acquire'), name, owner, total, leaseMs }) },
   {
@@ -124,10 +124,10 @@ const disturbances: fc.WeightedArbitrary<PermitAction>[] = [
   },
 ]
 
-/** Histories of a semaphore with leases, which other programs and clocks disturb. */
+/** Histories of a permit semaphore, with clock skew and writes by other programs. */
 export const permitHistories = history([...userActions, ...disturbances])
 
-/** The same without them. */
+/** Histories of a permit semaphore, without clock skew or writes by other programs. */
 export const undisturbedHistories = history(userActions)
 
 function history<A>(actions: readonly fc.WeightedArbitrary<A>[]): fc.Arbitrary<A[]> {

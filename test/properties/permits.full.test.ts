@@ -7,96 +7,124 @@ import { testWithHarness } from './harness-fixture.js'
 import { permitHistories } from './permits-history.js'
 import { PermitModel, PermitHarness } from './permits-harness.js'
 
-/** What is broken, and how. */
+/** Bugs to inject, each with a description. */
 const MUTANTS: readonly (readonly [what: string, mutation: ScriptMutation])[] = [
   ...mutantsOf('acquire', [
-    ['takes what is not there', `available < requested and`, `available < 0 and`],
-    ['takes some of several', `available < requested and`, `available < 1 and`],
+    ['grants permits that are not available', `available < requested and`, `available < 0 and`],
+    ['grants several permits when only one is available', `available < requested and`, `available < 1 and`],
     ['ignores the tombstone', `redis.call('exists', KEYS[3]) == 1`, `false`],
-    ['does not find its own permits', `if #held == requested then`, `if false then`],
-    ['a repeated one brings the expiry forward', `tonumber(score or 0)`, `0`],
-    ['begins the number without those that are out', `- redis.call('zcard', leases)`, `+ 0`],
-    ['takes back one permit too few', `math.max(requested,`, `math.max(requested - 1,`],
-    ['does not tell what it takes back', `if toPublish and toPublish > 0 then`, `if false then`],
-    ['tells what is below zero', `if toPublish and toPublish > 0 then`, `if toPublish then`],
-    ['judges by the clock that is ahead', `local earlierNowMs, laterNowMs`, `local laterNowMs, earlierNowMs`],
-    ['tells the wrong wait', `math.max(score - atMs, 0)`, `score`],
+    ['does not recognise a duplicate request', `if #held == requested then`, `if false then`],
+    ['shortens the lease on a duplicate request', `tonumber(score or 0)`, `0`],
+    ['initialises the counter without subtracting acquired permits', `- redis.call('zcard', leases)`, `+ 0`],
+    ['reclaims one expired permit too few', `math.max(requested,`, `math.max(requested - 1,`],
+    ['does not publish reclaimed permits', `if toPublish and toPublish > 0 then`, `if false then`],
+    ['publishes a count that is not positive', `if toPublish and toPublish > 0 then`, `if toPublish then`],
+    [
+      'checks expiry against the later of the two clocks',
+      `local earlierNowMs, laterNowMs`,
+      `local laterNowMs, earlierNowMs`,
+    ],
+    ['returns the wrong time to wait', `math.max(score - atMs, 0)`, `score`],
   ]),
   ...mutantsOf('release', [
     [
-      'counts what it did not find',
+      'returns permits that were not held',
       `returnPermits(counter, available, removed)`,
       `returnPermits(counter, available, #ids)`,
     ],
-    ['counts beyond what is exact', `math.min(permits, MAX_SAFE_INTEGER - available)`, `permits`],
-    ['leaves no tombstone', `if ARGV[3] ~= '0' then`, `if false then`],
-    ['tells nothing', `local published = removed == 0 or`, `local published = true or`],
     [
-      'begins a number',
+      'lets the counter leave the safe integer range',
+      `math.min(permits, MAX_SAFE_INTEGER - available)`,
+      `permits`,
+    ],
+    ['leaves no tombstone', `if ARGV[3] ~= '0' then`, `if false then`],
+    ['publishes no notification', `local published = removed == 0 or`, `local published = true or`],
+    [
+      'creates a missing counter',
       `if removed > 0 and available then`,
       `if removed > 0 then available = available or 0`,
     ],
   ]),
   ...mutantsOf('release-by-ids', [
-    ['gives some where all are asked for', `and ARGV[4] == '1'`, `and ARGV[4] == '2'`],
-    ['gives what has expired', `if score and tonumber(score) > earlierNowMs then`, `if score then`],
+    ['releases some permits when all are required', `and ARGV[4] == '1'`, `and ARGV[4] == '2'`],
+    ['releases an expired permit', `if score and tonumber(score) > earlierNowMs then`, `if score then`],
   ]),
   ...mutantsOf('renew', [
-    ['brings an expiry forward', `elseif tonumber(score) < expiresAtMs then`, `else`],
-    ['renews what has expired', `or tonumber(score) <= earlierNowMs then`, `then`],
-    ['renews a part', `if results[i] == 1 and #zaddArgs > 0 then`, `if #zaddArgs > 0 then`],
+    ['shortens a lease', `elseif tonumber(score) < expiresAtMs then`, `else`],
+    ['renews an expired permit', `or tonumber(score) <= earlierNowMs then`, `then`],
+    [
+      "renews only some of an owner's permits",
+      `if results[i] == 1 and #zaddArgs > 0 then`,
+      `if #zaddArgs > 0 then`,
+    ],
   ]),
   ...mutantsOf('count', [
-    ['counts the expired as taken', `'(' .. string.format('%.0f', earlierNowMs)`, `'-inf'`],
+    ['counts expired permits as acquired', `'(' .. string.format('%.0f', earlierNowMs)`, `'-inf'`],
   ]),
   ...mutantsOf('set', [
-    ['forgets those that are out', `- redis.call('zcard', KEYS[2])`, `+ 0`],
+    ['ignores acquired permits', `- redis.call('zcard', KEYS[2])`, `+ 0`],
     ['is applied twice', `if redis.call('exists', request) == 1 then`, `if false then`],
-    ['leaves no note where nothing changes', `redis.call('set', request, 'set', 'px', ARGV[4])`, ``],
     [
-      'counts the difference',
+      'writes no idempotency record when nothing changes',
+      `redis.call('set', request, 'set', 'px', ARGV[4])`,
+      ``,
+    ],
+    [
+      'applies the difference instead of the new count',
       `redis.call('decrby', counter, available)`,
       `newAvailable = newAvailable - available`,
     ],
   ]),
   ...mutantsOf('try-set', [
-    ['answers a copy differently', `if record then`, `if false then`],
+    ['gives a duplicate request a different reply', `if record then`, `if false then`],
     [
-      'leaves no note of a refusal',
+      'writes no idempotency record for a refusal',
       `redis.call('set', request, available and 'exists' or 'set', 'px', ARGV[4])`,
       ``,
     ],
   ]),
   ...mutantsOf('add', [
     ['is applied twice', `if record then`, `if false then`],
-    ['counts beyond what is exact', `sum < -MAX_SAFE_INTEGER or sum + heldCount > MAX_SAFE_INTEGER`, `false`],
     [
-      'forgets that those that are out come back',
+      'lets the counter leave the safe integer range',
+      `sum < -MAX_SAFE_INTEGER or sum + heldCount > MAX_SAFE_INTEGER`,
+      `false`,
+    ],
+    [
+      'ignores acquired permits in the overflow check',
       `sum + heldCount > MAX_SAFE_INTEGER`,
       `sum > MAX_SAFE_INTEGER`,
     ],
-    ['leaves no note of a refusal', `redis.call('set', request, 'overflow', 'px', ARGV[5])`, ``],
+    [
+      'writes no idempotency record for a refusal',
+      `redis.call('set', request, 'overflow', 'px', ARGV[5])`,
+      ``,
+    ],
   ]),
   ...mutantsOf('update', [
-    ['finds what has expired', `or tonumber(score) <= earlierNowMs`, ``],
+    ['treats an expired permit as held', `or tonumber(score) <= earlierNowMs`, ``],
     ['is applied twice', `if redis.call('exists', request) == 1 then`, `if false then`],
   ]),
   ...mutantsOf('count', [
-    ['takes any digits for a number', `value and parseInteger(value)`, `value and (tonumber(value) or nil)`],
+    [
+      'accepts a non-canonical number as the counter',
+      `value and parseInteger(value)`,
+      `value and (tonumber(value) or nil)`,
+    ],
   ]),
-  ...mutantsOf('ttl', [['finds what has expired', `score <= earlierNowMs`, `score == 0`]]),
+  ...mutantsOf('ttl', [['treats an expired permit as held', `score <= earlierNowMs`, `score == 0`]]),
 ]
 
-describe('the scripts of permits', () => {
+describe('the Lua scripts of the permit semaphore', () => {
   const harnessTest = testWithHarness(() => PermitHarness.open())
 
   harnessTest.for(SEED_HALVES)(
-    'do what the model says: replies, keys, times and messages, after every step: %s',
+    'match the model (replies, keys, times, messages) after every step: %s',
     ([, seed], { harness }) =>
       expectAgreement(permitHistories, (history) => harness.send(history), { numRuns: 250, ...seed }),
   )
 
-  harnessTest.for(MUTANTS)('are found out when broken: %s', ([, mutation], { harness }) =>
+  harnessTest.for(MUTANTS)('differ from the model with the injected bug: %s', ([, mutation], { harness }) =>
     expectDisagreement(permitHistories, (history) => harness.send(history, mutation), {
       numRuns: 1_000,
       seed: 42,
@@ -104,7 +132,7 @@ describe('the scripts of permits', () => {
   )
 })
 
-test('many steps of time cross an expiry', () => {
+test('a permit expires in over 25 % of the generated time steps in which one is held', () => {
   let steps = 0
   let crossings = 0
   for (const history of fc.sample(permitHistories, { numRuns: 500, seed: 1 })) {
@@ -121,7 +149,7 @@ test('many steps of time cross an expiry', () => {
   expect(crossings / steps).toBeGreaterThan(0.25)
 })
 
-test('all the permits there are: what is available and what is out make the total, whatever happens to each', () => {
+test('available plus acquired permits stay constant in the model, unless the total is changed', () => {
   const property = fc.property(permitHistories, (history) => {
     const model = new PermitModel()
     const total = () => {
@@ -131,7 +159,7 @@ test('all the permits there are: what is available and what is out make the tota
     for (const act of history) {
       const before = total()
       model.act(act)
-      // What another program has set too high is not counted exactly.
+      // A total above the safe integer range, set by another program, is not counted exactly.
       const exact = before !== undefined && before <= Number.MAX_SAFE_INTEGER
       if (exact && !/set|add|other/.test(act.op)) expect(total(), JSON.stringify(act)).toBe(before)
     }

@@ -1,4 +1,4 @@
-/** Random nests of locks and multi-locks: whatever the callers hold and want, all of them get through. */
+/** Checks that random nestings of locks and multi-locks never deadlock and keep mutual exclusion. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import fc from 'fast-check'
 import { Redis } from 'ioredis'
@@ -7,14 +7,14 @@ import { Holdfast, ManualClock, type ExclusiveLock } from '../../src/index.js'
 import { startRedis } from '../support/server.js'
 
 const NAMES = ['locks:0', 'locks:1', 'locks:2', 'locks:3'] as const
-/** Of those who may wait for each other. */
+/** The `waitTime` of acquisitions that break the lock order and so may deadlock. */
 const UNSAFE_WAIT_MS = 200
-/** Far more than any plan needs; whoever is not done by then waits for himself. */
+/** Far longer than any plan needs. A caller that has not finished by then is deadlocked. */
 const SIMULATED_TIMEOUT_MS = 600_000
 const REAL_TIMEOUT_MS = 60_000
 const TEST_TIMEOUT_MS = 120_000
 
-/** What a caller does: takes some locks, does more inside, or several things at once. */
+/** One step of a caller: take locks and run nested steps, run branches in parallel, or pause. */
 type Step =
   | { readonly take: readonly number[]; readonly inside: readonly Step[] }
   | { readonly parallel: readonly (readonly Step[])[] }
@@ -37,7 +37,7 @@ const { plans } = fc.letrec<{ plans: readonly Step[]; step: Step }>((tie) => ({
   ),
 }))
 
-/** The callers of one trial, and who is inside of what. */
+/** Runs the callers of one trial, and checks that only one caller at a time is inside each lock. */
 class Trial {
   readonly #holdfasts: readonly Holdfast[]
   readonly #pause: (ms: number) => Promise<unknown>
@@ -45,7 +45,7 @@ class Trial {
   readonly #inside = NAMES.map(() => new Map<number, number>())
   taken = 0
 
-  /** `prefix`: of the names of the locks, where other trials use the same holdfasts. */
+  /** `prefix` keeps the lock names apart from those of other trials on the same instances. */
   constructor(holdfasts: readonly Holdfast[], pause: (ms: number) => Promise<unknown>, prefix = '') {
     this.#holdfasts = holdfasts
     this.#pause = pause
@@ -76,8 +76,8 @@ class Trial {
       await this.#all(inside, caller, [...held, ...take])
       for (const index of take) this.#leave(index, caller)
     }
-    // Who waits without end for what is not behind all that he has may wait for one who waits for him: that is no
-    // lock's fault. Whoever holds nothing may want anything, in any order.
+    // Acquiring a lock that does not sort after all held locks can deadlock through no fault of Holdfast, so that
+    // wait is limited. A caller that holds nothing may request any locks in any order.
     const isOrdered = Math.min(...take) > Math.max(-1, ...held)
     if (isOrdered) await lock.using(work)
     else await lock.tryUsing({ waitTime: UNSAFE_WAIT_MS }, work)
@@ -85,7 +85,7 @@ class Trial {
 
   #lock(caller: number, take: readonly number[]): ExclusiveLock {
     const holdfast = this.#holdfasts[caller % this.#holdfasts.length]
-    if (holdfast === undefined) throw new Error('there is no Holdfast')
+    if (holdfast === undefined) throw new Error('The trial has no Holdfast instance')
     const locks = take.map((index) => holdfast.lock(this.#prefix + String(NAMES[index])))
     const [only] = locks
     return only !== undefined && locks.length === 1 ? only : holdfast.multiLock(locks)
@@ -94,7 +94,7 @@ class Trial {
   #enter(index: number, caller: number): void {
     const inside = this.#inside[index] ?? new Map<number, number>()
     inside.set(caller, (inside.get(caller) ?? 0) + 1)
-    expect([...inside.keys()], `who is inside of ${String(NAMES[index])}`).toEqual([caller])
+    expect([...inside.keys()], `callers inside ${String(NAMES[index])}`).toEqual([caller])
   }
 
   #leave(index: number, caller: number): void {
@@ -105,7 +105,7 @@ class Trial {
   }
 }
 
-test('on the memory engine', async () => {
+test('random nestings of locks and multi-locks all finish on the memory engine', async () => {
   let taken = 0
   await fc.assert(
     fc.asyncProperty(fc.array(plans, { minLength: 3, maxLength: 6 }), async (callers) => {
@@ -120,11 +120,11 @@ test('on the memory engine', async () => {
       }
       running.then(ended, ended)
       while (state.open && clock.now() < SIMULATED_TIMEOUT_MS) await clock.advance(10)
-      if (state.open) throw new Error('somebody never gets through')
+      if (state.open) throw new Error('A caller did not finish: deadlock or starvation')
       await running
       taken += trial.taken
       for (const holdfast of holdfasts) expect(holdfast.stats().held).toBe(0)
-      // Each that stays open makes every promise of the trials behind it dearer.
+      // Each instance left open slows down every promise in later trials.
       for (const holdfast of holdfasts) await holdfast.close({ drain: 0 })
     }),
     { numRuns: 50 },
@@ -133,19 +133,19 @@ test('on the memory engine', async () => {
 })
 
 test(
-  'on a real server, with three clients',
+  'random nestings of locks and multi-locks all finish on Redis with three clients',
   async () => {
     await using server = await startRedis()
     const clients = [1, 2, 3].map(() => new Redis(server.port, '127.0.0.1'))
     const holdfasts = clients.map((client) => new Holdfast(client))
-    // Connecting and loading the scripts must not count against the first callers' patience.
+    // Warm up, so that connecting and loading scripts do not use up the first callers' `waitTime`.
     for (const holdfast of holdfasts) {
       const [one, other] = [holdfast.lock('warm-up:0'), holdfast.lock('warm-up:1')]
       await holdfast.multiLock([one, other]).using(() => one.using(() => undefined))
     }
-    // The seed only says which trials these are: each of them must get through.
+    // The seed only selects the trials. Every trial must finish.
     const trials = fc.sample(fc.array(plans, { minLength: 5, maxLength: 7 }), { numRuns: 8 })
-    // All at once, each with locks of its own: most of the time their callers pause, or wait for each other.
+    // The trials run concurrently on separate locks, because their callers mostly pause or wait.
     const running = trials.map(async (callers, i) => {
       const trial = new Trial(holdfasts, sleep, `trial:${i}:`)
       const late = new AbortController()

@@ -1,4 +1,4 @@
-/** Random histories of read/write locks, and how the model's state of one is written down as keys and messages. */
+/** Random histories of read/write locks, and the mapping from their model state to Redis keys and messages. */
 import fc from 'fast-check'
 import type { Operation } from '../../src/engine/operations.js'
 import { TIME_UNIT_MS, TRANSACTION_OWNER, NAMES, type Action, type ForeignValue } from './history.js'
@@ -24,7 +24,7 @@ const writer = fc.oneof({ weight: 2, arbitrary: fc.constant('') }, { weight: 1, 
 const holds = fc.array(fc.record({ name, owner }), { minLength: 1, maxLength: 3 })
 const lowerCount = fc.integer({ min: 1, max: 3 })
 
-/** Also who is seen of those that have left the rest of a minimum hold. */
+/** The holders observed before a forced release, including `minHold` markers of owners that have released. */
 const observedOwners = fc.array(
   fc.oneof(
     { weight: 6, arbitrary: owner },
@@ -50,7 +50,7 @@ function sideActions(word: 'read' | 'write'): fc.WeightedArbitrary<Operation>[] 
   ]
 }
 
-/** What a plain lock of the same name does, by mistake. Its owners are others, since each lease has its own. */
+/** Operations of a plain lock that mistakenly has the same name. Its owners differ, because each lease has its own. */
 function plainLockActions(): fc.WeightedArbitrary<Operation>[] {
   const plainOwner = fc.constantFrom(`${CLIENT}:4`, `${CLIENT}:5`)
   const releaseFields = { name, owner: plainOwner, keepMs: ttlMsOrZero, tombstoneMs: ttlMsOrZero }
@@ -107,7 +107,7 @@ export const readWriteHistories: fc.Arbitrary<Action[]> = fc.array(
   { minLength: 1, maxLength: 35, size: 'max' },
 )
 
-/** Histories in which both kinds of lock are taken for one name, by mistake. */
+/** Histories that mistakenly use one name for both a read/write lock and a plain lock. */
 export const readWriteAndLockHistories: fc.Arbitrary<Action[]> = fc.array(
   fc.oneof(
     ...acquires,

@@ -6,11 +6,11 @@ import { testWithHarness } from './harness-fixture.js'
 import { READ_WRITE as view, readWriteAndLockHistories, readWriteHistories } from './read-write-history.js'
 import { Model, RedisHarness } from './redis-harness.js'
 
-describe('the scripts of the read/write lock', () => {
+describe('the Lua scripts of the read/write lock', () => {
   const harnessTest = testWithHarness(() => RedisHarness.open())
 
   harnessTest.for(SEED_HALVES)(
-    'do what the model says: replies, keys, TTLs and messages, after every step: %s',
+    'match the model (replies, keys, TTLs, messages) after every step: %s',
     ([, seed], { harness }) =>
       expectAgreement(readWriteHistories, (history) => harness.send(history, { view }), {
         numRuns: 300,
@@ -18,20 +18,20 @@ describe('the scripts of the read/write lock', () => {
       }),
   )
 
-  harnessTest('also where operations share commands', ({ harness }) =>
+  harnessTest('match the model when operations are batched', ({ harness }) =>
     expectAgreement(readWriteHistories, (history) => harness.send(history, { view, batched: true }), {
       numRuns: 300,
     }),
   )
 
-  harnessTest('and those of the lock, where both are taken for one name', ({ harness }) =>
+  harnessTest('match the model when a plain lock has the same name', ({ harness }) =>
     expectAgreement(readWriteAndLockHistories, (history) => harness.send(history, { view }), {
       numRuns: 400,
     }),
   )
 })
 
-test('about a third of the steps of time cross an expiry', async () => {
+test('a key expires in 25 to 55 % of the time steps of generated read/write histories', async () => {
   let steps = 0
   let crossings = 0
   for (const history of fc.sample(readWriteHistories, { numRuns: 500, seed: 1 })) {

@@ -1,4 +1,4 @@
-/** One history on two sides: the Lua scripts in a real server, and the model. */
+/** Runs a history against both the Lua scripts on a real server and the model. */
 import type { Redis } from 'ioredis'
 import { ManualClock, systemClock } from '../../src/util/clock.js'
 import { newDelivery, type WakeHint, type Topic } from '../../src/engine/engine.js'
@@ -20,7 +20,7 @@ import {
   type StepOutcome,
 } from './script-server.js'
 
-/** A key as both sides write it down; a TTL of -1: none. */
+/** A key in the form that is compared. A TTL of -1 means none. */
 export interface KeyEntry {
   readonly type: string
   readonly value: unknown
@@ -30,21 +30,21 @@ export interface KeyEntry {
 /** All keys by name. */
 export type Keys = Record<string, KeyEntry>
 
-/** How the model's state of one family is written down as keys and messages. */
+/** Maps the model's state for one type of object to Redis keys and messages. */
 export interface StateView {
-  /** The names that the histories are about. */
+  /** The object names that the histories use. */
   readonly names: readonly string[]
-  /** What the model tells on a topic, and the channel and payload that this is on the wire. */
+  /** The topics of an object, each with a function that formats a notification as its Redis channel and payload. */
   readonly topics: (
     name: string,
   ) => readonly (readonly [Topic, (hint: WakeHint, payload?: string) => string | readonly string[]])[]
-  /** The keys of a state. */
+  /** Returns the Redis keys that represent a model state. */
   readonly entries: (name: string, state: KeyState, nowMs: number) => (readonly [string, KeyEntry])[]
-  /** A reply, where more of it than `ttlMs` is time. */
+  /** Normalises a reply that contains times other than `ttlMs`. */
   readonly reply?: (reply: unknown) => unknown
 }
 
-/** How far a TTL may be behind, besides the time that the test itself took. */
+/** Tolerance for TTLs and expiry times, in addition to the time that the test has taken. */
 const SLACK_MS = 1_000
 
 const FOREIGN_WRITERS: Record<ForeignValue, (redis: Redis, name: string) => Promise<unknown>> = {
@@ -56,31 +56,31 @@ const FOREIGN_WRITERS: Record<ForeignValue, (redis: Redis, name: string) => Prom
 
 /** How a history is run. */
 export interface RunOptions {
-  /** What is broken on purpose. */
+  /** A bug to inject into a script. */
   readonly mutation?: ScriptMutation | undefined
   readonly view?: StateView
-  /** Operations that follow on each other are all asked for in one turn of the event loop. */
+  /** Issues consecutive operations in the same tick, so that they are batched. */
   readonly batched?: boolean
 }
 
-/** What one side came to by a step. */
+/** The observable result of a step, on the server or in the model. */
 interface StepResult {
   readonly replies: readonly unknown[]
   readonly keys: Keys
   readonly messages: readonly string[]
 }
 
-/** A step that the server is still busy with, and what it should come to. */
+/** A step in flight, with its expected result. */
 interface PendingStep {
   readonly actions: readonly Action[]
   readonly outcome: Promise<StepOutcome<KeySnapshot>>
   readonly expected: StepResult
 }
 
-/** The scripts (or what a test made of them) on a server, and the model beside it. */
+/** Compares the Lua scripts, optionally mutated, on a real server with the model. */
 export class RedisHarness implements AsyncDisposable {
   readonly #server: ScriptServer
-  /** The server has commands of its own for what some scripts do. */
+  /** Whether the server has native commands that replace some mutex scripts. */
   readonly #native: boolean
 
   private constructor(server: ScriptServer, native: boolean) {
@@ -94,7 +94,7 @@ export class RedisHarness implements AsyncDisposable {
     return new RedisHarness(server, native)
   }
 
-  /** Sends a history to both sides; what it gives throws at the first step after which they disagree. */
+  /** Sends a history. The returned function throws at the first step where the scripts and the model differ. */
   async send(history: readonly Action[], options: RunOptions = {}): Promise<() => Promise<void>> {
     const adapter = await this.#server.begin(options.mutation)
     // Steps are pipelined, so a renewal of several names must not wait for the probe of the topology.
@@ -109,7 +109,7 @@ export class RedisHarness implements AsyncDisposable {
       const { replies, snapshot, messages } = await outcome
       const slackMs = SLACK_MS + performance.now() - startMs
       const expectedMessages = expected.messages
-      // By commands, the message goes out with the attempt to end a hold, and so also with one that ends none.
+      // With native commands, every release attempt publishes a message, even one that releases nothing.
       const mayHint = this.#native && actions.some(({ op }) => op === 'mutex.release' || op === 'mutex.force')
       const received =
         mayHint && messages.length === expectedMessages.length + 1 ? messages.slice(1) : messages
@@ -126,7 +126,7 @@ export class RedisHarness implements AsyncDisposable {
     return this.#server[Symbol.asyncDispose]()
   }
 
-  /** Sends all steps, each with a look behind it, and has the model do the same meanwhile. */
+  /** Pipelines all steps, each followed by a snapshot, and applies the same steps to the model. */
   async #sendAll(
     history: readonly Action[],
     engine: RedisEngine,
@@ -136,7 +136,7 @@ export class RedisHarness implements AsyncDisposable {
     const steps: PendingStep[] = []
     for (const actions of batched ? batchesOf(history) : history.map((act) => [act])) {
       const replies = Promise.all(actions.map((act) => this.#act(engine, act).catch(errorAsReply)))
-      // What cannot be done by a shared command, or by one of the server's own, is sent once more.
+      // A batch or a native command may fall back to a second command, which must precede the snapshot.
       if (batched || this.#native) await replies
       const outcome = this.#server.after(replies)
       const expectedReplies: unknown[] = []
@@ -177,7 +177,7 @@ function keysOf(snapshot: KeySnapshot, slackMs: number): Keys {
   return Object.fromEntries(keys)
 }
 
-/** What locks are asked for, up to the next thing that happens to them. */
+/** Groups consecutive operations into batches. Each time step or write by another program is a batch of its own. */
 function batchesOf(history: readonly Action[]): readonly (readonly Action[])[] {
   const batches: Action[][] = []
   let open: Action[] | undefined
@@ -190,9 +190,9 @@ function batchesOf(history: readonly Action[]): readonly (readonly Action[])[] {
   return batches
 }
 
-/** The model with a clock of its own. */
+/** The in-memory model, driven by a manual clock. */
 export class Model {
-  /** With one time for all, as a database has it. */
+  /** Clients and server share this clock, as they do with a SQL database. */
   readonly clock = new ManualClock(0)
   readonly #store = new MemoryStore(this.clock)
   readonly #engine = new MemoryEngine(this.#store)
@@ -203,7 +203,7 @@ export class Model {
     this.#view = view
     for (const [topic, message] of view.names.flatMap((name) => view.topics(name))) {
       const { family, name, owner } = topic
-      // Who has a channel of its own hears the common one, too.
+      // A waiter with its own channel also listens on the shared one.
       for (const received of owner === undefined ? [topic] : [topic, { family, name }])
         this.#store.listen(received, (hint, payload) =>
           this.#messages.push(...[message(hint, payload)].flat()),
@@ -230,7 +230,7 @@ export class Model {
     }
   }
 
-  /** How many keys there are: those of the locks, and tombstones. */
+  /** The number of keys, including tombstones. */
   get size(): number {
     return Object.keys(this.keys()).length
   }
@@ -273,7 +273,7 @@ export const LOCKS: StateView = {
   },
 }
 
-/** Fenced locks: the tokens lie beside them, and have no TTL. */
+/** Fenced locks. Each has an additional token counter without a TTL. */
 export const TOKENS: StateView = {
   ...LOCKS,
   entries: (name, state, nowMs) => {
@@ -284,11 +284,11 @@ export const TOKENS: StateView = {
   },
 }
 
-/** What another program writes, as a state has it. */
+/** Returns the model value for data written by another program. */
 export function foreign(value: ForeignValue): KeyState['value'] {
   switch (value) {
     case 'string':
-      // To a plain lock any string is somebody's token.
+      // A mutex treats any string as another holder's token.
       return { kind: 'mutex', owner: 'somebody' }
     case 'transaction':
       return { kind: 'read-write', mode: 'write', counts: new Map([[TRANSACTION_OWNER, 1]]) }
@@ -297,7 +297,7 @@ export function foreign(value: ForeignValue): KeyState['value'] {
   }
 }
 
-/** A base key's value as it lies in Redis. */
+/** Returns the Redis type and value of an object's main key. */
 export function toRedisValue(value: NonNullable<KeyState['value']>): {
   readonly type: string
   readonly value: unknown
@@ -321,12 +321,12 @@ export function reservationText({ waitedMs, permits, id }: Reservation): string 
   return `${String(waitedMs)} ${String(permits)} ${id}`
 }
 
-/** Counts as Redis keeps them. */
+/** Converts hold counts to the fields of a Redis hash. */
 export function stringifyCounts(counts: ReadonlyMap<string, number>): Record<string, string> {
   return Object.fromEntries([...counts].map(([owner, count]) => [owner, String(count)]))
 }
 
-/** A value as a look gives it, with the fields of a hash and the scores of a sorted set by their names. */
+/** Decodes a snapshot value. Hashes and sorted sets become objects keyed by field or member. */
 export function decodeValue(type: string, value: readonly string[]): unknown {
   if (type === 'string') return value[0]
   if (type !== 'hash' && type !== 'zset') return value
@@ -335,13 +335,13 @@ export function decodeValue(type: string, value: readonly string[]): unknown {
   )
 }
 
-/** The full TTL, if what is left differs from it by no more than the slack. */
+/** Rounds a TTL up to whole time units if the difference is within `slackMs`. */
 export function rounded(ttlMs: number, slackMs: number): number {
   const full = Math.ceil(ttlMs / TIME_UNIT_MS) * TIME_UNIT_MS
   return ttlMs > 0 && full - ttlMs <= slackMs ? full : ttlMs
 }
 
-/** A reply whose TTL is the full one, if it differs from that by no more than the slack. */
+/** Returns the reply with its `ttlMs` rounded as by `rounded`. */
 export function normalizeReply(reply: unknown, slackMs: number): unknown {
   const { ttlMs, ...rest } = { ...(reply as Partial<Replies[Operation['op']]> & { readonly ttlMs?: number }) }
   return ttlMs === undefined ? rest : { ...rest, ttlMs: rounded(ttlMs, slackMs) }

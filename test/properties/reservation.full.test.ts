@@ -1,4 +1,4 @@
-/** The other histories again, with reservations among their steps and a waiting time in each request. */
+/** Repeats the other histories with added reservations, and with a `waitedMs` in each acquire. */
 import fc from 'fast-check'
 import { describe } from 'vitest'
 import type { Topic } from '../../src/engine/engine.js'
@@ -144,11 +144,11 @@ describe.each(OBJECTS)('reservations of %s', (_, base, family, plain, mutations)
   const histories = withReservationSteps(base, family)
   const view = withReservation(plain, family)
 
-  harnessTest('the scripts agree with the model', ({ harness }) =>
+  harnessTest('the Lua scripts match the model on random histories', ({ harness }) =>
     expectAgreement(histories, (history) => harness.send(history, { view }), { numRuns: 100 }),
   )
   for (const mutation of mutations)
-    harnessTest(`the comparison notices ${mutation.script} without "${mutation.from}"`, ({ harness }) =>
+    harnessTest(`the model comparison detects ${mutation.script} without "${mutation.from}"`, ({ harness }) =>
       expectDisagreement(histories, (history) => harness.send(history, { view, mutation }), {
         numRuns: 1_000,
         seed: 1,
@@ -160,10 +160,10 @@ describe('reservations of permits with leases', () => {
   const harnessTest = testWithHarness(() => PermitHarness.open())
   const histories = withReservationSteps(permitHistories, 'semaphore', NAME)
 
-  harnessTest('the scripts agree with the model', ({ harness }) =>
+  harnessTest('the Lua scripts match the model on random histories', ({ harness }) =>
     expectAgreement(histories, (history) => harness.send(history), { numRuns: 100 }),
   )
-  harnessTest('the comparison notices a script that ignores the permits that are out', ({ harness }) => {
+  harnessTest('the model comparison detects a script that ignores acquired permits', ({ harness }) => {
     const mutation = { script: 'permits/acquire', from: `redis.call('zcard', leases) == 0`, to: 'true' }
     return expectDisagreement(histories, (history) => harness.send(history, mutation), {
       numRuns: 1_000,

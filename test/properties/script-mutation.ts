@@ -1,14 +1,14 @@
 import { createHash } from 'node:crypto'
 import type { ClientAdapter, Script, ScriptCall } from '../../src/stores/redis/clients/adapter.js'
 
-/** A script broken on purpose: in the text of one script some words are replaced. */
+/** A deliberate bug: the text `from` in the named script is replaced with `to`. */
 export interface ScriptMutation {
   readonly script: string
   readonly from: string
   readonly to: string
 }
 
-/** The same port, but for one script, which takes the place of the one of its name. */
+/** Wraps an adapter so that it runs `script` instead of the script with the same name. */
 export function withScript(adapter: ClientAdapter, script: Script): ClientAdapter {
   const substitute = (call: ScriptCall): ScriptCall =>
     call.script.name === script.name ? { ...call, script } : call
@@ -42,9 +42,13 @@ export function withScript(adapter: ClientAdapter, script: Script): ClientAdapte
   }
 }
 
-/** @throws if the words are not there: then nothing would be broken, and nothing proved */
+/**
+ * Returns the mutated script. Throws unless `from` occurs exactly once, because the test would otherwise prove
+ * nothing.
+ */
 export function applyMutation({ name, source }: Script, { from, to }: ScriptMutation): Script {
-  if (source.split(from).length !== 2) throw new Error(`${name} has not once: ${from}`)
+  if (source.split(from).length !== 2)
+    throw new Error(`Script ${name} must contain this text exactly once: ${from}`)
   const text = source.replace(from, () => to)
   return { name, source: text, sha: createHash('sha1').update(text).digest('hex') }
 }

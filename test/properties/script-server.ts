@@ -1,4 +1,4 @@
-/** A server on which whole histories run ahead of their replies, and what each of their steps has left there. */
+/** A Redis server that runs pipelined histories and takes a snapshot after each step. */
 import { isDeepStrictEqual } from 'node:util'
 import { Redis } from 'ioredis'
 import { expect } from 'vitest'
@@ -11,7 +11,7 @@ import { withScript, applyMutation, type ScriptMutation } from './script-mutatio
 import { TIME_UNIT_MS } from './history.js'
 import { STEP_END_CHANNEL, MessageRecorder } from './message-recorder.js'
 
-/** Lets time go by: TTLs are whole grains before and after, whatever real time has taken of them. */
+/** Simulates the passing of time. TTLs are first rounded up to whole time units, to cancel out elapsed real time. */
 export const ADVANCE_TIME_SCRIPT = `
 for _, key in ipairs(redis.call('KEYS', '*')) do
   local left = redis.call('PTTL', key)
@@ -21,10 +21,10 @@ for _, key in ipairs(redis.call('KEYS', '*')) do
   end
 end`
 
-/** How a script that looks ends its step: the messages that come before this one are of that step. */
+/** The last statement of a snapshot script. Messages published before this marker belong to the step. */
 export const END_STEP_LUA = `redis.call('PUBLISH', '${STEP_END_CHANNEL}', ARGV[1])`
 
-/** Gives key, TTL, value and type of all that there is. */
+/** Returns the name, TTL, value and type of every key. */
 export const SNAPSHOT_SCRIPT = `
 local seen = {}
 for _, key in ipairs(redis.call('KEYS', '*')) do
@@ -39,38 +39,36 @@ end
 ${END_STEP_LUA}
 return seen`
 
-/** A key, its TTL, and what a look makes of its value. */
+/** The reply of a snapshot script: each key with its TTL and value. */
 export type KeySnapshot<Rest extends readonly unknown[] = readonly [readonly string[], string]> =
   readonly (readonly [key: string, ttlMs: number, ...Rest])[]
 
-/** What a step came to. */
+/** The replies, snapshot and published messages of one step. */
 export interface StepOutcome<L> {
   readonly replies: readonly unknown[]
   readonly snapshot: L
   readonly messages: readonly string[]
 }
 
-/**
- * Resolves when what was asked for before has been sent: operations of one turn of the event loop may share a command.
- */
+/** Resolves once the pending operations have been sent. The engine batches the operations of one tick. */
 export function nextTick(): Promise<void> {
   return new Promise((resolve) => {
     process.nextTick(resolve)
   })
 }
 
-/** What was asked for came to this error: no model answers so. */
+/** Converts an error to a reply that never matches the model, so that the comparison reports it. */
 export function errorAsReply(error: unknown): { readonly error: string } {
   return { error: String(error) }
 }
 
-/** Throws if the server has not come to what the model has come to. */
+/** Throws if the server's result differs from the model's. */
 export function compare(
   found: object,
   expected: object,
   { number, actions }: { readonly number: number; readonly actions: readonly object[] },
 ): void {
-  // The comparison that says what differs takes longer than all the rest of a step.
+  // Fast path: `toEqual` takes longer than the rest of the step.
   if (isDeepStrictEqual(found, expected)) return
   const where = `after step ${number}: ${actions.map((act) => JSON.stringify(act)).join(', ')}`
   expect(found, where).toEqual(expected)
@@ -97,24 +95,25 @@ export class ScriptServer implements AsyncDisposable {
   static async open(): Promise<ScriptServer> {
     const server = await startRedis()
     const redis = new Redis(server.port, '127.0.0.1')
-    // A command whose script is not known yet is sent again, behind those that followed it.
+    // Preload the scripts. A command that gets NOSCRIPT is resent after later commands, which would reorder the
+    // steps.
     await Promise.all(SCRIPTS.map(({ source }) => redis.script('LOAD', source)))
     return new ScriptServer(server, redis, await MessageRecorder.open(redis))
   }
 
-  /** Empties the server, and gives a port to it, with a script that is broken on purpose if there is a change. */
+  /** Flushes the server and returns an adapter for it, with the mutation applied if one is given. */
   async begin(mutation: ScriptMutation | undefined): Promise<ClientAdapter> {
     const adapter = createAdapter(this.redis)
     const target = mutation === undefined ? adapter : withScript(adapter, await this.#loadMutated(mutation))
     this.#cork()
-    // If this fails, so does all that is sent behind it.
+    // If the flush fails, the commands after it fail too and report the error.
     this.redis.flushall().catch(() => undefined)
     return target
   }
 
   /**
-   * Looks at what the commands leave that were sent before, without waiting for anything: the server does one after the
-   * other, so that the next step can be sent right behind.
+   * Queues a snapshot after the commands sent so far. The server runs commands in order, so the next step can be sent
+   * without waiting.
    */
   after<L = KeySnapshot>(
     replies: Promise<readonly unknown[]>,
@@ -128,7 +127,7 @@ export class ScriptServer implements AsyncDisposable {
       snapshot,
       messages,
     }))
-    // Nobody waits for the later steps of a history whose earlier ones have failed.
+    // The later steps of a history are not awaited once an earlier step has failed.
     outcome.catch(() => undefined)
     return outcome
   }
@@ -139,7 +138,7 @@ export class ScriptServer implements AsyncDisposable {
     await this.#server.stop()
   }
 
-  /** Everything goes out in one write that is asked for before somebody waits for a reply. */
+  /** Combines all commands of this event loop iteration into one socket write. */
   #cork(): void {
     if (this.#corked) return
     this.#corked = true
@@ -155,7 +154,7 @@ export class ScriptServer implements AsyncDisposable {
     const known = this.#mutated.get(mutation)
     if (known !== undefined) return known
     const script = SCRIPTS.find(({ name }) => name === mutation.script)
-    if (script === undefined) throw new Error(`there is no script ${mutation.script}`)
+    if (script === undefined) throw new Error(`Unknown script ${mutation.script}`)
     const mutated = applyMutation(script, mutation)
     await this.redis.script('LOAD', mutated.source)
     this.#mutated.set(mutation, mutated)

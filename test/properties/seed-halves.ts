@@ -1,9 +1,9 @@
 import fc from 'fast-check'
 
-/** Seeds for the halves of a long drawn test, so that each ends in time on a busy machine, too. */
+/** Seeds that split a long property test in two, so that each half meets the test timeout on a busy machine. */
 export const SEED_HALVES: readonly (readonly [half: string, seed: { readonly seed?: number }])[] = [
-  ['one half', {}],
-  ['the other half', nextSeed()],
+  ['first seed', {}],
+  ['second seed', nextSeed()],
 ]
 
 function nextSeed(): { readonly seed?: number } {

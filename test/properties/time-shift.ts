@@ -1,8 +1,11 @@
-/** A database, and programs that use it, for which time goes by at once. */
+/** Simulates the passing of time for a database and its clients. */
 import { systemClock, type Clock } from '../../src/util/clock.js'
 import type { SqlConnection, SqlDriver } from '../../src/stores/sql/connections/driver.js'
 
-/** How a connection is told how much later it is, and what its statements say then in place of the time. */
+/**
+ * For each dialect: the statement that sets a connection's time offset, and the expression that replaces the current
+ * time.
+ */
 const SHIFT_SQL = {
   postgres: {
     setOffset: `SELECT set_config('test.passed', $1::text, false)`,
@@ -18,7 +21,10 @@ const SHIFT_SQL = {
   },
 }
 
-/** Time that goes by at once, for the database as for the engines. Statements stay the same, since each is planned once. */
+/**
+ * Shifts the clocks of the database and the engines together. The offset is a session variable, so that statement
+ * texts stay constant and are planned only once.
+ */
 export class TimeShift {
   offsetMs = 0
   readonly clock: Clock = clockOf(() => this.offsetMs)
@@ -60,7 +66,7 @@ function clockOf(offsetMs: () => number): Clock {
   }
 }
 
-/** The same connection each time: for programs that come one after the other. `end` closes it. */
+/** Returns a driver that reuses one connection, for engines that run one after another. `end` closes the connection. */
 export function reuseConnection(driver: SqlDriver): {
   readonly driver: SqlDriver
   readonly end: () => Promise<void>
@@ -69,7 +75,7 @@ export function reuseConnection(driver: SqlDriver): {
   let opened: Promise<SqlConnection> | undefined
   const open = async (limitMs?: number): Promise<SqlConnection> => {
     const connection = await driver.connect(limitMs)
-    // MySQL ends it when it has been idle for long.
+    // MySQL closes a connection that has been idle for too long.
     connection.onClosed(() => (opened = undefined))
     return connection
   }

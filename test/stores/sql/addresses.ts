@@ -1,4 +1,4 @@
-/** Opens addresses of databases with one driver, as today's version or the release c80bc81 does. */
+/** Helpers that open a database URL with a given driver, using the current code or release c80bc81. */
 import { join } from 'node:path'
 import { expect } from 'vitest'
 import { openSql } from '../../../src/stores/sql/clients/connect.js'
@@ -12,7 +12,7 @@ export async function releasedOpenSql(): Promise<typeof openSql> {
   return ((await import(path)) as { openSql: typeof openSql }).openSql
 }
 
-/** The first row of a query over a connection to the address, joined by spaces. */
+/** Runs a query at `url` and returns the first row, with its columns joined by spaces. */
 export async function rowAt(url: string, { library, sql, open = openSql }: RowQuery): Promise<string> {
   const driver = await open(url, TIMEOUT_MS, onlyInstalled(library))
   const connection = await driver.connect()
@@ -29,7 +29,10 @@ interface RowQuery {
   readonly open?: typeof openSql
 }
 
-/** Expects a refusal. Refusals are retried until the time limit, so that starts short and grows on a busy machine. */
+/**
+ * Expects the connection to be refused. Refusals are retried until the timeout, so it starts short and grows on a
+ * busy machine.
+ */
 export async function expectRefusal(url: string, library: string, reason: RegExp): Promise<void> {
   let outcome = ''
   for (const timeoutMs of [200, 2_000, 10_000]) {

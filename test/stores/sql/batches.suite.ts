@@ -1,4 +1,4 @@
-/** Operations that share statements and writes: what they cost, and that none suffers from another. */
+/** Tests the cost of batched operations, and that one operation cannot fail or delay the others. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { abandon, newDelivery, type Engine } from '../../../src/engine/engine.js'
 import type { Operation } from '../../../src/engine/operations.js'
@@ -22,7 +22,6 @@ const read = (name: string, owner: string) =>
 const executeAll = (engine: Engine, operations: readonly Operation[]) =>
   Promise.all(operations.map((operation) => engine.execute(operation, newDelivery())))
 
-/** Declares the tests. */
 export function batchesOn(brand: Brand): void {
   let fixture: Scene
   beforeAll(async () => {
@@ -30,7 +29,7 @@ export function batchesOn(brand: Brand): void {
   })
   afterAll(() => fixture[Symbol.asyncDispose]())
 
-  /** An engine behind a cable, and how many statements some work sends through it. */
+  /** Opens an engine through a proxy, with a function that counts the statements that some work sends. */
   async function openMetered() {
     const { cable, url } = await fixture.cable()
     const { holdfast, engine } = fixture.engine(url, { ...LONG_TIMEOUTS, connections: 1 })
@@ -82,20 +81,23 @@ export function batchesOn(brand: Brand): void {
     test.each([
       ['readers', (holdfast: Holdfast, name: string) => holdfast.readWriteLock(name).read],
       ['permits', (holdfast: Holdfast, name: string) => holdfast.permitSemaphore(name, { permits: 1_000 })],
-    ])('1,000 %s on one name cost at most three times as many bytes each as 100', async (what, of) => {
-      const { cable, holdfast } = await openMetered()
-      const bytesEach = async (count: number) => {
-        const before = cable.bytes
-        const object = of(holdfast, `${count} ${what}`)
-        const leases = await Promise.all(times(count, () => object.acquire()))
-        expect(new Set(await Promise.all(leases.map((lease) => lease.release())))).toEqual(
-          new Set(['released']),
-        )
-        return (cable.bytes - before) / count
-      }
-      const few = await bytesEach(100)
-      expect(await bytesEach(1_000)).toBeLessThan(3 * few)
-    })
+    ])(
+      '1,000 %s on one name transfer less than three times as many bytes each as 100 do',
+      async (what, of) => {
+        const { cable, holdfast } = await openMetered()
+        const bytesEach = async (count: number) => {
+          const before = cable.bytes
+          const object = of(holdfast, `${count} ${what}`)
+          const leases = await Promise.all(times(count, () => object.acquire()))
+          expect(new Set(await Promise.all(leases.map((lease) => lease.release())))).toEqual(
+            new Set(['released']),
+          )
+          return (cable.bytes - before) / count
+        }
+        const few = await bytesEach(100)
+        expect(await bytesEach(1_000)).toBeLessThan(3 * few)
+      },
+    )
 
     test('a large row that has not changed is not transferred again', async () => {
       const { cable, engine } = await openMetered()
@@ -110,7 +112,7 @@ export function batchesOn(brand: Brand): void {
       expect(cable.bytes - before).toBeLessThan(size / 4)
     })
 
-    test('refuses the 10,001st permit of a name, and serves the operations beside it', async () => {
+    test('rejects the 10,001st permit of a semaphore without failing the rest of the batch', async () => {
       const { engine } = fixture.engine(undefined, LONG_TIMEOUTS)
       const name = 'full'
       const take = (owner: string) =>
@@ -176,7 +178,7 @@ export function batchesOn(brand: Brand): void {
       await commit()
     })
 
-    test('reports a locked table', async () => {
+    test('an acquire reports that another session has locked the whole table', async () => {
       const settings = brand.name === 'PostgreSQL' ? { options: '-c lock_timeout=1000' } : {}
       const lock = fixture
         .holdfast({ commandTimeout: 30_000, unavailableAfter: 0 }, undefined, settings)
@@ -189,7 +191,7 @@ export function batchesOn(brand: Brand): void {
       await expect(lock.acquire().finally(() => session.end())).rejects.toThrow('whole lock table locked')
     })
 
-    test('a renewal that meets a locked row holds up no operation that only reads', async () => {
+    test('a renewal that waits for a locked row does not block read-only operations', async () => {
       const { engine } = fixture.engine(undefined, LONG_TIMEOUTS)
       await executeAll(engine, [acquire('confirmed')])
       const commit = await lockRows('confirmed')
@@ -202,10 +204,10 @@ export function batchesOn(brand: Brand): void {
     })
 
     test.each([
-      ['alone', 0],
-      ['beside waiters for stalled locks', 6],
+      ['with no other waiters', 0],
+      ['while other callers wait for locked rows', 6],
     ])(
-      'a renewal gets its turn among transactions that keep the row locked without a gap, %s',
+      'a renewal succeeds although back-to-back transactions keep its row locked, %s',
       async (name, count) => {
         const holdfast = fixture.holdfast(LONG_TIMEOUTS)
         const lease = await holdfast.readWriteLock(name).read.acquire()
@@ -223,7 +225,10 @@ export function batchesOn(brand: Brand): void {
             await session.query('COMMIT')
           }
         })
-        await eventually(async () => (await fixture.number(brand.waiting)) > 1, 'they queue for the row')
+        await eventually(
+          async () => (await fixture.number(brand.waiting)) > 1,
+          'the transactions queue for the row',
+        )
         await lease.extend(2 * HOUR_MS).finally(() => (renewed = true))
         await commit()
         await Promise.all([...transactions, ...waiters])
@@ -251,16 +256,16 @@ export function batchesOn(brand: Brand): void {
       const lockedIsRenewed = await isRenewed(locked)
       await eventually(await isRenewed(free), 'the watchdog has renewed the others')
       await commit()
-      await eventually(lockedIsRenewed, 'it has renewed this one too')
+      await eventually(lockedIsRenewed, 'the watchdog has renewed the previously locked row')
       expect(failures.filter(({ lock }) => lock !== locked)).toEqual([])
       expect(await Promise.all(leases.map((lease) => lease.release()))).toEqual(names.map(() => 'released'))
     })
 
-    test('an operation that is abandoned while its write waits for a connection is left out', async () => {
+    test('an operation that is abandoned while its batch waits for a connection is not written', async () => {
       const { cable, engine } = await openMetered()
       const reply = cable.holdReply(/./s)
       const [kept, dropped] = [newDelivery(), newDelivery()]
-      // The two readers queue up behind this, and so share their write.
+      // The two readers queue up behind this read, and so share one write.
       const inspection = executeAll(engine, [{ op: 'read.inspect', name: 'crowd' }])
       const results = Promise.allSettled([
         engine.execute(read('crowd', 'kept'), kept),
@@ -292,7 +297,7 @@ export function batchesOn(brand: Brand): void {
       ['a renewal', (name) => ({ op: 'lock.renew', holds: [{ name, owner: 'me' }], ttlMs: 1_000 }), acquire],
       ['a count-down', (name) => ({ op: 'latch.countDown', name, request: 'r', requestMs: HOUR_MS })],
     ])(
-      '%s that changes nothing still writes, and so waits for a standby',
+      '%s that changes nothing still writes the row, so that it waits for a synchronous standby',
       async (name, repeat, first = repeat) => {
         await executeAll(fixture.engine().engine, [first(name)])
         await fixture.query(`UPDATE holdfast_locks SET until_ms = until_ms * 2 ${fixture.where(name)}`)
@@ -304,14 +309,14 @@ export function batchesOn(brand: Brand): void {
       },
     )
 
-    test('the longest lease is not shortened by a read inside it', async () => {
+    test('a write lease of the maximum length is not shortened by a nested read', async () => {
       const lock = fixture.holdfast().readWriteLock('longest')
       const lease = await lock.write.acquire({ leaseTime: Number.MAX_SAFE_INTEGER })
       await lease.run(() => lock.read.using(() => undefined))
       expect((await fixture.row('longest'))?.untilMs).toBe(Number.MAX_SAFE_INTEGER - 1)
     })
 
-    test('a reservation holds back the grant of a free lock, and leaves a confirmed row alone', async () => {
+    test("a reservation blocks the grant of a free lock, and can be set while the lock's row is locked", async () => {
       const { engine } = fixture.engine()
       const name = 'reserved'
       const reserve = (ttlMs: number) =>

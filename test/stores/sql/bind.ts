@@ -67,7 +67,7 @@ export const BINDERS: Binders<'sql'> = {
   confirm: (db) => confirmSuite(fastServer(db), { pool: DRIVERS[db], connect: connectUser }),
   'sql-guard': (db) => mysqlGuardSuite(fastServer(db)),
   server: (db) =>
-    describeServer(`a ${DATABASES[db].name} of the tests`, () => DATABASES[db].start({}), MYSQL_CLIENTS),
+    describeServer(`the ${DATABASES[db].name} test server`, () => DATABASES[db].start({}), MYSQL_CLIENTS),
   // SQL row format 1: see test/compat/releases/README.md.
   releases: (db) => sharedObjectsSuite('c80bc81', new ServerStore('mysql', fastServer(db))),
 }

@@ -1,4 +1,7 @@
-/** Takes ten from an account under a lock, and stops twice on the way for as long as its parent wants. */
+/**
+ * Withdraws 10 from an account while holding a lock. Pauses after the read and after `confirm` until the parent
+ * writes to stdin.
+ */
 import { once } from 'node:events'
 import pg from 'pg'
 import { Holdfast, LeaseLostError } from '../../../src/index.js'

@@ -1,4 +1,4 @@
-/** S31: data in the same database are safe from a holder that was overtaken. */
+/** Fault S31: `lease.confirm` protects data in the same database from a holder that has lost its lock. */
 import { setImmediate, setTimeout as sleep } from 'node:timers/promises'
 import type { Pool } from 'mysql2'
 import type pg from 'pg'
@@ -11,7 +11,7 @@ import type { DatabaseServer } from '../../support/databases/server.js'
 import { MYSQL_SHAPES, POSTGRES_SHAPES, type ConnectShaped } from './client-shapes.js'
 import { collectWarnings } from './warnings.js'
 
-/** A connection of the user's, on which transactions run. */
+/** An application connection that runs transactions. */
 export interface UserConnection {
   run(text: string): Promise<unknown>
   end(): Promise<unknown>
@@ -60,7 +60,7 @@ export function confirmSuite(
       await server.stop()
     })
 
-    test('keeps the lock closed until the transaction ends, also when the lease has run out', async () => {
+    test('blocks the next holder until the transaction ends, even after the lease expires', async () => {
       const lease = await holdfastOf().lock('a').acquire({ leaseTime: 600 })
       await user.run('BEGIN')
       await lease.confirm(inTransaction)
@@ -73,7 +73,7 @@ export function confirmSuite(
     })
 
     test.each(['lock', 'fencedLock', 'fairLock', 'mutex'] as const)(
-      'leaves a %s busy for whoever tries it while the transaction is open',
+      'makes `tryAcquire` on a %s return null while the transaction is open',
       async (type) => {
         const lease = await holdfastOf()[type](type).acquire()
         await user.run('BEGIN')
@@ -84,7 +84,7 @@ export function confirmSuite(
       },
     )
 
-    test('understands libraries that parse every text which looks like JSON', async () => {
+    test('works with a client library that parses JSON strings in results', async () => {
       const lease = await holdfastOf().lock('parsed').acquire()
       await user.run('BEGIN')
       const parsing = async (text: string): Promise<unknown[]> =>
@@ -94,9 +94,9 @@ export function confirmSuite(
       expect(await lease.release()).toBe('released')
     })
 
-    test('keeps callers of the same process out, too: the lock is not handed on inside of it', async () => {
+    test('prevents a hand-off to a waiter in the same process until COMMIT', async () => {
       const lock = holdfastOf().lock('b')
-      // Only in the first milliseconds after the grant it would be: a busy machine needs several tries.
+      // A hand-off happens only in the first milliseconds after a grant, so a busy machine needs several attempts.
       for (let tries = 1; tries <= 8; tries++) {
         await user.run('BEGIN')
         const first = lock.acquire()
@@ -122,7 +122,7 @@ export function confirmSuite(
       expect((await other.acquire()).held).toBe(true)
     })
 
-    test('refuses a holder that was overtaken and does not know it yet', async () => {
+    test('rejects a holder that has not yet noticed that another owner took its lock', async () => {
       const lease = await holdfastOf().lock('c').acquire()
       const other = holdfastOf().lock('c')
       await other.forceRelease()
@@ -135,14 +135,14 @@ export function confirmSuite(
       expect(lease.held).toBe(false)
     })
 
-    test('refuses to prove anything outside of a transaction', async () => {
+    test('rejects outside a transaction', async () => {
       const lease = await holdfastOf().lock('d').acquire()
       const confirming = lease.confirm(inTransaction)
       await expect(confirming).rejects.toThrow(/here no transaction is open/)
       await lease.release()
     })
 
-    test('refuses every call through a busy pool, without waiting for a confirmed row', async () => {
+    test('rejects every call made through a pool, without waiting for the locked row', async () => {
       const lease = await holdfastOf().readWriteLock('pooled').read.acquire()
       const userPool = open(server.url)
       onTestFinished(async () => {
@@ -201,7 +201,7 @@ export function confirmSuite(
       await expect(lease.confirm(query)).rejects.toMatchObject({ code: 'HOLDFAST_LEASE_LOST' })
     })
 
-    test('keeps the lease if the query function drops the rows', async () => {
+    test('rejects but keeps the lease if the query function returns no rows', async () => {
       const lease = await holdfastOf().lock('e').acquire()
       const emptyQuery = () => Promise.resolve([])
       await expect(lease.confirm(emptyQuery)).rejects.toThrow(/on the database that has the locks/)

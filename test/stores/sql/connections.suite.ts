@@ -1,4 +1,4 @@
-/** Our own connections on a real server, over every library: what becomes of them when something goes wrong. */
+/** Tests how Holdfast's own connections handle faults, on a real server and with every client library. */
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
 import { type Clock, ManualClock, systemClock } from '../../../src/util/clock.js'
 import type { SqlDriver, SqlValue } from '../../../src/stores/sql/connections/driver.js'
@@ -6,31 +6,31 @@ import { Connections } from '../../../src/stores/sql/connections/connections.js'
 import type { DatabaseServer } from '../../support/databases/server.js'
 import { eventually } from '../../support/eventually.js'
 
-/** What users pass, and how they end it. */
+/** The driver for a user-supplied client, and a function that closes the client. */
 export interface UserClient {
   readonly driver: SqlDriver
   readonly end: () => Promise<unknown>
 }
 
-/** What differs between the databases. */
+/** The database-specific parts of the suite. */
 export interface DatabaseProfile {
   readonly start: (settings: Readonly<Record<string, string | number>>) => Promise<DatabaseServer>
-  /** By name, the usual one first. */
+  /** Client factories by name. The first is the default. */
   readonly clients: Readonly<Record<string, (url: string) => UserClient | Promise<UserClient>>>
-  /** Another user of the database. */
+  /** Opens an independent connection to the database. */
   readonly openOtherClient: (url: string) => Promise<OtherClient>
-  /** What has to be said of a table, so that it takes any text. */
+  /** The `CREATE TABLE` options that let a table store any Unicode text. */
   readonly tableOptions: string
-  /** For the value of this number. */
+  /** Returns the placeholder for the parameter at this 1-based index. */
   readonly placeholder: (index: number) => string
   readonly sleep: (seconds: number) => string
-  /** How many are connected with this user, the one who asks included. */
+  /** A query that counts this user's connections, including its own. */
   readonly count: string
-  /** The ids of those connections. */
+  /** A query that lists the IDs of this user's connections. */
   readonly ids: string
   /** Blocks writes to the table `thing` until the connection ends. */
   readonly lockTable: readonly string[]
-  /** For a row that somebody else has locked. */
+  /** The error expected when another session has locked the row or table. */
   readonly lockTimeoutError: { readonly kind: string; readonly outcome: string }
 }
 
@@ -51,7 +51,7 @@ const LONG_TIMEOUT_MS = 30_000
 /** Counts the sockets that keep the process alive. */
 const activeSockets = () => process.getActiveResourcesInfo().filter((type) => type === 'TCPSocketWrap').length
 
-/** Declares the tests. Returns a getter of their server, which later tests of the file may use. */
+/** Declares the connection tests. Returns a getter for their server, which later tests in the file may use. */
 export function connectionsOn(database: DatabaseProfile): () => DatabaseServer {
   const { clients, placeholder, sleep, count } = database
   const cleanups: (() => Promise<unknown>)[] = []
@@ -92,8 +92,8 @@ export function connectionsOn(database: DatabaseProfile): () => DatabaseServer {
   })
   afterAll(() => server.stop())
 
-  describe.each(Object.keys(clients))('over %s', (name) => {
-    it('answers with rows and counts, whatever else the user has set', async () => {
+  describe.each(Object.keys(clients))('SQL connections using %s', (name) => {
+    it("return rows and counts regardless of the user's client settings", async () => {
       const connections = await open(name, server.url)
       const text = "it's 100 % \\ \u{1f600} é"
       const number = 2 ** 48 - 1
@@ -109,7 +109,7 @@ export function connectionsOn(database: DatabaseProfile): () => DatabaseServer {
       expect((await query(connections, 'DELETE FROM thing WHERE id > 5')).count).toBe(0)
     })
 
-    it('tells a quicker one, a missing table and a wrong statement apart', async () => {
+    it('distinguish a write conflict, a missing table and an invalid statement', async () => {
       const connections = await open(name, server.url)
       const insert = 'INSERT INTO thing VALUES (1, NULL, 1)'
       await query(connections, insert)
@@ -119,27 +119,27 @@ export function connectionsOn(database: DatabaseProfile): () => DatabaseServer {
       await expect(query(connections, 'SELECT 1; SELECT 2')).rejects.toMatchObject(refused)
     })
 
-    it('goes on when a statement is not answered (S4)', async () => {
+    it('recover after a statement times out (fault S4)', async () => {
       const connections = await open(name, server.url)
       const lost = query(connections, sleep(10))
       await expect(lost).rejects.toMatchObject({ kind: 'unavailable', outcome: 'unknown' })
       await expect(query(connections, 'SELECT 1')).resolves.toMatchObject({ count: 1 })
     })
 
-    it('lives through a restart of the server, between calls and in the middle of one (S5)', async () => {
+    it('recover from a server restart, during a statement or between statements (fault S5)', async () => {
       const connections = await open(name, server.url)
       await query(connections, 'SELECT 1')
       const running = query(connections, sleep(10)).catch((error: unknown) => error)
       await server.restart()
       const lost = await running
-      // MySQL answers that the sleep was cut short.
+      // MySQL reports an interrupted sleep as a normal result.
       if (lost instanceof Error) expect(lost).toMatchObject({ kind: 'unavailable' })
       await expect(query(connections, 'SELECT 1')).resolves.toMatchObject({ count: 1 })
       await server.restart()
       await expect(query(connections, 'SELECT 1')).resolves.toMatchObject({ count: 1 })
     })
 
-    it('lets the process end while nothing is asked, also over a connection that was never used', async () => {
+    it('do not keep the process alive while idle, even if never used', async () => {
       const client = await clients[name]?.(server.url)
       const before = activeSockets()
       const connection = await client?.driver.connect()
@@ -150,7 +150,7 @@ export function connectionsOn(database: DatabaseProfile): () => DatabaseServer {
       await client?.end()
     })
 
-    it('commits on one connection, or not at all', async () => {
+    it('commit a transaction entirely or not at all', async () => {
       const connections = await open(name, server.url)
       await connections.transaction(async (run) => {
         await run('INSERT INTO thing VALUES (1, NULL, 1)', [])
@@ -165,7 +165,7 @@ export function connectionsOn(database: DatabaseProfile): () => DatabaseServer {
       expect(rows.map(([number]) => Number(number))).toEqual([1, 1])
     })
 
-    it('leaves no connection to an idle process (S32)', async () => {
+    it('are closed when idle (fault S32)', async () => {
       const clock = new ManualClock()
       const connections = await open(name, server.url, { clock })
       const watcher = await openOtherClient(server.url)
@@ -180,21 +180,24 @@ export function connectionsOn(database: DatabaseProfile): () => DatabaseServer {
     })
   })
 
-  it.each(Object.keys(clients))('over %s leaves nobody behind who waits for a locked row', async (name) => {
-    const connections = await open(name, server.url)
-    await query(connections, 'INSERT INTO thing VALUES (1, NULL, 0)')
-    const [blocker, watcher] = [await openOtherClient(server.url), await openOtherClient(server.url)]
-    const connected = async () => Number((await watcher.query(count))[0]?.[0])
-    const before = await connected()
-    await blocker.query('BEGIN')
-    await blocker.query('UPDATE thing SET number = 5')
-    const waits = [1, 2, 3].map(() => query(connections, 'UPDATE thing SET number = 6'))
-    for (const { status } of await Promise.allSettled(waits)) expect(status).toBe('rejected')
-    await connections.close()
-    await eventually(async () => (await connected()) < before, 'nobody else is there', 5_000)
-  })
+  it.each(Object.keys(clients))(
+    'using %s, no server session keeps waiting for a locked row after a timeout and close()',
+    async (name) => {
+      const connections = await open(name, server.url)
+      await query(connections, 'INSERT INTO thing VALUES (1, NULL, 0)')
+      const [blocker, watcher] = [await openOtherClient(server.url), await openOtherClient(server.url)]
+      const connected = async () => Number((await watcher.query(count))[0]?.[0])
+      const before = await connected()
+      await blocker.query('BEGIN')
+      await blocker.query('UPDATE thing SET number = 5')
+      const waits = [1, 2, 3].map(() => query(connections, 'UPDATE thing SET number = 6'))
+      for (const { status } of await Promise.allSettled(waits)) expect(status).toBe('rejected')
+      await connections.close()
+      await eventually(async () => (await connected()) < before, 'the waiting sessions have ended', 5_000)
+    },
+  )
 
-  it('sees a deadlock as somebody who was quicker (S15)', async () => {
+  it('reports a database deadlock as a write conflict (fault S15)', async () => {
     const connections = await open(defaultClient, server.url)
     for (const id of [1, 2]) await query(connections, `INSERT INTO thing VALUES (${String(id)}, NULL, 0)`)
     let arrived = 0
@@ -203,7 +206,7 @@ export function connectionsOn(database: DatabaseProfile): () => DatabaseServer {
         for (const id of ids) {
           await run(`UPDATE thing SET number = number + 1 WHERE id = ${String(id)}`, [])
           arrived += 1
-          await eventually(() => arrived >= 2, 'both are in the middle')
+          await eventually(() => arrived >= 2, 'both transactions have updated their first row')
         }
       }, {})
     const results = await Promise.allSettled([updateInOrder([1, 2]), updateInOrder([2, 1])])
@@ -215,7 +218,7 @@ export function connectionsOn(database: DatabaseProfile): () => DatabaseServer {
     expect(rows.map(([number]) => Number(number))).toEqual([1, 1])
   })
 
-  it('does not wait for ever for a row that somebody has locked (S19)', async () => {
+  it('times out on a row that another session has locked (fault S19)', async () => {
     const connections = await open(defaultClient, server.url)
     await query(connections, 'INSERT INTO thing VALUES (1, NULL, 0)')
     const blocker = await openOtherClient(server.url)
@@ -228,9 +231,9 @@ export function connectionsOn(database: DatabaseProfile): () => DatabaseServer {
     await expect(query(connections, 'UPDATE thing SET number = 7')).resolves.toMatchObject({ count: 1 })
   })
 
-  it('has the table made by twelve at once (S25)', async () => {
+  it('twelve concurrent CREATE TABLE statements succeed or report a write conflict (fault S25)', async () => {
     const pools = await Promise.all(Array.from({ length: 12 }, () => open(defaultClient, server.url)))
-    // All are connected, so that they come at the same time.
+    // Connect first, so that the statements arrive at the same time.
     await Promise.all(pools.map((connections) => query(connections, 'SELECT 1')))
     const createTable = 'CREATE TABLE IF NOT EXISTS made (id int PRIMARY KEY)'
     const attempts = pools.map((connections) =>
@@ -243,29 +246,32 @@ export function connectionsOn(database: DatabaseProfile): () => DatabaseServer {
     await (await openOtherClient(server.url)).query('DROP TABLE made')
   })
 
-  it('finds the server again that was killed, while somebody waits', async () => {
+  it('a pending statement succeeds once a killed server is back', async () => {
     const connections = await open(defaultClient, server.url, { timeoutMs: LONG_TIMEOUT_MS })
     await query(connections, 'SELECT 1')
     await server.kill()
-    await eventually(() => !connections.connected, 'the connection is over')
+    await eventually(() => !connections.connected, 'the connection has closed')
     const waiting = query(connections, 'SELECT 1')
-    await eventually(() => connections.lastError !== undefined, 'tried in vain')
+    await eventually(() => connections.lastError !== undefined, 'a reconnection attempt has failed')
     await server.start()
     await expect(waiting).resolves.toMatchObject({ count: 1 })
   })
 
-  it.each(Object.keys(clients))('over %s gives up a connection that is not there in time', async (name) => {
-    const client = await clients[name]?.(server.url)
-    if (client !== undefined) cleanups.push(client.end)
-    server.pause()
-    try {
-      await expect(client?.driver.connect(200)).rejects.toThrow()
-    } finally {
-      server.resume()
-    }
-  })
+  it.each(Object.keys(clients))(
+    'using %s, a connection attempt to a paused server times out',
+    async (name) => {
+      const client = await clients[name]?.(server.url)
+      if (client !== undefined) cleanups.push(client.end)
+      server.pause()
+      try {
+        await expect(client?.driver.connect(200)).rejects.toThrow()
+      } finally {
+        server.resume()
+      }
+    },
+  )
 
-  it('does not hang with a server that hangs', async () => {
+  it('statements time out while the server is paused, and succeed after it resumes', async () => {
     const connections = await open(defaultClient, server.url)
     await query(connections, 'SELECT 1')
     server.pause()
@@ -287,14 +293,14 @@ export function connectionsOn(database: DatabaseProfile): () => DatabaseServer {
           () => true,
           () => false,
         ),
-      'answered',
+      'a statement succeeds',
     )
   })
 
   const [last = ''] = Object.keys(clients).slice(-1)
 
   it.each([defaultClient, last])(
-    'over %s keeps no socket after close() although the server is silent',
+    'using %s, close() releases all sockets although the server does not respond',
     async (name) => {
       const running = await open(name, server.url, { timeoutMs: LONG_TIMEOUT_MS })
       // The handshake timeout must outlast the test, so that only close() can end the attempt.
@@ -304,7 +310,10 @@ export function connectionsOn(database: DatabaseProfile): () => DatabaseServer {
       server.pause()
       try {
         const calls = Promise.allSettled([query(running, 'SELECT 1'), query(connecting, 'SELECT 1')])
-        await eventually(() => activeSockets() >= before + 2, 'both are under way')
+        await eventually(
+          () => activeSockets() >= before + 2,
+          'the statement and the connection attempt are in flight',
+        )
         running.reopen()
         await Promise.all([running.close(), connecting.close(), calls])
         await eventually(() => activeSockets() <= before, 'no socket keeps the process alive')
@@ -314,7 +323,7 @@ export function connectionsOn(database: DatabaseProfile): () => DatabaseServer {
     },
   )
 
-  it('leaves no thread behind that waits for a locked table, as during a backup', async () => {
+  it('leaves no server thread waiting for a table that is locked, as during a backup', async () => {
     const connections = await open(defaultClient, server.url)
     const [backup, watcher] = [await openOtherClient(server.url), await openOtherClient(server.url)]
     const connected = async () => Number((await watcher.query(count))[0]?.[0])
@@ -327,7 +336,7 @@ export function connectionsOn(database: DatabaseProfile): () => DatabaseServer {
     await eventually(async () => (await connected()) <= before, 'the thread has ended')
   })
 
-  it('says so if the server refuses who comes', async () => {
+  it('reports a wrong password or an unknown database as refused', async () => {
     const refused = { kind: 'refused', outcome: 'not-applied' }
     const wrong = [server.url.replace(':secret@', ':wrong@'), server.url.replace(/\/\w+$/, '/nowhere')]
     for (const url of wrong) {

@@ -1,4 +1,4 @@
-/** How many statements objects need, as docs/databases.md says it. */
+/** Checks the statement counts that docs/databases.md gives for each type of lock. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import type { Holdfast } from '../../../src/index.js'
@@ -12,7 +12,7 @@ const noop = () => undefined
 
 type LockCycle = (holdfast: Holdfast) => Promise<unknown>
 
-/** What is taken and given back, and by how many statements. */
+/** The expected number of statements for one acquire and release of each type of lock. */
 const CYCLES: Readonly<Record<string, readonly [number, LockCycle]>> = {
   lock: [2, (holdfast) => holdfast.lock('a').using(noop)],
   mutex: [2, (holdfast) => holdfast.mutex('b').using(noop)],
@@ -23,7 +23,7 @@ const CYCLES: Readonly<Record<string, readonly [number, LockCycle]>> = {
   permit: [4, (holdfast) => holdfast.permitSemaphore('g', { permits: 2 }).using(noop)],
 }
 
-/** `together`: how many two locks as one need. */
+/** `multiLockStatements` is the expected count for a multi-lock of two locks. */
 export function costsOn(
   brand: Brand,
   { multiLockStatements }: { readonly multiLockStatements: number },
@@ -38,29 +38,32 @@ export function costsOn(
     holdfast.multiLock([holdfast.lock('h'), holdfast.lock('i')]).using(noop)
   const uses = Object.entries({
     ...CYCLES,
-    'two locks as one': [multiLockStatements, multiLockCycle] as const,
+    'multi-lock of two': [multiLockStatements, multiLockCycle] as const,
   })
 
-  test.each(uses)('%s: as many statements as the page says', async (_name, [count, use]) => {
-    let sent = 0
-    const driver = countingDriver(fixture.openPool().pool, () => {
-      sent += 1
-    })
-    const holdfast = fixture.holdfastOn(
-      new PreparedBackend((settings) => createSqlBackend(driver, settings, true)),
-    )
-    // The first time makes the row. Of the others one may meet the removal of old rows.
-    await use(holdfast)
-    const counts: number[] = []
-    while (counts.length < 3) {
-      sent = 0
+  test.each(uses)(
+    '%s: an acquire and release send the documented number of statements',
+    async (_name, [count, use]) => {
+      let sent = 0
+      const driver = countingDriver(fixture.openPool().pool, () => {
+        sent += 1
+      })
+      const holdfast = fixture.holdfastOn(
+        new PreparedBackend((settings) => createSqlBackend(driver, settings, true)),
+      )
+      // The first cycle creates the row. One of the later cycles may coincide with a sweep of old rows.
       await use(holdfast)
-      counts.push(sent)
-    }
-    expect(Math.min(...counts)).toBe(count)
-  })
+      const counts: number[] = []
+      while (counts.length < 3) {
+        sent = 0
+        await use(holdfast)
+        counts.push(sent)
+      }
+      expect(Math.min(...counts)).toBe(count)
+    },
+  )
 
-  test('many readers of one lock are renewed by one write', async () => {
+  test('renews 30 readers of one lock with fewer statements than one per reader and renewal', async () => {
     let sent = 0
     const driver = countingDriver(fixture.openPool().pool, () => {
       sent += 1
@@ -72,7 +75,7 @@ export function costsOn(
     sent = 0
     await sleep(5_000)
     expect(sent).toBeGreaterThan(1)
-    // Two renewals, which need not all go out together, and what keeps the connections and the table.
+    // Allows for two renewal rounds, which may be split, plus connection and table maintenance.
     expect(sent).toBeLessThan(60)
     expect(leases.every(({ held }) => held)).toBe(true)
     await Promise.all(leases.map((lease) => lease.release()))
@@ -81,7 +84,7 @@ export function costsOn(
 
 function countingDriver(pool: object, onSend: () => void): SqlDriver {
   const driver = sqlDriverOf(pool)
-  if (driver === undefined) throw new Error('no pool')
+  if (driver === undefined) throw new Error('The pool is not from a supported SQL library')
   return {
     ...driver,
     connect: async (limitMs) => {

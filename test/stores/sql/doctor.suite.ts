@@ -1,4 +1,4 @@
-/** What the doctor finds on a real MySQL or MariaDB. */
+/** Tests the doctor on a real MySQL or MariaDB server. */
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { createConnection, type Connection } from 'mysql2/promise'
@@ -17,17 +17,16 @@ import {
 } from './doctor.js'
 import { withPublicKeyRetrieval } from './mysql-connections.js'
 
-/** What differs between the two. */
+/** The parts of the suite that differ between MySQL and MariaDB. */
 export interface DoctorSuiteOptions {
   readonly start: (options?: DatabaseOptions) => Promise<DatabaseServer>
   readonly product: RegExp
-  /** Makes a replica of the server at this port, and begins. */
+  /** Returns the statements that start replication from the server at this port. */
   readonly replicateFrom: (port: number) => readonly string[]
-  /** Turns on semi-synchronous replication at a primary. */
+  /** The statements that enable semi-synchronous replication on a primary. */
   readonly semiSync: readonly string[]
 }
 
-/** Declares the tests. */
 export function doctorOn({ start, product, replicateFrom, semiSync }: DoctorSuiteOptions): void {
   let server: DatabaseServer
   let admin: Connection
@@ -42,7 +41,7 @@ export function doctorOn({ start, product, replicateFrom, semiSync }: DoctorSuit
 
   const diagnose = (options?: DoctorRunOptions, url = urlOf(server)) => runDoctor(POOLS.mysql2, url, options)
 
-  /** Runs `work` while the whole server has another setting. */
+  /** Runs `work` with a server-wide setting changed, then restores the setting. */
   const withGlobalSetting = async <T>(setting: string, value: number, work: () => Promise<T>): Promise<T> => {
     const [[before]] = (await admin.query({
       sql: `SELECT @@GLOBAL.${setting}`,
@@ -56,7 +55,7 @@ export function doctorOn({ start, product, replicateFrom, semiSync }: DoctorSuit
     }
   }
 
-  test('a server in good order has nothing but notes, and nothing is left there', async () => {
+  test('the doctor reports only notes for a healthy server, and creates no table', async () => {
     const report = await diagnose({ table: 'never_made' })
     expect(findingCodes(report)).toEqual(HEALTHY_FINDINGS)
     expect(report.ok).toBe(true)
@@ -68,7 +67,7 @@ export function doctorOn({ start, product, replicateFrom, semiSync }: DoctorSuit
     expect((await admin.query("SHOW TABLES LIKE 'never_made'"))[0]).toEqual([])
   })
 
-  test('a table that is there is told with its size, and with its engine where that is another one', async () => {
+  test("the doctor reports an existing table's size, and an error if it uses MyISAM", async () => {
     const report = await diagnose({ takeLockFirst: true, table: 'kept' })
     expect(findingCodes(report)).toEqual(HEALTHY_FINDINGS)
     expect(findingText(report, 'database-table')).toMatch(/the table test\.kept of \d+ kB\./)
@@ -79,7 +78,7 @@ export function doctorOn({ start, product, replicateFrom, semiSync }: DoctorSuit
     ])
   })
 
-  test('a table without its key is found', async () => {
+  test('the doctor reports a table without a primary key', async () => {
     await diagnose({ takeLockFirst: true, table: 'keyless' })
     await admin.query('ALTER TABLE keyless DROP PRIMARY KEY')
     const report = await diagnose({ table: 'keyless' })
@@ -89,7 +88,7 @@ export function doctorOn({ start, product, replicateFrom, semiSync }: DoctorSuit
     )
   })
 
-  test('reports extra columns that make every INSERT fail, and no others', async () => {
+  test('the doctor reports extra columns only if they make every INSERT fail', async () => {
     await diagnose({ takeLockFirst: true, table: 'wider' })
     await admin.query(`ALTER TABLE wider ADD note TEXT, ADD tries INT NOT NULL DEFAULT 0, ADD kind ENUM('a') NOT NULL,
       ADD serial INT NOT NULL AUTO_INCREMENT UNIQUE`)
@@ -101,31 +100,31 @@ export function doctorOn({ start, product, replicateFrom, semiSync }: DoctorSuit
     expect(findingText(report, 'table-unfit')).toContain('does not set: tenant.')
   })
 
-  test('commits that do not wait for the disk are found', async () => {
+  test('the doctor warns if commits are not flushed to disk', async () => {
     const report = await withGlobalSetting('innodb_flush_log_at_trx_commit', 2, () => diagnose())
     expect(findingCodes(report)).toEqual(['commit-not-durable (warning)', ...HEALTHY_FINDINGS])
     expect(findingText(report, 'commit-not-durable')).toContain('innodb_flush_log_at_trx_commit is 2.')
   })
 
-  test('a server that only reads is found', async () => {
+  test('the doctor reports a read-only server', async () => {
     const report = await withGlobalSetting('read_only', 1, () => diagnose())
     expect(problemCodes(report)).toEqual(['read-only (error)'])
   })
 
-  test('an address without a database is found', async () => {
+  test('the doctor reports a URL without a database', async () => {
     const report = await diagnose({}, urlOf(server).replace('/test', '/'))
     expect(problemCodes(report)).toEqual(['table-missing (error)'])
     expect(findingText(report, 'table-missing')).toContain('No database selected')
   })
 
-  describe('a user', () => {
+  describe("the doctor, checking the user's privileges,", () => {
     const newUser = async (name: string, privilege: string): Promise<string> => {
       await admin.query(`CREATE USER ${name} IDENTIFIED BY '${PASSWORD}'`)
       await admin.query(`GRANT ${privilege} TO ${name}`)
       return urlOf(server).replace(`${USER}:`, `${name}:`)
     }
 
-    it('who may not make the table that is missing is told the statement', async () => {
+    it('gives the CREATE TABLE statement if the table is missing and the user cannot create it', async () => {
       const url = await newUser('maker', 'SELECT ON test.*')
       const report = await diagnose({ table: 'missing' }, url)
       expect(problemCodes(report)).toEqual(['table-missing (error)'])
@@ -135,7 +134,7 @@ export function doctorOn({ start, product, replicateFrom, semiSync }: DoctorSuit
       )
     })
 
-    it('is told of the rights that are missing, and of no others', async () => {
+    it('lists exactly the missing privileges', async () => {
       await diagnose({ takeLockFirst: true, table: 'guarded' })
       const url = await newUser('reader', 'SELECT, INSERT ON test.guarded')
       const report = await diagnose({ table: 'guarded' }, url)
@@ -144,10 +143,10 @@ export function doctorOn({ start, product, replicateFrom, semiSync }: DoctorSuit
     })
   })
 
-  test('a primary with a replica that takes writes, and the replica, are found', async () => {
+  test('the doctor reports asynchronous replication, a writable replica and the semi-synchronous fallback', async () => {
     await using primary = await start({ fast: true, settings: { log_bin: 'log', server_id: 1 } })
     await using replica = await start({ fast: true, settings: { server_id: 2 } })
-    // Both have copies of the same new data, and with them the same id, which MySQL does not take.
+    // Both servers start from a copy of the same data directory, and MySQL refuses to replicate between equal UUIDs.
     await replica.kill()
     rmSync(join(replica.dir, 'data', 'auto.cnf'), { force: true })
     await replica.start()

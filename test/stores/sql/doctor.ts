@@ -1,14 +1,14 @@
-/** What tests of the doctor on databases share. */
+/** Helpers shared by the doctor tests. */
 import { Holdfast, type DoctorReport, type HoldfastOptions } from '../../../src/index.js'
 import type { OpenPool } from '../../contract/sql-contracts.js'
 
-/** What a pool is opened with, and what the doctor is asked. */
+/** The options of the Holdfast instance that runs the doctor. */
 export interface DoctorRunOptions extends HoldfastOptions {
-  /** Whether a lock is taken first, which makes the table. */
+  /** Acquires a lock first, which creates the table. */
   readonly takeLockFirst?: boolean
 }
 
-/** Asks the doctor over a pool of its own. */
+/** Runs the doctor on a new pool. */
 export async function runDoctor(
   openPool: OpenPool,
   url: string,
@@ -25,17 +25,17 @@ export async function runDoctor(
   }
 }
 
-/** Code and severity of each finding, by the alphabet. */
+/** Returns `code (severity)` for each finding, sorted. */
 export function findingCodes({ findings }: DoctorReport): readonly string[] {
   return findings.map(({ code, severity }) => `${code} (${severity})`).sort()
 }
 
-/** The same without notes. */
+/** Returns `code (severity)` for each warning and error, sorted. */
 export function problemCodes(report: DoctorReport): readonly string[] {
   return findingCodes(report).filter((finding) => !finding.endsWith('(note)'))
 }
 
-/** What is said under a code. */
+/** Returns the description and remedy of the findings with this code. */
 export function findingText({ findings }: DoctorReport, code: string): string {
   return findings
     .filter((finding) => finding.code === code)
@@ -43,5 +43,5 @@ export function findingText({ findings }: DoctorReport, code: string): string {
     .join('\n')
 }
 
-/** Nothing but this is found where all is well: the table, and that nobody takes over from the server. */
+/** The findings for a healthy server: the table's description, and that there is no replica. */
 export const HEALTHY_FINDINGS = ['database-table (note)', 'no-replica (note)']

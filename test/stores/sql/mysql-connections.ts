@@ -7,14 +7,14 @@ import type { DatabaseProfile, UserClient } from './connections.suite.js'
 
 const TIMEOUT_MS = 5_000
 
-/** The driver for what a user passes. */
+/** Returns the driver for a user-supplied pool or connection. */
 export function driverOf(client: unknown): SqlDriver {
   const driver = sqlDriverOf(client)
-  if (driver === undefined) throw new Error('not recognised')
+  if (driver === undefined) throw new Error('The client is not from a supported SQL library')
   return driver
 }
 
-/** What must not matter to us. */
+/** Client options that must not affect Holdfast's connections. */
 const UNUSUAL_OPTIONS: PoolOptions = {
   flags: ['-FOUND_ROWS'],
   supportBigNumbers: true,
@@ -33,23 +33,23 @@ async function byAddress(url: string, library: string): Promise<UserClient> {
   }
 }
 
-/** MySQL wants to see a password that it does not remember, and the libraries show it without TLS only to those who allow it. */
+/** Allows public key retrieval. Without TLS, MySQL needs it to authenticate a user whose password it has not cached. */
 export function withPublicKeyRetrieval(url: string): string {
   return `${url}?allowPublicKeyRetrieval=true`
 }
 
-/** All but how to start it, for MySQL and MariaDB. */
+/** The profile shared by MySQL and MariaDB, without `start`. */
 export const MYSQL: Omit<DatabaseProfile, 'start'> = {
   clients: {
-    'a pool of mysql2': (uri) => {
+    'a mysql2 pool': (uri) => {
       const pool = mysql.createPool({ ...UNUSUAL_OPTIONS, uri: withPublicKeyRetrieval(uri) })
       return { driver: driverOf(pool), end: () => pool.promise().end() }
     },
-    'a pool of mysql2 with promises': (uri) => {
+    'a mysql2/promise pool': (uri) => {
       const pool = mysqlPromised.createPool(withPublicKeyRetrieval(uri))
       return { driver: driverOf(pool), end: () => pool.end() }
     },
-    'a connection of mysql2': async (uri) => {
+    'a mysql2 connection': async (uri) => {
       const connection = await mysqlPromised.createConnection(withPublicKeyRetrieval(uri))
       connection.on('error', () => undefined)
       return {
@@ -59,8 +59,8 @@ export const MYSQL: Omit<DatabaseProfile, 'start'> = {
         },
       }
     },
-    'an address and mysql2': (url) => byAddress(url, 'mysql2'),
-    'an address and mariadb': (url) => byAddress(url, 'mariadb'),
+    'a URL and mysql2': (url) => byAddress(url, 'mysql2'),
+    'a URL and mariadb': (url) => byAddress(url, 'mariadb'),
   },
   openOtherClient: async (url) => {
     const connection = await mysqlPromised.createConnection(withPublicKeyRetrieval(url))

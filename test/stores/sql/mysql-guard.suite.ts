@@ -22,17 +22,17 @@ async function numberFrom(connection: Connection, text: string): Promise<number>
 const balance = (connection: Connection) =>
   numberFrom(connection, 'SELECT balance FROM accounts WHERE id = 42')
 
-/** Declares what `SqlGuard` does on MySQL and MariaDB. */
+/** Declares the `SqlGuard` tests for MySQL and MariaDB. */
 export function mysqlGuardSuite(start: () => Promise<DatabaseServer>): void {
   let server: DatabaseServer
-  /** Two programs: the one whose time is over, and the next. */
+  /** Two clients: `a` is the previous holder and `b` is the next. */
   let a: Connection
   let b: Connection
 
   beforeAll(async () => {
     server = await start()
     const connection = await createConnection(server.url)
-    // It may be run at every start.
+    // The schema statement is idempotent, so applications can run it at every start.
     for (const text of [guard.schema, guard.schema]) await connection.query(text)
     await connection.query('CREATE TABLE accounts (id int PRIMARY KEY, balance int NOT NULL)')
     await connection.end()
@@ -73,19 +73,19 @@ export function mysqlGuardSuite(start: () => Promise<DatabaseServer>): void {
     }
   }
 
-  /** Until somebody waits for somebody's row. */
+  /** Resolves once a transaction is waiting for a row lock. */
   async function waitForRowLockWaiter(): Promise<void> {
     const observer = await createConnection(server.url)
     const waiting = "SELECT count(*) FROM information_schema.innodb_trx WHERE trx_state = 'LOCK WAIT'"
     await eventually(async () => {
-      // Whoever looks within 0.1 s of the last look sees what that one saw.
+      // InnoDB refreshes this table only if it has not been read for 0.1 s.
       await sleep(150)
       return (await numberFrom(observer, waiting)) > 0
-    }, 'somebody waits for a row')
+    }, 'a transaction waits for a row lock')
     await observer.end()
   }
 
-  test('a holder reads and writes, until the next one has read', async () => {
+  test('SqlGuard accepts a token until a higher one has sealed the resource', async () => {
     expect(await sealAndRead(a, 1)).toBe(100)
     await checkAndWrite(a, 1, 90)
     expect(await sealAndRead(b, 2)).toBe(90)
@@ -95,26 +95,26 @@ export function mysqlGuardSuite(start: () => Promise<DatabaseServer>): void {
     expect(await balance(a)).toBe(150)
   })
 
-  test('a check that is in no transaction is refused, as one that goes to the pool', async () => {
+  test('SqlGuard rejects a check outside a transaction', async () => {
     await sealAndRead(a, 1)
     await expect(guard.check(queryOn(b), resource, 1)).rejects.toThrow('after its BEGIN')
     expect(await sealAndRead(b, 2)).toBe(100)
   })
 
-  test('names are compared byte by byte', async () => {
+  test('SqlGuard compares resource names byte by byte', async () => {
     await guard.seal(queryOn(a), 'Straße', 5)
     await guard.seal(queryOn(a), 'strasse', 1)
     await guard.seal(queryOn(a), 'STRASSE ', 1)
     await expect(guard.seal(queryOn(a), 'Straße', 4)).rejects.toMatchObject({ floor: 5 })
   })
 
-  describe.each(LEVELS)('at %s', (level) => {
+  describe.each(LEVELS)('SqlGuard at %s', (level) => {
     beforeEach(async () => {
       for (const connection of [a, b])
         await connection.query(`SET SESSION TRANSACTION ISOLATION LEVEL ${level}`)
     })
 
-    test('a new holder waits for a writer that has checked, and sees what it wrote', async () => {
+    test('a seal waits for a writer that has passed its check, and then sees the write', async () => {
       await sealAndRead(a, 1)
       await a.beginTransaction()
       await guard.check(queryOn(a), resource, 1)
@@ -128,7 +128,7 @@ export function mysqlGuardSuite(start: () => Promise<DatabaseServer>): void {
       await expect(checkAndWrite(a, 1, 2)).rejects.toMatchObject(staleTokenError(1, 2))
     })
 
-    test('a writer whose check waits for a seal is refused when that has committed', async () => {
+    test('a check that waits for a newer seal is rejected once the seal commits', async () => {
       await sealAndRead(a, 1)
       await b.beginTransaction()
       expect(await sealAndRead(b, 2)).toBe(100)

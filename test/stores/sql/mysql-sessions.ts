@@ -1,4 +1,4 @@
-/** The session variables of MySQL and MariaDB. `init_connect` sets them, so that it is covered too. */
+/** Tests unusual session defaults on MySQL and MariaDB. They are set through `init_connect`, which covers that too. */
 import { createConnection, type Connection } from 'mysql2/promise'
 import { afterAll, beforeAll, describe } from 'vitest'
 import type { DatabaseServer } from '../../support/databases/server.js'
@@ -32,7 +32,6 @@ export const MARIADB_DEFAULTS: readonly SessionDefault[] = [
   ['SET idle_write_transaction_timeout = 1', '@@idle_write_transaction_timeout', '0'],
 ]
 
-/** Declares the tests. */
 export function mysqlSessionTests(server: () => DatabaseServer, defaults: readonly SessionDefault[]): void {
   const defaultUrl = () => withPublicKeyRetrieval(server().url)
   describe('session defaults', () => {

@@ -1,4 +1,4 @@
-/** Which database gets the lock table on MySQL and MariaDB. */
+/** Tests which database holds the lock table on MySQL and MariaDB. */
 import { createPool } from 'mysql2'
 import { createConnection, createPool as createPromisePool } from 'mysql2/promise'
 import { describe, expect, onTestFinished, test } from 'vitest'
@@ -12,7 +12,7 @@ import { collectWarnings } from './warnings.js'
 export function mysqlTableSuite(url: () => string): void {
   describe.each(['mysql2', 'mariadb'] as const)('with %s', (library) => {
     test.each(['plain', 'Odd-`é "x"', "why? it's"])(
-      'confirms after USE, for the database %s',
+      '`confirm` works from a connection whose default database is not the lock database, %s',
       async (title) => {
         const database = `${title}_${library}`
         const user = await createConnection(url())
@@ -41,7 +41,7 @@ export function mysqlTableSuite(url: () => string): void {
     ['promise', 'connection', createPromisePool],
     ['promise', 'acquire', createPromisePool],
   ] as const)(
-    "warns about a %s pool's %s hook unless the table has a database",
+    "warns about a %s pool's %s hook unless the table name includes a database",
     async (_kind, event, open) => {
       const warnings = collectWarnings('HOLDFAST_POOL_HOOK')
       const pool = open(url())

@@ -1,4 +1,4 @@
-/** The session parameters of PostgreSQL, directly and behind a pooler. */
+/** Tests unusual session defaults on PostgreSQL, directly and through a pooler. */
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { systemClock } from '../../../src/util/clock.js'
 import { Connections } from '../../../src/stores/sql/connections/connections.js'
@@ -34,7 +34,7 @@ export const POSTGRES_DEFAULTS: readonly SessionDefault[] = [
 
 /** Where the tests connect. */
 export interface PostgresSessionOptions {
-  /** A direct address of a superuser. */
+  /** A superuser URL that bypasses the pooler. */
   readonly adminUrl: () => string
   /** The address under test, directly or through a pooler. */
   readonly url: () => string
@@ -43,7 +43,6 @@ export interface PostgresSessionOptions {
   readonly reconnect?: () => Promise<unknown>
 }
 
-/** Declares the tests. */
 export function postgresSessionTests({ adminUrl, url, defaults, reconnect }: PostgresSessionOptions): void {
   const admin = (statement: string) => POSTGRES_CLIENTS.pg(adminUrl(), statement)
   const applyDefault = async (assignment: string) => {
@@ -84,7 +83,7 @@ export function postgresSessionTests({ adminUrl, url, defaults, reconnect }: Pos
             .catch((error: unknown) => error)
             .finally(() => (outcome = undefined))
           return (await admin(cancel)).length > 0
-        }, 'a commit waits')
+        }, 'a commit waits for the standby')
         return last
       }
       await standbys('nobody')

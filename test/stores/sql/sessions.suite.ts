@@ -7,7 +7,9 @@ import { PreparedBackend } from '../../../src/engine/backend.js'
 import { createSqlBackend } from '../../../src/stores/sql/backend.js'
 import { onlyInstalled } from '../../support/addresses.js'
 
-/** An assignment for new sessions, an expression, and what that must give on Holdfast's connections. */
+/**
+ * A session default to set, a SQL expression, and the value that the expression must have on Holdfast's connections.
+ */
 export type SessionDefault = readonly [assignment: string, expression: string, expected: string]
 
 export interface SessionSuiteOptions {
@@ -36,18 +38,24 @@ export function holdfastOver(driver: SqlDriver, table: string): Holdfast {
 
 /** Declares one test per default. */
 export function sessionTests({ libraries, defaults, applyDefault, defaultUrl }: SessionSuiteOptions): void {
-  test.each(defaults)('locks work in spite of %s', async (assignment, expression, expected) => {
-    const url = await applyDefault(assignment)
-    for (const library of libraries) {
-      const driver = await driverAt(url, library)
-      const table = `"zámky_${++tables}"`
-      await useLocks(holdfastOver(driver, table), holdfastOver(await driverAt(defaultUrl(), library), table))
-      const connection = await driver.connect(TIMEOUT_MS)
-      onTestFinished(() => connection.end())
-      const { rows } = await connection.run(`SELECT ${expression}`, [])
-      expect(String(rows[0]?.[0]), library).toBe(expected)
-    }
-  })
+  test.each(defaults)(
+    'locks work despite the session default %s',
+    async (assignment, expression, expected) => {
+      const url = await applyDefault(assignment)
+      for (const library of libraries) {
+        const driver = await driverAt(url, library)
+        const table = `"zámky_${++tables}"`
+        await useLocks(
+          holdfastOver(driver, table),
+          holdfastOver(await driverAt(defaultUrl(), library), table),
+        )
+        const connection = await driver.connect(TIMEOUT_MS)
+        onTestFinished(() => connection.end())
+        const { rows } = await connection.run(`SELECT ${expression}`, [])
+        expect(String(rows[0]?.[0]), library).toBe(expected)
+      }
+    },
+  )
 }
 
 /** Creates the table, commits a transaction, and checks that another session sees each later write. */

@@ -1,4 +1,4 @@
-/** What becomes of the table of locks, and what others see in it. */
+/** Tests listing, sweeping and creating the lock table. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { Holdfast } from '../../../src/index.js'
 import { systemClock } from '../../../src/util/clock.js'
@@ -19,18 +19,18 @@ import { mysqlTableSuite } from './mysql-table.suite.js'
 const HOUR_MS = 3_600_000
 
 export function tableSuite(start: () => Promise<DatabaseServer>, library: keyof typeof POOLS): void {
-  describe('the table of locks', () => {
+  describe('the lock table', () => {
     let server: DatabaseServer
     beforeAll(async () => {
       server = await start()
     })
     afterAll(() => server.stop())
 
-    /** Connections for statements of our own, beside all locks. */
+    /** Opens a connection for raw statements, independent of any Holdfast instance. */
     const openDirect = (table = 'holdfast_locks') => {
       const { pool, end } = POOLS[library](server.url)
       const driver = sqlDriverOf(pool)
-      if (driver === undefined) throw new Error('no pool')
+      if (driver === undefined) throw new Error('The pool is not from a supported SQL library')
       const dialect = driver.dialect === 'postgres' ? postgresDialect(table) : mysqlDialect(table)
       const connections = new Connections(driver, { maxConnections: 1, timeoutMs: 5_000, clock: systemClock })
       const close = async () => {
@@ -40,7 +40,7 @@ export function tableSuite(start: () => Promise<DatabaseServer>, library: keyof 
       return { connections, driver, dialect, end: close }
     }
 
-    test('shows all locks to whoever looks, with holders, whatever their names', async () => {
+    test('lets another instance list all locks and their holders, including names with special characters', async () => {
       await using holdfast = await Holdfast.connect(server.url, { identity: { name: 'billing' } })
       await using other = await Holdfast.connect(server.url)
       const names = ['plain', 'with \u0000 and \\ and "', 'é', 'x'.repeat(1_024)]
@@ -51,7 +51,7 @@ export function tableSuite(start: () => Promise<DatabaseServer>, library: keyof 
       for await (const { name, holders } of other.locks())
         seen.set(name, holders.map(({ process: by }) => by?.name).join())
       expect([...seen.keys()].sort()).toEqual([...names, 'permits', 'read'].sort())
-      // A permit's id says nothing of its process.
+      // A permit ID does not identify its process.
       expect([...seen].filter(([, by]) => by !== 'billing')).toEqual([['permits', '']])
       expect((await other.lock('plain').holder())?.process?.name).toBe('billing')
       const found: string[] = []
@@ -59,7 +59,7 @@ export function tableSuite(start: () => Promise<DatabaseServer>, library: keyof 
       expect(found.sort()).toEqual(['permits', 'plain'])
     })
 
-    test('is not looked through for fenced locks that are free', async () => {
+    test('is listed without a read for each free fenced lock', async () => {
       using cable = await startTcpProxy(server.port)
       await using holdfast = await Holdfast.connect(
         server.url.replace(String(server.port), String(cable.port)),
@@ -71,7 +71,7 @@ export function tableSuite(start: () => Promise<DatabaseServer>, library: keyof 
       expect(cable.count(/LEFT JOIN/) - before).toBeLessThan(20)
     })
 
-    test('is read a page at a time, however many locks are in it', async () => {
+    test('is listed in pages, not with one read for each lock', async () => {
       using cable = await startTcpProxy(server.port)
       const url = server.url.replace(String(server.port), String(cable.port))
       const holdfast = await Holdfast.connect(url)
@@ -81,12 +81,12 @@ export function tableSuite(start: () => Promise<DatabaseServer>, library: keyof 
       const found: string[] = []
       for await (const { name } of holdfast.locks({ pattern: 'many:*' })) found.push(name)
       expect(found.sort()).toEqual(names.sort())
-      // One for what processes tell of themselves, and one for the locks.
+      // One read for the presence records, and one for the locks.
       expect(cable.count(/LEFT JOIN/) - before).toBeLessThan(3)
       await holdfast.close({ drain: 0 })
     })
 
-    test('loses the rows that have said nothing for an hour, and no others', async () => {
+    test('is swept only of rows that have been unused for an hour', async () => {
       await using holdfast = await Holdfast.connect(server.url)
       await holdfast.lock('held').acquire()
       await holdfast.lock('released').using(() => undefined)
@@ -107,7 +107,7 @@ export function tableSuite(start: () => Promise<DatabaseServer>, library: keyof 
       await end()
     })
 
-    test('is swept page after page, also past a page with a locked row', async () => {
+    test('is swept page by page, continuing past a page with a locked row', async () => {
       const { connections, driver, end } = openDirect()
       const table = new Table(connections, driver, { table: { name: 'swept' }, createTable: true })
       const ids = Array.from({ length: 1_100 }, (_, i) => rowIdOf(String(i))).sort()
@@ -159,7 +159,7 @@ export function tableSuite(start: () => Promise<DatabaseServer>, library: keyof 
 
     if (library === 'mysql2') mysqlTableSuite(() => server.url)
 
-    test('gives nobody a lock if somebody has made it without its key, which keeps two apart', async () => {
+    test('refuses to grant a lock if it has no primary key', async () => {
       const { connections, dialect, end } = openDirect('keyless')
       await connections.run({ text: dialect.create.replace(' PRIMARY KEY', ''), values: [] })
       await using holdfast = await Holdfast.connect(server.url, { table: 'keyless', createTable: false })

@@ -16,7 +16,7 @@ import { openTestSession } from '../../support/zookeeper/session.js'
 import { startZookeeper } from '../../support/zookeeper/server.js'
 
 const PASSWORD = 'quite secret'
-/** A name and a password that have to be told in the right code. */
+/** Credentials with non-ASCII and escaped characters, which must be sent in the right encoding. */
 const ANN = 'ann:p%C3%A4ss%22%5Cw%C3%B6rd'
 const MULLER = ANN.replace('ann', 'm%C3%BCller')
 const SASL = { 'authProvider.1': 'org.apache.zookeeper.server.auth.SASLAuthenticationProvider' }
@@ -53,7 +53,7 @@ afterAll(async () => {
   rmSync(folder, { recursive: true })
 })
 
-/** Makes a key for 127.0.0.1 and ensemble.test, and gives its certificate. */
+/** Creates a key store for 127.0.0.1 and ensemble.test, and returns its certificate. */
 function createKeyStore(store: string): string {
   const key = ['-keystore', store, '-storepass', PASSWORD, '-alias', 'server']
   const name = ['-dname', 'CN=server', '-ext', 'san=ip:127.0.0.1,dns:ensemble.test']
@@ -67,26 +67,29 @@ function keytool(args: readonly string[]): string {
   return stdout
 }
 
-/** The address for somebody, whose nodes are in a folder of that name. */
+/** Returns a URL with these credentials and this root path. */
 function urlFor(credentials: string, folderName: string): string {
   return `${server.url.replace('//', `//${credentials}@`)}/${folderName}`
 }
 
-describe('whoever logs in', () => {
+describe('ZooKeeper authentication', () => {
   it.each([
     ['digest', ANN, 'a'],
     ['sasl', ANN, 'b'],
     ['sasl', MULLER, 'c'],
-  ] as const)('has nodes that others cannot read, by %s as %s', async (login, credentials, name) => {
-    const url = urlFor(credentials, name)
-    await using own = await openTestSession(url, { login, acl: 'creator' })
-    await own.create('/mine', Buffer.from('x'), 'ephemeral')
-    await using same = await openTestSession(url, { login, acl: 'creator' })
-    expect((await same.getData('/mine')).data.toString()).toBe('x')
-    await expect(openTestSession(`${server.url}/${name}`)).rejects.toMatchObject({ code: 'NoAuth' })
-  })
+  ] as const)(
+    'with %s as %s, creates nodes that anonymous clients cannot read',
+    async (login, credentials, name) => {
+      const url = urlFor(credentials, name)
+      await using own = await openTestSession(url, { login, acl: 'creator' })
+      await own.create('/mine', Buffer.from('x'), 'ephemeral')
+      await using same = await openTestSession(url, { login, acl: 'creator' })
+      expect((await same.getData('/mine')).data.toString()).toBe('x')
+      await expect(openTestSession(`${server.url}/${name}`)).rejects.toMatchObject({ code: 'NoAuth' })
+    },
+  )
 
-  it('is asked for a login if the server wants one', async () => {
+  it('fails with AuthFailed if the server requires SASL and the URL has no credentials', async () => {
     const properties = { 'zookeeper.sessionRequireClientSASLAuth': 'true' }
     await using strict = await startZookeeper({ version: '3.9', settings: SASL, properties })
     await expect(openTestSession(strict.url)).rejects.toThrow('AuthFailed')
@@ -108,7 +111,7 @@ describe('whoever logs in', () => {
     })
   })
 
-  it('is refused with a wrong password, at once', async () => {
+  it('fails immediately with a wrong password', async () => {
     const opening = openTestSession(urlFor('ann:wrong', 'd'), { login: 'sasl', openTimeoutMs: 600_000 })
     await expect(opening).rejects.toMatchObject({ code: 'AuthFailed' })
   })
@@ -117,12 +120,12 @@ describe('whoever logs in', () => {
 describe('a connection with TLS', () => {
   const secureUrl = (): string => `zookeepers://127.0.0.1:${securePort}/tls`
 
-  it('is one like any other', async () => {
+  it('opens a session and creates nodes', async () => {
     await using session = await openTestSession(secureUrl(), { tls: { ca } })
     expect((await session.create('/node', Buffer.from('x'), 'ephemeral')).path).toBe('/node')
   })
 
-  it('is there for the questions of the doctor, too', async () => {
+  it('is also used by the doctor', async () => {
     const holdfast = await Holdfast.connect(secureUrl(), { zookeeper: { tls: { ca } } })
     const report = await holdfast.doctor()
     await holdfast.close()
@@ -141,7 +144,7 @@ describe('a connection with TLS', () => {
     await expect(opening).rejects.toMatchObject({ cause: { code: 'ERR_TLS_CERT_ALTNAME_INVALID' } })
   })
 
-  it('is not made to a server that nobody vouches for', async () => {
+  it('rejects a server with an untrusted certificate', async () => {
     const opening = openTestSession(secureUrl(), { openTimeoutMs: 2_500 })
     await expect(opening).rejects.toMatchObject({
       code: 'ConnectionLoss',
@@ -150,7 +153,7 @@ describe('a connection with TLS', () => {
   })
 })
 
-describe('a server that wants certificates of its clients', () => {
+describe('a server that requires client certificates', () => {
   let strict: DatabaseServer
   let certificates: Certificates
   let url: string
@@ -173,13 +176,13 @@ describe('a server that wants certificates of its clients', () => {
   })
   afterAll(() => strict.stop())
 
-  it('knows by them whose nodes are whose', async () => {
+  it("restricts `creator` nodes to the client's certificate", async () => {
     await using own = await openTestSession(url, { acl: 'creator', tls: certificates })
     await own.create('/node', Buffer.from('x'), 'ephemeral')
     await expect(openTestSession(`${strict.url}/mine`)).rejects.toMatchObject({ code: 'NoAuth' })
   })
 
-  it('lets nobody in without one, who is told why', async () => {
+  it('rejects a client without a certificate, and the error says why', async () => {
     const options = { commandTimeout: 2_000, unavailableAfter: 2_000 }
     const connecting = Holdfast.connect(url, { ...options, zookeeper: { tls: { ca: certificates.ca } } })
     await expect(connecting).rejects.toThrow('the server requires a client certificate')
@@ -191,11 +194,8 @@ it.each([
   ["zookeeper.login 'sasl' needs a user", 'zookeeper', { login: 'sasl' }],
   ['an address that begins with zookeepers://', 'zookeeper', { tls: { ca: 'any' } }],
   ['zookeeper.tls cannot be used', 'zookeepers', { tls: { cert: 'none', key: 'none' } }],
-] as const)(
-  'a mistake in the settings is told before anything is sent: %s',
-  async (why, scheme, settings) => {
-    const opening = openTestSession(`${scheme}://127.0.0.1:${securePort}`, settings)
-    await expect(opening).rejects.toThrow(TypeError)
-    await expect(opening).rejects.toThrow(why)
-  },
-)
+] as const)('invalid authentication or TLS options throw a TypeError: %s', async (why, scheme, settings) => {
+  const opening = openTestSession(`${scheme}://127.0.0.1:${securePort}`, settings)
+  await expect(opening).rejects.toThrow(TypeError)
+  await expect(opening).rejects.toThrow(why)
+})

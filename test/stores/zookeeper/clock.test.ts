@@ -11,20 +11,23 @@ beforeAll(async () => {
 })
 afterAll(() => server.stop())
 
-test.each([5_000, 3_600_000])('a wall clock that is set forward by %i ms loses no lock', async (aheadMs) => {
-  let offsetMs = 0
-  const clock: Clock = { ...systemClock, wall: () => systemClock.wall() + offsetMs }
-  await using holdfast = await Holdfast.connect(server.url, { clock, lockWatchdogTimeout: 6_000 })
-  const lease = await holdfast.lock(`ahead by ${String(aheadMs)}`).acquire()
-  offsetMs = aheadMs
-  // The machine may have slept for so long: until the server has confirmed the lease nobody can tell.
-  expect(lease.held).toBe(false)
-  await expect.poll(() => lease.held || lease.signal.aborted, { timeout: 15_000 }).toBe(true)
-  expect(lease.signal.aborted).toBe(false)
-  expect(await lease.release()).toBe('released')
-})
+test.each([5_000, 3_600_000])(
+  'a lock survives a forward jump of the wall clock by %i ms',
+  async (aheadMs) => {
+    let offsetMs = 0
+    const clock: Clock = { ...systemClock, wall: () => systemClock.wall() + offsetMs }
+    await using holdfast = await Holdfast.connect(server.url, { clock, lockWatchdogTimeout: 6_000 })
+    const lease = await holdfast.lock(`ahead by ${String(aheadMs)}`).acquire()
+    offsetMs = aheadMs
+    // The jump could be a system suspend, so the lease is not `held` until the server confirms it.
+    expect(lease.held).toBe(false)
+    await expect.poll(() => lease.held || lease.signal.aborted, { timeout: 15_000 }).toBe(true)
+    expect(lease.signal.aborted).toBe(false)
+    expect(await lease.release()).toBe('released')
+  },
+)
 
-test('a latch whose time is over leaves nothing behind', async () => {
+test('an expired latch leaves no znode behind', async () => {
   const hourMs = 3_600_000
   let aheadMs = 0
   const longTimers: (() => void)[] = []

@@ -1,4 +1,4 @@
-/** Holds a lock until its input ends, then closes, and has nothing more to do. */
+/** Holds a lock until stdin ends, then closes Holdfast and should exit. */
 import { once } from 'node:events'
 import { Holdfast } from '../../../src/index.js'
 

@@ -1,4 +1,4 @@
-/** The command `holdfast` where the locks are on ZooKeeper. */
+/** Tests the `holdfast` CLI against ZooKeeper. */
 import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
@@ -16,20 +16,20 @@ beforeAll(async () => {
 })
 afterAll(() => server.stop())
 
-/** Starts it with these words, and gives what it writes. Rejects if it does not end well. */
+/** Runs the CLI and returns its stdout. Rejects on a non-zero exit code. */
 async function holdfast(...args: readonly string[]): Promise<string> {
   const program = ['--import', 'tsx', 'cli/src/main.ts', ...args, '--url', server.url]
   const env = { ...process.env, NO_COLOR: '1', HOLDFAST_URL: '' }
   return (await promisify(execFile)(process.execPath, program, { cwd: ROOT, env })).stdout
 }
 
-test('doctor says where the locks are, and that nothing is wrong', async () => {
+test('`holdfast doctor` prints the server and root path, and only notes', async () => {
   const output = await holdfast('doctor')
   expect(output).toMatch(new RegExp(`^\\d notes\\. Checked: 127\\.0\\.0\\.1:${String(server.port)}\\.$`, 'm'))
   expect(output).toContain('the locks are below /holdfast.')
 })
 
-test('show tells who holds a lock, and no time at which that ends', async () => {
+test('`holdfast show` prints the holder, and that the lock has no time limit', async () => {
   await using holder = await Holdfast.connect(server.url)
   await using lease = await holder.lock('busy').acquire()
   const output = await holdfast('show', 'busy')
@@ -38,7 +38,7 @@ test('show tells who holds a lock, and no time at which that ends', async () => 
 })
 
 describe('run --min-hold', () => {
-  // The guardian of a command runs only from the build.
+  // The process that supervises a command can only run from the build.
   beforeAll(build, 300_000)
 
   function run(...args: readonly string[]): Promise<{ stderr: string }> {
@@ -46,7 +46,7 @@ describe('run --min-hold', () => {
     return promisify(execFile)(process.execPath, program, { cwd: ROOT })
   }
 
-  test('warns that the time may not be kept, and names --stay', async () => {
+  test('warns that the minimum hold may be cut short, and suggests --stay', async () => {
     const { stderr } = await run('warned', '--min-hold', '600')
     expect(stderr).toMatch(/Lock 'warned' has \d+ ms of its minHold left/)
     expect(stderr).toContain('add --stay')

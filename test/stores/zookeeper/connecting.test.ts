@@ -99,7 +99,8 @@ test('a restore from backup leaves no released lock behind, and keeps the locks 
   const [data, backup] = [join(server.dir, 'data'), join(server.dir, 'backup')]
   // This process has seen a later zxid than the restored server has.
   const ahead = await fixture.holdfast({ lockWatchdogTimeout: 4_000 })
-  // This one returns after the server has passed its zxid, as a restored ensemble does with its first election.
+  // This process reconnects after the server has passed its zxid, as a restored ensemble does with its first
+  // election.
   const { holdfast: overtaken, cable } = await fixture.cabled({ lockWatchdogTimeout: 60_000 })
   const kept = await overtaken.lock('kept').acquire()
   const leases = await Promise.all([

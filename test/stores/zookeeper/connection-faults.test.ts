@@ -26,7 +26,7 @@ beforeEach(async () => {
 
 const proxyUrl = (): string => `zookeeper://127.0.0.1:${cable.port}/links`
 
-it('a session whose link breaks says of each request whether it may have been carried out', async () => {
+it('when the connection drops, a pending write has an unknown outcome and a read is not applied', async () => {
   await using session = await openTestSession(proxyUrl())
   const stop = cable.holdReply(/lost/)
   const lost = session.create('/lost', data, 'ephemeral')
@@ -46,7 +46,7 @@ it('a session whose link breaks says of each request whether it may have been ca
   expect((await session.getData('/lost')).stat.ephemeralOwner).toBe(session.id)
 })
 
-it('a session is found behind servers that take connections and say nothing', async () => {
+it('opening a session skips servers that accept connections but never respond', async () => {
   const silent = createServer((socket) => socket.resume())
   await new Promise<void>((resolve) => silent.listen(0, '127.0.0.1', resolve))
   const { port } = silent.address() as AddressInfo
@@ -59,7 +59,7 @@ it('a session is found behind servers that take connections and say nothing', as
   await new Promise((resolve) => silent.close(resolve))
 })
 
-it('a session goes on soon although a server that was being started has taken a connection and forgot it', async () => {
+it('a session resumes although a starting server accepts one connection and never responds', async () => {
   const sockets: Socket[] = []
   const relay = createServer((socket) => {
     sockets.push(socket)
@@ -79,7 +79,7 @@ it('a session goes on soon although a server that was being started has taken a 
   relay.close()
 })
 
-it('whoever gives up before a permit is asked for has none afterwards', async () => {
+it('a caller that times out before its permit request is sent holds no permit afterwards', async () => {
   await using holdfast = await Holdfast.connect(proxyUrl())
   const semaphore = holdfast.permitSemaphore('given-up', { permits: 1 })
   await (await semaphore.acquire()).release()
@@ -92,7 +92,7 @@ it('whoever gives up before a permit is asked for has none afterwards', async ()
   expect(await semaphore.available()).toBe(1)
 })
 
-it('a Holdfast that was closed does not look for ever for servers that stay away', async () => {
+it('a closed Holdfast stops reconnecting to unreachable servers', async () => {
   const holdfast = await Holdfast.connect(proxyUrl(), { lockWatchdogTimeout: 3_000, commandTimeout: 500 })
   await holdfast.lock('away').acquire()
   let tries = 0
@@ -107,7 +107,7 @@ it('a Holdfast that was closed does not look for ever for servers that stay away
   expect(tries).toBeGreaterThan(0)
   const attemptsPerInterval = async (): Promise<number> => {
     const before = tries
-    // The longest pause between two of them is a second.
+    // The maximum backoff between attempts is one second.
     await sleep(1_500)
     return tries - before
   }
@@ -115,7 +115,7 @@ it('a Holdfast that was closed does not look for ever for servers that stay away
   relay.close()
 })
 
-it('a process that has closed its Holdfast ends, although a new session was being looked for', async () => {
+it('a process exits after close(), even while it is trying to open a new session', async () => {
   const program = fileURLToPath(new URL('closing.program.ts', import.meta.url))
   const child = spawn(process.execPath, ['--import', 'tsx', program, proxyUrl()], {
     stdio: ['pipe', 'pipe', 'inherit'],
@@ -128,7 +128,7 @@ it('a process that has closed its Holdfast ends, although a new session was bein
   await using other = await openTestSession(`${server.url}/links`)
   const queueLength = async (): Promise<number> => (await other.children('/closing')).names.length
   await expect.poll(queueLength, { timeout: 15_000 }).toBe(0)
-  // One link more, over which the server says that the session is over.
+  // Allow one more connection, on which the server reports that the session has expired.
   const last = cable.holdRequest(/./s)
   cable.retarget(server.port)
   await last.reached

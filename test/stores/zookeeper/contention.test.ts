@@ -1,4 +1,4 @@
-/** What it takes the servers to serve many who wait, and one after the other. */
+/** Tests the server load of many waiters and of passing a lock to the next waiter. */
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { Holdfast } from '../../../src/index.js'
 import { SharedListings } from '../../../src/stores/zookeeper/znodes/listings.js'
@@ -17,7 +17,7 @@ beforeAll(async () => {
 afterAll(() => server.stop())
 
 async function connect(lockWatchdogTimeout = 30_000): Promise<Holdfast> {
-  // What processes tell of themselves are writes, too.
+  // Presence records are disabled, because they would count as writes.
   const holdfast = await Holdfast.connect(server.url, { lockWatchdogTimeout, identity: false })
   onTestFinished(() => holdfast.close({ drain: 0 }))
   return holdfast
@@ -54,7 +54,7 @@ test(`each release wakes one of ${WAITERS} waiters`, async () => {
   expect(await serverMetric('max_node_deleted_watch_count')).toBe(1)
 })
 
-test('callers who come at the same time share a list, and all are in it', async () => {
+test("concurrent callers share child listings, and each listing includes the caller's node", async () => {
   await using session = await openTestSession(server.url)
   await session.create('/listed', Buffer.alloc(0), 'persistent')
   let listCount = 0
@@ -80,8 +80,8 @@ test('callers who come at the same time share a list, and all are in it', async 
   expect(listCount).toBe(3)
 })
 
-describe('a lock that is taken over', () => {
-  /** What is written from the release until the next one has it. */
+describe('passing a lock to a waiter', () => {
+  /** Counts the writes from the release until the next waiter holds the lock. */
   async function writesOfHandOver(sessionMs: number, waitMs: number): Promise<number> {
     const [holder, next] = [await connect(), await connect(sessionMs)]
     const name = `taken-over-${sessionMs}`
@@ -96,11 +96,11 @@ describe('a lock that is taken over', () => {
     return (await writes()) - before
   }
 
-  test('after a short wait costs the write of the release, and no other', async () => {
+  test("after a short wait costs only the release's write", async () => {
     expect(await writesOfHandOver(3_600_000, 0)).toBe(1)
   })
 
-  test('after a long wait is proven by a write first', async () => {
+  test("after a long wait costs one more write, which confirms the waiter's session", async () => {
     expect(await writesOfHandOver(6_000, 500)).toBe(2)
   })
 })

@@ -1,4 +1,4 @@
-/** Java's Curator and Holdfast on the same locks: each keeps the other out, and wakes it. */
+/** Tests that Apache Curator and Holdfast exclude and wake each other on the same locks. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { Holdfast, WaitTimeoutError, type ExclusiveLock } from '../../../src/index.js'
@@ -46,7 +46,7 @@ describe.each(LOCK_PAIRS.map((shared, i) => [`${shared.object} ${String(i)}`, sh
     const name = title.replace(' ', '-')
     const path = `/locks/${name}`
 
-    test('keeps ours out, and lets it in by its release', async () => {
+    test('excludes Holdfast, and wakes it on release', async () => {
       await java.take(object, path)
       const lock = ours(name)
       expect(await lock.tryAcquire()).toBeNull()
@@ -55,7 +55,7 @@ describe.each(LOCK_PAIRS.map((shared, i) => [`${shared.object} ${String(i)}`, sh
       expect(await (await waiting).release()).toBe('released')
     })
 
-    test('is kept out by ours, and let in by its release', async () => {
+    test('is excluded by Holdfast, and woken by its release', async () => {
       const lease = await ours(name).acquire()
       expect(await java.try(object, path)).toBe(false)
       const waiting = java.take(object, path)
@@ -67,7 +67,7 @@ describe.each(LOCK_PAIRS.map((shared, i) => [`${shared.object} ${String(i)}`, sh
   },
 )
 
-test('readers of both are in at once', async () => {
+test('Curator and Holdfast readers hold a read lock at the same time', async () => {
   await java.take('read', '/locks/books')
   const lease = await holdfast.readWriteLock('books').read.acquire()
   expect(await java.try('read', '/locks/books', 'another')).toBe(true)
@@ -76,7 +76,7 @@ test('readers of both are in at once', async () => {
   await lease.release()
 })
 
-test('permits of both count together', async () => {
+test('Curator and Holdfast share one permit limit', async () => {
   const semaphore = holdfast.permitSemaphore('seats', { permits: 2 })
   const lease = await semaphore.acquire()
   await java.take('permits:2', '/locks/seats')
@@ -92,14 +92,14 @@ test('permits of both count together', async () => {
   expect(await java.try('permits:2', '/locks/seats', 'another')).toBe(true)
 })
 
-describe.concurrent("permits beside Curator's waiters", () => {
+describe.concurrent('a permit semaphore shared with Curator', () => {
   const HOLD_MS = 100
   const childrenOf = async (path: string) =>
     (await observer.children(path).catch(() => ({ names: [] }))).names
   const isReserved = async (name: string) =>
     (await childrenOf(`/${name}/locks`)).some((child) => child.includes('-reserved-'))
 
-  /** Java threads take turns with a permit each, for as long as `goOn` allows. */
+  /** Runs Java threads that each acquire and release a permit while `shouldContinue` returns true. */
   async function javaLoops(
     name: string,
     { total, threads }: { total: number; threads: number },
@@ -123,7 +123,7 @@ describe.concurrent("permits beside Curator's waiters", () => {
       const limit = 40 * total
       let [turns, served] = [0, false]
       const loops = javaLoops(name, { total, threads: total + 2 }, () => !served && ++turns < limit)
-      await eventually(() => turns > 2 * total + 2, 'Java takes turns')
+      await eventually(() => turns > 2 * total + 2, 'the Java threads are running')
       const lease = await holdfast.permitSemaphore(name, { permits: total }).acquire(total)
       served = true
       expect(turns).toBeLessThan(limit)
@@ -143,7 +143,7 @@ describe.concurrent("permits beside Curator's waiters", () => {
       { total: 1, threads: 3 },
       () => ++javaTurns > 0 && javaTurnsSeen.length < 5,
     )
-    await eventually(() => javaTurns > 4, 'Java takes turns')
+    await eventually(() => javaTurns > 4, 'the Java threads are running')
     const turn = () =>
       semaphore.using(async () => {
         await eventually(async () => (await childrenOf('/crowded/leases')).length === 2, 'Java is next')
@@ -162,9 +162,9 @@ describe.concurrent("permits beside Curator's waiters", () => {
     await (await waiting).release()
   })
 
-  // One permit can be out of reach while Java finds room only if the totals differ.
+  // A request for one permit can be blocked while Java succeeds only if the two use different totals.
   test.each([3, 1])(
-    'a waiter for %i gives way if a holder depends on a Java caller behind it',
+    'a waiter for %i permit(s) gives way if a holder depends on a Java caller queued behind it',
     async (permits) => {
       const name = `dependent-${permits}`
       await java.take('permits:3', `/locks/${name}`, name)
@@ -192,7 +192,7 @@ describe.concurrent("permits beside Curator's waiters", () => {
   })
 })
 
-test('there is one leader among both', async () => {
+test('Curator and Holdfast elect a single leader', async () => {
   await java.take('leader', '/locks/chief')
   const leader = holdfast.leader('chief')
   await expect(leader.campaign({ waitTime: 300 })).rejects.toThrow(WaitTimeoutError)
@@ -207,7 +207,7 @@ test('there is one leader among both', async () => {
   await java.release('leader', '/locks/chief')
 })
 
-test('what a killed Java program held is ours when its session is over', async () => {
+test("Holdfast acquires a killed Curator client's lock once its session expires", async () => {
   await using other = await Curator.start(Number(new URL(server.url).port))
   await other.take('lock', '/locks/left')
   const waiting = holdfast.lock('left').acquire()

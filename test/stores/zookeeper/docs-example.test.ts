@@ -1,4 +1,4 @@
-/** The two programs of docs/zookeeper.md, side by side. */
+/** Runs the Java and Node.js programs from docs/zookeeper.md against each other. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -11,10 +11,10 @@ import { findJava, startZookeeper } from '../../support/zookeeper/server.js'
 const root = fileURLToPath(new URL('../../..', import.meta.url))
 const page = readFileSync(join(root, 'docs/zookeeper.md'), 'utf8')
 
-test('Java and Node take turns as the page says', async () => {
+test('the Java and Node.js examples in docs/zookeeper.md exclude each other', async () => {
   await using server = await startZookeeper()
   const address = server.url.replace('zookeeper://', '')
-  // Where `holdfast` is found.
+  // Inside the repository, so that the import of `holdfast` resolves.
   const folder = mkdtempSync(join(root, '.cache', 'sharing-'))
   const output: string[] = []
   const run = async (file: string, args: readonly string[]): Promise<void> => {

@@ -26,14 +26,14 @@ async function connect(url: string, options?: HoldfastOptions): Promise<Holdfast
   return holdfast
 }
 
-/** Runs a command of ZooKeeper's own client, as an operator does. */
+/** Runs a command with ZooKeeper's command-line client. */
 async function zkCli(...args: string[]): Promise<void> {
   const files = join(findZookeeper() ?? '', '*')
   const main = ['-cp', files, 'org.apache.zookeeper.ZooKeeperMain', '-server', `127.0.0.1:${server.port}`]
   await promisify(execFile)(findJava(process.env), [...main, ...args])
 }
 
-test('a server in good order has nothing but notes, and nothing is left there', async () => {
+test('the doctor reports only notes for a healthy server, and leaves no znode behind', async () => {
   const holdfast = await connect(`${server.url}/good`)
   await holdfast.lock('a/b').acquire()
   await holdfast.permitSemaphore('permits', { permits: 2 }).acquire()
@@ -50,13 +50,13 @@ test('a server in good order has nothing but notes, and nothing is left there', 
   expect(new Set((await view.children('/')).names)).toEqual(new Set(before))
 })
 
-test('a session that the server has cut is found, and what that costs', async () => {
+test('the doctor warns if the server has shortened the session timeout', async () => {
   const report = await (await connect(server.url, { lockWatchdogTimeout: 90_000 })).doctor()
   expect(findingCodes(report)).toEqual([...STANDALONE_FINDINGS, 'session-cut (warning)'])
   expect(findingText(report, 'session-cut')).toMatch(/is 90000 ms, .* limit the session timeout to 60000 ms/)
 })
 
-describe('on a server with long ticks and few connections', () => {
+describe('on a server with a long tickTime and a low maxClientCnxns', () => {
   let limited: DatabaseServer
   beforeAll(async () => {
     limited = await startZookeeper({
@@ -65,7 +65,7 @@ describe('on a server with long ticks and few connections', () => {
   })
   afterAll(() => limited.stop())
 
-  test('a session that is too short for the ticks is an error', async () => {
+  test('the doctor reports an error if the session timeout is too short for tickTime', async () => {
     const report = await (await connect(limited.url, { lockWatchdogTimeout: 5_000 })).doctor()
     expect(findingCodes(report)).toEqual([...STANDALONE_FINDINGS, 'session-short (error)'])
   })
@@ -84,20 +84,20 @@ describe('on a server with long ticks and few connections', () => {
   })
 })
 
-describe('a host name', () => {
+describe('the doctor, given a host name,', () => {
   const runDoctorAt = (addresses: readonly string[]): Promise<DoctorReport> => {
     resolveNames({ 'ensemble.test': addresses })
     return Holdfast.doctor(`zookeeper://ensemble.test:${server.port}`)
   }
 
-  test('is examined at each of its addresses', async () => {
+  test('checks each of its addresses', async () => {
     const report = await runDoctorAt(['127.0.0.1', '127.0.0.2'])
     expect(report.findings.filter(({ severity }) => severity !== 'note')).toMatchObject([
       { code: 'unreachable', severity: 'warning', subject: `ensemble.test:${server.port} at 127.0.0.2` },
     ])
   })
 
-  test('is one server if it has an IPv4 and an IPv6 address', async () => {
+  test('treats an IPv4 and an IPv6 address as one server', async () => {
     expect(await runDoctorAt(['::1', '127.0.0.1'])).toMatchObject({
       ok: true,
       places: [`ensemble.test:${server.port}`],
@@ -105,8 +105,8 @@ describe('a host name', () => {
   })
 })
 
-describe('the path of the locks', () => {
-  test('is reported if it is missing, and is not created', async () => {
+describe('the doctor, checking the root path,', () => {
+  test('reports a missing path without creating it', async () => {
     const holdfast = await connect(`${server.url}/team/gone`)
     await using view = await openTestSession(`${server.url}/team`)
     await view.delete('/gone')
@@ -116,7 +116,7 @@ describe('the path of the locks', () => {
     expect((await view.children('/')).names).toEqual([])
   })
 
-  test('is an error if its quota leaves no room for a lock', async () => {
+  test('reports an error if the quota leaves no room for a lock', async () => {
     const holdfast = await connect(`${server.url}/small`)
     // The root counts as one node, so a lock's container fits, and its queue node does not.
     await zkCli('setquota', '-N', '2', '/small')
@@ -125,7 +125,7 @@ describe('the path of the locks', () => {
     await expect(holdfast.lock('any').acquire()).rejects.toThrow(/QuotaExceeded.*hard quota/)
   })
 
-  test('is an error if the trial lock fails for any other reason', async () => {
+  test('reports an error if the trial lock fails for any other reason', async () => {
     await using view = await openTestSession(`${server.url}/odd`)
     await view.create('/ephemeral', Buffer.alloc(0), 'ephemeral')
     const report = await Holdfast.doctor(`${server.url}/odd/ephemeral`)
@@ -133,7 +133,7 @@ describe('the path of the locks', () => {
     expect(findingText(report, 'trial-failed')).toContain('NoChildrenForEphemerals')
   })
 
-  test('where the user may not do all that locks need is found', async () => {
+  test('reports a missing CREATE permission', async () => {
     const holdfast = await connect(`${server.url}/shut`)
     await zkCli('setAcl', '/shut', 'world:anyone:ra')
     const report = await holdfast.doctor()
@@ -150,7 +150,7 @@ describe('the path of the locks', () => {
     await expect(connect(below)).rejects.toThrow('create /shut/team with NoAuth')
   })
 
-  test('with locks that another user keeps to itself is found', async () => {
+  test('reports locks whose ACL denies access to this user', async () => {
     const url = `${server.url}/mixed`
     const holdfast = await connect(url)
     const ann = await connect(url.replace('//', '//ann:secret@'), { zookeeper: { acl: 'creator' } })
@@ -161,7 +161,7 @@ describe('the path of the locks', () => {
     expect(findingText(report, 'path-rights')).toContain('deny access to this user: "hers".')
   })
 
-  test('that is shared with other programs is found, and their names are quoted', async () => {
+  test('warns about nodes of other programs, and quotes their names', async () => {
     await using view = await openTestSession(`${server.url}/crowded`)
     for (const path of ['/brokers', '/brokers/ids', '/two "words"'])
       await view.create(path, Buffer.alloc(0), 'persistent')
@@ -173,7 +173,7 @@ describe('the path of the locks', () => {
   })
 })
 
-test('of an ensemble it finds who is away, who has no majority, and who is not in the address', async () => {
+test('the doctor reports unreachable servers, a lost quorum, and ensemble members missing from the URL', async () => {
   await using ensemble = await startEnsemble({
     properties: { 'readonlymode.enabled': 'true' },
     settings: { '4lw.commands.whitelist': 'srvr' },
@@ -206,7 +206,7 @@ test('of an ensemble it finds who is away, who has no majority, and who is not i
     ])
   }
   await expectNoQuorum()
-  // After some seconds it answers those who only read.
+  // After a few seconds, the remaining server switches to read-only mode.
   await expect
     .poll(() => fourLetterCommand(third.port, 'srvr'), { timeout: 20_000 })
     .toContain('Mode: read-only')

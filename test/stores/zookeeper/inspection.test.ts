@@ -1,4 +1,4 @@
-/** What others see of locks: lists, the people behind them, and metrics. */
+/** Tests lock listings, holder identities and metrics on ZooKeeper. */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { Holdfast, type HoldfastOptions, type LockInUse } from '../../../src/index.js'
 import { MetricsCollector } from '../../unit/otel/metrics-collector.js'
@@ -23,7 +23,7 @@ async function listed(holdfast: Holdfast): Promise<ReadonlyMap<string, LockInUse
   return found
 }
 
-test('the list has every kind of lock, who holds it, and who waits', async () => {
+test('locks() lists every type of lock with its holders and waiters', async () => {
   const orders = await connect('list', { identity: { name: 'orders' } })
   const watcher = await connect('list', { identity: { name: 'watcher' } })
   const lease = await orders.lock('plain').acquire()
@@ -47,7 +47,7 @@ test('the list has every kind of lock, who holds it, and who waits', async () =>
     ['plain', 'lock', 1],
   ])
   expect(found.get('plain')?.holders[0]?.owner).toBe(lease.owner)
-  // Processes tell of themselves after a moment.
+  // Presence records are written after a short delay.
   const processNames = async () => {
     const { holders = [], queue = [] } = (await listed(watcher)).get('fair') ?? {}
     return [...holders, ...queue].map(({ process }) => process?.name)
@@ -57,7 +57,7 @@ test('the list has every kind of lock, who holds it, and who waits', async () =>
   expect((await listed(watcher)).has('plain')).toBe(false)
 })
 
-test('the time of a lock is known to a process only if nobody else holds it, too', async () => {
+test('remainingTime() is finite only if this instance is the sole holder', async () => {
   const [mine, theirs] = [await connect('times'), await connect('times')]
   const { read } = mine.readWriteLock('data')
   await read.acquire({ leaseTime: 20_000 })
@@ -73,7 +73,7 @@ test('the time of a lock is known to a process only if nobody else holds it, too
   ])
 })
 
-test('metrics tell of waits, holds and wake-ups, with the name of the engine', async () => {
+test('metrics record waits, holds and wake-ups, with the engine attribute `zookeeper`', async () => {
   const collected = new MetricsCollector()
   const [holder, next] = [await connect('metrics'), await connect('metrics')]
   const lease = await holder.lock('busy').acquire()
@@ -89,7 +89,7 @@ test('metrics tell of waits, holds and wake-ups, with the name of the engine', a
   expect(await collected.total('held')).toBe(0)
 })
 
-test('data are not watched there, and the error says whose are', async () => {
+test('watch() throws on ZooKeeper and names the stores that support it', async () => {
   const holdfast = await connect('watch')
   expect(() => holdfast.watch('config')).toThrow(/watch\(\) requires Redis or Valkey/)
 })

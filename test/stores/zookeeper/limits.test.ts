@@ -1,4 +1,7 @@
-/** Where ZooKeeper sets limits: the size of a session, the sequence counter, permissions, and nodes that cannot outlive a session. */
+/**
+ * Tests ZooKeeper's limits: ephemeral bytes per session, the sequence counter, permissions, and session-bound
+ * `minHold`.
+ */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
@@ -36,7 +39,7 @@ function node(...args: readonly string[]): Promise<{ stdout: string; stderr: str
 }
 
 describe('zookeeper.maxEphemeralBytes', () => {
-  /** A length of 4 bytes, the path, `/_c_<uuid>-lock-` and ten digits. */
+  /** The size of a queue node: a 4-byte length, the parent path, `/_c_<uuid>-lock-` and ten digits. */
   const bytesOf = (name: string): number => 4 + `/holdfast/${name}`.length + 46 + 10
   const limited = (maxEphemeralBytes: number) => fixture.holdfast({ zookeeper: { maxEphemeralBytes } })
   const REFUSED = /zookeeper\.maxEphemeralBytes/
@@ -63,7 +66,7 @@ describe('zookeeper.maxEphemeralBytes', () => {
     await holdfast.close({ drain: 0 })
   })
 
-  test('counts waiters, and frees the room of released locks and of waiters that give up', async () => {
+  test('counts waiters, and stops counting released locks and waiters that give up', async () => {
     const holdfast = await limited(2 * bytesOf('b1'))
     await (await fixture.holdfast()).lock('b1').acquire()
     const abort = new AbortController()
@@ -78,7 +81,7 @@ describe('zookeeper.maxEphemeralBytes', () => {
     expect((await holdfast.multiLock([holdfast.lock('b3'), holdfast.lock('b4')]).acquire()).held).toBe(true)
   })
 
-  test('keeps counting a node that passes to the next local owner', async () => {
+  test('keeps counting a node that is handed off to the next local owner', async () => {
     const settings = { timeoutMs: 30_000, openTimeoutMs: 10_000, clock: systemClock, acl: 'open' } as const
     const address = parseZooKeeperAddress(fixture.server.url)
     const store = new ZooKeeperStore({ ...settings, address, maxEphemeralBytes: bytesOf('b5') }, undefined)
@@ -98,7 +101,7 @@ describe('zookeeper.maxEphemeralBytes', () => {
     expect(await acquire('b6')).toEqual({ outcome: 'granted' })
   })
 
-  test('has all its room again after contention, timeouts and dropped connections', async () => {
+  test('is fully available again after contention, timeouts and dropped connections', async () => {
     const { holdfast, cable } = await fixture.cabled({ zookeeper: { maxEphemeralBytes: 20 * bytesOf('c0') } })
     const turns = [holdfast, await fixture.holdfast()].flatMap((one) =>
       Array.from({ length: 30 }, (_, i) =>
@@ -139,11 +142,11 @@ describe('zookeeper.maxEphemeralBytes', () => {
   })
 })
 
-describe('at the end of the sequence counter', () => {
+describe('when the sequence counter is exhausted', () => {
   const numbers = async (name: string) =>
     (await fixture.places(name)).map((child) => Number(child.slice(-10)))
 
-  test('a lock has one holder, and its numbers restart once it is free', async () => {
+  test('a lock still has one holder, and its sequence numbers restart once it is free', async () => {
     const [one, other] = [
       (await fixture.holdfast()).lock('end-try'),
       (await fixture.holdfast()).lock('end-try'),
@@ -173,7 +176,7 @@ describe('at the end of the sequence counter', () => {
     expect(seen).toEqual(Array.from({ length: 12 }, () => 1))
   })
 
-  test('a reader keeps a writer out, and can still read inside its read', async () => {
+  test('a reader excludes a writer, and can still acquire a nested read', async () => {
     const inOuterContext = AsyncLocalStorage.snapshot()
     const { read } = (await fixture.holdfast()).readWriteLock('end-rw')
     const { write } = (await fixture.holdfast()).readWriteLock('end-rw')
@@ -187,7 +190,7 @@ describe('at the end of the sequence counter', () => {
     expect(await read.tryAcquire()).toBeNull()
   })
 
-  test('permits keep their limit', async () => {
+  test('a semaphore still enforces its permit limit', async () => {
     const instances = await Promise.all(Array.from({ length: 4 }, () => fixture.holdfast()))
     const semaphores = instances.map((one) => one.permitSemaphore('end-permits', { permits: 3 }))
     for (let round = 0; round < 10; round++) {
@@ -199,7 +202,7 @@ describe('at the end of the sequence counter', () => {
     expect((await semaphores[0]?.acquire(3))?.held).toBe(true)
   })
 
-  test('the error names a node that Holdfast may not delete to restart them', async () => {
+  test('the error names the parent node if Holdfast may not delete it to reset the counter', async () => {
     const lock = (await fixture.holdfast({}, `${fixture.server.url}/holdfast/kept`)).lock('end')
     for (let left = 2; left > 0; left--) await lock.using(() => undefined)
     await expect(lock.acquire()).rejects.toThrow(/numbers of \/holdfast\/kept\/end are used up.*NoAuth/)
@@ -241,7 +244,7 @@ describe('minHold', () => {
     { code: 'HOLDFAST_MIN_HOLD', message: expect.stringContaining(text) as string },
   ]
 
-  test('warns at close() while it is running, and not after it is over', async () => {
+  test('warns at close() if time remains, but not once it has elapsed', async () => {
     const [running, over] = [collectWarnings('running'), collectWarnings('over')]
     const holdfast = await fixture.holdfast()
     await holdfast.lock('over').using({ minHold: 200 }, () => undefined)

@@ -1,4 +1,4 @@
-/** What only places in a line and sessions bring: who loses a lock when, and what others find on the servers. */
+/** Tests lock behaviour specific to ZooKeeper: queue nodes, session loss, and what other clients see. */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
@@ -42,25 +42,25 @@ async function connect(url = server.url, options?: HoldfastOptions): Promise<Hol
   return holdfast
 }
 
-/** A Holdfast whose link can be hurt. */
+/** Connects through a proxy that can inject network faults. */
 async function connectThroughProxy(options?: HoldfastOptions): Promise<{ holdfast: Holdfast; cable: TcpProxy }> {
   const cable = await startTcpProxy(server.port)
   onTestFinished(() => cable[Symbol.dispose]())
   return { cable, holdfast: await connect(`zookeeper://127.0.0.1:${cable.port}`, options) }
 }
 
-describe('an object that is not offered', () => {
+describe('features that ZooKeeper does not support', () => {
   test.each([
     ['mutex', 'use lock()'],
     ['spinLock', 'use lock()'],
     ['semaphore', 'use permitSemaphore()'],
-  ] as const)('%s throws, and says what to use instead', async (kind, instead) => {
+  ] as const)('%s() throws and names the alternative', async (kind, instead) => {
     const holdfast = await connect()
     expect(() => holdfast[kind]('x')).toThrow(TypeError)
     expect(() => holdfast[kind]('x')).toThrow(instead)
   })
 
-  test('nor is a red lock, or an option of another store', async () => {
+  test('redLock() and the options of other stores are rejected', async () => {
     const holdfast = await connect()
     expect(() => holdfast.redLock('x', [holdfast])).toThrow('use lock()')
     await expect(connect(server.url, { subscriber: 'off' })).rejects.toThrow(
@@ -70,8 +70,8 @@ describe('an object that is not offered', () => {
   })
 })
 
-describe('on the servers', () => {
-  test('a lock is a place as those of Curator, which says whose it is', async () => {
+describe('the znode layout', () => {
+  test('a lock is an ephemeral node with a Curator-style name, whose data identifies the owner', async () => {
     const holdfast = await connect()
     const name = newName()
     const lease = await holdfast.lock(name).acquire()
@@ -82,7 +82,7 @@ describe('on the servers', () => {
     expect(stat.ephemeralOwner).not.toBe(0n)
   })
 
-  test("another program's place keeps us out, and is told by its name", async () => {
+  test("another program's queue node blocks the lock, and its node name is reported as the owner", async () => {
     const holdfast = await connect()
     const name = newName()
     await other.create(`/${name}`, Buffer.alloc(0), 'container')
@@ -102,7 +102,7 @@ describe('on the servers', () => {
     expect((await waiting).held).toBe(true)
   })
 
-  test('a name is one part of a path, whatever is in it', async () => {
+  test('a lock name is escaped into a single path segment', async () => {
     const holdfast = await connect()
     await holdfast.lock('a/../b%2F c').acquire()
     expect((await other.children('/')).names).toContain('a%2F..%2Fb%252F%20c')
@@ -112,7 +112,7 @@ describe('on the servers', () => {
   })
 })
 
-test('a holder whose session has ended gets a new one by itself, in which it can take locks again', async () => {
+test('after its session expires, an instance opens a new one and can acquire locks again', async () => {
   const { holdfast, cable } = await connectThroughProxy(SHORT_SESSION)
   const name = newName()
   const lease = await holdfast.lock(name).acquire()
@@ -128,7 +128,7 @@ test('a holder whose session has ended gets a new one by itself, in which it can
   expect(await lease.release()).toBe('expired')
 })
 
-test('a process that was stopped knows in its first turn that others may have its lock', async () => {
+test('a process that resumes after SIGSTOP sees in its first tick that its lease is no longer held', async () => {
   const program = fileURLToPath(new URL('stopped.program.ts', import.meta.url))
   const child = spawn(process.execPath, ['--import', 'tsx', program, server.url], {
     stdio: ['ignore', 'pipe', 'inherit'],
@@ -154,7 +154,7 @@ test('a lock outlives the restart of the only server', async () => {
   expect(await lease.release()).toBe('released')
 })
 
-test('whoever asks a server that stands still is told that no answer came, not that there is no connection', async () => {
+test('calls to a paused server report a timeout, not a missing connection', async () => {
   await using own = await startZookeeper()
   const holdfast = await connect(own.url, { commandTimeout: 500 })
   own.pause()
@@ -168,7 +168,7 @@ test('whoever asks a server that stands still is told that no answer came, not t
   expect(reasons).toEqual(results.map(() => expect.stringContaining('No answer in time') as string))
 })
 
-test('locks go on after somebody has removed all of their nodes by hand', async () => {
+test('locks and permits work after the root node has been deleted manually', async () => {
   const holdfast = await connect(`${server.url}/holdfast/cleared`)
   await other.delete('/cleared')
   expect((await holdfast.lock('x').acquire()).held).toBe(true)
@@ -177,14 +177,14 @@ test('locks go on after somebody has removed all of their nodes by hand', async 
   expect((await permits.permitSemaphore('x', { permits: 1 }).acquire()).held).toBe(true)
 })
 
-test('tokens are higher than all that the store has written, and cannot be raised', async () => {
+test("raiseToken() returns a higher token, but rejects a value beyond the server's zxid", async () => {
   const lock = (await connect()).fencedLock(newName())
   const { token } = await lock.acquire()
   expect(await lock.raiseToken(token)).toBeGreaterThan(token)
   await expect(lock.raiseToken(2 ** 52)).rejects.toThrow(/cannot be raised to 4503599627370496/)
 })
 
-test('a lock that callers of one process wait for is not left free, however long they have waited', async () => {
+test('local waiters acquire a lock in quick succession, however long they have waited', async () => {
   const [holder, others] = [await connect(), await connect()]
   const lease = await holder.lock('busy').acquire()
   const entries: number[] = []
@@ -203,7 +203,7 @@ test('a lock that callers of one process wait for is not left free, however long
   expect(Math.max(...gaps)).toBeLessThan(waitedMs / 2)
 })
 
-test('permits that another program has added before, as Curator does, are counted', async () => {
+test('a semaphore counts permit nodes that another program, such as Curator, has created', async () => {
   const holdfast = await connect()
   const name = newName()
   const semaphore = holdfast.permitSemaphore(name, { permits: 2 })
@@ -222,7 +222,7 @@ test('permits that another program has added before, as Curator does, are counte
   await lease.release()
 })
 
-test('a change of permits is told once, however often a waiter has looked before', async () => {
+test('a permit release sends one wake-up, however many attempts preceded it', async () => {
   const name = newName()
   const permit = await (await connect()).permitSemaphore(name, { permits: 1 }).acquire()
   const settings = { timeoutMs: 30_000, openTimeoutMs: 10_000, clock: systemClock, acl: 'open' } as const
@@ -245,19 +245,19 @@ test('a change of permits is told once, however often a waiter has looked before
   expect(hints).toEqual(['one'])
 })
 
-test('a reader that waits for long does not go in with one that reads inside of a write', async () => {
+test('a long-waiting reader does not join a read that is nested in a write', async () => {
   const inOuterContext = AsyncLocalStorage.snapshot()
   const { read, write } = (await connect()).readWriteLock(newName())
   await write.using(() =>
     read.using(async () => {
-      // With a reader that nobody writes around it would go in after 5 s.
+      // Without the enclosing write, this reader would join the active one after 5 s.
       const otherReader = inOuterContext(() => read.tryAcquire({ waitTime: 7_000 }))
       expect(await otherReader).toBeNull()
     }),
   )
 })
 
-test('a writer gets in although readers of another process come faster than they go', async () => {
+test("a writer acquires the lock although another instance's readers keep overlapping", async () => {
   const [name, inOuterContext] = [newName(), AsyncLocalStorage.snapshot()]
   const { read } = (await connect()).readWriteLock(name)
   const { write } = (await connect()).readWriteLock(name)

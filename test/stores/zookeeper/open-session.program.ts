@@ -1,4 +1,4 @@
-/** Opens a session and closes it, then opens another one and ends without a farewell. */
+/** Opens and closes a session, then opens another and exits without closing it. */
 import { openTestSession } from '../../support/zookeeper/session.js'
 
 const [url = ''] = process.argv.slice(2)

@@ -64,7 +64,7 @@ test('kazoo ignores a Holdfast holder without extra_lock_patterns, as the manual
   expect(await python.send('try', 'unconfigured', '/holdfast/unconfigured')).toBe(true)
 })
 
-test("a node named as go-zookeeper's is a place in the queue", async () => {
+test('a node with a go-zookeeper name counts as a queue entry', async () => {
   await fixture.other.create('/go', NO_DATA, 'container')
   const { path } = await fixture.other.create(
     `/go/_c_${'0f'.repeat(16)}-lock-`,

@@ -9,7 +9,7 @@ beforeAll(async () => {
 })
 afterAll(() => server.stop())
 
-test('serves again after a restart and after kill -9', async () => {
+test('the ZooKeeper test server works again after a restart and after SIGKILL', async () => {
   const { pid } = server
   expect(await modeOf(server.port)).toBe('standalone')
   await server.restart()
@@ -20,7 +20,7 @@ test('serves again after a restart and after kill -9', async () => {
   expect(await modeOf(server.port)).toBe('standalone')
 })
 
-test('answers nobody while it is paused, and everybody after it', async () => {
+test('the ZooKeeper test server responds only after it is resumed from a pause', async () => {
   server.pause()
   let answered = false
   const answer = fourLetterCommand(server.port, 'ruok').finally(() => (answered = true))
@@ -30,12 +30,12 @@ test('answers nobody while it is paused, and everybody after it', async () => {
   expect(await answer).toBe('imok')
 })
 
-test('comes in another version', async () => {
+test('the ZooKeeper test server can run version 3.9', async () => {
   await using other = await startZookeeper({ version: '3.9' })
   expect(await fourLetterCommand(other.port, 'srvr')).toContain('Zookeeper version: 3.9.')
 })
 
-test('three of them have one leader, and another one when that ends', async () => {
+test('a test ensemble has one leader, and elects another when it is killed', async () => {
   await using ensemble = await startEnsemble()
   const leader = await ensemble.leader()
   const modes = await Promise.all(ensemble.servers.map(({ port }) => modeOf(port)))
@@ -44,7 +44,7 @@ test('three of them have one leader, and another one when that ends', async () =
   expect(await ensemble.leader()).not.toBe(leader)
 })
 
-test('a follower that is cut off serves until it gives the leader up', async () => {
+test('a partitioned follower keeps serving until its connection to the leader times out', async () => {
   await using ensemble = await startEnsemble()
   const leader = await ensemble.leader()
   const follower = ensemble.servers.find((one) => one !== leader)

@@ -19,13 +19,13 @@ describe.each(ZOOKEEPER_VERSIONS)('on ZooKeeper %s', (version) => {
   afterAll(() => server.stop())
 
   let rootCount = 0
-  /** An address with a folder of its own. */
+  /** Returns a URL with a root path that no other test uses. */
   function uniqueUrl(): string {
     return `${server.url}/tests/${++rootCount}`
   }
 
   describe('a session', () => {
-    it('makes, reads, changes and removes nodes below the path of the address', async () => {
+    it("creates, reads, updates and deletes nodes below the URL's path", async () => {
       await using session = await openTestSession(uniqueUrl())
       const created = await session.create('/node', data, 'ephemeral')
       expect(created).toMatchObject({ path: '/node', stat: { ephemeralOwner: session.id, version: 0 } })
@@ -41,7 +41,7 @@ describe.each(ZOOKEEPER_VERSIONS)('on ZooKeeper %s', (version) => {
       await expect(session.getData('/node')).rejects.toMatchObject({ code: 'NoNode', outcome: 'not-applied' })
     })
 
-    it('is carried out in the order of the calls, which need no answers in between', async () => {
+    it('executes pipelined requests in call order', async () => {
       await using session = await openTestSession(uniqueUrl())
       const nodes = await Promise.all(
         [1, 2, 3].map(async () => {
@@ -59,7 +59,7 @@ describe.each(ZOOKEEPER_VERSIONS)('on ZooKeeper %s', (version) => {
       ])
     })
 
-    it('does several steps or none, and says which one failed', async () => {
+    it('applies a multi atomically, and reports which operation failed', async () => {
       await using session = await openTestSession(uniqueUrl())
       const steps: MultiOp[] = [
         { op: 'create', path: '/a', data, mode: 'container' },
@@ -82,7 +82,7 @@ describe.each(ZOOKEEPER_VERSIONS)('on ZooKeeper %s', (version) => {
       ])
     })
 
-    it('was last proven by the last write, a check alone among them, and by no read', async () => {
+    it('updates `validity` after a write or a check-only multi, but not after a read', async () => {
       await using session = await openTestSession(uniqueUrl())
       expect(session.validity).toBeUndefined()
       const { stat, validity: firstValidity } = await session.create('/node', data, 'ephemeral')
@@ -96,16 +96,16 @@ describe.each(ZOOKEEPER_VERSIONS)('on ZooKeeper %s', (version) => {
       expect(later.validity.sentAtMs).toBeGreaterThan(firstValidity.sentAtMs)
       expect(later.validity.durationMs).toBeCloseTo((session.timeoutMs * 2) / 3)
       expect((await session.multi([])).validity.durationMs).toBe(0)
-      // It was committed, so the next transaction is not the one behind the create.
+      // The check was committed as a transaction, so it used up a zxid.
       expect((await session.setData('/node', data)).stat.mzxid).toBeGreaterThan(stat.czxid + 1)
     })
 
-    it('has as much time as the server gives', async () => {
+    it('uses the timeout that the server negotiates', async () => {
       await using session = await openTestSession(uniqueUrl(), { timeoutMs: Number.MAX_SAFE_INTEGER })
       expect(session.timeoutMs).toBe(60_000)
     })
 
-    it('ends with its nodes when it is closed, and everybody is told', async () => {
+    it('deletes its ephemeral nodes on close, and notifies listeners and watchers', async () => {
       const url = uniqueUrl()
       const session = await openTestSession(url)
       const events: string[] = []
@@ -127,19 +127,19 @@ describe.each(ZOOKEEPER_VERSIONS)('on ZooKeeper %s', (version) => {
       expect((await next.children('/')).names).toEqual(['other'])
     })
 
-    it('is not opened for somebody whom the server does not know how to ask', async () => {
+    it('fails to open with SASL if the server does not offer it', async () => {
       const opening = openTestSession(server.url.replace('//', '//user:hidden@'), { login: 'sasl' })
       await expect(opening).rejects.toMatchObject({ code: 'AuthFailed' })
       await expect(opening).rejects.toThrow(/does not offer SASL/)
     })
 
-    it('is not opened for nobody who is to log in', async () => {
+    it('fails to open if `login` is set but the URL has no credentials', async () => {
       await expect(openTestSession(server.url, { login: 'digest' })).rejects.toThrow(
         new TypeError("zookeeper.login 'digest' needs a user and a password in the address"),
       )
     })
 
-    it('is waited for by a process that does nothing else, and does not keep it alive', async () => {
+    it('keeps the process alive while opening or closing, but not while idle', async () => {
       const program = fileURLToPath(new URL('open-session.program.ts', import.meta.url))
       const child = spawn(process.execPath, ['--import', 'tsx', program, uniqueUrl()], {
         stdio: ['ignore', 'pipe', 'inherit'],
@@ -151,7 +151,7 @@ describe.each(ZOOKEEPER_VERSIONS)('on ZooKeeper %s', (version) => {
   })
 
   describe('a watcher', () => {
-    it('hears once that a node was changed or removed, or has other children', async () => {
+    it('fires once when a node is changed or deleted, or its children change', async () => {
       const url = uniqueUrl()
       await using session = await openTestSession(url)
       await using other = await openTestSession(url)
@@ -170,7 +170,7 @@ describe.each(ZOOKEEPER_VERSIONS)('on ZooKeeper %s', (version) => {
       expect(events).toEqual(['list children', 'data changed', 'data deleted', 'list deleted'])
     })
 
-    it('hears nothing if its request failed, or nobody waits for it any more', async () => {
+    it('does not fire if its request failed or after unwatch()', async () => {
       await using session = await openTestSession(uniqueUrl())
       const events: WatchEvent[] = []
       const record = (event: WatchEvent): void => void events.push(event)

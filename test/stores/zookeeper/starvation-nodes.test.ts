@@ -1,4 +1,4 @@
-/** The nodes behind the starvation contract: reservations of permits, and readers that pass a waiting writer. */
+/** Tests the znodes that prevent starvation: permit reservations, and readers that overtake a waiting writer. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { newDelivery } from '../../../src/engine/engine.js'
@@ -29,8 +29,8 @@ async function reserve(
   return (await engineOf(holdfast).execute(operation, newDelivery())).outcome
 }
 
-describe.concurrent('a reservation', () => {
-  test('costs no request while there is none', async () => {
+describe.concurrent('a permit reservation', () => {
+  test('costs no extra request while none exists', async () => {
     const { holdfast, cable } = await fixture.cabled()
     await holdfast.permitSemaphore('free', { permits: 2 }).using(() => undefined)
     expect([cable.count(/free\/leases/) > 0, cable.count(/free\/locks/)]).toEqual([true, 0])
@@ -47,7 +47,7 @@ describe.concurrent('a reservation', () => {
     await fixture.untilPlaces('longest/locks', 0)
   })
 
-  test('that is suspended passes only to a smaller request', async () => {
+  test('that is suspended can be taken over only by a smaller request', async () => {
     const [one, two] = [await fixture.holdfast(), await fixture.holdfast()]
     expect(await reserve(one, 'suspended', { permits: -3 })).toBe('ours')
     expect(await reserve(two, 'suspended', { id: 'two:1', waitedMs: 2_000, permits: 3 })).toBe('theirs')
@@ -62,7 +62,7 @@ describe.concurrent('a reservation', () => {
     expect(await semaphore.tryAcquire()).toBeNull()
   })
 
-  test("stays ahead of Curator's waiters when a smaller request of its process passes", async () => {
+  test("stays ahead of Curator's waiters when a smaller request from the same process overtakes it", async () => {
     const holdfast = await fixture.holdfast()
     await holdfast.permitSemaphore('round').trySet(2)
     await reserve(holdfast, 'round')
@@ -82,7 +82,7 @@ describe.concurrent('a reservation', () => {
     await fixture.untilPlaces('forgotten/locks', 0)
   })
 
-  test('is deleted by a held-back caller only if it is not refreshed', async () => {
+  test('is deleted by a blocked caller only if it was not refreshed', async () => {
     const znodes = new ZnodeSession(fixture.other, 'elsewhere 1')
     const semaphore = (await fixture.holdfast()).permitSemaphore('stale', { permits: 1 })
     const fields = { id: 'other:1', waitedMs: LONG_MS, permits: 1, ttlMs: 200 }
@@ -96,7 +96,7 @@ describe.concurrent('a reservation', () => {
     expect(await fixture.places('stale/locks')).toEqual([])
   })
 
-  test('whose creation was not answered is found and deleted', async () => {
+  test('is found and deleted if the reply to its creation was lost', async () => {
     const { holdfast, cable } = await fixture.cabled()
     await reserve(holdfast, 'unanswered', { permits: 0 })
     const answer = cable.holdReply(/unanswered\/locks\/_c_[\da-f-]+-reserved-lock-(?!last)/)
@@ -139,7 +139,7 @@ describe.concurrent('a reader behind a waiting writer', () => {
     expect(await checkAfter(5_000)).toEqual({ beside: second })
   })
 
-  test('waits twice as long as the writer had waited when it was last passed', async () => {
+  test('waits longer than five seconds if the writer was already overtaken after a long wait', async () => {
     const { znodes, entrant, first, checkAfter } = await queue('doubling')
     await sleep(2_700)
     await znodes.createBeside(entrant('read'), first)

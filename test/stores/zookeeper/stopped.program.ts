@@ -1,4 +1,4 @@
-// Takes a lock, and says in its first turn after a long pause whether it still has that.
+// Acquires a lock, and prints whether it is still held in the first tick after a long pause.
 import { Holdfast } from '../../../src/index.js'
 
 const LONG_PAUSE_MS = 2_000
@@ -10,7 +10,7 @@ let lastMs = Date.now()
 setInterval(() => {
   const pausedMs = Date.now() - lastMs
   lastMs = Date.now()
-  // On a busy machine it may be lost before.
+  // On a busy machine, the lease may be lost before the pause.
   if (pausedMs < LONG_PAUSE_MS && lease.held) return
   console.log(lease.held ? 'held' : 'lost')
   process.exit()

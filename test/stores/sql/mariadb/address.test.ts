@@ -1,4 +1,4 @@
-/** Addresses of MariaDB and MySQL with both drivers, on a server with TLS and on one without. */
+/** Tests connection URLs with both drivers, against one server with TLS and one without. */
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { Holdfast } from '../../../../src/index.js'
@@ -28,8 +28,8 @@ afterAll(async () => {
   files[Symbol.dispose]()
 })
 
-describe.each(['mysql2', 'mariadb'])('with %s', (library) => {
-  it('reaches the same server and database as c80bc81', async () => {
+describe.each(['mysql2', 'mariadb'])('a database URL opened with %s', (library) => {
+  it('reaches the same server and database as in release c80bc81', async () => {
     const open = await releasedOpenSql()
     const socket = join(secure.dir, 'socket')
     const queries = [
@@ -47,12 +47,12 @@ describe.each(['mysql2', 'mariadb'])('with %s', (library) => {
       )
   })
 
-  it('accepts a JDBC address from an env file', async () => {
+  it('may be a quoted JDBC URL from an env file', async () => {
     const url = `"jdbc:mysql://127.0.0.1:${plain.port}/test?user=holdfast&password=secret&useSSL=false&serverTimezone=UTC"\r`
     expect(await rowAt(url, { library, sql: LOCATION_QUERY })).toBe(`test ${plain.port}`)
   })
 
-  it('uses TLS for every spelling, and refuses a server without it', async () => {
+  it('uses TLS for every parameter that requests it, and refuses a server without TLS', async () => {
     for (const query of TLS_QUERY_STRINGS)
       expect(
         await rowAt(`${secure.url}?${query}&ssl-ca=${files.ca}`, { library, sql: VERSION }),
@@ -64,7 +64,7 @@ describe.each(['mysql2', 'mariadb'])('with %s', (library) => {
     await Promise.all(refusals)
   })
 
-  it('refuses a certificate of another CA, unless told not to check', async () => {
+  it('refuses a certificate from another CA, unless sslmode is no-verify', async () => {
     using other = await makeCertificateFiles()
     const url = `${secure.url}?sslrootcert=${other.ca}`
     await expectRefusal(url, library, /certificate/)
@@ -83,7 +83,7 @@ describe.each(['mysql2', 'mariadb'])('with %s', (library) => {
   })
 })
 
-it('names an ignored parameter when it cannot connect', async () => {
+it('the connection error names a URL parameter that was ignored', async () => {
   const url = `mysql://127.0.0.1:${await freePort()}/test?socket=${join(plain.dir, 'socket')}`
   const connecting = Holdfast.connect(url, { commandTimeout: 100, unavailableAfter: 100 })
   await expect(connecting).rejects.toThrow(/Cannot connect to mysql:.*The parameter socket is ignored/)

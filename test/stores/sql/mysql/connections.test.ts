@@ -28,7 +28,7 @@ describe('connections to MySQL', () => {
     new Connections(driver, { maxConnections: 3, timeoutMs: TIMEOUT_MS, clock: systemClock })
   const query = (connections: Connections, text: string) => connections.run({ text, values: [] })
 
-  it('keep nothing to themselves where autocommit is off (S22)', async () => {
+  it('commit their writes although the server has autocommit off (fault S22)', async () => {
     const [one, two] = [
       openConnections(driverOf(createPool(withPublicKeyRetrieval(server.url)))),
       openConnections(driverOf(createPool(withPublicKeyRetrieval(server.url)))),
@@ -39,7 +39,7 @@ describe('connections to MySQL', () => {
     await Promise.all([one.close(), two.close()])
   })
 
-  it('end with a server that only reads, so that the next one finds the new primary (S27)', async () => {
+  it('are closed if the server is read-only, so that the next one can reach the new primary (fault S27)', async () => {
     const connections = openConnections(driverOf(createPool(withPublicKeyRetrieval(server.url))))
     const first = await query(connections, 'SELECT CONNECTION_ID()')
     await query(connections, 'SET GLOBAL super_read_only = 1')
@@ -51,16 +51,16 @@ describe('connections to MySQL', () => {
     await connections.close()
   })
 
-  it('tell what to write where the server wants more than a proof of the password', async () => {
+  it('suggest allowPublicKeyRetrieval when the server requires full authentication', async () => {
     const connections = openConnections(driverOf(createPool(withPublicKeyRetrieval(server.url))))
-    // The server forgets whom it knows, as with a restart.
+    // Clears the server's authentication cache, as a restart does.
     await query(connections, 'FLUSH PRIVILEGES')
     await connections.close()
     const connecting = Holdfast.connect(server.url, { commandTimeout: 1_000, unavailableAfter: 1_000 })
     await expect(connecting).rejects.toThrow('or ?allowPublicKeyRetrieval=true')
   })
 
-  it.each(['mysql2', 'mariadb'])('go over a socket, and over TLS, with %s', async (library) => {
+  it.each(['mysql2', 'mariadb'])('work over a Unix socket and over TLS with %s', async (library) => {
     const find = (name: string) => (name === library ? import(library) : Promise.resolve(undefined))
     const socketPath = encodeURIComponent(join(server.dir, 'socket'))
     const local = openConnections(

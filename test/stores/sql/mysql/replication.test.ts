@@ -7,6 +7,6 @@ for (const waitPoint of ['AFTER_COMMIT', 'AFTER_SYNC'] as const)
     title: `MySQL with a semi-synchronous replica, ${waitPoint}`,
     replication: semiSynchronous('mysql', waitPoint),
     pools: { mysql2: MYSQL.openPool },
-    // MySQL goes on waiting after KILL QUERY, so those calls time out.
+    // MySQL keeps waiting after KILL QUERY, so those calls time out.
     endings: waitPoint === 'AFTER_COMMIT' ? ['cancel', 'terminate'] : ['terminate'],
   })

@@ -13,20 +13,23 @@ beforeAll(async () => {
 })
 afterAll(() => server.stop())
 
-describeServer('a PgBouncer of the tests', () => startPgbouncer({ server }), POSTGRES_CLIENTS)
+describeServer('the PgBouncer test server', () => startPgbouncer({ server }), POSTGRES_CLIENTS)
 
 test.each([
   ['transaction', 1],
   ['session', 2],
-] as const)('by %s, two clients at a time have %i connection(s) to the server', async (mode, connections) => {
-  await using pooler = await startPgbouncer({ server, mode })
-  const clients = [0, 1].map(() => new pg.Client({ connectionString: pooler.url }))
-  const seen = new Set<unknown>()
-  for (const client of clients) {
-    await client.connect()
-    const { rows } = await client.query<{ pid: number }>('SELECT pg_backend_pid() AS pid')
-    seen.add(rows[0]?.pid)
-  }
-  expect(seen.size).toBe(connections)
-  for (const client of clients) await client.end()
-})
+] as const)(
+  'in %s mode, two clients of the PgBouncer test server use %i server connection(s)',
+  async (mode, connections) => {
+    await using pooler = await startPgbouncer({ server, mode })
+    const clients = [0, 1].map(() => new pg.Client({ connectionString: pooler.url }))
+    const seen = new Set<unknown>()
+    for (const client of clients) {
+      await client.connect()
+      const { rows } = await client.query<{ pid: number }>('SELECT pg_backend_pid() AS pid')
+      seen.add(rows[0]?.pid)
+    }
+    expect(seen.size).toBe(connections)
+    for (const client of clients) await client.end()
+  },
+)

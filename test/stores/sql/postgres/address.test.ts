@@ -1,4 +1,4 @@
-/** Addresses of PostgreSQL with both drivers, on a server with TLS and on one without. */
+/** Tests connection URLs with both drivers, against one server with TLS and one without. */
 import { copyFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import pg from 'pg'
@@ -18,7 +18,7 @@ import { eventually } from '../../../support/eventually.js'
 
 const LOCATION_QUERY = 'SELECT current_database(), current_schema(), inet_server_port()'
 const ENCRYPTED = 'SELECT ssl FROM pg_stat_ssl WHERE pid = pg_backend_pid()'
-/** Users whose logins cannot be bound to the channel, and one who needs a certificate. */
+/** Authentication methods by user: two that cannot use channel binding, and one that needs a client certificate. */
 const METHODS = { trusted: 'trust', cleartext: 'password', localhost: 'cert' }
 
 let files: CertificateFiles
@@ -53,7 +53,7 @@ beforeAll(async () => {
         () => true,
         () => false,
       ),
-    'the rules apply',
+    'the server has reloaded pg_hba.conf',
   )
 })
 afterEach(() => vi.unstubAllEnvs())
@@ -62,10 +62,10 @@ afterAll(async () => {
   files[Symbol.dispose]()
 })
 
-describe.each(['pg', 'postgres'])('with %s', (library) => {
+describe.each(['pg', 'postgres'])('a database URL opened with %s', (library) => {
   const encrypted = (url: string) => rowAt(url, { library, sql: ENCRYPTED })
 
-  it('reaches the same database and schema as c80bc81', async () => {
+  it('reaches the same database and schema as in release c80bc81', async () => {
     const open = await releasedOpenSql()
     const server = plain.url.replace(/\/postgres$/, '')
     const reached = new Set<string>()
@@ -95,7 +95,7 @@ describe.each(['pg', 'postgres'])('with %s', (library) => {
     expect(reached.size).toBeGreaterThan(3)
   })
 
-  it("accepts other tools' parameters", async () => {
+  it('may contain parameters meant for other tools', async () => {
     const queries = [
       'schema=public&connection_limit=5&pool_timeout=2&pgbouncer=true&supa=base-pooler.x\r\n',
       'pool=5&encoding=unicode&reconnect=true&prepared_statements=false&ssl=false',
@@ -107,7 +107,7 @@ describe.each(['pg', 'postgres'])('with %s', (library) => {
       )
   })
 
-  it('uses TLS for every spelling, and refuses a server without it', async () => {
+  it('uses TLS for every parameter that requests it, and refuses a server without TLS', async () => {
     for (const query of [...TLS_QUERY_STRINGS, 'channel_binding=require'])
       expect(await encrypted(`${secure.url}?${query}&sslrootcert=${files.ca}`), query).toBe('true')
     const refusals = [...TLS_QUERY_STRINGS, 'channel_binding=require'].map((query) =>
@@ -116,13 +116,13 @@ describe.each(['pg', 'postgres'])('with %s', (library) => {
     await Promise.all(refusals)
   })
 
-  it('obeys PGSSLMODE as an env file leaves it, unless the address has a mode', async () => {
+  it('follows PGSSLMODE, even with a trailing carriage return, unless it sets sslmode itself', async () => {
     vi.stubEnv('PGSSLMODE', 'no-verify\r')
     expect(await encrypted(secure.url)).toBe('true')
     expect(await encrypted(`${secure.url}?sslmode=disable`)).toBe('false')
   })
 
-  it('checks the certificate as the mode says, and for `require` as c80bc81 did', async () => {
+  it('verifies the certificate according to sslmode, and treats `require` as release c80bc81 did', async () => {
     expect(await encrypted(`${secure.url}?sslmode=no-verify`)).toBe('true')
     expect(await encrypted(`${secure.url}?sslmode=require&uselibpqcompat=true`)).toBe('true')
     for (const query of [
@@ -172,7 +172,7 @@ describe.each(['pg', 'postgres'])('with %s', (library) => {
   )
 })
 
-it('warns about search_path, unless the option table names a schema', async () => {
+it('warns about search_path in the URL, unless the `table` option names a schema', async () => {
   using emitted = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined)
   const url = `${plain.url}?search_path=billing`
   await (await Holdfast.connect(url, { table: 'billing.locks' })).close()

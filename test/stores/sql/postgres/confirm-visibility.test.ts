@@ -4,7 +4,7 @@ import { Holdfast } from '../../../../src/index.js'
 import { startPostgres } from '../../../support/databases/postgres.js'
 import type { DatabaseServer } from '../../../support/databases/server.js'
 
-describe("a transaction that cannot see the lock's row", () => {
+describe("`lease.confirm` in a transaction that cannot see the lock's row", () => {
   let server: DatabaseServer
   beforeAll(async () => {
     server = await startPostgres({ fast: true })
@@ -23,22 +23,27 @@ describe("a transaction that cannot see the lock's row", () => {
   test.each([
     ['locks', 'first'],
     ['public.locks', 'second'],
-  ])('is refused on another database with the table %s, and the lease stays', async (table, database) => {
-    await (
-      await session()
-    )(`CREATE DATABASE ${database}`)
-    const url = server.url.replace(/postgres$/, database)
-    await using there = await Holdfast.connect(url, { table })
-    await there.lock('job').using(() => undefined)
-    await using here = await Holdfast.connect(server.url, { table })
-    await using lease = await here.lock('job').acquire()
-    const query = await session(url)
-    await query('BEGIN')
-    await expect(lease.confirm(query)).rejects.toThrow(`locks, "postgres", but this one is on "${database}"`)
-    expect(await lease.release()).toBe('released')
-  })
+  ])(
+    'rejects on another database that also has the table %s, and keeps the lease',
+    async (table, database) => {
+      await (
+        await session()
+      )(`CREATE DATABASE ${database}`)
+      const url = server.url.replace(/postgres$/, database)
+      await using there = await Holdfast.connect(url, { table })
+      await there.lock('job').using(() => undefined)
+      await using here = await Holdfast.connect(server.url, { table })
+      await using lease = await here.lock('job').acquire()
+      const query = await session(url)
+      await query('BEGIN')
+      await expect(lease.confirm(query)).rejects.toThrow(
+        `locks, "postgres", but this one is on "${database}"`,
+      )
+      expect(await lease.release()).toBe('released')
+    },
+  )
 
-  test('is refused if its snapshot is older than the row, and the lease stays', async () => {
+  test('rejects if the snapshot is older than the row, and keeps the lease', async () => {
     await using holdfast = await Holdfast.connect(server.url)
     await holdfast.lock('creates the table').using(() => undefined)
     const query = await session()
@@ -48,7 +53,7 @@ describe("a transaction that cannot see the lock's row", () => {
     expect(await lease.release()).toBe('released')
   })
 
-  test('is refused if row-level security hides the row, and the lease stays', async () => {
+  test('rejects if row-level security hides the row, and keeps the lease', async () => {
     await using holdfast = await Holdfast.connect(server.url, { table: 'secured' })
     await using lease = await holdfast.lock('hidden').acquire()
     const query = await session()

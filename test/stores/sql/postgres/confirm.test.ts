@@ -30,7 +30,7 @@ test(
   60_000,
 )
 
-/** A process is stopped for longer than its lease, and another one wants the lock. */
+/** Stops the holder's process for longer than its lease while another instance waits for the lock. */
 async function pauseHolderAt(stage: 'read' | 'confirmed'): Promise<void> {
   await using server = await startPostgres({ fast: true })
   const user = await connect(server.url)
@@ -50,7 +50,7 @@ async function pauseHolderAt(stage: 'read' | 'confirmed'): Promise<void> {
     if (line.value === stage) {
       child.kill('SIGSTOP')
       other = new TrackedPromise(withdrawFive())
-      // Before its commit nobody enters, however long that takes.
+      // After `confirm`, no other caller gets the lock until the commit, however long that takes.
       if (stage === 'read') await other.promise
       else await new Promise((resolve) => setTimeout(resolve, 1_500))
       expect(other.state).toBe(stage === 'read' ? 'fulfilled' : 'pending')

@@ -10,13 +10,13 @@ import { connectionsOn, type UserClient } from '../connections.suite.js'
 import { startPostgres } from '../../../support/databases/postgres.js'
 import type { DatabaseServer } from '../../../support/databases/server.js'
 
-/** As long as a library needs to connect. */
+/** Long enough for a client library to connect. */
 const TIMEOUT_MS = 5_000
 const noop = () => Promise.resolve()
 
 function driverOf(client: unknown): SqlDriver {
   const driver = sqlDriverOf(client)
-  if (driver === undefined) throw new Error('not recognised')
+  if (driver === undefined) throw new Error('The client is not from a supported SQL library')
   return driver
 }
 
@@ -28,14 +28,14 @@ function pool(connectionString: string): UserClient {
 connectionsOn({
   start: (settings) => startPostgres({ settings }),
   clients: {
-    'a pool of pg': pool,
-    'a client of pg': (url) => ({ driver: driverOf(new pg.Client(url)), end: noop }),
-    'an address and pg': async (url) => ({ driver: await openSql(url, TIMEOUT_MS), end: noop }),
+    'a pg pool': pool,
+    'a pg client': (url) => ({ driver: driverOf(new pg.Client(url)), end: noop }),
+    'a URL and pg': async (url) => ({ driver: await openSql(url, TIMEOUT_MS), end: noop }),
     'postgres.js': (url) => ({
       driver: driverOf(postgres(url, { transform: postgres.camel })),
       end: noop,
     }),
-    'an address and postgres.js': async (url) => {
+    'a URL and postgres.js': async (url) => {
       const find = (name: string) => (name === 'postgres' ? import('postgres') : Promise.resolve(undefined))
       return { driver: await openSql(url, TIMEOUT_MS, find), end: noop }
     },
@@ -71,7 +71,7 @@ describe('connections to PostgreSQL', () => {
   const openConnections = (driver: SqlDriver) =>
     new Connections(driver, { maxConnections: 3, timeoutMs: TIMEOUT_MS, clock: systemClock })
 
-  it('ask for the password each time, as the pool does', async () => {
+  it("call the pool's password function for each new connection", async () => {
     const { hostname: host, port, username: user, password } = new URL(server.url)
     const getPassword = vi.fn(() => Promise.resolve(password))
     const userPool = new pg.Pool({
@@ -87,7 +87,7 @@ describe('connections to PostgreSQL', () => {
     await connections.close()
   })
 
-  it('are there while the user’s pool is used up (S3)', async () => {
+  it("work while the user's pool is exhausted (fault S3)", async () => {
     const userPool = new pg.Pool({ connectionString: server.url, max: 2 })
     const checkedOut = await Promise.all([userPool.connect(), userPool.connect()])
     const connections = openConnections(driverOf(userPool))
@@ -97,7 +97,7 @@ describe('connections to PostgreSQL', () => {
     await Promise.all([connections.close(), userPool.end()])
   })
 
-  it('are waited for where the server has too many', async () => {
+  it('are retried while the server is at max_connections', async () => {
     const others = Array.from({ length: 8 }, () => new pg.Client(server.url))
     for (const client of others) await client.connect()
     const connections = openConnections(driverOf(new pg.Pool({ connectionString: server.url })))
@@ -110,7 +110,7 @@ describe('connections to PostgreSQL', () => {
     await connections.close()
   })
 
-  it('end with a server that only reads, so that the next one finds the new primary (S27)', async () => {
+  it('are closed if the server is read-only, so that the next one can reach the new primary (fault S27)', async () => {
     const connections = openConnections(driverOf(new pg.Pool({ connectionString: server.url })))
     const [readOnly, createTable] = ['SET default_transaction_read_only = on', 'CREATE TABLE t (id int)']
     const first = await connections.run({ text: 'SELECT pg_backend_pid()', values: [] })
@@ -122,7 +122,7 @@ describe('connections to PostgreSQL', () => {
     await connections.close()
   })
 
-  it('see a serialization failure as somebody who was quicker (S15)', async () => {
+  it('report a serialization failure as a write conflict (fault S15)', async () => {
     const connections = openConnections(driverOf(new pg.Pool({ connectionString: server.url })))
     await connections.run({ text: 'CREATE TABLE n (v int)', values: [] })
     await connections.run({ text: 'INSERT INTO n VALUES (0)', values: [] })
@@ -136,7 +136,7 @@ describe('connections to PostgreSQL', () => {
     await connections.close()
   })
 
-  it.each(['pg', 'postgres'])('hear messages over %s', async (library) => {
+  it.each(['pg', 'postgres'])('receive notifications with %s', async (library) => {
     const find = (name: string) => (name === library ? import(library) : Promise.resolve(undefined))
     const driver = await openSql(server.url, TIMEOUT_MS, find)
     const connection = await driver.connect()

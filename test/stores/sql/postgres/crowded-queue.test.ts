@@ -12,7 +12,7 @@ test('1,000 fair waiters are served in order, with a few statements each', async
   const served: number[] = []
   const turns = Array.from({ length: WAITERS }, (_, i) => lock.using(() => served.push(i)))
   const queued = "SELECT json_array_length(doc::json -> 'q' -> 0) FROM holdfast_locks WHERE name = 'crowded'"
-  await eventually(async () => (await fixture.number(queued)) === WAITERS, 'all are in the queue')
+  await eventually(async () => (await fixture.number(queued)) === WAITERS, 'all waiters are queued')
   await first.release()
   await Promise.all(turns)
   expect(served).toEqual(turns.map((_, i) => i))

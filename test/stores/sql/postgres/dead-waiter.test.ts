@@ -9,7 +9,7 @@ import { eventually } from '../../../support/eventually.js'
 
 const PROGRAM = fileURLToPath(new URL('../waiter.program.ts', import.meta.url))
 
-test('a waiter of a fair lock that was killed does not keep its place for minutes', async () => {
+test("a killed waiter does not block a fair lock's queue for minutes", async () => {
   await using server = await startPostgres({ fast: true })
   await using holdfast = await Holdfast.connect(server.url)
   const lock = holdfast.fairLock('q')
@@ -18,7 +18,7 @@ test('a waiter of a fair lock that was killed does not keep its place for minute
   await eventually(async () => {
     for await (const { queue } of holdfast.locks()) if (queue.length > 0) return true
     return false
-  }, 'it stands in the queue')
+  }, 'the child process is queued')
   const next = await startWaiting({ until: eventually }, 'q', () => lock.acquire())
   waiter.kill('SIGKILL')
   await once(waiter, 'exit')

@@ -38,13 +38,13 @@ const overPostgresJs: OpenPool = (url) => {
   return { pool, end: () => pool.end() }
 }
 
-/** A user who may log in, and nothing more. */
+/** Creates a user with no privileges except login, and returns its URL. */
 async function newUser(name: string): Promise<string> {
   await admin.query(`CREATE ROLE ${name} LOGIN PASSWORD 'secret'`)
   return server.url.replace('holdfast:', `${name}:`)
 }
 
-/** Runs `work` while the whole server has another setting. */
+/** Runs `work` with a server-wide setting changed, then restores the setting. */
 async function withGlobalSetting<T>(setting: string, value: string, work: () => Promise<T>): Promise<T> {
   const set = async (statement: string, expected?: string) => {
     const { rows: before } = await admin.query<Record<string, string>>(`SHOW ${setting}`)
@@ -69,7 +69,7 @@ describe.each([
   ['pg', POOLS.pg],
   ['postgres.js', overPostgresJs],
 ])('over %s', (_, openPool) => {
-  test('a PostgreSQL in good order has nothing but notes, and nothing is left there', async () => {
+  test('the doctor reports only notes for a healthy PostgreSQL, and creates no table', async () => {
     const report = await runDoctor(openPool, server.url, { table: 'never_made' })
     expect(findingCodes(report)).toEqual(HEALTHY_FINDINGS)
     expect(report.ok).toBe(true)
@@ -82,7 +82,7 @@ describe.each([
   })
 })
 
-test('a table that is there is told with its schema and its size', async () => {
+test("the doctor reports an existing table's schema and size", async () => {
   await admin.query('CREATE SCHEMA apart')
   const report = await diagnose({ takeLockFirst: true, table: 'apart.locks' })
   expect(findingCodes(report)).toEqual(HEALTHY_FINDINGS)
@@ -90,7 +90,7 @@ test('a table that is there is told with its schema and its size', async () => {
 })
 
 test.each(['DROP COLUMN wait_ms', 'DROP CONSTRAINT unfit_pkey'])(
-  'a table after %s is found',
+  'the doctor reports the table as unusable after %s',
   async (change) => {
     await admin.query('DROP TABLE IF EXISTS unfit')
     await diagnose({ takeLockFirst: true, table: 'unfit' })
@@ -103,7 +103,7 @@ test.each(['DROP COLUMN wait_ms', 'DROP CONSTRAINT unfit_pkey'])(
   },
 )
 
-test('reports extra columns that make every INSERT fail, and no others', async () => {
+test('the doctor reports extra columns only if they make every INSERT fail', async () => {
   await diagnose({ takeLockFirst: true, table: 'wider' })
   await admin.query(`TRUNCATE wider; ALTER TABLE wider ADD note text, ADD created date NOT NULL DEFAULT now(),
     ADD serial int GENERATED ALWAYS AS IDENTITY`)
@@ -143,7 +143,7 @@ describe('row-level security', () => {
       ],
       [],
     ],
-  ])('with the policies %j gives %j', async (policies, expected) => {
+  ])('with the policies %j, the doctor reports %j', async (policies, expected) => {
     for (const [i, policy] of policies.entries()) {
       await admin.query(`CREATE POLICY p${i} ON secured ${policy}`)
       onTestFinished(async () => {
@@ -157,7 +157,7 @@ describe('row-level security', () => {
     expect(findingCodes(await diagnose({ table }))).toEqual(HEALTHY_FINDINGS)
   })
 
-  test('does not let a second holder in', async () => {
+  test('rejects an acquire instead of admitting a second holder', async () => {
     await using owner = await Holdfast.connect(server.url, { table })
     await using tenant = await Holdfast.connect(url, { table })
     await using lease = await owner.lock('hidden').acquire()
@@ -171,13 +171,13 @@ test('synchronous_commit = off is not reported, because Holdfast overrides it', 
   )
 })
 
-test('fsync = off is found', async () => {
+test('the doctor warns about fsync = off', async () => {
   const report = await withGlobalSetting('fsync', 'off', () => diagnose())
   expect(findingCodes(report)).toEqual(['commit-not-durable (warning)', ...HEALTHY_FINDINGS])
   expect(findingText(report, 'commit-not-durable')).toContain('fsync is off')
 })
 
-test('an unlogged table is found', async () => {
+test('the doctor warns about an unlogged table', async () => {
   await diagnose({ takeLockFirst: true, table: 'loose' })
   await admin.query('ALTER TABLE loose SET UNLOGGED')
   expect(findingCodes(await diagnose({ table: 'loose' }))).toEqual([
@@ -186,13 +186,13 @@ test('an unlogged table is found', async () => {
   ])
 })
 
-test('commits that wait for a replica that is not there are found, and the doctor does not wait with them', async () => {
+test('the doctor reports missing synchronous standbys without blocking on them', async () => {
   const report = await withGlobalSetting('synchronous_standby_names', 'FIRST 2 (a, b, c)', () => diagnose())
   expect(findingCodes(report)).toEqual(['database-table (note)', 'replication-unmet (error)'])
   expect(findingText(report, 'replication-unmet')).toMatch(/which requires 2, but 0 /)
 })
 
-test('transactions that are read only by default are found', async () => {
+test('the doctor reports default_transaction_read_only', async () => {
   const url = `${server.url}?options=${encodeURIComponent('-c default_transaction_read_only=on')}`
   expect(findingCodes(await diagnose({}, url))).toEqual([
     'database-table (note)',
@@ -201,10 +201,10 @@ test('transactions that are read only by default are found', async () => {
   ])
 })
 
-describe('a user', () => {
+describe("the doctor, checking the user's privileges,", () => {
   const UNDISCLOSED_NOTE = 'not-told (note)'
 
-  it('who may not make the table that is missing is told the statement', async () => {
+  it('gives the CREATE TABLE statement if the table is missing and the user cannot create it', async () => {
     const url = await newUser('maker')
     const report = await diagnose({ table: 'missing' }, url)
     expect(findingCodes(report)).toEqual([
@@ -218,7 +218,7 @@ describe('a user', () => {
     )
   })
 
-  it('is told of the rights that are missing, and of no others', async () => {
+  it('lists exactly the missing privileges', async () => {
     await diagnose({ takeLockFirst: true, table: 'guarded' })
     const url = await newUser('reader')
     await admin.query('GRANT SELECT, INSERT ON guarded TO reader')
@@ -234,7 +234,7 @@ describe('a user', () => {
     ])
   })
 
-  it('who may not see the schema is told so', async () => {
+  it('reports a schema that the user cannot access', async () => {
     await admin.query('CREATE SCHEMA secret')
     await diagnose({ takeLockFirst: true, table: 'secret.locks' })
     const report = await diagnose({ table: 'secret.locks' }, await newUser('stranger'))
@@ -242,20 +242,20 @@ describe('a user', () => {
     expect(findingText(report, 'table-rights')).toContain('SELECT, INSERT, UPDATE, DELETE ON secret.locks')
   })
 
-  it('who makes tables by hand is told of one that is missing', async () => {
+  it('reports a missing table if `createTable` is false', async () => {
     const report = await diagnose({ table: 'by_hand', createTable: false })
     expect(findingCodes(report)).toEqual([...HEALTHY_FINDINGS, 'table-missing (error)'])
     expect(findingText(report, 'table-missing')).toContain('createTable is false')
   })
 })
 
-describe('the subscriber', () => {
+describe('the doctor, checking the subscriber,', () => {
   const clientFindings = async (subscriber: object | 'off', url = server.url) => {
     const report = await diagnose({ subscriber, commandTimeout: 2_000 }, url)
     return report.findings.filter(({ subject }) => subject === 'client')
   }
 
-  it('that listens to another database is found', async () => {
+  it('reports one that is connected to another database', async () => {
     await admin.query('CREATE DATABASE other')
     const subscriber = new pg.Pool({ connectionString: server.url.replace(/postgres$/, 'other') })
     expect(await clientFindings(subscriber)).toMatchObject([
@@ -263,7 +263,7 @@ describe('the subscriber', () => {
     ])
   })
 
-  it('that cannot connect is found, and one that is turned off', async () => {
+  it('reports one that cannot connect or is turned off', async () => {
     const unreachable = new pg.Pool({ host: '127.0.0.1', port: await freePort() })
     expect(await clientFindings(unreachable)).toMatchObject([
       { code: 'subscriber-fails', severity: 'warning' },
@@ -272,7 +272,7 @@ describe('the subscriber', () => {
   })
 })
 
-test('a server that is away is found, within the time for a command', async () => {
+test('the doctor reports an unreachable server, and a wrong password', async () => {
   const report = await diagnose(
     { commandTimeout: 300 },
     server.url.replace(/:\d+\//, `:${await freePort()}/`),
@@ -282,27 +282,27 @@ test('a server that is away is found, within the time for a command', async () =
   expect(findingText(refused, 'unreachable')).toContain('password authentication failed')
 })
 
-test('a primary with a replica, and the replica, are found, also as members of a red lock', async () => {
+test('the doctor reports asynchronous replication, a replica, and red lock members that share data or a server', async () => {
   await using primary = await startPostgres({ fast: true })
   await using replica = await startPostgres({ fast: true })
   const onPrimary = new pg.Pool({ connectionString: primary.url, max: 1 })
-  // The server stops before it.
+  // The server stops before the pool is closed.
   onPrimary.on('error', () => undefined)
   onTestFinished(() => onPrimary.end())
   await Promise.all([primary.kill(), replica.kill()])
   const data = join(replica.dir, 'data')
   rmSync(data, { recursive: true })
-  // With the owner and the rights, which the server insists on.
+  // Preserve ownership and permissions, which PostgreSQL checks at startup.
   execFileSync('cp', ['-Rp', join(primary.dir, 'data'), data])
   writeFileSync(join(data, 'standby.signal'), '')
   const source = `host=127.0.0.1 port=${primary.port} user=${USER} password=${PASSWORD}`
   appendFileSync(join(data, 'postgresql.auto.conf'), `primary_conninfo = '${source}'\n`)
   await Promise.all([primary.start(), replica.start()])
-  // It answers before it follows.
+  // The replica accepts connections before it starts streaming.
   await eventually(async () => {
     const { rows } = await onPrimary.query("SELECT 1 FROM pg_stat_replication WHERE state = 'streaming'")
     return rows.length === 1
-  }, 'a replica that follows')
+  }, 'the replica is streaming')
   const report = await diagnose({}, primary.url)
   expect(findingCodes(report)).toContain('replication-async (warning)')
   expect(findingCodes(await diagnose({}, replica.url))).toEqual([

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { POSTGRES, openScene } from '../../../faults/databases/fixture.js'
 import { eventually } from '../../../support/eventually.js'
 
-test('a grant waits until it is surely kept, and a release only if much of its lease is left', async () => {
+test('a grant waits for the synchronous standby, and a release does so only if much of its lease remains', async () => {
   await using fixture = await openScene(POSTGRES, {})
   const lease = await fixture.holdfast().lock('held').acquire()
   const long = await fixture
@@ -10,7 +10,7 @@ test('a grant waits until it is surely kept, and a release only if much of its l
     .lock('long')
     .acquire({ leaseTime: 86_400_000 })
   const others = fixture.holdfast({ commandTimeout: 1_000, unavailableAfter: 0 })
-  // From then on a commit waits for a replica that is not there.
+  // After this, durable commits wait for a standby that does not exist.
   await fixture.query("ALTER SYSTEM SET synchronous_standby_names = 'nobody'")
   await fixture.query('SELECT pg_reload_conf()')
   let name = 0
@@ -22,7 +22,7 @@ test('a grant waits until it is surely kept, and a release only if much of its l
         () => false,
         (error: unknown) => error,
       )
-  await eventually(async () => (await refused()) !== false, 'the server has read its settings')
+  await eventually(async () => (await refused()) !== false, 'the server has reloaded its configuration')
   expect(await refused()).toMatchObject({ code: 'HOLDFAST_UNAVAILABLE' })
   expect(await lease.release()).toBe('released')
   expect(await long.release()).toBe('unknown')

@@ -1,4 +1,4 @@
-/** Faults of messages, which only PostgreSQL has, and of its old row versions. */
+/** Tests PostgreSQL-only faults: those of LISTEN/NOTIFY and of old row versions. */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import pg from 'pg'
@@ -26,15 +26,15 @@ test('S9: a release sends NOTIFY only if there is a waiter', async () => {
   const [one, other] = [fixture.holdfast(), fixture.holdfast()]
   for (let turn = 0; turn < 3; turn++) await (await one.lock('S9').acquire()).release()
   await client.query(`SELECT pg_notify('${channelOf(topic)}', 'none before')`)
-  await eventually(() => received.length > 0, 'that one is heard')
+  await eventually(() => received.length > 0, "the test's own notification has arrived")
   expect(received).toEqual(['none before'])
   const lease = await one.lock('S9').acquire()
   const wakeups = hear('holdfast:wakeup')
   const waiting = other.lock('S9').acquire()
-  await eventually(() => wakeups.some(({ cause }) => cause === 'resync'), 'somebody listens')
+  await eventually(() => wakeups.some(({ cause }) => cause === 'resync'), 'the waiter has subscribed')
   await lease.release()
   await (await waiting).release()
-  await eventually(() => received.length > 1, 'with a waiter there is one')
+  await eventually(() => received.length > 1, 'the release has notified the waiter')
   await client.end()
 })
 
@@ -54,7 +54,7 @@ test('a release succeeds when its notification does not fit into the queue', asy
   }
 })
 
-test('a waiter marks a confirmed row after the commit, without waiting for it on a connection', async () => {
+test('a waiter registers on a locked row after the commit, without blocking a connection meanwhile', async () => {
   await fixture.holdfast().lock('marked').acquire()
   const session = await fixture.console()
   await session.query('BEGIN')
@@ -63,7 +63,7 @@ test('a waiter marks a confirmed row after the commit, without waiting for it on
   const subscription = fixture
     .engine(url)
     .engine.subscribe({ family: 'lock', name: 'marked' }, () => undefined)
-  await eventually(() => cable.count(/marked/) > 3, 'it has tried several times')
+  await eventually(() => cable.count(/marked/) > 3, 'the waiter has retried several times')
   expect(await fixture.number(POSTGRES.waiting)).toBe(0)
   await session.query('COMMIT')
   expect(await subscription.live).toBe(true)
@@ -73,7 +73,7 @@ test('a waiter marks a confirmed row after the commit, without waiting for it on
   subscription.close()
 })
 
-test('a table that was made without the column for messages gives no lock, since none could be released', async () => {
+test('grants no lock if the table lacks the wait_ms column, which a release needs', async () => {
   const { create } = fixture.brand.dialect
   await fixture.query(create.replace('holdfast_locks', 'older').replace(/.*wait_ms.*\n/, ''))
   const holdfast = fixture.holdfast({ table: 'older' })
@@ -90,10 +90,10 @@ test('S30: most updates of a busy lock stay heap-only while an old transaction i
   const lock = holdfast.lock('S30')
   for (let turn = 0; turn < 300; turn++) await (await lock.acquire()).release()
   await old.query('COMMIT')
-  // The server counts at the end of a connection.
+  // The server flushes its statistics when the connection closes.
   await holdfast.close()
   const counts = "SELECT n_tup_upd, n_tup_hot_upd FROM pg_stat_user_tables WHERE relname = 'holdfast_locks'"
-  await eventually(async () => (await fixture.number(counts)) >= 500, 'the server has counted')
+  await eventually(async () => (await fixture.number(counts)) >= 500, 'the statistics include the updates')
   const [[updates, hotUpdates] = []] = await fixture.query(counts)
   expect(Number(hotUpdates)).toBeGreaterThan(Number(updates) / 2)
 })
@@ -104,11 +104,11 @@ test('S7: notifications wake a waiter again after a server restart', async () =>
   const causes = () => wakeups.map(({ cause }) => cause)
   const resyncs = () => causes().filter((cause) => cause === 'resync').length
   const waiting = fixture.holdfast().lock('S7').acquire()
-  await eventually(() => resyncs() > 0, 'it listens')
+  await eventually(() => resyncs() > 0, 'the subscription is live')
   const before = resyncs()
   await fixture.server.restart()
   await fixture.reconnect()
-  await eventually(() => resyncs() > before, 'it listens again')
+  await eventually(() => resyncs() > before, 'the waiter has resubscribed')
   await lease.release()
   await (await waiting).release()
   expect(causes().at(-1)).toBe('message')
@@ -120,14 +120,14 @@ test('S7: a subscription started while the server is down receives releases once
   const subscription = fixture
     .engine(fixture.server.url)
     .engine.subscribe({ family: 'lock', name: 'away' }, (hint) => hints.push(hint))
-  await eventually(() => hints.includes('down'), 'it has failed')
+  await eventually(() => hints.includes('down'), 'the subscription has failed')
   expect(await subscription.live).toBe(false)
   await fixture.server.start()
   await fixture.reconnect()
-  await eventually(() => hints.includes('resync'), 'it listens')
+  await eventually(() => hints.includes('resync'), 'the subscription is live')
   const lease = await fixture.holdfast().lock('away').acquire()
   expect(await lease.release()).toBe('released')
-  await eventually(() => hints.includes('one'), 'it is told')
+  await eventually(() => hints.includes('one'), 'the release notification has arrived')
   subscription.close()
 })
 
@@ -140,11 +140,11 @@ test('S8: LISTEN is retried with backoff while the server is in recovery', async
   const subscription = fixture
     .engine(url)
     .engine.subscribe({ family: 'lock', name: 'S8' }, (hint) => hints.push(hint))
-  await eventually(() => cable.count(/LISTEN/) > 2, 'it tries again')
+  await eventually(() => cable.count(/LISTEN/) > 2, 'LISTEN has been retried')
   const [tries, from] = [cable.count(/LISTEN/), performance.now()]
   await eventually(() => performance.now() > from + 2_000, 'some time has passed')
   expect(cable.count(/LISTEN/) - tries).toBeLessThan(10)
   await fixture.query('SELECT pg_promote()')
-  await eventually(() => hints.includes('resync'), 'it listens when it may')
+  await eventually(() => hints.includes('resync'), 'the subscription is live after the promotion')
   subscription.close()
 })

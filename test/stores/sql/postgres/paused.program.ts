@@ -1,4 +1,4 @@
-// Starts a PostgreSQL, pauses it, tells the ids of its processes, and waits to be killed.
+// Starts and pauses a PostgreSQL server, prints its process IDs, and waits to be killed.
 import { startPostgres } from '../../../support/databases/postgres.js'
 import { processTree } from '../../../support/databases/processes.js'
 

@@ -1,4 +1,7 @@
-/** SQL row format 1 on PostgreSQL, and the part of the program of c80bc81 that needs a database: see test/compat/releases/README.md. */
+/**
+ * Tests SQL row format 1 on PostgreSQL, and the database part of the c80bc81 sample program. See
+ * test/compat/releases/README.md.
+ */
 import { expect, test } from 'vitest'
 import build from '../../../e2e/package/build.js'
 import { runProgram } from '../../../compat/releases/run-program.js'
@@ -10,7 +13,7 @@ const store = new ServerStore('postgres', () => startPostgres({ fast: true }))
 
 await sharedObjectsSuite('c80bc81', store)
 
-test("a program written for c80bc81 runs on today's build", { timeout: 300_000 }, async () => {
+test('a program written for release c80bc81 runs on the current build', { timeout: 300_000 }, async () => {
   build()
   expect(await runProgram(store.url)).toEqual([
     'leaders',

@@ -3,7 +3,7 @@ import { newDelivery } from '../../../../src/engine/engine.js'
 import { openScene, POSTGRES } from '../../../faults/databases/fixture.js'
 import { openSqlAdmin } from '../../../../safety/topologies/database.js'
 
-test('the safety run finds what is left in rows that nobody holds, including reservations', async () => {
+test("the safety run's leftover check lists token counters and reservations of free locks", async () => {
   await using context = await openScene(POSTGRES)
   const { holdfast, engine } = context.engine()
   await holdfast.fencedLock('released').using(() => undefined)

@@ -9,9 +9,9 @@ import { startPostgres } from '../../../support/databases/postgres.js'
 import { isAnyRunning } from '../../../support/databases/processes.js'
 import { describeServer } from '../../../support/databases/server.suite.js'
 
-describeServer('a PostgreSQL of the tests', startPostgres, POSTGRES_CLIENTS)
+describeServer('the PostgreSQL test server', startPostgres, POSTGRES_CLIENTS)
 
-test('all processes of a server end with the one that started it, also when both cannot act', async () => {
+test('all processes of a paused test server exit when the process that started it is killed', async () => {
   const program = fileURLToPath(new URL('paused.program.ts', import.meta.url))
   const child = spawn(process.execPath, ['--import', 'tsx', program], {
     stdio: ['ignore', 'pipe', 'inherit'],
@@ -21,6 +21,6 @@ test('all processes of a server end with the one that started it, also when both
   expect(pids.length).toBeGreaterThan(1)
   expect(isAnyRunning(pids)).toBe(true)
   child.kill('SIGKILL')
-  await eventually(() => !isAnyRunning(pids), 'they have ended')
+  await eventually(() => !isAnyRunning(pids), "the server's processes have exited")
   rmSync(dir, { recursive: true })
 })

@@ -57,18 +57,21 @@ describe.concurrent('connections', () => {
     postgres: (url: string) => postgres(url, { max_lifetime: () => 1 }),
   }
 
-  test.for(Object.entries(pools))("over %s are replaced at the pool's lifetime", async ([, open]) => {
-    const limits = { maxConnections: 1, timeoutMs: 20_000, clock: systemClock }
-    const connections = new Connections(driverOf(open(server.url)), limits)
-    const backend = async () =>
-      (await connections.run({ text: 'SELECT pg_backend_pid()', values: [] })).rows[0]?.[0]
-    const first = await backend()
-    await eventually(async () => (await backend()) !== first, 'another backend answers')
-    await connections.close()
-  })
+  test.for(Object.entries(pools))(
+    "over %s are replaced when they reach the pool's maximum lifetime",
+    async ([, open]) => {
+      const limits = { maxConnections: 1, timeoutMs: 20_000, clock: systemClock }
+      const connections = new Connections(driverOf(open(server.url)), limits)
+      const backend = async () =>
+        (await connections.run({ text: 'SELECT pg_backend_pid()', values: [] })).rows[0]?.[0]
+      const first = await backend()
+      await eventually(async () => (await backend()) !== first, 'another backend answers')
+      await connections.close()
+    },
+  )
 
   test.for(Object.entries(pools))(
-    'over %s that listen are replaced without a gap',
+    'over %s are replaced without losing a notification when they are used for LISTEN',
     async ([name, open], { expect }) => {
       const received = new Set<string>()
       const drops: unknown[] = []

@@ -6,7 +6,7 @@ import type { DatabaseServer } from '../../../support/databases/server.js'
 import { eventually } from '../../../support/eventually.js'
 
 let server: DatabaseServer
-/** Two programs: the one whose time is over, and the next. */
+/** Two clients: `a` is the previous holder and `b` is the next. */
 let a: Client
 let b: Client
 const guard = new SqlGuard()
@@ -16,7 +16,7 @@ beforeAll(async () => {
   server = await startPostgres({ fast: true })
   const client = await connect()
   await client.query(guard.schema)
-  // It may be run at every start.
+  // The schema statement is idempotent, so applications can run it at every start.
   await client.query(guard.schema)
   await client.query('CREATE TABLE accounts (id int PRIMARY KEY, balance int NOT NULL)')
   await client.end()
@@ -50,13 +50,13 @@ async function balance(client: Client): Promise<number> {
   return rows[0]?.balance ?? NaN
 }
 
-/** What a holder does: seals, and reads. */
+/** Seals the resource with the token, then reads the balance. */
 async function sealAndRead(client: Client, token: number): Promise<number> {
   await guard.seal(queryOn(client), resource, token)
   return balance(client)
 }
 
-/** And writes, in one transaction with the check. */
+/** Checks the token and writes the balance in one transaction. */
 async function checkAndWrite(client: Client, token: number, value: number): Promise<void> {
   await client.query('BEGIN')
   try {
@@ -81,8 +81,8 @@ const staleTokenError = (token: number, seen: number) => ({
   floor: seen,
 })
 
-describe('two statements on a real PostgreSQL', () => {
-  test('let the holder read and write, as often as it likes', async () => {
+describe('SqlGuard on PostgreSQL', () => {
+  test('lets the holder read and write repeatedly with the same token', async () => {
     expect(await sealAndRead(a, 1)).toBe(100)
     await checkAndWrite(a, 1, 90)
     await checkAndWrite(a, 1, 80)
@@ -91,7 +91,7 @@ describe('two statements on a real PostgreSQL', () => {
     expect(await floor()).toEqual(['2'])
   })
 
-  test('refuse a holder as soon as the next one has read', async () => {
+  test('rejects a token once a higher one has sealed the resource', async () => {
     expect(await sealAndRead(a, 1)).toBe(100)
     expect(await sealAndRead(b, 2)).toBe(100)
     await expect(checkAndWrite(a, 1, 0)).rejects.toMatchObject(staleTokenError(1, 2))
@@ -101,15 +101,15 @@ describe('two statements on a real PostgreSQL', () => {
     expect(await floor()).toEqual(['2'])
   })
 
-  test('without the seal, the same order of things loses a write that was acknowledged', async () => {
-    // Both only read, and show their token when they write.
+  test('does not prevent a lost update if holders read without sealing', async () => {
+    // Neither holder seals. Each presents its token only when it writes.
     const [seenByA, seenByB] = [await balance(a), await balance(b)]
     await checkAndWrite(a, 1, seenByA + 10)
     await checkAndWrite(b, 2, seenByB + 5)
     expect(await balance(a)).toBe(105)
   })
 
-  test('a new holder that seals waits for a writer that has checked, and sees what it wrote', async () => {
+  test('a seal waits for a writer that has passed its check, and then sees the write', async () => {
     await sealAndRead(a, 1)
     await a.query('BEGIN')
     await guard.check(queryOn(a), resource, 1)
@@ -127,7 +127,7 @@ describe('two statements on a real PostgreSQL', () => {
     await expect(checkAndWrite(a, 1, 2)).rejects.toMatchObject(staleTokenError(1, 2))
   })
 
-  test('a writer whose check waits for a seal is refused when that has committed', async () => {
+  test('a check that waits for a newer seal is rejected once the seal commits', async () => {
     await sealAndRead(a, 1)
     await b.query('BEGIN')
     expect(await sealAndRead(b, 2)).toBe(100)
@@ -139,7 +139,7 @@ describe('two statements on a real PostgreSQL', () => {
     expect(await balance(b)).toBe(100)
   })
 
-  test('a check without a seal before it seals, and is undone with its transaction', async () => {
+  test('a check also raises the high-water mark, unless its transaction rolls back', async () => {
     await b.query('BEGIN')
     await guard.check(queryOn(b), resource, 7)
     await b.query('ROLLBACK')
@@ -151,7 +151,7 @@ describe('two statements on a real PostgreSQL', () => {
     await expect(checkAndWrite(a, 7, 0)).rejects.toMatchObject(staleTokenError(7, 8))
   })
 
-  test('keep resources apart, and tell tokens apart up to 2^53−1', async () => {
+  test('keeps resources separate, and distinguishes tokens up to 2^53−1', async () => {
     const high = Number.MAX_SAFE_INTEGER
     await guard.seal(queryOn(a), 'one', high)
     await guard.seal(queryOn(a), "it's; another", 1)
@@ -160,7 +160,7 @@ describe('two statements on a real PostgreSQL', () => {
     await guard.check(queryOn(b), "it's; another", 1)
   })
 
-  test('work in serializable transactions: the late one fails either way', async () => {
+  test('rejects a stale token in a serializable transaction', async () => {
     await sealAndRead(a, 1)
     await a.query('BEGIN ISOLATION LEVEL SERIALIZABLE')
     await balance(a)
@@ -169,7 +169,7 @@ describe('two statements on a real PostgreSQL', () => {
     await a.query('ROLLBACK')
   })
 
-  test('refuse a check that is not in a transaction, as one that goes to the pool', async () => {
+  test('rejects a check outside a transaction with a TypeError', async () => {
     await sealAndRead(a, 1)
     const error = await guard.check(queryOn(b), resource, 1).catch((reason: unknown) => reason)
     expect(error).toBeInstanceOf(TypeError)
@@ -177,13 +177,13 @@ describe('two statements on a real PostgreSQL', () => {
       message: expect.stringContaining('after its BEGIN') as string,
       cause: { code: '25P01' },
     })
-    // Nothing is open after it, and what else the table refuses is told as it is.
+    // The failed check leaves no transaction open. Other database errors are passed through unchanged.
     expect(await sealAndRead(b, 2)).toBe(100)
     await b.query('BEGIN')
     await expect(new SqlGuard({ table: 'nowhere' }).check(queryOn(b), resource, 2)).rejects.toThrow(/nowhere/)
   })
 
-  test('go by the name of the table', async () => {
+  test('uses the table given in the `table` option', async () => {
     const other = new SqlGuard({ table: 'fences.floors' })
     await a.query('CREATE SCHEMA fences')
     await a.query(other.schema)
@@ -196,12 +196,12 @@ describe('two statements on a real PostgreSQL', () => {
   })
 })
 
-// There a transaction goes on seeing what was there before it waited for the row of the fence.
-describe.each(['REPEATABLE READ', 'SERIALIZABLE'])('at %s no write that was committed is lost', (level) => {
+// At these levels, a transaction keeps the snapshot that it had before it waited for the fence row.
+describe.each(['REPEATABLE READ', 'SERIALIZABLE'])('SqlGuard at %s loses no committed write', (level) => {
   const begin = (client: Client) => client.query(`BEGIN ISOLATION LEVEL ${level}`)
   const refused = { code: '40001' }
 
-  test('by a new holder that seals while the old one writes', async () => {
+  test('when a new holder seals while the previous holder is writing', async () => {
     const seen = await sealAndRead(a, 1)
     await begin(a)
     await guard.check(queryOn(a), resource, 1)
@@ -217,7 +217,7 @@ describe.each(['REPEATABLE READ', 'SERIALIZABLE'])('at %s no write that was comm
     expect(await balance(a)).toBe(115)
   })
 
-  test('by one that checks, reads, and writes a row of its own', async () => {
+  test('when two transactions with the same token check, read and insert concurrently', async () => {
     await a.query('CREATE TABLE IF NOT EXISTS ledger (sum int)')
     await a.query('TRUNCATE ledger')
     const total = async (client: Client) => {
@@ -238,7 +238,7 @@ describe.each(['REPEATABLE READ', 'SERIALIZABLE'])('at %s no write that was comm
   })
 })
 
-/** Until somebody waits for somebody's row. */
+/** Resolves once a transaction is waiting for a row lock. */
 async function waitForRowLockWaiter(): Promise<void> {
   const observer = await connect()
   await eventually(async () => {
@@ -246,6 +246,6 @@ async function waitForRowLockWaiter(): Promise<void> {
       'Lock',
     ])
     return rows.length > 0
-  }, 'somebody waits for a row')
+  }, 'a transaction waits for a row lock')
   await observer.end()
 }

@@ -1,4 +1,4 @@
-/** Which table gets the locks when its name has no schema, and how users learn that there are several. */
+/** Tests how a table name without a schema is resolved, and the warnings when several tables match. */
 import { connect, Socket } from 'node:net'
 import pg from 'pg'
 import postgres from 'postgres'
@@ -58,7 +58,7 @@ function openHoldfast(pool: object, options: HoldfastOptions): Holdfast {
 describe.each([
   ['pg', (url: string) => new pg.Pool({ connectionString: url })],
   ['postgres.js', (url: string) => postgres(url)],
-])('with %s', (_, poolFor) => {
+])('resolving the lock table with %s', (_, poolFor) => {
   const open = async (path: string, options: HoldfastOptions) =>
     openHoldfast(poolFor(await userWithPath(path)), options)
 
@@ -115,11 +115,11 @@ describe.each([
   })
 })
 
-describe('the resolved table', () => {
+describe('the resolved lock table', () => {
   const open = async (path: string, options: HoldfastOptions) =>
     openHoldfast(new pg.Pool({ connectionString: await userWithPath(path) }), options)
 
-  test('stays when a table appears earlier in the path, and the doctor reports the new one', async () => {
+  test('is kept when another table appears earlier in search_path, and the doctor reports the other one', async () => {
     const table = newName()
     await create('b', table)
     const holdfast = await open('a, b', { table })
@@ -152,7 +152,7 @@ describe('the resolved table', () => {
     expect(await schemasWith(table)).toEqual(['b'])
   })
 
-  test('causes a warning if two programs create theirs at the same time', async () => {
+  test('causes a warning if two programs create it in different schemas at the same time', async () => {
     const [table, warnings] = [newName(), collectWarnings(AMBIGUOUS)]
     const programs = [await open('a', { table }), await open('b', { table })]
     // Both have looked for the table before either can create it.
@@ -171,7 +171,7 @@ describe('the resolved table', () => {
     expect(warnings).toEqual([expect.stringContaining('temporary')])
   })
 
-  test('is left to the server, with a warning, if the catalog is hidden', async () => {
+  test('is chosen by the server, with a warning, if the catalog is not readable', async () => {
     const [table, warnings] = [newName(), collectWarnings(AMBIGUOUS)]
     await admin.query('REVOKE SELECT ON pg_catalog.pg_namespace FROM PUBLIC')
     onTestFinished(async () => {
@@ -213,7 +213,7 @@ describe('a pg pool with a hook', () => {
     expect(findingText(await qualified.doctor(), 'client-hooks')).toBe('')
   })
 
-  test('for errors causes no warning', async () => {
+  test("on('error') causes no warning", async () => {
     const warnings = collectWarnings('HOLDFAST_POOL_HOOK')
     const pool = new pg.Pool({ connectionString: server.url }).on('error', () => undefined)
     await openHoldfast(pool, { table: newName() }).lock('job').acquire()
@@ -221,7 +221,7 @@ describe('a pg pool with a hook', () => {
   })
 })
 
-describe('a custom stream', () => {
+describe('a custom pg stream', () => {
   class Tunnel extends Socket {
     override connect(): this {
       return super.connect(server.port, '127.0.0.1')
@@ -250,7 +250,7 @@ describe('a custom stream', () => {
     )
   })
 
-  test('that a subclass of Client supplies is used', async () => {
+  test('is used if a subclass of Client supplies it', async () => {
     class Tunnelled extends pg.Client {
       constructor(settings: pg.ClientConfig) {
         super({ ...settings, stream: () => new Tunnel() })
@@ -260,7 +260,7 @@ describe('a custom stream', () => {
     expect((await holdfast.lock('job').acquire()).held).toBe(true)
   })
 
-  test('is refused on a pool that has only one', () => {
+  test('is refused on a pool if it is a socket instead of a factory', () => {
     expect(() => new Holdfast(new pg.Pool({ stream: new Tunnel() as never }))).toThrow(/custom stream/)
   })
 })
