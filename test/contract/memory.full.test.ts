@@ -3,7 +3,7 @@ import { memoryEnvironment } from './memory-environment.js'
 import { SUITES } from './suites.js'
 import { Harness } from './harness.js'
 
-describe('on the memory engine, where callers of a process do not hand locks on', () => {
+describe('on the memory engine with handOff: false', () => {
   const harness = new Harness(() => memoryEnvironment({ handOff: false }), { realTime: false })
   for (const object of ['lock', 'fenced', 'spin', 'group', 'multi-lock'] as const) SUITES[object](harness)
 })
