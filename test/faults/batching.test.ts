@@ -3,9 +3,9 @@ import { describe, expect, test } from 'vitest'
 import { UnavailableError, type Holdfast, type Lease } from '../../src/index.js'
 import { IOREDIS_6, NODE_REDIS_6, open } from '../stores/redis/clients/variants.js'
 import { eventually } from '../support/eventually.js'
-import { openScene, type Scene } from './support/fixture.js'
-import { expected, OTHER } from './support/helpers.js'
-import { sends, teach } from './support/requests.js'
+import { openFixture, type RedisFixture } from './support/fixture.js'
+import { markHandled, OTHER_OWNER } from './support/helpers.js'
+import { sends, loadScripts } from './support/requests.js'
 
 const FAMILIES = ['lock', 'mutex'] as const
 const NAMES = Array.from({ length: 100 }, (_, index) => `orders:${index}`)
@@ -14,48 +14,48 @@ function takeAll(holdfast: Holdfast, family: (typeof FAMILIES)[number]): Promise
   return Promise.all(NAMES.map((name) => holdfast[family](name).acquire()))
 }
 
-async function held(scene: Scene): Promise<number> {
-  return Number(await scene.command('EXISTS', ...NAMES))
+async function held(fixture: RedisFixture): Promise<number> {
+  return Number(await fixture.command('EXISTS', ...NAMES))
 }
 
 describe.each([IOREDIS_6, NODE_REDIS_6])('with $name', (variant) => {
   test.each(FAMILIES)(
     '100 concurrent %s acquires, and their releases, take at most 5 scripts each',
     async (family) => {
-      await using scene = await openScene()
-      await teach(scene)
-      const client = await open(variant, scene.port)
-      scene.atEnd(() => client.destroy())
-      const holdfast = scene.holdfast({}, client.raw as object)
+      await using fixture = await openFixture()
+      await loadScripts(fixture)
+      const client = await open(variant, fixture.port)
+      fixture.defer(() => client.destroy())
+      const holdfast = fixture.holdfast({}, client.raw as object)
       await holdfast[family]('first').using(() => undefined)
-      await scene.forgetCalls()
+      await fixture.resetCallCounts()
       const leases = await takeAll(holdfast, family)
-      expect(await held(scene)).toBe(NAMES.length)
-      expect(await scene.scripts()).toBeLessThanOrEqual(5)
-      await scene.forgetCalls()
+      expect(await held(fixture)).toBe(NAMES.length)
+      expect(await fixture.scriptCount()).toBeLessThanOrEqual(5)
+      await fixture.resetCallCounts()
       const ends = await Promise.all(leases.map((lease) => lease.release()))
       expect(new Set(ends)).toEqual(new Set(['released']))
-      expect(await held(scene)).toBe(0)
-      expect(await scene.scripts()).toBeLessThanOrEqual(5)
+      expect(await held(fixture)).toBe(0)
+      expect(await fixture.scriptCount()).toBeLessThanOrEqual(5)
     },
   )
 })
 
 test('each call in a batch gets its own result when others are forbidden, busy or of the wrong type', async () => {
-  await using scene = await openScene()
-  await scene.command('ACL', 'SETUSER', 'app', 'reset', 'on', '>secret', '+@all', '&*', '~*orders:*')
-  const holdfast = scene.holdfast({}, scene.ioredis({ username: 'app', password: 'secret' }))
-  await scene.command('HSET', 'orders:3', OTHER, 1)
-  await scene.command('PEXPIRE', 'orders:3', 60_000)
-  await scene.command('SET', 'orders:4', 'a value')
+  await using fixture = await openFixture()
+  await fixture.command('ACL', 'SETUSER', 'app', 'reset', 'on', '>secret', '+@all', '&*', '~*orders:*')
+  const holdfast = fixture.holdfast({}, fixture.ioredis({ username: 'app', password: 'secret' }))
+  await fixture.command('HSET', 'orders:3', OTHER_OWNER, 1)
+  await fixture.command('PEXPIRE', 'orders:3', 60_000)
+  await fixture.command('SET', 'orders:4', 'a value')
   const names = ['first', ...NAMES, 'private']
   const answers = await Promise.allSettled(names.map((name) => holdfast.lock(name).tryAcquire()))
-  const told = answers.map((answer, index) => {
+  const results = answers.map((answer, index) => {
     const what =
       answer.status === 'rejected' ? String(answer.reason) : answer.value === null ? 'busy' : 'held'
     return [names[index], what] as const
   })
-  const others = told.filter(([, what]) => what !== 'held')
+  const others = results.filter(([, what]) => what !== 'held')
   expect(others).toEqual([
     ['first', expect.stringMatching(/NOPERM|permission/i)],
     ['orders:3', 'busy'],
@@ -67,31 +67,31 @@ test('each call in a batch gets its own result when others are forbidden, busy o
 test.each(FAMILIES)(
   'a late duplicate of a batched %s acquire does not take the released locks again',
   async (family) => {
-    await using scene = await openScene()
-    await teach(scene)
-    const proxy = await scene.proxy()
-    const holdfast = scene.holdfast({}, scene.ioredis({ port: proxy.port }))
+    await using fixture = await openFixture()
+    await loadScripts(fixture)
+    const proxy = await fixture.proxy()
+    const holdfast = fixture.holdfast({}, fixture.ioredis({ port: proxy.port }))
     await holdfast[family]('first').isLocked()
     const gate = proxy.holdRequests(({ connection, ...request }) =>
       connection === 1 ? sends('acquire')({ connection, ...request }) : false,
     )
-    const taking = expected(takeAll(holdfast, family))
+    const taking = markHandled(takeAll(holdfast, family))
     await gate.caught()
     proxy.cutClients()
     const leases = await taking
-    expect(await held(scene)).toBe(NAMES.length)
+    expect(await held(fixture)).toBe(NAMES.length)
     await Promise.all(leases.map((lease) => lease.release()))
-    const before = await scene.scripts()
+    const before = await fixture.scriptCount()
     gate.release()
-    await eventually(async () => (await scene.scripts()) > before, 'the late duplicates have run')
-    expect(await held(scene)).toBe(0)
+    await eventually(async () => (await fixture.scriptCount()) > before, 'the late duplicates have run')
+    expect(await held(fixture)).toBe(0)
   },
 )
 
 test('an acquire aborted before its batch is sent is left out, and the others succeed', async () => {
-  await using scene = await openScene()
-  await teach(scene)
-  const holdfast = scene.holdfast()
+  await using fixture = await openFixture()
+  await loadScripts(fixture)
+  const holdfast = fixture.holdfast()
   await holdfast.lock('first').using(() => undefined)
   const controller = new AbortController()
   // Abort one of the last calls, which are not sent until the end of the tick.
@@ -101,15 +101,15 @@ test('an acquire aborted before its batch is sent is left out, and the others su
   controller.abort(new Error('enough'))
   const answers = await Promise.allSettled(calls)
   expect(answers.findIndex(({ status }) => status === 'rejected')).toBe(98)
-  expect(await held(scene)).toBe(NAMES.length - 1)
+  expect(await held(fixture)).toBe(NAMES.length - 1)
   // If the acquire had been sent, undoing it would have left a tombstone.
-  expect(await scene.command('KEYS', '*orders:98*')).toEqual([])
+  expect(await fixture.command('KEYS', '*orders:98*')).toEqual([])
 })
 
 test('an acquire aborted before its batch is sent does not affect the leases or tokens of the others', async () => {
-  await using scene = await openScene()
-  await teach(scene)
-  const holdfast = scene.holdfast()
+  await using fixture = await openFixture()
+  await loadScripts(fixture)
+  const holdfast = fixture.holdfast()
   const leaseTime = 1_000
   // A lease wrongly timed from 0 would have expired by now.
   await eventually(() => performance.now() > 2 * leaseTime, 'the process is older than the leases')
@@ -130,10 +130,10 @@ test('an acquire aborted before its batch is sent does not affect the leases or 
 })
 
 test('aborting one acquire does not fail the rest of its batch across a reconnect and a script flush', async () => {
-  await using scene = await openScene()
-  await teach(scene)
-  const proxy = await scene.proxy()
-  const holdfast = scene.holdfast({}, scene.ioredis({ port: proxy.port }))
+  await using fixture = await openFixture()
+  await loadScripts(fixture)
+  const proxy = await fixture.proxy()
+  const holdfast = fixture.holdfast({}, fixture.ioredis({ port: proxy.port }))
   await takeAll(holdfast, 'lock').then((leases) => Promise.all(leases.map((lease) => lease.release())))
   const gate = proxy.holdRequests(({ connection, ...request }) =>
     connection === 1 ? sends('acquire')({ connection, ...request }) : false,
@@ -145,7 +145,7 @@ test('aborting one acquire does not fail the rest of its batch across a reconnec
   )
   const settled = Promise.allSettled(calls)
   await gate.caught()
-  await scene.command('SCRIPT', 'FLUSH')
+  await fixture.command('SCRIPT', 'FLUSH')
   controller.abort(new Error('enough'))
   proxy.cutClients()
   const answers = await settled
@@ -153,10 +153,10 @@ test('aborting one acquire does not fail the rest of its batch across a reconnec
 })
 
 test('batched releases that fail part-way are not reported as stolen', async () => {
-  await using scene = await openScene()
-  await scene.command('ACL', 'SETUSER', 'app', 'reset', 'on', '>secret', '+@all', '-del', '&*', '~*')
-  const client = scene.ioredis({ username: 'app', password: 'secret' })
-  const holdfast = scene.holdfast({ commandTimeout: 500 }, client)
+  await using fixture = await openFixture()
+  await fixture.command('ACL', 'SETUSER', 'app', 'reset', 'on', '>secret', '+@all', '-del', '&*', '~*')
+  const client = fixture.ioredis({ username: 'app', password: 'secret' })
+  const holdfast = fixture.holdfast({ commandTimeout: 500 }, client)
   const readers = NAMES.slice(0, 4).map((name) => holdfast.readWriteLock(name).read.acquire())
   const leases = await Promise.all(readers)
   const ends = await Promise.all(leases.map((lease) => lease.release()))
@@ -164,9 +164,9 @@ test('batched releases that fail part-way are not reported as stolen', async () 
 })
 
 test('batched acquires reject as not applied if the client is closed in the same tick', async () => {
-  await using scene = await openScene()
-  const client = scene.ioredis()
-  const holdfast = scene.holdfast({ commandTimeout: 500 }, client)
+  await using fixture = await openFixture()
+  const client = fixture.ioredis()
+  const holdfast = fixture.holdfast({ commandTimeout: 500 }, client)
   await holdfast.lock('first').using(() => undefined)
   const calls = NAMES.map((name) => holdfast.lock(name).acquire())
   client.disconnect()
@@ -177,5 +177,5 @@ test('batched acquires reject as not applied if the client is closed in the same
     expect(error).toBeInstanceOf(UnavailableError)
     expect(error).toMatchObject({ outcome: 'not-applied' })
   }
-  expect(await scene.command('EXISTS', ...NAMES.slice(1))).toBe(0)
+  expect(await fixture.command('EXISTS', ...NAMES.slice(1))).toBe(0)
 })

@@ -8,9 +8,9 @@ import { fileURLToPath } from 'node:url'
 import { eventually } from '../support/eventually.js'
 
 /** Generous, because a loaded machine is slow to start a process. */
-const PRINTS_WITHIN_MS = 40_000
+const PRINT_TIMEOUT_MS = 40_000
 
-export interface Ending {
+export interface ExitStatus {
   readonly code: number | null
   readonly signal: NodeJS.Signals | null
 }
@@ -24,14 +24,14 @@ export class Child implements AsyncDisposable {
   readonly lines: string[] = []
   /** The text written to stderr. */
   errors = ''
-  readonly ended: Promise<Ending>
+  readonly ended: Promise<ExitStatus>
   readonly #process: ChildProcessByStdio<null, Readable, Readable>
 
   constructor(program: string, args: readonly string[], nodeArgs: readonly string[] = []) {
     const file = fileURLToPath(new URL(`programs/${program}.ts`, import.meta.url))
-    const words = [process.execPath, ...nodeArgs, '--import', 'tsx', file, ...args]
+    const argv = [process.execPath, ...nodeArgs, '--import', 'tsx', file, ...args]
     const [command = '', ...rest] =
-      SETPRIV === undefined ? words : [SETPRIV, '--pdeathsig', 'KILL', '--', ...words]
+      SETPRIV === undefined ? argv : [SETPRIV, '--pdeathsig', 'KILL', '--', ...argv]
     this.#process = spawn(command, rest, { stdio: ['ignore', 'pipe', 'pipe'] })
     createInterface(this.#process.stdout).on('line', (line) => this.lines.push(line))
     this.#process.stderr.on('data', (chunk: Buffer) => {
@@ -39,7 +39,7 @@ export class Child implements AsyncDisposable {
     })
     // Unlike 'exit', 'close' fires only after all output has been read.
     this.ended = once(this.#process, 'close').then(
-      ([code, signal]: (number | NodeJS.Signals | null)[]) => ({ code, signal }) as Ending,
+      ([code, signal]: (number | NodeJS.Signals | null)[]) => ({ code, signal }) as ExitStatus,
     )
   }
 
@@ -48,7 +48,7 @@ export class Child implements AsyncDisposable {
     await eventually(
       () => this.lines.includes(line) || this.#process.exitCode !== null,
       `the program prints '${line}', not only:\n${this.lines.join('\n')}\n${this.errors}`,
-      PRINTS_WITHIN_MS,
+      PRINT_TIMEOUT_MS,
     )
     if (!this.lines.includes(line)) throw new Error(`the program ended before '${line}':\n${this.errors}`)
   }

@@ -2,62 +2,62 @@
 import { expect, test } from 'vitest'
 import * as scripts from '../../src/stores/redis/scripts.js'
 import { eventually } from '../support/eventually.js'
-import { openScene, watch } from './support/fixture.js'
-import { about, IDLE, untilHeard } from './support/helpers.js'
+import { openFixture, trackSettled } from './support/fixture.js'
+import { eventsFor, IDLE, untilSubscribed } from './support/helpers.js'
 
 const NAME = 'arrivals'
 const CHANNEL = `redisson_countdownlatch__channel__{${NAME}}`
 
 test('fault 91: a latch that reaches zero wakes every waiter of every instance', async () => {
-  await using scene = await openScene()
-  const holdfasts = [scene.holdfast(), scene.holdfast({}, await scene.nodeRedis())]
-  const wakeups = scene.hear('holdfast:wakeup')
+  await using fixture = await openFixture()
+  const holdfasts = [fixture.holdfast(), fixture.holdfast({}, await fixture.nodeRedis())]
+  const wakeups = fixture.record('holdfast:wakeup')
   await holdfasts[0]?.countDownLatch(NAME).trySetCount(2)
   const waits = holdfasts.flatMap((holdfast) =>
     Array.from({ length: 5 }, () => holdfast.countDownLatch(NAME).wait({ pollInterval: 600_000 })),
   )
-  const states = waits.map(watch)
+  const states = waits.map(trackSettled)
   await eventually(
-    () => about(wakeups, NAME).filter(({ cause }) => cause === 'resync').length >= 2,
+    () => eventsFor(wakeups, NAME).filter(({ cause }) => cause === 'resync').length >= 2,
     'both instances check the latch after subscribing',
   )
-  await scene.holdfast().countDownLatch(NAME).countDown()
+  await fixture.holdfast().countDownLatch(NAME).countDown()
   expect(states.some(({ settled }) => settled)).toBe(false)
-  await scene.holdfast().countDownLatch(NAME).countDown()
+  await fixture.holdfast().countDownLatch(NAME).countDown()
   await Promise.all(waits)
   // No waiter or local queue remains.
   for (const holdfast of holdfasts) expect(holdfast.stats()).toEqual(IDLE)
 })
 
 test('fault 92: wait() resolves if the latch reaches zero before the subscription is confirmed', async () => {
-  await using scene = await openScene()
-  const proxy = await scene.proxy()
-  const holdfast = scene.holdfast({}, scene.ioredis({ port: proxy.port }))
+  await using fixture = await openFixture()
+  const proxy = await fixture.proxy()
+  const holdfast = fixture.holdfast({}, fixture.ioredis({ port: proxy.port }))
   const latch = holdfast.countDownLatch(NAME)
   await latch.trySetCount(1)
   const subscribing = proxy.holdRequests(/^s?subscribe/i)
   const wait = latch.wait({ pollInterval: 600_000 })
   await subscribing.caught()
-  await scene.holdfast().countDownLatch(NAME).countDown()
+  await fixture.holdfast().countDownLatch(NAME).countDown()
   subscribing.release()
   await wait
   expect(holdfast.stats()).toEqual(IDLE)
 })
 
 test('fault 92: wait() resolves if the latch reaches zero while the subscriber is disconnected', async () => {
-  await using scene = await openScene()
-  const latch = scene.holdfast().countDownLatch(NAME)
+  await using fixture = await openFixture()
+  const latch = fixture.holdfast().countDownLatch(NAME)
   await latch.trySetCount(1)
   const waits = Promise.all([latch.wait(), latch.wait()])
-  await untilHeard(scene, CHANNEL)
-  await scene.command('CLIENT', 'KILL', 'TYPE', 'pubsub')
-  await scene.holdfast().countDownLatch(NAME).countDown()
+  await untilSubscribed(fixture, CHANNEL)
+  await fixture.command('CLIENT', 'KILL', 'TYPE', 'pubsub')
+  await fixture.holdfast().countDownLatch(NAME).countDown()
   await waits
 })
 
 test('fault 92: 3,000 short-lived latches release all their waiters and leave no state', async () => {
-  await using scene = await openScene()
-  const [ours, theirs] = [scene.holdfast(), scene.holdfast()]
+  await using fixture = await openFixture()
+  const [ours, theirs] = [fixture.holdfast(), fixture.holdfast()]
   const round = async (i: number): Promise<void> => {
     const name = `round:${i % 50}:${i}`
     const latch = ours.countDownLatch(name)
@@ -71,34 +71,34 @@ test('fault 92: 3,000 short-lived latches release all their waiters and leave no
 })
 
 test('fault I19: deleting a latch releases its waiters, and a negative count is treated as open', async () => {
-  await using scene = await openScene()
-  const latch = scene.holdfast().countDownLatch(NAME)
+  await using fixture = await openFixture()
+  const latch = fixture.holdfast().countDownLatch(NAME)
   await latch.trySetCount(5)
   const wait = latch.wait({ pollInterval: 600_000 })
-  await untilHeard(scene, CHANNEL)
-  await scene.holdfast().countDownLatch(NAME).delete()
+  await untilSubscribed(fixture, CHANNEL)
+  await fixture.holdfast().countDownLatch(NAME).delete()
   await wait
-  await scene.command('SET', NAME, '-3')
+  await fixture.command('SET', NAME, '-3')
   await latch.wait()
   expect(await latch.countDown()).toBe(0)
-  expect(await scene.command('EXISTS', NAME)).toBe(0)
+  expect(await fixture.command('EXISTS', NAME)).toBe(0)
 })
 
 test('fault I19: a wait() started after the latch was set ignores an earlier read that found it open', async () => {
-  await using scene = await openScene()
-  const proxy = await scene.proxy()
-  const holdfast = scene.holdfast({}, scene.ioredis({ port: proxy.port }))
+  await using fixture = await openFixture()
+  const proxy = await fixture.proxy()
+  const holdfast = fixture.holdfast({}, fixture.ioredis({ port: proxy.port }))
   const latch = holdfast.countDownLatch(NAME)
-  await scene.command('SCRIPT', 'LOAD', scripts.latchInspect.script.source)
+  await fixture.command('SCRIPT', 'LOAD', scripts.latchInspect.script.source)
   const answer = proxy.holdReplies(({ request }) => request?.argv[1] === scripts.latchInspect.script.sha)
   const early = latch.wait()
   await answer.caught()
-  await scene.holdfast().countDownLatch(NAME).trySetCount(1)
-  const late = watch(latch.wait())
+  await fixture.holdfast().countDownLatch(NAME).trySetCount(1)
+  const late = trackSettled(latch.wait())
   answer.release()
   await early
-  await untilHeard(scene, CHANNEL)
+  await untilSubscribed(fixture, CHANNEL)
   expect(late.settled).toBe(false)
-  await scene.holdfast().countDownLatch(NAME).countDown()
+  await fixture.holdfast().countDownLatch(NAME).countDown()
   await eventually(() => late.settled, 'the later wait() resolves')
 })

@@ -3,8 +3,8 @@ import { describe, expect, test } from 'vitest'
 import { multiAcquire } from '../../src/stores/redis/scripts.js'
 import { eventually } from '../support/eventually.js'
 import type { Request } from '../support/proxy.js'
-import { openScene } from './support/fixture.js'
-import { IDLE, OTHER } from './support/helpers.js'
+import { openFixture } from './support/fixture.js'
+import { IDLE, OTHER_OWNER } from './support/helpers.js'
 import { openServers } from './support/servers.js'
 
 const NAMES = ['accounts:1', 'accounts:2', 'accounts:3'] as const
@@ -12,60 +12,60 @@ const RED = 'orders:42'
 
 describe.each(['ioredis', 'node-redis'] as const)('with %s', (library) => {
   test('fault 93: a multi-lock acquire that is aborted or times out releases the members it has taken', async () => {
-    await using scene = await openScene()
-    const client = () => (library === 'ioredis' ? Promise.resolve(scene.ioredis()) : scene.nodeRedis())
+    await using fixture = await openFixture()
+    const client = () => (library === 'ioredis' ? Promise.resolve(fixture.ioredis()) : fixture.nodeRedis())
     // Separate clients force the members to be acquired one at a time.
     const holdfasts = [
-      scene.holdfast({ lockWatchdogTimeout: 900 }, await client()),
-      scene.holdfast({ lockWatchdogTimeout: 900 }, await client()),
-      scene.holdfast({}, await client()),
+      fixture.holdfast({ lockWatchdogTimeout: 900 }, await client()),
+      fixture.holdfast({ lockWatchdogTimeout: 900 }, await client()),
+      fixture.holdfast({}, await client()),
     ]
     const [first] = holdfasts
     const multi = first?.multiLock(holdfasts.map((holdfast, i) => holdfast.lock(NAMES[i] ?? '')))
-    await scene.command('HSET', NAMES[2], OTHER, 1)
+    await fixture.command('HSET', NAMES[2], OTHER_OWNER, 1)
 
-    const both = async () => (await scene.command('EXISTS', NAMES[0], NAMES[1])) === 2
+    const both = async () => (await fixture.command('EXISTS', NAMES[0], NAMES[1])) === 2
     const controller = new AbortController()
     const waiting = multi?.acquire({ signal: controller.signal })
     await eventually(both, 'the first two are taken')
     controller.abort(new Error('gone'))
     await expect(waiting).rejects.toThrow('gone')
-    await scene.untilGone(NAMES[0])
-    await scene.untilGone(NAMES[1])
+    await fixture.untilGone(NAMES[0])
+    await fixture.untilGone(NAMES[1])
 
     const timed = multi?.tryAcquire({ waitTime: 900 })
     await eventually(both, 'the first two are taken again')
     expect(await timed).toBeNull()
-    await scene.untilGone(NAMES[0])
-    await scene.untilGone(NAMES[1])
+    await fixture.untilGone(NAMES[0])
+    await fixture.untilGone(NAMES[1])
     for (const holdfast of holdfasts) expect(holdfast.stats()).toEqual(IDLE)
-    expect(await scene.command('HGETALL', NAMES[2])).toEqual([OTHER, '1'])
+    expect(await fixture.command('HGETALL', NAMES[2])).toEqual([OTHER_OWNER, '1'])
   })
 })
 
 test('fault 93: close() during a multi-lock acquire releases the members it has taken', async () => {
-  await using scene = await openScene()
-  const [mine, others] = [scene.holdfast(), scene.holdfast()]
+  await using fixture = await openFixture()
+  const [mine, others] = [fixture.holdfast(), fixture.holdfast()]
   const multi = mine.multiLock([others.lock(NAMES[0]), others.lock(NAMES[1]), others.mutex(NAMES[2])])
-  await scene.command('SET', NAMES[2], 'somebody')
+  await fixture.command('SET', NAMES[2], 'somebody')
   const waiting = multi.acquire()
-  await eventually(async () => (await scene.command('EXISTS', NAMES[0], NAMES[1])) === 2, 'two are taken')
+  await eventually(async () => (await fixture.command('EXISTS', NAMES[0], NAMES[1])) === 2, 'two are taken')
   await mine.close({ drain: 0 })
   await expect(waiting).rejects.toMatchObject({ code: 'HOLDFAST_CLOSED' })
-  await scene.untilGone(NAMES[0])
-  await scene.untilGone(NAMES[1])
+  await fixture.untilGone(NAMES[0])
+  await fixture.untilGone(NAMES[1])
 })
 
 test('fault 93: a multi-lock uses a new owner id after an unanswered attempt', async () => {
-  await using scene = await openScene()
-  const proxy = await scene.proxy()
-  const holdfast = scene.holdfast({ commandTimeout: 300 }, scene.ioredis({ port: proxy.port }))
+  await using fixture = await openFixture()
+  const proxy = await fixture.proxy()
+  const holdfast = fixture.holdfast({ commandTimeout: 300 }, fixture.ioredis({ port: proxy.port }))
   const locks = [holdfast.lock(NAMES[0]), holdfast.lock(NAMES[1])]
   await holdfast.multiLock(locks).using(() => 0)
   const { sha } = multiAcquire.script
   const isAttempt = ({ argv }: Request): boolean => argv[1] === sha
   const ownerOf = ({ argv }: Request): string => argv[3 + Number(argv[2])] ?? ''
-  await scene.command('HSET', NAMES[0], OTHER, 1)
+  await fixture.command('HSET', NAMES[0], OTHER_OWNER, 1)
   proxy.requests.length = 0
   const gate = proxy.holdReplies(({ request }) => request !== undefined && isAttempt(request))
   const controller = new AbortController()
@@ -81,9 +81,9 @@ test('fault 93: a multi-lock uses a new owner id after an unanswered attempt', a
 
 test('fault 93: aborting a red lock acquire leaves no key on any server', async () => {
   await using servers = await openServers(5)
-  const members = servers.process()
-  const red = await servers.red(RED, {}, { memberTimeout: 3_600_000 })
-  for (const place of [3, 4]) await servers.at(place).command('HSET', RED, OTHER, 1)
+  const members = servers.holdfasts()
+  const red = await servers.redLock(RED, {}, { memberTimeout: 3_600_000 })
+  for (const index of [3, 4]) await servers.at(index).command('HSET', RED, OTHER_OWNER, 1)
   servers.at(2).server.pause()
   const controller = new AbortController()
   const waiting = red.acquire({ signal: controller.signal })
@@ -102,19 +102,19 @@ test('fault 93: aborting a red lock acquire leaves no key on any server', async 
 })
 
 test('fault 34: a multi-lock with waitTime 0 sends exactly one attempt per member', async () => {
-  await using scene = await openScene()
-  const [one, two] = [scene.holdfast(), scene.holdfast()]
+  await using fixture = await openFixture()
+  const [one, two] = [fixture.holdfast(), fixture.holdfast()]
   const multi = one.multiLock([one.lock(NAMES[0]), two.lock(NAMES[1]), one.mutex(NAMES[2])])
   await multi.using(() => 0)
-  await scene.forgetCalls()
+  await fixture.resetCallCounts()
   const lease = await multi.tryAcquire()
   expect(lease).not.toBeNull()
-  expect(await scene.scripts()).toBe(3)
+  expect(await fixture.scriptCount()).toBe(3)
   await lease?.release()
 
-  await scene.command('SET', NAMES[2], 'somebody')
-  await scene.forgetCalls()
+  await fixture.command('SET', NAMES[2], 'somebody')
+  await fixture.resetCallCounts()
   expect(await multi.tryAcquire()).toBeNull()
   // Three attempts and two releases.
-  expect(await scene.scripts()).toBe(5)
+  expect(await fixture.scriptCount()).toBe(5)
 })

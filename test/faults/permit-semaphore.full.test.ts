@@ -7,22 +7,22 @@ import { PeerPermits, permitId } from '../compat/imitation/permit-semaphore.js'
 import { eventually } from '../support/eventually.js'
 import { raw } from '../support/raw.js'
 import { Child } from './child.js'
-import { openScene, type Scene } from './support/fixture.js'
-import { expected, IDLE } from './support/helpers.js'
+import { openFixture, type RedisFixture } from './support/fixture.js'
+import { markHandled, IDLE } from './support/helpers.js'
 
 const NAME = 'downloads'
 const LEASES = '{downloads}:timeout'
 const CHANNEL = 'redisson_sc:{downloads}'
 /** Longer than any test, so that polls and expiries never occur. */
-const AGES = 600_000
+const LONG_MS = 600_000
 
 const counts = async (semaphore: PermitSemaphore) => [await semaphore.available(), await semaphore.total()]
 
 test('fault 80: leased permits of a killed process expire and become available', async () => {
-  await using scene = await openScene()
-  await using child = new Child('holds-permits', [String(scene.port), '1000'])
+  await using fixture = await openFixture()
+  await using child = new Child('holds-permits', [String(fixture.port), '1000'])
   await child.printed('holds 2')
-  const semaphore = scene.holdfast().permitSemaphore(NAME)
+  const semaphore = fixture.holdfast().permitSemaphore(NAME)
   // The permits are renewed while the process lives.
   await sleep(1_500)
   expect(await counts(semaphore)).toEqual([1, 3])
@@ -33,9 +33,9 @@ test('fault 80: leased permits of a killed process expire and become available',
 })
 
 test('fault 81: releasing a leased permit twice, or an unknown id, does not add permits', async () => {
-  await using scene = await openScene()
-  const semaphore = scene.holdfast().permitSemaphore(NAME, { permits: 3 })
-  const other = scene.holdfast().permitSemaphore(NAME)
+  await using fixture = await openFixture()
+  const semaphore = fixture.holdfast().permitSemaphore(NAME, { permits: 3 })
+  const other = fixture.holdfast().permitSemaphore(NAME)
   const lease = await semaphore.acquire(2)
   const [id = ''] = lease.ids
   await other.release(id)
@@ -47,53 +47,53 @@ test('fault 81: releasing a leased permit twice, or an unknown id, does not add 
 })
 
 test('fault 82: 100 concurrent initialisers leave a permit semaphore unchanged while all permits are held', async () => {
-  await using scene = await openScene()
-  const holdfast = scene.holdfast()
-  const others = [scene.holdfast(), scene.holdfast(), scene.holdfast()]
+  await using fixture = await openFixture()
+  const holdfast = fixture.holdfast()
+  const others = [fixture.holdfast(), fixture.holdfast(), fixture.holdfast()]
   const semaphore = holdfast.permitSemaphore(NAME, { permits: 5 })
   const lease = await semaphore.acquire(5)
   const starters = Array.from({ length: 100 }, (_, i) =>
     (others[i % 3] ?? holdfast).permitSemaphore(NAME, { permits: 5 }),
   )
-  const begun = await Promise.all(
+  const succeeded = await Promise.all(
     starters.map(async (starter, i) => {
       if (i % 4 === 0) return starter.trySet(5)
       if (i % 4 === 1) await starter.set(5)
       return i % 4 === 2 && (await starter.tryAcquire()) !== null
     }),
   )
-  expect(begun).not.toContain(true)
+  expect(succeeded).not.toContain(true)
   expect(await counts(semaphore)).toEqual([0, 5])
   await lease.release()
   expect(await counts(semaphore)).toEqual([5, 5])
 })
 
 test('fault 83: acquiring from an uninitialised permit semaphore rejects at once', async () => {
-  await using scene = await openScene()
-  const holdfast = scene.holdfast()
+  await using fixture = await openFixture()
+  const holdfast = fixture.holdfast()
   const error = { code: 'HOLDFAST_NOT_INITIALISED' }
   await expect(holdfast.permitSemaphore(NAME).acquire()).rejects.toMatchObject(error)
   expect((await holdfast.permitSemaphore(NAME, { permits: 1 }).acquire()).held).toBe(true)
   // A waiter also rejects if the counter is deleted while it waits.
-  const waiting = expected(holdfast.permitSemaphore(NAME).acquire({ pollInterval: 50 }))
+  const waiting = markHandled(holdfast.permitSemaphore(NAME).acquire({ pollInterval: 50 }))
   await eventually(() => holdfast.stats().contests === 1, 'the call is waiting')
-  await scene.command('DEL', NAME)
+  await fixture.command('DEL', NAME)
   await expect(waiting).rejects.toMatchObject(error)
 })
 
 test.each(['one step', 'two steps'])(
   'fault 84: a waiter for two leased permits gets them when they are released in %s',
   async (how) => {
-    await using scene = await openScene()
-    const semaphore = scene.holdfast().permitSemaphore(NAME, { permits: 2 })
+    await using fixture = await openFixture()
+    const semaphore = fixture.holdfast().permitSemaphore(NAME, { permits: 2 })
     const held =
       how === 'one step'
         ? [await semaphore.acquire(2)]
         : [await semaphore.acquire(), await semaphore.acquire()]
-    const mine = scene.holdfast().permitSemaphore(NAME)
-    const waiter = mine.acquire(2, { pollInterval: AGES })
-    await heard(scene)
-    const wakeups = scene.hear('holdfast:wakeup')
+    const mine = fixture.holdfast().permitSemaphore(NAME)
+    const waiter = mine.acquire(2, { pollInterval: LONG_MS })
+    await untilSubscribed(fixture)
+    const wakeups = fixture.record('holdfast:wakeup')
     for (const [i, lease] of held.entries()) {
       await lease.release()
       if (i === held.length - 1) continue
@@ -106,13 +106,16 @@ test.each(['one step', 'two steps'])(
 )
 
 test('fault 84: a small request for leased permits overtakes a large one that would otherwise deadlock', async () => {
-  await using scene = await openScene()
-  const [one, other] = [scene.holdfast(), scene.holdfast()]
+  await using fixture = await openFixture()
+  const [one, other] = [fixture.holdfast(), fixture.holdfast()]
   const semaphore = one.permitSemaphore(NAME, { permits: 3 })
   // Each instance holds one permit, and releases it only after acquiring a second.
   const theirs = other.permitSemaphore(NAME)
   const [mine, held] = [await semaphore.acquire(), await theirs.acquire()]
-  const large = [semaphore.acquire(3, { pollInterval: AGES }), theirs.acquire(3, { pollInterval: AGES })]
+  const large = [
+    semaphore.acquire(3, { pollInterval: LONG_MS }),
+    theirs.acquire(3, { pollInterval: LONG_MS }),
+  ]
   await eventually(
     () => one.stats().contests + other.stats().contests === 2,
     'the large requests are waiting',
@@ -121,7 +124,7 @@ test('fault 84: a small request for leased permits overtakes a large one that wo
     [semaphore, mine],
     [theirs, held],
   ] as const) {
-    const second = await from.acquire({ pollInterval: AGES })
+    const second = await from.acquire({ pollInterval: LONG_MS })
     await Promise.all([second.release(), lease.release()])
   }
   const first = await Promise.race(large)
@@ -130,12 +133,12 @@ test('fault 84: a small request for leased permits overtakes a large one that wo
 })
 
 test('fault 84: large and small requests for leased permits from several instances are all served', async () => {
-  await using scene = await openScene()
-  const processes = Array.from({ length: 3 }, () => scene.holdfast().permitSemaphore(NAME, { permits: 3 }))
-  let [inside, most] = [0, 0]
+  await using fixture = await openFixture()
+  const processes = Array.from({ length: 3 }, () => fixture.holdfast().permitSemaphore(NAME, { permits: 3 }))
+  let [inside, peak] = [0, 0]
   const work = (permits: number) => async () => {
     inside += permits
-    most = Math.max(most, inside)
+    peak = Math.max(peak, inside)
     await sleep(2)
     inside -= permits
   }
@@ -143,27 +146,27 @@ test('fault 84: large and small requests for leased permits from several instanc
     Array.from({ length: 20 }, (_, i) => semaphore.using(1 + (i % 3), work(1 + (i % 3)))),
   )
   await Promise.all(all)
-  expect(most).toBeLessThanOrEqual(3)
+  expect(peak).toBeLessThanOrEqual(3)
   expect(await processes[0]?.available()).toBe(3)
 })
 
 test('fault 85: a waiter retries when the next leased permit expires', async () => {
-  await using scene = await openScene()
-  const semaphore = scene.holdfast().permitSemaphore(NAME, { permits: 2 })
-  await semaphore.acquire({ leaseTime: AGES })
+  await using fixture = await openFixture()
+  const semaphore = fixture.holdfast().permitSemaphore(NAME, { permits: 2 })
+  await semaphore.acquire({ leaseTime: LONG_MS })
   await semaphore.acquire({ leaseTime: 300 })
-  const wakeups = scene.hear('holdfast:wakeup')
-  const waiter = scene.holdfast().permitSemaphore(NAME).acquire({ pollInterval: AGES })
+  const wakeups = fixture.record('holdfast:wakeup')
+  const waiter = fixture.holdfast().permitSemaphore(NAME).acquire({ pollInterval: LONG_MS })
   expect((await waiter).held).toBe(true)
   expect(wakeups.at(-1)).toMatchObject({ cause: 'expiry' })
 })
 
 test('fault 86: available() counts expired permits before any acquire reclaims them', async () => {
-  await using scene = await openScene()
-  const semaphore = scene.holdfast().permitSemaphore(NAME, { permits: 3 })
+  await using fixture = await openFixture()
+  const semaphore = fixture.holdfast().permitSemaphore(NAME, { permits: 3 })
   const { ids } = await semaphore.acquire(2, { leaseTime: 100 })
   await sleep(150)
-  const messages = await listen(scene)
+  const messages = await listen(fixture)
   expect(await semaphore.available()).toBe(3)
   expect(await semaphore.acquired()).toBe(0)
   expect(await semaphore.remainingTime(ids[0] ?? '')).toBe(0)
@@ -171,22 +174,22 @@ test('fault 86: available() counts expired permits before any acquire reclaims t
 })
 
 test('fault 87: given partly expired ids, releaseAll() releases none and tryRelease() releases the live ones', async () => {
-  await using scene = await openScene()
-  const semaphore = scene.holdfast().permitSemaphore(NAME, { permits: 5 })
+  await using fixture = await openFixture()
+  const semaphore = fixture.holdfast().permitSemaphore(NAME, { permits: 5 })
   const expired = await semaphore.acquire(2, { leaseTime: 100 })
-  const live = await semaphore.acquire(3, { leaseTime: AGES })
+  const live = await semaphore.acquire(3, { leaseTime: LONG_MS })
   await sleep(150)
   const ids = [...expired.ids, ...live.ids]
   await expect(semaphore.releaseAll(ids)).rejects.toMatchObject({ code: 'HOLDFAST_NOT_HELD' })
-  expect(await scene.command('ZCARD', LEASES)).toBe(5)
+  expect(await fixture.command('ZCARD', LEASES)).toBe(5)
   expect(await semaphore.tryRelease(ids)).toBe(3)
   expect(await counts(semaphore)).toEqual([5, 5])
 })
 
 test('fault 88: waiters on many permit semaphores are all served, in arrival order within each instance', async () => {
-  await using scene = await openScene()
-  const waits = scene.hear('holdfast:acquire:wait')
-  const [one, other] = [scene.holdfast(), scene.holdfast()]
+  await using fixture = await openFixture()
+  const waits = fixture.record('holdfast:acquire:wait')
+  const [one, other] = [fixture.holdfast(), fixture.holdfast()]
   const names = Array.from({ length: 30 }, (_, i) => `${NAME}:${i}`)
   const held = await Promise.all(names.map((name) => one.permitSemaphore(name, { permits: 1 }).acquire()))
   const orders = new Map(names.map((name) => [name, new Map([one, other].map((it) => [it, [] as number[]]))]))
@@ -213,13 +216,13 @@ describe.each([60_000, -60_000])('a permit semaphore client whose clock is off b
   const wrong = { ...systemClock, wall: () => Date.now() + skewMs }
 
   test('fault 89: neither expires the permits of other clients nor loses its own', async () => {
-    await using scene = await openScene()
-    const mine = scene
+    await using fixture = await openFixture()
+    const mine = fixture
       .holdfast({ clock: wrong, lockWatchdogTimeout: 1_000 })
       .permitSemaphore(NAME, { permits: 2 })
-    const right = scene.holdfast().permitSemaphore(NAME)
+    const right = fixture.holdfast().permitSemaphore(NAME)
     const leases = [await mine.acquire(), await right.acquire({ leaseTime: 30_000 })]
-    const peer = new PeerPermits(await connection(scene), NAME)
+    const peer = new PeerPermits(await connection(fixture), NAME)
     // In total this outlasts the first lease, which is renewed meanwhile.
     for (let i = 0; i < 8; i++) {
       await sleep(150)
@@ -236,10 +239,10 @@ describe.each([60_000, -60_000])('a permit semaphore client whose clock is off b
 
 describe.each([NAME, LEASES])('when the key %s is deleted', (key) => {
   test('fault 90: the permit semaphore restores its counter or reports the lost permits', async () => {
-    await using scene = await openScene()
-    const semaphore = scene.holdfast({ lockWatchdogTimeout: 600 }).permitSemaphore(NAME, { permits: 3 })
+    await using fixture = await openFixture()
+    const semaphore = fixture.holdfast({ lockWatchdogTimeout: 600 }).permitSemaphore(NAME, { permits: 3 })
     const lease = await semaphore.acquire(2)
-    await scene.command('DEL', key)
+    await fixture.command('DEL', key)
     if (key === NAME) {
       // Outstanding permits count towards the restored total, so the limit still holds.
       expect((await semaphore.acquire()).held).toBe(true)
@@ -257,21 +260,21 @@ describe.each([NAME, LEASES])('when the key %s is deleted', (key) => {
   })
 })
 
-function heard(scene: Scene): Promise<void> {
+function untilSubscribed(fixture: RedisFixture): Promise<void> {
   return eventually(async () => {
-    const [, count] = (await scene.command('PUBSUB', 'NUMSUB', CHANNEL)) as [string, number]
+    const [, count] = (await fixture.command('PUBSUB', 'NUMSUB', CHANNEL)) as [string, number]
     return count > 0
   }, 'the waiter subscribes')
 }
 
-async function connection(scene: Scene): ReturnType<typeof raw> {
-  const link = await raw(scene.port)
-  scene.atEnd(() => link[Symbol.asyncDispose]())
-  return link
+async function connection(fixture: RedisFixture): ReturnType<typeof raw> {
+  const client = await raw(fixture.port)
+  fixture.defer(() => client[Symbol.asyncDispose]())
+  return client
 }
 
 async function listen(
-  scene: Scene,
+  fixture: RedisFixture,
 ): Promise<Awaited<ReturnType<Awaited<ReturnType<typeof raw>>['subscribe']>>> {
-  return (await connection(scene)).subscribe(CHANNEL)
+  return (await connection(fixture)).subscribe(CHANNEL)
 }

@@ -4,9 +4,9 @@ import { expect, test } from 'vitest'
 import type { Lease, ReadWriteLock } from '../../src/index.js'
 import { eventually } from '../support/eventually.js'
 import { Child } from './child.js'
-import { openScene, watch, type Scene } from './support/fixture.js'
-import { more, ttl, untilHeard } from './support/helpers.js'
-import { answers, sends, teach, type Step } from './support/requests.js'
+import { openFixture, trackSettled, type RedisFixture } from './support/fixture.js'
+import { untilMoreEvents, ttl, untilSubscribed } from './support/helpers.js'
+import { answers, sends, loadScripts, type Step } from './support/requests.js'
 
 const NAME = 'catalogue'
 const CHANNEL = 'redisson_rwlock:{catalogue}'
@@ -14,26 +14,26 @@ const WATCHDOG = { lockWatchdogTimeout: 600 }
 
 const holdOf = (owner: string, i = 1) => `{catalogue}:${owner}:rwlock_timeout:${i}`
 
-function lockOf(scene: Scene, options = {}) {
-  return scene.holdfast(options).readWriteLock(NAME)
+function lockOf(fixture: RedisFixture, options = {}) {
+  return fixture.holdfast(options).readWriteLock(NAME)
 }
 
 /** Returns the smallest TTL among the hold keys of these readers. */
-async function shortest(scene: Scene, readers: readonly Lease[]): Promise<number> {
-  return Math.min(...(await Promise.all(readers.map(({ owner }) => ttl(scene, holdOf(owner))))))
+async function shortest(fixture: RedisFixture, readers: readonly Lease[]): Promise<number> {
+  return Math.min(...(await Promise.all(readers.map(({ owner }) => ttl(fixture, holdOf(owner))))))
 }
 
 test('fault 73: the hold key of each of 20 readers is renewed while a writer waits', async () => {
-  await using scene = await openScene()
-  const lost = scene.hear('holdfast:lost')
-  const renewed = scene.hear('holdfast:renew:ok')
-  const { read } = lockOf(scene, WATCHDOG)
+  await using fixture = await openFixture()
+  const lost = fixture.record('holdfast:lost')
+  const renewed = fixture.record('holdfast:renew:ok')
+  const { read } = lockOf(fixture, WATCHDOG)
   const readers = await Promise.all(Array.from({ length: 20 }, () => read.acquire()))
-  const writer = lockOf(scene).write.acquire()
-  const waiting = watch(writer)
+  const writer = lockOf(fixture).write.acquire()
+  const waiting = trackSettled(writer)
   for (let period = 0; period < 9; period++) {
-    await more(renewed, NAME, 20)
-    expect(await shortest(scene, readers)).toBeGreaterThan(200)
+    await untilMoreEvents(renewed, NAME, 20)
+    expect(await shortest(fixture, readers)).toBeGreaterThan(200)
   }
   expect(lost).toEqual([])
   expect(waiting.settled).toBe(false)
@@ -43,30 +43,30 @@ test('fault 73: the hold key of each of 20 readers is renewed while a writer wai
 })
 
 test('fault 74: the hold of a killed reader expires although another reader keeps renewing', async () => {
-  await using scene = await openScene()
-  await using program = new Child('holds-read', [String(scene.port), '600'])
+  await using fixture = await openFixture()
+  await using program = new Child('holds-read', [String(fixture.port), '600'])
   await program.printed('reading')
   const [dead = ''] = program.lines
-  const { read, write } = lockOf(scene, WATCHDOG)
+  const { read, write } = lockOf(fixture, WATCHDOG)
   const alive = await read.acquire()
   program.kill('SIGKILL')
   await program.ended
-  await scene.untilGone(holdOf(dead))
-  const writer = lockOf(scene).write.acquire()
+  await fixture.untilGone(holdOf(dead))
+  const writer = lockOf(fixture).write.acquire()
   // After three lease times the live reader still holds the lock, and the dead reader's key has not returned.
   await sleep(1_800)
-  expect(await scene.command('EXISTS', holdOf(dead))).toBe(0)
+  expect(await fixture.command('EXISTS', holdOf(dead))).toBe(0)
   expect([alive.held, await read.isHeldBy(dead)]).toEqual([true, false])
   expect(await write.tryAcquire()).toBeNull()
   await alive.release()
-  expect(await scene.command('HGET', NAME, 'mode')).not.toBe('read')
+  expect(await fixture.command('HGET', NAME, 'mode')).not.toBe('read')
   expect((await writer).held).toBe(true)
 })
 
 test('fault 75: renewal stops after nested read locks are released', async () => {
-  await using scene = await openScene()
-  const proxy = await scene.proxy()
-  const holdfast = scene.holdfast(WATCHDOG, scene.ioredis({ port: proxy.port }))
+  await using fixture = await openFixture()
+  const proxy = await fixture.proxy()
+  const holdfast = fixture.holdfast(WATCHDOG, fixture.ioredis({ port: proxy.port }))
   const { read } = holdfast.readWriteLock(NAME)
   await read.using(() => read.using(() => read.using(() => sleep(300))))
   expect(proxy.requests.filter(sends('renew')).length).toBeGreaterThan(0)
@@ -77,10 +77,10 @@ test('fault 75: renewal stops after nested read locks are released', async () =>
 })
 
 test('fault 76: after a downgrade the read lock is renewed, and admits readers but not writers', async () => {
-  await using scene = await openScene()
-  const lost = scene.hear('holdfast:lost')
-  const { read, write } = lockOf(scene, WATCHDOG)
-  const others = lockOf(scene)
+  await using fixture = await openFixture()
+  const lost = fixture.record('holdfast:lost')
+  const { read, write } = lockOf(fixture, WATCHDOG)
+  const others = lockOf(fixture)
   const reading = await write.using(async (writing) => {
     const inside = await read.acquire()
     expect(await writing.release()).toBe('released')
@@ -88,7 +88,7 @@ test('fault 76: after a downgrade the read lock is renewed, and admits readers b
   })
   await sleep(1_800)
   expect([reading.held, lost.length]).toEqual([true, 0])
-  expect(await ttl(scene, holdOf(reading.owner))).toBeGreaterThan(200)
+  expect(await ttl(fixture, holdOf(reading.owner))).toBeGreaterThan(200)
   const beside = await others.read.tryAcquire()
   expect(beside?.held).toBe(true)
   expect(await others.write.tryAcquire()).toBeNull()
@@ -97,22 +97,22 @@ test('fault 76: after a downgrade the read lock is renewed, and admits readers b
 })
 
 test('fault 76: a write lock is still renewed after a nested read lock is released', async () => {
-  await using scene = await openScene()
-  const { read, write } = lockOf(scene, WATCHDOG)
+  await using fixture = await openFixture()
+  const { read, write } = lockOf(fixture, WATCHDOG)
   await write.using(async (writing) => {
     await read.using(() => 0)
     await sleep(1_800)
     expect(writing.held).toBe(true)
-    expect(await ttl(scene, NAME)).toBeGreaterThan(200)
+    expect(await ttl(fixture, NAME)).toBeGreaterThan(200)
   })
 })
 
 test('fault 77: the expiry of a short read lease does not shorten a longer one', async () => {
-  await using scene = await openScene()
-  const long = await lockOf(scene).read.acquire({ leaseTime: 2_000 })
-  const brief = await lockOf(scene).read.acquire({ leaseTime: 400 })
-  const { write } = lockOf(scene)
-  await scene.untilGone(holdOf(brief.owner))
+  await using fixture = await openFixture()
+  const long = await lockOf(fixture).read.acquire({ leaseTime: 2_000 })
+  const brief = await lockOf(fixture).read.acquire({ leaseTime: 400 })
+  const { write } = lockOf(fixture)
+  await fixture.untilGone(holdOf(brief.owner))
   expect(await write.tryAcquire()).toBeNull()
   expect(long.held).toBe(true)
   const lease = await write.acquire()
@@ -120,37 +120,37 @@ test('fault 77: the expiry of a short read lease does not shorten a longer one',
 })
 
 test('fault 77: releasing a short read lease does not shorten a longer one', async () => {
-  await using scene = await openScene()
-  const { read } = lockOf(scene)
+  await using fixture = await openFixture()
+  const { read } = lockOf(fixture)
   const long = await read.acquire({ leaseTime: 60_000 })
   for (const leaseTime of [1_000, 5_000, 59_000]) {
     await (await read.acquire({ leaseTime })).release()
-    expect(await ttl(scene, NAME)).toBeGreaterThan(55_000)
+    expect(await ttl(fixture, NAME)).toBeGreaterThan(55_000)
   }
   expect(await long.release()).toBe('released')
 })
 
 test('fault 77: a reader restores the shared TTL in time after another client shortens it', async () => {
-  await using scene = await openScene()
-  const renewed = scene.hear('holdfast:renew:ok')
-  const { read } = lockOf(scene, { lockWatchdogTimeout: 900 })
+  await using fixture = await openFixture()
+  const renewed = fixture.record('holdfast:renew:ok')
+  const { read } = lockOf(fixture, { lockWatchdogTimeout: 900 })
   const lease = await read.acquire({ leaseTime: 60_000 })
   for (let cut = 0; cut < 3; cut++) {
     // Redisson's watchdog does this when it renews one of its own readers.
-    await scene.command('PEXPIRE', NAME, 900)
+    await fixture.command('PEXPIRE', NAME, 900)
     expect(lease.remaining).toBeLessThan(900)
-    await more(renewed, NAME, 1)
-    expect(await ttl(scene, NAME)).toBeGreaterThan(50_000)
+    await untilMoreEvents(renewed, NAME, 1)
+    expect(await ttl(fixture, NAME)).toBeGreaterThan(50_000)
   }
   expect(lease.held).toBe(true)
-  await scene.command('DEL', holdOf(lease.owner))
+  await fixture.command('DEL', holdOf(lease.owner))
   await eventually(() => !lease.held, 'the reader notices that its hold key is gone')
   expect(await lease.release()).toBe('stolen')
 })
 
 test('fault 78: upgrading a read lock to a write lock rejects at once with HOLDFAST_UPGRADE', async () => {
-  await using scene = await openScene()
-  const { read, write } = lockOf(scene)
+  await using fixture = await openFixture()
+  const { read, write } = lockOf(fixture)
   const refused = { code: 'HOLDFAST_UPGRADE' }
   await read.using(() => expect(write.acquire()).rejects.toMatchObject(refused))
   const one = await read.acquire()
@@ -161,14 +161,14 @@ test('fault 78: upgrading a read lock to a write lock rejects at once with HOLDF
 })
 
 test('fault 79: waiting writers and readers are all woken by messages after a write lock is released', async () => {
-  await using scene = await openScene()
-  const wakeups = scene.hear('holdfast:wakeup')
-  const first = await lockOf(scene).write.acquire()
-  const writers = [lockOf(scene), lockOf(scene)].map(({ write }) => write.using(() => 'written'))
-  const { read } = lockOf(scene)
+  await using fixture = await openFixture()
+  const wakeups = fixture.record('holdfast:wakeup')
+  const first = await lockOf(fixture).write.acquire()
+  const writers = [lockOf(fixture), lockOf(fixture)].map(({ write }) => write.using(() => 'written'))
+  const { read } = lockOf(fixture)
   const readers = [0, 1, 2].map(() => read.using(() => 'read'))
   await eventually(async () => {
-    const [, count] = (await scene.command('PUBSUB', 'NUMSUB', CHANNEL)) as [string, number]
+    const [, count] = (await fixture.command('PUBSUB', 'NUMSUB', CHANNEL)) as [string, number]
     return count === 3
   }, 'all waiters subscribe')
   await sleep(100)
@@ -180,11 +180,11 @@ test('fault 79: waiting writers and readers are all woken by messages after a wr
 })
 
 test('fault 79: a waiting writer is woken once, by the release of the last reader', async () => {
-  await using scene = await openScene()
-  const wakeups = scene.hear('holdfast:wakeup')
-  const readers = [await lockOf(scene).read.acquire(), await lockOf(scene).read.acquire()]
-  const writer = lockOf(scene).write.acquire()
-  await untilHeard(scene, CHANNEL)
+  await using fixture = await openFixture()
+  const wakeups = fixture.record('holdfast:wakeup')
+  const readers = [await lockOf(fixture).read.acquire(), await lockOf(fixture).read.acquire()]
+  const writer = lockOf(fixture).write.acquire()
+  await untilSubscribed(fixture, CHANNEL)
   await sleep(100)
   wakeups.length = 0
   for (const reader of readers) await reader.release()
@@ -195,13 +195,13 @@ test('fault 79: a waiting writer is woken once, by the release of the last reade
 test.each(['leaseTime', 'minHold'])(
   'fault 79: a waiting writer retries when the %s of the last remaining reader ends',
   async (option) => {
-    await using scene = await openScene()
+    await using fixture = await openFixture()
     const hourMs = 3_600_000
-    const long = await lockOf(scene).read.acquire({ leaseTime: hourMs })
-    const writing = lockOf(scene).write.acquire({ pollInterval: hourMs })
-    const writer = watch(writing)
-    await untilHeard(scene, CHANNEL)
-    const short = await lockOf(scene).read.acquire({ [option]: 2_000 })
+    const long = await lockOf(fixture).read.acquire({ leaseTime: hourMs })
+    const writing = lockOf(fixture).write.acquire({ pollInterval: hourMs })
+    const writer = trackSettled(writing)
+    await untilSubscribed(fixture, CHANNEL)
+    const short = await lockOf(fixture).read.acquire({ [option]: 2_000 })
     if (option === 'minHold') await short.release()
     await sleep(200)
     await long.release()
@@ -211,8 +211,8 @@ test.each(['leaseTime', 'minHold'])(
 )
 
 test('fault I18: continuously overlapping readers do not starve a writer in the same process', async () => {
-  await using scene = await openScene()
-  const { read, write } = lockOf(scene)
+  await using fixture = await openFixture()
+  const { read, write } = lockOf(fixture)
   let stop = false
   const stream = async (workMs: number): Promise<void> => {
     while (!stop) await read.using({ waitTime: 60_000 }, () => sleep(workMs))
@@ -225,7 +225,10 @@ test('fault I18: continuously overlapping readers do not starve a writer in the 
   await Promise.all(readers)
 })
 
-/** Each case has a label, the step whose reply is dropped, and a scenario that returns whether it went as expected. */
+/**
+ * Each case has a label, the step whose reply is dropped, and a scenario that returns whether it went as
+ * expected.
+ */
 const LOSSES: readonly (readonly [
   string,
   Step,
@@ -275,10 +278,10 @@ async function endsAs(outcome: string, lease: Lease, lose: () => void): Promise<
 test.each(LOSSES)(
   '%s whose reply is lost is applied once and leaves no keys behind',
   async (_what, step, act) => {
-    await using scene = await openScene()
-    const proxy = await scene.proxy()
-    const lock = scene.holdfast({}, scene.ioredis({ port: proxy.port })).readWriteLock(NAME)
-    await teach(scene)
+    await using fixture = await openFixture()
+    const proxy = await fixture.proxy()
+    const lock = fixture.holdfast({}, fixture.ioredis({ port: proxy.port })).readWriteLock(NAME)
+    await loadScripts(fixture)
     let lost = 0
     const lose = () => {
       lost += 1
@@ -286,10 +289,10 @@ test.each(LOSSES)(
     }
     expect(await act(lock, lose)).toBe(true)
     expect(lost).toBe(1)
-    await eventually(async () => (await scene.command('EXISTS', NAME)) === 0, 'the lock is free')
-    const other = await lockOf(scene).write.tryAcquire()
+    await eventually(async () => (await fixture.command('EXISTS', NAME)) === 0, 'the lock is free')
+    const other = await lockOf(fixture).write.tryAcquire()
     expect(await other?.release()).toBe('released')
-    const left = (await scene.command('KEYS', '*rwlock_timeout*')) as string[]
+    const left = (await fixture.command('KEYS', '*rwlock_timeout*')) as string[]
     expect(left).toEqual([])
   },
 )

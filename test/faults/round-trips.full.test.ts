@@ -12,28 +12,30 @@ import {
   VALKEY_GLIDE_2,
 } from '../stores/redis/clients/variants.js'
 import { eventually } from '../support/eventually.js'
-import { openScene, type Scene } from './support/fixture.js'
+import { openFixture, type RedisFixture } from './support/fixture.js'
 
 const NAME = 'orders:42'
-const LONG = { lockWatchdogTimeout: 3_600_000 }
+const LONG_LEASE = { lockWatchdogTimeout: 3_600_000 }
 
 /** Returns the server's command counts, excluding commands run by scripts or by the test. */
-async function sent(scene: Scene): Promise<Record<string, number>> {
+async function sent(fixture: RedisFixture): Promise<Record<string, number>> {
   const inScripts = ['exists', 'hset', 'pexpire', 'hget', 'pttl', 'hscan', 'hdel', 'publish', 'hexists']
   const others = ['info', 'config|resetstat', 'pubsub|numsub', 'set', 'get', 'del']
-  const calls = [...(await scene.calls())].filter(([name]) => ![...inScripts, ...others].includes(name))
+  const calls = [...(await fixture.callCounts())].filter(
+    ([name]) => ![...inScripts, ...others].includes(name),
+  )
   return Object.fromEntries(calls)
 }
 
 /** Starts MONITOR. The returned function yields the commands that clients have sent since its last call. */
-async function monitor(scene: Scene): Promise<() => Promise<string[]>> {
-  const client = scene.ioredis({ port: scene.port, enableReadyCheck: false })
+async function monitor(fixture: RedisFixture): Promise<() => Promise<string[]>> {
+  const client = fixture.ioredis({ port: fixture.port, enableReadyCheck: false })
   const listener = await client.monitor()
-  scene.atEnd(() => listener.disconnect())
-  let words: string[] = []
+  fixture.defer(() => listener.disconnect())
+  let names: string[] = []
   listener.on('monitor', (_time: string, args: string[], source: string) => {
     if (source !== 'lua')
-      words.push(
+      names.push(
         args
           .slice(0, args[0] === 'ping' ? 2 : 1)
           .join(' ')
@@ -44,54 +46,54 @@ async function monitor(scene: Scene): Promise<() => Promise<string[]>> {
   return async () => {
     const mark = `ping mark${String((marks += 1))}`
     await client.ping(mark.slice('ping '.length))
-    await eventually(() => words.includes(mark), 'the monitor has caught up')
-    const seen = words.filter((word) => word !== mark)
-    words = []
+    await eventually(() => names.includes(mark), 'the monitor has caught up')
+    const seen = names.filter((word) => word !== mark)
+    names = []
     return seen
   }
 }
 
 describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2])('with $name', (variant) => {
   test('an uncontended acquire and release send two scripts and nothing else', async () => {
-    await using scene = await openScene()
-    const client = await open(variant, scene.port)
-    scene.atEnd(() => client.destroy())
-    const holdfast = scene.holdfast({}, client.raw as object)
+    await using fixture = await openFixture()
+    const client = await open(variant, fixture.port)
+    fixture.defer(() => client.destroy())
+    const holdfast = fixture.holdfast({}, client.raw as object)
     const uses: readonly ((lock: ExclusiveLock) => Promise<unknown>)[] = [
       (lock) => lock.using(() => undefined),
       (lock) => lock.tryUsing({ waitTime: 1_000 }, () => undefined),
       (lock) => lock.acquire({ leaseTime: 60_000 }).then((lease) => lease.release()),
       (lock) => lock.tryAcquire().then((lease) => lease?.release()),
     ]
-    const heard = await monitor(scene)
+    const takeCommands = await monitor(fixture)
     for (const family of ['lock', 'mutex'] as const) {
       await holdfast[family]('the first one teaches the script').using(() => undefined)
-      await heard()
+      await takeCommands()
       for (const [index, use] of uses.entries()) {
         await use(holdfast[family](`${family} ${index}`))
-        expect(await heard()).toEqual(['evalsha', 'evalsha'])
+        expect(await takeCommands()).toEqual(['evalsha', 'evalsha'])
       }
       // No command follows later either.
       await sleep(100)
-      expect(await heard()).toEqual([])
+      expect(await takeCommands()).toEqual([])
     }
   })
 
   test('five waiters in one process share one subscription and one retry', async () => {
-    await using scene = await openScene()
-    const holder = scene.holdfast(LONG)
-    const client = await open(variant, scene.port)
-    scene.atEnd(() => client.destroy())
-    const holdfast = scene.holdfast(LONG, client.raw as object)
-    const woken = scene.hear('holdfast:wakeup')
-    const waits = scene.hear('holdfast:acquire:wait')
+    await using fixture = await openFixture()
+    const holder = fixture.holdfast(LONG_LEASE)
+    const client = await open(variant, fixture.port)
+    fixture.defer(() => client.destroy())
+    const holdfast = fixture.holdfast(LONG_LEASE, client.raw as object)
+    const woken = fixture.record('holdfast:wakeup')
+    const waits = fixture.record('holdfast:acquire:wait')
 
     // Warm up: open the subscriber connection and cache the scripts.
     const warm = await holder.lock('warm').acquire()
     expect(await holdfast.lock('warm').tryAcquire({ waitTime: 700 })).toBeNull()
     await warm.release()
     const held = await holder.lock(NAME).acquire()
-    await scene.forgetCalls()
+    await fixture.resetCallCounts()
     woken.length = 0
     waits.length = 0
 
@@ -101,10 +103,10 @@ describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2]
     )
     await eventually(() => waits.length === 5, 'all calls are waiting')
     await eventually(() => woken.some(({ cause }) => cause === 'resync'), 'the subscription is confirmed')
-    await eventually(async () => ((await sent(scene))['evalsha'] ?? 0) >= 2, 'the retry has been sent')
+    await eventually(async () => ((await sent(fixture))['evalsha'] ?? 0) >= 2, 'the retry has been sent')
     await held.release()
     await Promise.all(waiting)
-    const { evalsha = 0, subscribe, ...rest } = await sent(scene)
+    const { evalsha = 0, subscribe, ...rest } = await sent(fixture)
     expect(rest).toEqual({})
     expect(subscribe).toBe(1)
     // The first attempt, the retry after subscribing and the holder's release. Then at most one attempt and one
@@ -116,15 +118,15 @@ describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2]
   })
 
   test('fault 79: releasing a write lock causes one attempt per waiting instance, although it publishes two messages', async () => {
-    await using scene = await openScene()
-    const holder = scene.holdfast(LONG)
+    await using fixture = await openFixture()
+    const holder = fixture.holdfast(LONG_LEASE)
     const others: Holdfast[] = []
     for (let i = 0; i < 3; i++) {
-      const client = await open(variant, scene.port)
-      scene.atEnd(() => client.destroy())
-      others.push(scene.holdfast(LONG, client.raw as object))
+      const client = await open(variant, fixture.port)
+      fixture.defer(() => client.destroy())
+      others.push(fixture.holdfast(LONG_LEASE, client.raw as object))
     }
-    const woken = scene.hear('holdfast:wakeup')
+    const woken = fixture.record('holdfast:wakeup')
     const held = await holder.readWriteLock(NAME).write.acquire()
     const controller = new AbortController()
     const { signal } = controller
@@ -136,12 +138,12 @@ describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2]
       'each has its subscription confirmed',
     )
     await sleep(100)
-    await scene.forgetCalls()
+    await fixture.resetCallCounts()
     await held.release()
     const first = await Promise.race(waiting)
     await sleep(100)
     // The release, and one attempt per instance.
-    expect((await sent(scene))['evalsha']).toBe(1 + 3)
+    expect((await sent(fixture))['evalsha']).toBe(1 + 3)
     controller.abort()
     await Promise.allSettled(waiting)
     await first.release()
@@ -149,10 +151,10 @@ describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2]
 })
 
 test('a waiter is woken by the release message, not by the TTL', async () => {
-  await using scene = await openScene()
-  const woken = scene.hear('holdfast:wakeup')
-  const holder = scene.holdfast()
-  const holdfast = scene.holdfast()
+  await using fixture = await openFixture()
+  const woken = fixture.record('holdfast:wakeup')
+  const holder = fixture.holdfast()
+  const holdfast = fixture.holdfast()
   await eventually(async () => {
     const held = await holder.lock(NAME).acquire({ leaseTime: 60_000 })
     woken.length = 0
@@ -167,17 +169,17 @@ test('a waiter is woken by the release message, not by the TTL', async () => {
 })
 
 test('renewing 1,000 locks takes about 10 scripts per period', async () => {
-  await using scene = await openScene()
-  const renewed = scene.hear('holdfast:renew:ok')
-  const holdfast = scene.holdfast({ lockWatchdogTimeout: 6_000 })
+  await using fixture = await openFixture()
+  const renewed = fixture.record('holdfast:renew:ok')
+  const holdfast = fixture.holdfast({ lockWatchdogTimeout: 6_000 })
   const leases = await Promise.all(
     Array.from({ length: 1_000 }, (_, index) => holdfast.lock(`name:${index}`).acquire()),
   )
   const renewAll = async (): Promise<number> => {
-    await scene.forgetCalls()
+    await fixture.resetCallCounts()
     renewed.length = 0
     await eventually(() => new Set(renewed.map(({ owner }) => owner)).size === 1_000, 'all are renewed')
-    return scene.scripts()
+    return fixture.scriptCount()
   }
   // The script is not cached in the first round, so each of the ten batches is sent twice.
   expect(await renewAll()).toBeLessThanOrEqual(24)
@@ -186,28 +188,28 @@ test('renewing 1,000 locks takes about 10 scripts per period', async () => {
 })
 
 test('locks acquired at different times are renewed in shared batches', async () => {
-  await using scene = await openScene()
-  const renewed = scene.hear('holdfast:renew:ok')
-  const holdfast = scene.holdfast({ lockWatchdogTimeout: 3_000 })
+  await using fixture = await openFixture()
+  const renewed = fixture.record('holdfast:renew:ok')
+  const holdfast = fixture.holdfast({ lockWatchdogTimeout: 3_000 })
   // Spread the acquires over a whole renewal period.
   for (let index = 0; index < 300; index++) {
     await holdfast.lock(`name:${index}`).acquire()
     if (index % 3 === 0) await sleep(9)
   }
   renewed.length = 0
-  await scene.forgetCalls()
+  await fixture.resetCallCounts()
   await eventually(() => renewed.length >= 900, 'three periods')
   const periods = renewed.length / 300
   // A batch includes every lease that is due within a tenth of the period.
-  expect((await scene.scripts()) / periods).toBeLessThanOrEqual(12)
+  expect((await fixture.scriptCount()) / periods).toBeLessThanOrEqual(12)
 })
 
 test.each(['lock', 'mutex'] as const)(
   '500 waiters for one %s in one process send fewer than 5 commands per second',
   async (family) => {
-    await using scene = await openScene()
-    const holder = scene.holdfast()
-    const holdfast = scene.holdfast()
+    await using fixture = await openFixture()
+    const holder = fixture.holdfast()
+    const holdfast = fixture.holdfast()
     const held = await holder[family](NAME).acquire({ leaseTime: 60_000 })
     const controller = new AbortController()
     setMaxListeners(0, controller.signal)
@@ -215,10 +217,10 @@ test.each(['lock', 'mutex'] as const)(
       Array.from({ length: 500 }, () => holdfast[family](NAME).acquire({ signal: controller.signal })),
     )
     await eventually(() => holdfast.stats().waiting === 500, 'all calls are waiting')
-    const first = await commands(scene)
+    const first = await commands(fixture)
     const started = performance.now()
     await sleep(3_000)
-    const last = await commands(scene)
+    const last = await commands(fixture)
     const seconds = (performance.now() - started) / 1_000
     expect((last - first) / seconds).toBeLessThan(5)
     controller.abort()
@@ -229,6 +231,6 @@ test.each(['lock', 'mutex'] as const)(
 )
 
 /** Returns the total number of commands that clients have sent. */
-async function commands(scene: Scene): Promise<number> {
-  return Object.values(await sent(scene)).reduce((sum, calls) => sum + calls, 0)
+async function commands(fixture: RedisFixture): Promise<number> {
+  return Object.values(await sent(fixture)).reduce((sum, calls) => sum + calls, 0)
 }

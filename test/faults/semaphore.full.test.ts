@@ -3,42 +3,42 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import { eventually } from '../support/eventually.js'
 import { Child } from './child.js'
-import { openScene, watch } from './support/fixture.js'
-import { about, expected, IDLE, untilHeard } from './support/helpers.js'
+import { openFixture, trackSettled } from './support/fixture.js'
+import { eventsFor, markHandled, IDLE, untilSubscribed } from './support/helpers.js'
 
 const NAME = 'downloads'
 const CHANNEL = `redisson_sc:{${NAME}}`
 
 test('fault 80: semaphore permits of a killed process stay missing until add() restores them', async () => {
-  await using scene = await openScene()
-  const semaphore = scene.holdfast().semaphore(NAME, { permits: 2 })
-  await using child = new Child('takes-permits', [String(scene.port), NAME])
+  await using fixture = await openFixture()
+  const semaphore = fixture.holdfast().semaphore(NAME, { permits: 2 })
+  await using child = new Child('takes-permits', [String(fixture.port), NAME])
   await child.printed('taken')
   child.kill('SIGKILL')
   await child.ended
   expect(await semaphore.available()).toBe(0)
   const waiter = semaphore.acquire()
-  await untilHeard(scene, CHANNEL)
+  await untilSubscribed(fixture, CHANNEL)
   // An operator restores the permits.
-  await scene.holdfast().semaphore(NAME).add(2)
+  await fixture.holdfast().semaphore(NAME).add(2)
   expect((await waiter).permits).toBe(1)
 })
 
 test('fault 81: a semaphore grant is released only once, and does not recreate a deleted counter', async () => {
-  await using scene = await openScene()
-  const semaphore = scene.holdfast().semaphore(NAME, { permits: 2 })
+  await using fixture = await openFixture()
+  const semaphore = fixture.holdfast().semaphore(NAME, { permits: 2 })
   const [first, second] = [await semaphore.acquire(), await semaphore.acquire()]
   await Promise.all([first.release(), first.release(), first[Symbol.asyncDispose]()])
   expect(await semaphore.available()).toBe(1)
   // The counter is deleted, so the release reports 'gone' instead of recreating it.
-  await scene.command('DEL', NAME)
+  await fixture.command('DEL', NAME)
   expect(await second.release()).toBe('gone')
-  expect(await scene.command('EXISTS', NAME)).toBe(0)
+  expect(await fixture.command('EXISTS', NAME)).toBe(0)
 })
 
 test('fault 82: 100 concurrent callers initialise a semaphore once', async () => {
-  await using scene = await openScene()
-  const starters = Array.from({ length: 4 }, () => scene.holdfast())
+  await using fixture = await openFixture()
+  const starters = Array.from({ length: 4 }, () => fixture.holdfast())
   const grants = await Promise.all(
     Array.from({ length: 100 }, (_, i) =>
       starters[i % 4]
@@ -49,16 +49,16 @@ test('fault 82: 100 concurrent callers initialise a semaphore once', async () =>
   )
   const taken = grants.filter((grant) => grant !== undefined)
   expect(taken).toHaveLength(5)
-  expect(await scene.command('GET', NAME)).toBe('0')
+  expect(await fixture.command('GET', NAME)).toBe('0')
   // A counter at zero is still initialised.
-  expect(await scene.holdfast().semaphore(NAME).trySet(5)).toBe(false)
+  expect(await fixture.holdfast().semaphore(NAME).trySet(5)).toBe(false)
   await Promise.all(taken.map((grant) => grant.release()))
-  expect(await scene.command('GET', NAME)).toBe('5')
+  expect(await fixture.command('GET', NAME)).toBe('5')
 })
 
 test('fault 83: acquiring from an uninitialised semaphore rejects at once', async () => {
-  await using scene = await openScene()
-  const holdfast = scene.holdfast()
+  await using fixture = await openFixture()
+  const holdfast = fixture.holdfast()
   const semaphore = holdfast.semaphore(NAME)
   await expect(semaphore.acquire()).rejects.toMatchObject({ code: 'HOLDFAST_NOT_INITIALISED', lock: NAME })
   await expect(semaphore.tryAcquire(1, { waitTime: 60_000 })).rejects.toMatchObject({
@@ -71,54 +71,54 @@ test('fault 83: acquiring from an uninitialised semaphore rejects at once', asyn
 test.each(['one step', 'two steps'] as const)(
   'fault 84: a waiter for two semaphore permits gets them when they are released in %s',
   async (how) => {
-    await using scene = await openScene()
-    const [ours, theirs] = [scene.holdfast(), scene.holdfast()]
+    await using fixture = await openFixture()
+    const [ours, theirs] = [fixture.holdfast(), fixture.holdfast()]
     const sizes = how === 'one step' ? [2] : [1, 1]
     const semaphore = ours.semaphore(NAME, { permits: 2 })
     const held = await Promise.all(sizes.map((size) => semaphore.acquire(size)))
-    const wakeups = scene.hear('holdfast:wakeup')
+    const wakeups = fixture.record('holdfast:wakeup')
     const waiter = theirs.semaphore(NAME).acquire(2)
-    await untilHeard(scene, CHANNEL)
+    await untilSubscribed(fixture, CHANNEL)
     await eventually(
-      () => about(wakeups, NAME).some(({ cause }) => cause === 'resync'),
+      () => eventsFor(wakeups, NAME).some(({ cause }) => cause === 'resync'),
       'the waiter retries after subscribing',
     )
     for (const grant of held) await grant.release()
     expect((await waiter).permits).toBe(2)
     // A message woke the waiter, not a poll.
-    expect(about(wakeups, NAME).at(-1)).toMatchObject({ cause: 'message' })
+    expect(eventsFor(wakeups, NAME).at(-1)).toMatchObject({ cause: 'message' })
   },
 )
 
 test('fault 84: large and small semaphore requests from several instances are all served', async () => {
-  await using scene = await openScene()
-  const holdfasts = [scene.holdfast(), scene.holdfast(), scene.holdfast()]
+  await using fixture = await openFixture()
+  const holdfasts = [fixture.holdfast(), fixture.holdfast(), fixture.holdfast()]
   await holdfasts[0]?.semaphore(NAME).trySet(3)
   let taken = 0
-  let most = 0
+  let peak = 0
   const sizes = Array.from({ length: 90 }, (_, i) => (i % 3) + 1)
   await Promise.all(
     sizes.map((size, i) =>
       holdfasts[i % 3]?.semaphore(NAME).using(size, { waitTime: 60_000 }, async () => {
         taken += size
-        most = Math.max(most, taken)
+        peak = Math.max(peak, taken)
         await sleep(2)
         taken -= size
       }),
     ),
   )
-  expect(most).toBeLessThanOrEqual(3)
-  expect(await scene.command('GET', NAME)).toBe('3')
+  expect(peak).toBeLessThanOrEqual(3)
+  expect(await fixture.command('GET', NAME)).toBe('3')
   for (const holdfast of holdfasts) expect(holdfast.stats()).toEqual(IDLE)
 })
 
 test('fault 84: a small semaphore request overtakes a large one that would otherwise deadlock', async () => {
-  await using scene = await openScene()
-  const semaphore = scene.holdfast().semaphore(NAME, { permits: 3 })
+  await using fixture = await openFixture()
+  const semaphore = fixture.holdfast().semaphore(NAME, { permits: 3 })
   const held = await semaphore.acquire(2)
   const large = semaphore.acquire(3)
-  const state = watch(large)
-  await untilHeard(scene, CHANNEL)
+  const state = trackSettled(large)
+  await untilSubscribed(fixture, CHANNEL)
   const rest = await semaphore.acquire()
   expect(state.settled).toBe(false)
   await Promise.all([held.release(), rest.release()])
@@ -126,30 +126,30 @@ test('fault 84: a small semaphore request overtakes a large one that would other
 })
 
 test('fault 85: a semaphore waiter finds permits released while its subscriber was disconnected', async () => {
-  await using scene = await openScene()
-  const [ours, theirs] = [scene.holdfast(), scene.holdfast()]
+  await using fixture = await openFixture()
+  const [ours, theirs] = [fixture.holdfast(), fixture.holdfast()]
   const held = await theirs.semaphore(NAME, { permits: 1 }).acquire()
-  const wakeups = scene.hear('holdfast:wakeup')
+  const wakeups = fixture.record('holdfast:wakeup')
   const waiter = ours.semaphore(NAME).acquire()
-  await untilHeard(scene, CHANNEL)
+  await untilSubscribed(fixture, CHANNEL)
   await eventually(
-    () => about(wakeups, NAME).some(({ cause }) => cause === 'resync'),
+    () => eventsFor(wakeups, NAME).some(({ cause }) => cause === 'resync'),
     'the waiter retries after subscribing',
   )
-  const before = about(wakeups, NAME).length
-  await scene.command('CLIENT', 'KILL', 'TYPE', 'pubsub')
+  const before = eventsFor(wakeups, NAME).length
+  await fixture.command('CLIENT', 'KILL', 'TYPE', 'pubsub')
   await held.release()
   expect((await waiter).permits).toBe(1)
-  expect(about(wakeups, NAME).length).toBeGreaterThan(before)
+  expect(eventsFor(wakeups, NAME).length).toBeGreaterThan(before)
 })
 
 test('fault 85: a semaphore waiter falls back to polling if SUBSCRIBE is refused', async () => {
-  await using scene = await openScene()
-  await scene.command('ACL', 'SETUSER', 'deaf', 'on', '>secret', '~*', '+@all', 'resetchannels')
-  const deaf = scene.holdfast({}, scene.ioredis({ username: 'deaf', password: 'secret' }))
-  const diagnoses = scene.hear('holdfast:diagnosis')
-  const held = await scene.holdfast().semaphore(NAME, { permits: 1 }).acquire()
-  const waiter = deaf.semaphore(NAME).acquire()
+  await using fixture = await openFixture()
+  await fixture.command('ACL', 'SETUSER', 'deaf', 'on', '>secret', '~*', '+@all', 'resetchannels')
+  const restricted = fixture.holdfast({}, fixture.ioredis({ username: 'deaf', password: 'secret' }))
+  const diagnoses = fixture.record('holdfast:diagnosis')
+  const held = await fixture.holdfast().semaphore(NAME, { permits: 1 }).acquire()
+  const waiter = restricted.semaphore(NAME).acquire()
   await eventually(
     () => diagnoses.some(({ kind }) => kind === 'subscribe-failed'),
     'the diagnosis is published',
@@ -158,13 +158,13 @@ test('fault 85: a semaphore waiter falls back to polling if SUBSCRIBE is refused
   const grant = await waiter
   await grant.release()
   expect(diagnoses.map(({ kind }) => kind)).toContain('unannounced')
-  expect(await scene.command('GET', NAME)).toBe('1')
+  expect(await fixture.command('GET', NAME)).toBe('1')
 })
 
 test('fault 88: waiters on 100 semaphores are all served in arrival order', async () => {
-  await using scene = await openScene()
-  const waits = scene.hear('holdfast:acquire:wait')
-  const holdfast = scene.holdfast()
+  await using fixture = await openFixture()
+  const waits = fixture.record('holdfast:acquire:wait')
+  const holdfast = fixture.holdfast()
   const names = Array.from({ length: 100 }, (_, i) => `limit:${i}`)
   const semaphores = names.map((name) => holdfast.semaphore(name, { permits: 1 }))
   const held = await Promise.all(semaphores.map((semaphore) => semaphore.acquire(1)))
@@ -187,16 +187,19 @@ test('fault 88: waiters on 100 semaphores are all served in arrival order', asyn
 })
 
 test('fault 90: if the counter disappears, a semaphore waiter recreates it from `permits` or rejects without that option', async () => {
-  await using scene = await openScene()
-  const [begins, knows] = [scene.holdfast().semaphore(NAME, { permits: 2 }), scene.holdfast().semaphore(NAME)]
-  await begins.acquire(2)
-  const waiter = expected(knows.acquire(1, { pollInterval: 50 }))
-  await untilHeard(scene, CHANNEL)
-  await scene.command('DEL', NAME)
+  await using fixture = await openFixture()
+  const [withPermits, withoutPermits] = [
+    fixture.holdfast().semaphore(NAME, { permits: 2 }),
+    fixture.holdfast().semaphore(NAME),
+  ]
+  await withPermits.acquire(2)
+  const waiter = markHandled(withoutPermits.acquire(1, { pollInterval: 50 }))
+  await untilSubscribed(fixture, CHANNEL)
+  await fixture.command('DEL', NAME)
   await expect(waiter).rejects.toMatchObject({ code: 'HOLDFAST_NOT_INITIALISED' })
-  await begins.acquire(2)
-  const second = begins.acquire(1, { pollInterval: 50 })
-  await scene.command('PEXPIRE', NAME, 1)
+  await withPermits.acquire(2)
+  const second = withPermits.acquire(1, { pollInterval: 50 })
+  await fixture.command('PEXPIRE', NAME, 1)
   expect((await second).permits).toBe(1)
-  expect(await scene.command('GET', NAME)).toBe('1')
+  expect(await fixture.command('GET', NAME)).toBe('1')
 })

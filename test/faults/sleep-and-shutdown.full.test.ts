@@ -3,8 +3,8 @@ import { describe, expect, test } from 'vitest'
 import { Holdfast, ManualClock } from '../../src/index.js'
 import { eventually } from '../support/eventually.js'
 import { Child } from './child.js'
-import { openScene } from './support/fixture.js'
-import { answers, sends, teach } from './support/requests.js'
+import { openFixture } from './support/fixture.js'
+import { answers, sends, loadScripts } from './support/requests.js'
 import { stolenEvent } from '../contract/event-fields.js'
 
 const NAME = 'orders:42'
@@ -14,10 +14,10 @@ describe.each(FAMILIES)('%s', (family) => {
   test.each(['memory', 'redis'] as const)(
     'after machine sleep, held is false until the store confirms the lease (%s)',
     async (engine) => {
-      await using scene = await openScene()
+      await using fixture = await openFixture()
       const clock = new ManualClock()
       const holdfast =
-        engine === 'redis' ? scene.holdfast({ clock }) : await Holdfast.connect('memory:', { clock })
+        engine === 'redis' ? fixture.holdfast({ clock }) : await Holdfast.connect('memory:', { clock })
       const watched = await holdfast[family](NAME).acquire()
       const timed = await holdfast[family]('another').acquire({ leaseTime: 20_000 })
       await clock.advance(5_000)
@@ -38,11 +38,11 @@ describe.each(FAMILIES)('%s', (family) => {
   )
 
   test('after machine sleep, held stays false while the confirming renewal is in flight', async () => {
-    await using scene = await openScene()
-    await teach(scene)
-    const proxy = await scene.proxy()
+    await using fixture = await openFixture()
+    await loadScripts(fixture)
+    const proxy = await fixture.proxy()
     const clock = new ManualClock()
-    const holdfast = scene.holdfast({ clock }, scene.ioredis({ port: proxy.port }))
+    const holdfast = fixture.holdfast({ clock }, fixture.ioredis({ port: proxy.port }))
     const lease = await holdfast[family](NAME).acquire()
     const gate = proxy.holdReplies(answers('renew'))
     clock.sleepMachine(5_000)
@@ -60,15 +60,15 @@ describe.each(FAMILIES)('%s', (family) => {
   })
 
   test('a lease taken over during machine sleep is reported as stolen', async () => {
-    await using scene = await openScene()
+    await using fixture = await openFixture()
     const clock = new ManualClock()
-    const lost = scene.hear('holdfast:lost')
-    const holdfast = scene.holdfast({ clock })
+    const lost = fixture.record('holdfast:lost')
+    const holdfast = fixture.holdfast({ clock })
     const lease = await holdfast[family](NAME).acquire()
     const { signal } = lease
     clock.sleepMachine(60_000)
-    await scene.command('DEL', NAME)
-    const next = await scene.holdfast()[family](NAME).acquire()
+    await fixture.command('DEL', NAME)
+    const next = await fixture.holdfast()[family](NAME).acquire()
     // The test does not read `held`, so the next watchdog tick must detect the sleep.
     await clock.advance(10_000)
     await eventually(() => signal.aborted, 'the loss is reported')
@@ -80,14 +80,14 @@ describe.each(FAMILIES)('%s', (family) => {
 })
 
 test('after machine sleep, leases with a fixed leaseTime are also checked with the server', async () => {
-  await using scene = await openScene()
+  await using fixture = await openFixture()
   const clock = new ManualClock()
-  const holdfast = scene.holdfast({ clock })
+  const holdfast = fixture.holdfast({ clock })
   const ticking = await holdfast.lock('watched').acquire()
   const kept = await holdfast.lock(NAME).acquire({ leaseTime: 300_000 })
   const gone = await holdfast.lock('another').acquire({ leaseTime: 300_000 })
   const { signal } = gone
-  await scene.command('DEL', 'another')
+  await fixture.command('DEL', 'another')
   clock.sleepMachine(5_000)
   // Advance to the next watchdog tick, long before either fixed lease ends.
   await clock.advance(10_000)
@@ -102,23 +102,23 @@ test('after machine sleep, leases with a fixed leaseTime are also checked with t
 
 describe.each(['ioredis', 'node-redis'] as const)('%s', (library) => {
   test('leases are reported as stolen when the server restarts without its data', async () => {
-    await using scene = await openScene()
-    const lost = scene.hear('holdfast:lost')
-    const client = library === 'ioredis' ? scene.ioredis() : await scene.nodeRedis()
-    const holdfast = scene.holdfast({ lockWatchdogTimeout: 2_400 }, client)
+    await using fixture = await openFixture()
+    const lost = fixture.record('holdfast:lost')
+    const client = library === 'ioredis' ? fixture.ioredis() : await fixture.nodeRedis()
+    const holdfast = fixture.holdfast({ lockWatchdogTimeout: 2_400 }, client)
     const lock = await holdfast.lock(NAME).acquire()
     const mutex = await holdfast.mutex('another').acquire()
     const { signal } = lock
     expect(mutex.held).toBe(true)
-    await scene.server.restart()
-    await scene.reconnect()
+    await fixture.server.restart()
+    await fixture.reconnect()
     await eventually(() => !lock.held && !mutex.held, 'the loss is reported')
     expect(signal.reason).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'stolen' })
     expect(lost.map(({ lock: name, reason }) => `${name} ${reason}`).sort()).toEqual([
       'another stolen',
       `${NAME} stolen`,
     ])
-    expect(await scene.command('EXISTS', NAME, 'another')).toBe(0)
+    expect(await fixture.command('EXISTS', NAME, 'another')).toBe(0)
     // The same Holdfast keeps working, although the new server has no scripts cached.
     expect(await holdfast.lock(NAME).using(() => 'done')).toBe('done')
     expect([await lock.release(), await mutex.release()]).toEqual(['stolen', 'stolen'])
@@ -126,26 +126,26 @@ describe.each(['ioredis', 'node-redis'] as const)('%s', (library) => {
 })
 
 test('close() on SIGTERM lets the callback finish before the next owner acquires', async () => {
-  await using scene = await openScene()
-  await using child = new Child('draining-worker', [String(scene.port), '10000', '300'])
+  await using fixture = await openFixture()
+  await using child = new Child('draining-worker', [String(fixture.port), '10000', '300'])
   await child.printed('working')
-  const next = scene.holdfast().lock(NAME).acquire()
+  const next = fixture.holdfast().lock(NAME).acquire()
   child.kill('SIGTERM')
   await next
-  expect(await scene.command('GET', 'work')).toBe('over')
+  expect(await fixture.command('GET', 'work')).toBe('over')
   expect(await child.ended).toEqual({ code: 0, signal: null })
   expect(child.lines.slice(0, 3)).toEqual(['working', 'nested', 'done'])
   expect(child.lines.slice(3).sort()).toEqual(['HOLDFAST_CLOSED', 'closed'])
 })
 
 test('a callback that outlasts the drain timeout is aborted, but keeps others out until it ends', async () => {
-  await using scene = await openScene()
-  await using child = new Child('draining-worker', [String(scene.port), '600', '2300'])
+  await using fixture = await openFixture()
+  await using child = new Child('draining-worker', [String(fixture.port), '600', '2300'])
   await child.printed('working')
-  const next = scene.holdfast().lock(NAME).acquire()
+  const next = fixture.holdfast().lock(NAME).acquire()
   child.kill('SIGTERM')
   await next
-  expect(await scene.command('GET', 'work')).toBe('over')
+  expect(await fixture.command('GET', 'work')).toBe('over')
   expect(await child.ended).toEqual({ code: 0, signal: null })
   expect(child.lines).toEqual([
     'working',

@@ -5,7 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import { openServers } from '../../faults/support/servers.js'
-import { watch } from '../../faults/support/fixture.js'
+import { trackSettled } from '../../faults/support/fixture.js'
 import { eventually } from '../../support/eventually.js'
 
 const NAME = 'n'
@@ -22,13 +22,13 @@ test('a red lock waiter subscribes on every server and wakes when Redisson relea
     await servers.at(index).command('HSET', NAME, owner, 1)
     await servers.at(index).command('PEXPIRE', NAME, 600_000)
   }
-  const wakeups = servers.at(0).hear('holdfast:wakeup')
-  const red = await servers.red(NAME)
+  const wakeups = servers.at(0).record('holdfast:wakeup')
+  const red = await servers.redLock(NAME)
   const acquiring = red.acquire({ pollInterval: 600_000 })
-  const waiting = watch(acquiring)
+  const waiting = trackSettled(acquiring)
   await eventually(async () => {
     const replies = await Promise.all(
-      servers.scenes.map((scene) => scene.command('PUBSUB', 'NUMSUB', CHANNEL)),
+      servers.fixtures.map((fixture) => fixture.command('PUBSUB', 'NUMSUB', CHANNEL)),
     )
     return replies.every((reply) => Array.isArray(reply) && reply[1] === 1)
   }, 'the waiter has subscribed on every server')
@@ -45,14 +45,14 @@ test('a red lock waiter subscribes on every server and wakes when Redisson relea
 
 test('a red lock waiter stops retrying quickly when three different owners each keep one server', async () => {
   await using servers = await openServers(3)
-  const red = await servers.red(NAME)
+  const red = await servers.redLock(NAME)
   for (const [index, owner] of OWNERS.entries()) await servers.at(index).command('HSET', NAME, owner, 1)
   const acquiring = red.acquire()
-  const waiting = watch(acquiring)
+  const waiting = trackSettled(acquiring)
   await eventually(async () => {
-    const before = await servers.at(0).scripts()
+    const before = await servers.at(0).scriptCount()
     await sleep(1_500)
-    return (await servers.at(0).scripts()) === before
+    return (await servers.at(0).scriptCount()) === before
   }, 'the waiter has stopped retrying')
   expect(waiting.settled).toBe(false)
   await servers.at(1).command('DEL', NAME)

@@ -1,11 +1,14 @@
-/** Compensation for acquires that the caller has abandoned: what is undone, in which order, and what is never sent. */
+/**
+ * Compensation for acquires that the caller has abandoned: what is undone, in which order, and what is never
+ * sent.
+ */
 import { describe, expect, test } from 'vitest'
 import { ManualClock, type Holdfast } from '../../../src/index.js'
 import { eventually } from '../../support/eventually.js'
 import type { Proxy, Request } from '../../support/proxy.js'
-import { openScene, type Scene } from '../support/fixture.js'
-import { expected, IDLE, untilSettled, untilUndone } from '../support/helpers.js'
-import { answers, sends, teach } from '../support/requests.js'
+import { openFixture, type RedisFixture } from '../support/fixture.js'
+import { markHandled, IDLE, untilSettled, untilCompensated } from '../support/helpers.js'
+import { answers, sends, loadScripts } from '../support/requests.js'
 
 const NAME = 'orders:42'
 const FAMILIES = ['lock', 'mutex'] as const
@@ -16,28 +19,28 @@ const REASON = new Error('the caller went away')
 const CASES = FAMILIES.flatMap((family) => LIBRARIES.map((library) => ({ family, library })))
 
 async function behindProxy(
-  scene: Scene,
+  fixture: RedisFixture,
   library: Library,
   options: { readonly clock?: ManualClock; readonly commandTimeout?: number } = {},
 ): Promise<readonly [Proxy, Holdfast]> {
-  const proxy = await scene.proxy()
+  const proxy = await fixture.proxy()
   const client =
-    library === 'ioredis' ? scene.ioredis({ port: proxy.port }) : await scene.nodeRedis(proxy.port)
-  const holdfast = scene.holdfast(options, client)
+    library === 'ioredis' ? fixture.ioredis({ port: proxy.port }) : await fixture.nodeRedis(proxy.port)
+  const holdfast = fixture.holdfast(options, client)
   await holdfast.lock(NAME).isLocked()
   return [proxy, holdfast]
 }
 
 describe.each(CASES)('$family, $library', ({ family, library }) => {
   test('an acquire that arrives after its compensating release leaves the lock free', async () => {
-    await using scene = await openScene()
-    await teach(scene)
-    const [proxy, holdfast] = await behindProxy(scene, library)
+    await using fixture = await openFixture()
+    await loadScripts(fixture)
+    const [proxy, holdfast] = await behindProxy(fixture, library)
     const onFirst = ({ connection }: Request): boolean => connection === 1
     const late = proxy.holdRequests((request) => onFirst(request) && sends('acquire')(request))
     const behind = proxy.holdRequests((request) => onFirst(request) && sends('release')(request))
     const controller = new AbortController()
-    const got = expected(holdfast[family](NAME).acquire({ signal: controller.signal }))
+    const got = markHandled(holdfast[family](NAME).acquire({ signal: controller.signal }))
     await late.caught()
     controller.abort(REASON)
     await expect(got).rejects.toBe(REASON)
@@ -49,96 +52,96 @@ describe.each(CASES)('$family, $library', ({ family, library }) => {
 
     // The compensating release overtakes the acquire on a new connection.
     proxy.cutClients()
-    await untilUndone(holdfast)
-    expect(await scene.command('EXISTS', NAME)).toBe(0)
-    const before = await scene.scripts()
+    await untilCompensated(holdfast)
+    expect(await fixture.command('EXISTS', NAME)).toBe(0)
+    const before = await fixture.scriptCount()
     late.release()
-    await eventually(async () => (await scene.scripts()) > before, 'the late acquire has run')
-    expect(await scene.command('EXISTS', NAME)).toBe(0)
-    const next = await scene.holdfast()[family](NAME).tryAcquire()
+    await eventually(async () => (await fixture.scriptCount()) > before, 'the late acquire has run')
+    expect(await fixture.command('EXISTS', NAME)).toBe(0)
+    const next = await fixture.holdfast()[family](NAME).tryAcquire()
     expect(next?.held).toBe(true)
     behind.release()
-    await eventually(async () => (await scene.scripts()) > before + 2, 'the late release has run')
+    await eventually(async () => (await fixture.scriptCount()) > before + 2, 'the late release has run')
     expect(await next?.release()).toBe('released')
     expect(holdfast.stats()).toEqual(IDLE)
   })
 
   test('an acquire still in flight at waitTime is undone and not resent', async () => {
-    await using scene = await openScene()
-    await teach(scene)
-    const [proxy, holdfast] = await behindProxy(scene, library)
+    await using fixture = await openFixture()
+    await loadScripts(fixture)
+    const [proxy, holdfast] = await behindProxy(fixture, library)
     const gate = proxy.holdRequests(sends('acquire'))
     const got = holdfast[family](NAME).acquire({ waitTime: 150 })
     await expect(got).rejects.toMatchObject({ code: 'HOLDFAST_UNAVAILABLE', outcome: 'unknown' })
     gate.release()
-    await untilUndone(holdfast)
-    expect(await scene.command('EXISTS', NAME)).toBe(0)
+    await untilCompensated(holdfast)
+    expect(await fixture.command('EXISTS', NAME)).toBe(0)
     expect(proxy.count(sends('acquire'))).toBe(1)
   })
 
   test('an acquire aborted before its NOSCRIPT reply is not resent with EVAL', async () => {
-    await using scene = await openScene()
-    await teach(scene)
-    const [proxy, holdfast] = await behindProxy(scene, library)
+    await using fixture = await openFixture()
+    await loadScripts(fixture)
+    const [proxy, holdfast] = await behindProxy(fixture, library)
     const lock = holdfast[family](NAME)
     await (await lock.acquire()).release()
-    await scene.command('SCRIPT', 'FLUSH')
+    await fixture.command('SCRIPT', 'FLUSH')
     const before = proxy.count(sends('acquire'))
     const gate = proxy.holdReplies(answers('acquire'))
     const controller = new AbortController()
-    const got = expected(lock.acquire({ signal: controller.signal }))
+    const got = markHandled(lock.acquire({ signal: controller.signal }))
     await gate.caught()
     controller.abort(REASON)
     await expect(got).rejects.toBe(REASON)
     gate.release()
-    await untilUndone(holdfast)
+    await untilCompensated(holdfast)
     expect(proxy.count(sends('acquire')) - before).toBe(1)
-    expect(await scene.command('EXISTS', NAME)).toBe(0)
-    expect(await scene.holdfast()[family](NAME).tryAcquire()).not.toBeNull()
+    expect(await fixture.command('EXISTS', NAME)).toBe(0)
+    expect(await fixture.holdfast()[family](NAME).tryAcquire()).not.toBeNull()
   })
 
   test('the lock stays free if the compensating release overtakes the EVAL of its acquire', async () => {
-    await using scene = await openScene()
-    const [proxy, holdfast] = await behindProxy(scene, library)
+    await using fixture = await openFixture()
+    const [proxy, holdfast] = await behindProxy(fixture, library)
     const gate = proxy.holdRequests((request) => request.name === 'EVAL' && sends('acquire')(request))
-    const got = expected(holdfast[family](NAME).acquire({ waitTime: 150 }))
+    const got = markHandled(holdfast[family](NAME).acquire({ waitTime: 150 }))
     const evaluation = await gate.caught()
     await expect(got).rejects.toMatchObject({ code: 'HOLDFAST_UNAVAILABLE', outcome: 'unknown' })
     // The acquire is lost with its connection, and a duplicate arrives after the compensation.
     gate.drop()
     proxy.cutAll()
-    await untilUndone(holdfast)
+    await untilCompensated(holdfast)
     if (evaluation === undefined) throw new Error('the proxy held no request')
     await proxy.sendAgain(evaluation)
-    expect(await scene.command('EXISTS', NAME)).toBe(0)
+    expect(await fixture.command('EXISTS', NAME)).toBe(0)
   })
 
   test('acquire, extend and release resend their script after SCRIPT FLUSH', async () => {
-    await using scene = await openScene()
-    const [proxy, holdfast] = await behindProxy(scene, library)
+    await using fixture = await openFixture()
+    const [proxy, holdfast] = await behindProxy(fixture, library)
     const lock = holdfast[family](NAME)
     const lease = await lock.acquire()
-    await scene.command('SCRIPT', 'FLUSH')
+    await fixture.command('SCRIPT', 'FLUSH')
     await lease.extend(20_000)
-    await scene.command('SCRIPT', 'FLUSH')
+    await fixture.command('SCRIPT', 'FLUSH')
     expect(await lease.release()).toBe('released')
     for (const step of ['acquire', 'renew', 'release'] as const) expect(proxy.count(sends(step))).toBe(2)
-    expect(await scene.command('EXISTS', NAME)).toBe(0)
+    expect(await fixture.command('EXISTS', NAME)).toBe(0)
   })
 })
 
 describe.each(FAMILIES)('%s', (family) => {
-  const AGES: readonly (readonly [string, (clock: ManualClock) => Promise<void> | void])[] = [
+  const DELAYS: readonly (readonly [string, (clock: ManualClock) => Promise<void> | void])[] = [
     ['took longer than its lease to arrive', (clock) => clock.advance(9_950)],
     ['expired during machine sleep', (clock) => clock.sleepMachine(9_950)],
   ]
 
-  test.each(AGES)('a grant that %s is released and acquired again', async (_how, age) => {
-    await using scene = await openScene()
-    await teach(scene)
+  test.each(DELAYS)('a grant that %s is released and acquired again', async (_how, age) => {
+    await using fixture = await openFixture()
+    await loadScripts(fixture)
     const clock = new ManualClock()
-    const [proxy, holdfast] = await behindProxy(scene, 'ioredis', { clock, commandTimeout: 60_000 })
-    const granted = scene.hear('holdfast:acquire:granted')
+    const [proxy, holdfast] = await behindProxy(fixture, 'ioredis', { clock, commandTimeout: 60_000 })
+    const granted = fixture.record('holdfast:acquire:granted')
     for (const call of ['acquire', 'tryAcquire'] as const) {
       const gate = proxy.holdReplies(answers('acquire'))
       const getting = holdfast[family](NAME)[call]({ leaseTime: 10_000 })
@@ -152,11 +155,11 @@ describe.each(FAMILIES)('%s', (family) => {
       expect(lease?.remaining).toBeGreaterThan(9_000)
       // The owner id of a released grant is never reused.
       expect(stale?.argv).not.toContain(lease?.owner)
-      await untilUndone(holdfast)
+      await untilCompensated(holdfast)
       const type = family === 'lock' ? 'HKEYS' : 'GET'
-      expect(String(await scene.command(type, NAME))).toBe(lease?.owner)
+      expect(String(await fixture.command(type, NAME))).toBe(lease?.owner)
       expect(await lease?.release()).toBe('released')
-      expect(await scene.command('EXISTS', NAME)).toBe(0)
+      expect(await fixture.command('EXISTS', NAME)).toBe(0)
       if (stale === undefined) throw new Error('nothing was sent')
       expect(await proxy.sendAgain(stale)).toBe(-2)
     }

@@ -1,14 +1,14 @@
 /** Error messages for a lease time shorter than the round trip, and for an unreachable server. */
 import { expect, test } from 'vitest'
 import type { Holdfast, Lease } from '../../../src/index.js'
-import { openScene } from '../support/fixture.js'
+import { openFixture } from '../support/fixture.js'
 
-interface Takes {
+interface Acquirable {
   acquire(options: object): Promise<Lease>
   tryAcquire(options: object): Promise<Lease | null>
 }
 
-const KINDS: Readonly<Record<string, (holdfast: Holdfast) => Takes>> = {
+const KINDS: Readonly<Record<string, (holdfast: Holdfast) => Acquirable>> = {
   lock: (holdfast) => holdfast.lock('a'),
   mutex: (holdfast) => holdfast.mutex('b'),
   'fair lock': (holdfast) => holdfast.fairLock('c'),
@@ -19,9 +19,9 @@ const KINDS: Readonly<Record<string, (holdfast: Holdfast) => Takes>> = {
 test.each(Object.keys(KINDS))(
   'a %s with a leaseTime below the round-trip time rejects with an error that gives both times',
   async (kind) => {
-    await using scene = await openScene()
-    const proxy = await scene.proxy()
-    const lock = KINDS[kind]?.(scene.holdfast({}, scene.ioredis({ port: proxy.port })))
+    await using fixture = await openFixture()
+    const proxy = await fixture.proxy()
+    const lock = KINDS[kind]?.(fixture.holdfast({}, fixture.ioredis({ port: proxy.port })))
     proxy.delayReplies(40)
     const refusal = {
       code: 'HOLDFAST_UNAVAILABLE',
@@ -36,16 +36,16 @@ test.each(Object.keys(KINDS))(
 )
 
 test("acquire() includes the client's connection error in its message and cause", async () => {
-  await using scene = await openScene()
+  await using fixture = await openFixture()
   const options = { commandTimeout: 500, unavailableAfter: 0 }
-  const why = async (client: object): Promise<unknown> =>
-    scene
+  const errorFrom = async (client: object): Promise<unknown> =>
+    fixture
       .holdfast(options, client)
       .lock('a')
       .acquire({ waitTime: 1_000 })
       .catch((error: unknown) => error)
-  const nobody = scene.ioredis({ port: 1 })
-  expect(await why(nobody)).toMatchObject({
+  const unreachable = fixture.ioredis({ port: 1 })
+  expect(await errorFrom(unreachable)).toMatchObject({
     message: expect.stringContaining('ECONNREFUSED') as unknown,
     cause: { code: 'ECONNREFUSED' },
   })

@@ -1,9 +1,11 @@
-/** Errors from an acquire: unrelated data under the name, and failures that must not look like a busy lock. */
+/**
+ * Errors from an acquire: unrelated data under the name, and failures that must not look like a busy lock.
+ */
 import { expect, test } from 'vitest'
 import { Holdfast, WrongTypeError } from '../../../src/index.js'
 import { eventually } from '../../support/eventually.js'
 import { startRedis } from '../../support/server.js'
-import { openScene, type Scene } from '../support/fixture.js'
+import { openFixture, type RedisFixture } from '../support/fixture.js'
 
 const NAME = 'orders:42'
 
@@ -30,10 +32,10 @@ test.each([
 ] as const)(
   'fault 39: a $family whose key holds $what rejects with WrongTypeError and leaves the key unchanged',
   async ({ family, write, read }) => {
-    await using scene = await openScene()
-    await scene.command(...write)
-    const before = await scene.command('DUMP', NAME)
-    const object = scene.holdfast()[family](NAME)
+    await using fixture = await openFixture()
+    await fixture.command(...write)
+    const before = await fixture.command('DUMP', NAME)
+    const object = fixture.holdfast()[family](NAME)
     for (const call of [
       () => object.acquire(),
       () => object.tryAcquire({ waitTime: 1_000 }),
@@ -48,15 +50,15 @@ test.each([
       expect(error).toBeInstanceOf(WrongTypeError)
       expect(error).toMatchObject({ code: 'HOLDFAST_WRONG_TYPE', key: NAME, lock: NAME })
     }
-    expect(await scene.command(...read)).not.toEqual([])
-    expect(await scene.command('DUMP', NAME)).toEqual(before)
-    expect(await scene.command('PTTL', NAME)).toBe(-1)
+    expect(await fixture.command(...read)).not.toEqual([])
+    expect(await fixture.command('DUMP', NAME)).toEqual(before)
+    expect(await fixture.command('PTTL', NAME)).toBe(-1)
   },
 )
 
 test('fault 39: a lock and a mutex with the same name reject each other with WrongTypeError', async () => {
-  await using scene = await openScene()
-  const holdfast = scene.holdfast()
+  await using fixture = await openFixture()
+  const holdfast = fixture.holdfast()
   const lease = await holdfast.lock(NAME).acquire()
   await expect(holdfast.mutex(NAME).acquire()).rejects.toThrow(WrongTypeError)
   expect(await lease.release()).toBe('released')
@@ -66,95 +68,95 @@ test('fault 39: a lock and a mutex with the same name reject each other with Wro
 })
 
 /** The expected properties of an error. */
-interface Shape {
+interface ExpectedError {
   readonly code: string
   readonly outcome?: string
   readonly cause?: RegExp
 }
 
-interface Trouble {
-  readonly trouble: string
-  readonly make: (scene: Scene) => unknown
-  readonly undo?: (scene: Scene) => unknown
-  readonly shape: Shape
+interface Failure {
+  readonly label: string
+  readonly make: (fixture: RedisFixture) => unknown
+  readonly undo?: (fixture: RedisFixture) => unknown
+  readonly shape: ExpectedError
 }
 
 const UNAVAILABLE = 'HOLDFAST_UNAVAILABLE'
-const refused = (cause: RegExp): Shape => ({ code: UNAVAILABLE, outcome: 'not-applied', cause })
-const SILENT: Shape = { code: UNAVAILABLE, outcome: 'unknown' }
+const refused = (cause: RegExp): ExpectedError => ({ code: UNAVAILABLE, outcome: 'not-applied', cause })
+const SILENT: ExpectedError = { code: UNAVAILABLE, outcome: 'unknown' }
 
 /** The caller must be able to identify each situation from the error. */
-const TROUBLES: readonly Trouble[] = [
+const FAILURES: readonly Failure[] = [
   {
-    trouble: 'a busy lock',
-    make: (scene) => scene.command('HSET', NAME, '0a1b2c3d-0001-4000-8000-00000000e15e:7', 1),
+    label: 'a busy lock',
+    make: (fixture) => fixture.command('HSET', NAME, '0a1b2c3d-0001-4000-8000-00000000e15e:7', 1),
     shape: { code: 'HOLDFAST_WAIT_TIMEOUT' },
   },
   {
-    trouble: 'a frozen server',
-    make: (scene) => scene.server.pause(),
-    undo: (scene) => scene.server.resume(),
+    label: 'a frozen server',
+    make: (fixture) => fixture.server.pause(),
+    undo: (fixture) => fixture.server.resume(),
     shape: SILENT,
   },
   {
-    trouble: 'a server with paused writes',
-    make: (scene) => scene.command('CLIENT', 'PAUSE', 60_000, 'WRITE'),
-    undo: (scene) => scene.command('CLIENT', 'UNPAUSE'),
+    label: 'a server with paused writes',
+    make: (fixture) => fixture.command('CLIENT', 'PAUSE', 60_000, 'WRITE'),
+    undo: (fixture) => fixture.command('CLIENT', 'UNPAUSE'),
     shape: SILENT,
   },
   {
-    trouble: 'a killed server',
-    make: (scene) => scene.server.kill(),
+    label: 'a killed server',
+    make: (fixture) => fixture.server.kill(),
     shape: { code: UNAVAILABLE, outcome: 'not-applied' },
   },
   {
-    trouble: 'a server that became a replica',
-    make: (scene) => scene.command('REPLICAOF', '127.0.0.1', 1),
+    label: 'a server that became a replica',
+    make: (fixture) => fixture.command('REPLICAOF', '127.0.0.1', 1),
     shape: refused(/READONLY/),
   },
   {
-    trouble: 'a server that is out of memory',
-    make: async (scene) => {
-      await scene.command('SET', 'ballast', 'x'.repeat(2_000_000))
-      await scene.command('CONFIG', 'SET', 'maxmemory', '1mb')
+    label: 'a server that is out of memory',
+    make: async (fixture) => {
+      await fixture.command('SET', 'ballast', 'x'.repeat(2_000_000))
+      await fixture.command('CONFIG', 'SET', 'maxmemory', '1mb')
     },
     shape: refused(/OOM/),
   },
   {
-    trouble: 'a server that is kept busy by a script',
-    make: async (scene) => {
-      await scene.command('CONFIG', 'SET', 'busy-reply-threshold', 10)
-      const looping = scene.server.send('EVAL', 'while true do end', 0)
+    label: 'a server that is kept busy by a script',
+    make: async (fixture) => {
+      await fixture.command('CONFIG', 'SET', 'busy-reply-threshold', 10)
+      const looping = fixture.server.send('EVAL', 'while true do end', 0)
       looping.catch(() => undefined)
-      await expect.poll(() => scene.command('PING').catch(String), { timeout: 10_000 }).toMatch(/BUSY/)
+      await expect.poll(() => fixture.command('PING').catch(String), { timeout: 10_000 }).toMatch(/BUSY/)
     },
-    undo: (scene) => scene.command('SCRIPT', 'KILL'),
+    undo: (fixture) => fixture.command('SCRIPT', 'KILL'),
     shape: refused(/BUSY/),
   },
   {
-    trouble: 'a user without permission to run scripts',
-    make: (scene) => scene.command('ACL', 'SETUSER', 'default', '-evalsha', '-eval'),
+    label: 'a user without permission to run scripts',
+    make: (fixture) => fixture.command('ACL', 'SETUSER', 'default', '-evalsha', '-eval'),
     shape: refused(/NOPERM/),
   },
   {
-    trouble: 'a user without permission for the key',
-    make: (scene) => scene.command('ACL', 'SETUSER', 'default', 'resetkeys', '~others:*'),
+    label: 'a user without permission for the key',
+    make: (fixture) => fixture.command('ACL', 'SETUSER', 'default', 'resetkeys', '~others:*'),
     shape: { code: UNAVAILABLE, cause: /NOPERM/ },
   },
   {
-    trouble: 'unrelated data under the name',
-    make: (scene) => scene.command('SET', NAME, 'a value'),
+    label: 'unrelated data under the name',
+    make: (fixture) => fixture.command('SET', NAME, 'a value'),
     shape: { code: 'HOLDFAST_WRONG_TYPE' },
   },
 ]
 
-test.each(TROUBLES)(
-  'fault 40: acquire() rejects with a specific error for $trouble',
+test.each(FAILURES)(
+  'fault 40: acquire() rejects with a specific error for $label',
   async ({ make, undo, shape }) => {
-    await using scene = await openScene()
-    const holdfast = scene.holdfast({ commandTimeout: 300, subscriber: 'off' })
+    await using fixture = await openFixture()
+    const holdfast = fixture.holdfast({ commandTimeout: 300, subscriber: 'off' })
     expect(await holdfast.lock('warm').tryAcquire()).not.toBeNull()
-    await make(scene)
+    await make(fixture)
     try {
       const error: unknown = await holdfast
         .lock(NAME)
@@ -167,17 +169,17 @@ test.each(TROUBLES)(
       expect(error).toMatchObject({ ...rest, lock: NAME })
       if (cause !== undefined) expect(String((error as Error).cause)).toMatch(cause)
     } finally {
-      await undo?.(scene)
+      await undo?.(fixture)
     }
   },
 )
 
 test('fault 40: acquire() reports the previous server error if waitTime interrupts the last attempt', async () => {
-  await using scene = await openScene()
-  const proxy = await scene.proxy()
-  const holdfast = scene.holdfast({ subscriber: 'off' }, scene.ioredis({ port: proxy.port }))
+  await using fixture = await openFixture()
+  const proxy = await fixture.proxy()
+  const holdfast = fixture.holdfast({ subscriber: 'off' }, fixture.ioredis({ port: proxy.port }))
   expect(await holdfast.lock('warm').tryAcquire()).not.toBeNull()
-  await scene.command('REPLICAOF', '127.0.0.1', 1)
+  await fixture.command('REPLICAOF', '127.0.0.1', 1)
   const before = proxy.count('EVALSHA')
   const acquiring = holdfast.lock(NAME).acquire({ waitTime: 1_000 })
   const refused = expect(acquiring).rejects.toMatchObject({
@@ -200,9 +202,9 @@ test('fault 40: tryAcquire() rejects with the abort reason when aborted, and wit
 })
 
 test('fault 40: tryAcquire() on a closed client rejects as unavailable and not applied', async () => {
-  await using scene = await openScene()
-  const client = scene.ioredis()
-  const holdfast = scene.holdfast({}, client)
+  await using fixture = await openFixture()
+  const client = fixture.ioredis()
+  const holdfast = fixture.holdfast({}, client)
   client.disconnect()
   await expect(holdfast.lock(NAME).tryAcquire()).rejects.toMatchObject({
     code: UNAVAILABLE,

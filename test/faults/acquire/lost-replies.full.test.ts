@@ -10,14 +10,14 @@ import {
 } from '../../stores/redis/clients/variants.js'
 import { eventually } from '../../support/eventually.js'
 import type { Reply, Request } from '../../support/proxy.js'
-import { openScene, type Scene } from '../support/fixture.js'
+import { openFixture, type RedisFixture } from '../support/fixture.js'
 import { sends } from '../support/requests.js'
 
 const NAME = 'orders:42'
 
 /** Loads the scripts into the server's cache, so that every call is one EVALSHA. */
-async function teach(scene: Scene): Promise<void> {
-  const holdfast = scene.holdfast()
+async function warmUpScripts(fixture: RedisFixture): Promise<void> {
+  const holdfast = fixture.holdfast()
   for (const lock of [holdfast.lock('teach'), holdfast.mutex('teach too')]) {
     const lease = await lock.acquire({ waitTime: 0 })
     await lease.extend(20_000)
@@ -26,94 +26,94 @@ async function teach(scene: Scene): Promise<void> {
 }
 
 /** Matches a script call whose first key is `name`. */
-function about(name: string): (request: Request) => boolean {
+function callsOn(name: string): (request: Request) => boolean {
   return ({ name: command, argv }) => command === 'EVALSHA' && argv[3] === name
 }
 
-function answering(name: string): (reply: Reply) => boolean {
-  return ({ request }) => request !== undefined && about(name)(request)
+function repliesFor(name: string): (reply: Reply) => boolean {
+  return ({ request }) => request !== undefined && callsOn(name)(request)
 }
 
 describe.each([IOREDIS_5, IOREDIS_6])('$name, which resends unanswered commands', (variant) => {
   test('fault 29: an acquire that the client sends twice needs only one release', async () => {
-    await using scene = await openScene()
-    await teach(scene)
-    const proxy = await scene.proxy()
+    await using fixture = await openFixture()
+    await warmUpScripts(fixture)
+    const proxy = await fixture.proxy()
     const client = await open(variant, proxy.port)
-    scene.atEnd(() => client.destroy())
-    const holdfast = scene.holdfast({}, client.raw as object)
-    proxy.dropReply(answering(NAME))
+    fixture.defer(() => client.destroy())
+    const holdfast = fixture.holdfast({}, client.raw as object)
+    proxy.dropReply(repliesFor(NAME))
 
     const lease = await holdfast.lock(NAME).acquire()
-    expect(proxy.count(about(NAME))).toBe(2)
-    expect(await scene.command('HGETALL', NAME)).toEqual([lease.owner, '1'])
+    expect(proxy.count(callsOn(NAME))).toBe(2)
+    expect(await fixture.command('HGETALL', NAME)).toEqual([lease.owner, '1'])
     expect(await lease.release()).toBe('released')
-    expect(await scene.command('EXISTS', NAME)).toBe(0)
+    expect(await fixture.command('EXISTS', NAME)).toBe(0)
   })
 })
 
 test('fault 29: a nested acquire that runs twice raises the hold count once', async () => {
-  await using scene = await openScene()
-  await teach(scene)
-  const proxy = await scene.proxy()
-  const lock = scene.holdfast({}, scene.ioredis({ port: proxy.port })).lock(NAME)
+  await using fixture = await openFixture()
+  await warmUpScripts(fixture)
+  const proxy = await fixture.proxy()
+  const lock = fixture.holdfast({}, fixture.ioredis({ port: proxy.port })).lock(NAME)
 
   const lease = await lock.acquire()
-  proxy.dropReply(answering(NAME))
+  proxy.dropReply(repliesFor(NAME))
   const nested = await lock.acquire({ within: lease })
   // Count only acquires, because the reconnect also triggers a renewal.
   expect(proxy.count(sends('acquire', NAME))).toBe(3)
-  expect(await scene.command('HGETALL', NAME)).toEqual([lease.owner, '2'])
+  expect(await fixture.command('HGETALL', NAME)).toEqual([lease.owner, '2'])
   await nested.release()
-  expect(await scene.command('HGETALL', NAME)).toEqual([lease.owner, '1'])
+  expect(await fixture.command('HGETALL', NAME)).toEqual([lease.owner, '1'])
   await lease.release()
-  expect(await scene.command('EXISTS', NAME)).toBe(0)
+  expect(await fixture.command('EXISTS', NAME)).toBe(0)
 })
 
 test('fault 29: a mutex acquire that runs twice is granted', async () => {
-  await using scene = await openScene()
-  await teach(scene)
-  const proxy = await scene.proxy()
-  const mutex = scene.holdfast({}, scene.ioredis({ port: proxy.port })).mutex(NAME)
-  proxy.dropReply(answering(NAME))
+  await using fixture = await openFixture()
+  await warmUpScripts(fixture)
+  const proxy = await fixture.proxy()
+  const mutex = fixture.holdfast({}, fixture.ioredis({ port: proxy.port })).mutex(NAME)
+  proxy.dropReply(repliesFor(NAME))
 
   const lease = await mutex.acquire({ waitTime: 5_000 })
-  expect(proxy.count(about(NAME))).toBe(2)
-  expect(await scene.command('GET', NAME)).toBe(lease.owner)
+  expect(proxy.count(callsOn(NAME))).toBe(2)
+  expect(await fixture.command('GET', NAME)).toBe(lease.owner)
   expect(await lease.release()).toBe('released')
 })
 
 test('fault 30: an acquire that the server runs after the client timed out is undone', async () => {
-  await using scene = await openScene()
-  await teach(scene)
-  const holdfast = scene.holdfast({}, scene.ioredis({ commandTimeout: 200 }))
+  await using fixture = await openFixture()
+  await warmUpScripts(fixture)
+  const holdfast = fixture.holdfast({}, fixture.ioredis({ commandTimeout: 200 }))
   const lock = holdfast.lock(NAME)
   expect(await lock.isLocked()).toBe(false)
-  const released = scene.hear('holdfast:release')
+  const released = fixture.record('holdfast:release')
 
-  await scene.command('CLIENT', 'PAUSE', 600, 'WRITE')
+  await fixture.command('CLIENT', 'PAUSE', 600, 'WRITE')
   await expect(lock.tryAcquire()).rejects.toMatchObject({
     code: 'HOLDFAST_UNAVAILABLE',
     outcome: 'unknown',
   })
   expect(holdfast.stats().compensating).toBe(1)
   await eventually(() => holdfast.stats().compensating === 0, 'the acquire is undone')
-  expect(await scene.command('EXISTS', NAME)).toBe(0)
+  expect(await fixture.command('EXISTS', NAME)).toBe(0)
   // The server ran both commands: a tombstone exists and the lock is free.
-  expect(await scene.command('KEYS', 'redisson_unlock_latch:*')).toHaveLength(1)
-  expect(await scene.holdfast().lock(NAME).tryAcquire()).not.toBeNull()
+  expect(await fixture.command('KEYS', 'redisson_unlock_latch:*')).toHaveLength(1)
+  expect(await fixture.holdfast().lock(NAME).tryAcquire()).not.toBeNull()
   expect(released).toEqual([])
 })
 
 describe.each([NODE_REDIS_5, NODE_REDIS_6])('$name, which rejects unanswered commands', (variant) => {
   test('fault 30: an acquire that was applied but whose reply was lost is undone', async () => {
-    await using scene = await openScene()
-    await teach(scene)
-    const proxy = await scene.proxy()
+    await using fixture = await openFixture()
+    await warmUpScripts(fixture)
+    const proxy = await fixture.proxy()
     const client = await open(variant, proxy.port)
-    scene.atEnd(() => client.destroy())
-    const holdfast = scene.holdfast({}, client.raw as object)
-    proxy.dropReply(answering(NAME))
+    fixture.defer(() => client.destroy())
+    const holdfast = fixture.holdfast({}, client.raw as object)
+    proxy.dropReply(repliesFor(NAME))
 
     const error: unknown = await holdfast
       .lock(NAME)
@@ -122,19 +122,19 @@ describe.each([NODE_REDIS_5, NODE_REDIS_6])('$name, which rejects unanswered com
     expect(error).toBeInstanceOf(UnavailableError)
     expect(error).toMatchObject({ outcome: 'unknown', lock: NAME })
     await eventually(() => holdfast.stats().compensating === 0, 'the acquire is undone')
-    expect(await scene.command('EXISTS', NAME)).toBe(0)
+    expect(await fixture.command('EXISTS', NAME)).toBe(0)
   })
 })
 
 test.each(['lock', 'mutex'] as const)(
   'fault 30: a duplicate %s acquire that arrives after it was undone has no effect',
   async (family) => {
-    await using scene = await openScene()
-    await teach(scene)
-    const proxy = await scene.proxy()
-    const holdfast = scene.holdfast({ commandTimeout: 300 }, scene.ioredis({ port: proxy.port }))
+    await using fixture = await openFixture()
+    await warmUpScripts(fixture)
+    const proxy = await fixture.proxy()
+    const holdfast = fixture.holdfast({ commandTimeout: 300 }, fixture.ioredis({ port: proxy.port }))
     // The proxy holds the acquire, and the compensating release overtakes it on a new connection.
-    const gate = proxy.holdRequests(about(NAME))
+    const gate = proxy.holdRequests(callsOn(NAME))
     await expect(holdfast[family](NAME).tryAcquire()).rejects.toThrow(UnavailableError)
     const late = gate.held[0]
     if (late === undefined) throw new Error('the proxy held no request')
@@ -144,6 +144,6 @@ test.each(['lock', 'mutex'] as const)(
 
     const reply = await proxy.sendAgain(late)
     expect(reply).toBe(-2)
-    expect(await scene.command('EXISTS', NAME)).toBe(0)
+    expect(await fixture.command('EXISTS', NAME)).toBe(0)
   },
 )

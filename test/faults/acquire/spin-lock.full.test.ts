@@ -1,7 +1,7 @@
 /** The backoff of spin lock waiters. */
 import { expect, test } from 'vitest'
 import { constantBackoff, exponentialBackoff, Holdfast, ManualClock } from '../../../src/index.js'
-import { watch } from '../support/fixture.js'
+import { trackSettled } from '../support/fixture.js'
 
 test.each([
   ['that grows exponentially', exponentialBackoff()],
@@ -13,7 +13,7 @@ test.each([
   const waiter = await Holdfast.connect(store, { clock })
   await holder.spinLock('order').acquire({ leaseTime: 60_000 })
   const waiting = waiter.spinLock('order', { backoff }).tryAcquire({ waitTime: 500 })
-  const state = watch(waiting)
+  const state = trackSettled(waiting)
   await clock.advance(499)
   expect(state.settled).toBe(false)
   await clock.advance(1)

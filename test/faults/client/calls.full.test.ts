@@ -13,18 +13,18 @@ import {
 } from '../../stores/redis/clients/variants.js'
 import { eventually } from '../../support/eventually.js'
 import { raw } from '../../support/raw.js'
-import { openScene } from '../support/fixture.js'
+import { openFixture } from '../support/fixture.js'
 
 const NAME = 'orders:42'
 const VARIANTS = [IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2]
 
 describe.each(VARIANTS)('with $name', (variant) => {
   test('fault 105: every call settles while the server is frozen', async () => {
-    await using scene = await openScene()
-    const client = await open(variant, scene.port)
-    scene.atEnd(() => client.destroy())
+    await using fixture = await openFixture()
+    const client = await open(variant, fixture.port)
+    fixture.defer(() => client.destroy())
     const settings = { lockWatchdogTimeout: 900, commandTimeout: 400 }
-    const holdfast = scene.holdfast(settings, client.raw as object)
+    const holdfast = fixture.holdfast(settings, client.raw as object)
     const watched = await holdfast.lock('watched').acquire()
     const timed = await holdfast.lock('timed').acquire({ leaseTime: 60_000 })
     const spare = await holdfast.lock('spare').acquire({ leaseTime: 60_000 })
@@ -34,7 +34,7 @@ describe.each(VARIANTS)('with $name', (variant) => {
       })
     })
 
-    scene.server.pause()
+    fixture.server.pause()
     const [released] = await Promise.all([
       timed.release(),
       expect(spare.extend(70_000)).rejects.toThrow(UnavailableError),
@@ -47,21 +47,21 @@ describe.each(VARIANTS)('with $name', (variant) => {
     expect(watched.held).toBe(false)
     expect(await watched.release()).toBe('expired')
 
-    scene.server.resume()
-    await scene.untilGone('timed')
+    fixture.server.resume()
+    await fixture.untilGone('timed')
     await eventually(() => holdfast.stats().compensating === 0, 'compensation has finished')
-    expect(await scene.command('EXISTS', NAME)).toBe(0)
+    expect(await fixture.command('EXISTS', NAME)).toBe(0)
     expect((await holdfast.lock(NAME).acquire()).held).toBe(true)
   })
 
   test('fault 112: locks work with RESP2, RESP3 and custom reply types', async () => {
-    await using scene = await openScene()
+    await using fixture = await openFixture()
     for (const resp of [2, 3] as const) {
-      const client = await open(variant, scene.port, { resp, oddReplies: true })
-      scene.atEnd(() => client.destroy())
-      const renewed = scene.hear('holdfast:renew:ok')
-      const holdfast = scene.holdfast({ lockWatchdogTimeout: 900 }, client.raw as object)
-      const other = scene.holdfast()
+      const client = await open(variant, fixture.port, { resp, oddReplies: true })
+      fixture.defer(() => client.destroy())
+      const renewed = fixture.record('holdfast:renew:ok')
+      const holdfast = fixture.holdfast({ lockWatchdogTimeout: 900 }, client.raw as object)
+      const other = fixture.holdfast()
       for (const lock of [holdfast.lock(NAME), holdfast.mutex('a mutex')]) {
         const lease = await lock.acquire()
         expect(await lock.isHeldBy(lease.owner)).toBe(true)
@@ -111,15 +111,15 @@ describe.each([IOREDIS_5, IOREDIS_6])('with $name', (variant) => {
   ])(
     'fault 106: a call whose reply is lost still settles when ioredis is set to $settings',
     async ({ options }) => {
-      await using scene = await openScene()
-      const proxy = await scene.proxy()
+      await using fixture = await openFixture()
+      const proxy = await fixture.proxy()
       const { Redis } = (await import(variant.module)) as { Redis: typeof Redis6 }
       const client = new Redis({ port: proxy.port, host: '127.0.0.1', ...options })
       client.on('error', () => undefined)
-      scene.atEnd(() => {
+      fixture.defer(() => {
         client.disconnect()
       })
-      const holdfast = scene.holdfast({ commandTimeout: 500 }, client)
+      const holdfast = fixture.holdfast({ commandTimeout: 500 }, client)
       const lease = await holdfast.lock('held').acquire({ leaseTime: 60_000 })
 
       proxy.dropReply('EVALSHA')
@@ -133,18 +133,18 @@ describe.each([IOREDIS_5, IOREDIS_6])('with $name', (variant) => {
       }
       proxy.dropReply('EVALSHA')
       expect(['released', 'unknown']).toContain(await lease.release())
-      await scene.untilGone('held')
+      await fixture.untilGone('held')
       await eventually(() => holdfast.stats().compensating === 0, 'the acquire is undone')
-      expect(await scene.command('EXISTS', NAME)).toBe(0)
+      expect(await fixture.command('EXISTS', NAME)).toBe(0)
     },
   )
 })
 
 test("fault 111: the caller's AsyncLocalStorage context is kept in the callback, after each call and in the abort listener", async () => {
-  await using scene = await openScene()
+  await using fixture = await openFixture()
   const context = new AsyncLocalStorage<string>()
-  const holdfast = scene.holdfast({ lockWatchdogTimeout: 300 })
-  const other = await scene.holdfast().lock(NAME).acquire()
+  const holdfast = fixture.holdfast({ lockWatchdogTimeout: 300 })
+  const other = await fixture.holdfast().lock(NAME).acquire()
   const seen: Record<string, string | undefined> = {}
   const inContext = context.run('request 1', async () => {
     await holdfast.lock('free').using(() => {
@@ -159,7 +159,7 @@ test("fault 111: the caller's AsyncLocalStorage context is kept in the callback,
         resolve()
       })
     })
-    await context.run('something else', () => scene.command('DEL', NAME))
+    await context.run('something else', () => fixture.command('DEL', NAME))
     await lost
     await lease.release()
     seen['after release'] = context.getStore()
@@ -176,36 +176,37 @@ test("fault 111: the caller's AsyncLocalStorage context is kept in the callback,
 })
 
 test('fault 115: close() rejects waiters, releases held locks and closes only its own connection', async () => {
-  await using scene = await openScene()
-  const client = scene.ioredis()
-  const holdfast = scene.holdfast({ lockWatchdogTimeout: 300 }, client)
-  const failed = scene.hear('holdfast:renew:failed')
-  await using watcher = await raw(scene.port)
+  await using fixture = await openFixture()
+  const client = fixture.ioredis()
+  const holdfast = fixture.holdfast({ lockWatchdogTimeout: 300 }, client)
+  const failed = fixture.record('holdfast:renew:failed')
+  await using watcher = await raw(fixture.port)
   const messages = await watcher.subscribe('*')
   const names = Array.from({ length: 10 }, (_, index) => `name:${index}`)
-  const other = scene.holdfast()
-  const foreign = await Promise.all(names.map((name) => other.lock(`other ${name}`).acquire()))
+  const other = fixture.holdfast()
+  const otherLeases = await Promise.all(names.map((name) => other.lock(`other ${name}`).acquire()))
   const held = await Promise.all(names.map((name) => holdfast.lock(name).acquire()))
-  const links = async (): Promise<number> => String(await scene.command('CLIENT', 'LIST')).split('\n').length
-  const linksBefore = await links()
+  const connections = async (): Promise<number> =>
+    String(await fixture.command('CLIENT', 'LIST')).split('\n').length
+  const connectionsBefore = await connections()
   const waiting = names.map((name) => holdfast.lock(`other ${name}`).acquire())
   const endings = Promise.allSettled(waiting)
   await eventually(() => holdfast.stats().waiting === 10, 'ten calls are waiting')
-  await eventually(async () => (await links()) > linksBefore, 'the subscriber connects')
+  await eventually(async () => (await connections()) > connectionsBefore, 'the subscriber connects')
 
   await Promise.all([holdfast.close({ drain: 0 }), holdfast.close(), holdfast[Symbol.asyncDispose]()])
   const closed = { status: 'rejected', reason: { code: 'HOLDFAST_CLOSED' } }
   expect(await endings).toMatchObject(names.map(() => closed))
   expect(held.map(({ held: still }) => still)).toEqual(names.map(() => false))
   expect(held[0]?.signal.reason).toMatchObject({ reason: 'closed' })
-  expect(await scene.command('EXISTS', ...names)).toBe(0)
+  expect(await fixture.command('EXISTS', ...names)).toBe(0)
   expect(await messages.take()).toHaveLength(10)
-  expect(foreign.every((lease) => lease.held)).toBe(true)
+  expect(otherLeases.every((lease) => lease.held)).toBe(true)
   await expect(holdfast.lock(NAME).acquire()).rejects.toMatchObject({ code: 'HOLDFAST_CLOSED' })
   await expect(holdfast.lock(NAME).tryAcquire()).rejects.toMatchObject({ code: 'HOLDFAST_CLOSED' })
 
   // The user's client stays open. Only Holdfast's subscriber connection is closed.
-  await eventually(async () => (await links()) === linksBefore, 'the subscriber disconnects')
+  await eventually(async () => (await connections()) === connectionsBefore, 'the subscriber disconnects')
   expect(await client.ping()).toBe('PONG')
   expect(failed).toEqual([])
   expect(holdfast.stats()).toEqual({
@@ -219,23 +220,23 @@ test('fault 115: close() rejects waiters, releases held locks and closes only it
 })
 
 test('fault 115: close() resolves even if the client was closed first', async () => {
-  await using scene = await openScene()
-  for (const client of [scene.ioredis(), await scene.nodeRedis()]) {
-    const holdfast = scene.holdfast({ commandTimeout: 300 }, client)
+  await using fixture = await openFixture()
+  for (const client of [fixture.ioredis(), await fixture.nodeRedis()]) {
+    const holdfast = fixture.holdfast({ commandTimeout: 300 }, client)
     const lease = await holdfast.lock(NAME).acquire({ leaseTime: 60_000 })
     if ('destroy' in client) client.destroy()
     else client.disconnect()
     await holdfast.close({ drain: 0 })
     expect(lease.held).toBe(false)
     expect(await lease.release()).toBe('unknown')
-    await scene.command('DEL', NAME)
+    await fixture.command('DEL', NAME)
   }
 })
 
 test('fault 115: close() waits for a running callback and keeps renewing its lease', async () => {
-  await using scene = await openScene()
-  const holdfast = scene.holdfast({ lockWatchdogTimeout: 300 })
-  const renewed = scene.hear('holdfast:renew:ok')
+  await using fixture = await openFixture()
+  const holdfast = fixture.holdfast({ lockWatchdogTimeout: 300 })
+  const renewed = fixture.record('holdfast:renew:ok')
   let finish = (): void => undefined
   const work = holdfast.lock(NAME).using(async (lease) => {
     await new Promise<void>((resolve) => {
@@ -243,12 +244,12 @@ test('fault 115: close() waits for a running callback and keeps renewing its lea
     })
     return lease.held
   })
-  await eventually(async () => (await scene.command('EXISTS', NAME)) === 1, 'the lock is held')
+  await eventually(async () => (await fixture.command('EXISTS', NAME)) === 1, 'the lock is held')
   const closed = holdfast.close()
   const before = renewed.length
   await eventually(() => renewed.length > before + 1, 'the lease is still renewed')
   finish()
   expect(await work).toBe(true)
   await closed
-  expect(await scene.command('EXISTS', NAME)).toBe(0)
+  expect(await fixture.command('EXISTS', NAME)).toBe(0)
 })

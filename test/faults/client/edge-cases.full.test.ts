@@ -14,18 +14,18 @@ import {
 } from '../../stores/redis/clients/variants.js'
 import { eventually } from '../../support/eventually.js'
 import { Child } from '../child.js'
-import { openScene, type Scene } from '../support/fixture.js'
+import { openFixture, type RedisFixture } from '../support/fixture.js'
 
 const NAME = 'orders:42'
 
 /** Waits until the server has processed the client's commands, then asserts that nothing is held. */
-async function expectUndone(scene: Scene, holdfast: Holdfast, client?: Redis): Promise<void> {
+async function expectUndone(fixture: RedisFixture, holdfast: Holdfast, client?: Redis): Promise<void> {
   await client?.ping()
   await eventually(
     () => holdfast.stats().compensating === 0 && holdfast.stats().pending === 0,
     'the acquire is undone',
   )
-  expect(await scene.command('EXISTS', NAME)).toBe(0)
+  expect(await fixture.command('EXISTS', NAME)).toBe(0)
   expect(holdfast.stats()).toEqual({
     held: 0,
     waiting: 0,
@@ -37,10 +37,10 @@ async function expectUndone(scene: Scene, holdfast: Holdfast, client?: Redis): P
 }
 
 test('fault I3: a lease expires if its renewal is stuck behind other traffic, and the late renewal has no effect', async () => {
-  await using scene = await openScene()
-  const proxy = await scene.proxy()
-  const client = scene.ioredis({ port: proxy.port })
-  const lease = await scene.holdfast({ lockWatchdogTimeout: 600 }, client).lock(NAME).acquire()
+  await using fixture = await openFixture()
+  const proxy = await fixture.proxy()
+  const client = fixture.ioredis({ port: proxy.port })
+  const lease = await fixture.holdfast({ lockWatchdogTimeout: 600 }, client).lock(NAME).acquire()
   const stuck = proxy.holdRequests('SET')
   const traffic = client.set('something large', 'x'.repeat(1_000_000))
   traffic.catch(() => undefined)
@@ -50,22 +50,22 @@ test('fault I3: a lease expires if its renewal is stuck behind other traffic, an
   })
   expect(lease.signal.reason).toMatchObject({ reason: 'expired' })
 
-  const other = await scene.holdfast().lock(NAME).acquire({ leaseTime: 60_000 })
-  const before = Number(await scene.command('PTTL', NAME))
+  const other = await fixture.holdfast().lock(NAME).acquire({ leaseTime: 60_000 })
+  const before = Number(await fixture.command('PTTL', NAME))
   stuck.release()
   await traffic
   await client.ping()
   expect(lease.held).toBe(false)
-  expect(await scene.command('HKEYS', NAME)).toEqual([other.owner])
-  expect(await scene.command('PTTL', NAME)).toBeLessThanOrEqual(before)
+  expect(await fixture.command('HKEYS', NAME)).toEqual([other.owner])
+  expect(await fixture.command('PTTL', NAME)).toBeLessThanOrEqual(before)
 })
 
 test('fault I3: a slow renewal publishes a renewal-late diagnosis', async () => {
-  await using scene = await openScene()
-  const proxy = await scene.proxy()
-  const client = scene.ioredis({ port: proxy.port })
-  const diagnoses = scene.hear('holdfast:diagnosis')
-  const lease = await scene.holdfast({ lockWatchdogTimeout: 3_000 }, client).lock(NAME).acquire()
+  await using fixture = await openFixture()
+  const proxy = await fixture.proxy()
+  const client = fixture.ioredis({ port: proxy.port })
+  const diagnoses = fixture.record('holdfast:diagnosis')
+  const lease = await fixture.holdfast({ lockWatchdogTimeout: 3_000 }, client).lock(NAME).acquire()
   proxy.delayReplies(600, 'EVALSHA')
   await eventually(() => diagnoses.some(({ kind }) => kind === 'renewal-late'), 'the diagnosis is published')
   expect(lease.held).toBe(true)
@@ -73,10 +73,10 @@ test('fault I3: a slow renewal publishes a renewal-late diagnosis', async () => 
 
 describe.each([IOREDIS_5, IOREDIS_6])('with $name', (variant) => {
   test("fault I4: an acquire queued in the user's open MULTI rejects and is undone", async () => {
-    await using scene = await openScene()
-    const opened = await open(variant, scene.port)
-    scene.atEnd(() => opened.destroy())
-    const holdfast = scene.holdfast({}, opened.raw as object)
+    await using fixture = await openFixture()
+    const opened = await open(variant, fixture.port)
+    fixture.defer(() => opened.destroy())
+    const holdfast = fixture.holdfast({}, opened.raw as object)
     await opened.command('MULTI')
     await expect(holdfast.lock(NAME).tryAcquire()).rejects.toMatchObject({
       code: 'HOLDFAST_UNAVAILABLE',
@@ -84,28 +84,28 @@ describe.each([IOREDIS_5, IOREDIS_6])('with $name', (variant) => {
       message: expect.stringMatching(/MULTI.*transactions/) as string,
     })
     await opened.command('EXEC')
-    await expectUndone(scene, holdfast)
+    await expectUndone(fixture, holdfast)
   })
 })
 
 describe.each([IOREDIS_6, NODE_REDIS_6])('with $name', (variant) => {
   test('fault I5: an acquire behind a blocking BLPOP times out and is undone', async () => {
-    await using scene = await openScene()
-    const client = await open(variant, scene.port)
-    scene.atEnd(() => client.destroy())
-    const holdfast = scene.holdfast({ commandTimeout: 300 }, client.raw as object)
+    await using fixture = await openFixture()
+    const client = await open(variant, fixture.port)
+    fixture.defer(() => client.destroy())
+    const holdfast = fixture.holdfast({ commandTimeout: 300 }, client.raw as object)
     // Warm up, because the first acquire queries the replication state before it sends its script.
     await holdfast.lock(NAME).using(() => undefined)
     const blocked = client.command('BLPOP', 'jobs', '0')
     await eventually(
-      async () => String(await scene.command('INFO', 'clients')).includes('blocked_clients:1'),
+      async () => String(await fixture.command('INFO', 'clients')).includes('blocked_clients:1'),
       'BLPOP blocks the connection',
     )
     await expect(holdfast.lock(NAME).tryAcquire()).rejects.toMatchObject({ outcome: 'unknown' })
     await expect(holdfast.lock(NAME).acquire({ waitTime: 200 })).rejects.toMatchObject({ outcome: 'unknown' })
-    await scene.command('RPUSH', 'jobs', 'a job')
+    await fixture.command('RPUSH', 'jobs', 'a job')
     await blocked
-    await expectUndone(scene, holdfast)
+    await expectUndone(fixture, holdfast)
   })
 })
 
@@ -159,58 +159,58 @@ describe('aborting the signal', () => {
   }
 
   /** Caches the scripts. Otherwise the aborted call would end after NOSCRIPT, without running. */
-  async function teach(holdfast: Holdfast): Promise<void> {
+  async function warmUpScripts(holdfast: Holdfast): Promise<void> {
     await holdfast.lock(NAME).using(() => undefined)
   }
 
   test.each(calls)('fault I7: before %s() is called sends no command', async (call) => {
-    await using scene = await openScene()
-    const client = scene.ioredis()
-    const holdfast = scene.holdfast({}, client)
-    await scene.forgetCalls()
+    await using fixture = await openFixture()
+    const client = fixture.ioredis()
+    const holdfast = fixture.holdfast({}, client)
+    await fixture.resetCallCounts()
     await expect(start(holdfast, call, { signal: AbortSignal.abort(reason) })).rejects.toBe(reason)
-    expect(await scene.scripts()).toBe(0)
-    await expectUndone(scene, holdfast, client)
+    expect(await fixture.scriptCount()).toBe(0)
+    await expectUndone(fixture, holdfast, client)
   })
 
   test.each(calls)('fault I7: in the same tick as %s() leaves the lock free', async (call) => {
-    await using scene = await openScene()
-    const client = scene.ioredis()
-    const holdfast = scene.holdfast({}, client)
-    await teach(holdfast)
+    await using fixture = await openFixture()
+    const client = fixture.ioredis()
+    const holdfast = fixture.holdfast({}, client)
+    await warmUpScripts(holdfast)
     const controller = new AbortController()
     const ended = expect(start(holdfast, call, { signal: controller.signal })).rejects.toBe(reason)
     controller.abort(reason)
     await ended
-    await expectUndone(scene, holdfast, client)
+    await expectUndone(fixture, holdfast, client)
   })
 
   test('fault I7: while the acquire is in flight leaves the lock free', async () => {
-    await using scene = await openScene()
-    const client = scene.ioredis()
-    const holdfast = scene.holdfast({}, client)
-    await teach(holdfast)
-    await scene.command('CLIENT', 'PAUSE', 300, 'WRITE')
+    await using fixture = await openFixture()
+    const client = fixture.ioredis()
+    const holdfast = fixture.holdfast({}, client)
+    await warmUpScripts(holdfast)
+    await fixture.command('CLIENT', 'PAUSE', 300, 'WRITE')
     const controller = new AbortController()
     const ended = expect(holdfast.lock(NAME).acquire({ signal: controller.signal })).rejects.toBe(reason)
     await eventually(
-      async () => String(await scene.command('CLIENT', 'LIST')).includes('cmd=evalsha'),
+      async () => String(await fixture.command('CLIENT', 'LIST')).includes('cmd=evalsha'),
       'the server receives the acquire',
     )
     controller.abort(reason)
     await ended
-    await expectUndone(scene, holdfast, client)
+    await expectUndone(fixture, holdfast, client)
   })
 
   test('fault I7: in the tick of the grant either frees the lock or returns a valid lease', async () => {
-    await using scene = await openScene()
-    const client = scene.ioredis()
-    const holdfast = scene.holdfast({}, client)
-    await teach(holdfast)
-    const released = scene.hear('holdfast:release')
+    await using fixture = await openFixture()
+    const client = fixture.ioredis()
+    const holdfast = fixture.holdfast({}, client)
+    await warmUpScripts(holdfast)
+    const released = fixture.record('holdfast:release')
     const endings: string[] = []
     // The reply passes through a chain of promises. Abort after each step in turn.
-    for (let links = 0; links < 30; links++) {
+    for (let microtasks = 0; microtasks < 30; microtasks++) {
       const controller = new AbortController()
       const call = holdfast.lock(NAME).acquire({ signal: controller.signal })
       const ending = call.then(
@@ -225,7 +225,7 @@ describe('aborting the signal', () => {
           })
       }
       client.stream.once('data', () => {
-        abortAfter(links)
+        abortAfter(microtasks)
       })
       const result = await ending
       if (result === reason) {
@@ -236,30 +236,30 @@ describe('aborting the signal', () => {
         await lease.release()
         endings.push('had')
       }
-      await expectUndone(scene, holdfast, client)
+      await expectUndone(fixture, holdfast, client)
       released.length = 0
     }
     expect([...new Set(endings)]).toEqual(['undone', 'given back', 'had'])
   })
 
   test('fault I7: just before the reply is read leaves the lock free', async () => {
-    await using scene = await openScene()
-    const client = scene.ioredis()
-    const holdfast = scene.holdfast({}, client)
-    await teach(holdfast)
+    await using fixture = await openFixture()
+    const client = fixture.ioredis()
+    const holdfast = fixture.holdfast({}, client)
+    await warmUpScripts(holdfast)
     const controller = new AbortController()
     const ended = expect(holdfast.lock(NAME).acquire({ signal: controller.signal })).rejects.toBe(reason)
     client.stream.prependOnceListener('data', () => {
       controller.abort(reason)
     })
     await ended
-    await expectUndone(scene, holdfast, client)
+    await expectUndone(fixture, holdfast, client)
   })
 
   test('fault I7: after the grant does not affect the lease', async () => {
-    await using scene = await openScene()
+    await using fixture = await openFixture()
     const controller = new AbortController()
-    const lease = await scene.holdfast().lock(NAME).acquire({ signal: controller.signal })
+    const lease = await fixture.holdfast().lock(NAME).acquire({ signal: controller.signal })
     controller.abort(reason)
     expect(lease.held).toBe(true)
     expect(lease.signal.aborted).toBe(false)
@@ -270,23 +270,23 @@ describe('aborting the signal', () => {
 test('fault I9: disposing of an expired lease does not hide the error thrown in its scope', async () => {
   const clock = new ManualClock()
   const lock = (await Holdfast.connect('memory:', { clock })).lock(NAME)
-  const trouble = new Error('the work failed')
+  const failure = new Error('the work failed')
   const work = async (): Promise<void> => {
     await using lease = await lock.acquire({ leaseTime: 100 })
     await clock.advance(200)
     expect(lease.held).toBe(false)
-    throw trouble
+    throw failure
   }
-  await expect(work()).rejects.toBe(trouble)
+  await expect(work()).rejects.toBe(failure)
 })
 
 test('fault I10: a lease that is dropped without a release ends at maxHold', async () => {
-  await using scene = await openScene()
+  await using fixture = await openFixture()
   setFlagsFromString('--expose-gc')
   const collect = runInNewContext('gc') as () => void
-  const renewed = scene.hear('holdfast:renew:ok')
-  const lost = scene.hear('holdfast:lost')
-  const holdfast = scene.holdfast({ lockWatchdogTimeout: 300, maxHold: 900 })
+  const renewed = fixture.record('holdfast:renew:ok')
+  const lost = fixture.record('holdfast:lost')
+  const holdfast = fixture.holdfast({ lockWatchdogTimeout: 300, maxHold: 900 })
   const drop = async (): Promise<WeakRef<Lease>> => {
     const lease = await holdfast.lock(NAME).acquire()
     return new WeakRef(lease)
@@ -294,7 +294,7 @@ test('fault I10: a lease that is dropped without a release ends at maxHold', asy
   const dropped = await drop()
   collect()
   expect(dropped.deref()?.held ?? true).toBe(true)
-  await scene.untilGone(NAME)
+  await fixture.untilGone(NAME)
   expect(renewed.length).toBeGreaterThan(1)
   expect(lost).toMatchObject([{ lock: NAME, reason: 'max-hold' }])
   expect(holdfast.stats().held).toBe(0)
@@ -302,12 +302,12 @@ test('fault I10: a lease that is dropped without a release ends at maxHold', asy
 
 describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2])('with $name', (variant) => {
   test('fault I16: acquire, renewal and release work when the client returns integers as other types', async () => {
-    await using scene = await openScene()
+    await using fixture = await openFixture()
     for (const resp of [2, 3] as const) {
-      const client = await open(variant, scene.port, { resp, oddReplies: true })
-      scene.atEnd(() => client.destroy())
-      const holdfast = scene.holdfast({ lockWatchdogTimeout: 300 }, client.raw as object)
-      const renewed = scene.hear('holdfast:renew:ok')
+      const client = await open(variant, fixture.port, { resp, oddReplies: true })
+      fixture.defer(() => client.destroy())
+      const holdfast = fixture.holdfast({ lockWatchdogTimeout: 300 }, client.raw as object)
+      const renewed = fixture.record('holdfast:renew:ok')
       for (const object of [holdfast.lock(NAME), holdfast.mutex('a mutex')]) {
         const before = renewed.length
         const lease = await object.acquire()
@@ -321,9 +321,9 @@ describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2]
 })
 
 test('fault I20: an acquire that hits maxRetriesPerRequest rejects as unavailable, with the client error as its cause', async () => {
-  await using scene = await openScene()
-  const proxy = await scene.proxy()
-  const holdfast = scene.holdfast({}, scene.ioredis({ port: proxy.port, maxRetriesPerRequest: 1 }))
+  await using fixture = await openFixture()
+  const proxy = await fixture.proxy()
+  const holdfast = fixture.holdfast({}, fixture.ioredis({ port: proxy.port, maxRetriesPerRequest: 1 }))
   expect(await holdfast.lock(NAME).isLocked()).toBe(false)
   const gate = proxy.holdReplies('EVALSHA')
   const call = holdfast
@@ -337,16 +337,16 @@ test('fault I20: an acquire that hits maxRetriesPerRequest rejects as unavailabl
   expect(error).toMatchObject({ code: 'HOLDFAST_UNAVAILABLE', outcome: 'unknown' })
   expect((error as Error).cause).toMatchObject({ name: 'MaxRetriesPerRequestError' })
   await proxy.pass()
-  await expectUndone(scene, holdfast)
+  await expectUndone(fixture, holdfast)
 })
 
 test('fault I24: event and abort listeners that throw do not affect other leases', async () => {
-  await using scene = await openScene()
-  await using child = new Child('throwing-handlers', [String(scene.port)])
+  await using fixture = await openFixture()
+  await using child = new Child('throwing-handlers', [String(fixture.port)])
   expect(await child.ended, child.errors).toEqual({ code: 0, signal: null })
-  const said = JSON.parse(child.lines.at(-1) ?? '') as { thrown: string[] }
-  expect(said).toMatchObject({ held: true, exists: 1 })
-  expect(said.thrown.sort()).toEqual([
+  const report = JSON.parse(child.lines.at(-1) ?? '') as { thrown: string[] }
+  expect(report).toMatchObject({ held: true, exists: 1 })
+  expect(report.thrown.sort()).toEqual([
     'from the async signal',
     'from the lost event',
     'from the renewal event',

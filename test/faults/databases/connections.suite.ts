@@ -1,45 +1,48 @@
-/** Connections that are cut, silent, busy or closed. A lease must survive, or its holder must learn of the loss in time. */
+/**
+ * Connections that are cut, silent, busy or closed. A lease must survive, or its holder must learn of the
+ * loss in time.
+ */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { eventually } from '../../support/eventually.js'
-import { type Brand, openScene, type Scene } from './fixture.js'
+import { type DatabaseProfile, openFixture, type DatabaseFixture } from './fixture.js'
 
 /** Declares the connection tests for one database. */
-export function linkFaults(brand: Brand): void {
-  let scene: Scene
+export function connectionFaults(profile: DatabaseProfile): void {
+  let fixture: DatabaseFixture
   beforeAll(async () => {
-    scene = await openScene(brand)
+    fixture = await openFixture(profile)
   })
-  afterAll(() => scene[Symbol.asyncDispose]())
+  afterAll(() => fixture[Symbol.asyncDispose]())
 
   /** Resolves once the row's expiry has moved forward. */
   const untilRenewed = async (name: string) => {
-    const before = await scene.row(name)
-    const isLater = async () => ((await scene.row(name))?.untilMs ?? 0) > (before?.untilMs ?? 0)
+    const before = await fixture.row(name)
+    const isLater = async () => ((await fixture.row(name))?.untilMs ?? 0) > (before?.untilMs ?? 0)
     await eventually(isLater, 'the lease is renewed')
   }
 
-  describe(`on ${brand.name}`, () => {
+  describe(`on ${profile.name}`, () => {
     test('S1: a holder with a half-open connection loses its lease before the next owner acquires', async () => {
-      await (await scene.holdfast().lock('S1').acquire()).release()
-      const { cable, url } = await scene.cable()
+      await (await fixture.holdfast().lock('S1').acquire()).release()
+      const { cable, url } = await fixture.cable()
       const answer = cable.holdReply(/UPDATE|INSERT/)
-      const acquiring = scene.holdfast({ lockWatchdogTimeout: 3_000 }, url).lock('S1').acquire()
+      const acquiring = fixture.holdfast({ lockWatchdogTimeout: 3_000 }, url).lock('S1').acquire()
       await answer.reached
       // The lease must be timed from the request, not from this delayed reply.
       await sleep(1_000)
       answer.release()
       const lease = await acquiring
       cable.sever()
-      const next = await scene.holdfast().lock('S1').acquire()
+      const next = await fixture.holdfast().lock('S1').acquire()
       expect(lease.held).toBe(false)
       await eventually(() => lease.signal.aborted, 'the lease signal aborts')
       await next.release()
     })
 
     test('S2: a lease is renewed on a new connection when its connection goes silent', async () => {
-      const { cable, url } = await scene.cable()
-      const holder = scene.holdfast(
+      const { cable, url } = await fixture.cable()
+      const holder = fixture.holdfast(
         { lockWatchdogTimeout: 6_000, commandTimeout: 1_000, connections: 1 },
         url,
       )
@@ -50,18 +53,21 @@ export function linkFaults(brand: Brand): void {
     })
 
     test('S3: a lease is renewed while the application uses every connection in its pool', async () => {
-      const users = scene.openPool(scene.server.url, brand.poolOf(2))
-      const lease = await scene.holdfastOn(users.pool, { lockWatchdogTimeout: 6_000 }).lock('S3').acquire()
-      const lent = await Promise.all([users.lend(), users.lend()])
+      const userPool = fixture.openPool(fixture.server.url, profile.poolSize(2))
+      const lease = await fixture
+        .holdfastOn(userPool.pool, { lockWatchdogTimeout: 6_000 })
+        .lock('S3')
+        .acquire()
+      const checkedOut = await Promise.all([userPool.checkOut(), userPool.checkOut()])
       await untilRenewed('S3')
       expect(lease.held).toBe(true)
-      for (const connection of lent) connection.release()
+      for (const connection of checkedOut) connection.release()
       await lease.release()
     })
 
     test('S4: an unanswered statement does not block the next one', async () => {
-      const { cable, url } = await scene.cable()
-      const holdfast = scene.holdfast({ connections: 1, commandTimeout: 1_000 }, url)
+      const { cable, url } = await fixture.cable()
+      const holdfast = fixture.holdfast({ connections: 1, commandTimeout: 1_000 }, url)
       await holdfast.lock('S4').isLocked()
       cable.mute()
       const silent = holdfast.lock('S4').isLocked()
@@ -71,17 +77,17 @@ export function linkFaults(brand: Brand): void {
 
     test('S5: connections closed by the server cause no uncaught error and do not fail the next call', async () => {
       const errors: unknown[] = []
-      const note = (error: unknown) => errors.push(error)
-      process.on('uncaughtException', note)
-      const { cable, url } = await scene.cable()
-      const holdfast = scene.holdfast({}, url)
+      const onError = (error: unknown) => errors.push(error)
+      process.on('uncaughtException', onError)
+      const { cable, url } = await fixture.cable()
+      const holdfast = fixture.holdfast({}, url)
       // A renewed lease would reconnect at once, and the release would not meet an empty pool.
       const lease = await holdfast.lock('S5').acquire({ leaseTime: 600_000 })
-      await brand.endOthers(await scene.console())
+      await profile.terminateOthers(await fixture.connection())
       await eventually(() => cable.openConnections === 0, 'the connections are closed')
       await lease.release()
       expect(await holdfast.lock('S5').tryAcquire()).not.toBeNull()
-      process.off('uncaughtException', note)
+      process.off('uncaughtException', onError)
       expect(errors).toEqual([])
     })
   })

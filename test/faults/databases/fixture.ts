@@ -1,4 +1,6 @@
-/** The fixture for database faults: a real server, Holdfast instances, and a separate connection for the test. */
+/**
+ * The fixture for database faults: a real server, Holdfast instances, and a separate connection for the test.
+ */
 import { createPool, type PoolOptions } from 'mysql2'
 import { createConnection } from 'mysql2/promise'
 import pg from 'pg'
@@ -20,31 +22,31 @@ import { startPostgres } from '../../support/databases/postgres.js'
 import type { DatabaseOptions, DatabaseServer } from '../../support/databases/server.js'
 
 /** A single connection that acts as another application. */
-export interface Console {
+export interface SqlConnection {
   /** Runs a statement and returns each row as an array. */
   query(text: string): Promise<readonly (readonly unknown[])[]>
   end(): Promise<unknown>
 }
 
 /** A connection pool as an application would pass it to Holdfast. */
-export interface UsersPool {
+export interface UserPool {
   readonly pool: object
   /** Checks out one connection. */
-  readonly lend: () => Promise<{ query(text: string): Promise<unknown>; release(): void }>
+  readonly checkOut: () => Promise<{ query(text: string): Promise<unknown>; release(): void }>
   readonly end: () => unknown
 }
 
 /** The statements and settings that differ between the databases. */
-export interface Brand {
+export interface DatabaseProfile {
   readonly name: 'PostgreSQL' | 'MySQL' | 'MariaDB'
   readonly dialect: Dialect
   readonly start: (options: DatabaseOptions) => Promise<DatabaseServer>
   readonly settings: Readonly<Record<string, number>>
-  readonly openPool: (url: string, settings?: object) => UsersPool
-  readonly openConsole: (url: string) => Promise<Console>
+  readonly openPool: (url: string, settings?: object) => UserPool
+  readonly openConnection: (url: string) => Promise<SqlConnection>
   readonly bytes: (hex: string) => string
   /** Returns the pool option that limits its size. */
-  readonly poolOf: (size: number) => object
+  readonly poolSize: (size: number) => object
   /** Statements that set the isolation level or time zone of new connections. */
   readonly isolation: (level: string) => string
   readonly zone: (hours: number) => string
@@ -52,31 +54,31 @@ export interface Brand {
   readonly manualCommit: string
   readonly usualCommit: string
   /** Statements that switch to unusual SQL parsing or output, and back. */
-  readonly oddMode: string
+  readonly unusualMode: string
   readonly usualMode: string
   /** Statements that create a user who can read and write the existing tables, but not create any. */
-  readonly plainUser: readonly string[]
+  readonly createUnprivilegedUser: readonly string[]
   /** Statements that make the server read-only. */
   readonly readOnly: readonly string[]
   /** Pool options that change how statements are encoded and results are decoded. */
-  readonly odd: object
+  readonly unusualPoolOptions: object
   /** Pool options needed for a user's first login. */
-  readonly firstLogin: object
+  readonly firstLoginOptions: object
   /** Pool options that make the server refuse a write that had to wait for another one. */
-  readonly conflicting: object
+  readonly conflictOptions: object
   /** Statements that create the extra tables that the tests need. */
   readonly prepare: readonly string[]
   /** Terminates every connection except the given one. */
-  readonly endOthers: (console: Console) => Promise<unknown>
+  readonly terminateOthers: (connection: SqlConnection) => Promise<unknown>
   /** A query for the number of deadlocks so far. */
-  readonly deadlocks: string
+  readonly deadlocksQuery: string
   /** A query for the number of statements refused over row locks, if the server counts them. */
-  readonly refusals: string | undefined
+  readonly refusalsQuery: string | undefined
   /** A query for the number of running statements that may be waiting for a row lock. */
-  readonly waiting: string
+  readonly waitingQuery: string
 }
 
-export const POSTGRES: Brand = {
+export const POSTGRES: DatabaseProfile = {
   name: 'PostgreSQL',
   dialect: postgresDialect('"holdfast_locks"'),
   start: startPostgres,
@@ -84,9 +86,9 @@ export const POSTGRES: Brand = {
   openPool: (connectionString, settings) => {
     const pool = new pg.Pool({ connectionString, ...settings })
     pool.on('error', () => undefined)
-    return { pool, end: () => pool.end(), lend: () => pool.connect() }
+    return { pool, end: () => pool.end(), checkOut: () => pool.connect() }
   },
-  openConsole: async (connectionString) => {
+  openConnection: async (connectionString) => {
     const client = new pg.Client({ connectionString })
     client.on('error', () => undefined)
     await client.connect()
@@ -96,30 +98,30 @@ export const POSTGRES: Brand = {
     }
   },
   bytes: (hex) => `'\\x${hex}'::bytea`,
-  poolOf: (max) => ({ max }),
+  poolSize: (max) => ({ max }),
   isolation: (level) => `ALTER DATABASE postgres SET default_transaction_isolation = '${level}'`,
   manualCommit: 'SELECT 1',
   usualCommit: 'SELECT 1',
-  oddMode: "ALTER DATABASE postgres SET bytea_output = 'escape'",
+  unusualMode: "ALTER DATABASE postgres SET bytea_output = 'escape'",
   usualMode: 'ALTER DATABASE postgres RESET bytea_output',
   // POSIX time zone offsets have the opposite sign.
   zone: (hours) => `ALTER DATABASE postgres SET timezone = 'X${-hours}'`,
-  plainUser: [
+  createUnprivilegedUser: [
     "CREATE ROLE plain LOGIN PASSWORD 'secret'",
     'GRANT SELECT, INSERT, UPDATE, DELETE ON holdfast_locks TO plain',
   ],
   readOnly: ['ALTER SYSTEM SET default_transaction_read_only = on', 'SELECT pg_reload_conf()'],
-  firstLogin: {},
-  odd: { types: { getTypeParser: () => () => 'parsed' }, binary: true },
-  conflicting: { options: '-c default_transaction_isolation=repeatable\\ read' },
+  firstLoginOptions: {},
+  unusualPoolOptions: { types: { getTypeParser: () => () => 'parsed' }, binary: true },
+  conflictOptions: { options: '-c default_transaction_isolation=repeatable\\ read' },
   prepare: [],
-  endOthers: (console) =>
-    console.query(
+  terminateOthers: (connection) =>
+    connection.query(
       "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE pid <> pg_backend_pid() AND backend_type = 'client backend'",
     ),
-  deadlocks: 'SELECT sum(deadlocks) FROM pg_stat_database',
-  refusals: undefined,
-  waiting: "SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock'",
+  deadlocksQuery: 'SELECT sum(deadlocks) FROM pg_stat_database',
+  refusalsQuery: undefined,
+  waitingQuery: "SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock'",
 }
 
 const MYSQL_LIKE = {
@@ -128,9 +130,9 @@ const MYSQL_LIKE = {
   openPool: (uri, settings) => {
     const pool = createPool({ uri: uri.replace(/^mariadb/, 'mysql'), ...settings } as PoolOptions)
     const promised = pool.promise()
-    return { pool, end: () => promised.end(), lend: () => promised.getConnection() }
+    return { pool, end: () => promised.end(), checkOut: () => promised.getConnection() }
   },
-  openConsole: async (url) => {
+  openConnection: async (url) => {
     const connection = await createConnection({ uri: url.replace(/^mariadb/, 'mysql'), rowsAsArray: true })
     connection.on('error', () => undefined)
     await connection.query('SET autocommit = 1, sql_mode = DEFAULT')
@@ -143,20 +145,20 @@ const MYSQL_LIKE = {
     }
   },
   bytes: (hex) => `X'${hex}'`,
-  poolOf: (connectionLimit) => ({ connectionLimit }),
+  poolSize: (connectionLimit) => ({ connectionLimit }),
   isolation: (level) => `SET GLOBAL TRANSACTION ISOLATION LEVEL ${level}`,
   manualCommit: 'SET GLOBAL autocommit = 0',
   usualCommit: 'SET GLOBAL autocommit = 1',
-  oddMode: "SET GLOBAL sql_mode = 'ANSI,NO_BACKSLASH_ESCAPES'",
+  unusualMode: "SET GLOBAL sql_mode = 'ANSI,NO_BACKSLASH_ESCAPES'",
   usualMode: 'SET GLOBAL sql_mode = DEFAULT',
   zone: (hours) => `SET GLOBAL time_zone = '${hours < 0 ? '-' : '+'}0${Math.abs(hours)}:00'`,
-  plainUser: [
+  createUnprivilegedUser: [
     "CREATE USER plain IDENTIFIED BY 'secret'",
     'GRANT SELECT, INSERT, UPDATE, DELETE ON test.* TO plain',
   ],
   readOnly: ['SET GLOBAL read_only = 1'],
-  firstLogin: { allowPublicKeyRetrieval: true },
-  odd: {
+  firstLoginOptions: { allowPublicKeyRetrieval: true },
+  unusualPoolOptions: {
     rowsAsArray: true,
     supportBigNumbers: true,
     bigNumberStrings: true,
@@ -164,44 +166,44 @@ const MYSQL_LIKE = {
     namedPlaceholders: true,
     flags: ['-FOUND_ROWS'],
   },
-  conflicting: {},
+  conflictOptions: {},
   prepare: ['CREATE TABLE much (id INT)'],
-  endOthers: async (console) => {
-    const others = await console.query(
+  terminateOthers: async (connection) => {
+    const others = await connection.query(
       'SELECT id FROM information_schema.processlist WHERE id <> connection_id() AND user = substring_index(user(), "@", 1)',
     )
-    for (const [id] of others) await console.query(`KILL ${Number(id)}`).catch(unlessEnded)
+    for (const [id] of others) await connection.query(`KILL ${Number(id)}`).catch(ignoreUnknownThread)
   },
   // Includes lock timeouts, because on a loaded machine the waiter may time out before the deadlock forms.
-  refusals:
+  refusalsQuery:
     "SELECT sum(count) FROM information_schema.innodb_metrics WHERE name IN ('lock_deadlocks', 'lock_timeouts')",
-  waiting:
+  waitingQuery:
     "SELECT count(*) FROM information_schema.processlist WHERE info REGEXP '^(INSERT|UPDATE)|FOR UPDATE$'",
-} satisfies Partial<Brand>
+} satisfies Partial<DatabaseProfile>
 
 /** Ignores "Unknown thread id": a connection may close between the listing and the KILL. */
-function unlessEnded(error: unknown): void {
+function ignoreUnknownThread(error: unknown): void {
   const { errno } = error as { errno?: number }
   if (errno !== 1094) throw error
 }
 
-export const MARIADB: Brand = {
+export const MARIADB: DatabaseProfile = {
   ...MYSQL_LIKE,
   name: 'MariaDB',
   start: startMariadb,
-  deadlocks:
+  deadlocksQuery:
     "SELECT variable_value FROM information_schema.global_status WHERE variable_name = 'INNODB_DEADLOCKS'",
 }
 
-export const MYSQL: Brand = {
+export const MYSQL: DatabaseProfile = {
   ...MYSQL_LIKE,
   name: 'MySQL',
   start: startMysql,
-  deadlocks: "SELECT count FROM information_schema.innodb_metrics WHERE name = 'lock_deadlocks'",
+  deadlocksQuery: "SELECT count FROM information_schema.innodb_metrics WHERE name = 'lock_deadlocks'",
 }
 
 /** The columns of a lock row. */
-export interface Cells {
+export interface LockRow {
   readonly version: number
   readonly untilMs: number
   readonly goneMs: number
@@ -209,33 +211,36 @@ export interface Cells {
 }
 
 /** Starts a new server and returns a fixture for it. */
-export async function openScene(brand: Brand, options: DatabaseOptions = { fast: true }): Promise<Scene> {
-  const server = await brand.start({ ...options, settings: { ...brand.settings, ...options.settings } })
-  const scene = new Scene(brand, server, await brand.openConsole(server.url))
-  for (const statement of brand.prepare) await scene.query(statement)
+export async function openFixture(
+  profile: DatabaseProfile,
+  options: DatabaseOptions = { fast: true },
+): Promise<DatabaseFixture> {
+  const server = await profile.start({ ...options, settings: { ...profile.settings, ...options.settings } })
+  const fixture = new DatabaseFixture(profile, server, await profile.openConnection(server.url))
+  for (const statement of profile.prepare) await fixture.query(statement)
   // The first call creates the table.
-  await scene.holdfast().lock('first').isLocked()
-  return scene
+  await fixture.holdfast().lock('first').isLocked()
+  return fixture
 }
 
-function driverOf({ pool }: UsersPool): SqlDriver {
+function driverOf({ pool }: UserPool): SqlDriver {
   const driver = sqlDriverOf(pool)
   if (driver === undefined) throw new Error('no pool')
   return driver
 }
 
 /** A database server and everything opened on it. Disposal closes them in reverse order. */
-export class Scene implements AsyncDisposable {
-  readonly brand: Brand
+export class DatabaseFixture implements AsyncDisposable {
+  readonly profile: DatabaseProfile
   readonly server: DatabaseServer
-  readonly #endings: (() => unknown)[] = []
-  #console: Console
+  readonly #cleanups: (() => unknown)[] = []
+  #connection: SqlConnection
 
-  /** Use {@link openScene}. */
-  constructor(brand: Brand, server: DatabaseServer, console: Console) {
-    this.brand = brand
+  /** Use {@link openFixture}. */
+  constructor(profile: DatabaseProfile, server: DatabaseServer, connection: SqlConnection) {
+    this.profile = profile
     this.server = server
-    this.#console = console
+    this.#connection = connection
   }
 
   /** Returns a Holdfast with its own pool, as a separate process would have. */
@@ -246,7 +251,7 @@ export class Scene implements AsyncDisposable {
   /** Returns a Holdfast on `pool`. Identity is off, because the presence record would be an extra row. */
   holdfastOn(pool: object, options: HoldfastOptions = {}): Holdfast {
     const holdfast = new Holdfast(pool, { identity: false, ...options })
-    this.atEnd(() => holdfast.close({ drain: 0 }))
+    this.defer(() => holdfast.close({ drain: 0 }))
     return holdfast
   }
 
@@ -257,42 +262,42 @@ export class Scene implements AsyncDisposable {
   ): { readonly holdfast: Holdfast; readonly engine: Engine } {
     const driver = driverOf(this.openPool(url))
     let engine: Engine | undefined
-    const backing = new PreparedBackend((settings) => {
+    const backend = new PreparedBackend((settings) => {
       const made = createSqlBackend(driver, settings, true)
       engine = made.engine
       return made
     })
-    const holdfast = this.holdfastOn(backing, options)
+    const holdfast = this.holdfastOn(backend, options)
     if (engine === undefined) throw new Error('no engine')
     return { holdfast, engine }
   }
 
-  openPool(url = this.server.url, settings: object = {}): UsersPool {
-    const users = this.brand.openPool(url, settings)
-    this.atEnd(users.end)
+  openPool(url = this.server.url, settings: object = {}): UserPool {
+    const users = this.profile.openPool(url, settings)
+    this.defer(users.end)
     return users
   }
 
   /** Starts a fault-injecting TCP proxy, and returns it with the URL that goes through it. */
   async cable(): Promise<{ readonly cable: TcpProxy; readonly url: string }> {
     const cable = await startTcpProxy(this.server.port)
-    this.atEnd(() => cable[Symbol.dispose]())
+    this.defer(() => cable[Symbol.dispose]())
     return { cable, url: this.server.url.replace(`:${this.server.port}/`, `:${cable.port}/`) }
   }
 
   /** Opens another independent connection. */
-  async console(url = this.server.url): Promise<Console> {
-    const console = await this.brand.openConsole(url)
-    this.atEnd(() => console.end().catch(() => undefined))
-    return console
+  async connection(url = this.server.url): Promise<SqlConnection> {
+    const connection = await this.profile.openConnection(url)
+    this.defer(() => connection.end().catch(() => undefined))
+    return connection
   }
 
   query(text: string): Promise<readonly (readonly unknown[])[]> {
-    return this.#console.query(text)
+    return this.#connection.query(text)
   }
 
   /** Runs one of Holdfast's own queries through its connection layer. */
-  async ask<R>(query: Query<R>): Promise<R> {
+  async runQuery<R>(query: Query<R>): Promise<R> {
     const connections = new Connections(driverOf(this.openPool()), {
       maxConnections: 1,
       timeoutMs: 10_000,
@@ -306,45 +311,45 @@ export class Scene implements AsyncDisposable {
   }
 
   /** Returns the first column of the first row as a number. */
-  async number(text: string): Promise<number> {
+  async queryNumber(text: string): Promise<number> {
     return Number((await this.query(text))[0]?.[0])
   }
 
   /** Returns the URL for the unprivileged user. */
-  plain(url = this.server.url): string {
+  unprivilegedUrl(url = this.server.url): string {
     return url.replace('//holdfast:', '//plain:')
   }
 
   /** Reopens the test's connection after a server restart. */
   async reconnect(): Promise<void> {
-    this.#console = await this.brand.openConsole(this.server.url)
+    this.#connection = await this.profile.openConnection(this.server.url)
   }
 
   /** Returns the WHERE clause that selects the row of a lock. */
   where(name: string): string {
-    return `WHERE id = ${this.brand.bytes(rowIdOf(name))}`
+    return `WHERE id = ${this.profile.bytes(rowIdOf(name))}`
   }
 
-  async row(name: string): Promise<Cells | undefined> {
+  async row(name: string): Promise<LockRow | undefined> {
     const columns = 'version, until_ms, gone_ms, doc'
     const [row] = await this.query(`SELECT ${columns} FROM holdfast_locks ${this.where(name)}`)
     if (row === undefined) return undefined
     const [version, untilMs, goneMs] = row.map(Number)
-    return { version, untilMs, goneMs, doc: String(row[3]) } as Cells
+    return { version, untilMs, goneMs, doc: String(row[3]) } as LockRow
   }
 
   /** Returns the server's time as Holdfast's statements read it. */
   async now(): Promise<number> {
-    return (await this.ask(this.brand.dialect.read([rowIdOf('first')]))).nowMs
+    return (await this.runQuery(this.profile.dialect.read([rowIdOf('first')]))).nowMs
   }
 
-  atEnd(ending: () => unknown): void {
-    this.#endings.push(ending)
+  defer(cleanup: () => unknown): void {
+    this.#cleanups.push(cleanup)
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    for (const ending of this.#endings.reverse()) await ending()
-    await this.#console.end().catch(() => undefined)
+    for (const cleanup of this.#cleanups.reverse()) await cleanup()
+    await this.#connection.end().catch(() => undefined)
     await this.server.stop()
   }
 }

@@ -3,41 +3,41 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { newDelivery } from '../../../src/engine/engine.js'
 import { rowIdOf } from '../../../src/stores/sql/dialects/names.js'
 import { eventually } from '../../support/eventually.js'
-import { hear } from './events.js'
-import { Room } from './critical-section.js'
-import { type Brand, openScene, type Scene } from './fixture.js'
+import { recordEvents } from './events.js'
+import { CriticalSection } from './critical-section.js'
+import { type DatabaseProfile, openFixture, type DatabaseFixture } from './fixture.js'
 
 /** Daylight saving time ends in this zone on 25 October 2026 at 01:00 UTC. */
 const BERLIN = 'CET-1CEST,M3.5.0,M10.5.0/3'
 
 /** Declares the InnoDB tests for one database. */
-export function innodbFaults(brand: Brand): void {
-  let scene: Scene
+export function innodbFaults(profile: DatabaseProfile): void {
+  let fixture: DatabaseFixture
   beforeAll(async () => {
-    scene = await openIn(BERLIN, brand)
+    fixture = await openInTimeZone(BERLIN, profile)
   })
-  afterAll(() => scene[Symbol.asyncDispose]())
+  afterAll(() => fixture[Symbol.asyncDispose]())
 
-  describe(`on ${brand.name}`, () => {
+  describe(`on ${profile.name}`, () => {
     test('S10: the time read from the server keeps increasing when daylight saving time ends', async () => {
       const times = ['2026-10-25T00:30:00Z', '2026-10-25T01:30:00Z'].map((text) => Date.parse(text))
-      const look = brand.dialect.read([rowIdOf('first')]).text.replace('(?)', "('')")
+      const readSql = profile.dialect.read([rowIdOf('first')]).text.replace('(?)', "('')")
       const [seen, local]: [number[], unknown[]] = [[], []]
       for (const ms of times) {
-        await scene.query(`SET timestamp = ${ms / 1_000}`)
-        seen.push(await scene.number(look))
-        local.push((await scene.query("SELECT date_format(now(), '%H:%i')"))[0]?.[0])
+        await fixture.query(`SET timestamp = ${ms / 1_000}`)
+        seen.push(await fixture.queryNumber(readSql))
+        local.push((await fixture.query("SELECT date_format(now(), '%H:%i')"))[0]?.[0])
       }
-      await scene.query('SET timestamp = DEFAULT')
+      await fixture.query('SET timestamp = DEFAULT')
       expect(seen).toEqual(times)
       expect(local).toEqual(['02:30', '02:30'])
     })
 
     test('S14: 12 instances acquiring and releasing one lock cause no deadlock', async () => {
-      const before = await scene.number(brand.deadlocks)
+      const before = await fixture.queryNumber(profile.deadlocksQuery)
       const ended = performance.now() + 3_000
       const turns = Array.from({ length: 12 }, async () => {
-        const lock = scene.holdfast().lock('S14')
+        const lock = fixture.holdfast().lock('S14')
         let count = 0
         while (performance.now() < ended) {
           const lease = await lock.tryAcquire()
@@ -48,75 +48,75 @@ export function innodbFaults(brand: Brand): void {
       })
       const counts = await Promise.all(turns)
       expect(counts.reduce((sum, count) => sum + count)).toBeGreaterThan(12)
-      expect(await scene.number(brand.deadlocks)).toBe(before)
+      expect(await fixture.queryNumber(profile.deadlocksQuery)).toBe(before)
     })
 
     test('S15: a multi-lock acquire is retried after a deadlock', async () => {
       const names = ['S15 a', 'S15 b'].sort((one, other) => (rowIdOf(one) < rowIdOf(other) ? -1 : 1))
-      const holdfast = scene.holdfast()
+      const holdfast = fixture.holdfast()
       const locks = names.map((name) => holdfast.lock(name))
       const [first = '', second = ''] = names.map(
-        (name) => `INSERT INTO holdfast_locks VALUES (${brand.bytes(rowIdOf(name))}, '', 1, 0, 0, '')`,
+        (name) => `INSERT INTO holdfast_locks VALUES (${profile.bytes(rowIdOf(name))}, '', 1, 0, 0, '')`,
       )
-      const refusals = () => scene.number(brand.refusals ?? '')
+      const refusals = () => fixture.queryNumber(profile.refusalsQuery ?? '')
       const before = await refusals()
-      const console = await scene.console()
-      await console.query('BEGIN')
+      const connection = await fixture.connection()
+      await connection.query('BEGIN')
       // InnoDB ends a deadlock by rolling back the transaction that has written less.
-      await console.query('INSERT INTO much SELECT id FROM information_schema.collations')
+      await connection.query('INSERT INTO much SELECT id FROM information_schema.collations')
       // Only new rows can deadlock: Holdfast waits for no row that exists.
-      await console.query(second)
+      await connection.query(second)
       const acquiring = holdfast.multiLock(locks).acquire()
-      const observer = await scene.console()
+      const observer = await fixture.connection()
       await observer.query('SET SESSION TRANSACTION ISOLATION LEVEL READ UNCOMMITTED')
-      const inserted = `SELECT 1 FROM holdfast_locks ${scene.where(names[0] ?? '')}`
+      const inserted = `SELECT 1 FROM holdfast_locks ${fixture.where(names[0] ?? '')}`
       await eventually(
         async () => (await observer.query(inserted)).length > 0,
         'the acquire inserts its first row',
       )
-      await console.query(first)
-      await console.query('COMMIT')
+      await connection.query(first)
+      await connection.query('COMMIT')
       expect((await acquiring).held).toBe(true)
       expect(await refusals()).toBeGreaterThan(before)
     })
 
     test('S21: a row locked by another transaction does not block renewing or deleting other rows', async () => {
-      const { holdfast, engine } = scene.engine()
+      const { holdfast, engine } = fixture.engine()
       const names = Array.from({ length: 60 }, (_, i) => `S21-${i}`)
       const leases = await Promise.all(names.map((name) => holdfast.lock(name).acquire()))
-      await scene.holdfast().lock('S21').acquire()
-      const console = await scene.console()
-      await console.query('BEGIN')
-      await console.query(`SELECT 1 FROM holdfast_locks ${scene.where('S21')} FOR UPDATE`)
+      await fixture.holdfast().lock('S21').acquire()
+      const connection = await fixture.connection()
+      await connection.query('BEGIN')
+      await connection.query(`SELECT 1 FROM holdfast_locks ${fixture.where('S21')} FOR UPDATE`)
       const holds = leases.map(({ lock: name, owner }) => ({ name, owner }))
       const { results } = await engine.execute({ op: 'lock.renew', holds, ttlMs: 60_000 }, newDelivery())
       expect(new Set(results)).toEqual(new Set(['renewed']))
       const rows = names.map(async (name) => ({
         id: rowIdOf(name),
-        version: (await scene.row(name))?.version ?? 0,
+        version: (await fixture.row(name))?.version ?? 0,
       }))
-      await scene.ask(brand.dialect.remove(await Promise.all(rows)))
-      expect(await scene.row('S21-0')).toBeUndefined()
+      await fixture.runQuery(profile.dialect.remove(await Promise.all(rows)))
+      expect(await fixture.row('S21-0')).toBeUndefined()
     })
 
     test('S33: a release wakes waiters in the same process without a poll', async () => {
-      const wakeups = hear('holdfast:wakeup')
-      const mutex = scene.holdfast().mutex('S33')
-      const room = new Room()
-      await Promise.all(Array.from({ length: 100 }, () => mutex.using(room.work)))
-      expect(room.turns).toBe(100)
-      const heard = wakeups.filter(({ lock, cause }) => lock === 'S33' && cause === 'message')
-      expect(heard.length).toBeGreaterThan(50)
+      const wakeups = recordEvents('holdfast:wakeup')
+      const mutex = fixture.holdfast().mutex('S33')
+      const section = new CriticalSection()
+      await Promise.all(Array.from({ length: 100 }, () => mutex.using(section.work)))
+      expect(section.runs).toBe(100)
+      const byMessage = wakeups.filter(({ lock, cause }) => lock === 'S33' && cause === 'message')
+      expect(byMessage.length).toBeGreaterThan(50)
     })
   })
 }
 
 /** Starts the server in a time zone, which it inherits from the environment of this process. */
-async function openIn(zone: string, brand: Brand): Promise<Scene> {
+async function openInTimeZone(zone: string, profile: DatabaseProfile): Promise<DatabaseFixture> {
   const before = process.env['TZ']
   process.env['TZ'] = zone
   try {
-    return await openScene(brand)
+    return await openFixture(profile)
   } finally {
     if (before === undefined) delete process.env['TZ']
     else process.env['TZ'] = before

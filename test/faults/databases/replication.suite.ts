@@ -1,4 +1,6 @@
-/** A call may succeed only once the synchronous standby has its write, because the primary may be replaced. */
+/**
+ * A call may succeed only once the synchronous standby has its write, because the primary may be replaced.
+ */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { Holdfast, type HoldfastOptions, type Lease } from '../../../src/index.js'
 import {
@@ -7,13 +9,13 @@ import {
   type Replication,
 } from '../../support/databases/replicated.js'
 import type { DatabaseServer } from '../../support/databases/server.js'
-import type { UsersPool } from './fixture.js'
+import type { UserPool } from './fixture.js'
 
 export interface ReplicatedSetup {
   readonly title: string
   readonly replication: Replication
   /** Pool factories by client name. */
-  readonly pools: Readonly<Record<string, (url: string) => Pick<UsersPool, 'pool' | 'end'>>>
+  readonly pools: Readonly<Record<string, (url: string) => Pick<UserPool, 'pool' | 'end'>>>
   /** The ways in which the wait for a disconnected standby can end. */
   readonly endings: readonly (Interruption | 'timeout')[]
 }

@@ -4,44 +4,44 @@ import { newDelivery } from '../../../src/engine/engine.js'
 import type { Holdfast, Lease } from '../../../src/index.js'
 import type { TcpProxy } from '../../support/databases/tcp-proxy.js'
 import { eventually } from '../../support/eventually.js'
-import { type Brand, openScene, type Scene } from './fixture.js'
+import { type DatabaseProfile, openFixture, type DatabaseFixture } from './fixture.js'
 
 const HOUR_MS = 3_600_000
 
 /** Declares the row conflict tests for one database. */
-export function rowFaults(brand: Brand): void {
-  let scene: Scene
+export function rowFaults(profile: DatabaseProfile): void {
+  let fixture: DatabaseFixture
   beforeAll(async () => {
-    scene = await openScene(brand)
+    fixture = await openFixture(profile)
   })
-  afterAll(() => scene[Symbol.asyncDispose]())
+  afterAll(() => fixture[Symbol.asyncDispose]())
 
-  describe(`on ${brand.name}`, () => {
+  describe(`on ${profile.name}`, () => {
     test('S15: acquire, extend and release are retried after a write conflict', async () => {
-      const { cable, url } = await scene.cable()
-      const lock = scene.holdfast({}, url, brand.conflicting).lock('S15')
+      const { cable, url } = await fixture.cable()
+      const lock = fixture.holdfast({}, url, profile.conflictOptions).lock('S15')
       await (await lock.acquire()).release()
-      const lease = await collide(scene, cable, () => lock.acquire())
-      await collide(scene, cable, () => lease.extend(HOUR_MS))
-      await collide(scene, cable, () => lease.release())
-      expect(await scene.holdfast().lock('S15').tryAcquire()).not.toBeNull()
+      const lease = await collide(fixture, cable, () => lock.acquire())
+      await collide(fixture, cable, () => lease.extend(HOUR_MS))
+      await collide(fixture, cable, () => lease.release())
+      expect(await fixture.holdfast().lock('S15').tryAcquire()).not.toBeNull()
     })
 
     test('S19: an acquire on a row locked by another transaction times out and leaves no statement waiting', async () => {
-      await (await scene.holdfast().lock('S19').acquire()).release()
-      const console = await scene.console()
-      await console.query('BEGIN')
-      await console.query(`SELECT 1 FROM holdfast_locks ${scene.where('S19')} FOR UPDATE`)
-      const holdfast = scene.holdfast({ commandTimeout: 500, unavailableAfter: 1_000, connections: 1 })
+      await (await fixture.holdfast().lock('S19').acquire()).release()
+      const connection = await fixture.connection()
+      await connection.query('BEGIN')
+      await connection.query(`SELECT 1 FROM holdfast_locks ${fixture.where('S19')} FOR UPDATE`)
+      const holdfast = fixture.holdfast({ commandTimeout: 500, unavailableAfter: 1_000, connections: 1 })
       const code = 'HOLDFAST_UNAVAILABLE'
       await expect(holdfast.lock('S19').acquire()).rejects.toMatchObject({ code })
       // The pool's only connection is available for other locks.
       await (await holdfast.lock('S19 other').acquire({ waitTime: 15_000 })).release()
-      await console.query('ROLLBACK')
-      const lease = await scene.holdfast().lock('S19').acquire({ waitTime: 15_000 })
+      await connection.query('ROLLBACK')
+      const lease = await fixture.holdfast().lock('S19').acquire({ waitTime: 15_000 })
       await lease.release()
       await eventually(
-        async () => (await scene.number(brand.waiting)) === 0,
+        async () => (await fixture.queryNumber(profile.waitingQuery)) === 0,
         'no statement waits for the row',
       )
     })
@@ -52,18 +52,18 @@ export function rowFaults(brand: Brand): void {
     ])(
       'S15: %s is acquired, extended and released although a rival wins every write conflict',
       async (_, of) => {
-        const { cable, url } = await scene.cable()
-        const patient = { commandTimeout: 30_000, lockWatchdogTimeout: HOUR_MS }
-        const [near, far] = [of(scene.holdfast(patient)), of(scene.holdfast(patient, url))]
+        const { cable, url } = await fixture.cable()
+        const longTimeouts = { commandTimeout: 30_000, lockWatchdogTimeout: HOUR_MS }
+        const [near, far] = [of(fixture.holdfast(longTimeouts)), of(fixture.holdfast(longTimeouts, url))]
         await near.acquire()
         await (await far.acquire()).release()
         const overtaken = overtaking(cable, async () => (await near.acquire()).release())
         const lease = await overtaken<Lease>(() => far.acquire())
         await overtaken(() => lease.extend(2 * HOUR_MS))
-        expect((await scene.row(lease.lock))?.doc).toContain(lease.owner)
+        expect((await fixture.row(lease.lock))?.doc).toContain(lease.owner)
         expect(lease.held).toBe(true)
         expect(await overtaken(() => lease.release())).toBe('released')
-        expect((await scene.row(lease.lock))?.doc).not.toContain(lease.owner)
+        expect((await fixture.row(lease.lock))?.doc).not.toContain(lease.owner)
       },
     )
 
@@ -71,33 +71,37 @@ export function rowFaults(brand: Brand): void {
       ['a semaphore', (holdfast: Holdfast) => holdfast.semaphore('far count', { permits: 5 })],
       ["a fair lock's queue", (holdfast: Holdfast) => holdfast.fairLock('far queue')],
     ])('S15: %s admits a slow caller although a rival wins every write conflict', async (_, of) => {
-      const { cable, url } = await scene.cable()
-      const patient = { commandTimeout: 30_000, lockWatchdogTimeout: HOUR_MS }
-      const [near, far] = [of(scene.holdfast(patient)), of(scene.holdfast(patient, url))]
+      const { cable, url } = await fixture.cable()
+      const longTimeouts = { commandTimeout: 30_000, lockWatchdogTimeout: HOUR_MS }
+      const [near, far] = [of(fixture.holdfast(longTimeouts)), of(fixture.holdfast(longTimeouts, url))]
       const first = await near.acquire()
       const { name } = near
       // Each rival leaves the row as it was, with a new version.
-      const rival = () => scene.query(`UPDATE holdfast_locks SET version = version + 1 ${scene.where(name)}`)
-      const before = (await scene.row(name))?.doc
+      const rival = () =>
+        fixture.query(`UPDATE holdfast_locks SET version = version + 1 ${fixture.where(name)}`)
+      const before = (await fixture.row(name))?.doc
       let acquiring: Promise<{ release(): Promise<unknown> }> | undefined
       await overtaking(
         cable,
         rival,
       )(async () => {
         acquiring = far.acquire()
-        await eventually(async () => (await scene.row(name))?.doc !== before, 'the row lists the slow caller')
+        await eventually(
+          async () => (await fixture.row(name))?.doc !== before,
+          'the row lists the slow caller',
+        )
       })
       await first.release()
       await (await acquiring)?.release()
     })
 
     test('S21: one stale row in a renewal batch costs only one extra UPDATE', async () => {
-      const { cable, url } = await scene.cable()
-      const { holdfast, engine } = scene.engine(url)
+      const { cable, url } = await fixture.cable()
+      const { holdfast, engine } = fixture.engine(url)
       const names = Array.from({ length: 100 }, (_, i) => `S21-${i}`)
       const leases = await Promise.all(names.map((name) => holdfast.lock(name).acquire()))
-      await scene.query(`UPDATE holdfast_locks SET version = version + 5 ${scene.where('S21-50')}`)
-      const before = await Promise.all(names.map((name) => scene.row(name)))
+      await fixture.query(`UPDATE holdfast_locks SET version = version + 5 ${fixture.where('S21-50')}`)
+      const before = await Promise.all(names.map((name) => fixture.row(name)))
       const writes = cable.count(/UPDATE/)
       const holds = leases.map(({ lock: name, owner }) => ({ name, owner }))
       const { results } = await engine.execute({ op: 'lock.renew', holds, ttlMs: HOUR_MS }, newDelivery())
@@ -105,14 +109,17 @@ export function rowFaults(brand: Brand): void {
       // One UPDATE for the batch and one for the stale row.
       expect(cable.count(/UPDATE/) - writes).toBe(2)
       for (const [i, name] of names.entries()) {
-        const { untilMs = 0 } = (await scene.row(name)) ?? {}
+        const { untilMs = 0 } = (await fixture.row(name)) ?? {}
         expect(untilMs, name).toBeGreaterThan((before[i]?.untilMs ?? 0) + HOUR_MS / 2)
       }
     })
   })
 }
 
-/** Returns a runner that delays each write of a call until a rival has changed the row, unless the call has locked it. */
+/**
+ * Returns a runner that delays each write of a call until a rival has changed the row, unless the call has
+ * locked it.
+ */
 function overtaking(cable: TcpProxy, rival: () => Promise<unknown>) {
   // A prepared statement is sent without its text, but each write has its row's JSON in it.
   const write = /UPDATE \S+ FORCE|\{"[a-z]":/
@@ -135,17 +142,19 @@ function overtaking(cable: TcpProxy, rival: () => Promise<unknown>) {
   }
 }
 
-/** Runs a call while another transaction has locked the row of `S15`, and changes that row before it commits. */
-async function collide<T>(scene: Scene, cable: TcpProxy, call: () => Promise<T>): Promise<T> {
-  const console = await scene.console()
-  const where = scene.where('S15')
-  await console.query('BEGIN')
-  await console.query(`SELECT 1 FROM holdfast_locks ${where} FOR UPDATE`)
+/**
+ * Runs a call while another transaction has locked the row of `S15`, and changes that row before it commits.
+ */
+async function collide<T>(fixture: DatabaseFixture, cable: TcpProxy, call: () => Promise<T>): Promise<T> {
+  const connection = await fixture.connection()
+  const where = fixture.where('S15')
+  await connection.query('BEGIN')
+  await connection.query(`SELECT 1 FROM holdfast_locks ${where} FOR UPDATE`)
   const sent = cable.sent.length
   const calling = call()
   calling.catch(() => undefined)
   await eventually(() => cable.sent.length > sent + 4, 'the call has retried')
-  await console.query(`UPDATE holdfast_locks SET version = version + 1 ${where}`)
-  await console.query('COMMIT')
+  await connection.query(`UPDATE holdfast_locks SET version = version + 1 ${where}`)
+  await connection.query('COMMIT')
   return calling
 }

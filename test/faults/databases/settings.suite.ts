@@ -1,30 +1,30 @@
 /** Unusual server and pool settings must not affect locks. */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
 import type { Holdfast } from '../../../src/index.js'
-import { Room } from './critical-section.js'
-import { type Brand, openScene, type Scene } from './fixture.js'
+import { CriticalSection } from './critical-section.js'
+import { type DatabaseProfile, openFixture, type DatabaseFixture } from './fixture.js'
 
 /** Names that a text column with a common collation would treat as equal, or reject. */
 const NAMES = ['a', 'A', 'é', 'e', 'x', 'x ', 'x\0', 'n'.repeat(1_024), `${'n'.repeat(1_023)}m`]
 
 /** Declares the tests of unusual settings for one database. */
-export function settingFaults(brand: Brand): void {
-  let scene: Scene
+export function settingFaults(profile: DatabaseProfile): void {
+  let fixture: DatabaseFixture
   beforeAll(async () => {
-    scene = await openScene(brand)
+    fixture = await openFixture(profile)
   })
-  afterAll(() => scene[Symbol.asyncDispose]())
+  afterAll(() => fixture[Symbol.asyncDispose]())
 
-  describe(`on ${brand.name}`, () => {
+  describe(`on ${profile.name}`, () => {
     test('S12: sessions in different time zones exclude each other', async () => {
       const sides: Holdfast[] = []
       for (const hours of [-9, 9]) {
-        await scene.query(brand.zone(hours))
-        const holdfast = scene.holdfast()
+        await fixture.query(profile.zone(hours))
+        const holdfast = fixture.holdfast()
         await holdfast.lock('S12').isLocked()
         sides.push(holdfast)
       }
-      await scene.query(brand.zone(0))
+      await fixture.query(profile.zone(0))
       const [west, east] = sides
       for (const [one, other] of [
         [west, east],
@@ -40,45 +40,48 @@ export function settingFaults(brand: Brand): void {
     })
 
     test('S22: a grant is visible to other instances at once, even if the pool has an open transaction', async () => {
-      await scene.query(brand.manualCommit)
-      const users = scene.openPool(undefined, brand.poolOf(1))
-      const lent = await users.lend()
-      await lent.query('BEGIN')
-      lent.release()
-      const lease = await scene.holdfastOn(users.pool).lock('S22').acquire()
-      expect(await scene.holdfast().lock('S22').tryAcquire()).toBeNull()
+      await fixture.query(profile.manualCommit)
+      const userPool = fixture.openPool(undefined, profile.poolSize(1))
+      const checkedOut = await userPool.checkOut()
+      await checkedOut.query('BEGIN')
+      checkedOut.release()
+      const lease = await fixture.holdfastOn(userPool.pool).lock('S22').acquire()
+      expect(await fixture.holdfast().lock('S22').tryAcquire()).toBeNull()
       await lease.release()
-      expect(await scene.holdfast().lock('S22').tryAcquire()).not.toBeNull()
-      await scene.query(brand.usualCommit)
+      expect(await fixture.holdfast().lock('S22').tryAcquire()).not.toBeNull()
+      await fixture.query(profile.usualCommit)
     })
 
     describe.each(['repeatable read', 'serializable'])('at isolation level %s', (level) => {
-      afterEach(() => scene.query(brand.isolation('read committed')))
+      afterEach(() => fixture.query(profile.isolation('read committed')))
 
       test('S23: locks and multi-locks admit 12 callers one at a time', async () => {
-        await scene.query(brand.isolation(level))
-        const room = new Room()
+        await fixture.query(profile.isolation(level))
+        const section = new CriticalSection()
         const callers = Array.from({ length: 12 }, async (_, i) => {
-          const holdfast = scene.holdfast()
+          const holdfast = fixture.holdfast()
           const one = holdfast.lock('S23')
           const often = { pollInterval: 50 }
-          if (i % 4 > 0) await one.using(often, room.work)
-          else await holdfast.multiLock([one, holdfast.lock('S23 too')]).using(often, room.work)
+          if (i % 4 > 0) await one.using(often, section.work)
+          else await holdfast.multiLock([one, holdfast.lock('S23 too')]).using(often, section.work)
         })
         await Promise.all(callers)
-        expect(room.turns).toBe(12)
+        expect(section.runs).toBe(12)
       })
     })
 
     test('S24: names that differ only in case, accents or their last character are separate locks', async () => {
-      const [one, other] = [scene.holdfast(), scene.holdfast()]
+      const [one, other] = [fixture.holdfast(), fixture.holdfast()]
       for (const name of NAMES) expect(await one.lock(name).tryAcquire(), name).not.toBeNull()
       for (const name of NAMES) expect(await other.lock(name).tryAcquire(), name).toBeNull()
     })
 
     test('S28: locks work with unusual SQL modes and client result options', async () => {
-      await scene.query(brand.oddMode)
-      const [one, other] = [1, 2].map(() => scene.holdfast({}, undefined, brand.odd)) as [Holdfast, Holdfast]
+      await fixture.query(profile.unusualMode)
+      const [one, other] = [1, 2].map(() => fixture.holdfast({}, undefined, profile.unusualPoolOptions)) as [
+        Holdfast,
+        Holdfast,
+      ]
       const name = `it's \\' "S28" ? $1 :a %`
       const first = await one.fencedLock(name).acquire()
       expect(await other.fencedLock(name).tryAcquire()).toBeNull()
@@ -96,7 +99,7 @@ export function settingFaults(brand: Brand): void {
       const seen: string[] = []
       for await (const { name: found } of one.locks()) seen.push(found)
       expect(seen).toContain(name)
-      await scene.query(brand.usualMode)
+      await fixture.query(profile.usualMode)
     })
   })
 }

@@ -4,8 +4,8 @@ import * as scripts from '../../../src/stores/redis/scripts.js'
 import type { Holdfast, HoldfastOptions, PermitSemaphore } from '../../../src/index.js'
 import { eventually } from '../../support/eventually.js'
 import type { Proxy, Reply, Request } from '../../support/proxy.js'
-import { openScene, type Scene } from '../support/fixture.js'
-import { expected, IDLE, untilUndone } from '../support/helpers.js'
+import { openFixture, type RedisFixture } from '../support/fixture.js'
+import { markHandled, IDLE, untilCompensated } from '../support/helpers.js'
 
 const NAME = 'downloads'
 const LIBRARIES = ['ioredis', 'node-redis'] as const
@@ -33,8 +33,8 @@ function answers(step: Step): (reply: Reply) => boolean {
   return ({ request }) => request !== undefined && sends(step)(request)
 }
 
-interface Stage {
-  readonly scene: Scene
+interface Setup {
+  readonly fixture: RedisFixture
   readonly proxy: Proxy
   readonly holdfast: Holdfast
   /** Connected through the proxy. */
@@ -44,27 +44,27 @@ interface Stage {
 }
 
 /** Creates a semaphore with three permits. */
-async function stage(
-  scene: Scene,
+async function setUp(
+  fixture: RedisFixture,
   library: (typeof LIBRARIES)[number],
   options: HoldfastOptions = {},
-): Promise<Stage> {
-  for (const { script } of Object.values(STEPS)) await scene.command('SCRIPT', 'LOAD', script.source)
-  const proxy = await scene.proxy()
+): Promise<Setup> {
+  for (const { script } of Object.values(STEPS)) await fixture.command('SCRIPT', 'LOAD', script.source)
+  const proxy = await fixture.proxy()
   const client =
-    library === 'ioredis' ? scene.ioredis({ port: proxy.port }) : await scene.nodeRedis(proxy.port)
-  const holdfast = scene.holdfast(options, client)
+    library === 'ioredis' ? fixture.ioredis({ port: proxy.port }) : await fixture.nodeRedis(proxy.port)
+  const holdfast = fixture.holdfast(options, client)
   const semaphore = holdfast.permitSemaphore(NAME, { permits: 3 })
-  const other = scene.holdfast().permitSemaphore(NAME)
+  const other = fixture.holdfast().permitSemaphore(NAME)
   await other.trySet(3)
   await semaphore.available()
-  return { scene, proxy, holdfast, semaphore, other }
+  return { fixture, proxy, holdfast, semaphore, other }
 }
 
 describe.each(LIBRARIES)('permit semaphore with %s', (library) => {
   test('an acquire and a release whose replies are lost are each applied once', async () => {
-    await using scene = await openScene()
-    const { proxy, semaphore, other, holdfast } = await stage(scene, library)
+    await using fixture = await openFixture()
+    const { proxy, semaphore, other, holdfast } = await setUp(fixture, library)
     proxy.dropReply(answers('acquire'))
     const lease = await semaphore.acquire(2)
     expect(proxy.count(sends('acquire'))).toBe(2)
@@ -77,26 +77,26 @@ describe.each(LIBRARIES)('permit semaphore with %s', (library) => {
   })
 
   test('an acquire that arrives after it was undone takes no permits', async () => {
-    await using scene = await openScene()
-    const { proxy, semaphore, other, holdfast } = await stage(scene, library)
+    await using fixture = await openFixture()
+    const { proxy, semaphore, other, holdfast } = await setUp(fixture, library)
     const late = proxy.holdRequests((request) => request.connection === 1 && sends('acquire')(request))
     const controller = new AbortController()
-    const got = expected(semaphore.acquire(2, { signal: controller.signal }))
+    const got = markHandled(semaphore.acquire(2, { signal: controller.signal }))
     await late.caught()
     controller.abort(REASON)
     await expect(got).rejects.toBe(REASON)
     // The compensating release overtakes the acquire on a new connection.
     proxy.cutClients()
-    await untilUndone(holdfast)
-    const before = await scene.scripts()
+    await untilCompensated(holdfast)
+    const before = await fixture.scriptCount()
     late.release()
-    await eventually(async () => (await scene.scripts()) > before, 'the late acquire has run')
+    await eventually(async () => (await fixture.scriptCount()) > before, 'the late acquire has run')
     expect([await other.available(), await other.acquired()]).toEqual([3, 0])
   })
 
   test('a late duplicate release does not free permits that others have acquired since', async () => {
-    await using scene = await openScene()
-    const { proxy, semaphore, other } = await stage(scene, library)
+    await using fixture = await openFixture()
+    const { proxy, semaphore, other } = await setUp(fixture, library)
     const lease = await semaphore.acquire(3)
     expect(await lease.release()).toBe('released')
     const theirs = await other.acquire(3)
@@ -109,8 +109,8 @@ describe.each(LIBRARIES)('permit semaphore with %s', (library) => {
   })
 
   test('a release by permit id succeeds when its reply is lost', async () => {
-    await using scene = await openScene()
-    const { proxy, semaphore, other } = await stage(scene, library)
+    await using fixture = await openFixture()
+    const { proxy, semaphore, other } = await setUp(fixture, library)
     const { ids } = await other.acquire(3)
     const [first = '', ...rest] = ids
     proxy.dropReply(answers('give'))
@@ -122,15 +122,15 @@ describe.each(LIBRARIES)('permit semaphore with %s', (library) => {
   })
 
   test('add(), set() and trySet() are applied once and return normally when the reply is lost', async () => {
-    await using scene = await openScene()
-    const { proxy, semaphore, other } = await stage(scene, library)
+    await using fixture = await openFixture()
+    const { proxy, semaphore, other } = await setUp(fixture, library)
     proxy.dropReply(answers('add'))
     await semaphore.add(2)
     expect(await other.total()).toBe(5)
     proxy.dropReply(answers('set'))
     await semaphore.set(4)
     expect(await other.total()).toBe(4)
-    await scene.command('DEL', NAME)
+    await fixture.command('DEL', NAME)
     proxy.dropReply(answers('try-set'))
     expect(await semaphore.trySet(7)).toBe(true)
     expect(await semaphore.trySet(9)).toBe(false)
@@ -138,8 +138,8 @@ describe.each(LIBRARIES)('permit semaphore with %s', (library) => {
   })
 
   test('a late duplicate of set() or add() has no effect', async () => {
-    await using scene = await openScene()
-    const { proxy, semaphore, other } = await stage(scene, library)
+    await using fixture = await openFixture()
+    const { proxy, semaphore, other } = await setUp(fixture, library)
     await semaphore.set(5)
     await semaphore.add(1)
     await other.set(2)
@@ -152,8 +152,8 @@ describe.each(LIBRARIES)('permit semaphore with %s', (library) => {
   })
 
   test('a late duplicate of a refused or no-op change to the total has no effect', async () => {
-    await using scene = await openScene()
-    const { proxy, semaphore, other } = await stage(scene, library)
+    await using fixture = await openFixture()
+    const { proxy, semaphore, other } = await setUp(fixture, library)
     await semaphore.set(3)
     expect(await semaphore.trySet(9)).toBe(false)
     await expect(semaphore.add(Number.MAX_SAFE_INTEGER)).rejects.toThrow(RangeError)
@@ -162,14 +162,14 @@ describe.each(LIBRARIES)('permit semaphore with %s', (library) => {
     const copies = (['set', 'add'] as const).map((step) => proxy.requests.find(sends(step)))
     for (const copy of copies) await proxy.sendAgain(copy as Request)
     expect(await other.total()).toBe(-5)
-    await scene.command('DEL', NAME)
+    await fixture.command('DEL', NAME)
     await proxy.sendAgain(proxy.requests.find(sends('try-set')) as Request)
-    expect(await scene.command('GET', NAME)).toBeNull()
+    expect(await fixture.command('GET', NAME)).toBeNull()
   })
 
   test('a late duplicate of updateLeaseTime() does not shorten the permit again', async () => {
-    await using scene = await openScene()
-    const { proxy, semaphore, other } = await stage(scene, library)
+    await using fixture = await openFixture()
+    const { proxy, semaphore, other } = await setUp(fixture, library)
     const { ids } = await other.acquire({ leaseTime: 60_000 })
     const [id = ''] = ids
     proxy.dropReply(answers('update'))
@@ -183,8 +183,8 @@ describe.each(LIBRARIES)('permit semaphore with %s', (library) => {
   })
 
   test('a set(), add() or updateLeaseTime() that timed out is not applied later', async () => {
-    await using scene = await openScene()
-    const { proxy, semaphore, other, holdfast } = await stage(scene, library, { commandTimeout: 300 })
+    await using fixture = await openFixture()
+    const { proxy, semaphore, other, holdfast } = await setUp(fixture, library, { commandTimeout: 300 })
     const { ids } = await other.acquire({ leaseTime: 600_000 })
     const [id = ''] = ids
     for (const [step, call] of [
@@ -193,30 +193,30 @@ describe.each(LIBRARIES)('permit semaphore with %s', (library) => {
       ['update', () => semaphore.updateLeaseTime(id, 5_000)],
     ] as const) {
       // Hold only the original request, not the copy that the client resends after reconnecting.
-      let link: number | undefined
+      let firstConnection: number | undefined
       const late = proxy.holdRequests(
-        (request) => sends(step)(request) && (link ??= request.connection) === request.connection,
+        (request) => sends(step)(request) && (firstConnection ??= request.connection) === request.connection,
       )
-      const got = expected<unknown>(call())
+      const got = markHandled<unknown>(call())
       await late.caught()
       await expect(got).rejects.toMatchObject({ outcome: 'unknown' })
       // The cancellation overtakes the request on a new connection.
       proxy.cutClients()
-      await untilUndone(holdfast)
+      await untilCompensated(holdfast)
       // These writes come after the timed-out call, whether or not it was applied.
       await other.set(3)
       await other.updateLeaseTime(id, 600_000)
-      const before = await scene.scripts()
+      const before = await fixture.scriptCount()
       late.release()
-      await eventually(async () => (await scene.scripts()) > before, 'the late change has run')
+      await eventually(async () => (await fixture.scriptCount()) > before, 'the late change has run')
       expect(await other.total()).toBe(3)
       expect(await other.remainingTime(id)).toBeGreaterThan(500_000)
     }
   })
 
   test('a late duplicate renewal does not restore released permits', async () => {
-    await using scene = await openScene()
-    const { proxy, semaphore, other } = await stage(scene, library)
+    await using fixture = await openFixture()
+    const { proxy, semaphore, other } = await setUp(fixture, library)
     const lease = await semaphore.acquire(2)
     await lease.extend(60_000)
     await lease.release()

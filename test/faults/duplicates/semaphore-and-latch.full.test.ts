@@ -4,8 +4,8 @@ import * as scripts from '../../../src/stores/redis/scripts.js'
 import type { CountDownLatch, Holdfast, HoldfastOptions, Semaphore } from '../../../src/index.js'
 import { eventually } from '../../support/eventually.js'
 import type { Proxy, Reply, Request } from '../../support/proxy.js'
-import { openScene, type Scene } from '../support/fixture.js'
-import { expected, IDLE, untilUndone } from '../support/helpers.js'
+import { openFixture, type RedisFixture } from '../support/fixture.js'
+import { markHandled, IDLE, untilCompensated } from '../support/helpers.js'
 
 const NAME = 'downloads'
 const LATCH = 'arrivals'
@@ -33,7 +33,7 @@ function answers(step: Step): (reply: Reply) => boolean {
   return ({ request }) => request !== undefined && sends(step)(request)
 }
 
-interface Stage {
+interface Setup {
   readonly proxy: Proxy
   readonly holdfast: Holdfast
   /** Connected through the proxy. */
@@ -46,16 +46,16 @@ interface Stage {
 }
 
 /** Creates a semaphore with five permits and a latch with a count of three. */
-async function stage(
-  scene: Scene,
+async function setUp(
+  fixture: RedisFixture,
   library: (typeof LIBRARIES)[number],
   options: HoldfastOptions = {},
-): Promise<Stage> {
-  for (const { script } of Object.values(STEPS)) await scene.command('SCRIPT', 'LOAD', script.source)
-  const proxy = await scene.proxy()
+): Promise<Setup> {
+  for (const { script } of Object.values(STEPS)) await fixture.command('SCRIPT', 'LOAD', script.source)
+  const proxy = await fixture.proxy()
   const client =
-    library === 'ioredis' ? scene.ioredis({ port: proxy.port }) : await scene.nodeRedis(proxy.port)
-  const [holdfast, other] = [scene.holdfast(options, client), scene.holdfast()]
+    library === 'ioredis' ? fixture.ioredis({ port: proxy.port }) : await fixture.nodeRedis(proxy.port)
+  const [holdfast, other] = [fixture.holdfast(options, client), fixture.holdfast()]
   const [semaphore, latch] = [holdfast.semaphore(NAME), holdfast.countDownLatch(LATCH)]
   await other.semaphore(NAME).trySet(5)
   await other.countDownLatch(LATCH).trySetCount(3)
@@ -67,8 +67,8 @@ async function stage(
 
 describe.each(LIBRARIES)('with %s', (library) => {
   test('a semaphore acquire and release whose replies are lost are each applied once', async () => {
-    await using scene = await openScene()
-    const { proxy, semaphore, holdfast, free } = await stage(scene, library)
+    await using fixture = await openFixture()
+    const { proxy, semaphore, holdfast, free } = await setUp(fixture, library)
     proxy.dropReply(answers('acquire'))
     const grant = await semaphore.acquire(2)
     expect(proxy.count(sends('acquire'))).toBe(2)
@@ -81,17 +81,17 @@ describe.each(LIBRARIES)('with %s', (library) => {
   })
 
   test('a semaphore acquire applied after its caller aborted is undone exactly once', async () => {
-    await using scene = await openScene()
-    const { proxy, semaphore, holdfast, free } = await stage(scene, library)
+    await using fixture = await openFixture()
+    const { proxy, semaphore, holdfast, free } = await setUp(fixture, library)
     const answer = proxy.holdReplies(answers('acquire'))
     const controller = new AbortController()
-    const got = expected(semaphore.acquire(2, { signal: controller.signal }))
+    const got = markHandled(semaphore.acquire(2, { signal: controller.signal }))
     await answer.caught()
     expect(await free()).toBe(3)
     controller.abort(REASON)
     await expect(got).rejects.toBe(REASON)
     answer.release()
-    await untilUndone(holdfast)
+    await untilCompensated(holdfast)
     expect(await free()).toBe(5)
     const [undoing] = proxy.requests.filter(sends('end'))
     if (undoing === undefined) throw new Error('nothing was undone')
@@ -100,26 +100,26 @@ describe.each(LIBRARIES)('with %s', (library) => {
   })
 
   test('a semaphore acquire that arrives after it was undone takes no permits', async () => {
-    await using scene = await openScene()
-    const { proxy, semaphore, holdfast, free } = await stage(scene, library)
+    await using fixture = await openFixture()
+    const { proxy, semaphore, holdfast, free } = await setUp(fixture, library)
     const late = proxy.holdRequests((request) => request.connection === 1 && sends('acquire')(request))
     const controller = new AbortController()
-    const got = expected(semaphore.acquire(2, { signal: controller.signal }))
+    const got = markHandled(semaphore.acquire(2, { signal: controller.signal }))
     await late.caught()
     controller.abort(REASON)
     await expect(got).rejects.toBe(REASON)
     // The compensating release overtakes the acquire on a new connection.
     proxy.cutClients()
-    await untilUndone(holdfast)
-    const before = await scene.scripts()
+    await untilCompensated(holdfast)
+    const before = await fixture.scriptCount()
     late.release()
-    await eventually(async () => (await scene.scripts()) > before, 'the late acquire has run')
+    await eventually(async () => (await fixture.scriptCount()) > before, 'the late acquire has run')
     expect(await free()).toBe(5)
   })
 
   test('late duplicates of semaphore commands have no effect', async () => {
-    await using scene = await openScene()
-    const { proxy, semaphore, free, other } = await stage(scene, library)
+    await using fixture = await openFixture()
+    const { proxy, semaphore, free, other } = await setUp(fixture, library)
     const grant = await semaphore.acquire(2)
     await grant.release()
     await semaphore.release(3)
@@ -132,8 +132,8 @@ describe.each(LIBRARIES)('with %s', (library) => {
   })
 
   test('semaphore updates are applied once and return normally when the reply is lost', async () => {
-    await using scene = await openScene()
-    const { proxy, semaphore, free } = await stage(scene, library)
+    await using fixture = await openFixture()
+    const { proxy, semaphore, free } = await setUp(fixture, library)
     proxy.dropReply(answers('add'))
     await semaphore.release(3)
     expect(await free()).toBe(8)
@@ -141,15 +141,15 @@ describe.each(LIBRARIES)('with %s', (library) => {
     expect(await semaphore.releaseIfExists(1)).toBe(true)
     proxy.dropReply(answers('drain'))
     expect(await semaphore.drain()).toBe(9)
-    await scene.command('DEL', NAME)
+    await fixture.command('DEL', NAME)
     proxy.dropReply(answers('set'))
     expect(await semaphore.trySet(7)).toBe(true)
     expect(await free()).toBe(7)
   })
 
   test('countDown() and trySetCount() are applied once when the reply is lost', async () => {
-    await using scene = await openScene()
-    const { proxy, latch, count } = await stage(scene, library)
+    await using fixture = await openFixture()
+    const { proxy, latch, count } = await setUp(fixture, library)
     for (const left of [2, 1, 0]) {
       proxy.dropReply(answers('count-down'))
       expect(await latch.countDown()).toBe(left)
@@ -161,8 +161,8 @@ describe.each(LIBRARIES)('with %s', (library) => {
   })
 
   test('a late duplicate countDown() does not affect a recreated latch', async () => {
-    await using scene = await openScene()
-    const { proxy, latch, other, count } = await stage(scene, library)
+    await using fixture = await openFixture()
+    const { proxy, latch, other, count } = await setUp(fixture, library)
     await latch.countDown()
     await other.countDownLatch(LATCH).delete()
     await other.countDownLatch(LATCH).trySetCount(2)
@@ -173,8 +173,8 @@ describe.each(LIBRARIES)('with %s', (library) => {
   })
 
   test('a countDown() that times out is undone, so the caller can repeat it', async () => {
-    await using scene = await openScene()
-    const { proxy, latch, holdfast, count } = await stage(scene, library, { commandTimeout: 300 })
+    await using fixture = await openFixture()
+    const { proxy, latch, holdfast, count } = await setUp(fixture, library, { commandTimeout: 300 })
     const answer = proxy.holdReplies(answers('count-down'))
     await expect(latch.countDown()).rejects.toMatchObject({
       code: 'HOLDFAST_UNAVAILABLE',
@@ -182,14 +182,14 @@ describe.each(LIBRARIES)('with %s', (library) => {
     })
     expect(await count()).toBe(2)
     answer.release()
-    await untilUndone(holdfast)
+    await untilCompensated(holdfast)
     expect(await count()).toBe(3)
     expect(await latch.countDown()).toBe(2)
   })
 
   test('undoing a countDown() late does not affect a recreated latch', async () => {
-    await using scene = await openScene()
-    const { proxy, latch, other, holdfast, count } = await stage(scene, library, { commandTimeout: 300 })
+    await using fixture = await openFixture()
+    const { proxy, latch, other, holdfast, count } = await setUp(fixture, library, { commandTimeout: 300 })
     const answer = proxy.holdReplies(answers('count-down'))
     const undoing = proxy.holdRequests(sends('cancel'))
     await expect(latch.countDown()).rejects.toMatchObject({ outcome: 'unknown' })
@@ -198,97 +198,100 @@ describe.each(LIBRARIES)('with %s', (library) => {
     await other.countDownLatch(LATCH).delete()
     await other.countDownLatch(LATCH).trySetCount(2)
     undoing.release()
-    await untilUndone(holdfast)
+    await untilCompensated(holdfast)
     expect(await count()).toBe(2)
   })
 
   test('a trySet() or trySetCount() that timed out stays applied, and its late duplicate has no effect', async () => {
-    await using scene = await openScene()
-    const { proxy, semaphore, latch, holdfast, free, count } = await stage(scene, library, {
+    await using fixture = await openFixture()
+    const { proxy, semaphore, latch, holdfast, free, count } = await setUp(fixture, library, {
       commandTimeout: 300,
     })
-    await scene.command('DEL', NAME, LATCH)
+    await fixture.command('DEL', NAME, LATCH)
     const unknown = { code: 'HOLDFAST_UNAVAILABLE', outcome: 'unknown' }
     const held = [proxy.holdReplies(answers('set')), proxy.holdReplies(answers('set-count'))]
-    const calls = [expected(semaphore.trySet(4)), expected(latch.trySetCount(6))]
+    const calls = [markHandled(semaphore.trySet(4)), markHandled(latch.trySetCount(6))]
     for (const call of calls) await expect(call).rejects.toMatchObject(unknown)
     for (const answer of held) answer.release()
-    await untilUndone(holdfast)
+    await untilCompensated(holdfast)
     expect([await free(), await count()]).toEqual([4, 6])
     expect([await semaphore.trySet(4), await latch.trySetCount(6)]).toEqual([false, false])
-    await scene.command('DEL', NAME, LATCH)
+    await fixture.command('DEL', NAME, LATCH)
     for (const step of ['set', 'set-count'] as const)
       for (const request of proxy.requests.filter(sends(step))) await proxy.sendAgain(request)
-    expect(await scene.command('EXISTS', NAME, LATCH)).toBe(0)
+    expect(await fixture.command('EXISTS', NAME, LATCH)).toBe(0)
   })
 
   test('an unanswered semaphore release is retried in the background and applied once', async () => {
-    await using scene = await openScene()
-    const { proxy, semaphore, holdfast, free } = await stage(scene, library, { commandTimeout: 300 })
+    await using fixture = await openFixture()
+    const { proxy, semaphore, holdfast, free } = await setUp(fixture, library, { commandTimeout: 300 })
     const grant = await semaphore.acquire(2)
-    const told = scene.hear('holdfast:release')
+    const releases = fixture.record('holdfast:release')
     const answer = proxy.holdReplies(answers('end'))
     expect(await grant.release()).toBe('unknown')
-    expect(told).toMatchObject([{ lock: NAME, outcome: 'unknown' }])
+    expect(releases).toMatchObject([{ lock: NAME, outcome: 'unknown' }])
     answer.release()
-    await untilUndone(holdfast)
+    await untilCompensated(holdfast)
     expect(proxy.count(sends('end'))).toBeGreaterThan(1)
     expect(await free()).toBe(5)
   })
 })
 
 test('a semaphore acquire and release cost one script each, and concurrent acquires are pipelined', async () => {
-  await using scene = await openScene()
-  const { proxy, semaphore } = await stage(scene, 'ioredis')
-  await scene.forgetCalls()
+  await using fixture = await openFixture()
+  const { proxy, semaphore } = await setUp(fixture, 'ioredis')
+  await fixture.resetCallCounts()
   await (await semaphore.acquire(2)).release()
-  expect(await scene.scripts()).toBe(2)
+  expect(await fixture.scriptCount()).toBe(2)
   // All five acquires are sent before the first reply arrives.
   const answer = proxy.holdReplies(answers('acquire'))
   const grants = Promise.all(Array.from({ length: 5 }, () => semaphore.acquire()))
   await eventually(() => proxy.count(sends('acquire')) === 6, 'all acquires are sent')
   answer.release()
   await Promise.all((await grants).map((grant) => grant.release()))
-  expect((await scene.calls()).get('subscribe')).toBeUndefined()
+  expect((await fixture.callCounts()).get('subscribe')).toBeUndefined()
 })
 
 test('semaphore and latch idempotency records have a TTL and the prefix holdfast_request', async () => {
-  await using scene = await openScene()
-  const { semaphore, latch } = await stage(scene, 'ioredis')
+  await using fixture = await openFixture()
+  const { semaphore, latch } = await setUp(fixture, 'ioredis')
   await (await semaphore.acquire(2)).release()
   await semaphore.release()
   await semaphore.drain()
   await semaphore.trySet(1)
   await latch.countDown()
   await latch.delete()
-  const keys = (await scene.command('KEYS', '*')) as string[]
-  const notes = keys.filter((key) => key !== NAME)
-  expect(notes.length).toBeGreaterThan(5)
-  for (const note of notes) {
-    expect(note).toMatch(/^holdfast_request:\{(downloads|arrivals)\}:/)
-    expect(await scene.command('PTTL', note)).toSatisfy((ms: number) => ms > 0 && ms <= 60_000)
+  const keys = (await fixture.command('KEYS', '*')) as string[]
+  const records = keys.filter((key) => key !== NAME)
+  expect(records.length).toBeGreaterThan(5)
+  for (const record of records) {
+    expect(record).toMatch(/^holdfast_request:\{(downloads|arrivals)\}:/)
+    expect(await fixture.command('PTTL', record)).toSatisfy((ms: number) => ms > 0 && ms <= 60_000)
   }
 })
 
 test('500 semaphore and latch waiters in one process send fewer than 5 scripts in 2 s', async () => {
-  await using scene = await openScene()
-  const { semaphore, latch, other } = await stage(scene, 'ioredis')
+  await using fixture = await openFixture()
+  const { semaphore, latch, other } = await setUp(fixture, 'ioredis')
   const held = await other.semaphore(NAME).acquire(5)
   const controller = new AbortController()
   const { signal } = controller
   const waits = Array.from({ length: 500 }, (_, i) =>
-    expected<unknown>(i % 2 === 0 ? semaphore.acquire(1, { signal }) : latch.wait({ signal })),
+    markHandled<unknown>(i % 2 === 0 ? semaphore.acquire(1, { signal }) : latch.wait({ signal })),
   )
-  const heard = async (channel: string): Promise<boolean> => {
-    const [, count] = (await scene.command('PUBSUB', 'NUMSUB', channel)) as [string, number]
+  const hasSubscriber = async (channel: string): Promise<boolean> => {
+    const [, count] = (await fixture.command('PUBSUB', 'NUMSUB', channel)) as [string, number]
     return count > 0
   }
-  await eventually(() => heard(`redisson_sc:{${NAME}}`), 'the semaphore waiters subscribe')
-  await eventually(() => heard(`redisson_countdownlatch__channel__{${LATCH}}`), 'the latch waiters subscribe')
+  await eventually(() => hasSubscriber(`redisson_sc:{${NAME}}`), 'the semaphore waiters subscribe')
+  await eventually(
+    () => hasSubscriber(`redisson_countdownlatch__channel__{${LATCH}}`),
+    'the latch waiters subscribe',
+  )
   await new Promise((resolve) => setTimeout(resolve, 300))
-  await scene.forgetCalls()
+  await fixture.resetCallCounts()
   await new Promise((resolve) => setTimeout(resolve, 2_000))
-  expect(await scene.scripts()).toBeLessThan(5)
+  expect(await fixture.scriptCount()).toBeLessThan(5)
   controller.abort(REASON)
   await Promise.allSettled(waits)
   await held.release()

@@ -6,26 +6,26 @@ import { Holdfast, type HoldfastOptions } from '../../../src/index.js'
 import type { ClientName } from '../../contract/plan.js'
 import { startCluster, type TestCluster } from '../../support/cluster.js'
 import { eventually } from '../../support/eventually.js'
-import { Crowd, LIBRARIES } from '../support/clients.js'
+import { HoldfastGroup, LIBRARIES } from '../support/clients.js'
 import { setTimeout as sleep } from 'node:timers/promises'
 
-const LONG = 180_000
+const TEST_TIMEOUT_MS = 180_000
 /** Waiters poll only every 25 s, so an earlier wake-up must have come from a message. */
-const PATIENT = { waitTime: 60_000, pollInterval: 25_000 } as const
+const SLOW_POLL = { waitTime: 60_000, pollInterval: 25_000 } as const
 
 let cluster: TestCluster
-let crowd = new Crowd()
+let group = new HoldfastGroup()
 beforeAll(async () => {
   cluster = await startCluster()
-}, LONG)
+}, TEST_TIMEOUT_MS)
 afterEach(async () => {
-  await crowd[Symbol.asyncDispose]()
-  crowd = new Crowd()
+  await group[Symbol.asyncDispose]()
+  group = new HoldfastGroup()
 })
 afterAll(() => cluster[Symbol.asyncDispose]())
 
-function join(library: ClientName, options?: HoldfastOptions): Promise<Holdfast> {
-  return crowd.join(library, { kind: 'cluster', port: cluster.port }, options)
+function openHoldfast(library: ClientName, options?: HoldfastOptions): Promise<Holdfast> {
+  return group.open(library, { kind: 'cluster', port: cluster.port }, options)
 }
 
 /** Returns how often the nodes have replied with an error of this kind. */
@@ -37,11 +37,11 @@ async function errors(kind: string): Promise<number> {
   return counts.reduce((sum, count) => sum + count, 0)
 }
 
-async function everywhere(...words: readonly string[]): Promise<void> {
+async function sendToAllNodes(...words: readonly string[]): Promise<void> {
   await Promise.all(cluster.nodes.map((node) => node.send(...words)))
 }
 
-async function heard(name: string): Promise<void> {
+async function untilSubscribed(name: string): Promise<void> {
   const channel = `redisson_lock__channel:{${name}}`
   await eventually(async () => {
     const primary = await cluster.primaryOf(slotOf(name))
@@ -52,7 +52,7 @@ async function heard(name: string): Promise<void> {
 test.each(LIBRARIES)(
   'fault 14: with %s, locks in many slots are renewed without CROSSSLOT errors',
   async (library) => {
-    const holdfast = await join(library, { lockWatchdogTimeout: 900 })
+    const holdfast = await openHoldfast(library, { lockWatchdogTimeout: 900 })
     const names = Array.from({ length: 60 }, (_, i) => `renewed:${String(i)}`)
     const leases = await Promise.all(names.map((name) => holdfast.lock(name).acquire()))
     await sleep(2_500)
@@ -66,19 +66,19 @@ test.each(LIBRARIES)(
   'fault 47: with %s, a message wakes a waiter after the slot of its lock has migrated',
   async (library) => {
     const name = `moved ${library}`
-    const [one, other] = [await join(library), await join(library)]
+    const [one, other] = [await openHoldfast(library), await openHoldfast(library)]
     const lease = await one.lock(name).acquire()
-    const waiting = other.lock(name).acquire(PATIENT)
-    await heard(name)
+    const waiting = other.lock(name).acquire(SLOW_POLL)
+    await untilSubscribed(name)
     const migration = await cluster.migrate(slotOf(name))
     await migration.end()
-    await heard(name)
+    await untilSubscribed(name)
     const releasedAt = performance.now()
     expect(await lease.release()).toBe('released')
     await (await waiting).release()
-    expect(performance.now() - releasedAt).toBeLessThan(PATIENT.pollInterval / 2)
+    expect(performance.now() - releasedAt).toBeLessThan(SLOW_POLL.pollInterval / 2)
   },
-  LONG,
+  TEST_TIMEOUT_MS,
 )
 
 test.each(LIBRARIES)(
@@ -86,7 +86,7 @@ test.each(LIBRARIES)(
   async (library) => {
     const name = `nowhere ${library}`
     const slot = slotOf(name)
-    const holdfast = await join(library)
+    const holdfast = await openHoldfast(library)
     const primary = await cluster.primaryOf(slot)
     const others = (await cluster.ranges()).map((range) => range.primary).filter((node) => node !== primary)
     const [other] = others
@@ -101,17 +101,17 @@ test.each(LIBRARIES)(
     const redirections = (await errors('MOVED')) - before
     expect(redirections).toBeGreaterThan(0)
     expect(redirections).toBeLessThan(100)
-    await everywhere('CLUSTER', 'SETSLOT', String(slot), 'NODE', await id(primary)).catch(() => undefined)
+    await sendToAllNodes('CLUSTER', 'SETSLOT', String(slot), 'NODE', await id(primary)).catch(() => undefined)
     await holdfast.lock(name).using({ waitTime: 20_000 }, () => undefined)
   },
-  LONG,
+  TEST_TIMEOUT_MS,
 )
 
 test.each(LIBRARIES)(
   'fault 60: with %s, locks in a half-migrated slot stay exclusive, and waiters proceed after the migration',
   async (library) => {
     const tag = `{half ${library}}`
-    const [one, other] = [await join(library), await join(library)]
+    const [one, other] = [await openHoldfast(library), await openHoldfast(library)]
     const held = await one.readWriteLock(`${tag}:rw`).write.acquire({ leaseTime: 60_000 })
     const fair = await one.fairLock(`${tag}:fair`).acquire({ leaseTime: 60_000 })
     const queued = other.fairLock(`${tag}:fair`).acquire({ waitTime: 60_000 })
@@ -126,7 +126,7 @@ test.each(LIBRARIES)(
     expect(reading.settled).toBe(false)
     await migration.end()
     // Use a new instance, so that the attempt does not queue behind the calls that are already waiting.
-    const third = await join(library)
+    const third = await openHoldfast(library)
     expect(await third.readWriteLock(`${tag}:rw`).read.tryAcquire()).toBeNull()
     expect(reading.settled).toBe(false)
     expect(await held.release()).toBe('released')
@@ -136,7 +136,7 @@ test.each(LIBRARIES)(
     expect(next.held).toBe(true)
     await next.release()
   },
-  LONG,
+  TEST_TIMEOUT_MS,
 )
 
 function watched<T>(promise: Promise<T>): { readonly promise: Promise<T>; settled: boolean } {
@@ -156,7 +156,7 @@ async function keysOf(node: { send(...words: string[]): Promise<unknown> }, tag:
 test.each(LIBRARIES)(
   'fault 61: with %s, all keys of an object share one slot for any valid name',
   async (library) => {
-    const holdfast = await join(library)
+    const holdfast = await openHoldfast(library)
     for (const name of ['a', '{a}b', 'a{b}c', 'ключ', 'two words', 'a:b:c']) {
       await holdfast.lock(name).using(() => undefined)
       await holdfast.mutex(name).using(() => undefined)
@@ -176,19 +176,22 @@ test.each(LIBRARIES)(
     expect(() => holdfast.countDownLatch('{a}b')).toThrow(RangeError)
     expect(await errors('CROSSSLOT')).toBe(0)
   },
-  LONG,
+  TEST_TIMEOUT_MS,
 )
 
 test.each(LIBRARIES)(
   'fault 64: with %s, acquire, renewal and release work on nodes whose scripts were flushed',
   async (library) => {
     const name = `flushed ${library}`
-    const [one, other] = [await join(library, { lockWatchdogTimeout: 900 }), await join(library)]
-    const flush = (): Promise<void> => everywhere('SCRIPT', 'FLUSH')
+    const [one, other] = [
+      await openHoldfast(library, { lockWatchdogTimeout: 900 }),
+      await openHoldfast(library),
+    ]
+    const flush = (): Promise<void> => sendToAllNodes('SCRIPT', 'FLUSH')
     await flush()
     const lease = await one.lock(name).acquire()
     const waiting = other.lock(name).acquire({ waitTime: 60_000 })
-    await heard(name)
+    await untilSubscribed(name)
     await flush()
     await sleep(1_500)
     expect(lease.held).toBe(true)
@@ -201,7 +204,7 @@ test.each(LIBRARIES)(
     await migration.end()
     await one.lock(name).using({ waitTime: 20_000 }, () => undefined)
   },
-  LONG,
+  TEST_TIMEOUT_MS,
 )
 
 test('fault I1: locks use the primaries even if the client is set to read from replicas', async () => {
@@ -230,10 +233,10 @@ test.each(LIBRARIES)(
   async (library) => {
     const options = { shardedPubSub: 'off' } as const
     const names = ['n1', 'n2', 'n3', 'n4'].map((name) => `${name} ${library}`)
-    const [one, other] = [await join(library, options), await join(library, options)]
+    const [one, other] = [await openHoldfast(library, options), await openHoldfast(library, options)]
     for (const name of names) {
       const lease = await one.lock(name).acquire()
-      const waiting = other.lock(name).acquire(PATIENT)
+      const waiting = other.lock(name).acquire(SLOW_POLL)
       const channel = `redisson_lock__channel:{${name}}`
       await eventually(async () => {
         const counts = await Promise.all(cluster.nodes.map((node) => node.send('PUBSUB', 'NUMSUB', channel)))
@@ -242,7 +245,7 @@ test.each(LIBRARIES)(
       const releasedAt = performance.now()
       await lease.release()
       await (await waiting).release()
-      expect(performance.now() - releasedAt).toBeLessThan(PATIENT.pollInterval / 2)
+      expect(performance.now() - releasedAt).toBeLessThan(SLOW_POLL.pollInterval / 2)
     }
   },
 )
@@ -251,11 +254,11 @@ test(
   'fault 63: locking recovers promptly after each cluster primary is killed in turn',
   async () => {
     await using own = await startCluster()
-    await using others = new Crowd()
+    await using others = new HoldfastGroup()
     const slots = (await own.ranges()).map(({ from }) => from)
     const members = await Promise.all(
       [...LIBRARIES, 'valkey-glide 2' as const].map((library) =>
-        others.join(library, { kind: 'cluster', port: own.port }, { lockWatchdogTimeout: 20_000 }),
+        others.open(library, { kind: 'cluster', port: own.port }, { lockWatchdogTimeout: 20_000 }),
       ),
     )
     for (const slot of slots) {
@@ -284,5 +287,5 @@ test(
         queues: 0,
       })
   },
-  LONG,
+  TEST_TIMEOUT_MS,
 )

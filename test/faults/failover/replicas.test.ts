@@ -4,37 +4,37 @@ import type { Endpoint } from '../../contract/topologies.js'
 import { eventually } from '../../support/eventually.js'
 import { startReplicas, type Replicas } from '../../support/replicas.js'
 import type { RedisServer } from '../../support/server.js'
-import { Crowd, LIBRARIES } from '../support/clients.js'
+import { HoldfastGroup, LIBRARIES } from '../support/clients.js'
 
 /** Returns the endpoint of the current primary. Tests redirect it, as a DNS change would. */
 function entryOf(servers: Replicas): Endpoint {
   return { kind: 'server', port: servers.portOf(servers.primary) }
 }
 
-function lead(servers: Replicas, from: RedisServer, to: RedisServer): void {
+function redirect(servers: Replicas, from: RedisServer, to: RedisServer): void {
   const proxy = servers.proxyOf(from)
   proxy.retarget(to.port)
   proxy.cutAll()
 }
 
 /** Renewals are so rare that only the check after a reconnect can detect a loss during a test. */
-const RARELY = { lockWatchdogTimeout: 300_000 } as const
+const RARE_RENEWALS = { lockWatchdogTimeout: 300_000 } as const
 
 test.each(LIBRARIES)(
   'fault 56: with %s, a holder whose lock is lost in a failover is notified and cannot affect the next owner',
   async (library) => {
     await using servers = await startReplicas({ proxied: true })
-    await using crowd = new Crowd()
+    await using group = new HoldfastGroup()
     const before = servers.primary
     const entry = entryOf(servers)
     // Do not wait for replicas, so that the failover can lose the lock.
-    const options = { replication: { acks: 0 }, ...RARELY } as const
+    const options = { replication: { acks: 0 }, ...RARE_RENEWALS } as const
     const [one, other] = [
-      await crowd.join(library, entry, options),
-      await crowd.join(library, entry, options),
+      await group.open(library, entry, options),
+      await group.open(library, entry, options),
     ]
     const first = await servers.loseWritesInFailover(() => one.lock('orders').acquire())
-    lead(servers, before, servers.primary)
+    redirect(servers, before, servers.primary)
     const second = await other.lock('orders').acquire({ waitTime: 10_000 })
     await eventually(() => first.signal.aborted, 'the first holder is notified')
     expect(first.signal.reason).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'stolen' })
@@ -50,8 +50,8 @@ test.each(LIBRARIES)(
   'fault 57: with %s, a grant that no replica acknowledges is undone, and a later acquire succeeds',
   async (library) => {
     await using servers = await startReplicas()
-    await using crowd = new Crowd()
-    const holdfast = await crowd.join(library, entryOf(servers), { replication: { timeout: 150 } })
+    await using group = new HoldfastGroup()
+    const holdfast = await group.open(library, entryOf(servers), { replication: { timeout: 150 } })
     const mutex = holdfast.lock('orders')
     await (await mutex.acquire()).release()
     for (const replica of servers.replicas) replica.pause()
@@ -71,9 +71,9 @@ test.each([...LIBRARIES, 'valkey-glide 2'] as const)(
   'fault 58: with %s, WAIT follows the acquire script on a dedicated connection',
   async (library) => {
     await using servers = await startReplicas({ proxied: true })
-    await using crowd = new Crowd()
+    await using group = new HoldfastGroup()
     const proxy = servers.proxyOf(servers.primary)
-    const holdfast = await crowd.join(library, entryOf(servers))
+    const holdfast = await group.open(library, entryOf(servers))
     await holdfast.lock('orders').using(() => undefined)
     const waits = proxy.requests.filter(({ argv }) => /^wait$/i.test(argv[0] ?? ''))
     expect(waits.length).toBeGreaterThan(0)
@@ -93,9 +93,9 @@ test.each(LIBRARIES)(
   'fault 62: with %s, an acquire on a demoted primary retries READONLY errors until waitTime',
   async (library) => {
     await using servers = await startReplicas()
-    await using crowd = new Crowd()
+    await using group = new HoldfastGroup()
     const { primary } = servers
-    const holdfast = await crowd.join(library, entryOf(servers), { replication: { acks: 0 } })
+    const holdfast = await group.open(library, entryOf(servers), { replication: { acks: 0 } })
     await holdfast.lock('orders').using(() => undefined)
     const [replica] = servers.replicas
     await primary.send('REPLICAOF', '127.0.0.1', String(replica?.port))
@@ -118,13 +118,13 @@ test.each(LIBRARIES)(
   'fault 65: with %s, a holder on the old primary is notified of its loss when a partition heals',
   async (library) => {
     await using servers = await startReplicas({ proxied: true })
-    await using crowd = new Crowd()
+    await using group = new HoldfastGroup()
     const before = servers.primary
     const entry = entryOf(servers)
-    const options = { replication: { acks: 0 }, commandTimeout: 500, ...RARELY } as const
+    const options = { replication: { acks: 0 }, commandTimeout: 500, ...RARE_RENEWALS } as const
     const [one, other] = [
-      await crowd.join(library, entry, options),
-      await crowd.join(library, entry, options),
+      await group.open(library, entry, options),
+      await group.open(library, entry, options),
     ]
     const [chosen] = servers.replicas
     if (chosen === undefined) throw new Error('there is no replica')
@@ -134,7 +134,7 @@ test.each(LIBRARIES)(
     expect(first.held).toBe(true)
     expect(await chosen.send('EXISTS', 'orders')).toBe(0)
     await servers.promote(chosen)
-    lead(servers, before, chosen)
+    redirect(servers, before, chosen)
     await eventually(() => first.signal.aborted, 'the holder is notified')
     expect(first.signal.reason).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'stolen' })
     expect(await before.send('EXISTS', 'orders')).toBe(0)
@@ -148,13 +148,13 @@ test.each(LIBRARIES)(
   'fault 123: with %s, a fencing token is issued again if a failover loses the unreplicated counter',
   async (library) => {
     await using servers = await startReplicas({ proxied: true })
-    await using crowd = new Crowd()
+    await using group = new HoldfastGroup()
     const before = servers.primary
-    const options = { replication: { acks: 0 }, ...RARELY } as const
-    const one = await crowd.join(library, entryOf(servers), options)
+    const options = { replication: { acks: 0 }, ...RARE_RENEWALS } as const
+    const one = await group.open(library, entryOf(servers), options)
     await one.fencedLock('ledger').using(() => undefined)
     const first = await servers.loseWritesInFailover(() => one.fencedLock('ledger').acquire())
-    lead(servers, before, servers.primary)
+    redirect(servers, before, servers.primary)
     // Reconnect first, because an attempt on the broken connection might consume a token.
     expect(await one.fencedLock('ledger').isLocked()).toBe(false)
     const second = await one.fencedLock('ledger').acquire({ waitTime: 20_000 })

@@ -7,15 +7,15 @@ import type { Endpoint } from '../../contract/topologies.js'
 import { eventually } from '../../support/eventually.js'
 import { startProxy } from '../../support/proxy.js'
 import { PRIMARY_NAME, startSentinelGroup, type SentinelGroup } from '../../support/sentinel.js'
-import { Crowd, LIBRARIES } from '../support/clients.js'
+import { HoldfastGroup, LIBRARIES } from '../support/clients.js'
 
-const LONG = 120_000
+const TEST_TIMEOUT_MS = 120_000
 const HOST = '127.0.0.1'
 
 let servers: SentinelGroup
 beforeAll(async () => {
   servers = await startSentinelGroup()
-}, LONG)
+}, TEST_TIMEOUT_MS)
 afterAll(() => servers[Symbol.asyncDispose]())
 
 function entry(): Endpoint {
@@ -25,8 +25,8 @@ function entry(): Endpoint {
 test.each(LIBRARIES)(
   'fault 62: with %s, held and new locks keep working across a planned Sentinel failover',
   async (library) => {
-    await using crowd = new Crowd()
-    const holdfast = await crowd.join(library, entry(), { lockWatchdogTimeout: 20_000 })
+    await using group = new HoldfastGroup()
+    const holdfast = await group.open(library, entry(), { lockWatchdogTimeout: 20_000 })
     const lease = await holdfast.lock(`kept ${library}`).acquire()
     const before = await servers.primary()
     let switching = true
@@ -40,11 +40,11 @@ test.each(LIBRARIES)(
         }
       }
     }
-    const lanes = Promise.all([work(`a ${library}`), work(`b ${library}`)])
+    const workers = Promise.all([work(`a ${library}`), work(`b ${library}`)])
     const after = await servers.failover()
     expect(after).not.toBe(before)
     switching = false
-    await lanes
+    await workers
     await holdfast.lock(`new ${library}`).using({ waitTime: 60_000 }, async (inside) => {
       expect(await after.send('HKEYS', `new ${library}`)).toEqual([inside.owner])
     })
@@ -52,14 +52,14 @@ test.each(LIBRARIES)(
     expect(await lease.release()).toBe('released')
     expect(await after.send('EXISTS', `kept ${library}`)).toBe(0)
   },
-  LONG,
+  TEST_TIMEOUT_MS,
 )
 
 test.each(LIBRARIES)(
   'fault 62: with %s, a lock can be acquired while the replaced primary still reports itself as master',
   async (library) => {
-    await using crowd = new Crowd()
-    const holdfast = await crowd.join(library, entry())
+    await using group = new HoldfastGroup()
+    const holdfast = await group.open(library, entry())
     await holdfast.lock(`warm ${library}`).using(() => undefined)
     const old = await servers.primary()
     old.pause()
@@ -73,7 +73,7 @@ test.each(LIBRARIES)(
     expect(await old.send('ROLE')).toContain('master')
     await servers.waitForDemotion(old)
   },
-  LONG,
+  TEST_TIMEOUT_MS,
 )
 
 // Uses ioredis 5, because 6.1 and later recover by themselves.
@@ -91,12 +91,12 @@ test(
     await holdfast.lock('before').using(() => undefined)
     await eventually(() => proxy.count('SUBSCRIBE') > 0, 'the detector is listening')
     // If the switch is announced while ioredis is looking up the primary, it treats its own attempt as closed.
-    const asked = proxy.holdReplies(/get-master-addr-by-name/i)
+    const lookup = proxy.holdReplies(/get-master-addr-by-name/i)
     const primary = await servers.primary()
     await primary.send('CLIENT', 'KILL', 'ID', await client.client('ID'))
-    await asked.caught()
+    await lookup.caught()
     await servers.failover()
-    asked.release()
+    lookup.release()
     await eventually(() => client.status === 'end', 'ioredis giving up')
     await expect(holdfast.lock('after').acquire()).rejects.toMatchObject({ code: 'HOLDFAST_UNAVAILABLE' })
     await client.connect()
@@ -104,7 +104,7 @@ test(
     await holdfast.close()
     client.disconnect()
   },
-  LONG,
+  TEST_TIMEOUT_MS,
 )
 
 test(
@@ -123,23 +123,23 @@ test(
           done += 1
         })
     }
-    const lanes = ['one', 'two', 'three', 'four'].map((name) => work(name))
+    const workers = ['one', 'two', 'three', 'four'].map((name) => work(name))
     try {
       await eventually(() => done > 20, 'callbacks run')
       const before = await servers.primary()
       await before.kill()
       const after = await servers.waitForNewPrimary(before)
       const doneBefore = done
-      await eventually(() => done > doneBefore + 20, 'callbacks run again', LONG)
+      await eventually(() => done > doneBefore + 20, 'callbacks run again', TEST_TIMEOUT_MS)
       expect(await after.send('INFO', 'keyspace')).not.toMatch(/db0:/)
       await before.start()
       await servers.waitForDemotion(before)
     } finally {
       going = false
-      await Promise.all(lanes)
+      await Promise.all(workers)
       await holdfast.close()
       client.disconnect()
     }
   },
-  LONG,
+  TEST_TIMEOUT_MS,
 )

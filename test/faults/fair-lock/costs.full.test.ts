@@ -3,55 +3,57 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { describe, expect, test } from 'vitest'
 import { IOREDIS_6, NODE_REDIS_6, open } from '../../stores/redis/clients/variants.js'
 import { eventually } from '../../support/eventually.js'
-import { openScene, type Scene } from '../support/fixture.js'
-import { OTHER } from '../support/helpers.js'
-import { teach } from '../support/requests.js'
+import { openFixture, type RedisFixture } from '../support/fixture.js'
+import { OTHER_OWNER } from '../support/helpers.js'
+import { loadScripts } from '../support/requests.js'
 
 const NAME = 'orders:42'
 const QUEUE = `redisson_lock_queue:{${NAME}}`
 const DEADLINES = `redisson_lock_timeout:{${NAME}}`
-const LONG = { lockWatchdogTimeout: 3_600_000 }
+const LONG_LEASE = { lockWatchdogTimeout: 3_600_000 }
 
-/** Records the names of the commands that clients send, in lower case. Commands run by scripts are excluded. */
-async function monitor(scene: Scene): Promise<string[]> {
-  const listener = await scene.ioredis().monitor()
-  scene.atEnd(() => {
+/**
+ * Records the names of the commands that clients send, in lower case. Commands run by scripts are excluded.
+ */
+async function monitor(fixture: RedisFixture): Promise<string[]> {
+  const listener = await fixture.ioredis().monitor()
+  fixture.defer(() => {
     listener.disconnect()
   })
-  const words: string[] = []
+  const commands: string[] = []
   listener.on('monitor', (_time: string, args: string[], source: string) => {
-    if (source !== 'lua') words.push(String(args[0]).toLowerCase())
+    if (source !== 'lua') commands.push(String(args[0]).toLowerCase())
   })
-  return words
+  return commands
 }
 
 describe.each([IOREDIS_6, NODE_REDIS_6])('with $name', (variant) => {
   test('a fair lock handover costs one release and one attempt', async () => {
-    await using scene = await openScene()
-    await teach(scene)
+    await using fixture = await openFixture()
+    await loadScripts(fixture)
     const make = async () => {
-      const client = await open(variant, scene.port)
-      scene.atEnd(() => {
+      const client = await open(variant, fixture.port)
+      fixture.defer(() => {
         client.destroy()
       })
-      return scene.holdfast(LONG, client.raw as object).fairLock(NAME)
+      return fixture.holdfast(LONG_LEASE, client.raw as object).fairLock(NAME)
     }
     const locks = await Promise.all(Array.from({ length: 6 }, make))
     const held = await locks[0]?.acquire()
-    const woken = scene.hear('holdfast:wakeup')
-    const terms = { pollInterval: 3_600_000 }
+    const woken = fixture.record('holdfast:wakeup')
+    const options = { pollInterval: 3_600_000 }
     const served: number[] = []
     const waiters: Promise<unknown>[] = []
     for (const [i, lock] of locks.slice(1).entries()) {
       waiters.push(
-        lock.using(terms, async () => {
+        lock.using(options, async () => {
           served.push(i)
           // Long enough for an unnecessary attempt to show up.
           await sleep(30)
         }),
       )
       await eventually(
-        async () => (await scene.command('LLEN', QUEUE)) === waiters.length,
+        async () => (await fixture.command('LLEN', QUEUE)) === waiters.length,
         'the waiter is queued',
       )
     }
@@ -60,51 +62,51 @@ describe.each([IOREDIS_6, NODE_REDIS_6])('with $name', (variant) => {
       'all have subscribed',
     )
     await sleep(50)
-    const words = await monitor(scene)
+    const commands = await monitor(fixture)
     await held?.release()
     await Promise.all(waiters)
     expect(served).toEqual([0, 1, 2, 3, 4])
     // The holder's release, then an attempt and a release for each of the five waiters.
     await eventually(
-      () => words.filter((word) => word.startsWith('eval')).length >= 11,
+      () => commands.filter((word) => word.startsWith('eval')).length >= 11,
       'all scripts are sent',
     )
     await sleep(50)
-    expect(words.filter((word) => word.startsWith('eval'))).toHaveLength(11)
+    expect(commands.filter((word) => word.startsWith('eval'))).toHaveLength(11)
   })
 })
 
 test('fair lock waiters send no commands while queued behind an unresponsive head', async () => {
-  await using scene = await openScene()
-  await scene.command('RPUSH', QUEUE, OTHER)
-  await scene.command('ZADD', DEADLINES, Date.now() + 60_000, OTHER)
-  const locks = Array.from({ length: 5 }, () => scene.holdfast().fairLock(NAME))
+  await using fixture = await openFixture()
+  await fixture.command('RPUSH', QUEUE, OTHER_OWNER)
+  await fixture.command('ZADD', DEADLINES, Date.now() + 60_000, OTHER_OWNER)
+  const locks = Array.from({ length: 5 }, () => fixture.holdfast().fairLock(NAME))
   const controller = new AbortController()
   const waiting = Promise.allSettled(locks.map((lock) => lock.acquire({ signal: controller.signal })))
-  await eventually(async () => (await scene.command('LLEN', QUEUE)) === 6, 'all waiters are queued')
+  await eventually(async () => (await fixture.command('LLEN', QUEUE)) === 6, 'all waiters are queued')
   await sleep(300)
-  await scene.forgetCalls()
+  await fixture.resetCallCounts()
   await sleep(1_000)
-  expect(await scene.scripts()).toBe(0)
+  expect(await fixture.scriptCount()).toBe(0)
   controller.abort('enough')
   expect(await waiting).toEqual(locks.map(() => ({ status: 'rejected', reason: 'enough' })))
 })
 
 test("only the head of a fair lock queue retries when the holder's TTL is due", async () => {
-  await using scene = await openScene()
-  const holder = scene.holdfast({ lockWatchdogTimeout: 600 })
+  await using fixture = await openFixture()
+  const holder = fixture.holdfast({ lockWatchdogTimeout: 600 })
   const lease = await holder.fairLock(NAME).acquire()
-  const locks = Array.from({ length: 4 }, () => scene.holdfast().fairLock(NAME))
+  const locks = Array.from({ length: 4 }, () => fixture.holdfast().fairLock(NAME))
   const waiting: Promise<unknown>[] = []
   for (const lock of locks) {
     waiting.push(lock.using(() => undefined))
     await eventually(
-      async () => (await scene.command('LLEN', QUEUE)) === waiting.length,
+      async () => (await fixture.command('LLEN', QUEUE)) === waiting.length,
       'the waiter is queued',
     )
   }
   await sleep(300)
-  const woken = scene.hear('holdfast:wakeup')
+  const woken = fixture.record('holdfast:wakeup')
   await eventually(() => woken.length >= 3, 'the head retries')
   // Events do not identify the waiter, so check the rate: one waiter retries about every 600 ms.
   const [before, startMs] = [woken.length, performance.now()]

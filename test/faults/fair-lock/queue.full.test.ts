@@ -3,45 +3,48 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { describe, expect, test } from 'vitest'
 import type { FairLock, HoldfastOptions } from '../../../src/index.js'
 import { eventually } from '../../support/eventually.js'
-import { openScene, watch, type Scene } from '../support/fixture.js'
-import { expected, IDLE, untilUndone } from '../support/helpers.js'
-import { answers, sends, teach } from '../support/requests.js'
+import { openFixture, trackSettled, type RedisFixture } from '../support/fixture.js'
+import { markHandled, IDLE, untilCompensated } from '../support/helpers.js'
+import { answers, sends, loadScripts } from '../support/requests.js'
 
 const NAME = 'orders:42'
 const QUEUE = `redisson_lock_queue:{${NAME}}`
 const DEADLINES = `redisson_lock_timeout:{${NAME}}`
 
-function fairLocks(scene: Scene, count: number, options: HoldfastOptions = {}): readonly FairLock[] {
-  return Array.from({ length: count }, () => scene.holdfast(options).fairLock(NAME))
+function fairLocks(fixture: RedisFixture, count: number, options: HoldfastOptions = {}): readonly FairLock[] {
+  return Array.from({ length: count }, () => fixture.holdfast(options).fairLock(NAME))
 }
 
-async function queue(scene: Scene): Promise<readonly string[]> {
-  const reply = await scene.command('LRANGE', QUEUE, 0, -1)
+async function queue(fixture: RedisFixture): Promise<readonly string[]> {
+  const reply = await fixture.command('LRANGE', QUEUE, 0, -1)
   return Array.isArray(reply) ? reply.map(String) : []
 }
 
-function untilQueued(scene: Scene, count: number): Promise<void> {
-  return eventually(async () => (await queue(scene)).length === count, `${count} waiters are queued`)
+function untilQueued(fixture: RedisFixture, count: number): Promise<void> {
+  return eventually(async () => (await queue(fixture)).length === count, `${count} waiters are queued`)
 }
 
-async function deadlines(scene: Scene): Promise<readonly number[]> {
-  const owners = await queue(scene)
-  return Promise.all(owners.map(async (owner) => Number(await scene.command('ZSCORE', DEADLINES, owner))))
+async function deadlines(fixture: RedisFixture): Promise<readonly number[]> {
+  const owners = await queue(fixture)
+  return Promise.all(owners.map(async (owner) => Number(await fixture.command('ZSCORE', DEADLINES, owner))))
 }
 
 /** Starts the calls in order, each once the previous one is in the queue. */
-async function lineUp<T>(scene: Scene, calls: readonly (() => Promise<T>)[]): Promise<readonly Promise<T>[]> {
+async function enqueueInOrder<T>(
+  fixture: RedisFixture,
+  calls: readonly (() => Promise<T>)[],
+): Promise<readonly Promise<T>[]> {
   const waiters: Promise<T>[] = []
   for (const call of calls) {
     waiters.push(call())
-    await untilQueued(scene, waiters.length)
+    await untilQueued(fixture, waiters.length)
   }
   return waiters
 }
 
 test('fault 67: timed-out fair lock attempts do not push back the deadlines of later waiters', async () => {
-  await using scene = await openScene()
-  const [holder, first, second, third, last] = fairLocks(scene, 5)
+  await using fixture = await openFixture()
+  const [holder, first, second, third, last] = fairLocks(fixture, 5)
   await holder?.acquire({ leaseTime: 30_000 })
   const tries = async (lock: FairLock | undefined): Promise<void> => {
     // On a loaded machine the attempt may time out without a reply. That must leave no entry either.
@@ -49,55 +52,55 @@ test('fault 67: timed-out fair lock attempts do not push back the deadlines of l
     for (let i = 0; i < 60; i++) expect(await once()).toBeNull()
   }
   await Promise.all([first, second, third].map(tries))
-  await untilQueued(scene, 0)
-  expect(await scene.command('EXISTS', DEADLINES)).toBe(0)
-  const waiting = expected(last?.acquire({ waitTime: 60_000 }) ?? Promise.reject(new Error('none')))
-  await untilQueued(scene, 1)
-  const [deadline = 0] = await deadlines(scene)
+  await untilQueued(fixture, 0)
+  expect(await fixture.command('EXISTS', DEADLINES)).toBe(0)
+  const waiting = markHandled(last?.acquire({ waitTime: 60_000 }) ?? Promise.reject(new Error('none')))
+  await untilQueued(fixture, 1)
+  const [deadline = 0] = await deadlines(fixture)
   // The deadline is the holder's expiry plus this waiter's waitTime. The 180 earlier attempts add nothing.
-  const endMs = Date.now() + Number(await scene.command('PTTL', NAME))
+  const endMs = Date.now() + Number(await fixture.command('PTTL', NAME))
   expect(Math.abs(deadline - endMs - 60_000)).toBeLessThan(2_000)
   await holder?.forceRelease()
   await (await waiting).release()
 })
 
 test('fault 68: fair lock waiters keep their order when they wait longer than fairLockWaitTimeout', async () => {
-  await using scene = await openScene()
-  const [holder] = fairLocks(scene, 1, { lockWatchdogTimeout: 600 })
+  await using fixture = await openFixture()
+  const [holder] = fairLocks(fixture, 1, { lockWatchdogTimeout: 600 })
   const lease = await holder?.acquire()
   const served: number[] = []
-  const locks = fairLocks(scene, 5, { fairLockWaitTimeout: 300 })
-  const waiters = await lineUp(
-    scene,
+  const locks = fairLocks(fixture, 5, { fairLockWaitTimeout: 300 })
+  const waiters = await enqueueInOrder(
+    fixture,
     locks.map((lock, i) => () => lock.using(() => served.push(i))),
   )
-  const before = await queue(scene)
+  const before = await queue(fixture)
   await sleep(2_000)
-  expect(await queue(scene)).toEqual(before)
+  expect(await queue(fixture)).toEqual(before)
   expect(await lease?.release()).toBe('released')
   await Promise.all(waiters)
   expect(served).toEqual([0, 1, 2, 3, 4])
 })
 
 test('fault 68: a fair lock waiter rejoins the queue if its entry is deleted', async () => {
-  await using scene = await openScene()
-  const [holder, waiter] = fairLocks(scene, 2)
+  await using fixture = await openFixture()
+  const [holder, waiter] = fairLocks(fixture, 2)
   const lease = await holder?.acquire()
   const waiting = waiter?.acquire({ pollInterval: 50 })
-  await untilQueued(scene, 1)
-  const [owner] = await queue(scene)
-  await scene.command('DEL', QUEUE, DEADLINES)
-  await untilQueued(scene, 1)
-  expect(await queue(scene)).toEqual([owner])
+  await untilQueued(fixture, 1)
+  const [owner] = await queue(fixture)
+  await fixture.command('DEL', QUEUE, DEADLINES)
+  await untilQueued(fixture, 1)
+  expect(await queue(fixture)).toEqual([owner])
   await lease?.release()
   expect((await waiting)?.owner).toBe(owner)
 })
 
 test('fault 68: after FLUSHALL, a fair lock release wakes all former waiters without polling', async () => {
-  await using scene = await openScene()
-  const locks = fairLocks(scene, 5)
+  await using fixture = await openFixture()
+  const locks = fairLocks(fixture, 5)
   const lease = await locks[0]?.acquire()
-  const woken = scene.hear('holdfast:wakeup')
+  const woken = fixture.record('holdfast:wakeup')
   let inside = 0
   const work = async (): Promise<void> => {
     inside += 1
@@ -105,13 +108,13 @@ test('fault 68: after FLUSHALL, a fair lock release wakes all former waiters wit
     await sleep(20)
     inside -= 1
   }
-  const waiters = await lineUp(
-    scene,
+  const waiters = await enqueueInOrder(
+    fixture,
     locks.slice(1).map((lock) => () => lock.using(work)),
   )
   await eventually(() => woken.length === waiters.length, 'all have subscribed')
-  await untilQueued(scene, waiters.length)
-  await scene.command('FLUSHALL')
+  await untilQueued(fixture, waiters.length)
+  await fixture.command('FLUSHALL')
   await lease?.release()
   await Promise.all(waiters)
   // No waiter had to poll.
@@ -119,13 +122,13 @@ test('fault 68: after FLUSHALL, a fair lock release wakes all former waiters wit
 })
 
 test('fault 70: fair lock waiters are served in order when each holder expires without releasing', async () => {
-  await using scene = await openScene()
-  const locks = fairLocks(scene, 6)
+  await using fixture = await openFixture()
+  const locks = fairLocks(fixture, 6)
   const first = await locks[0]?.acquire()
-  const looks = scene.hear('holdfast:wakeup')
+  const wakeups = fixture.record('holdfast:wakeup')
   const served: number[] = []
-  const waiters = await lineUp(
-    scene,
+  const waiters = await enqueueInOrder(
+    fixture,
     locks.slice(1).map((lock, i) => async () => {
       const lease = await lock.acquire({ leaseTime: 300 })
       served.push(i)
@@ -137,113 +140,116 @@ test('fault 70: fair lock waiters are served in order when each holder expires w
   await Promise.all(waiters)
   expect(served).toEqual([0, 1, 2, 3, 4])
   // The waiters woke at the lease expiries, not by polling.
-  expect(looks.filter(({ cause }) => cause === 'expiry').length).toBeGreaterThanOrEqual(4)
+  expect(wakeups.filter(({ cause }) => cause === 'expiry').length).toBeGreaterThanOrEqual(4)
 })
 
 test('fault 71: a fair lock stays exclusive and serves every caller while its queue keys are corrupted', async () => {
-  await using scene = await openScene()
-  const locks = fairLocks(scene, 4)
+  await using fixture = await openFixture()
+  const locks = fairLocks(fixture, 4)
   let inside = 0
-  let most = 0
+  let peak = 0
   const work = async (lock: FairLock): Promise<void> => {
     for (let i = 0; i < 8; i++) {
       await lock.using({ pollInterval: 40 }, async () => {
         inside += 1
-        most = Math.max(most, inside)
+        peak = Math.max(peak, inside)
         await sleep(1)
         inside -= 1
       })
     }
   }
   const contending = Promise.all([...locks, ...locks, ...locks].map(work))
-  const state = watch(contending)
+  const state = trackSettled(contending)
   for (let i = 0; !state.settled; i++) {
-    const [one = 'nobody'] = await queue(scene)
-    if (i % 4 === 0) await scene.command('DEL', QUEUE)
-    if (i % 4 === 1) await scene.command('DEL', DEADLINES)
-    if (i % 4 === 2) await scene.command('ZREM', DEADLINES, one)
-    if (i % 4 === 3) await scene.command('RPUSH', QUEUE, one)
+    const [one = 'nobody'] = await queue(fixture)
+    if (i % 4 === 0) await fixture.command('DEL', QUEUE)
+    if (i % 4 === 1) await fixture.command('DEL', DEADLINES)
+    if (i % 4 === 2) await fixture.command('ZREM', DEADLINES, one)
+    if (i % 4 === 3) await fixture.command('RPUSH', QUEUE, one)
     await sleep(20)
   }
   await contending
-  expect(most).toBe(1)
+  expect(peak).toBe(1)
 })
 
 describe.each(['ioredis', 'node-redis'] as const)('with %s', (library) => {
-  const behindProxy = async (scene: Scene, options: HoldfastOptions = {}) => {
-    await teach(scene)
-    const proxy = await scene.proxy()
+  const behindProxy = async (fixture: RedisFixture, options: HoldfastOptions = {}) => {
+    await loadScripts(fixture)
+    const proxy = await fixture.proxy()
     const client =
-      library === 'ioredis' ? scene.ioredis({ port: proxy.port }) : await scene.nodeRedis(proxy.port)
-    const holdfast = scene.holdfast(options, client)
+      library === 'ioredis' ? fixture.ioredis({ port: proxy.port }) : await fixture.nodeRedis(proxy.port)
+    const holdfast = fixture.holdfast(options, client)
     await holdfast.lock(NAME).isLocked()
     return { proxy, holdfast, lock: holdfast.fairLock(NAME) }
   }
 
   test('fault 69: leaving the fair lock queue is retried until the server replies', async () => {
-    await using scene = await openScene()
-    const { proxy, holdfast, lock } = await behindProxy(scene, { commandTimeout: 400 })
-    await scene.holdfast().fairLock(NAME).acquire()
+    await using fixture = await openFixture()
+    const { proxy, holdfast, lock } = await behindProxy(fixture, { commandTimeout: 400 })
+    await fixture.holdfast().fairLock(NAME).acquire()
     proxy.dropRequest(sends('abandon'), 3)
     expect(await lock.tryAcquire({ waitTime: 700 })).toBeNull()
-    await untilUndone(holdfast)
+    await untilCompensated(holdfast)
     expect(proxy.count(sends('abandon'))).toBeGreaterThan(1)
-    expect(await queue(scene)).toEqual([])
-    expect(await scene.command('EXISTS', DEADLINES)).toBe(0)
+    expect(await queue(fixture)).toEqual([])
+    expect(await fixture.command('EXISTS', DEADLINES)).toBe(0)
     expect(holdfast.stats()).toEqual(IDLE)
   })
 
   test('fault 69: an enqueue that arrives after its waiter has left adds no queue entry', async () => {
-    await using scene = await openScene()
-    const { proxy, holdfast, lock } = await behindProxy(scene)
-    const lease = await scene.holdfast().fairLock(NAME).acquire()
+    await using fixture = await openFixture()
+    const { proxy, holdfast, lock } = await behindProxy(fixture)
+    const lease = await fixture.holdfast().fairLock(NAME).acquire()
     const late = proxy.holdRequests((request) => request.connection === 1 && sends('acquire')(request))
     const controller = new AbortController()
-    const got = expected(lock.acquire({ signal: controller.signal }))
+    const got = markHandled(lock.acquire({ signal: controller.signal }))
     await late.caught()
     controller.abort(new Error('the caller went away'))
     await expect(got).rejects.toThrow('the caller went away')
     // The dequeue overtakes the enqueue on a new connection.
     proxy.cutClients()
-    await untilUndone(holdfast)
-    const before = await scene.scripts()
+    await untilCompensated(holdfast)
+    const before = await fixture.scriptCount()
     late.release()
-    await eventually(async () => (await scene.scripts()) > before, 'the late enqueue has run')
-    expect(await queue(scene)).toEqual([])
+    await eventually(async () => (await fixture.scriptCount()) > before, 'the late enqueue has run')
+    expect(await queue(fixture)).toEqual([])
     expect(await lease.release()).toBe('released')
-    expect((await scene.holdfast().fairLock(NAME).tryAcquire())?.held).toBe(true)
+    expect((await fixture.holdfast().fairLock(NAME).tryAcquire())?.held).toBe(true)
   })
 
   test('fault 69: an unanswered enqueue is undone and does not block later waiters', async () => {
-    await using scene = await openScene()
-    const { proxy, holdfast, lock } = await behindProxy(scene, { commandTimeout: 200, unavailableAfter: 300 })
-    const lease = await scene.holdfast().fairLock(NAME).acquire()
+    await using fixture = await openFixture()
+    const { proxy, holdfast, lock } = await behindProxy(fixture, {
+      commandTimeout: 200,
+      unavailableAfter: 300,
+    })
+    const lease = await fixture.holdfast().fairLock(NAME).acquire()
     const answered = proxy.holdReplies(answers('acquire'))
     await expect(lock.acquire()).rejects.toMatchObject({ code: 'HOLDFAST_UNAVAILABLE', outcome: 'unknown' })
-    const behind = scene.holdfast().fairLock(NAME).acquire()
+    const behind = fixture.holdfast().fairLock(NAME).acquire()
     answered.release()
-    await untilUndone(holdfast)
-    await untilQueued(scene, 1)
+    await untilCompensated(holdfast)
+    await untilQueued(fixture, 1)
     await lease.release()
     expect((await behind).held).toBe(true)
   })
 
   test('fault 72: a duplicate dequeue shifts the deadlines of later waiters only once', async () => {
-    await using scene = await openScene()
-    const { proxy, holdfast, lock } = await behindProxy(scene, { commandTimeout: 300 })
-    const lease = await scene.holdfast().fairLock(NAME).acquire()
+    await using fixture = await openFixture()
+    const { proxy, holdfast, lock } = await behindProxy(fixture, { commandTimeout: 300 })
+    const lease = await fixture.holdfast().fairLock(NAME).acquire()
     const controller = new AbortController()
-    const gone = expected(lock.acquire({ signal: controller.signal, waitTime: 50_000 }))
-    await untilQueued(scene, 1)
-    const behind = scene.holdfast().fairLock(NAME).acquire({ pollInterval: 3_600_000 })
-    await untilQueued(scene, 2)
-    const [, before = 0] = await deadlines(scene)
+    const gone = markHandled(lock.acquire({ signal: controller.signal, waitTime: 50_000 }))
+    await untilQueued(fixture, 1)
+    const behind = fixture.holdfast().fairLock(NAME).acquire({ pollInterval: 3_600_000 })
+    await untilQueued(fixture, 2)
+    const [, before = 0] = await deadlines(fixture)
     proxy.dropReply(answers('abandon'), 2)
     controller.abort(new Error('enough'))
     await expect(gone).rejects.toThrow('enough')
-    await untilUndone(holdfast)
+    await untilCompensated(holdfast)
     expect(proxy.count(sends('abandon'))).toBeGreaterThan(1)
-    expect(await deadlines(scene)).toEqual([before - 50_000])
+    expect(await deadlines(fixture)).toEqual([before - 50_000])
     await lease.release()
     expect((await behind).held).toBe(true)
   })

@@ -2,9 +2,9 @@
 import { test } from 'vitest'
 import type { Holdfast } from '../../../src/index.js'
 import { LONG_MEMBER_TIMEOUT } from '../../contract/harness.js'
-import { expectShared, pair, turnsOf, type Shared } from '../support/fairness.js'
+import { expectNoStarvation, openPair, countTurns, type Exclusive } from '../support/fairness.js'
 
-const OBJECTS: Readonly<Record<string, (holdfast: Holdfast) => Shared>> = {
+const OBJECTS: Readonly<Record<string, (holdfast: Holdfast) => Exclusive>> = {
   lock: (holdfast) => holdfast.lock('a lock'),
   mutex: (holdfast) => holdfast.mutex('a mutex'),
   'fenced lock': (holdfast) => holdfast.fencedLock('a fenced lock'),
@@ -16,19 +16,19 @@ const OBJECTS: Readonly<Record<string, (holdfast: Holdfast) => Shared>> = {
 }
 
 /** Generous, because multi-locks acquire in rounds whose pauses grow on a loaded machine. */
-const WITHIN_MS = 120_000
+const TEST_TIMEOUT_MS = 120_000
 
 test.each(Object.entries(OBJECTS))(
   'two instances with one caller each share a %s without starvation',
   async (name, make) => {
-    await using neighbours = await pair(['ioredis 6', 'ioredis 6'])
-    expectShared(await turnsOf(neighbours.both.map(make), 1), name)
+    await using instances = await openPair(['ioredis 6', 'ioredis 6'])
+    expectNoStarvation(await countTurns(instances.both.map(make), 1), name)
   },
-  WITHIN_MS,
+  TEST_TIMEOUT_MS,
 )
 
 test('two instances with two callers each share a lock without starvation', async () => {
-  await using neighbours = await pair(['node-redis 6', 'node-redis 6'])
-  const locks = neighbours.both.map((holdfast) => holdfast.lock('orders:42'))
-  expectShared(await turnsOf(locks, 2))
+  await using instances = await openPair(['node-redis 6', 'node-redis 6'])
+  const locks = instances.both.map((holdfast) => holdfast.lock('orders:42'))
+  expectNoStarvation(await countTurns(locks, 2))
 })

@@ -15,12 +15,12 @@ function codeOf(error: unknown): string {
   return error instanceof HoldfastError ? error.code : String(error)
 }
 
-const told = new Promise<void>((resolve) => {
+const terminated = new Promise<void>((resolve) => {
   process.once('SIGTERM', () => {
     resolve()
   })
 })
-const closing = told.then(async () => {
+const closing = terminated.then(async () => {
   await holdfast.close({ drain })
   console.log('closed')
 })
@@ -30,7 +30,7 @@ const working = lock.using(async (lease) => {
     console.log('aborted')
   })
   console.log('working')
-  await told
+  await terminated
   await lock.using(() => {
     console.log('nested')
   })

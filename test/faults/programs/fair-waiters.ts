@@ -5,9 +5,9 @@
 import { Redis } from 'ioredis'
 import { Holdfast } from '../../../src/index.js'
 
-const [port = 0, count = 1, placeMs = 300_000, first = 0] = process.argv.slice(2).map(Number)
+const [port = 0, count = 1, entryTimeoutMs = 300_000, first = 0] = process.argv.slice(2).map(Number)
 const client = new Redis({ port, host: '127.0.0.1' })
-const holdfast = new Holdfast(client, { fairLockWaitTimeout: placeMs })
+const holdfast = new Holdfast(client, { fairLockWaitTimeout: entryTimeoutMs })
 const lock = holdfast.fairLock('orders:42')
 
 const queued = async (): Promise<number> => client.llen('redisson_lock_queue:{orders:42}')

@@ -13,7 +13,7 @@ const keepAlive = setInterval(() => undefined, 60_000)
 
 const lease = await holdfast.lock('orders:42').acquire()
 
-function say(): void {
+function printHeld(): void {
   console.log(`held ${String(lease.held)}`)
 }
 
@@ -24,11 +24,11 @@ async function end(): Promise<void> {
   client.disconnect()
 }
 
-process.on('SIGUSR2', say)
+process.on('SIGUSR2', printHeld)
 process.on('SIGHUP', () => {
   const until = performance.now() + 2 * (timeout ?? 0)
   while (performance.now() < until);
-  say()
+  printHeld()
 })
 process.on('SIGTERM', () => void end())
 console.log(lease.owner)

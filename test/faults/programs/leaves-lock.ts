@@ -1,4 +1,6 @@
-/** Acquires two locks, waits for a third, then closes its client without releasing. Arguments: library, port. */
+/**
+ * Acquires two locks, waits for a third, then closes its client without releasing. Arguments: library, port.
+ */
 import { Redis } from 'ioredis'
 import { createClient } from 'redis'
 import { Holdfast } from '../../../src/index.js'

@@ -18,13 +18,13 @@ held.signal.addEventListener('abort', () => {
   console.log('lost')
 })
 
-let told = ''
+let lastPrinted = ''
 for (;;) {
   const now = await holdfast
     .lock('other')
     .using({ waitTime: 100 }, () => 'served')
     .catch((error: unknown) => String(Reflect.get(error as object, 'code')))
-  if (now !== told) console.log(now)
-  told = now
+  if (now !== lastPrinted) console.log(now)
+  lastPrinted = now
   await new Promise((resolve) => setTimeout(resolve, 20))
 }

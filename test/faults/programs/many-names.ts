@@ -72,13 +72,13 @@ async function heap(): Promise<number> {
 }
 
 const channelsSeen: number[] = []
-const looking = setInterval(() => {
+const sampler = setInterval(() => {
   void client.pubsub('CHANNELS').then((channels) => channelsSeen.push(channels.length))
 }, 50)
 await useAll(0, NAMES / 10)
 const before = await heap()
 await useAll(NAMES / 10, NAMES)
-clearInterval(looking)
+clearInterval(sampler)
 const channels = Math.max(...channelsSeen)
 channelsSeen.length = 0
 const grown = (await heap()) - before

@@ -28,13 +28,13 @@ throwing.signal.addEventListener('abort', () => {
 // A common mistake: an async listener whose rejection is never handled.
 const reject = (): unknown => Promise.reject(new Error('from the async signal'))
 rejecting.signal.addEventListener('abort', reject)
-let quietTold = false
+let quietAborted = false
 quiet.signal.addEventListener('abort', () => {
-  quietTold = true
+  quietAborted = true
 })
 
 await client.del('throwing', 'rejecting', 'quiet')
-await eventually(() => quietTold, 'the lease after the throwing ones is notified')
+await eventually(() => quietAborted, 'the lease after the throwing ones is notified')
 const before = renewals
 await eventually(() => renewals > before + 5, 'the unrelated lease is still renewed')
 console.log(

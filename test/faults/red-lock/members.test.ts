@@ -4,20 +4,20 @@ import { describe, expect, test } from 'vitest'
 import { Holdfast, QuorumError, type Lease } from '../../../src/index.js'
 import { HeldQuorumLease } from '../../../src/lease/groups/quorum/quorum-lease.js'
 import { eventually } from '../../support/eventually.js'
-import type { Scene } from '../support/fixture.js'
-import { watch } from '../support/fixture.js'
-import { OTHER } from '../support/helpers.js'
-import { answers, teach } from '../support/requests.js'
-import { openServers, redOn, type Servers } from '../support/servers.js'
+import type { RedisFixture } from '../support/fixture.js'
+import { trackSettled } from '../support/fixture.js'
+import { OTHER_OWNER } from '../support/helpers.js'
+import { answers, loadScripts } from '../support/requests.js'
+import { openServers, redLockOn, type Servers } from '../support/servers.js'
 
 const NAME = 'orders:42'
 /** Longer than any test, so a call that waits for a hung member fails the test. */
-const ENDLESS = { memberTimeout: 3_600_000 }
+const NO_MEMBER_TIMEOUT = { memberTimeout: 3_600_000 }
 
-async function takeAt(servers: Servers, places: readonly number[]): Promise<void> {
-  for (const place of places) {
-    await servers.at(place).command('HSET', NAME, OTHER, 1)
-    await servers.at(place).command('PEXPIRE', NAME, 60_000)
+async function holdAsOtherOwner(servers: Servers, indexes: readonly number[]): Promise<void> {
+  for (const index of indexes) {
+    await servers.at(index).command('HSET', NAME, OTHER_OWNER, 1)
+    await servers.at(index).command('PEXPIRE', NAME, 60_000)
   }
 }
 
@@ -34,20 +34,20 @@ test('fault 94: a failed red lock attempt releases a member whose reply was lost
     servers.at(1).holdfast({}, servers.at(1).ioredis({ port: proxy.port })),
     servers.at(2).holdfast(),
   ]
-  const red = await redOn(NAME, members)
-  await Promise.all(servers.scenes.map(teach))
-  await takeAt(servers, [2])
+  const red = await redLockOn(NAME, members)
+  await Promise.all(servers.fixtures.map(loadScripts))
+  await holdAsOtherOwner(servers, [2])
   proxy.dropReply(answers('acquire'))
   // Prevent the client from resending.
   proxy.refuse()
-  const trouble = await red.tryAcquire().catch((error: unknown) => error)
-  expect(trouble).toBeInstanceOf(QuorumError)
-  expect(trouble).toMatchObject({
+  const failure = await red.tryAcquire().catch((error: unknown) => error)
+  expect(failure).toBeInstanceOf(QuorumError)
+  expect(failure).toMatchObject({
     code: 'HOLDFAST_QUORUM',
     members: [
       { member: 0, outcome: 'granted' },
       { member: 1, outcome: 'error' },
-      { member: 2, outcome: 'busy', holder: OTHER },
+      { member: 2, outcome: 'busy', holder: OTHER_OWNER },
     ],
   })
   expect(await servers.count(NAME, [1])).toBe(1)
@@ -60,7 +60,7 @@ test('fault 94: a failed red lock attempt releases a member whose reply was lost
   )
 })
 
-const DOWN: readonly (readonly [string, (scene: Scene) => Promise<unknown>])[] = [
+const DOWN: readonly (readonly [string, (fixture: RedisFixture) => Promise<unknown>])[] = [
   ['was killed', ({ server }) => server.kill()],
   [
     'hangs',
@@ -69,18 +69,18 @@ const DOWN: readonly (readonly [string, (scene: Scene) => Promise<unknown>])[] =
       return Promise.resolve()
     },
   ],
-  ['requires a password', (scene) => scene.command('CONFIG', 'SET', 'requirepass', 'secret')],
+  ['requires a password', (fixture) => fixture.command('CONFIG', 'SET', 'requirepass', 'secret')],
 ]
 
 describe.each(DOWN)('when one of three servers %s', (_what, fail) => {
   test('fault 98: a red lock is still acquired, extended and released', async () => {
     await using servers = await openServers(3)
-    const members = servers.process()
-    const red = await redOn(NAME, members, ENDLESS)
+    const members = servers.holdfasts()
+    const red = await redLockOn(NAME, members, NO_MEMBER_TIMEOUT)
     await fail(servers.at(2))
     // The password affects only new connections, so test a new client too.
     const fresh = [...members.slice(0, 2), servers.at(2).holdfast()]
-    for (const lock of [red, members[0]?.redLock(NAME, fresh, ENDLESS)]) {
+    for (const lock of [red, members[0]?.redLock(NAME, fresh, NO_MEMBER_TIMEOUT)]) {
       const lease = await lock?.acquire({ waitTime: 20_000 })
       // An older connection still works, so the majority may have included the third server.
       await eventually(async () => (await servers.count(NAME, [0, 1])) === 2, 'both others have granted')
@@ -97,8 +97,8 @@ test("fault 98: a red lock is acquired although one member's host name does not 
   const nowhere = new Redis({ host: 'no-such-host.invalid', port: 6379 })
   nowhere.on('error', () => undefined)
   const holdfast = new Holdfast(nowhere)
-  const members = [holdfast, ...servers.process()]
-  const lease = await members[1]?.redLock(NAME, members, ENDLESS).acquire({ waitTime: 20_000 })
+  const members = [holdfast, ...servers.holdfasts()]
+  const lease = await members[1]?.redLock(NAME, members, NO_MEMBER_TIMEOUT).acquire({ waitTime: 20_000 })
   expect(await lease?.release()).toBe('released')
   nowhere.disconnect()
   await holdfast.close({ drain: 0 })
@@ -106,21 +106,21 @@ test("fault 98: a red lock is acquired although one member's host name does not 
 
 test('fault 98: a red lock on five servers works with two down, and rejects with three down', async () => {
   await using servers = await openServers(5)
-  const red = await servers.red(NAME, {}, { memberTimeout: 300 })
-  for (const [place, left] of [
+  const red = await servers.redLock(NAME, {}, { memberTimeout: 300 })
+  for (const [index, left] of [
     [0, 4],
     [1, 3],
   ] as const) {
-    await servers.at(place).server.kill()
+    await servers.at(index).server.kill()
     const lease = await red.acquire({ waitTime: 20_000 })
     await lease.extend(60_000)
     expect(await lease.release()).toBe('released')
-    expect(servers.scenes.filter(({ server }) => server.running)).toHaveLength(left)
+    expect(servers.fixtures.filter(({ server }) => server.running)).toHaveLength(left)
   }
   await servers.at(2).server.kill()
-  const trouble = await red.acquire({ waitTime: 1_000 }).catch((error: unknown) => error)
-  expect(trouble).toMatchObject({ code: 'HOLDFAST_QUORUM', lock: NAME })
-  const outcomes = trouble instanceof QuorumError ? trouble.members.map(({ outcome }) => outcome) : []
+  const failure = await red.acquire({ waitTime: 1_000 }).catch((error: unknown) => error)
+  expect(failure).toMatchObject({ code: 'HOLDFAST_QUORUM', lock: NAME })
+  const outcomes = failure instanceof QuorumError ? failure.members.map(({ outcome }) => outcome) : []
   expect(outcomes).toEqual(['error', 'error', 'error', 'granted', 'granted'])
   await expect(red.tryAcquire()).rejects.toMatchObject({ code: 'HOLDFAST_QUORUM' })
   await servers.untilGone(NAME, [3, 4])
@@ -128,7 +128,7 @@ test('fault 98: a red lock on five servers works with two down, and rejects with
 
 test('fault 98: a red lock lease stays held until a majority of its servers is lost', async () => {
   await using servers = await openServers(5)
-  const red = await servers.red(NAME, { lockWatchdogTimeout: 900 })
+  const red = await servers.redLock(NAME, { lockWatchdogTimeout: 900 })
   const lease = await red.acquire()
   await eventually(async () => (await servers.count(NAME)) === 5, 'all have granted')
   await servers.at(0).server.kill()
@@ -147,13 +147,14 @@ test('fault 98: a red lock lease stays held until a majority of its servers is l
 
 test("fault 98: a red lock lease survives a rolling restart that loses each server's data", async () => {
   await using servers = await openServers(3)
-  const red = await servers.red(NAME, { lockWatchdogTimeout: 9_000 })
-  const other = await servers.red(NAME, {}, ENDLESS)
+  const red = await servers.redLock(NAME, { lockWatchdogTimeout: 9_000 })
+  const other = await servers.redLock(NAME, {}, NO_MEMBER_TIMEOUT)
   const lease = await red.acquire()
-  // A re-acquired vote counts only after a majority has confirmed the lease, which is not visible on the servers.
+  // A re-acquired vote counts only after a majority has confirmed the lease, which is not visible on the
+  // servers.
   const isWhole = (): boolean => votesOf(lease) === 3
   await eventually(isWhole, 'all have granted')
-  for (const { server } of servers.scenes) {
+  for (const { server } of servers.fixtures) {
     await server.restart()
     await eventually(
       async () => isWhole() && (await server.send('EXISTS', NAME)) === 1,
@@ -167,25 +168,25 @@ test("fault 98: a red lock lease survives a rolling restart that loses each serv
 
 test('fault 99: a red lock does not wait for hung servers once a majority has replied', async () => {
   await using servers = await openServers(5)
-  const red = await servers.red(NAME, { commandTimeout: 3_600_000 }, ENDLESS)
+  const red = await servers.redLock(NAME, { commandTimeout: 3_600_000 }, NO_MEMBER_TIMEOUT)
   servers.at(0).server.pause()
   servers.at(3).server.pause()
   for (let turn = 0; turn < 20; turn++) expect(await red.using((lease) => lease.held)).toBe(true)
-  await takeAt(servers, [1, 2, 4])
+  await holdAsOtherOwner(servers, [1, 2, 4])
   // Three busy replies decide the result without the hung servers.
   expect(await red.tryAcquire()).toBeNull()
 })
 
 test('fault 99: a red lock attempt fails after memberTimeout if the deciding server hangs, and a waiter retries', async () => {
   await using servers = await openServers(5)
-  const red = await servers.red(NAME, {}, { memberTimeout: 200 })
+  const red = await servers.redLock(NAME, {}, { memberTimeout: 200 })
   await servers.at(0).server.kill()
   await servers.at(1).server.kill()
   servers.at(2).server.pause()
   await expect(red.tryAcquire()).rejects.toMatchObject({ code: 'HOLDFAST_QUORUM' })
   await servers.untilGone(NAME, [3, 4])
   const waiting = red.acquire({ waitTime: 20_000 })
-  const seen = watch(waiting)
+  const seen = trackSettled(waiting)
   await expect(red.tryAcquire({ waitTime: 300 })).rejects.toMatchObject({ code: 'HOLDFAST_QUORUM' })
   expect(seen.settled).toBe(false)
   servers.at(2).server.resume()
@@ -200,64 +201,64 @@ test('fault 99: a red lock attempt fails after memberTimeout if the deciding ser
 
 test('fault 101: releasing a red lock succeeds although one member is held by another owner', async () => {
   await using servers = await openServers(3)
-  const red = await servers.red(NAME)
-  await takeAt(servers, [1])
+  const red = await servers.redLock(NAME)
+  await holdAsOtherOwner(servers, [1])
   const lease = await red.acquire()
   expect(await lease.release()).toBe('released')
   await servers.untilGone(NAME, [0, 2])
-  expect(await servers.at(1).command('HGETALL', NAME)).toEqual([OTHER, '1'])
+  expect(await servers.at(1).command('HGETALL', NAME)).toEqual([OTHER_OWNER, '1'])
 })
 
 /** Records process warnings about red lock members. */
-function hearWarnings(scene: Scene): string[] {
-  const heard: string[] = []
+function recordWarnings(fixture: RedisFixture): string[] {
+  const warnings: string[] = []
   const listener = (warning: Error & { readonly code?: string }): void => {
-    if (warning.code === 'HOLDFAST_MEMBERS') heard.push(warning.message)
+    if (warning.code === 'HOLDFAST_MEMBERS') warnings.push(warning.message)
   }
   process.on('warning', listener)
-  scene.atEnd(() => process.off('warning', listener))
-  return heard
+  fixture.defer(() => process.off('warning', listener))
+  return warnings
 }
 
 test('fault 102: a red lock warns if two members are the same server', async () => {
   await using servers = await openServers(2)
-  const heard = hearWarnings(servers.at(0))
+  const warnings = recordWarnings(servers.at(0))
   const members = [servers.at(0).holdfast(), servers.at(1).holdfast(), servers.at(0).holdfast()]
-  const red = await redOn(NAME, members)
+  const red = await redLockOn(NAME, members)
   // The two members share a key, so the attempt may succeed or fail.
   await red.tryAcquire()
-  await eventually(() => heard.length > 0, 'the warning is emitted')
-  expect(heard).toEqual([expect.stringContaining(`Members 0 and 2 of lock '${NAME}' are the same server`)])
+  await eventually(() => warnings.length > 0, 'the warning is emitted')
+  expect(warnings).toEqual([expect.stringContaining(`Members 0 and 2 of lock '${NAME}' are the same server`)])
 })
 
 test('fault 102: a red lock warns if two members are a primary and its replica', async () => {
   await using servers = await openServers(3)
-  const heard = hearWarnings(servers.at(0))
+  const warnings = recordWarnings(servers.at(0))
   await servers.at(1).command('REPLICAOF', '127.0.0.1', servers.at(0).port)
   await eventually(
     async () => String(await servers.at(1).command('INFO', 'replication')).includes('master_link_status:up'),
     'the replica is connected',
   )
-  const red = await servers.red(NAME)
+  const red = await servers.redLock(NAME)
   expect((await red.acquire({ waitTime: 20_000 })).held).toBe(true)
-  await eventually(() => heard.length > 0, 'the warning is emitted')
-  expect(heard).toEqual([expect.stringContaining('Members 0 and 1')])
-  expect(heard[0]).toContain('a primary and its replica')
+  await eventually(() => warnings.length > 0, 'the warning is emitted')
+  expect(warnings).toEqual([expect.stringContaining('Members 0 and 1')])
+  expect(warnings[0]).toContain('a primary and its replica')
 })
 
 test('fault 102: a red lock does not warn about independent members', async () => {
   await using servers = await openServers(3)
-  const heard = hearWarnings(servers.at(0))
-  const diagnoses = servers.at(0).hear('holdfast:diagnosis')
-  const red = await servers.red(NAME)
+  const warnings = recordWarnings(servers.at(0))
+  const diagnoses = servers.at(0).record('holdfast:diagnosis')
+  const red = await servers.redLock(NAME)
   await red.using(() => 0)
-  const info = async (place: number) => String(await servers.at(place).command('INFO', 'commandstats'))
+  const info = async (index: number) => String(await servers.at(index).command('INFO', 'commandstats'))
   await eventually(async () => (await info(0)).includes('cmdstat_info'), 'the servers receive INFO')
   const before = await Promise.all(
-    [0, 1, 2].map(async (place) => /cmdstat_info:calls=(\d+)/.exec(await info(place))?.[1]),
+    [0, 1, 2].map(async (index) => /cmdstat_info:calls=(\d+)/.exec(await info(index))?.[1]),
   )
   expect(before.every((calls) => calls !== undefined)).toBe(true)
   await red.using(() => 0)
-  expect(heard).toEqual([])
+  expect(warnings).toEqual([])
   expect(diagnoses).toEqual([])
 })

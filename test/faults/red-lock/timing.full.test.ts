@@ -8,13 +8,13 @@ import { createQuorumLock, RedLockImpl } from '../../../src/locks/red-lock.js'
 import { resolveHoldfastOptions } from '../../../src/options/options.js'
 import { eventually } from '../../support/eventually.js'
 import { InterceptingEngine, trackPromise } from '../../support/intercepting-engine.js'
-import { openServers, redOn } from '../support/servers.js'
+import { openServers, redLockOn } from '../support/servers.js'
 
 const NAME = 'orders:42'
 
 test('fault 95: a red lock granted after a wait longer than leaseTime is still valid', async () => {
   await using servers = await openServers(3)
-  const [holder, waiter] = [await servers.red(NAME), await servers.red(NAME)]
+  const [holder, waiter] = [await servers.redLock(NAME), await servers.redLock(NAME)]
   for (let turn = 0; turn < 3; turn++) {
     const held = await holder.acquire()
     const waiting = waiter.acquire({ leaseTime: 1_000 })
@@ -30,11 +30,11 @@ test('fault 95: a red lock granted after a wait longer than leaseTime is still v
 
 test('fault 95: a red lock grant that expires before its replies arrive is released', async () => {
   await using servers = await openServers(3)
-  const proxies = await Promise.all(servers.scenes.map((scene) => scene.proxy()))
+  const proxies = await Promise.all(servers.fixtures.map((fixture) => fixture.proxy()))
   const members = proxies.map(({ port }, i) =>
     servers.at(i).holdfast({ subscriber: 'off' }, servers.at(i).ioredis({ port })),
   )
-  const red = await redOn(NAME, members, { memberTimeout: 10_000 })
+  const red = await redLockOn(NAME, members, { memberTimeout: 10_000 })
   for (const proxy of proxies.slice(0, 2)) proxy.delayReplies(260)
   expect(await red.tryAcquire({ waitTime: 1_500, leaseTime: 200 }).catch(() => null)).toBeNull()
   for (const proxy of proxies) proxy.delayReplies(0)
@@ -45,7 +45,7 @@ test('fault 95: a red lock grant that expires before its replies arrive is relea
 test('fault 96: a red lock acquired after a long wait is renewed', async () => {
   await using servers = await openServers(3)
   const settings = { lockWatchdogTimeout: 1_000 }
-  const [holder, waiter] = [await servers.red(NAME, settings), await servers.red(NAME, settings)]
+  const [holder, waiter] = [await servers.redLock(NAME, settings), await servers.redLock(NAME, settings)]
   const held = await holder.acquire()
   const aborted: unknown[] = []
   const work = waiter.using(async (lease) => {
@@ -63,11 +63,11 @@ test('fault 96: a red lock acquired after a long wait is renewed', async () => {
 
 interface Delay {
   /** The delays of the request and of the reply, in ms. */
-  readonly there: number
-  readonly back: number
+  readonly requestMs: number
+  readonly replyMs: number
 }
 
-const delay = fc.record({ there: fc.nat({ max: 700 }), back: fc.nat({ max: 700 }) })
+const delay = fc.record({ requestMs: fc.nat({ max: 700 }), replyMs: fc.nat({ max: 700 }) })
 
 /** Builds a red lock on in-memory engines with the given network delays. */
 function slowRed(delays: readonly Delay[], clockDrift: number) {
@@ -75,15 +75,15 @@ function slowRed(delays: readonly Delay[], clockDrift: number) {
   const stores = delays.map(() => new MemoryStore(clock))
   const members = stores.map((store, i) => {
     const engine = new InterceptingEngine(store)
-    const { there, back } = delays[i] ?? { there: 0, back: 0 }
+    const { requestMs, replyMs } = delays[i] ?? { requestMs: 0, replyMs: 0 }
     const wait = (ms: number) => new Promise<void>((resolve) => clock.setTimer(resolve, ms))
     engine.interceptor = async (_operation, run, delivery) => {
       // The request counts as sent from this point.
       delivery.sends += 1
       delivery.firstSentAtMs = clock.now()
-      await wait(there)
+      await wait(requestMs)
       const reply = await run()
-      await wait(back)
+      await wait(replyMs)
       return reply
     }
     const runtime = new Runtime(engine, resolveHoldfastOptions({ clock, clockDrift }))

@@ -4,31 +4,46 @@ import type { Holdfast } from '../../../src/index.js'
 import { IOREDIS_6, NODE_REDIS_6, open, type Variant } from '../../stores/redis/clients/variants.js'
 import { eventually } from '../../support/eventually.js'
 import { documentedAclRules } from '../../support/acl-rules.js'
-import { openScene, type Scene } from '../support/fixture.js'
-import { more, untilUndone } from '../support/helpers.js'
+import { openFixture, type RedisFixture } from '../support/fixture.js'
+import { untilMoreEvents, untilCompensated } from '../support/helpers.js'
 
 const NAME = 'app:42'
 const FAMILIES = ['lock', 'mutex'] as const
 
-/** Returns a Holdfast for a user with only these permissions, plus those that the client's handshake needs. */
-async function holdfastOf(scene: Scene, variant: Variant, rights: readonly string[]): Promise<Holdfast> {
-  const ofClients = ['+info', '+client', '+hello']
-  await scene.command('ACL', 'SETUSER', 'app', 'reset', 'on', '>secret', ...ofClients, ...rights)
-  const client = await open(variant, scene.port, { username: 'app', password: 'secret' })
-  scene.atEnd(() => client.destroy())
-  return scene.holdfast({ lockWatchdogTimeout: 900, commandTimeout: 1_000 }, client.raw as object)
+/**
+ * Returns a Holdfast for a user with only these permissions, plus those that the client's handshake needs.
+ */
+async function holdfastOf(
+  fixture: RedisFixture,
+  variant: Variant,
+  permissions: readonly string[],
+): Promise<Holdfast> {
+  const handshakeCommands = ['+info', '+client', '+hello']
+  await fixture.command(
+    'ACL',
+    'SETUSER',
+    'app',
+    'reset',
+    'on',
+    '>secret',
+    ...handshakeCommands,
+    ...permissions,
+  )
+  const client = await open(variant, fixture.port, { username: 'app', password: 'secret' })
+  fixture.defer(() => client.destroy())
+  return fixture.holdfast({ lockWatchdogTimeout: 900, commandTimeout: 1_000 }, client.raw as object)
 }
 
 describe.each([IOREDIS_6, NODE_REDIS_6])('with $name', (variant) => {
   test.each(FAMILIES)('fault 24: a %s works with only the documented ACL permissions', async (family) => {
-    await using scene = await openScene()
-    const diagnoses = scene.hear('holdfast:diagnosis')
-    const woken = scene.hear('holdfast:wakeup')
-    const renewed = scene.hear('holdfast:renew:ok')
-    const holdfast = await holdfastOf(scene, variant, documentedAclRules([family], 'app:*'))
+    await using fixture = await openFixture()
+    const diagnoses = fixture.record('holdfast:diagnosis')
+    const woken = fixture.record('holdfast:wakeup')
+    const renewed = fixture.record('holdfast:renew:ok')
+    const holdfast = await holdfastOf(fixture, variant, documentedAclRules([family], 'app:*'))
     const lock = holdfast[family](NAME)
     const lease = await lock.acquire()
-    await more(renewed, NAME, 1)
+    await untilMoreEvents(renewed, NAME, 1)
     if (family === 'lock') {
       const nested = await holdfast.lock(NAME).acquire({ within: lease })
       expect(await nested.release()).toBe('still-held')
@@ -37,7 +52,7 @@ describe.each([IOREDIS_6, NODE_REDIS_6])('with $name', (variant) => {
     expect(await lock.isLocked()).toBe(true)
     expect(await lock.remainingTime()).toBeGreaterThan(50_000)
 
-    const waiter = await holdfastOf(scene, variant, documentedAclRules([family], 'app:*'))
+    const waiter = await holdfastOf(fixture, variant, documentedAclRules([family], 'app:*'))
     const waiting = waiter[family](NAME).acquire({ pollInterval: 3_600_000 })
     await eventually(() => woken.some(({ cause }) => cause === 'resync'), 'the waiter subscribes')
     expect(await lease.release()).toBe('released')
@@ -45,12 +60,12 @@ describe.each([IOREDIS_6, NODE_REDIS_6])('with $name', (variant) => {
     expect(await lock.forceRelease()).toBe(true)
 
     // The permissions also allow writing a tombstone.
-    await scene.command('CLIENT', 'PAUSE', 200, 'WRITE')
+    await fixture.command('CLIENT', 'PAUSE', 200, 'WRITE')
     const undone = holdfast[family]('app:43').tryAcquire({ signal: AbortSignal.timeout(50) })
     await expect(undone).rejects.toThrow(/timeout/)
-    await untilUndone(holdfast)
-    expect(await scene.command('EXISTS', 'app:43')).toBe(0)
-    expect(await scene.command('KEYS', '*:{app:43}:*')).toHaveLength(1)
+    await untilCompensated(holdfast)
+    expect(await fixture.command('EXISTS', 'app:43')).toBe(0)
+    expect(await fixture.command('KEYS', '*:{app:43}:*')).toHaveLength(1)
     expect(diagnoses.map(({ kind }) => kind).filter((kind) => kind !== 'renewal-late')).toEqual([
       'compensating',
     ])
@@ -59,13 +74,13 @@ describe.each([IOREDIS_6, NODE_REDIS_6])('with $name', (variant) => {
   test.each(FAMILIES)(
     "fault 24: acquiring a %s without a required permission reports the server's error",
     async (family) => {
-      await using scene = await openScene()
-      const rights = documentedAclRules([family], 'app:*')
+      await using fixture = await openFixture()
+      const permissions = documentedAclRules([family], 'app:*')
       for (const missing of ['+evalsha', '~app:*', '+exists']) {
         const holdfast = await holdfastOf(
-          scene,
+          fixture,
           variant,
-          rights.filter((right) => right !== missing),
+          permissions.filter((right) => right !== missing),
         )
         const error: unknown = await holdfast[family](NAME)
           .acquire()
@@ -74,21 +89,21 @@ describe.each([IOREDIS_6, NODE_REDIS_6])('with $name', (variant) => {
         expect((error as Error).message, missing).toMatch(/NOPERM|can't run this command/)
         await holdfast.close({ drain: 0 })
       }
-      expect(await scene.command('EXISTS', NAME)).toBe(0)
+      expect(await fixture.command('EXISTS', NAME)).toBe(0)
     },
   )
 
   test.each(FAMILIES)(
     'fault 25: without channel permissions, a %s is still released and waiters find it by polling',
     async (family) => {
-      await using scene = await openScene()
-      const diagnoses = scene.hear('holdfast:diagnosis')
-      const rights = documentedAclRules([family], 'app:*').filter((right) => !right.startsWith('&'))
-      const holdfast = await holdfastOf(scene, variant, rights)
+      await using fixture = await openFixture()
+      const diagnoses = fixture.record('holdfast:diagnosis')
+      const permissions = documentedAclRules([family], 'app:*').filter((right) => !right.startsWith('&'))
+      const holdfast = await holdfastOf(fixture, variant, permissions)
       const lock = holdfast[family](NAME)
       const lease = await lock.acquire()
       // This waiter can detect the release only by polling.
-      const waiting = (await holdfastOf(scene, variant, rights))[family](NAME).acquire()
+      const waiting = (await holdfastOf(fixture, variant, permissions))[family](NAME).acquire()
       await eventually(
         () => diagnoses.some(({ kind }) => kind === 'subscribe-failed'),
         'the subscription is refused',
@@ -100,7 +115,7 @@ describe.each([IOREDIS_6, NODE_REDIS_6])('with $name', (variant) => {
         [NAME, 'unannounced'],
       ])
       expect(await lock.forceRelease()).toBe(true)
-      expect(await scene.command('EXISTS', NAME)).toBe(0)
+      expect(await fixture.command('EXISTS', NAME)).toBe(0)
     },
   )
 })

@@ -2,21 +2,21 @@
 import { expect, test } from 'vitest'
 import { LeaseLostError, type Lease } from '../../../src/index.js'
 import { eventually } from '../../support/eventually.js'
-import { Door, openScene } from '../support/fixture.js'
-import { IDLE, OTHER, ttl, untilUndone } from '../support/helpers.js'
+import { Gate, openFixture } from '../support/fixture.js'
+import { IDLE, OTHER_OWNER, ttl, untilCompensated } from '../support/helpers.js'
 
 const NAME = 'orders:42'
 const FAMILIES = ['lock', 'mutex'] as const
 
 test('fault 19: the types of tryAcquire() and tryUsing() require a check that the lock was acquired', async () => {
-  await using scene = await openScene()
-  const holdfast = scene.holdfast()
+  await using fixture = await openFixture()
+  const holdfast = fixture.holdfast()
   const careless = async (): Promise<unknown> => {
     const maybe = await holdfast.lock(NAME).tryAcquire()
     // @ts-expect-error -- the lease may be null
     return maybe.release()
   }
-  await scene.command('HSET', NAME, OTHER, 1)
+  await fixture.command('HSET', NAME, OTHER_OWNER, 1)
   await expect(careless()).rejects.toThrow(TypeError)
   const maybe: Lease | null = await holdfast.lock(NAME).tryAcquire()
   expect(await maybe?.release()).toBeUndefined()
@@ -28,9 +28,9 @@ test('fault 19: the types of tryAcquire() and tryUsing() require a check that th
 test.each(FAMILIES)(
   "fault 19: leaving a scope after a failed attempt does not release the holder's %s",
   async (family) => {
-    await using scene = await openScene()
-    const lock = scene.holdfast()[family](NAME)
-    const owner = await scene.holdfast()[family](NAME).acquire({ leaseTime: 60_000 })
+    await using fixture = await openFixture()
+    const lock = fixture.holdfast()[family](NAME)
+    const owner = await fixture.holdfast()[family](NAME).acquire({ leaseTime: 60_000 })
     {
       await using lease = await lock.tryAcquire()
       expect(lease).toBeNull()
@@ -46,28 +46,28 @@ test.each(FAMILIES)(
     })
     expect(await lock.tryUsing(() => 'in vain')).toEqual({ acquired: false })
     expect(owner.held).toBe(true)
-    expect(await ttl(scene, NAME)).toBeGreaterThan(50_000)
+    expect(await ttl(fixture, NAME)).toBeGreaterThan(50_000)
     expect(await owner.release()).toBe('released')
   },
 )
 
 test('fault 19: `await using` releases the lock, and does not throw if the lock was lost', async () => {
-  await using scene = await openScene()
-  const lock = scene.holdfast().lock(NAME)
+  await using fixture = await openFixture()
+  const lock = fixture.holdfast().lock(NAME)
   {
     await using lease = await lock.acquire()
-    expect(await scene.command('HKEYS', NAME)).toEqual([lease.owner])
+    expect(await fixture.command('HKEYS', NAME)).toEqual([lease.owner])
   }
-  expect(await scene.command('EXISTS', NAME)).toBe(0)
+  expect(await fixture.command('EXISTS', NAME)).toBe(0)
   {
     await using lease = await lock.acquire()
     expect(lease.held).toBe(true)
-    await scene.command('DEL', NAME)
+    await fixture.command('DEL', NAME)
   }
   const failed = (async () => {
     await using lease = await lock.acquire()
     expect(lease.held).toBe(true)
-    await scene.command('DEL', NAME)
+    await fixture.command('DEL', NAME)
     throw new Error('the work failed')
   })()
   await expect(failed).rejects.toThrow('the work failed')
@@ -76,8 +76,8 @@ test('fault 19: `await using` releases the lock, and does not throw if the lock 
 test.each(FAMILIES)(
   "fault 26: a %s is still released if the caller's signal aborts while it is held",
   async (family) => {
-    await using scene = await openScene()
-    const holdfast = scene.holdfast()
+    await using fixture = await openFixture()
+    const holdfast = fixture.holdfast()
     const controller = new AbortController()
     const { signal } = controller
     const reason = new Error('the request went away')
@@ -86,51 +86,51 @@ test.each(FAMILIES)(
       // The signal cancels only the wait, never the hold.
       expect(lease.held).toBe(true)
       expect(lease.signal.aborted).toBe(false)
-      expect(await scene.command('EXISTS', NAME)).toBe(1)
+      expect(await fixture.command('EXISTS', NAME)).toBe(1)
       signal.throwIfAborted()
     })
     await expect(work).rejects.toBe(reason)
-    expect(await scene.command('EXISTS', NAME)).toBe(0)
+    expect(await fixture.command('EXISTS', NAME)).toBe(0)
 
     const other = new AbortController()
     const lease = await holdfast[family](NAME).acquire({ signal: other.signal })
     other.abort(reason)
     expect(await lease.release()).toBe('released')
-    expect(await scene.command('EXISTS', NAME)).toBe(0)
+    expect(await fixture.command('EXISTS', NAME)).toBe(0)
     expect(holdfast.stats()).toEqual(IDLE)
   },
 )
 
 test("fault 27: using() keeps the callback's error or value when the release times out", async () => {
-  await using scene = await openScene()
-  const holdfast = scene.holdfast({ commandTimeout: 200 })
+  await using fixture = await openFixture()
+  const holdfast = fixture.holdfast({ commandTimeout: 200 })
   const error = new Error('the work failed')
-  const outcomes = scene.hear('holdfast:release')
+  const outcomes = fixture.record('holdfast:release')
   const failing = holdfast.lock(NAME).using(() => {
-    scene.server.pause()
+    fixture.server.pause()
     throw error
   })
   await expect(failing).rejects.toBe(error)
-  scene.server.resume()
-  await untilUndone(holdfast)
+  fixture.server.resume()
+  await untilCompensated(holdfast)
   // The return value survives a failed release too.
   const working = holdfast.mutex('another').using(() => {
-    scene.server.pause()
+    fixture.server.pause()
     return 'a value'
   })
   expect(await working).toBe('a value')
   expect(outcomes.map(({ outcome }) => outcome)).toEqual(['unknown', 'unknown'])
-  scene.server.resume()
-  await untilUndone(holdfast)
-  expect(await scene.command('EXISTS', NAME, 'another')).toBe(0)
+  fixture.server.resume()
+  await untilCompensated(holdfast)
+  expect(await fixture.command('EXISTS', NAME, 'another')).toBe(0)
 })
 
 test("fault 27: after a loss, using() rejects with the callback's error, or else with LeaseLostError", async () => {
-  await using scene = await openScene()
-  const lock = scene.holdfast({ lockWatchdogTimeout: 150 }).lock(NAME)
+  await using fixture = await openFixture()
+  const lock = fixture.holdfast({ lockWatchdogTimeout: 150 }).lock(NAME)
   const error = new Error('the work failed')
   const untilLost = async (lease: Lease): Promise<void> => {
-    await scene.command('DEL', NAME)
+    await fixture.command('DEL', NAME)
     await eventually(() => lease.signal.aborted, 'the loss is reported')
   }
   const failing = lock.using(async (lease) => {
@@ -149,10 +149,10 @@ test("fault 27: after a loss, using() rejects with the callback's error, or else
 })
 
 test('fault 27: using() waits for the callback to finish after the lease is lost', async () => {
-  await using scene = await openScene()
-  const lock = scene.holdfast({ lockWatchdogTimeout: 150 }).lock(NAME)
-  const over = new Door()
-  const lost = scene.hear('holdfast:lost')
+  await using fixture = await openFixture()
+  const lock = fixture.holdfast({ lockWatchdogTimeout: 150 }).lock(NAME)
+  const over = new Gate()
+  const lost = fixture.record('holdfast:lost')
   let ended = false
   const working = lock.using(async (lease) => {
     expect(lease.held).toBe(true)
@@ -161,7 +161,7 @@ test('fault 27: using() waits for the callback to finish after the lease is lost
   })
   const failed = working.catch(() => ended)
   await eventually(
-    async () => (await scene.command('DEL', NAME)) === 0 && lost.length > 0,
+    async () => (await fixture.command('DEL', NAME)) === 0 && lost.length > 0,
     'the lease is lost',
   )
   over.open()

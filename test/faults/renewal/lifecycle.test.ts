@@ -3,24 +3,31 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import { LeaseLostError, ManualClock } from '../../../src/index.js'
 import { eventually } from '../../support/eventually.js'
-import { Door, openScene, watch } from '../support/fixture.js'
-import { expected, IDLE, more, ttl, untilSettled, untilUndone } from '../support/helpers.js'
-import { answers, sends, teach } from '../support/requests.js'
+import { Gate, openFixture, trackSettled } from '../support/fixture.js'
+import {
+  markHandled,
+  IDLE,
+  untilMoreEvents,
+  ttl,
+  untilSettled,
+  untilCompensated,
+} from '../support/helpers.js'
+import { answers, sends, loadScripts } from '../support/requests.js'
 
 const NAME = 'orders:42'
 const REASON = new Error('the caller went away')
 
 test('fault 3: a renewal answered after its timeout extends the lease from the time it was sent', async () => {
-  await using scene = await openScene()
-  await teach(scene)
-  const proxy = await scene.proxy()
+  await using fixture = await openFixture()
+  await loadScripts(fixture)
+  const proxy = await fixture.proxy()
   const clock = new ManualClock()
-  const lease = await scene
-    .holdfast({ clock }, scene.ioredis({ port: proxy.port }))
+  const lease = await fixture
+    .holdfast({ clock }, fixture.ioredis({ port: proxy.port }))
     .lock(NAME)
     .acquire()
-  const failed = scene.hear('holdfast:renew:failed')
-  const renewed = scene.hear('holdfast:renew:ok')
+  const failed = fixture.record('holdfast:renew:failed')
+  const renewed = fixture.record('holdfast:renew:ok')
   const gate = proxy.holdReplies(answers('renew'))
   await clock.advance(10_000)
   await gate.caught()
@@ -33,34 +40,34 @@ test('fault 3: a renewal answered after its timeout extends the lease from the t
 })
 
 test('fault 3: extend() and release() take effect even if every reply arrives after the command timeout', async () => {
-  await using scene = await openScene()
-  const proxy = await scene.proxy()
+  await using fixture = await openFixture()
+  const proxy = await fixture.proxy()
   // The server has cached only the acquire script.
-  const lease = await scene
-    .holdfast({ commandTimeout: 100 }, scene.ioredis({ port: proxy.port }))
+  const lease = await fixture
+    .holdfast({ commandTimeout: 100 }, fixture.ioredis({ port: proxy.port }))
     .lock(NAME)
     .acquire()
   proxy.delayReplies(500)
   await eventually(async () => {
     await lease.extend(100_000).catch(() => undefined)
-    return (await ttl(scene, NAME)) > 60_000
+    return (await ttl(fixture, NAME)) > 60_000
   }, 'the lease is extended')
   await eventually(() => lease.remaining > 60_000, 'the holder sees the extension')
   expect(await lease.release()).toBe('unknown')
-  await scene.untilGone(NAME)
+  await fixture.untilGone(NAME)
 })
 
 test('fault 6: an acquire aborted while the client is disconnected is never sent', async () => {
-  await using scene = await openScene()
-  const proxy = await scene.proxy()
-  const client = scene.ioredis({ port: proxy.port })
-  const holdfast = scene.holdfast({}, client)
+  await using fixture = await openFixture()
+  const proxy = await fixture.proxy()
+  const client = fixture.ioredis({ port: proxy.port })
+  const holdfast = fixture.holdfast({}, client)
   expect(await holdfast.lock(NAME).isLocked()).toBe(false)
   proxy.refuse()
   proxy.cutAll()
   await eventually(() => client.status !== 'ready', 'the client notices the disconnect')
   const controller = new AbortController()
-  const got = expected(holdfast.lock(NAME).acquire({ signal: controller.signal }))
+  const got = markHandled(holdfast.lock(NAME).acquire({ signal: controller.signal }))
   await sleep(10)
   controller.abort(REASON)
   await expect(got).rejects.toBe(REASON)
@@ -74,27 +81,27 @@ test('fault 6: an acquire aborted while the client is disconnected is never sent
 test.each(['lock', 'mutex'] as const)(
   'fault 6: a %s acquire aborted in flight is undone and never renewed',
   async (family) => {
-    await using scene = await openScene()
-    await teach(scene)
-    const proxy = await scene.proxy()
-    const holdfast = scene.holdfast({ lockWatchdogTimeout: 300 }, scene.ioredis({ port: proxy.port }))
-    const granted = scene.hear('holdfast:acquire:granted')
+    await using fixture = await openFixture()
+    await loadScripts(fixture)
+    const proxy = await fixture.proxy()
+    const holdfast = fixture.holdfast({ lockWatchdogTimeout: 300 }, fixture.ioredis({ port: proxy.port }))
+    const granted = fixture.record('holdfast:acquire:granted')
     const gate = proxy.holdReplies(answers('acquire'))
     const controller = new AbortController()
-    const got = expected(holdfast[family](NAME).acquire({ signal: controller.signal }))
+    const got = markHandled(holdfast[family](NAME).acquire({ signal: controller.signal }))
     await gate.caught()
-    expect(await scene.command('EXISTS', NAME)).toBe(1)
+    expect(await fixture.command('EXISTS', NAME)).toBe(1)
     controller.abort(REASON)
     await expect(got).rejects.toBe(REASON)
     gate.release()
-    await untilUndone(holdfast)
-    expect(await scene.command('EXISTS', NAME)).toBe(0)
+    await untilCompensated(holdfast)
+    expect(await fixture.command('EXISTS', NAME)).toBe(0)
     expect(holdfast.stats()).toEqual(IDLE)
     expect(granted).toEqual([])
 
-    const renewed = scene.hear('holdfast:renew:ok')
+    const renewed = fixture.record('holdfast:renew:ok')
     await holdfast.lock('witness').acquire()
-    await more(renewed, 'witness', 2)
+    await untilMoreEvents(renewed, 'witness', 2)
     expect(proxy.count(sends('renew', NAME))).toBe(0)
   },
 )
@@ -103,12 +110,12 @@ test.each(['lock', 'mutex'] as const)(
 const HOPS = Array.from({ length: 16 }, (_, hops) => hops)
 
 test('fault 6: an abort in the same tick as the grant either releases the lock or has no effect', async () => {
-  await using scene = await openScene()
-  await teach(scene)
-  const client = scene.ioredis()
-  const holdfast = scene.holdfast({}, client)
+  await using fixture = await openFixture()
+  await loadScripts(fixture)
+  const client = fixture.ioredis()
+  const holdfast = fixture.holdfast({}, client)
   const send = client.sendCommand.bind(client)
-  const granted = scene.hear('holdfast:acquire:granted')
+  const granted = fixture.record('holdfast:acquire:granted')
   const ends: string[] = []
 
   for (const hops of HOPS) {
@@ -133,7 +140,7 @@ test('fault 6: an abort in the same tick as the grant either releases the lock o
           expect(lease.held).toBe(true)
           // A lease is returned only if the grant came before the abort.
           if (grantedBefore >= 0) expect(grantedBefore).toBeGreaterThan(grants)
-          expect(await scene.command('HKEYS', NAME)).toEqual([lease.owner])
+          expect(await fixture.command('HKEYS', NAME)).toEqual([lease.owner])
           await sleep(0)
           expect(lease.held).toBe(true)
           expect(await lease.release()).toBe('released')
@@ -146,7 +153,7 @@ test('fault 6: an abort in the same tick as the grant either releases the lock o
       )
     ends.push(end)
     expect(holdfast.stats().held).toBe(0)
-    await scene.untilGone(NAME)
+    await fixture.untilGone(NAME)
   }
   // If an abort comes too late, so does every later one.
   expect(ends[0]).toBe('given back')
@@ -157,16 +164,16 @@ test('fault 6: an abort in the same tick as the grant either releases the lock o
 test.each(['ioredis', 'node-redis'] as const)(
   'fault 12: a renewal in flight when the callback ends leaves no timer or key behind (%s)',
   async (library) => {
-    await using scene = await openScene()
-    await teach(scene)
-    const proxy = await scene.proxy()
+    await using fixture = await openFixture()
+    await loadScripts(fixture)
+    const proxy = await fixture.proxy()
     const clock = new ManualClock()
     const client =
-      library === 'ioredis' ? scene.ioredis({ port: proxy.port }) : await scene.nodeRedis(proxy.port)
-    const holdfast = scene.holdfast({ clock }, client)
+      library === 'ioredis' ? fixture.ioredis({ port: proxy.port }) : await fixture.nodeRedis(proxy.port)
+    const holdfast = fixture.holdfast({ clock }, client)
     const gate = proxy.holdRequests(sends('renew'))
-    const work = new Door()
-    const used = expected(holdfast.lock(NAME).using(() => work.opened))
+    const work = new Gate()
+    const used = markHandled(holdfast.lock(NAME).using(() => work.opened))
     await eventually(() => holdfast.stats().held === 1, 'the lock is held')
 
     await clock.advance(10_000)
@@ -185,48 +192,48 @@ test.each(['ioredis', 'node-redis'] as const)(
     await clock.advance(120_000)
     expect(clock.pendingTimers).toBe(0)
     expect(holdfast.stats()).toEqual(IDLE)
-    expect(await scene.command('EXISTS', NAME)).toBe(0)
+    expect(await fixture.command('EXISTS', NAME)).toBe(0)
   },
 )
 
 test('fault 12: an extend() in flight when the callback ends rejects and leaves no timer or key behind', async () => {
-  await using scene = await openScene()
-  await teach(scene)
-  const proxy = await scene.proxy()
+  await using fixture = await openFixture()
+  await loadScripts(fixture)
+  const proxy = await fixture.proxy()
   const clock = new ManualClock()
-  const holdfast = scene.holdfast({ clock }, scene.ioredis({ port: proxy.port }))
+  const holdfast = fixture.holdfast({ clock }, fixture.ioredis({ port: proxy.port }))
   const gate = proxy.holdRequests(sends('renew'))
   let extending: Promise<void> | undefined = undefined
   const used = holdfast.lock(NAME).using((lease) => {
-    extending = expected(lease.extend(20_000))
+    extending = markHandled(lease.extend(20_000))
   })
   await gate.caught()
   await clock.advance(0)
-  expect(watch(used).settled).toBe(false)
+  expect(trackSettled(used).settled).toBe(false)
   gate.release()
   await used
   await expect(extending).rejects.toMatchObject({ code: 'HOLDFAST_NOT_HELD' })
   await clock.advance(120_000)
   expect(clock.pendingTimers).toBe(0)
   expect(holdfast.stats()).toEqual(IDLE)
-  expect(await scene.command('EXISTS', NAME)).toBe(0)
+  expect(await fixture.command('EXISTS', NAME)).toBe(0)
 })
 
 test.each(['lock', 'mutex'] as const)('fault 15: each %s lease uses its own lease time', async (family) => {
-  await using scene = await openScene()
-  const lock = scene.holdfast()[family](NAME)
+  await using fixture = await openFixture()
+  const lock = fixture.holdfast()[family](NAME)
   const hour = await lock.acquire({ leaseTime: 3_600_000 })
-  expect(await ttl(scene, NAME)).toBeGreaterThan(3_500_000)
+  expect(await ttl(fixture, NAME)).toBeGreaterThan(3_500_000)
   await hour.release()
   const watched = await lock.acquire()
-  expect(await ttl(scene, NAME)).toBeLessThanOrEqual(30_000)
+  expect(await ttl(fixture, NAME)).toBeLessThanOrEqual(30_000)
   await watched.release()
 
   // Concurrent callers that share one lock object.
   const times = [60_000, 10_000, 20_000, undefined]
   const seen = await Promise.all(
     times.map((leaseTime) =>
-      lock.using({ leaseTime }, async ({ remaining }) => ({ rest: await ttl(scene, NAME), remaining })),
+      lock.using({ leaseTime }, async ({ remaining }) => ({ rest: await ttl(fixture, NAME), remaining })),
     ),
   )
   seen.forEach(({ rest, remaining }, index) => {
@@ -238,61 +245,61 @@ test.each(['lock', 'mutex'] as const)('fault 15: each %s lease uses its own leas
 })
 
 test('fault 15: a nested acquire or release never shortens the TTL of the lock', async () => {
-  await using scene = await openScene()
-  const lock = scene.holdfast().lock(NAME)
+  await using fixture = await openFixture()
+  const lock = fixture.holdfast().lock(NAME)
   const outer = await lock.acquire({ leaseTime: 10_000 })
   const same = await lock.acquire({ within: outer, leaseTime: 10_000 })
   await same.release()
-  expect(await ttl(scene, NAME)).toBeLessThanOrEqual(10_000)
-  expect(await ttl(scene, NAME)).toBeGreaterThan(5_000)
+  expect(await ttl(fixture, NAME)).toBeLessThanOrEqual(10_000)
+  expect(await ttl(fixture, NAME)).toBeGreaterThan(5_000)
 
   const shorter = await lock.acquire({ within: outer, leaseTime: 1_000 })
-  expect(await ttl(scene, NAME)).toBeGreaterThan(5_000)
+  expect(await ttl(fixture, NAME)).toBeGreaterThan(5_000)
   await shorter.release()
   const longer = await lock.acquire({ within: outer, leaseTime: 100_000 })
   await longer.release()
-  expect(await ttl(scene, NAME)).toBeGreaterThan(90_000)
+  expect(await ttl(fixture, NAME)).toBeGreaterThan(90_000)
   expect(outer.remaining).toBeGreaterThan(90_000)
   expect(await outer.release()).toBe('released')
 })
 
 test('fault 17: maxHold stops renewing a lease whose callback hangs', async () => {
-  await using scene = await openScene()
-  const proxy = await scene.proxy()
-  const holdfast = scene.holdfast({ lockWatchdogTimeout: 600 }, scene.ioredis({ port: proxy.port }))
-  const renewed = scene.hear('holdfast:renew:ok')
-  const lost = scene.hear('holdfast:lost')
-  const hanging = new Door()
+  await using fixture = await openFixture()
+  const proxy = await fixture.proxy()
+  const holdfast = fixture.holdfast({ lockWatchdogTimeout: 600 }, fixture.ioredis({ port: proxy.port }))
+  const renewed = fixture.record('holdfast:renew:ok')
+  const lost = fixture.record('holdfast:lost')
+  const hanging = new Gate()
   const aborts: unknown[] = []
-  const used = expected(
+  const used = markHandled(
     holdfast.lock(NAME).using({ maxHold: 500 }, (lease) => {
       lease.signal.addEventListener('abort', () => aborts.push(lease.signal.reason))
       return hanging.opened
     }),
   )
-  await more(renewed, NAME, 1)
+  await untilMoreEvents(renewed, NAME, 1)
   await eventually(() => lost.length > 0, 'maxHold has passed')
   expect(lost).toMatchObject([{ lock: NAME, reason: 'max-hold' }])
   expect(aborts).toEqual([expect.objectContaining({ reason: 'max-hold' })])
   const before = proxy.count(sends('renew'))
 
   // The lock is never released, so the next owner gets it when the key expires.
-  const next = await scene.holdfast().lock(NAME).acquire({ leaseTime: 60_000 })
+  const next = await fixture.holdfast().lock(NAME).acquire({ leaseTime: 60_000 })
   expect(proxy.count(sends('renew'))).toBe(before)
-  expect(watch(used).settled).toBe(false)
+  expect(trackSettled(used).settled).toBe(false)
   hanging.open()
   await expect(used).rejects.toThrow(LeaseLostError)
-  expect(await scene.command('HKEYS', NAME)).toEqual([next.owner])
+  expect(await fixture.command('HKEYS', NAME)).toEqual([next.owner])
   expect(next.held).toBe(true)
 })
 
 test('fault 17: the maxHold option of a Holdfast applies to its leases', async () => {
   const clock = new ManualClock()
-  await using scene = await openScene()
-  const holdfast = scene.holdfast({ clock, maxHold: 45_000 })
+  await using fixture = await openFixture()
+  const holdfast = fixture.holdfast({ clock, maxHold: 45_000 })
   const lease = await holdfast.lock(NAME).acquire()
   const { signal } = lease
-  const renewed = scene.hear('holdfast:renew:ok')
+  const renewed = fixture.record('holdfast:renew:ok')
   for (let times = 1; times <= 4; times++) {
     await clock.advance(10_000)
     await eventually(() => renewed.length === times, 'the lease is renewed')

@@ -2,9 +2,9 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import type { Holdfast, Lease } from '../../../src/index.js'
-import { openScene, type Scene } from '../support/fixture.js'
-import { more } from '../support/helpers.js'
-import { keysOf, sends, teach } from '../support/requests.js'
+import { openFixture, type RedisFixture } from '../support/fixture.js'
+import { untilMoreEvents } from '../support/helpers.js'
+import { keysOf, sends, loadScripts } from '../support/requests.js'
 
 function acquireAll(holdfast: Holdfast, names: readonly string[]): Promise<readonly Lease[]> {
   return Promise.all(names.map((name) => holdfast.lock(name).acquire()))
@@ -22,21 +22,21 @@ end
 return shortest`
 
 /** Returns the smallest TTL among the locks. */
-async function shortestTtl(scene: Scene): Promise<number> {
-  return Number(await scene.command('EVAL', SHORTEST_TTL, 0, 'name:*'))
+async function shortestTtl(fixture: RedisFixture): Promise<number> {
+  return Number(await fixture.command('EVAL', SHORTEST_TTL, 0, 'name:*'))
 }
 
 test('fault 13: 2,000 locks are renewed in time, in batches of at most 100', async () => {
-  await using scene = await openScene()
-  await teach(scene)
-  const proxy = await scene.proxy()
-  const renewed = scene.hear('holdfast:renew:ok')
-  const lost = scene.hear('holdfast:lost')
-  const holdfast = scene.holdfast({ lockWatchdogTimeout: 1_500 }, scene.ioredis({ port: proxy.port }))
+  await using fixture = await openFixture()
+  await loadScripts(fixture)
+  const proxy = await fixture.proxy()
+  const renewed = fixture.record('holdfast:renew:ok')
+  const lost = fixture.record('holdfast:lost')
+  const holdfast = fixture.holdfast({ lockWatchdogTimeout: 1_500 }, fixture.ioredis({ port: proxy.port }))
   const leases = await acquireAll(holdfast, names(2_000))
   for (let period = 0; period < 4; period++) {
-    await more(renewed, 'name:1999', 1)
-    expect(await shortestTtl(scene)).toBeGreaterThan(0)
+    await untilMoreEvents(renewed, 'name:1999', 1)
+    expect(await shortestTtl(fixture)).toBeGreaterThan(0)
   }
   expect(lost).toEqual([])
   expect(leases.every(({ held }) => held)).toBe(true)
@@ -49,26 +49,26 @@ test('fault 13: 2,000 locks are renewed in time, in batches of at most 100', asy
 })
 
 test('fault 14: locks in different slots are renewed when a standalone client connects to a cluster node', async () => {
-  await using scene = await openScene(['--cluster-enabled', 'yes'])
-  await scene.command('CLUSTER', 'ADDSLOTSRANGE', 0, 16_383)
-  await expect.poll(() => scene.command('CLUSTER', 'INFO'), { timeout: 15_000 }).toMatch(/state:ok/)
-  const renewed = scene.hear('holdfast:renew:ok')
-  const lost = scene.hear('holdfast:lost')
-  for (const client of [scene.ioredis(), await scene.nodeRedis()]) {
-    const holdfast = scene.holdfast({ lockWatchdogTimeout: 600 }, client)
+  await using fixture = await openFixture(['--cluster-enabled', 'yes'])
+  await fixture.command('CLUSTER', 'ADDSLOTSRANGE', 0, 16_383)
+  await expect.poll(() => fixture.command('CLUSTER', 'INFO'), { timeout: 15_000 }).toMatch(/state:ok/)
+  const renewed = fixture.record('holdfast:renew:ok')
+  const lost = fixture.record('holdfast:lost')
+  for (const client of [fixture.ioredis(), await fixture.nodeRedis()]) {
+    const holdfast = fixture.holdfast({ lockWatchdogTimeout: 600 }, client)
     const leases = await acquireAll(holdfast, names(50))
     const before = renewed.length
-    await more(renewed, 'name:49', 9)
+    await untilMoreEvents(renewed, 'name:49', 9)
     expect(lost).toEqual([])
     expect(leases.every(({ held }) => held)).toBe(true)
     expect(new Set(renewed.slice(before).map(({ lock }) => lock)).size).toBe(50)
-    expect(await shortestTtl(scene)).toBeGreaterThan(0)
+    expect(await shortestTtl(fixture)).toBeGreaterThan(0)
     expect(await Promise.all(leases.map((lease) => lease.release()))).toEqual(leases.map(() => 'released'))
   }
 })
 
 /** A seeded random generator, so that every run injects the same faults. */
-class Dice {
+class SeededRandom {
   #state = 20_240_229
 
   next(sides: number): number {
@@ -78,30 +78,30 @@ class Dice {
 }
 
 /** Each disruption ends within one renewal period. */
-const TROUBLES: readonly ((scene: Scene) => Promise<unknown>)[] = [
-  (scene) => scene.command('CLIENT', 'PAUSE', 200, 'WRITE'),
-  (scene) => scene.command('CLIENT', 'PAUSE', 200, 'ALL'),
-  (scene) => scene.command('DEBUG', 'SLEEP', 0.2),
-  (scene) => scene.command('CLIENT', 'KILL', 'TYPE', 'normal', 'SKIPME', 'yes'),
-  (scene) => scene.command('CLIENT', 'KILL', 'TYPE', 'pubsub'),
-  (scene) => scene.command('SCRIPT', 'FLUSH'),
-  async (scene) => {
-    scene.server.pause()
+const DISRUPTIONS: readonly ((fixture: RedisFixture) => Promise<unknown>)[] = [
+  (fixture) => fixture.command('CLIENT', 'PAUSE', 200, 'WRITE'),
+  (fixture) => fixture.command('CLIENT', 'PAUSE', 200, 'ALL'),
+  (fixture) => fixture.command('DEBUG', 'SLEEP', 0.2),
+  (fixture) => fixture.command('CLIENT', 'KILL', 'TYPE', 'normal', 'SKIPME', 'yes'),
+  (fixture) => fixture.command('CLIENT', 'KILL', 'TYPE', 'pubsub'),
+  (fixture) => fixture.command('SCRIPT', 'FLUSH'),
+  async (fixture) => {
+    fixture.server.pause()
     await sleep(200)
-    scene.server.resume()
+    fixture.server.resume()
   },
 ]
 
 test('fault 16: no lock is lost during a series of brief pauses, disconnects and script flushes', async () => {
-  await using scene = await openScene()
-  const lost = scene.hear('holdfast:lost')
-  const failed = scene.hear('holdfast:renew:failed')
-  const renewed = scene.hear('holdfast:renew:ok')
+  await using fixture = await openFixture()
+  const lost = fixture.record('holdfast:lost')
+  const failed = fixture.record('holdfast:renew:failed')
+  const renewed = fixture.record('holdfast:renew:ok')
   const options = { lockWatchdogTimeout: 2_000 }
   const holdfasts = [
-    scene.holdfast(options),
-    scene.holdfast(options, scene.ioredis()),
-    scene.holdfast(options, await scene.nodeRedis()),
+    fixture.holdfast(options),
+    fixture.holdfast(options, fixture.ioredis()),
+    fixture.holdfast(options, await fixture.nodeRedis()),
   ]
   const all: Lease[] = []
   for (const [index, holdfast] of holdfasts.entries()) {
@@ -109,21 +109,21 @@ test('fault 16: no lock is lost during a series of brief pauses, disconnects and
     // Stagger the instances so that a renewal is always due soon.
     await sleep(220)
   }
-  const dice = new Dice()
+  const random = new SeededRandom()
   const log: string[] = []
   while (log.length < 16) {
-    const kind = dice.next(TROUBLES.length)
-    await TROUBLES[kind]?.(scene)
-    await sleep(dice.next(300))
+    const kind = random.next(DISRUPTIONS.length)
+    await DISRUPTIONS[kind]?.(fixture)
+    await sleep(random.next(300))
     const slack = Math.min(...renewed.map((event) => event.slack))
     log.push(
-      `${kind}: shortest TTL ${await shortestTtl(scene)}, least slack ${slack}, failed ${failed.length}`,
+      `${kind}: shortest TTL ${await shortestTtl(fixture)}, least slack ${slack}, failed ${failed.length}`,
     )
     expect(lost, log.join('\n')).toEqual([])
   }
   // Wait one full lease time, so that any undetected failure turns into a loss.
-  await more(renewed, 'name:59:0', 3)
-  expect(await shortestTtl(scene), log.join('\n')).toBeGreaterThan(0)
+  await untilMoreEvents(renewed, 'name:59:0', 3)
+  expect(await shortestTtl(fixture), log.join('\n')).toBeGreaterThan(0)
   expect(renewed.length).toBeGreaterThan(180)
   expect(lost, log.join('\n')).toEqual([])
   expect(all.every(({ held }) => held)).toBe(true)

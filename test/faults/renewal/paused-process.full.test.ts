@@ -3,33 +3,33 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import { eventually } from '../../support/eventually.js'
 import { Child } from '../child.js'
-import { channelOf, openScene, type Scene } from '../support/fixture.js'
-import { block, ttl, untilHeard } from '../support/helpers.js'
+import { channelOf, openFixture, type RedisFixture } from '../support/fixture.js'
+import { blockEventLoop, ttl, untilSubscribed } from '../support/helpers.js'
 import { sends } from '../support/requests.js'
 
 const NAME = 'orders:42'
-const LEASE = 900
+const LEASE_MS = 900
 const STRICT = ['--unhandled-rejections=strict']
 
 /** Starts a holder in a child process. */
-function startHolder(port: number, lease: number = LEASE): Child {
+function startHolder(port: number, lease: number = LEASE_MS): Child {
   return new Child('holds-lock', [String(port), String(lease)], STRICT)
 }
 
 test('fault 1: a lease expires and is not renewed after the event loop was blocked past its end', async () => {
-  await using scene = await openScene()
-  const proxy = await scene.proxy()
-  const holdfast = scene.holdfast({ lockWatchdogTimeout: LEASE }, scene.ioredis({ port: proxy.port }))
-  const lost = scene.hear('holdfast:lost')
+  await using fixture = await openFixture()
+  const proxy = await fixture.proxy()
+  const holdfast = fixture.holdfast({ lockWatchdogTimeout: LEASE_MS }, fixture.ioredis({ port: proxy.port }))
+  const lost = fixture.record('holdfast:lost')
   const lease = await holdfast.lock(NAME).acquire()
   const other = await holdfast.lock('another').acquire()
   const { signal } = lease
   // The next owner runs in another process, which is not blocked.
-  await using second = startHolder(scene.port, 30_000)
-  await untilHeard(scene, channelOf(NAME))
+  await using second = startHolder(fixture.port, 30_000)
+  await untilSubscribed(fixture, channelOf(NAME))
 
   const before = proxy.count(sends('renew'))
-  block(2 * LEASE)
+  blockEventLoop(2 * LEASE_MS)
   // `held` checks the clock, so it is false before any timer has run.
   expect(other.held).toBe(false)
   expect(() => other.assertHeld()).toThrow(expect.objectContaining({ code: 'HOLDFAST_LEASE_LOST' }) as Error)
@@ -44,17 +44,17 @@ test('fault 1: a lease expires and is not renewed after the event loop was block
   expect(await other.release()).toBe('expired')
   expect(proxy.count(sends('renew'))).toBe(before)
   expect(lost.map(({ lock }) => lock).sort()).toEqual(['another', NAME])
-  expect(await scene.command('HKEYS', NAME)).toEqual([second.lines[0]])
-  expect(await ttl(scene, NAME)).toBeGreaterThan(LEASE)
+  expect(await fixture.command('HKEYS', NAME)).toEqual([second.lines[0]])
+  expect(await ttl(fixture, NAME)).toBeGreaterThan(LEASE_MS)
 })
 
 test('fault 2: a process resumed after SIGSTOP sees at once that its lease has expired', async () => {
-  await using scene = await openScene()
-  const proxy = await scene.proxy()
+  await using fixture = await openFixture()
+  const proxy = await fixture.proxy()
   await using child = startHolder(proxy.port)
   await child.printed('holding')
   child.kill('SIGSTOP')
-  const second = await scene.holdfast().lock(NAME).acquire()
+  const second = await fixture.holdfast().lock(NAME).acquire()
   const before = proxy.count(sends('renew'))
 
   // The pending signal makes the child read `held` as soon as it resumes, before its overdue timers run.
@@ -67,58 +67,58 @@ test('fault 2: a process resumed after SIGSTOP sees at once that its lease has e
   expect(child.lines.slice(3)).toEqual(['release expired'])
   expect(proxy.count(sends('renew'))).toBe(before)
   expect(second.held).toBe(true)
-  expect(await scene.command('HKEYS', NAME)).toEqual([second.owner])
+  expect(await fixture.command('HKEYS', NAME)).toEqual([second.owner])
 })
 
-interface Trouble {
-  readonly trouble: string
+interface Disruption {
+  readonly label: string
   /** Causes the disruption, and resolves once the lease is lost. */
-  readonly make: (scene: Scene, child: Child) => Promise<unknown>
+  readonly make: (fixture: RedisFixture, child: Child) => Promise<unknown>
   readonly outcome: string
 }
 
-const TROUBLES: readonly Trouble[] = [
+const DISRUPTIONS: readonly Disruption[] = [
   {
-    trouble: 'a blocked event loop',
-    make: (_scene, child) => {
+    label: 'a blocked event loop',
+    make: (_fixture, child) => {
       child.kill('SIGHUP')
       return child.printed('held false')
     },
     outcome: 'expired',
   },
   {
-    trouble: 'a busy server',
-    make: async (scene, child) => {
-      await scene.command('CONFIG', 'SET', 'busy-reply-threshold', 10)
-      scene.server.send('EVAL', 'while true do end', 0).catch(() => undefined)
+    label: 'a busy server',
+    make: async (fixture, child) => {
+      await fixture.command('CONFIG', 'SET', 'busy-reply-threshold', 10)
+      fixture.server.send('EVAL', 'while true do end', 0).catch(() => undefined)
       await untilLost(child)
-      await scene.command('SCRIPT', 'KILL')
+      await fixture.command('SCRIPT', 'KILL')
     },
     outcome: 'expired',
   },
   {
-    trouble: 'a frozen server',
-    make: async (scene, child) => {
-      scene.server.pause()
+    label: 'a frozen server',
+    make: async (fixture, child) => {
+      fixture.server.pause()
       await untilLost(child)
-      scene.server.resume()
+      fixture.server.resume()
     },
     outcome: 'expired',
   },
   {
-    trouble: 'a deleted key',
-    make: async (scene, child) => {
-      await scene.command('DEL', NAME)
+    label: 'a deleted key',
+    make: async (fixture, child) => {
+      await fixture.command('DEL', NAME)
       await untilLost(child)
     },
     outcome: 'stolen',
   },
   {
-    trouble: 'an outage',
-    make: async (scene, child) => {
-      await scene.server.kill()
+    label: 'an outage',
+    make: async (fixture, child) => {
+      await fixture.server.kill()
       await untilLost(child)
-      await scene.server.start()
+      await fixture.server.start()
     },
     outcome: 'expired',
   },
@@ -133,13 +133,13 @@ async function untilLost(child: Child): Promise<void> {
   }, 'the child reports the loss')
 }
 
-test.concurrent.each(TROUBLES)(
-  'fault 11: a process with no error listeners survives $trouble',
+test.concurrent.each(DISRUPTIONS)(
+  'fault 11: a process with no error listeners survives $label',
   async (row) => {
-    await using scene = await openScene()
-    await using child = startHolder(scene.port)
+    await using fixture = await openFixture()
+    await using child = startHolder(fixture.port)
     await child.printed('holding')
-    await row.make(scene, child)
+    await row.make(fixture, child)
     child.kill('SIGTERM')
     expect(await child.ended).toEqual({ code: 0, signal: null })
     expect(child.lines.at(-1)).toBe(`release ${row.outcome}`)

@@ -9,13 +9,13 @@ import {
   VALKEY_GLIDE_2,
 } from '../../stores/redis/clients/variants.js'
 import { eventually } from '../../support/eventually.js'
-import { channelOf, openScene } from '../support/fixture.js'
+import { channelOf, openFixture } from '../support/fixture.js'
 
 const NAME = 'orders:42'
 
 test('fault I13: a holder is notified of the loss after SWAPDB, MOVE or RENAME of its key', async () => {
-  await using scene = await openScene()
-  const holdfast = scene.holdfast({ lockWatchdogTimeout: 600 })
+  await using fixture = await openFixture()
+  const holdfast = fixture.holdfast({ lockWatchdogTimeout: 600 })
   const moves = [
     ['SWAPDB', 0, 1],
     ['MOVE', NAME, 2],
@@ -28,28 +28,28 @@ test('fault I13: a holder is notified of the loss after SWAPDB, MOVE or RENAME o
         resolve(lease.signal.reason)
       })
     })
-    await scene.command(...move)
+    await fixture.command(...move)
     expect(await lost).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'stolen' })
     expect(await lease.release()).toBe('stolen')
   }
   // The renamed key is left alone.
-  expect(await scene.command('EXISTS', 'another name')).toBe(1)
+  expect(await fixture.command('EXISTS', 'another name')).toBe(1)
 })
 
 describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2])('with $name', (variant) => {
   test('fault I21: after a password change, failed renewals are reported and the lease expires', async () => {
-    await using scene = await openScene()
+    await using fixture = await openFixture()
     const user = ['ACL', 'SETUSER', 'app', 'on', 'allkeys', 'allchannels', 'allcommands', 'resetpass']
-    await scene.command(...user, '>first')
-    const client = await open(variant, scene.port, { username: 'app', password: 'first' })
-    scene.atEnd(() => client.destroy())
-    const failed = scene.hear('holdfast:renew:failed')
+    await fixture.command(...user, '>first')
+    const client = await open(variant, fixture.port, { username: 'app', password: 'first' })
+    fixture.defer(() => client.destroy())
+    const failed = fixture.record('holdfast:renew:failed')
     const settings = { lockWatchdogTimeout: 1_800, commandTimeout: 200 }
-    const holdfast = scene.holdfast(settings, client.raw as object)
+    const holdfast = fixture.holdfast(settings, client.raw as object)
     const lease = await holdfast.lock(NAME).acquire()
 
-    await scene.command(...user, '>second')
-    await scene.command('CLIENT', 'KILL', 'USER', 'app')
+    await fixture.command(...user, '>second')
+    await fixture.command('CLIENT', 'KILL', 'USER', 'app')
     await new Promise((resolve) => {
       lease.signal.addEventListener('abort', resolve)
     })
@@ -62,45 +62,45 @@ describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2]
 })
 
 test('fault I21: a lease survives a brief authentication failure', async () => {
-  await using scene = await openScene()
+  await using fixture = await openFixture()
   const user = ['ACL', 'SETUSER', 'app', 'on', 'allkeys', 'allchannels', 'allcommands', 'resetpass']
-  await scene.command(...user, '>first')
-  const client = await open(IOREDIS_6, scene.port, { username: 'app', password: 'first' })
-  scene.atEnd(() => client.destroy())
-  const failed = scene.hear('holdfast:renew:failed')
-  const renewed = scene.hear('holdfast:renew:ok')
-  const lease = await scene
+  await fixture.command(...user, '>first')
+  const client = await open(IOREDIS_6, fixture.port, { username: 'app', password: 'first' })
+  fixture.defer(() => client.destroy())
+  const failed = fixture.record('holdfast:renew:failed')
+  const renewed = fixture.record('holdfast:renew:ok')
+  const lease = await fixture
     .holdfast({ lockWatchdogTimeout: 4_500, commandTimeout: 100 }, client.raw as object)
     .lock(NAME)
     .acquire()
-  await scene.command(...user, '>second')
-  await scene.command('CLIENT', 'KILL', 'USER', 'app')
+  await fixture.command(...user, '>second')
+  await fixture.command('CLIENT', 'KILL', 'USER', 'app')
   await eventually(() => failed.length > 0, 'a renewal has failed')
-  await scene.command(...user, '>first')
+  await fixture.command(...user, '>first')
   await eventually(() => renewed.length > 0, 'the lease is renewed again')
   expect(lease.held).toBe(true)
 })
 
 test('fault I22: a subscriber disconnected for exceeding its output buffer resubscribes', async () => {
-  await using scene = await openScene()
-  await scene.command('CONFIG', 'SET', 'client-output-buffer-limit', 'pubsub 1k 1k 1')
-  const LONG = { lockWatchdogTimeout: 3_600_000 }
-  const held = await scene.holdfast(LONG).lock(NAME).acquire()
-  const woken = scene.hear('holdfast:wakeup')
-  const links = async (): Promise<string> => {
-    const list = String(await scene.command('CLIENT', 'LIST', 'TYPE', 'pubsub'))
+  await using fixture = await openFixture()
+  await fixture.command('CONFIG', 'SET', 'client-output-buffer-limit', 'pubsub 1k 1k 1')
+  const LONG_LEASE = { lockWatchdogTimeout: 3_600_000 }
+  const held = await fixture.holdfast(LONG_LEASE).lock(NAME).acquire()
+  const woken = fixture.record('holdfast:wakeup')
+  const subscriberId = async (): Promise<string> => {
+    const list = String(await fixture.command('CLIENT', 'LIST', 'TYPE', 'pubsub'))
     return /^id=\d+/m.exec(list)?.[0] ?? ''
   }
-  const got = scene.holdfast(LONG).lock(NAME).acquire({ pollInterval: 3_600_000 })
+  const got = fixture.holdfast(LONG_LEASE).lock(NAME).acquire({ pollInterval: 3_600_000 })
   await eventually(
-    async () => (await links()) !== '' && woken.some(({ cause }) => cause === 'resync'),
+    async () => (await subscriberId()) !== '' && woken.some(({ cause }) => cause === 'resync'),
     'the waiter subscribes',
   )
-  const first = await links()
+  const first = await subscriberId()
   for (let times = 0; times < 20; times++)
-    await scene.command('PUBLISH', channelOf(NAME), 'x'.repeat(100_000))
+    await fixture.command('PUBLISH', channelOf(NAME), 'x'.repeat(100_000))
   await eventually(
-    async () => !['', first].includes(await links()),
+    async () => !['', first].includes(await subscriberId()),
     'the waiter subscribes on a new connection',
   )
   await held.release()

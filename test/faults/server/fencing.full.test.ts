@@ -2,50 +2,50 @@
 import { expect, test } from 'vitest'
 import { RedisGuard } from '../../../src/index.js'
 import { raw } from '../../support/raw.js'
-import { openScene } from '../support/fixture.js'
+import { openFixture } from '../support/fixture.js'
 
 const NAMES = Array.from({ length: 500 }, (_, i) => `order:${i}`)
 
 test('fault 122: fenced locks leave exactly one counter key per name, however often they are acquired', async () => {
-  await using scene = await openScene()
-  const holdfast = scene.holdfast()
+  await using fixture = await openFixture()
+  const holdfast = fixture.holdfast()
   for (let round = 1; round <= 3; round += 1) {
     const tokens = await Promise.all(
       NAMES.map((name) => holdfast.fencedLock(name).using((lease) => lease.token)),
     )
     expect(new Set(tokens)).toEqual(new Set([round]))
-    expect(await scene.command('DBSIZE')).toBe(NAMES.length)
+    expect(await fixture.command('DBSIZE')).toBe(NAMES.length)
   }
-  expect(await scene.command('PTTL', 'redisson_lock_token:{order:0}')).toBe(-1)
+  expect(await fixture.command('PTTL', 'redisson_lock_token:{order:0}')).toBe(-1)
 })
 
 test('fault 122: the fencing token keeps increasing after forceRelease(), expiry and a restart with persistence', async () => {
-  await using scene = await openScene(['--appendonly', 'yes', '--appendfsync', 'always'])
-  const lock = scene.holdfast().fencedLock('order')
+  await using fixture = await openFixture(['--appendonly', 'yes', '--appendfsync', 'always'])
+  const lock = fixture.holdfast().fencedLock('order')
   const tokens = [(await lock.acquire()).token]
   await lock.forceRelease()
   const short = await lock.acquire({ leaseTime: 50 })
   tokens.push(short.token)
   await expect(lock.acquire().then((lease) => tokens.push(lease.token) > 0)).resolves.toBe(true)
   expect(short.held).toBe(false)
-  await scene.server.kill()
-  await scene.server.start()
-  const link = await raw(scene.port)
-  await link.command('DEL', 'order')
-  await link[Symbol.asyncDispose]()
+  await fixture.server.kill()
+  await fixture.server.start()
+  const connection = await raw(fixture.port)
+  await connection.command('DEL', 'order')
+  await connection[Symbol.asyncDispose]()
   tokens.push((await lock.acquire()).token)
   expect(tokens).toEqual([1, 2, 3, 4])
 })
 
 test('fault 123: a guard rejects a write with a stale token once the next holder has read', async () => {
-  await using scene = await openScene()
-  const guard = new RedisGuard(scene.ioredis())
+  await using fixture = await openFixture()
+  const guard = new RedisGuard(fixture.ioredis())
   const account = guard.value('account:42')
-  const late = await scene.holdfast().fencedLock('lock:account:42').acquire({ leaseTime: 100 })
+  const late = await fixture.holdfast().fencedLock('lock:account:42').acquire({ leaseTime: 100 })
   await account.write(late.token, '100')
   expect(await account.read(late.token)).toBe('100')
   // The stale holder pauses here, then writes without checking its lease.
-  const next = await scene.holdfast().fencedLock('lock:account:42').acquire()
+  const next = await fixture.holdfast().fencedLock('lock:account:42').acquire()
   expect(await account.read(next.token)).toBe('100')
   await expect(account.write(late.token, '90')).rejects.toMatchObject({
     code: 'HOLDFAST_STALE_TOKEN',

@@ -3,7 +3,7 @@ import { rmSync } from 'node:fs'
 import { describe, expect, test } from 'vitest'
 import { Holdfast, ManualClock, type Clock, type Lease } from '../../../src/index.js'
 import { eventually } from '../../support/eventually.js'
-import { openScene, watch, type Scene } from '../support/fixture.js'
+import { openFixture, trackSettled, type RedisFixture } from '../support/fixture.js'
 
 const NAME = 'orders:42'
 const SHORT = { lockWatchdogTimeout: 1_500 }
@@ -18,35 +18,35 @@ function lossOf(lease: Lease): Promise<unknown> {
 }
 
 test('fault 116: a holder is notified of the loss when its key is evicted', async () => {
-  await using scene = await openScene()
-  const lease = await scene.holdfast(SHORT).lock(NAME).acquire()
+  await using fixture = await openFixture()
+  const lease = await fixture.holdfast(SHORT).lock(NAME).acquire()
   const lost = lossOf(lease)
-  await scene.command('CONFIG', 'SET', 'maxmemory-policy', 'allkeys-random')
-  await scene.command('CONFIG', 'SET', 'maxmemory', '4mb')
-  for (let entry = 0; (await scene.command('EXISTS', NAME)) === 1; entry++)
-    await scene.command('SET', `cache:${entry}`, 'x'.repeat(50_000))
+  await fixture.command('CONFIG', 'SET', 'maxmemory-policy', 'allkeys-random')
+  await fixture.command('CONFIG', 'SET', 'maxmemory', '4mb')
+  for (let entry = 0; (await fixture.command('EXISTS', NAME)) === 1; entry++)
+    await fixture.command('SET', `cache:${entry}`, 'x'.repeat(50_000))
   // Lift the limit so that the next owner's key is not evicted too.
-  await scene.command('CONFIG', 'SET', 'maxmemory', '0')
-  const other = await scene.holdfast().lock(NAME).acquire({ leaseTime: 60_000 })
+  await fixture.command('CONFIG', 'SET', 'maxmemory', '0')
+  const other = await fixture.holdfast().lock(NAME).acquire({ leaseTime: 60_000 })
   expect(await lost).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'stolen' })
   expect(await lease.release()).toBe('stolen')
-  expect(await scene.command('HKEYS', NAME)).toEqual([other.owner])
+  expect(await fixture.command('HKEYS', NAME)).toEqual([other.owner])
 })
 
-async function fill(scene: Scene): Promise<void> {
-  await scene.command('SET', 'ballast', 'x'.repeat(2_000_000))
-  await scene.command('CONFIG', 'SET', 'maxmemory', '1mb')
+async function fill(fixture: RedisFixture): Promise<void> {
+  await fixture.command('SET', 'ballast', 'x'.repeat(2_000_000))
+  await fixture.command('CONFIG', 'SET', 'maxmemory', '1mb')
 }
 
 test.each(['lock', 'mutex'] as const)(
   'fault 117: a server that is out of memory refuses a new %s, but renews and releases a held one',
   async (family) => {
-    await using scene = await openScene()
-    const renewed = scene.hear('holdfast:renew:ok')
-    const failed = scene.hear('holdfast:renew:failed')
-    const holdfast = scene.holdfast({ ...SHORT, commandTimeout: 300 })
+    await using fixture = await openFixture()
+    const renewed = fixture.record('holdfast:renew:ok')
+    const failed = fixture.record('holdfast:renew:failed')
+    const holdfast = fixture.holdfast({ ...SHORT, commandTimeout: 300 })
     const lease = await holdfast[family](NAME).acquire()
-    await fill(scene)
+    await fill(fixture)
     const error: unknown = await holdfast[family]('another')
       .tryAcquire()
       .catch((reason: unknown) => reason)
@@ -58,32 +58,32 @@ test.each(['lock', 'mutex'] as const)(
     await lease.extend(60_000)
     expect(failed).toEqual([])
     expect(await lease.release()).toBe('released')
-    expect(await scene.command('EXISTS', NAME)).toBe(0)
+    expect(await fixture.command('EXISTS', NAME)).toBe(0)
   },
 )
 
 test('fault 117: a nested hold can be released on a server that is out of memory', async () => {
-  await using scene = await openScene()
-  const lock = scene.holdfast().lock(NAME)
+  await using fixture = await openFixture()
+  const lock = fixture.holdfast().lock(NAME)
   await lock.using(async (outer) => {
     const inner = await lock.acquire()
-    await fill(scene)
+    await fill(fixture)
     expect(await inner.release()).toBe('still-held')
-    expect(await scene.command('HGET', NAME, outer.owner)).toBe('1')
+    expect(await fixture.command('HGET', NAME, outer.owner)).toBe('1')
   })
-  expect(await scene.command('EXISTS', NAME)).toBe(0)
+  expect(await fixture.command('EXISTS', NAME)).toBe(0)
 })
 
 test('fault 117: a release refused with MISCONF is retried until it succeeds', async () => {
-  await using scene = await openScene()
-  const holdfast = scene.holdfast({ commandTimeout: 300 })
+  await using fixture = await openFixture()
+  const holdfast = fixture.holdfast({ commandTimeout: 300 })
   const lease = await holdfast.lock(NAME).acquire({ leaseTime: 60_000 })
   // After a failed save, the server refuses every write.
-  rmSync(scene.server.dir, { recursive: true })
-  await scene.command('CONFIG', 'SET', 'save', '3600 1')
-  await scene.command('BGSAVE')
+  rmSync(fixture.server.dir, { recursive: true })
+  await fixture.command('CONFIG', 'SET', 'save', '3600 1')
+  await fixture.command('BGSAVE')
   await eventually(
-    async () => String(await scene.command('INFO', 'persistence')).includes('rdb_last_bgsave_status:err'),
+    async () => String(await fixture.command('INFO', 'persistence')).includes('rdb_last_bgsave_status:err'),
     'saving has failed',
   )
   const error: unknown = await holdfast
@@ -92,22 +92,22 @@ test('fault 117: a release refused with MISCONF is retried until it succeeds', a
     .catch((reason: unknown) => reason)
   expect(String((error as Error).cause)).toMatch(/MISCONF/)
   expect(await lease.release()).toBe('unknown')
-  expect(await scene.command('EXISTS', NAME)).toBe(1)
-  await scene.command('CONFIG', 'SET', 'stop-writes-on-bgsave-error', 'no')
-  await scene.untilGone(NAME)
+  expect(await fixture.command('EXISTS', NAME)).toBe(1)
+  await fixture.command('CONFIG', 'SET', 'stop-writes-on-bgsave-error', 'no')
+  await fixture.untilGone(NAME)
   await eventually(() => holdfast.stats().compensating === 0, 'background work has finished')
   // Otherwise the server would try to save on shutdown.
-  await scene.command('CONFIG', 'SET', 'save', '')
+  await fixture.command('CONFIG', 'SET', 'save', '')
 })
 
 test("fault 118: every holder is notified when a jump of the server's clock expires its key", async () => {
-  await using scene = await openScene()
-  const holdfast = scene.holdfast(SHORT)
+  await using fixture = await openFixture()
+  const holdfast = fixture.holdfast(SHORT)
   const names = Array.from({ length: 20 }, (_, index) => `name:${index}`)
   const leases = await Promise.all(names.map((name) => holdfast.lock(name).acquire()))
   const losses = Promise.all(leases.map(lossOf))
   // Simulate the jump by expiring every key at once.
-  await Promise.all(names.map((name) => scene.command('PEXPIRE', name, 1)))
+  await Promise.all(names.map((name) => fixture.command('PEXPIRE', name, 1)))
   for (const loss of await losses) expect(loss).toMatchObject({ reason: 'stolen' })
   expect(holdfast.stats().held).toBe(0)
 })
@@ -117,24 +117,24 @@ describe.each([
   { what: 'an unlimited time', spoil: ['PERSIST', NAME] },
 ])("when a dead holder's key remains for $what", ({ spoil }) => {
   test('fault 118: a waiter polls instead of sleeping until the TTL ends', async () => {
-    await using scene = await openScene()
+    await using fixture = await openFixture()
     const clock = new ManualClock()
     const untilSettled = async (promise: Promise<unknown>, what: string): Promise<void> => {
-      const state = watch(promise)
+      const state = trackSettled(promise)
       await eventually(async () => {
         await clock.advance(100)
         return state.settled
       }, what)
     }
-    const holdfast = new Holdfast(scene.ioredis(), { clock })
-    scene.atEnd(() => untilSettled(holdfast.close({ drain: 0 }), 'the instance is closed'))
-    const woken = scene.hear('holdfast:wakeup')
-    await scene.command('HSET', NAME, '0a1b2c3d-0002-4000-8000-00000000dead:7', 1)
-    await scene.command(...spoil)
+    const holdfast = new Holdfast(fixture.ioredis(), { clock })
+    fixture.defer(() => untilSettled(holdfast.close({ drain: 0 }), 'the instance is closed'))
+    const woken = fixture.record('holdfast:wakeup')
+    await fixture.command('HSET', NAME, '0a1b2c3d-0002-4000-8000-00000000dead:7', 1)
+    await fixture.command(...spoil)
 
     const got = holdfast.lock(NAME).acquire()
     await eventually(() => woken.some(({ cause }) => cause === 'resync'), 'the waiter subscribes')
-    await scene.command('DEL', NAME)
+    await fixture.command('DEL', NAME)
     // The manual clock advances by far less than an hour before the test times out.
     await untilSettled(got, 'the waiter polls')
     expect((await got).held).toBe(true)
@@ -143,27 +143,27 @@ describe.each([
 })
 
 test('fault 119: a key without a TTL is reported, and forceRelease() frees it for the waiter', async () => {
-  await using scene = await openScene()
-  const diagnoses = scene.hear('holdfast:diagnosis')
-  await scene.command('HSET', NAME, '0a1b2c3d-0002-4000-8000-00000000dead:7', 1)
-  const got = scene.holdfast().lock(NAME).acquire({ pollInterval: 3_600_000 })
+  await using fixture = await openFixture()
+  const diagnoses = fixture.record('holdfast:diagnosis')
+  await fixture.command('HSET', NAME, '0a1b2c3d-0002-4000-8000-00000000dead:7', 1)
+  const got = fixture.holdfast().lock(NAME).acquire({ pollInterval: 3_600_000 })
   await eventually(
     () => diagnoses.some(({ kind, lock }) => kind === 'no-ttl' && lock === NAME),
     'the diagnosis is published',
   )
-  const operator = scene.holdfast().lock(NAME)
+  const operator = fixture.holdfast().lock(NAME)
   expect(await operator.remainingTime()).toBe(Infinity)
   expect(await operator.forceRelease()).toBe(true)
   expect((await got).held).toBe(true)
 })
 
 test('fault 119: a waiter keeps polling a key that has no TTL', async () => {
-  await using scene = await openScene()
-  const woken = scene.hear('holdfast:wakeup')
-  await scene.command('HSET', NAME, '0a1b2c3d-0002-4000-8000-00000000dead:7', 1)
-  const got = scene.holdfast().lock(NAME).acquire({ pollInterval: 100 })
+  await using fixture = await openFixture()
+  const woken = fixture.record('holdfast:wakeup')
+  await fixture.command('HSET', NAME, '0a1b2c3d-0002-4000-8000-00000000dead:7', 1)
+  const got = fixture.holdfast().lock(NAME).acquire({ pollInterval: 100 })
   await eventually(() => woken.filter(({ cause }) => cause === 'poll').length > 2, 'the waiter polls')
-  await scene.command('DEL', NAME)
+  await fixture.command('DEL', NAME)
   expect((await got).held).toBe(true)
 })
 
@@ -198,9 +198,9 @@ class SkewedClock implements Clock {
 }
 
 test('fault 120: clients whose clocks differ by two minutes exclude each other until the lease expires', async () => {
-  await using scene = await openScene()
+  await using fixture = await openFixture()
   const [early, late] = [-60_000, 60_000].map((skewMs) =>
-    scene.holdfast({ ...SHORT, clock: new SkewedClock(skewMs) }),
+    fixture.holdfast({ ...SHORT, clock: new SkewedClock(skewMs) }),
   )
   if (early === undefined || late === undefined) throw new Error('expected two instances')
   for (const [holder, waiter] of [
@@ -218,35 +218,35 @@ test('fault 120: clients whose clocks differ by two minutes exclude each other u
 })
 
 test('fault 120: a lease is confirmed again, not lost, when the wall clock jumps forward', async () => {
-  await using scene = await openScene()
+  await using fixture = await openFixture()
   const clock = new SkewedClock(0)
-  const renewed = scene.hear('holdfast:renew:ok')
-  const lease = await scene.holdfast({ lockWatchdogTimeout: 30_000, clock }).lock(NAME).acquire()
+  const renewed = fixture.record('holdfast:renew:ok')
+  const lease = await fixture.holdfast({ lockWatchdogTimeout: 30_000, clock }).lock(NAME).acquire()
   clock.skewMs = 60_000
   // The jump looks like machine sleep, so `held` is false until an immediate renewal confirms the lease.
   expect(lease.held).toBe(false)
   await eventually(() => lease.held, 'the lease is confirmed')
   expect(renewed).toHaveLength(1)
   expect(lease.signal.aborted).toBe(false)
-  expect(await scene.holdfast().lock(NAME).tryAcquire()).toBeNull()
+  expect(await fixture.holdfast().lock(NAME).tryAcquire()).toBeNull()
 })
 
 test('fault 120: a lease still ends on time when the wall clock jumps back', async () => {
-  await using scene = await openScene()
+  await using fixture = await openFixture()
   const clock = new SkewedClock(0)
-  const lease = await scene.holdfast({ clock }).lock(NAME).acquire({ leaseTime: 400 })
+  const lease = await fixture.holdfast({ clock }).lock(NAME).acquire({ leaseTime: 400 })
   clock.skewMs = -60_000
   expect(lease.held).toBe(true)
-  await scene.untilGone(NAME)
+  await fixture.untilGone(NAME)
   expect(lease.held).toBe(false)
   expect(lease.signal.aborted).toBe(true)
 })
 
 test('fault 120: lock and mutex scripts receive no client timestamp', async () => {
-  await using scene = await openScene()
-  const proxy = await scene.proxy()
-  const holdfast = scene.holdfast(SHORT, scene.ioredis({ port: proxy.port }))
-  const renewed = scene.hear('holdfast:renew:ok')
+  await using fixture = await openFixture()
+  const proxy = await fixture.proxy()
+  const holdfast = fixture.holdfast(SHORT, fixture.ioredis({ port: proxy.port }))
+  const renewed = fixture.record('holdfast:renew:ok')
   const lease = await holdfast.lock(NAME).acquire()
   await eventually(() => renewed.length > 0, 'the lease is renewed')
   await lease.release()

@@ -8,18 +8,18 @@ import { Holdfast, type HoldfastOptions } from '../../../src/index.js'
 export const LIBRARIES = ['ioredis 6', 'node-redis 6'] as const satisfies readonly ClientName[]
 
 /** A group of Holdfast instances, each with its own client, that are closed together. */
-export class Crowd implements AsyncDisposable {
-  readonly #made: { readonly holdfast: Holdfast; readonly client: OpenClient }[] = []
+export class HoldfastGroup implements AsyncDisposable {
+  readonly #instances: { readonly holdfast: Holdfast; readonly client: OpenClient }[] = []
 
-  async join(name: ClientName, entry: Endpoint, options?: HoldfastOptions): Promise<Holdfast> {
+  async open(name: ClientName, entry: Endpoint, options?: HoldfastOptions): Promise<Holdfast> {
     const client = await CLIENTS[name].open(entry)
     const holdfast = new Holdfast(client.raw, options)
-    this.#made.push({ holdfast, client })
+    this.#instances.push({ holdfast, client })
     return holdfast
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await Promise.all(this.#made.map(({ holdfast }) => holdfast.close({ drain: 0 })))
-    for (const { client } of this.#made) client.destroy()
+    await Promise.all(this.#instances.map(({ holdfast }) => holdfast.close({ drain: 0 })))
+    for (const { client } of this.#instances) client.destroy()
   }
 }

@@ -4,20 +4,20 @@ import { expect } from 'vitest'
 import type { Holdfast } from '../../../src/index.js'
 import type { ClientName } from '../../contract/plan.js'
 import { startRedis } from '../../support/server.js'
-import { Crowd } from './clients.js'
+import { HoldfastGroup } from './clients.js'
 
 const TURNS = 100
 
 /** An object that admits one caller at a time. */
-export interface Shared {
+export interface Exclusive {
   using(work: () => Promise<void>): Promise<void>
 }
 
 /** Lets the sides compete for 100 turns, and returns how many each side got. */
-export async function turnsOf(sides: readonly Shared[], callers: number): Promise<readonly number[]> {
+export async function countTurns(sides: readonly Exclusive[], callers: number): Promise<readonly number[]> {
   const turns = sides.map(() => 0)
   let left = TURNS
-  const call = async (shared: Shared, side: number): Promise<void> => {
+  const call = async (shared: Exclusive, side: number): Promise<void> => {
     while (left > 0)
       await shared.using(async () => {
         left -= 1
@@ -32,22 +32,22 @@ export async function turnsOf(sides: readonly Shared[], callers: number): Promis
 }
 
 /** Asserts that each side got more than a tenth of the turns. */
-export function expectShared(turns: readonly number[], name = 'lock'): void {
+export function expectNoStarvation(turns: readonly number[], name = 'lock'): void {
   expect(Math.min(...turns), `${name}: ${turns.join(' to ')}`).toBeGreaterThan(TURNS / 10)
 }
 
 /** Starts a server and two Holdfast instances, each with its own client. */
-export async function pair(
+export async function openPair(
   libraries: readonly [ClientName, ClientName],
 ): Promise<AsyncDisposable & { readonly both: Holdfast[] }> {
   const server = await startRedis()
-  const crowd = new Crowd()
+  const group = new HoldfastGroup()
   const both: Holdfast[] = []
-  for (const library of libraries) both.push(await crowd.join(library, { kind: 'server', port: server.port }))
+  for (const library of libraries) both.push(await group.open(library, { kind: 'server', port: server.port }))
   return {
     both,
     [Symbol.asyncDispose]: async () => {
-      await crowd[Symbol.asyncDispose]()
+      await group[Symbol.asyncDispose]()
       await server[Symbol.asyncDispose]()
     },
   }

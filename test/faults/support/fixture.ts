@@ -11,21 +11,21 @@ import type { Value } from '../../support/resp.js'
 
 type NodeRedis = ReturnType<typeof createClient>
 
-/** The events published on a diagnostics channel since {@link Scene.hear} was called. */
-export type Heard<N extends keyof HoldfastEvents> = HoldfastEvents[N][]
+/** The events published on a diagnostics channel since {@link RedisFixture.record} was called. */
+export type RecordedEvents<N extends keyof HoldfastEvents> = HoldfastEvents[N][]
 
 /** Starts a new Redis server and returns a fixture for it. */
-export async function openScene(args: readonly string[] = []): Promise<Scene> {
-  return new Scene(await startRedis({ args }))
+export async function openFixture(args: readonly string[] = []): Promise<RedisFixture> {
+  return new RedisFixture(await startRedis({ args }))
 }
 
 /** A Redis server and everything opened on it. Disposal closes them in reverse order. */
-export class Scene implements AsyncDisposable {
+export class RedisFixture implements AsyncDisposable {
   readonly server: RedisServer
-  readonly #endings: (() => unknown)[] = []
+  readonly #cleanups: (() => unknown)[] = []
   #raw: Raw | undefined
 
-  /** Use {@link openScene}. */
+  /** Use {@link openFixture}. */
   constructor(server: RedisServer) {
     this.server = server
   }
@@ -38,7 +38,7 @@ export class Scene implements AsyncDisposable {
   ioredis(options: Omit<IoredisOptions, 'replyMapping'> = {}): Redis {
     const client = new Redis({ host: '127.0.0.1', port: this.port, ...options })
     client.on('error', () => undefined)
-    this.atEnd(() => {
+    this.defer(() => {
       client.disconnect()
     })
     return client
@@ -49,7 +49,7 @@ export class Scene implements AsyncDisposable {
     const client: NodeRedis = createClient({ socket: { host: '127.0.0.1', port }, ...options })
     client.on('error', () => undefined)
     await client.connect()
-    this.atEnd(() => {
+    this.defer(() => {
       if (client.isOpen) client.destroy()
     })
     return client
@@ -59,23 +59,23 @@ export class Scene implements AsyncDisposable {
   holdfast(options: HoldfastOptions = {}, client: object = this.ioredis()): Holdfast {
     // Identity is off, because the presence record would add a key and periodic commands.
     const holdfast = new Holdfast(client, { identity: false, ...options })
-    this.atEnd(() => holdfast.close({ drain: 0 }))
+    this.defer(() => holdfast.close({ drain: 0 }))
     return holdfast
   }
 
   /** Starts a fault-injecting proxy in front of the server. */
   async proxy(): Promise<Proxy> {
     const proxy = await startProxy({ port: this.port })
-    this.atEnd(() => {
+    this.defer(() => {
       proxy.close()
     })
     return proxy
   }
 
   /** Sends one command on the test's own connection. */
-  async command(...words: readonly (string | number)[]): Promise<Value> {
+  async command(...args: readonly (string | number)[]): Promise<Value> {
     this.#raw ??= await raw(this.port)
-    return this.#raw.command(...words)
+    return this.#raw.command(...args)
   }
 
   /** Discards the test's connection after a restart or disconnect. The next command opens a new one. */
@@ -84,20 +84,20 @@ export class Scene implements AsyncDisposable {
     this.#raw = undefined
   }
 
-  /** How often the server ran each command since {@link forgetCalls}. */
-  async calls(): Promise<ReadonlyMap<string, number>> {
+  /** How often the server ran each command since {@link resetCallCounts}. */
+  async callCounts(): Promise<ReadonlyMap<string, number>> {
     const info = String(await this.command('INFO', 'commandstats'))
     const lines = [...info.matchAll(/^cmdstat_(\S+?):calls=(\d+)/gm)]
     return new Map(lines.map(([, name = '', calls]) => [name, Number(calls)]))
   }
 
-  /** How many scripts the server was sent since {@link forgetCalls}. */
-  async scripts(): Promise<number> {
-    const calls = await this.calls()
+  /** How many scripts the server was sent since {@link resetCallCounts}. */
+  async scriptCount(): Promise<number> {
+    const calls = await this.callCounts()
     return (calls.get('evalsha') ?? 0) + (calls.get('eval') ?? 0)
   }
 
-  async forgetCalls(): Promise<void> {
+  async resetCallCounts(): Promise<void> {
     await this.command('CONFIG', 'RESETSTAT')
   }
 
@@ -107,23 +107,23 @@ export class Scene implements AsyncDisposable {
   }
 
   /** Records the events of a diagnostics channel. */
-  hear<N extends keyof HoldfastEvents>(name: N): Heard<N> {
-    const heard: Heard<N> = []
+  record<N extends keyof HoldfastEvents>(name: N): RecordedEvents<N> {
+    const events: RecordedEvents<N> = []
     const listener = (event: unknown): void => {
-      heard.push(event as HoldfastEvents[N])
+      events.push(event as HoldfastEvents[N])
     }
     subscribe(name, listener)
-    this.atEnd(() => unsubscribe(name, listener))
-    return heard
+    this.defer(() => unsubscribe(name, listener))
+    return events
   }
 
   /** Registers a cleanup function. They run in reverse order on disposal. */
-  atEnd(ending: () => unknown): void {
-    this.#endings.push(ending)
+  defer(cleanup: () => unknown): void {
+    this.#cleanups.push(cleanup)
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    for (const ending of this.#endings.reverse()) await ending()
+    for (const cleanup of this.#cleanups.reverse()) await cleanup()
     await this.#raw?.[Symbol.asyncDispose]()
     await this.server.stop()
   }
@@ -135,7 +135,7 @@ export function channelOf(name: string): string {
 }
 
 /** A promise that the test resolves by calling `open()`. */
-export class Door {
+export class Gate {
   readonly opened: Promise<void>
   #open: () => void = () => undefined
 
@@ -151,7 +151,7 @@ export class Door {
 }
 
 /** Returns an object whose `settled` turns true when the promise settles. */
-export function watch(promise: Promise<unknown>): { readonly settled: boolean } {
+export function trackSettled(promise: Promise<unknown>): { readonly settled: boolean } {
   const state = { settled: false }
   const done = (): void => {
     state.settled = true

@@ -1,7 +1,7 @@
 /** Constants and waiting helpers shared by the Redis fault tests. */
 import type { Holdfast, HoldfastStats, ManualClock } from '../../../src/index.js'
 import { eventually } from '../../support/eventually.js'
-import { watch, type Heard, type Scene } from './fixture.js'
+import { trackSettled, type RecordedEvents, type RedisFixture } from './fixture.js'
 
 /** The stats of an idle Holdfast. */
 export const IDLE: HoldfastStats = {
@@ -14,57 +14,60 @@ export const IDLE: HoldfastStats = {
 }
 
 /** The owner id of another client, in Redisson's format. */
-export const OTHER = '0a1b2c3d-0001-4000-8000-00000000e15e:7'
+export const OTHER_OWNER = '0a1b2c3d-0001-4000-8000-00000000e15e:7'
 
 /** Blocks the event loop, so that no timer or reply is processed. */
-export function block(ms: number): void {
+export function blockEventLoop(ms: number): void {
   const end = performance.now() + ms
   while (performance.now() < end);
 }
 
 /** Prevents an unhandled rejection before the test awaits the promise. */
-export function expected<T>(promise: Promise<T>): Promise<T> {
+export function markHandled<T>(promise: Promise<T>): Promise<T> {
   promise.catch(() => undefined)
   return promise
 }
 
 /** Returns the TTL of a key in ms, or -2 if it does not exist. */
-export async function ttl(scene: Scene, key: string): Promise<number> {
-  return Number(await scene.command('PTTL', key))
+export async function ttl(fixture: RedisFixture, key: string): Promise<number> {
+  return Number(await fixture.command('PTTL', key))
 }
 
 /** Returns the events that concern `lock`. */
-export function about<E extends { readonly lock: string }>(heard: readonly E[], lock: string): readonly E[] {
-  return heard.filter((event) => event.lock === lock)
+export function eventsFor<E extends { readonly lock: string }>(
+  events: readonly E[],
+  lock: string,
+): readonly E[] {
+  return events.filter((event) => event.lock === lock)
 }
 
 /** Resolves once `times` more events for `lock` have been recorded. */
-export function more<N extends 'holdfast:renew:ok' | 'holdfast:renew:failed'>(
-  heard: Heard<N>,
+export function untilMoreEvents<N extends 'holdfast:renew:ok' | 'holdfast:renew:failed'>(
+  events: RecordedEvents<N>,
   lock: string,
   times: number,
 ): Promise<void> {
-  const count = (): number => about<{ readonly lock: string }>(heard, lock).length
+  const count = (): number => eventsFor<{ readonly lock: string }>(events, lock).length
   const before = count()
   return eventually(() => count() >= before + times, `${times} more renewals of ${lock}`)
 }
 
 /** Resolves once all background compensation has finished. */
-export function untilUndone(holdfast: Holdfast): Promise<void> {
+export function untilCompensated(holdfast: Holdfast): Promise<void> {
   return eventually(() => holdfast.stats().compensating === 0, 'compensation has finished')
 }
 
 /** Resolves once the channel has a subscriber. */
-export function untilHeard(scene: Scene, channel: string): Promise<void> {
+export function untilSubscribed(fixture: RedisFixture, channel: string): Promise<void> {
   return eventually(async () => {
-    const [, count] = (await scene.command('PUBSUB', 'NUMSUB', channel)) as [string, number]
+    const [, count] = (await fixture.command('PUBSUB', 'NUMSUB', channel)) as [string, number]
     return count > 0
   }, `${channel} has a subscriber`)
 }
 
 /** Advances the manual clock in small steps until the promise settles. */
 export async function untilSettled(clock: ManualClock, promise: Promise<unknown>): Promise<void> {
-  const state = watch(promise)
+  const state = trackSettled(promise)
   await eventually(async () => {
     await clock.advance(5)
     return state.settled

@@ -3,7 +3,7 @@ import type { Script } from '../../../src/stores/redis/clients/adapter.js'
 import type { ScriptDefinition } from '../../../src/stores/redis/script.js'
 import * as scripts from '../../../src/stores/redis/scripts.js'
 import type { Reply, Request } from '../../support/proxy.js'
-import type { Scene } from './fixture.js'
+import type { RedisFixture } from './fixture.js'
 
 const STEPS = {
   acquire: [
@@ -49,9 +49,9 @@ export function keysOf({ argv }: Request): readonly string[] {
 }
 
 /** Loads all lock scripts into the server's cache, so that every step is a single EVALSHA. */
-export async function teach(scene: Scene): Promise<void> {
+export async function loadScripts(fixture: RedisFixture): Promise<void> {
   for (const { source } of scriptsOf(Object.values(STEPS).flat()))
-    await scene.command('SCRIPT', 'LOAD', source)
+    await fixture.command('SCRIPT', 'LOAD', source)
 }
 
 /** Returns the single and batch variants of the scripts. */

@@ -11,44 +11,46 @@ import {
 import { eventually } from '../../support/eventually.js'
 import { raw } from '../../support/raw.js'
 import { Child } from '../child.js'
-import { channelOf, openScene, type Scene } from '../support/fixture.js'
+import { channelOf, openFixture, type RedisFixture } from '../support/fixture.js'
 
 const NAME = 'orders:42'
-const LONG = { lockWatchdogTimeout: 3_600_000 }
+const LONG_LEASE = { lockWatchdogTimeout: 3_600_000 }
 
-function subscriberLinks(scene: Scene): Promise<number> {
-  return scene.command('CLIENT', 'LIST', 'TYPE', 'pubsub').then((list) => String(list).split('\n').length - 1)
+function subscriberConnections(fixture: RedisFixture): Promise<number> {
+  return fixture
+    .command('CLIENT', 'LIST', 'TYPE', 'pubsub')
+    .then((list) => String(list).split('\n').length - 1)
 }
 
-async function channels(scene: Scene): Promise<number> {
-  return ((await scene.command('PUBSUB', 'CHANNELS')) as unknown[]).length
+async function channels(fixture: RedisFixture): Promise<number> {
+  return ((await fixture.command('PUBSUB', 'CHANNELS')) as unknown[]).length
 }
 
 test('fault 48: waiters on 2,000 locks share one subscriber connection', async () => {
-  await using scene = await openScene()
-  const holder = scene.holdfast(LONG)
-  const holdfast = scene.holdfast(LONG)
+  await using fixture = await openFixture()
+  const holder = fixture.holdfast(LONG_LEASE)
+  const holdfast = fixture.holdfast(LONG_LEASE)
   const names = Array.from({ length: 2_000 }, (_, index) => `name:${index}`)
   const held = await Promise.all(names.map((name) => holder.lock(name).acquire()))
   const waiting = names.map((name) => holdfast.lock(name).acquire({ pollInterval: 3_600_000 }))
-  await eventually(async () => (await channels(scene)) === 2_000, 'all waiters subscribe')
-  expect(await subscriberLinks(scene)).toBe(1)
+  await eventually(async () => (await channels(fixture)) === 2_000, 'all waiters subscribe')
+  expect(await subscriberConnections(fixture)).toBe(1)
 
   await Promise.all(held.map((lease) => lease.release()))
   const leases = await Promise.all(waiting)
   expect(leases.every(({ held: still }) => still)).toBe(true)
   await Promise.all(leases.map((lease) => lease.release()))
-  await eventually(async () => (await channels(scene)) === 0, 'no subscriber remains')
-  expect(await subscriberLinks(scene)).toBeLessThanOrEqual(1)
+  await eventually(async () => (await channels(fixture)) === 0, 'no subscriber remains')
+  expect(await subscriberConnections(fixture)).toBeLessThanOrEqual(1)
 })
 
 test('fault 48: a waiter falls back to polling if SUBSCRIBE is refused', async () => {
-  await using scene = await openScene()
-  await scene.command('ACL', 'SETUSER', 'app', 'on', '>secret', 'allkeys', 'allcommands', 'resetchannels')
-  const diagnoses = scene.hear('holdfast:diagnosis')
-  const held = await scene.holdfast(LONG).lock(NAME).acquire()
-  const app = scene.ioredis({ username: 'app', password: 'secret' })
-  const got = scene.holdfast(LONG, app).lock(NAME).acquire()
+  await using fixture = await openFixture()
+  await fixture.command('ACL', 'SETUSER', 'app', 'on', '>secret', 'allkeys', 'allcommands', 'resetchannels')
+  const diagnoses = fixture.record('holdfast:diagnosis')
+  const held = await fixture.holdfast(LONG_LEASE).lock(NAME).acquire()
+  const app = fixture.ioredis({ username: 'app', password: 'secret' })
+  const got = fixture.holdfast(LONG_LEASE, app).lock(NAME).acquire()
   await eventually(
     () => diagnoses.some(({ kind }) => kind === 'subscribe-failed'),
     'the diagnosis is published',
@@ -58,41 +60,41 @@ test('fault 48: a waiter falls back to polling if SUBSCRIBE is refused', async (
 })
 
 test('fault 50: using 100,000 names leaks no memory, subscriptions or permanent keys', async () => {
-  await using scene = await openScene()
-  await using child = new Child('many-names', [String(scene.port)], ['--expose-gc'])
+  await using fixture = await openFixture()
+  await using child = new Child('many-names', [String(fixture.port)], ['--expose-gc'])
   expect(await child.ended, child.errors).toEqual({ code: 0, signal: null })
-  const said = JSON.parse(child.lines.at(-1) ?? '') as { grown: number; channels: number; stats: unknown }
+  const report = JSON.parse(child.lines.at(-1) ?? '') as { grown: number; channels: number; stats: unknown }
   // Some calls subscribed. A leak per name would exceed this limit over 90,000 names.
-  expect(said.channels).toBeGreaterThan(0)
-  expect(said.grown).toBeLessThan(3_000_000)
-  expect(said.stats).toEqual({ held: 0, waiting: 0, contests: 0, pending: 0, compensating: 0, queues: 0 })
-  expect(await channels(scene)).toBe(0)
+  expect(report.channels).toBeGreaterThan(0)
+  expect(report.grown).toBeLessThan(3_000_000)
+  expect(report.stats).toEqual({ held: 0, waiting: 0, contests: 0, pending: 0, compensating: 0, queues: 0 })
+  expect(await channels(fixture)).toBe(0)
   // Only tombstones remain on the server, and they expire.
-  const keys = (await scene.command('KEYS', '*')) as string[]
+  const keys = (await fixture.command('KEYS', '*')) as string[]
   expect(keys.filter((key) => !key.startsWith('redisson_unlock_latch:'))).toEqual([])
-  for (const key of keys) expect(await scene.command('PTTL', key)).toBeGreaterThan(0)
+  for (const key of keys) expect(await fixture.command('PTTL', key)).toBeGreaterThan(0)
 }, 120_000)
 
 describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_6])('with $name', (variant) => {
   test.each(['lock', 'mutex'] as const)(
     'fault 53: a client with a key prefix and one using the full name share a %s and its messages',
     async (family) => {
-      await using scene = await openScene()
-      const client = await open(variant, scene.port, { keyPrefix: 'p:' })
-      scene.atEnd(() => client.destroy())
-      const prefixed = scene.holdfast(LONG, client.raw as object)
-      const plain = scene.holdfast(LONG)
+      await using fixture = await openFixture()
+      const client = await open(variant, fixture.port, { keyPrefix: 'p:' })
+      fixture.defer(() => client.destroy())
+      const prefixed = fixture.holdfast(LONG_LEASE, client.raw as object)
+      const plain = fixture.holdfast(LONG_LEASE)
       const sides = [prefixed[family](NAME), plain[family](`p:${NAME}`)] as const
       expect(prefixed[family](NAME).name).toBe(NAME)
 
       for (const [holder, waiter] of [sides, [sides[1], sides[0]] as const]) {
-        const woken = scene.hear('holdfast:wakeup')
+        const woken = fixture.record('holdfast:wakeup')
         await eventually(async () => {
           const held = await holder.acquire()
-          expect(await scene.command('EXISTS', `p:${NAME}`)).toBe(1)
+          expect(await fixture.command('EXISTS', `p:${NAME}`)).toBe(1)
           expect(await waiter.tryAcquire()).toBeNull()
           const got = waiter.acquire({ pollInterval: 3_600_000 })
-          await eventually(async () => (await channels(scene)) > 0, 'the waiter subscribes')
+          await eventually(async () => (await channels(fixture)) > 0, 'the waiter subscribes')
           await held.release()
           await (await got).release()
           return woken.at(-1)?.cause === 'message'
@@ -104,18 +106,18 @@ describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_6])('with $name', (variant) => {
 
 describe.each([IOREDIS_5, NODE_REDIS_5])('with $name', (variant) => {
   test('fault 54: the constructor rejects a client in subscriber mode', async () => {
-    await using scene = await openScene()
-    const client = await open(variant, scene.port)
-    scene.atEnd(() => client.destroy())
+    await using fixture = await openFixture()
+    const client = await open(variant, fixture.port)
+    fixture.defer(() => client.destroy())
     await client.subscribe('news')
     expect(() => new Holdfast(client.raw as object)).toThrow(/subscriber mode/)
   })
 
   test('fault 54: acquiring rejects as unavailable if the client later enters subscriber mode', async () => {
-    await using scene = await openScene()
-    const client = await open(variant, scene.port)
-    scene.atEnd(() => client.destroy())
-    const holdfast = scene.holdfast({}, client.raw as object)
+    await using fixture = await openFixture()
+    const client = await open(variant, fixture.port)
+    fixture.defer(() => client.destroy())
+    const holdfast = fixture.holdfast({}, client.raw as object)
     await client.subscribe('news')
     const rejected = { code: 'HOLDFAST_UNAVAILABLE', outcome: 'not-applied' }
     const message = expect.stringMatching(/subscriber mode.*client of its own/) as string
@@ -125,23 +127,23 @@ describe.each([IOREDIS_5, NODE_REDIS_5])('with $name', (variant) => {
 })
 
 test("fault 54: Holdfast subscribes on its own connection and leaves the user's client usable", async () => {
-  await using scene = await openScene()
-  const client = scene.ioredis()
-  await scene.holdfast(LONG).lock(NAME).acquire()
-  const holdfast = scene.holdfast(LONG, client)
+  await using fixture = await openFixture()
+  const client = fixture.ioredis()
+  await fixture.holdfast(LONG_LEASE).lock(NAME).acquire()
+  const holdfast = fixture.holdfast(LONG_LEASE, client)
   expect(await holdfast.lock(NAME).tryAcquire({ waitTime: 700 })).toBeNull()
-  await eventually(async () => (await subscriberLinks(scene)) === 1, 'the subscriber connects')
-  const links = String(await scene.command('CLIENT', 'LIST', 'TYPE', 'pubsub'))
-  expect(links).not.toContain(`id=${String(await client.client('ID'))} `)
+  await eventually(async () => (await subscriberConnections(fixture)) === 1, 'the subscriber connects')
+  const connections = String(await fixture.command('CLIENT', 'LIST', 'TYPE', 'pubsub'))
+  expect(connections).not.toContain(`id=${String(await client.client('ID'))} `)
   expect(await client.get('anything')).toBeNull()
 })
 
 test('fault 55: only a final release publishes a message', async () => {
-  await using scene = await openScene()
-  await using watcher = await raw(scene.port)
+  await using fixture = await openFixture()
+  await using watcher = await raw(fixture.port)
   const messages = await watcher.subscribe('*')
-  const renewed = scene.hear('holdfast:renew:ok')
-  const holdfast = scene.holdfast({ lockWatchdogTimeout: 300 })
+  const renewed = fixture.record('holdfast:renew:ok')
+  const holdfast = fixture.holdfast({ lockWatchdogTimeout: 300 })
   const lock = holdfast.lock(NAME)
 
   const lease = await lock.acquire()

@@ -12,15 +12,15 @@ import {
 } from '../../stores/redis/clients/variants.js'
 import { eventually } from '../../support/eventually.js'
 import type { Proxy } from '../../support/proxy.js'
-import { openScene } from '../support/fixture.js'
+import { openFixture } from '../support/fixture.js'
 
 /** Leases outlast the test, so an expiry cannot wake a waiter. */
-const LONG = { lockWatchdogTimeout: 3_600_000 }
+const LONG_LEASE = { lockWatchdogTimeout: 3_600_000 }
 const NAME = 'orders:42'
 /** A short poll interval, so that a waiter soon finds a release whose message was lost. */
-const SOON = { pollInterval: 1_000 }
+const FAST_POLL = { pollInterval: 1_000 }
 
-interface Waiting {
+interface WaitCase {
   readonly what: string
   /** Blocks waiters, and returns a function that unblocks them. */
   hold(holder: Holdfast): Promise<() => Promise<unknown>>
@@ -28,8 +28,11 @@ interface Waiting {
   wait(waiter: Holdfast, options: { readonly pollInterval?: number }): Promise<unknown>
 }
 
-/** The fair lock is omitted: each waiter subscribes to its own channel, which exposes a dead connection at once. */
-const WAITINGS: readonly Waiting[] = [
+/**
+ * The fair lock is omitted: each waiter subscribes to its own channel, which exposes a dead connection at
+ * once.
+ */
+const WAIT_CASES: readonly WaitCase[] = [
   {
     what: 'lock',
     hold: async (holder) => {
@@ -75,19 +78,21 @@ const WAITINGS: readonly Waiting[] = [
 
 /** Blocks all replies on the current subscriber connections. New connections are unaffected. */
 function silenceMessages(proxy: Proxy): void {
-  const links = new Set(proxy.requests.filter(({ name }) => name === 'SUBSCRIBE').map((r) => r.connection))
-  proxy.holdReplies(({ connection }) => links.has(connection))
+  const connections = new Set(
+    proxy.requests.filter(({ name }) => name === 'SUBSCRIBE').map((r) => r.connection),
+  )
+  proxy.holdReplies(({ connection }) => connections.has(connection))
 }
 
-async function check(variant: Variant, waiting: Waiting): Promise<void> {
-  await using scene = await openScene()
-  const holder = scene.holdfast(LONG)
-  const proxy = await scene.proxy()
+async function expectReplacement(variant: Variant, waiting: WaitCase): Promise<void> {
+  await using fixture = await openFixture()
+  const holder = fixture.holdfast(LONG_LEASE)
+  const proxy = await fixture.proxy()
   const client = await open(variant, proxy.port)
-  scene.atEnd(() => client.destroy())
-  const waiter = scene.holdfast(LONG, client.raw as object)
-  const woken = scene.hear('holdfast:wakeup')
-  const diagnoses = scene.hear('holdfast:diagnosis')
+  fixture.defer(() => client.destroy())
+  const waiter = fixture.holdfast(LONG_LEASE, client.raw as object)
+  const woken = fixture.record('holdfast:wakeup')
+  const diagnoses = fixture.record('holdfast:diagnosis')
   const silent = (): number => diagnoses.filter(({ kind }) => kind === 'link-silent').length
 
   /** Waits once, and returns whether a message ended the wait. */
@@ -109,22 +114,22 @@ async function check(variant: Variant, waiting: Waiting): Promise<void> {
   expect(silent()).toBe(0)
 
   silenceMessages(proxy)
-  expect(await round(SOON)).toBe(false)
+  expect(await round(FAST_POLL)).toBe(false)
   await eventually(() => silent() === 1, 'the silent connection is detected')
-  await eventually(() => round(SOON), 'a message wakes the waiter again')
+  await eventually(() => round(FAST_POLL), 'a message wakes the waiter again')
   expect(silent()).toBe(1)
 }
 
 test.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2])(
   'fault 45: with $name, a silent subscriber connection is replaced after the first missed release',
   async (variant) => {
-    await check(variant, WAITINGS[0] as Waiting)
+    await expectReplacement(variant, WAIT_CASES[0] as WaitCase)
   },
 )
 
-test.each(WAITINGS.slice(1))(
+test.each(WAIT_CASES.slice(1))(
   'fault 45: a waiter for a $what detects and replaces a silent subscriber connection',
   async (waiting) => {
-    await check(IOREDIS_6, waiting)
+    await expectReplacement(IOREDIS_6, waiting)
   },
 )

@@ -4,8 +4,8 @@ import { abandon, newDelivery, type Engine } from '../../../src/engine/engine.js
 import type { Operation } from '../../../src/engine/operations.js'
 import { reservationIdOf, rowIdOf } from '../../../src/stores/sql/dialects/names.js'
 import type { Holdfast } from '../../../src/index.js'
-import { hear } from '../../faults/databases/events.js'
-import { type Brand, openScene, type Scene } from '../../faults/databases/fixture.js'
+import { recordEvents } from '../../faults/databases/events.js'
+import { type DatabaseProfile, openFixture, type DatabaseFixture } from '../../faults/databases/fixture.js'
 import { eventually } from '../../support/eventually.js'
 
 const HOUR_MS = 3_600_000
@@ -22,10 +22,10 @@ const read = (name: string, owner: string) =>
 const executeAll = (engine: Engine, operations: readonly Operation[]) =>
   Promise.all(operations.map((operation) => engine.execute(operation, newDelivery())))
 
-export function batchesOn(brand: Brand): void {
-  let fixture: Scene
+export function batchesOn(brand: DatabaseProfile): void {
+  let fixture: DatabaseFixture
   beforeAll(async () => {
-    fixture = await openScene(brand)
+    fixture = await openFixture(brand)
   })
   afterAll(() => fixture[Symbol.asyncDispose]())
 
@@ -44,7 +44,7 @@ export function batchesOn(brand: Brand): void {
 
   /** Locks rows as `confirm` does. Resolves to a function that commits. */
   async function lockRows(...names: string[]) {
-    const session = await fixture.console()
+    const session = await fixture.connection()
     await session.query('BEGIN')
     for (const name of names)
       await session.query(`SELECT 1 FROM holdfast_locks ${fixture.where(name)} FOR UPDATE`)
@@ -184,7 +184,7 @@ export function batchesOn(brand: Brand): void {
         .holdfast({ commandTimeout: 30_000, unavailableAfter: 0 }, undefined, settings)
         .fencedLock('table')
       await lock.isLocked()
-      const session = await fixture.console()
+      const session = await fixture.connection()
       await session.query(
         brand.name === 'PostgreSQL' ? 'BEGIN; LOCK holdfast_locks' : 'LOCK TABLES holdfast_locks WRITE',
       )
@@ -217,7 +217,7 @@ export function batchesOn(brand: Brand): void {
         const waiters = stalled.map((other) => holdfast.lock(other).tryAcquire({ waitTime: 60_000 }))
         let renewed = false
         const transactions = times(3, async () => {
-          const session = await fixture.console()
+          const session = await fixture.connection()
           while (!renewed) {
             await session.query('BEGIN')
             await session.query(`SELECT 1 FROM holdfast_locks ${fixture.where(name)} FOR UPDATE`)
@@ -226,7 +226,7 @@ export function batchesOn(brand: Brand): void {
           }
         })
         await eventually(
-          async () => (await fixture.number(brand.waiting)) > 1,
+          async () => (await fixture.queryNumber(brand.waitingQuery)) > 1,
           'the transactions queue for the row',
         )
         await lease.extend(2 * HOUR_MS).finally(() => (renewed = true))
@@ -252,7 +252,7 @@ export function batchesOn(brand: Brand): void {
       expect(await executeAll(engine, [{ op: 'lock.renew', holds, ttlMs: 1 }])).toEqual([
         { results: names.map((name) => (name === locked ? 'deferred' : 'renewed')) },
       ])
-      const failures = hear('holdfast:renew:failed')
+      const failures = recordEvents('holdfast:renew:failed')
       const lockedIsRenewed = await isRenewed(locked)
       await eventually(await isRenewed(free), 'the watchdog has renewed the others')
       await commit()
@@ -330,7 +330,7 @@ export function batchesOn(brand: Brand): void {
       await commit()
       expect(await fixture.row(name)).toEqual(before)
       const companion = `SELECT until_ms FROM holdfast_locks WHERE id = ${brand.bytes(reservationIdOf(rowIdOf(name)))}`
-      expect(await fixture.number(companion)).toBe(0)
+      expect(await fixture.queryNumber(companion)).toBe(0)
       const newcomer = { ...acquire(name), waitedMs: 0 }
       expect(await executeAll(engine, [newcomer])).toEqual([{ outcome: 'reserved' }])
       await reserve(0)

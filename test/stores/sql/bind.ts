@@ -9,7 +9,7 @@ import { starvationSuite } from '../../contract/starvation.suite.js'
 import { describeDemo } from '../../e2e/demo/on-database.js'
 import { exclusionFaults } from '../../faults/databases/exclusion.suite.js'
 import { innodbFaults } from '../../faults/databases/innodb.suite.js'
-import { linkFaults } from '../../faults/databases/connections.suite.js'
+import { connectionFaults } from '../../faults/databases/connections.suite.js'
 import { rowFaults } from '../../faults/databases/rows.suite.js'
 import { MARIADB, MYSQL, POSTGRES } from '../../faults/databases/fixture.js'
 import { serverFaults } from '../../faults/databases/server.suite.js'
@@ -59,7 +59,7 @@ export const BINDERS: Binders<'sql'> = {
     ),
   exclusion: (db) => exclusionFaults(DATABASES[db]),
   'faulty-server': (db) => serverFaults(DATABASES[db]),
-  links: (db) => linkFaults(DATABASES[db]),
+  links: (db) => connectionFaults(DATABASES[db]),
   settings: (db) => settingFaults(DATABASES[db]),
   rows: (db) => rowFaults(DATABASES[db]),
   silence: (db) => deadConnectionTests(fastServer(db), POOLS[DRIVERS[db]]),

@@ -6,7 +6,7 @@ import { sqlDriverOf } from '../../../src/stores/sql/clients/detect.js'
 import type { SqlDriver } from '../../../src/stores/sql/connections/driver.js'
 import { PreparedBackend } from '../../../src/engine/backend.js'
 import { createSqlBackend } from '../../../src/stores/sql/backend.js'
-import { type Brand, openScene, type Scene } from '../../faults/databases/fixture.js'
+import { type DatabaseProfile, openFixture, type DatabaseFixture } from '../../faults/databases/fixture.js'
 
 const noop = () => undefined
 
@@ -25,12 +25,12 @@ const CYCLES: Readonly<Record<string, readonly [number, LockCycle]>> = {
 
 /** `multiLockStatements` is the expected count for a multi-lock of two locks. */
 export function costsOn(
-  brand: Brand,
+  brand: DatabaseProfile,
   { multiLockStatements }: { readonly multiLockStatements: number },
 ): void {
-  let fixture: Scene
+  let fixture: DatabaseFixture
   beforeAll(async () => {
-    fixture = await openScene(brand)
+    fixture = await openFixture(brand)
   })
   afterAll(() => fixture[Symbol.asyncDispose]())
 

@@ -8,13 +8,13 @@ import { MAX_FRAME_BYTES } from '../../../src/stores/zookeeper/clients/jute.js'
 import { Holdfast } from '../../../src/index.js'
 import { resolveNames } from '../../support/zookeeper/dns.js'
 import { openTestSession } from '../../support/zookeeper/session.js'
-import { openScene, strand, type Scene } from './faults/fixture.js'
+import { openFixture, makeUnreachable, type ZookeeperFixture } from './faults/fixture.js'
 
 const NO_DATA = Buffer.alloc(0)
 
-let fixture: Scene
+let fixture: ZookeeperFixture
 beforeAll(async () => {
-  fixture = await openScene({ settings: { preAllocSize: 1_024 } })
+  fixture = await openFixture({ settings: { preAllocSize: 1_024 } })
 })
 afterAll(() => fixture[Symbol.asyncDispose]())
 
@@ -101,7 +101,7 @@ test('a restore from backup leaves no released lock behind, and keeps the locks 
   const ahead = await fixture.holdfast({ lockWatchdogTimeout: 4_000 })
   // This process reconnects after the server has passed its zxid, as a restored ensemble does with its first
   // election.
-  const { holdfast: overtaken, cable } = await fixture.cabled({ lockWatchdogTimeout: 60_000 })
+  const { holdfast: overtaken, cable } = await fixture.proxied({ lockWatchdogTimeout: 60_000 })
   const kept = await overtaken.lock('kept').acquire()
   const leases = await Promise.all([
     ahead.lock('ahead').acquire(),
@@ -111,7 +111,7 @@ test('a restore from backup leaves no released lock behind, and keeps the locks 
   cpSync(data, backup, { recursive: true })
   for (const lease of leases) await lease.release()
   await ahead.lock('later').using(() => undefined)
-  await strand(cable)
+  await makeUnreachable(cable)
   await server.kill()
   rmSync(data, { recursive: true })
   renameSync(backup, data)

@@ -18,19 +18,19 @@ import { lifetimeTests } from '../../support/lifetime.suite.js'
 import { startSeeded } from '../../support/zookeeper/seeded.js'
 import { fourLetterCommand } from '../../support/zookeeper/server.js'
 import { openTestSession } from '../../support/zookeeper/session.js'
-import { Scene, SHORT, strand } from './faults/fixture.js'
+import { ZookeeperFixture, SHORT_SESSION, makeUnreachable } from './faults/fixture.js'
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url))
 const EXHAUSTED = ['end-try', 'end-queue', 'end-fenced', 'end-rw', 'end-permits/leases', 'kept/end']
 
-let fixture: Scene
+let fixture: ZookeeperFixture
 beforeAll(async () => {
   const server = await startSeeded([
     ...['open:/holdfast', 'open:/holdfast/end-permits'],
     ...['kept', 'stuck', 'stuck-beside'].map((name) => `undeletable:/holdfast/${name}`),
     ...EXHAUSTED.map((name) => `exhausted:/holdfast/${name}`),
   ])
-  fixture = new Scene(server, await openTestSession(server.url, { timeoutMs: 30_000 }))
+  fixture = new ZookeeperFixture(server, await openTestSession(server.url, { timeoutMs: 30_000 }))
 })
 afterAll(() => fixture[Symbol.asyncDispose]())
 
@@ -71,7 +71,7 @@ describe('zookeeper.maxEphemeralBytes', () => {
     await (await fixture.holdfast()).lock('b1').acquire()
     const abort = new AbortController()
     const waiting = holdfast.lock('b1').acquire({ signal: abort.signal })
-    await fixture.untilPlaces('b1', 2)
+    await fixture.untilNodes('b1', 2)
     const lease = await holdfast.lock('b2').acquire()
     await expect(holdfast.lock('b3').acquire()).rejects.toThrow(REFUSED)
     abort.abort()
@@ -102,7 +102,9 @@ describe('zookeeper.maxEphemeralBytes', () => {
   })
 
   test('is fully available again after contention, timeouts and dropped connections', async () => {
-    const { holdfast, cable } = await fixture.cabled({ zookeeper: { maxEphemeralBytes: 20 * bytesOf('c0') } })
+    const { holdfast, cable } = await fixture.proxied({
+      zookeeper: { maxEphemeralBytes: 20 * bytesOf('c0') },
+    })
     const turns = [holdfast, await fixture.holdfast()].flatMap((one) =>
       Array.from({ length: 30 }, (_, i) =>
         one.fencedLock(`c${String(i % 2)}`).tryUsing({ waitTime: i % 3 === 0 ? i : 20_000 }, () => {
@@ -111,7 +113,7 @@ describe('zookeeper.maxEphemeralBytes', () => {
       ),
     )
     await Promise.allSettled(turns)
-    await Promise.all([fixture.untilPlaces('c0', 0), fixture.untilPlaces('c1', 0)])
+    await Promise.all([fixture.untilNodes('c0', 0), fixture.untilNodes('c1', 0)])
     await expect.poll(() => holdfast.stats().compensating, { timeout: 20_000 }).toBe(0)
     const all = Array.from({ length: 20 }, (_, i) => holdfast.lock(String(10 + i)).acquire())
     await Promise.all(all)
@@ -144,7 +146,7 @@ describe('zookeeper.maxEphemeralBytes', () => {
 
 describe('when the sequence counter is exhausted', () => {
   const numbers = async (name: string) =>
-    (await fixture.places(name)).map((child) => Number(child.slice(-10)))
+    (await fixture.nodes(name)).map((child) => Number(child.slice(-10)))
 
   test('a lock still has one holder, and its sequence numbers restart once it is free', async () => {
     const [one, other] = [
@@ -216,12 +218,12 @@ describe('a release that the server refuses', () => {
     const warnings = collectWarnings('stuck')
     const holdfast = await fixture.holdfast({ handOff: false })
     const lease = await holdfast.fairLock('stuck').acquire()
-    const [before] = await fixture.places('stuck')
+    const [before] = await fixture.nodes('stuck')
     const waiting = holdfast.fairLock('stuck').acquire()
-    await fixture.untilPlaces('stuck', 2)
+    await fixture.untilNodes('stuck', 2)
     await lease.release()
     expect((await waiting).held).toBe(true)
-    expect(await fixture.places('stuck')).toEqual([expect.not.stringContaining(String(before))])
+    expect(await fixture.nodes('stuck')).toEqual([expect.not.stringContaining(String(before))])
     expect(warnings).toMatchObject([REFUSAL])
   })
 
@@ -232,9 +234,9 @@ describe('a release that the server refuses', () => {
     expect(await (await holdfast.lock('stuck-beside').acquire()).release()).toBe('unknown')
     await expect.poll(() => warnings).toMatchObject([REFUSAL])
     expect(await holdfast.lock('stuck-beside').tryAcquire()).toBeNull()
-    expect(await fixture.places('stuck-beside')).toHaveLength(2)
+    expect(await fixture.nodes('stuck-beside')).toHaveLength(2)
     expect(await other.release()).toBe('released')
-    await fixture.untilPlaces('stuck-beside', 0)
+    await fixture.untilNodes('stuck-beside', 0)
     expect(warnings).toHaveLength(1)
   })
 })
@@ -248,20 +250,20 @@ describe('minHold', () => {
     const [running, over] = [collectWarnings('running'), collectWarnings('over')]
     const holdfast = await fixture.holdfast()
     await holdfast.lock('over').using({ minHold: 200 }, () => undefined)
-    await fixture.untilPlaces('over', 0)
+    await fixture.untilNodes('over', 0)
     await holdfast.lock('running').using({ minHold: 60_000 }, () => undefined)
     await holdfast.close()
     await expect.poll(() => running).toMatchObject(warning('Keep the process running'))
     expect(over).toEqual([])
-    expect(await fixture.places('running')).toHaveLength(1)
+    expect(await fixture.nodes('running')).toHaveLength(1)
   })
 
   test('warns when the session expires first', async () => {
     const warnings = collectWarnings('expired')
-    const { holdfast, cable } = await fixture.cabled(SHORT)
+    const { holdfast, cable } = await fixture.proxied(SHORT_SESSION)
     await holdfast.lock('expired').using({ minHold: 600_000 }, () => undefined)
-    await strand(cable)
-    await fixture.untilPlaces('expired', 0)
+    await makeUnreachable(cable)
+    await fixture.untilNodes('expired', 0)
     cable.retarget(fixture.server.port)
     await expect.poll(() => warnings, { timeout: 20_000 }).toMatchObject(warning('session has ended'))
   })

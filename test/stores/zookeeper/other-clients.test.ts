@@ -2,15 +2,15 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import type { Holdfast } from '../../../src/index.js'
 import { startKazoo, type Kazoo } from '../../support/zookeeper/kazoo.js'
-import { openScene, type Scene } from './faults/fixture.js'
+import { openFixture, type ZookeeperFixture } from './faults/fixture.js'
 
 const NO_DATA = Buffer.alloc(0)
 
-let fixture: Scene
+let fixture: ZookeeperFixture
 let holdfast: Holdfast
 let python: Kazoo
 beforeAll(async () => {
-  fixture = await openScene()
+  fixture = await openFixture()
   holdfast = await fixture.holdfast()
   python = await startKazoo(fixture.server.port)
 }, 300_000)
@@ -38,9 +38,9 @@ describe.each([
     expect(await lock.tryAcquire()).toBeNull()
     expect(await lock.isLocked()).toBe(true)
     expect(await listed(holdfast, recipe)).toEqual([recipe])
-    await fixture.untilPlaces(recipe, 1)
+    await fixture.untilNodes(recipe, 1)
     const waiting = lock.acquire()
-    await fixture.untilPlaces(recipe, 2)
+    await fixture.untilNodes(recipe, 2)
     await python.send('release', recipe, path)
     expect(await (await waiting).release()).toBe('released')
   })
@@ -49,9 +49,9 @@ describe.each([
     const lease = await holdfast[kind](recipe).acquire()
     expect(await python.send('try', recipe, path)).toBe(false)
     const second = (await fixture.holdfast())[kind](recipe).acquire()
-    await fixture.untilPlaces(recipe, 2)
+    await fixture.untilNodes(recipe, 2)
     const third = python.send('take', recipe, path)
-    await fixture.untilPlaces(recipe, 3)
+    await fixture.untilNodes(recipe, 3)
     await lease.release()
     await (await second).release()
     expect(await third).toBe(true)
@@ -72,7 +72,7 @@ test('a node with a go-zookeeper name counts as a queue entry', async () => {
     'ephemeral-sequential',
   )
   const waiting = holdfast.lock('go').acquire()
-  await fixture.untilPlaces('go', 2)
+  await fixture.untilNodes('go', 2)
   expect((await holdfast.lock('go').holder())?.owner).toBe(path.slice('/go/'.length))
   await fixture.other.delete(path)
   expect((await waiting).held).toBe(true)
@@ -81,7 +81,7 @@ test('a node with a go-zookeeper name counts as a queue entry', async () => {
 describe('WrongTypeError names the node and its content', () => {
   test('for another type of object', async () => {
     await holdfast.lock('taken').acquire()
-    const [child] = await fixture.places('taken')
+    const [child] = await fixture.nodes('taken')
     const message = `Node '/holdfast/taken' holds a lock (child node '${String(child)}')`
     const { read } = holdfast.readWriteLock('taken')
     await expect(read.tryAcquire()).rejects.toThrow(message)
@@ -121,7 +121,7 @@ test.each<[string, (instance: Holdfast) => Promise<unknown>]>([
   for (const path of [`/${top}/shop/locks`, `/${top}/shop`, `/${top}`]) await fixture.other.delete(path)
   expect(await listed(instance, '*')).toEqual([])
   expect(await use(instance)).toBeTruthy()
-  expect(await fixture.places(`${top}/shop`)).toEqual(['locks'])
+  expect(await fixture.nodes(`${top}/shop`)).toEqual(['locks'])
 })
 
 test("locks can be listed although another user owns the root's presence nodes", async () => {
@@ -129,7 +129,7 @@ test("locks can be listed although another user owns the root's presence nodes",
   const anybody = await fixture.holdfast({ identity: false }, `zookeeper://${url}`)
   const team = await fixture.holdfast({ zookeeper: { acl: 'creator' } }, `zookeeper://team:secret@${url}`)
   await team.lock('theirs').acquire()
-  await expect.poll(() => fixture.places('teams')).toContain('~processes')
+  await expect.poll(() => fixture.nodes('teams')).toContain('~processes')
   await anybody.lock('mine').acquire()
   const observer = await fixture.holdfast({}, `zookeeper://${url}`)
   expect(await listed(observer, '*')).toEqual(['mine'])

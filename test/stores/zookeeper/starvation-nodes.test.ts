@@ -9,13 +9,13 @@ import { ZnodeSession } from '../../../src/stores/zookeeper/znodes/session.js'
 import { ManualClock, type Holdfast } from '../../../src/index.js'
 import { engineOf } from '../../contract/latency-environment.js'
 import { eventually } from '../../support/eventually.js'
-import { openScene, type Scene } from './faults/fixture.js'
+import { openFixture, type ZookeeperFixture } from './faults/fixture.js'
 
 const LONG_MS = 600_000
 
-let fixture: Scene
+let fixture: ZookeeperFixture
 beforeAll(async () => {
-  fixture = await openScene()
+  fixture = await openFixture()
 })
 afterAll(() => fixture[Symbol.asyncDispose]())
 
@@ -31,7 +31,7 @@ async function reserve(
 
 describe.concurrent('a permit reservation', () => {
   test('costs no extra request while none exists', async () => {
-    const { holdfast, cable } = await fixture.cabled()
+    const { holdfast, cable } = await fixture.proxied()
     await holdfast.permitSemaphore('free', { permits: 2 }).using(() => undefined)
     expect([cable.count(/free\/leases/) > 0, cable.count(/free\/locks/)]).toEqual([true, 0])
   })
@@ -42,9 +42,9 @@ describe.concurrent('a permit reservation', () => {
     expect(await reserve(two, 'longest', { id: 'two:1', waitedMs: 2_000 })).toBe('theirs')
     expect(await reserve(two, 'longest', { id: 'two:1', waitedMs: 70_000 })).toBe('ours')
     expect(await reserve(one, 'longest')).toBe('theirs')
-    expect(await fixture.places('longest/locks')).toHaveLength(1)
+    expect(await fixture.nodes('longest/locks')).toHaveLength(1)
     await reserve(two, 'longest', { id: 'two:1', ttlMs: 0 })
-    await fixture.untilPlaces('longest/locks', 0)
+    await fixture.untilNodes('longest/locks', 0)
   })
 
   test('that is suspended can be taken over only by a smaller request', async () => {
@@ -68,18 +68,18 @@ describe.concurrent('a permit reservation', () => {
     await reserve(holdfast, 'round')
     const node = `/round/locks/_c_${crypto.randomUUID()}-lock-`
     await fixture.other.create(node, Buffer.alloc(0), 'ephemeral-sequential')
-    const before = await fixture.places('round/locks')
+    const before = await fixture.nodes('round/locks')
     const fields = { name: 'round', owner: 'a'.repeat(32), total: 2, leaseMs: LONG_MS, waitedMs: 60_200 }
     const reply = await engineOf(holdfast).execute({ op: 'permits.acquire', ...fields }, newDelivery())
     expect(reply.outcome).toBe('granted')
     // A refresh runs after any deletion that the grant has started.
     await reserve(holdfast, 'round')
-    expect(new Set(await fixture.places('round/locks'))).toEqual(new Set(before))
+    expect(new Set(await fixture.nodes('round/locks'))).toEqual(new Set(before))
   })
 
   test('is deleted by its own process if it is not refreshed', async () => {
     expect(await reserve(await fixture.holdfast(), 'forgotten', { ttlMs: 200 })).toBe('ours')
-    await fixture.untilPlaces('forgotten/locks', 0)
+    await fixture.untilNodes('forgotten/locks', 0)
   })
 
   test('is deleted by a blocked caller only if it was not refreshed', async () => {
@@ -91,22 +91,22 @@ describe.concurrent('a permit reservation', () => {
     const read = await znodes.reservations.read(queueNode)
     await znodes.reservations.update(queueNode, fields)
     if (read !== undefined) await znodes.reservations.deleteIfUnchanged(read)
-    expect(await fixture.places('stale/locks')).toHaveLength(1)
+    expect(await fixture.nodes('stale/locks')).toHaveLength(1)
     await semaphore.acquire()
-    expect(await fixture.places('stale/locks')).toEqual([])
+    expect(await fixture.nodes('stale/locks')).toEqual([])
   })
 
   test('is found and deleted if the reply to its creation was lost', async () => {
-    const { holdfast, cable } = await fixture.cabled()
+    const { holdfast, cable } = await fixture.proxied()
     await reserve(holdfast, 'unanswered', { permits: 0 })
     const answer = cable.holdReply(/unanswered\/locks\/_c_[\da-f-]+-reserved-lock-(?!last)/)
     const reserving = reserve(holdfast, 'unanswered').catch(() => 'failed')
     await answer.reached
-    const blocks = async () => (await fixture.places('unanswered/locks')).some((name) => /\d$/.test(name))
+    const blocks = async () => (await fixture.nodes('unanswered/locks')).some((name) => /\d$/.test(name))
     await eventually(blocks, 'the node exists')
     cable.cutClients()
     expect(await reserving).toBe('failed')
-    await fixture.untilPlaces('unanswered/locks', 0)
+    await fixture.untilNodes('unanswered/locks', 0)
   })
 })
 

@@ -1,17 +1,17 @@
 /** Servers that lack a command, or enforce hash slots behind a single address. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { openScene, type Scene } from '../../../faults/support/fixture.js'
-import { Crowd } from '../../../faults/support/clients.js'
+import { openFixture, type RedisFixture } from '../../../faults/support/fixture.js'
+import { HoldfastGroup } from '../../../faults/support/clients.js'
 import { startCluster } from '../../../support/cluster.js'
 import { eventually } from '../../../support/eventually.js'
 
 const LIBRARIES = ['ioredis 5', 'ioredis 6', 'node-redis 5', 'node-redis 6', 'valkey-glide 2'] as const
 
-let lacking: Scene
-let slots: Scene
+let lacking: RedisFixture
+let slots: RedisFixture
 beforeAll(async () => {
-  lacking = await openScene(['TIME', 'INCR'].flatMap((command) => ['--rename-command', command, '']))
-  slots = await openScene(['--cluster-enabled', 'yes'])
+  lacking = await openFixture(['TIME', 'INCR'].flatMap((command) => ['--rename-command', command, '']))
+  slots = await openFixture(['--cluster-enabled', 'yes'])
   await slots.command('CLUSTER', 'ADDSLOTSRANGE', 0, 16_383)
   await eventually(
     async () => String(await slots.command('CLUSTER', 'INFO')).includes('state:ok'),
@@ -25,15 +25,15 @@ afterAll(async () => {
 
 describe.each(LIBRARIES)('over %s', (library) => {
   test('the error names the command that a script lacks', async () => {
-    await using crowd = new Crowd()
-    const holdfast = await crowd.join(library, { kind: 'server', port: lacking.port })
+    await using crowd = new HoldfastGroup()
+    const holdfast = await crowd.open(library, { kind: 'server', port: lacking.port })
     await expect(holdfast.permitSemaphore(library, { permits: 1 }).acquire()).rejects.toThrow(/needs TIME\b/)
     await expect(holdfast.fencedLock(`fenced ${library}`).acquire()).rejects.toThrow(/needs INCR\b/)
   })
 
   test.each(['a}b', 'a{b', '{}x'])('the error explains the braces in %s', async (name) => {
-    await using crowd = new Crowd()
-    const holdfast = await crowd.join(library, { kind: 'server', port: slots.port })
+    await using crowd = new HoldfastGroup()
+    const holdfast = await crowd.open(library, { kind: 'server', port: slots.port })
     const objects = [holdfast.lock(name), holdfast.mutex(name), holdfast.semaphore(name, { permits: 1 })]
     for (const object of objects)
       await expect(object.acquire()).rejects.toThrow(
@@ -42,8 +42,8 @@ describe.each(LIBRARIES)('over %s', (library) => {
   })
 
   test('a multiLock across slots works as the first call, and is listed', async () => {
-    await using crowd = new Crowd()
-    const holdfast = await crowd.join(library, { kind: 'server', port: slots.port })
+    await using crowd = new HoldfastGroup()
+    const holdfast = await crowd.open(library, { kind: 'server', port: slots.port })
     await holdfast.multiLock([holdfast.lock('a'), holdfast.lock('b')]).using(async () => {
       const names: string[] = []
       for await (const { name } of holdfast.locks()) names.push(name)
@@ -65,13 +65,13 @@ test('without TIME, a fair lock drops a dead waiter', async () => {
 
 test('listing through a plain client on one node of a cluster is refused', async () => {
   await using cluster = await startCluster({ primaries: 2, replicas: 0, noFailover: true })
-  await using crowd = new Crowd()
-  const holdfast = await crowd.join('ioredis 6', { kind: 'server', port: cluster.port })
+  await using crowd = new HoldfastGroup()
+  const holdfast = await crowd.open('ioredis 6', { kind: 'server', port: cluster.port })
   await expect(holdfast.locks().next()).rejects.toThrow(/one node of a cluster.*Use a cluster client/)
 })
 
 test("subscriber: 'off' polls without a diagnosis", async () => {
-  const diagnoses = lacking.hear('holdfast:diagnosis')
+  const diagnoses = lacking.record('holdfast:diagnosis')
   const held = await lacking.holdfast().lock('polled').acquire()
   const waiter = lacking.holdfast({ subscriber: 'off' }).lock('polled')
   expect(await waiter.tryAcquire({ waitTime: 300, pollInterval: 20 })).toBeNull()
@@ -83,13 +83,13 @@ test.each([
   ['maxmemory', 'OOM'],
   ['min-replicas-to-write', 'NOREPLICAS'],
 ])('without INFO, the doctor reports that %s blocks writes', async (setting, code) => {
-  await using scene = await openScene()
-  await scene.command('ACL', 'SETUSER', 'app', 'on', '>secret', '~*', '&*', '+@all', '-@dangerous')
-  const holdfast = scene.holdfast({}, scene.ioredis({ username: 'app', password: 'secret' }))
+  await using fixture = await openFixture()
+  await fixture.command('ACL', 'SETUSER', 'app', 'on', '>secret', '~*', '&*', '+@all', '-@dangerous')
+  const holdfast = fixture.holdfast({}, fixture.ioredis({ username: 'app', password: 'secret' }))
   const failedTrials = async () =>
     (await holdfast.doctor()).findings.filter(({ code }) => code === 'trial-failed')
   expect(await failedTrials()).toEqual([])
-  await scene.command('CONFIG', 'SET', setting, 1)
+  await fixture.command('CONFIG', 'SET', setting, 1)
   expect(await failedTrials()).toMatchObject([
     { severity: 'error', what: expect.stringContaining(code) as string },
   ])

@@ -7,7 +7,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test
 import { connectTo } from '../../../../src/stores/redis/clients/connect.js'
 import { Holdfast, ManualClock, type ExclusiveLock, type HoldfastOptions } from '../../../../src/index.js'
 import { CLIENTS } from '../../../contract/clients.js'
-import { openScene } from '../../../faults/support/fixture.js'
+import { openFixture } from '../../../faults/support/fixture.js'
 import { onlyInstalled } from '../../../support/addresses.js'
 import { eventually } from '../../../support/eventually.js'
 import { freePort } from '../../../support/ports.js'
@@ -140,17 +140,17 @@ test.concurrent.for(['ioredis 5', 'ioredis 6', 'node-redis 5', 'node-redis 6', '
 )
 
 test('the subscriber recovers after an outage in which connections are accepted and then closed', async () => {
-  await using scene = await openScene()
-  const proxy = await scene.proxy()
+  await using fixture = await openFixture()
+  const proxy = await fixture.proxy()
   const { holdfast } = await join('ioredis 6', {}, proxy.port)
-  await scene.command('SET', 'job', 'another owner')
+  await fixture.command('SET', 'job', 'another owner')
   proxy.dropRequest(({ name }) => name === 'SUBSCRIBE' || name === 'PING', 4)
   const waiting = holdfast.mutex('job').using({ pollInterval: 50 }, () => 'done')
   await eventually(
-    async () => String(await scene.command('PUBSUB', 'CHANNELS')).includes('job'),
+    async () => String(await fixture.command('PUBSUB', 'CHANNELS')).includes('job'),
     'subscribed',
   )
-  await scene.command('DEL', 'job')
+  await fixture.command('DEL', 'job')
   expect(await waiting).toBe('done')
 })
 
@@ -192,8 +192,8 @@ describe('connecting by address', () => {
   })
 
   test('keeps the full handshake if only its first connection was dropped', async () => {
-    await using scene = await openScene()
-    const proxy = await scene.proxy()
+    await using fixture = await openFixture()
+    const proxy = await fixture.proxy()
     proxy.dropRequest('HELLO', 1)
     const own = await connectTo(proxy.url, 10_000, onlyInstalled('ioredis'))
     onTestFinished(() => own.close())
@@ -224,9 +224,9 @@ test.each([{}, { replication: { acks: 0 } }])(
 )
 
 test('renewals reach the shard of each lock and permit', async () => {
-  await using scene = await openScene()
-  const renewed = scene.hear('holdfast:renew:ok')
-  const lost = scene.hear('holdfast:lost')
+  await using fixture = await openFixture()
+  const renewed = fixture.record('holdfast:renew:ok')
+  const lost = fixture.record('holdfast:lost')
   const { holdfast } = await join('ioredis 6', { lockWatchdogTimeout: 3_000 })
   const leases = await Promise.all(
     NAMES.flatMap((name) => [
@@ -274,8 +274,8 @@ test('a watch sees keys on all shards, and refuses a pattern', async () => {
 })
 
 test('batching stops when a reconnect leads from a server to a proxy', async () => {
-  await using scene = await openScene()
-  const address = await scene.proxy()
+  await using fixture = await openFixture()
+  const address = await fixture.proxy()
   const { holdfast, client } = await join('ioredis 6', { replication: { acks: 0 } }, address.port)
   const { holdfast: other } = await join('ioredis 6')
   await holdfast.lock('first').using(() => undefined)
@@ -292,16 +292,16 @@ test.each([
   { library: 'node-redis 6 pool', idleMs: 0 },
   { library: 'valkey-glide 2', idleMs: 5_000 },
 ] as const)('over $library, batching stops when a reconnect leads to a cluster node', async (client) => {
-  await using scene = await openScene()
+  await using fixture = await openFixture()
   // Envoy reports the same mode. Unlike Envoy, the node counts each batch that it should not have received.
   const clusterPort = String(await freePort())
   await using node = await startRedis({ args: ['--cluster-enabled', 'yes', '--cluster-port', clusterPort] })
   await node.send('CLUSTER', 'ADDSLOTSRANGE', 0, 16_383)
-  const address = await scene.proxy()
+  const address = await fixture.proxy()
   const opened = await CLIENTS[client.library].open({ kind: 'server', port: address.port })
-  scene.atEnd(() => opened.destroy())
+  fixture.defer(() => opened.destroy())
   const clock = new ManualClock()
-  const holdfast = scene.holdfast({ clock, replication: { acks: 0 } }, opened.raw)
+  const holdfast = fixture.holdfast({ clock, replication: { acks: 0 } }, opened.raw)
   await holdfast.lock('first').using(() => undefined)
   address.retarget(node.port)
   address.cutAll()
@@ -318,12 +318,12 @@ test.each([
 test.each(['ioredis 5', 'ioredis 6', 'node-redis 5', 'node-redis 6', 'valkey-glide 2'] as const)(
   'over %s, a probe that closes the connection despite a full handshake is not repeated',
   async (library) => {
-    await using scene = await openScene()
-    const proxy = await scene.proxy()
+    await using fixture = await openFixture()
+    const proxy = await fixture.proxy()
     proxy.dropRequest('CONFIG', Infinity)
     const client = await CLIENTS[library].open({ kind: 'server', port: proxy.port })
-    scene.atEnd(() => client.destroy())
-    const holdfast = scene.holdfast({}, client.raw)
+    fixture.defer(() => client.destroy())
+    const holdfast = fixture.holdfast({}, client.raw)
     await holdfast.watch(['first']).ready
     await holdfast.watch(['second']).ready
     await holdfast.doctor()
@@ -378,14 +378,14 @@ test.each([
 ] as const)(
   'on one server, batching: $batching with $info batches: $batches',
   async ({ batching, info, batches }) => {
-    await using scene = await openScene()
-    await scene.command('ACL', 'SETUSER', 'app', 'on', '>secret', '~*', '&*', '+@all', info)
-    const client = scene.ioredis({ username: 'app', password: 'secret', enableReadyCheck: false })
-    const holdfast = scene.holdfast({ batching }, client)
+    await using fixture = await openFixture()
+    await fixture.command('ACL', 'SETUSER', 'app', 'on', '>secret', '~*', '&*', '+@all', info)
+    const client = fixture.ioredis({ username: 'app', password: 'secret', enableReadyCheck: false })
+    const holdfast = fixture.holdfast({ batching }, client)
     await holdfast.lock('first').using(() => undefined)
-    await scene.forgetCalls()
+    await fixture.resetCallCounts()
     await Promise.all(NAMES.map((name) => holdfast.lock(name).acquire()))
-    expect((await scene.scripts()) < NAMES.length).toBe(batches)
+    expect((await fixture.scriptCount()) < NAMES.length).toBe(batches)
     expect((await holdfast.doctor()).findings.map(({ code }) => code)).not.toContain('sharding-proxy')
   },
 )

@@ -41,7 +41,7 @@ describe('a watch with restricted ACL permissions', () => {
     const holdfast = scene.holdfast({}, client)
     const errors: unknown[] = []
     const watch = holdfast.watch('a', { interval: 20, onError: (error) => errors.push(error) })
-    scene.atEnd(() => watch.close())
+    scene.defer(() => watch.close())
     await expect.poll(() => errors.length).toBe(1)
     expect(errors[0]).toMatchObject({
       code: 'HOLDFAST_UNAVAILABLE',
@@ -167,24 +167,24 @@ describe('a watch with keyspace notifications', () => {
   test('reads a constantly written key at most once every 20 ms', async () => {
     await using scene = await openWatchServer('KEA')
     const recorded = await readyWatch(scene, scene.holdfast(), { keys: 'a', interval: HOUR_MS })
-    await scene.forgetCalls()
+    await scene.resetCallCounts()
     const startMs = performance.now()
     for (let i = 0; i < 2_000; i++) await scene.command('SET', 'a', i)
     const ms = performance.now() - startMs
     await untilMode(recorded, 'notifications')
-    expect(await scene.scripts()).toBeLessThanOrEqual(ms / 20 + 2)
+    expect(await scene.scriptCount()).toBeLessThanOrEqual(ms / 20 + 2)
     expect(recorded.lines.length).toBeGreaterThan(0)
   })
 })
 
 async function nodeRedis(
-  scene: { readonly port: number; atEnd(ending: () => unknown): void },
+  scene: { readonly port: number; defer(ending: () => unknown): void },
   options: { username?: string; password?: string; database?: number; keyPrefix?: string },
 ): Promise<object> {
   const client = createClient({ socket: { host: '127.0.0.1', port: scene.port }, ...options })
   client.on('error', () => undefined)
   await client.connect()
-  scene.atEnd(() => {
+  scene.defer(() => {
     client.destroy()
   })
   return client
@@ -193,7 +193,7 @@ async function nodeRedis(
 test('a watch works on an instance from Holdfast.connect()', async () => {
   await using scene = await openWatchServer('KEA')
   const holdfast = await Holdfast.connect(scene.server.url)
-  scene.atEnd(() => holdfast.close())
+  scene.defer(() => holdfast.close())
   const recorded = await readyWatch(scene, holdfast, { keys: 'a', interval: HOUR_MS })
   await scene.command('SET', 'a', '1')
   await recorded.until('create a')
@@ -238,7 +238,7 @@ test('a watch reports HOLDFAST_WRONG_TYPE once if its checkpoint key has another
   const errors: unknown[] = []
   const onError = (error: unknown): void => void errors.push(error)
   const watch = holdfast.watch('a', { interval: 20, under: holdfast.lock('lock'), onError })
-  scene.atEnd(() => watch.close())
+  scene.defer(() => watch.close())
   await expect.poll(() => errors.length).toBe(1)
   expect(errors[0]).toMatchObject({ code: 'HOLDFAST_WRONG_TYPE', key: 'holdfast_watch:{lock}' })
   await scene.command('DEL', 'holdfast_watch:{lock}')

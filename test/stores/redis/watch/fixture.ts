@@ -4,7 +4,7 @@
  */
 import { expect } from 'vitest'
 import type { Change, Holdfast, Watch, WatchKeys, WatchOptions } from '../../../../src/index.js'
-import { openScene, type Scene } from '../../../faults/support/fixture.js'
+import { openFixture, type RedisFixture } from '../../../faults/support/fixture.js'
 import { eventually } from '../../../support/eventually.js'
 
 /** An interval long enough that no poll runs during a test. */
@@ -21,18 +21,18 @@ export interface RecordedWatch {
 }
 
 /** Starts a server with the given `notify-keyspace-events` setting. */
-export function openWatchServer(flags: '' | 'KEA'): Promise<Scene> {
-  return openScene(['--notify-keyspace-events', flags])
+export function openWatchServer(flags: '' | 'KEA'): Promise<RedisFixture> {
+  return openFixture(['--notify-keyspace-events', flags])
 }
 
 /** Starts a recording watch and waits for its first snapshot. The watch is closed when the test's server stops. */
 export async function readyWatch(
-  scene: Scene,
+  fixture: RedisFixture,
   holdfast: Holdfast,
   { keys, ...options }: WatchOptions & { readonly keys: WatchKeys },
 ): Promise<RecordedWatch> {
   const recorded = startWatch(holdfast, { keys, ...options })
-  scene.atEnd(() => recorded.watch.close())
+  fixture.defer(() => recorded.watch.close())
   await recorded.watch.ready
   return recorded
 }

@@ -8,7 +8,7 @@ const BIG = 'x'.repeat(10_000)
 test('a watch with notifications reports a write to a large value even outside the sampled part', async () => {
   await using scene = await openWatchServer('KEA')
   await scene.command('SET', 'a', BIG)
-  const diagnoses = scene.hear('holdfast:diagnosis')
+  const diagnoses = scene.record('holdfast:diagnosis')
   const recorded = await readyWatch(scene, scene.holdfast(), {
     keys: ['a', 'b'],
     interval: HOUR_MS,
@@ -54,9 +54,9 @@ test('a watch reads many large values in several script calls and reports every 
   await using scene = await openWatchServer('')
   const keys = Array.from({ length: 40 }, (_, i) => `k${i}`)
   for (const key of keys) await scene.command('SET', key, key + BIG + BIG)
-  await scene.forgetCalls()
+  await scene.resetCallCounts()
   const recorded = await readyWatch(scene, scene.holdfast(), { keys, interval: HOUR_MS })
-  expect(await scene.scripts()).toBeGreaterThanOrEqual(4)
+  expect(await scene.scriptCount()).toBeGreaterThanOrEqual(4)
   for (const key of keys) await scene.command('APPEND', key, '!')
   recorded.watch.interval = 50
   await eventually(() => recorded.lines.length === 40, 'all changes are reported')

@@ -2,24 +2,24 @@
 import { execFile } from 'node:child_process'
 import { expect, test } from 'vitest'
 import { Child } from '../../../faults/child.js'
-import type { Scene } from '../../../faults/support/fixture.js'
+import type { RedisFixture } from '../../../faults/support/fixture.js'
 import { eventually } from '../../../support/eventually.js'
 import { openWatchServer } from './fixture.js'
 
-const member = (scene: Scene, name: string, pace: 'slow' | 'quick'): Child =>
-  new Child('../../stores/redis/watch/member.program', [String(scene.port), name, pace])
+const member = (fixture: RedisFixture, name: string, pace: 'slow' | 'quick'): Child =>
+  new Child('../../stores/redis/watch/member.program', [String(fixture.port), name, pace])
 
 test.each(['', 'KEA'] as const)(
   'only the lock holder among two watching processes handles each change (keyspace events %j)',
   async (flags) => {
-    await using scene = await openWatchServer(flags)
-    await scene.command('SET', 'config', '0')
-    await using first = member(scene, 'first', 'quick')
+    await using fixture = await openWatchServer(flags)
+    await fixture.command('SET', 'config', '0')
+    await using first = member(fixture, 'first', 'quick')
     await eventually(() => first.lines.length > 0, 'the first process holds the lock')
-    await using second = member(scene, 'second', 'quick')
+    await using second = member(fixture, 'second', 'quick')
     await second.printed('second: waiting')
     for (let i = 1; i <= 5; i++) {
-      await scene.command('SET', 'config', i)
+      await fixture.command('SET', 'config', i)
       await eventually(() => first.lines.length === 1 + 2 * i, `change ${i} is handled`)
     }
     expect(second.lines).toEqual(['second: waiting'])
@@ -27,21 +27,21 @@ test.each(['', 'KEA'] as const)(
 )
 
 test('another watching process handles a change again if the lock holder dies while handling it', async () => {
-  await using scene = await openWatchServer('KEA')
-  await scene.command('SET', 'config', '0')
-  await using first = member(scene, 'first', 'slow')
+  await using fixture = await openWatchServer('KEA')
+  await fixture.command('SET', 'config', '0')
+  await using first = member(fixture, 'first', 'slow')
   await first.printed('first: notifications')
-  await using second = member(scene, 'second', 'quick')
-  await using third = member(scene, 'third', 'quick')
+  await using second = member(fixture, 'second', 'quick')
+  await using third = member(fixture, 'third', 'quick')
   await Promise.all([second.printed('second: waiting'), third.printed('third: waiting')])
-  await scene.command('SET', 'config', '1')
+  await fixture.command('SET', 'config', '1')
   await first.printed('first begins')
   first.kill('SIGKILL')
   await eventually(
     () => [...second.lines, ...third.lines].some((line) => line.endsWith('ends')),
     'another process has handled the change',
   )
-  await scene.command('SET', 'config', '2')
+  await fixture.command('SET', 'config', '2')
   await eventually(
     () => [...second.lines, ...third.lines].filter((line) => line.endsWith('ends')).length === 2,
     'the next change is handled, too',

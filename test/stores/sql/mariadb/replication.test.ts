@@ -20,7 +20,7 @@ describe('the documented limits: MariaDB acknowledges a commit without its repli
   const causes: Record<string, (database: ReplicatedDatabase, grant: Grant) => Promise<unknown>> = {
     'KILL QUERY': (database, grant) => database.interruptDuring('cancel', grant()),
     'the fallback to asynchronous replication': async ({ primary }, grant) => {
-      const admin = await MARIADB.openConsole(primary.url)
+      const admin = await MARIADB.openConnection(primary.url)
       await admin.query('SET GLOBAL rpl_semi_sync_master_timeout = 100')
       await admin.end()
       await grant()

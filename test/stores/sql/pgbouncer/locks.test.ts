@@ -1,16 +1,16 @@
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { Holdfast } from '../../../../src/index.js'
-import { hear } from '../../../faults/databases/events.js'
-import { Room } from '../../../faults/databases/critical-section.js'
-import { openScene, POSTGRES, type Scene } from '../../../faults/databases/fixture.js'
+import { recordEvents } from '../../../faults/databases/events.js'
+import { CriticalSection } from '../../../faults/databases/critical-section.js'
+import { openFixture, POSTGRES, type DatabaseFixture } from '../../../faults/databases/fixture.js'
 import { POSTGRES_CLIENTS } from '../../../support/databases/clients.js'
 import { startPgbouncer } from '../../../support/databases/pgbouncer.js'
 import type { DatabaseServer } from '../../../support/databases/server.js'
 
-let fixture: Scene
+let fixture: DatabaseFixture
 let pooler: DatabaseServer
 beforeAll(async () => {
-  fixture = await openScene(POSTGRES)
+  fixture = await openFixture(POSTGRES)
   pooler = await startPgbouncer({ server: fixture.server })
 })
 afterAll(async () => {
@@ -19,17 +19,17 @@ afterAll(async () => {
 })
 
 test('S6: a lock stays exclusive behind PgBouncer in transaction mode', async () => {
-  const room = new Room()
+  const room = new CriticalSection()
   const callers = Array.from({ length: 6 }, async () => {
     const lock = fixture.holdfast({}, pooler.url).lock('S6')
     for (let turn = 0; turn < 3; turn++) await lock.using({ pollInterval: 50 }, room.work)
   })
   await Promise.all(callers)
-  expect(room.turns).toBe(18)
+  expect(room.runs).toBe(18)
 })
 
 test('S6: a waiter falls back to polling when PgBouncer drops notifications', async () => {
-  const [wakeups, diagnoses] = [hear('holdfast:wakeup'), hear('holdfast:diagnosis')]
+  const [wakeups, diagnoses] = [recordEvents('holdfast:wakeup'), recordEvents('holdfast:diagnosis')]
   const lease = await fixture.holdfast({}, pooler.url).lock('S6 messages').acquire()
   const waiting = fixture.holdfast({}, pooler.url).lock('S6 messages').acquire()
   await expect
@@ -51,5 +51,5 @@ test('S6: a search_path left on a pooled connection does not change which table 
   await runOnPooledSession('SET search_path = tenant')
   expect(await pooled.lock('leaked path').isLocked()).toBe(true)
   expect(await lease.release()).toBe('released')
-  expect(await fixture.number("SELECT count(*) FROM pg_tables WHERE schemaname = 'tenant'")).toBe(0)
+  expect(await fixture.queryNumber("SELECT count(*) FROM pg_tables WHERE schemaname = 'tenant'")).toBe(0)
 })

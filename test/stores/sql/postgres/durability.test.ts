@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
-import { POSTGRES, openScene } from '../../../faults/databases/fixture.js'
+import { POSTGRES, openFixture } from '../../../faults/databases/fixture.js'
 import { eventually } from '../../../support/eventually.js'
 
 test('a grant waits for the synchronous standby, and a release does so only if much of its lease remains', async () => {
-  await using fixture = await openScene(POSTGRES, {})
+  await using fixture = await openFixture(POSTGRES, {})
   const lease = await fixture.holdfast().lock('held').acquire()
   const long = await fixture
     .holdfast({ commandTimeout: 1_000 })

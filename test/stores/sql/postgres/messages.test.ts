@@ -5,13 +5,13 @@ import pg from 'pg'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import type { WakeHint } from '../../../../src/engine/engine.js'
 import { channelOf } from '../../../../src/stores/sql/dialects/names.js'
-import { hear } from '../../../faults/databases/events.js'
-import { openScene, POSTGRES, type Scene } from '../../../faults/databases/fixture.js'
+import { recordEvents } from '../../../faults/databases/events.js'
+import { openFixture, POSTGRES, type DatabaseFixture } from '../../../faults/databases/fixture.js'
 import { eventually } from '../../../support/eventually.js'
 
-let fixture: Scene
+let fixture: DatabaseFixture
 beforeAll(async () => {
-  fixture = await openScene(POSTGRES)
+  fixture = await openFixture(POSTGRES)
 })
 afterAll(() => fixture[Symbol.asyncDispose]())
 
@@ -29,7 +29,7 @@ test('S9: a release sends NOTIFY only if there is a waiter', async () => {
   await eventually(() => received.length > 0, "the test's own notification has arrived")
   expect(received).toEqual(['none before'])
   const lease = await one.lock('S9').acquire()
-  const wakeups = hear('holdfast:wakeup')
+  const wakeups = recordEvents('holdfast:wakeup')
   const waiting = other.lock('S9').acquire()
   await eventually(() => wakeups.some(({ cause }) => cause === 'resync'), 'the waiter has subscribed')
   await lease.release()
@@ -56,7 +56,7 @@ test('a release succeeds when its notification does not fit into the queue', asy
 
 test('a waiter registers on a locked row after the commit, without blocking a connection meanwhile', async () => {
   await fixture.holdfast().lock('marked').acquire()
-  const session = await fixture.console()
+  const session = await fixture.connection()
   await session.query('BEGIN')
   await session.query(`SELECT 1 FROM holdfast_locks ${fixture.where('marked')} FOR UPDATE`)
   const { cable, url } = await fixture.cable()
@@ -64,26 +64,26 @@ test('a waiter registers on a locked row after the commit, without blocking a co
     .engine(url)
     .engine.subscribe({ family: 'lock', name: 'marked' }, () => undefined)
   await eventually(() => cable.count(/marked/) > 3, 'the waiter has retried several times')
-  expect(await fixture.number(POSTGRES.waiting)).toBe(0)
+  expect(await fixture.queryNumber(POSTGRES.waitingQuery)).toBe(0)
   await session.query('COMMIT')
   expect(await subscription.live).toBe(true)
   expect(
-    await fixture.number(`SELECT wait_ms FROM holdfast_locks ${fixture.where('marked')}`),
+    await fixture.queryNumber(`SELECT wait_ms FROM holdfast_locks ${fixture.where('marked')}`),
   ).toBeGreaterThan(0)
   subscription.close()
 })
 
 test('grants no lock if the table lacks the wait_ms column, which a release needs', async () => {
-  const { create } = fixture.brand.dialect
+  const { create } = fixture.profile.dialect
   await fixture.query(create.replace('holdfast_locks', 'older').replace(/.*wait_ms.*\n/, ''))
   const holdfast = fixture.holdfast({ table: 'older' })
   for (const lock of [holdfast.lock('one'), holdfast.fencedLock('other')])
     await expect(lock.tryAcquire()).rejects.toThrow('column "wait_ms" does not exist')
-  expect(await fixture.number('SELECT count(*) FROM older')).toBe(0)
+  expect(await fixture.queryNumber('SELECT count(*) FROM older')).toBe(0)
 })
 
 test('S30: most updates of a busy lock stay heap-only while an old transaction is open', async () => {
-  const old = await fixture.console()
+  const old = await fixture.connection()
   await old.query('BEGIN ISOLATION LEVEL REPEATABLE READ')
   await old.query('SELECT 1 FROM holdfast_locks')
   const holdfast = fixture.holdfast()
@@ -93,14 +93,14 @@ test('S30: most updates of a busy lock stay heap-only while an old transaction i
   // The server flushes its statistics when the connection closes.
   await holdfast.close()
   const counts = "SELECT n_tup_upd, n_tup_hot_upd FROM pg_stat_user_tables WHERE relname = 'holdfast_locks'"
-  await eventually(async () => (await fixture.number(counts)) >= 500, 'the statistics include the updates')
+  await eventually(async () => (await fixture.queryNumber(counts)) >= 500, 'the statistics include the updates')
   const [[updates, hotUpdates] = []] = await fixture.query(counts)
   expect(Number(hotUpdates)).toBeGreaterThan(Number(updates) / 2)
 })
 
 test('S7: notifications wake a waiter again after a server restart', async () => {
   const lease = await fixture.holdfast().lock('S7').acquire()
-  const wakeups = hear('holdfast:wakeup')
+  const wakeups = recordEvents('holdfast:wakeup')
   const causes = () => wakeups.map(({ cause }) => cause)
   const resyncs = () => causes().filter((cause) => cause === 'resync').length
   const waiting = fixture.holdfast().lock('S7').acquire()

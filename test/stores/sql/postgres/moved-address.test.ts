@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest'
-import { openScene, POSTGRES } from '../../../faults/databases/fixture.js'
+import { openFixture, POSTGRES } from '../../../faults/databases/fixture.js'
 import { eventually } from '../../../support/eventually.js'
 
 test('a busy process follows a moved address although the old primary still accepts writes', async () => {
-  await using old = await openScene(POSTGRES)
-  await using promoted = await openScene(POSTGRES)
+  await using old = await openFixture(POSTGRES)
+  await using promoted = await openFixture(POSTGRES)
   const { cable, url } = await old.cable()
   const lock = old.holdfast({}, url, { maxLifetimeSeconds: 1 }).lock('stock')
   await promoted.holdfast().lock('stock').acquire()

@@ -1,16 +1,16 @@
 import { expect, test } from 'vitest'
 import { newDelivery } from '../../../../src/engine/engine.js'
-import { openScene, POSTGRES } from '../../../faults/databases/fixture.js'
+import { openFixture, POSTGRES } from '../../../faults/databases/fixture.js'
 import { openSqlAdmin } from '../../../../safety/topologies/database.js'
 
 test("the safety run's leftover check lists token counters and reservations of free locks", async () => {
-  await using context = await openScene(POSTGRES)
+  await using context = await openFixture(POSTGRES)
   const { holdfast, engine } = context.engine()
   await holdfast.fencedLock('released').using(() => undefined)
   const config = { id: 'waiter', waitedMs: 1_000, permits: 1, ttlMs: 60_000 }
   await engine.execute({ op: 'reservation.set', family: 'lock', name: 'free', ...config }, newDelivery())
   const admin = openSqlAdmin('postgres', context.server)
-  context.atEnd(() => admin.close())
+  context.defer(() => admin.close())
 
   const keys = (await admin.keys([])).map(({ key }) => key)
 

@@ -9,10 +9,10 @@ import type { DatabaseServer } from '../../../support/databases/server.js'
 import { startEnsemble, type Ensemble } from '../../../support/zookeeper/ensemble.js'
 import { fourLetterCommand } from '../../../support/zookeeper/server.js'
 import { openTestSession } from '../../../support/zookeeper/session.js'
-import { SHORT } from './fixture.js'
+import { SHORT_SESSION } from './fixture.js'
 
 const data = Buffer.from('data')
-const QUICK = { properties: { 'zookeeper.forceSync': 'no' } }
+const NO_FSYNC = { properties: { 'zookeeper.forceSync': 'no' } }
 
 async function followersOf(ensemble: Ensemble): Promise<DatabaseServer[]> {
   const leader = await ensemble.leader()
@@ -28,13 +28,13 @@ async function serverOf(session: Session, servers: readonly DatabaseServer[]): P
 }
 
 /** Fails the holder's server, and asserts that the lease ends before a waiter on another server acquires. */
-async function handOver(
+async function expectSafeHandover(
   lost: DatabaseServer,
   other: DatabaseServer,
   lose: () => Promise<void> | void,
 ): Promise<void> {
-  await using holder = await Holdfast.connect(lost.url, SHORT)
-  await using next = await Holdfast.connect(other.url, SHORT)
+  await using holder = await Holdfast.connect(lost.url, SHORT_SESSION)
+  await using next = await Holdfast.connect(other.url, SHORT_SESSION)
   const lease = await holder.lock('majority').acquire()
   let heldWhenLost: boolean | undefined
   lease.signal.addEventListener('abort', () => (heldWhenLost = false))
@@ -92,25 +92,25 @@ test.each(ZOOKEEPER_VERSIONS)(
 test.each(ZOOKEEPER_VERSIONS)(
   'fault 126: on %s, a holder on a partitioned follower loses its lease before the next owner acquires',
   async (version) => {
-    await using ensemble = await startEnsemble({ ...QUICK, version })
+    await using ensemble = await startEnsemble({ ...NO_FSYNC, version })
     const [follower] = await followersOf(ensemble)
     if (follower === undefined) throw new Error('there is no follower')
-    await handOver(follower, await ensemble.leader(), () => ensemble.cutOff(follower))
+    await expectSafeHandover(follower, await ensemble.leader(), () => ensemble.cutOff(follower))
   },
 )
 
 test('fault 135: a holder on a frozen leader loses its lease before the next owner acquires', async () => {
-  await using ensemble = await startEnsemble(QUICK)
+  await using ensemble = await startEnsemble(NO_FSYNC)
   const [follower] = await followersOf(ensemble)
   if (follower === undefined) throw new Error('there is no follower')
   const leader = await ensemble.leader()
-  await handOver(leader, follower, () => {
+  await expectSafeHandover(leader, follower, () => {
     leader.pause()
   })
 })
 
 test('fault 137: the queue node of a dead client expires even if a new leader is elected meanwhile', async () => {
-  await using ensemble = await startEnsemble(QUICK)
+  await using ensemble = await startEnsemble(NO_FSYNC)
   const [follower] = await followersOf(ensemble)
   if (follower === undefined) throw new Error('there is no follower')
   using cable = await startTcpProxy(follower.port)

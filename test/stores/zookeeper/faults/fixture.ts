@@ -13,25 +13,25 @@ import {
 import { openTestSession } from '../../../support/zookeeper/session.js'
 
 /** A session timeout short enough to expire during a test, but long enough for a loaded machine. */
-export const SHORT = { lockWatchdogTimeout: 3_000 } as const
+export const SHORT_SESSION = { lockWatchdogTimeout: 3_000 } as const
 
 /** Starts a server and returns a fixture for it. Fsync is off, because no test kills this server. */
-export async function openScene(options: ZookeeperOptions = {}): Promise<Scene> {
+export async function openFixture(options: ZookeeperOptions = {}): Promise<ZookeeperFixture> {
   const server = await startZookeeper({
     ...options,
     properties: { 'zookeeper.forceSync': 'no', ...options.properties },
   })
-  return new Scene(server, await openTestSession(server.url, { timeoutMs: 30_000 }))
+  return new ZookeeperFixture(server, await openTestSession(server.url, { timeoutMs: 30_000 }))
 }
 
 /** A ZooKeeper server shared by concurrent tests, each of which must use its own names. */
-export class Scene implements AsyncDisposable {
+export class ZookeeperFixture implements AsyncDisposable {
   readonly server: DatabaseServer
   /** A separate session that connects directly, without a proxy. */
   readonly other: Session
-  readonly #ends: (() => unknown)[] = []
+  readonly #cleanups: (() => unknown)[] = []
 
-  /** Use {@link openScene}. */
+  /** Use {@link openFixture}. */
   constructor(server: DatabaseServer, other: Session) {
     this.server = server
     this.other = other
@@ -40,21 +40,21 @@ export class Scene implements AsyncDisposable {
   /** Connects a Holdfast that is closed with the fixture. */
   async holdfast(options?: HoldfastOptions, url = this.server.url): Promise<Holdfast> {
     const holdfast = await Holdfast.connect(url, options)
-    this.#ends.unshift(() => holdfast.close({ drain: 0 }))
+    this.#cleanups.unshift(() => holdfast.close({ drain: 0 }))
     return holdfast
   }
 
   /** Starts a fault-injecting TCP proxy, and returns it with the URL that goes through it. */
   async cable(): Promise<{ readonly cable: TcpProxy; readonly url: string }> {
     const cable = await startTcpProxy(this.server.port)
-    this.#ends.push(() => {
+    this.#cleanups.push(() => {
       cable[Symbol.dispose]()
     })
     return { cable, url: `zookeeper://127.0.0.1:${String(cable.port)}` }
   }
 
   /** Connects a Holdfast through its own proxy. */
-  async cabled(
+  async proxied(
     options?: HoldfastOptions,
   ): Promise<{ readonly holdfast: Holdfast; readonly cable: TcpProxy }> {
     const { cable, url } = await this.cable()
@@ -62,7 +62,7 @@ export class Scene implements AsyncDisposable {
   }
 
   /** Returns the current child nodes of a name. */
-  async places(name: string): Promise<readonly string[]> {
+  async nodes(name: string): Promise<readonly string[]> {
     await this.other.sync('/')
     return this.other.children(`/${name}`).then(
       ({ names }) => names,
@@ -71,17 +71,17 @@ export class Scene implements AsyncDisposable {
   }
 
   /** Resolves once the name has exactly `count` child nodes. */
-  untilPlaces(name: string, count: number): Promise<void> {
-    const isSo = async () => (await this.places(name)).length === count
-    return eventually(isSo, `${String(count)} nodes under ${name}`)
+  untilNodes(name: string, count: number): Promise<void> {
+    const hasCount = async () => (await this.nodes(name)).length === count
+    return eventually(hasCount, `${String(count)} nodes under ${name}`)
   }
 
   /** Returns the number of sessions that watch each child node of a name. */
   async watchers(name: string): Promise<ReadonlyMap<string, number>> {
-    const told = await fourLetterCommand(this.server.port, 'wchp')
+    const reply = await fourLetterCommand(this.server.port, 'wchp')
     const found = new Map<string, number>()
     let path = ''
-    for (const line of told.split('\n'))
+    for (const line of reply.split('\n'))
       if (line.startsWith('/')) path = line
       else if (line.startsWith('\t') && path.startsWith(`/holdfast/${name}/`))
         found.set(path, (found.get(path) ?? 0) + 1)
@@ -89,14 +89,14 @@ export class Scene implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    for (const end of this.#ends) await end()
+    for (const end of this.#cleanups) await end()
     await this.other.close()
     await this.server.stop()
   }
 }
 
 /** Makes the server unreachable for current and new connections, until `retarget` is called. */
-export async function strand(cable: TcpProxy): Promise<void> {
+export async function makeUnreachable(cable: TcpProxy): Promise<void> {
   cable.retarget(await freePort())
   cable.cutClients()
 }

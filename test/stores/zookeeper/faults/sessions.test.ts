@@ -7,105 +7,105 @@ import type { Session } from '../../../../src/stores/zookeeper/clients/session.j
 import { eventually } from '../../../support/eventually.js'
 import { startZookeeper } from '../../../support/zookeeper/server.js'
 import { openTestSession } from '../../../support/zookeeper/session.js'
-import { openScene, strand, type Scene } from './fixture.js'
+import { openFixture, makeUnreachable, type ZookeeperFixture } from './fixture.js'
 
 const data = Buffer.from('data')
 
-let scene: Scene
+let fixture: ZookeeperFixture
 beforeAll(async () => {
-  scene = await openScene()
+  fixture = await openFixture()
 })
-afterAll(() => scene[Symbol.asyncDispose]())
+afterAll(() => fixture[Symbol.asyncDispose]())
 
 /** Records the state changes of a session. */
-function toldOf(session: Session): string[] {
-  const told: string[] = []
+function recordEvents(session: Session): string[] {
+  const events: string[] = []
   session.listen({
-    onDown: () => told.push('down'),
-    onUp: () => told.push('up'),
-    onEnded: ({ code }) => told.push(code),
+    onDown: () => events.push('down'),
+    onUp: () => events.push('up'),
+    onEnded: ({ code }) => events.push(code),
   })
-  return told
+  return events
 }
 
 test('fault 125: a session reconnects when its connection is open but silent', async () => {
-  const { cable, url } = await scene.cable()
+  const { cable, url } = await fixture.cable()
   await using session = await openTestSession(url, { timeoutMs: 3_000 })
-  const told = toldOf(session)
+  const events = recordEvents(session)
   cable.mute()
   await expect(session.getData('/')).rejects.toThrow(/no answer for \d+ ms/)
   await session.whenUp(10_000)
-  expect(told).toEqual(['down', 'up'])
+  expect(events).toEqual(['down', 'up'])
 })
 
 test('fault 128: a session distinguishes a lost connection from its expiry on the server', async () => {
-  const { cable, url } = await scene.cable()
+  const { cable, url } = await fixture.cable()
   await using session = await openTestSession(url, { timeoutMs: 1_000 })
-  const told = toldOf(session)
+  const events = recordEvents(session)
   await session.create('/over', data, 'ephemeral')
-  await session.getData('/over', (event) => told.push(event))
-  const gone = new Promise((resolve) => void scene.other.getData('/over', resolve))
-  await strand(cable)
+  await session.getData('/over', (event) => events.push(event))
+  const gone = new Promise((resolve) => void fixture.other.getData('/over', resolve))
+  await makeUnreachable(cable)
   expect(await gone).toBe('deleted')
-  expect(told).toEqual(['down'])
+  expect(events).toEqual(['down'])
   expect(session.state).toBe('down')
   await expect(session.getData('/')).rejects.toMatchObject({ code: 'ConnectionLoss' })
   await expect(session.whenUp(10)).rejects.toThrow(/within 10 ms: the server dropped the connection/)
-  cable.retarget(scene.server.port)
+  cable.retarget(fixture.server.port)
   await expect(session.whenUp(10_000)).rejects.toMatchObject({ code: 'SessionExpired' })
-  expect(told).toEqual(['down', 'ended', 'SessionExpired'])
+  expect(events).toEqual(['down', 'ended', 'SessionExpired'])
 })
 
 test('fault 129: a session ends, and is not silently replaced, when the server restarts without its data', async () => {
   await using fresh = await startZookeeper()
   await using session = await openTestSession(fresh.url, { timeoutMs: 1_000 })
-  const told = toldOf(session)
+  const events = recordEvents(session)
   await session.create('/node', data, 'ephemeral')
   await fresh.kill()
   rmSync(join(fresh.dir, 'data'), { recursive: true })
   await fresh.start()
   await eventually(() => session.state === 'ended', 'the session is over')
-  expect(told).toEqual(['down', 'SessionExpired'])
+  expect(events).toEqual(['down', 'SessionExpired'])
 })
 
 test('fault 130: a session stays alive while it only receives watch events', async () => {
-  await using session = await openTestSession(scene.server.url, { timeoutMs: 1_000 })
-  const { other } = scene
-  const told = toldOf(session)
+  await using session = await openTestSession(fixture.server.url, { timeoutMs: 1_000 })
+  const { other } = fixture
+  const events = recordEvents(session)
   await session.create('/quiet', data, 'ephemeral')
   const paths = Array.from({ length: 60 }, (_, i) => `/busy-${String(i)}`)
   for (const path of paths) {
     await other.create(path, data, 'ephemeral')
-    await session.getData(path, () => told.push(path))
+    await session.getData(path, () => events.push(path))
   }
   for (const path of paths) {
     await other.delete(path)
     await sleep(30)
   }
-  expect(told).toEqual(paths)
+  expect(events).toEqual(paths)
   expect((await other.getData('/quiet')).stat.ephemeralOwner).toBe(session.id)
 })
 
 test('fault 154: watches are restored after a reconnect, and fire for changes made in between', async () => {
-  const { cable, url } = await scene.cable()
+  const { cable, url } = await fixture.cable()
   await using session = await openTestSession(url)
-  const { other } = scene
-  const told = toldOf(session)
+  const { other } = fixture
+  const events = recordEvents(session)
   const { id } = session
   await session.create('/own', data, 'ephemeral')
   for (const path of ['/gone', '/stays']) {
     await other.create(path, data, 'ephemeral')
-    await session.getData(path, (event) => told.push(`${path} ${event}`))
+    await session.getData(path, (event) => events.push(`${path} ${event}`))
   }
   const up = session.whenUp(1)
   cable.cutClients()
   await other.delete('/gone')
   await up
-  await eventually(() => told.includes('up') && told.includes('/gone deleted'), 'the session resumes')
-  expect(told.slice(0, 2)).toEqual(['down', 'up'])
+  await eventually(() => events.includes('up') && events.includes('/gone deleted'), 'the session resumes')
+  expect(events.slice(0, 2)).toEqual(['down', 'up'])
   await other.delete('/stays')
   await session.sync('/')
-  expect(told).toEqual(['down', 'up', '/gone deleted', '/stays deleted'])
+  expect(events).toEqual(['down', 'up', '/gone deleted', '/stays deleted'])
   expect(session.id).toBe(id)
   expect((await session.getData('/own')).stat.ephemeralOwner).toBe(id)
 })
