@@ -1,7 +1,7 @@
 import type { Clock } from '../../util/clock.js'
 import { events } from '../../diagnostics.js'
 import type { Loss, LossReason } from '../../errors.js'
-import type { Scheduled } from './schedule.js'
+import { RenewalState, type Scheduled } from './schedule.js'
 import { displayOwner, typeOf, type Target } from '../targets/target.js'
 
 /** The members of a lease that its hold uses. */
@@ -24,15 +24,6 @@ export interface TtlAcknowledgement {
   readonly ttlMs: number
   /** The TTL that the server granted instead; undefined if it granted the requested one. */
   readonly grantedTtlMs?: number | undefined
-}
-
-/** The renewal state of one hold. */
-export interface RenewalState {
-  /** When the next renewal is due; `Infinity` for never. */
-  atMs: number
-  inFlight: boolean
-  /** The next renewal is sent alone, because the last one failed or was deferred as part of a batch. */
-  unbatched: boolean
 }
 
 const NO_LEASES: readonly HoldLease[] = []
@@ -73,7 +64,7 @@ export class Hold implements Scheduled {
   /** The longest TTL that the hold was granted or extended for. */
   longestTtlMs = 0
   /** The watchdog's state for this hold. */
-  readonly renewal: RenewalState = { atMs: Infinity, inFlight: false, unbatched: false }
+  readonly renewal: RenewalState = new RenewalState()
   /**
    * Set once `lease.confirm` is used. A transaction that confirmed the hold keeps others out until it ends,
    * whatever the local state says.

@@ -5,6 +5,27 @@ export interface Scheduled {
   heapIndex: number
 }
 
+/** When and how the watchdog next renews one hold. */
+export class RenewalState {
+  /** When the next renewal is due; `Infinity` for never. */
+  atMs: number = Number.POSITIVE_INFINITY
+  inFlight = false
+  /** The next renewal is sent alone, because the last one failed or was deferred as part of a batch. */
+  unbatched = false
+
+  planFor(atMs: number): void {
+    this.atMs = atMs
+  }
+
+  setInFlight(inFlight: boolean): void {
+    this.inFlight = inFlight
+  }
+
+  setUnbatched(unbatched: boolean): void {
+    this.unbatched = unbatched
+  }
+}
+
 /** A binary min-heap by due time. Entries store their index, so that any of them can be moved or removed. */
 export class Schedule<T extends Scheduled> {
   readonly #items: T[] = []

@@ -95,13 +95,15 @@ export class Watchdog {
     if (this.#schedule.size === 0 && this.#timer !== undefined && !isReusable(this.#timer)) this.#disarm()
     // Reset the baseline: clock jumps while nothing was held do not affect this hold.
     if (this.#timer === undefined) this.#compareClocks()
-    if (!hold.renewable) hold.renewal.atMs = Infinity
+    if (!hold.renewable) hold.renewal.planFor(Infinity)
     else if (hold.renewal.atMs === Infinity)
       // A nested lease may join a hold that has little time left without raising its TTL. That hold cannot
       // wait a whole period.
-      hold.renewal.atMs = Math.min(
-        nowMs + this.#periodOf(hold),
-        hold.deadlineMs - Math.min(this.timeoutMs, hold.maxValidityMs) / 2,
+      hold.renewal.planFor(
+        Math.min(
+          nowMs + this.#periodOf(hold),
+          hold.deadlineMs - Math.min(this.timeoutMs, hold.maxValidityMs) / 2,
+        ),
       )
     this.#reschedule(hold)
   }
@@ -115,7 +117,7 @@ export class Watchdog {
   /** Brings the renewal of a doubtful hold forward to `atMs`, by default now. */
   renewSoon(hold: Hold, atMs: number = this.#clock.now()): void {
     if (hold.state !== 'held' || hold.renewal.inFlight) return
-    hold.renewal.atMs = Math.min(hold.renewal.atMs, atMs)
+    hold.renewal.planFor(Math.min(hold.renewal.atMs, atMs))
     this.#reschedule(hold)
   }
 
@@ -239,7 +241,7 @@ export class Watchdog {
   }
 
   #markDue(hold: Hold, due: Hold[]): void {
-    hold.renewal.inFlight = true
+    hold.renewal.setInFlight(true)
     due.push(hold)
     this.#schedule.put(hold, Math.min(hold.deadlineMs, hold.maxHoldAtMs))
   }
@@ -318,14 +320,14 @@ export class Watchdog {
       const { results, grantedTtlMs } = await this.#commands.send(operation, delivery, options)
       const acknowledgement = { ...renewal, grantedTtlMs, sentAtMs: delivery.firstSentAtMs }
       batch.forEach((hold, i) => {
-        hold.renewal.inFlight = false
+        hold.renewal.setInFlight(false)
         // A hold that ended meanwhile is neither renewed nor lost.
         if (hold.state === 'held') this.#applyResult(hold, results[i], acknowledgement)
       })
     } catch (error) {
       for (const hold of batch) {
         // Retry separately: during a slot migration, one failing hold must not block the rest of its batch.
-        hold.renewal.unbatched = slot !== ''
+        hold.renewal.setUnbatched(slot !== '')
         this.#failed(hold, error)
       }
     }
@@ -343,8 +345,8 @@ export class Watchdog {
   }
 
   #retryUnbatched(hold: Hold): void {
-    hold.renewal.unbatched = true
-    hold.renewal.atMs = this.#clock.now()
+    hold.renewal.setUnbatched(true)
+    hold.renewal.planFor(this.#clock.now())
     this.#reschedule(hold)
   }
 
@@ -352,10 +354,10 @@ export class Watchdog {
     const { displayName } = hold.target
     hold.acknowledge(acknowledgement)
     if (hold.state !== 'held') return
-    hold.renewal.unbatched = false
-    hold.renewal.atMs = hold.renewable ? acknowledgement.sentAtMs + this.#periodOf(hold) : Infinity
+    hold.renewal.setUnbatched(false)
+    hold.renewal.planFor(hold.renewable ? acknowledgement.sentAtMs + this.#periodOf(hold) : Infinity)
     // A renewal sent before the doubt arose does not resolve it.
-    if (hold.doubtful) hold.renewal.atMs = this.#clock.now() + 1
+    if (hold.doubtful) hold.renewal.planFor(this.#clock.now() + 1)
     this.#reschedule(hold)
     this.#onRenewed?.(hold, this.#clock.now())
     if (events.renewed.hasSubscribers) events.renewed.publish({ ...this.#eventFields(hold), slack: slackMs })
@@ -380,14 +382,14 @@ export class Watchdog {
    * Schedules a quick retry. A failed renewal does not end a hold; only a missing owner or the deadline does.
    */
   #failed(hold: Hold, error: unknown): void {
-    hold.renewal.inFlight = false
+    hold.renewal.setInFlight(false)
     if (hold.state !== 'held') return
     const nowMs = this.#clock.now()
     if (events.renewFailed.hasSubscribers) {
       const slack = hold.deadlineMs - nowMs
       events.renewFailed.publish(serialisable({ ...this.#eventFields(hold), slack, error }))
     }
-    hold.renewal.atMs = nowMs + Math.min(FAST_RETRY_MS, this.#periodMs / 10)
+    hold.renewal.planFor(nowMs + Math.min(FAST_RETRY_MS, this.#periodMs / 10))
     this.#reschedule(hold)
   }
 }

@@ -63,11 +63,8 @@ export async function attemptBatch(
   let reply: MultiAcquireReply
   try {
     const waitedMs = waitedMsOf(call, clock.now())
-    reply = await commands.send(
-      { op: 'multi.acquire', names, owner, leaseMs, waitedMs },
-      delivery,
-      sendOptions,
-    )
+    const operation = { op: 'multi.acquire', names, owner, leaseMs, waitedMs } as const
+    reply = await commands.send(operation, delivery, sendOptions)
   } catch (error) {
     if (delivery.sends > 0 && maybeApplied(error)) undoAll()
     throw error

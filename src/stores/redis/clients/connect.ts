@@ -15,7 +15,6 @@ import {
   isRefusal,
   UnsupportedAddressError,
   type Handshake,
-  type ConnectErrors,
   type PendingClient,
 } from './shared/connecting.js'
 import { openGlide } from './glide/connect.js'
