@@ -59,10 +59,12 @@ function anchorsOf(page) {
       .replace(/[^\p{L}\p{N}_ -]/gu, '')
       .replaceAll(' ', '-'),
   )
-  return headings.map((heading, i) => {
+  const explicit = [...read(page).matchAll(/<a id="([^"]+)">/g)].map(([, id]) => id)
+  const fromHeadings = headings.map((heading, i) => {
     const before = headings.slice(0, i).filter((other) => other === heading).length
     return before === 0 ? heading : `${heading}-${before}`
   })
+  return [...fromHeadings, ...explicit]
 }
 
 function deadLinks(page) {
