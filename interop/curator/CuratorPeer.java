@@ -20,11 +20,11 @@ import org.apache.curator.framework.recipes.locks.Lease;
 import org.apache.curator.retry.RetryOneTime;
 
 /**
- * Takes locks with Apache Curator, as a Java program would. Each line of the input is `id thread verb object path`, with the verbs
- * `take`, `try` and `release`; each answer is `id` and `yes`, `no`, or what went wrong. A thread does one thing after the other.
+ * Takes locks with Apache Curator on behalf of a test. Each input line is `id thread verb object path`, where the verb is
+ * `take`, `try` or `release`. The reply is `id` followed by `yes`, `no` or an error. Each thread runs its commands in order.
  *
- * `id thread turns lock path threads begin end hold rest` has new threads take a lock again and again, from one moment to another in
- * nanoseconds of the clock that all processes share, with pauses in milliseconds. The answer is `thread:asked:entered:left` for each turn.
+ * `id thread turns lock path threads begin end hold rest` starts threads that acquire a lock in a loop. `begin` and `end` are
+ * nanoseconds on the machine's monotonic clock; `hold` and `rest` are ms. The reply has `thread:asked:entered:left` for each hold.
  */
 public final class CuratorPeer {
   private static final int SESSION_MS = 4_000;
@@ -106,7 +106,7 @@ public final class CuratorPeer {
     return leads;
   }
 
-  /** Leads until it is told to end. */
+  /** Keeps the leadership until the {@code end} latch is counted down. */
   private static final class Term extends LeaderSelectorListenerAdapter {
     final CountDownLatch begin = new CountDownLatch(1);
     final CountDownLatch end = new CountDownLatch(1);

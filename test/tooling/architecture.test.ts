@@ -9,13 +9,13 @@ const src = fileURLToPath(new URL('../../src', import.meta.url))
 
 interface Import {
   readonly from: string
-  /** A file of src, or the name of a package. */
+  /** A path relative to src/, or a package name. */
   readonly to: string
   readonly inside: boolean
   readonly typeOnly: boolean
 }
 
-/** A folder with more is two rooms. */
+/** A folder with more files should be split. */
 const MAX_FILES = 16
 
 const libraries = /^(ioredis|iovalkey|redis|@redis\/|@valkey\/)/
@@ -62,7 +62,7 @@ function toSlashes(path: string): string {
   return normalize(path).split(sep).join('/')
 }
 
-/** The files of a cycle in the order of import, or undefined. */
+/** Returns the files of one cycle in import order, or undefined if there is none. */
 function findCycle(edges: ReadonlyMap<string, readonly string[]>): string[] | undefined {
   const done = new Set<string>()
   const path: string[] = []
@@ -91,18 +91,18 @@ const files = readdirSync(src, { recursive: true, encoding: 'utf8' })
 const imports = files.flatMap(importsOf)
 const show = ({ from, to }: Import): string => `${from} imports ${to}`
 
-describe('the sources', () => {
-  it('lie in folders whose layer is known', () => {
+describe('the files in src/', () => {
+  it('all belong to a known layer', () => {
     expect(files.filter((file) => layerOf(file) === undefined)).toEqual([])
   })
 
-  it('lie in folders of which none has too many', () => {
+  it(`number at most ${MAX_FILES} per folder`, () => {
     const sizes = new Map<string, number>()
     for (const file of files) sizes.set(dirname(file), (sizes.get(dirname(file)) ?? 0) + 1)
     expect([...sizes].filter(([, size]) => size > MAX_FILES)).toEqual([])
   })
 
-  it('import down the layers only', () => {
+  it('import only from the layers that they may depend on', () => {
     expect(
       imports
         .filter(({ inside }) => inside)
@@ -111,7 +111,7 @@ describe('the sources', () => {
     ).toEqual([])
   })
 
-  it('lie in folders side by side of which at most one needs the other', () => {
+  it('have no mutual imports between two folders unless one contains the other', () => {
     const folders = imports
       .filter(({ inside }) => inside)
       .map(({ from, to }) => [join('/', dirname(from), '/'), join('/', dirname(to), '/')] as const)
@@ -128,35 +128,35 @@ describe('the sources', () => {
     expect(findCycle(edges)).toBeUndefined()
   })
 
-  it('name client libraries in the adapters only', () => {
+  it('import client libraries only in the adapters', () => {
     const naming = imports.filter(({ to }) => libraries.test(to))
     expect(naming.filter(({ from }) => layerOf(from) !== 'clients').map(show)).toEqual([])
     const namingSql = imports.filter(({ to }) => sqlLibraries.test(to))
     expect(namingSql.filter(({ from }) => !from.startsWith('stores/sql/clients/')).map(show)).toEqual([])
   })
 
-  it('need no package at run time but the client library that is asked for', () => {
+  it('import no runtime package except client libraries and the OpenTelemetry API', () => {
     const packages = imports.filter(({ inside, typeOnly }) => !inside && !typeOnly)
     const known = ({ to }: Import): boolean =>
       to.startsWith('node:') || libraries.test(to) || sqlLibraries.test(to)
     expect(packages.filter((one) => !known(one) && !isTelemetry(one)).map(show)).toEqual([])
   })
 
-  it('know the API of OpenTelemetry in the entry for it only, which nothing else imports', () => {
+  it('import OpenTelemetry only in otel/, which no other folder imports', () => {
     expect(imports.filter(isTelemetry)).not.toEqual([])
     const inside = ({ from }: Import): boolean => layerOf(from) === 'otel'
     const outside = imports.filter((one) => isTelemetry(one) || layerOf(one.to) === 'otel')
     expect(outside.filter((one) => !inside(one)).map(show)).toEqual([])
   })
 
-  it('keep the model pure', () => {
+  it('import no packages or Node modules in engine/model', () => {
     const outside = imports.filter(({ from, inside }) => layerOf(from) === 'model' && !inside)
     expect(outside.map(show)).toEqual([])
   })
 })
 
-describe('the search for cycles', () => {
-  it('finds one behind a harmless entry', () => {
+describe('findCycle', () => {
+  it('finds a cycle that is reachable from a file outside it', () => {
     const edges = new Map([
       ['a', ['b', 'c']],
       ['b', []],

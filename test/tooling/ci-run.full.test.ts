@@ -1,4 +1,4 @@
-/** `.ci/run` in a small project whose npm scripts report given results. */
+/** Runs `.ci/run` in a small project whose three steps report preset results. */
 import { spawnSync } from 'node:child_process'
 import { cpSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -38,7 +38,7 @@ test('adds up all steps, and counts unsteady tests separately', () => {
   expect(status).toBe(0)
 })
 
-test('counts a failed check, a bad exit code, and a step that dies after a nested run printed a sum', () => {
+test('.ci/run counts a failed check, a non-zero exit code and a missing summary as failures', () => {
   const { status, lines } = runCi({
     test: `${reports('100 passed, 0 failed')}; exit 3`,
     check: branchOn('--except', `${reports('7 passed, 1 failed')}; exit 1`, reports('2 passed, 0 failed')),

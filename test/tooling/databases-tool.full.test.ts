@@ -13,7 +13,7 @@ afterEach(() => {
   rmSync(folder, { recursive: true, force: true })
 })
 
-/** A program in a folder of its own. */
+/** Writes an empty executable into a new folder and returns the folder. */
 function writeProgram(program: string, ...path: string[]): string {
   const home = join(folder, ...path)
   mkdirSync(home, { recursive: true })
@@ -21,8 +21,8 @@ function writeProgram(program: string, ...path: string[]): string {
   return home
 }
 
-describe('the search for databases', () => {
-  it('takes the folder that is named, then the path, then the cache', () => {
+describe('findDatabase and ensureDatabase', () => {
+  it('prefer the folder in the environment variable, then PATH, then the cache', () => {
     const named = writeProgram('mariadbd', 'named')
     const onPath = writeProgram('mariadbd', 'path')
     const env = { PATH: `${join(folder, 'none')}:${onPath}`, HOLDFAST_CACHE: join(folder, 'cache') }
@@ -33,14 +33,14 @@ describe('the search for databases', () => {
     expect(findDatabase('mariadb-10.11', env)).toBeUndefined()
   })
 
-  it('does not take a MariaDB by the name of MySQL for one', () => {
+  it("do not mistake MariaDB's mysqld symlink for MySQL", () => {
     const mariadb = writeProgram('mariadbd', 'mariadb')
     symlinkSync(join(mariadb, 'mariadbd'), join(mariadb, 'mysqld'))
     const mysql = writeProgram('mysqld', 'mysql')
     expect(findDatabase('mysql', { PATH: `${mariadb}:${mysql}` })).toBe(mysql)
   })
 
-  it('says what is missing, and which names there are', async () => {
+  it('report a missing server, and list the valid names for an unknown one', async () => {
     const env = { PATH: '', HOLDFAST_CACHE: folder }
     await expect(ensureDatabase('mysql', { ...env, HOLDFAST_MYSQL: folder })).rejects.toThrow(
       `HOLDFAST_MYSQL=${folder} has no mysqld`,

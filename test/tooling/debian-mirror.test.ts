@@ -3,7 +3,7 @@ import { mirrorOf, sourceFor } from '../../tools/servers/debian-mirror.mjs'
 
 const SOURCES = '/etc/apt/sources.list.d/debian.sources'
 
-/** One line as apt prints it: origin, label, code name, entry and address. */
+/** Formats one line of apt's output: origin, label, code name, source entry and address. */
 function list(...fields: readonly [string, string, string, string, string]): string {
   return `${fields.join('\t')}\n`
 }
@@ -32,15 +32,15 @@ const BACKPORTS = list(
 )
 const MAIN = list('Debian', 'Debian', 'bookworm', `${SOURCES}:1`, 'https://mirror.example/debian/')
 
-describe('the mirror of Debian that apt is set to', () => {
-  it('is that of a whole release, not of its updates, nor of somebody who serves the same release', () => {
+describe('mirrorOf', () => {
+  it('picks the main Debian archive, not updates, backports or third-party repositories', () => {
     expect(mirrorOf(DOCKER + SECURITY + UPDATES + BACKPORTS + MAIN)).toEqual({
       address: 'https://mirror.example/debian',
       file: SOURCES,
     })
   })
 
-  it('is the first of several, and no disc', () => {
+  it('picks the first of several mirrors and skips CD-ROM sources', () => {
     const disc = list('Debian', 'Debian', 'bookworm', '/etc/apt/sources.list:1', 'cdrom:[Debian 12]/')
     const second = list(
       'Debian',
@@ -52,12 +52,12 @@ describe('the mirror of Debian that apt is set to', () => {
     expect(mirrorOf(disc + MAIN + second).address).toBe('https://mirror.example/debian')
   })
 
-  it('may be a file of mirrors, whose name has no slash at its end', () => {
+  it('accepts a mirror list file and strips the trailing slash', () => {
     const text = list('Debian', 'Debian', 'sid', `${SOURCES}:1`, 'mirror+file:/etc/apt/mirrors.txt/')
     expect(mirrorOf(text).address).toBe('mirror+file:/etc/apt/mirrors.txt')
   })
 
-  it('is missed where there is none, by naming whose packages apt has', () => {
+  it('throws and lists the configured origins if there is no Debian mirror', () => {
     const ubuntu = list(
       'Ubuntu',
       'Ubuntu',
@@ -72,12 +72,12 @@ describe('the mirror of Debian that apt is set to', () => {
   })
 })
 
-describe('a source for other suites', () => {
+describe('sourceFor', () => {
   const head = (address: string) =>
     `Types: deb\nURIs: ${address}\nSuites: experimental sid\nComponents: main\n`
   const suites = ['experimental', 'sid']
 
-  it('is trusted and checked as the stanza of the mirror has it, and none of the others', () => {
+  it("copies the trust options from the mirror's deb822 stanza only", () => {
     const text = `# Types: deb
 Types: deb
 URIs: http://security.example/debian-security
@@ -111,7 +111,7 @@ Check-Valid-Until: no
     )
   })
 
-  it('is so for an entry of one line, too', () => {
+  it('copies the trust options from a one-line entry', () => {
     const text = `# deb [trusted=yes] http://me:word@mirror.example/debian bookworm main
 deb-src http://me:word@mirror.example/debian bookworm main
 deb http://security.example/debian-security bookworm-security main
@@ -121,7 +121,7 @@ deb [ arch=amd64,arm64 signed-by=/keys/one.gpg,/keys/two.gpg ] http://me:word@mi
     expect(sourceFor(suites, address, text)).toBe(`${head(address)}signed-by: /keys/one.gpg /keys/two.gpg\n`)
   })
 
-  it('has no keys of its own where the mirror has none', () => {
+  it("adds no signing keys if the mirror's entry has none", () => {
     const address = 'http://mirror.example/debian'
     expect(sourceFor(suites, address, `deb ${address} bookworm main\n`)).toBe(head(address))
   })

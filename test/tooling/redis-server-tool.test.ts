@@ -15,7 +15,7 @@ afterEach(() => {
   rmSync(folder, { recursive: true, force: true })
 })
 
-/** A program by the name of redis-server in a folder of its own. */
+/** Writes an empty executable named redis-server into a new folder and returns its path. */
 function writeProgram(...path: string[]): string {
   const home = join(folder, ...path)
   mkdirSync(home, { recursive: true })
@@ -23,14 +23,14 @@ function writeProgram(...path: string[]): string {
   return join(home, 'redis-server')
 }
 
-describe('the search for a redis-server', () => {
-  it('takes the one that is named, before all others', () => {
+describe('the redis-server lookup', () => {
+  it('prefers HOLDFAST_REDIS_SERVER to PATH', () => {
     const named = writeProgram('named')
     writeProgram('path')
     expect(findRedisServer({ HOLDFAST_REDIS_SERVER: named, PATH: join(folder, 'path') })).toBe(named)
   })
 
-  it('takes the first one on the path, before the cache', () => {
+  it('prefers the first match on PATH to the cache', () => {
     const first = writeProgram('first')
     writeProgram('second')
     writeProgram('cache', `redis-server-${process.arch}`)
@@ -38,21 +38,21 @@ describe('the search for a redis-server', () => {
     expect(findRedisServer({ PATH: path, HOLDFAST_CACHE: join(folder, 'cache') })).toBe(first)
   })
 
-  it('passes over a server that is older than 7.0', async () => {
+  it('skips a server older than 7.0', async () => {
     const [old, recent] = [writeProgram('old'), writeProgram('recent')]
     appendFileSync(old, 'echo Redis server v=6.0.16 sha=0\n')
     appendFileSync(recent, 'echo Redis server v=7.0.15 sha=0\n')
     expect(await ensureRedisServer({ PATH: [old, recent].map(dirname).join(':') })).toBe(recent)
   })
 
-  it('does not bring another one when the one that is named is missing', async () => {
+  it('fails instead of downloading if HOLDFAST_REDIS_SERVER names a missing file', async () => {
     const named = join(folder, 'missing')
     await expect(ensureRedisServer({ HOLDFAST_REDIS_SERVER: named })).rejects.toThrow(
       `HOLDFAST_REDIS_SERVER=${named} is not an executable file`,
     )
   })
 
-  it('ends with one line and code 1 when there is nothing to be done', () => {
+  it('prints one error line and exits with 1 if no server is available', () => {
     const tool = fileURLToPath(new URL('../../tools/servers/redis-server.mjs', import.meta.url))
     const env = { PATH: '', HOLDFAST_REDIS_SERVER: '/nowhere/redis-server' }
     const { status, stdout, stderr } = spawnSync(process.execPath, [tool], { env, encoding: 'utf8' })

@@ -22,7 +22,7 @@ afterEach(() => {
   rmSync(folder, { recursive: true, force: true })
 })
 
-/** A program in the cache that says which version it is. */
+/** Writes a fake server that prints its version into the cache, and returns its path. */
 function writeProgram(name: ServerName, program: string, version: string): string {
   const home = join(folder, `${name}-${process.arch}`)
   mkdirSync(home, { recursive: true })
@@ -30,8 +30,8 @@ function writeProgram(name: ServerName, program: string, version: string): strin
   return join(home, program)
 }
 
-describe('servers of other versions', () => {
-  it('are looked for in the cache only, each in a place of its own', async () => {
+describe('the lookup of specific Redis and Valkey versions', () => {
+  it('searches only the cache, with one folder per version', async () => {
     const env = { HOLDFAST_CACHE: folder, PATH: process.env['PATH'] }
     const valkey = writeProgram('valkey-8.1', 'valkey-server', '8.1.1')
     expect(SERVER_NAMES.map((name) => findServer(name, env)).filter((path) => path !== undefined)).toEqual([
@@ -41,14 +41,14 @@ describe('servers of other versions', () => {
     expect(versionOf(valkey)).toBe('8.1.1')
   })
 
-  it('are asked for by name', () => {
+  it('rejects an unknown name and lists the valid ones', () => {
     expect(() => findServer('redis-1' as ServerName)).toThrow(
       /^unknown server redis-1; choose from redis-7\.0, /,
     )
   })
 
-  it('are said to be missing where they cannot be had, and leave nothing behind', () => {
-    // Nobody listens there.
+  it('reports a failed download as MISSING and leaves no files behind', () => {
+    // Nothing listens on the mirror's port, so the download fails.
     const env = {
       ...process.env,
       HOLDFAST_CACHE: folder,

@@ -1,4 +1,4 @@
-/** A test run tells when its machine stood still. */
+/** Checks that the test runner reports periods in which the machine stalled. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -13,17 +13,17 @@ process.stdin.once('data', () => setTimeout(() => {
 }, 200))
 console.log('ready')`
 
-test('a time in which nobody ran is told', async () => {
+test('the stall detector reports a period in which the process was suspended', async () => {
   const child = spawn(process.execPath, ['--input-type=module', '-e', PROGRAM])
-  const told: string[] = []
-  child.stdout.on('data', (text: Buffer) => told.push(String(text)))
+  const output: string[] = []
+  child.stdout.on('data', (text: Buffer) => output.push(String(text)))
   await once(child.stdout, 'data')
-  // The thread that looks has to run before.
+  // Give the monitoring thread time to start.
   await sleep(500)
   child.kill('SIGSTOP')
   await sleep(900)
   child.kill('SIGCONT')
   child.stdin.write('now\n')
   await once(child, 'exit')
-  expect(told.join('')).toMatch(/the machine stalled .*for up to \d+\.\d s/)
+  expect(output.join('')).toMatch(/the machine stalled .*for up to \d+\.\d s/)
 })

@@ -28,7 +28,7 @@ async function open(port = proxy.port): Promise<RespConnection> {
   return connection
 }
 
-/** Follows a promise without waiting for it. */
+/** Tracks the state of a promise without awaiting it. */
 function watch(promise: Promise<unknown>): { state: string } {
   const seen = { state: 'pending' }
   promise.then(
@@ -40,8 +40,8 @@ function watch(promise: Promise<unknown>): { state: string } {
 
 const get = (key: string): Promise<unknown> => server.send('GET', key)
 
-describe('a proxy before a server that it does not understand', () => {
-  it('takes each piece for a request, and what follows for its answer', async () => {
+describe('the test proxy in front of a non-RESP server', () => {
+  it('treats each client chunk as a request and the next server data as its reply', async () => {
     using foreign = await startProxy({ port: server.port, opaque: true })
     const connection = await open(foreign.port)
     expect(await connection.send('SET', 'a', '1')).toBe('OK')
@@ -52,8 +52,8 @@ describe('a proxy before a server that it does not understand', () => {
   })
 })
 
-describe('a proxy', () => {
-  it('loses replies, and cuts the server alone, without a word to the client', async () => {
+describe('the test proxy', () => {
+  it("drops replies and cuts server connections without closing the client's socket", async () => {
     const [connection, other] = [await open(), await open()]
     proxy.loseReplies('INCR')
     const lost = watch(connection.send('INCR', 'a'))
@@ -65,7 +65,7 @@ describe('a proxy', () => {
     expect([lost.state, silent.state, proxy.connections]).toEqual(['pending', 'pending', 2])
   })
 
-  it('passes commands and replies, and counts them', async () => {
+  it('forwards and counts commands, and forwards their replies', async () => {
     const connection = await open()
     const replies = await Promise.all([
       connection.send('SET', 'a', '1'),
@@ -79,7 +79,7 @@ describe('a proxy', () => {
     expect(proxy.requests[0]?.argv).toEqual(['SET', 'a', '1'])
   })
 
-  it('passes large values and many connections', async () => {
+  it('forwards large values over several connections', async () => {
     const big = 'x'.repeat(300_000)
     const several = await Promise.all([open(), open(), open()])
     await Promise.all(several.map((connection, i) => connection.send('SET', `big${i}`, big)))
@@ -87,7 +87,7 @@ describe('a proxy', () => {
     expect(proxy.connections).toBe(3)
   })
 
-  it('swallows everything as a black hole, with the sockets open', async () => {
+  it('discards all traffic in black-hole mode and keeps the sockets open', async () => {
     const connection = await open()
     await connection.send('PING')
     proxy.blackHole()
@@ -100,10 +100,10 @@ describe('a proxy', () => {
     expect(await (await open()).send('PING')).toBe('PONG')
     expect([lost.state, newcomer.state]).toEqual(['pending', 'pending'])
     proxy.cutAll()
-    await eventually(() => lost.state.startsWith('rejected'), 'the old link ends when it is cut')
+    await eventually(() => lost.state.startsWith('rejected'), 'the old connection closes when it is cut')
   })
 
-  it('delays requests, and what comes behind them', async () => {
+  it('delays matching requests', async () => {
     const connection = await open()
     proxy.delayRequests(100, 'SET')
     const begun = performance.now()
@@ -120,12 +120,12 @@ describe('a proxy', () => {
     proxy.delayReplies(100)
     const begun = performance.now()
     const reply = watch(connection.send('SET', 'a', '1'))
-    await eventually(async () => (await get('a')) === '1', 'executed')
-    await eventually(() => reply.state === 'resolved OK', 'answered')
+    await eventually(async () => (await get('a')) === '1', 'the server has executed the request')
+    await eventually(() => reply.state === 'resolved OK', 'the reply has arrived')
     expect(performance.now() - begun).toBeGreaterThanOrEqual(99)
   })
 
-  it('holds requests and those behind them, but not other connections', async () => {
+  it('holds a request and later ones on its connection, but not on other connections', async () => {
     const [one, other] = [await open(), await open()]
     const gate = proxy.holdRequests(/^SET a/)
     const first = watch(one.send('SET', 'a', 'one'))
@@ -134,12 +134,12 @@ describe('a proxy', () => {
     expect(await other.send('SET', 'b', 'other')).toBe('OK')
     expect([first.state, behind.state]).toEqual(['pending', 'pending'])
     gate.release()
-    await eventually(() => behind.state === 'resolved PONG', 'let go')
+    await eventually(() => behind.state === 'resolved PONG', 'the held requests are answered')
     expect(await get('a')).toBe('one')
     expect(await other.send('SET', 'a', 'later')).toBe('OK')
   })
 
-  it('lets go one at a time, or loses what it holds', async () => {
+  it('releases held requests one at a time, or drops them', async () => {
     const connection = await open()
     const gate = proxy.holdRequests('INCR')
     const replies = [1, 2, 3].map(() => watch(connection.send('INCR', 'n')))
@@ -149,23 +149,26 @@ describe('a proxy', () => {
     await eventually(() => replies[0]?.state === 'resolved 1', 'the first is answered')
     expect(gate.held).toHaveLength(1)
     gate.drop()
-    await eventually(() => replies[1]?.state === 'resolved 2', 'the third gives the second answer')
+    await eventually(
+      () => replies[1]?.state === 'resolved 2',
+      'the reply to the third request resolves the second call',
+    )
     expect(await get('n')).toBe('2')
   })
 
-  it('delivers a held request after its client has gone', async () => {
+  it('delivers a held request after its client has disconnected', async () => {
     const connection = await open()
     const gate = proxy.holdRequests('SET')
     const sent = watch(connection.send('SET', 'a', 'late'))
     await gate.caught()
     proxy.cutClients()
-    await eventually(() => sent.state.startsWith('rejected'), 'the client is told')
+    await eventually(() => sent.state.startsWith('rejected'), 'the client sees the disconnect')
     await server.send('SET', 'a', 'newer')
     gate.release()
     await eventually(async () => (await get('a')) === 'late', 'the late request arrives')
   })
 
-  it('holds replies by the request that they answer', async () => {
+  it('holds the reply to a matching request', async () => {
     const connection = await open()
     const gate = proxy.holdReplies('INCR')
     const before = watch(connection.send('GET', 'n'))
@@ -175,10 +178,10 @@ describe('a proxy', () => {
     expect(held.state).toBe('pending')
     expect(await get('n')).toBe('1')
     gate.release()
-    await eventually(() => held.state === 'resolved 1', 'answered')
+    await eventually(() => held.state === 'resolved 1', 'the reply has arrived')
   })
 
-  it('holds published messages, which answer nothing', async () => {
+  it('holds pub/sub messages, which have no matching request', async () => {
     const connection = await open()
     await connection.send('SUBSCRIBE', 'news')
     const gate = proxy.holdReplies((reply) => reply.request === undefined)
@@ -190,7 +193,7 @@ describe('a proxy', () => {
     expect(behind.state).toBe('pending')
   })
 
-  it('cuts both sides instead of the reply, after the server has executed', async () => {
+  it('dropReply closes the connection after the server has executed the request', async () => {
     const connection = await open()
     proxy.dropReply('INCR')
     await expect(connection.send('INCR', 'n')).rejects.toThrow('closed')
@@ -198,7 +201,7 @@ describe('a proxy', () => {
     expect(await (await open()).send('INCR', 'n')).toBe(2)
   })
 
-  it('cuts both sides before the server gets the request', async () => {
+  it('dropRequest closes the connection before the server receives the request', async () => {
     const connection = await open()
     proxy.dropRequest('INCR')
     await expect(connection.send('INCR', 'n')).rejects.toThrow('closed')
@@ -215,7 +218,7 @@ describe('a proxy', () => {
     expect(await (await open()).send('PING')).toBe('PONG')
   })
 
-  it('sends a late copy over a fresh connection, in the same database', async () => {
+  it('sendAgain replays a request on a new connection, in the same database', async () => {
     const connection = await open()
     await connection.send('SELECT', 3)
     await connection.send('INCR', 'n')
@@ -225,7 +228,7 @@ describe('a proxy', () => {
     expect(await connection.send('GET', 'n')).toBe('2')
   })
 
-  it('passes the end of either side on', async () => {
+  it('closes the client connection when the server closes its side', async () => {
     const connection = await open()
     await connection.send('PING')
     await server.send('CLIENT', 'KILL', 'TYPE', 'normal', 'SKIPME', 'yes')

@@ -23,8 +23,8 @@ function isAlive(pid: number): boolean {
   }
 }
 
-describe('a server for tests', () => {
-  it('answers when it is handed over, and leaves nothing behind', async () => {
+describe('the Redis test server', () => {
+  it('is ready once started, and leaves no process or folder after stop()', async () => {
     const server = await start()
     expect(await server.send('PING')).toBe('PONG')
     const { pid, dir } = server
@@ -33,14 +33,14 @@ describe('a server for tests', () => {
     expect(existsSync(dir)).toBe(false)
   })
 
-  it('runs beside others, with the arguments it was given', async () => {
+  it('runs alongside other servers, with the given arguments', async () => {
     const one = await start({ args: ['--maxmemory', '5mb'] })
     const other = await start()
     expect(one.port).not.toBe(other.port)
     expect(await one.send('CONFIG', 'GET', 'maxmemory')).toEqual(['maxmemory', '5242880'])
   })
 
-  it('answers nobody while it is paused', async () => {
+  it('does not reply while paused', async () => {
     const server = await start()
     const connection = await RespConnection.open(server.port)
     server.pause()
@@ -54,7 +54,7 @@ describe('a server for tests', () => {
     connection.close()
   })
 
-  it('comes back empty, or with its data', async () => {
+  it('restarts empty, or with its data if keepData is set', async () => {
     const server = await start()
     await server.send('SET', 'kept', 'yes')
     const first = server.pid
@@ -74,7 +74,7 @@ describe('a server for tests', () => {
     expect(await server.send('PING')).toBe('PONG')
   })
 
-  it('says why it did not start', async () => {
+  it("includes the server's error message if startup fails", async () => {
     await expect(startRedis({ args: ['--no-such-setting', '1'] })).rejects.toThrow(/no-such-setting/)
   })
 })

@@ -65,14 +65,14 @@ test('a test counts as timed out only if it has no other error', () => {
   })
 })
 
-test('leaves out only the tests that need the missing server', () => {
+test('the reporter skips only the tests that need the missing server', () => {
   const leftOut = Object.fromEntries(record.withoutServer.map(({ file, tests }) => [basename(file), tests]))
   expect(leftOut).toEqual({ 'mixed.test.js': 2, 'top-level.test.js': 0 })
   expect(record.passed).toBe(1)
   expect(record.otherErrors).toEqual([expect.stringMatching(/failing\.test\.js: no disk$/)])
 })
 
-test('prints real failures, but none that the missing server caused', () => {
+test('the reporter prints real failures, but not those caused by the missing server', () => {
   expect(output).toContain('no disk')
   expect(output).not.toContain('no redis-server here')
 })

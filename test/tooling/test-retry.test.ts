@@ -1,4 +1,4 @@
-/** Which failed tests CI counts as unsteady: a few that timed out and then pass alone. */
+/** Tests which failures CI counts as unsteady (flaky): a limited number of timeouts that then pass in isolation. */
 import { expect, test } from 'vitest'
 import { findUnsteady, patternOf } from '../../tools/test/retry.mjs'
 
@@ -67,7 +67,7 @@ test('retries nothing if too many tests or files timed out', async () => {
   expect(await findUnsteady(many(24), run, [])).toHaveLength(24)
 })
 
-test('the pattern matches names with special characters exactly', () => {
+test('patternOf matches test names with special characters exactly', () => {
   const name = 'a (b) [c] costs 5 $? yes. { "d": \\ }'
   const pattern = new RegExp(patternOf(['other', name]))
   expect(pattern.test(name)).toBe(true)

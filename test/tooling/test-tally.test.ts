@@ -1,4 +1,4 @@
-/** The sum of a test run and its closing lines. */
+/** Tests how `Tally` totals a test run and formats its summary. */
 import { describe, expect, test } from 'vitest'
 import { RUN_SEPARATELY } from '../../tools/test/absences.mjs'
 import { Tally } from '../../tools/test/tally.mjs'
@@ -8,7 +8,7 @@ const failed = { ...id, message: 'Test timed out', timedOut: true }
 const green = { passed: 3, skipped: [], failed: [], otherErrors: [] }
 const record = { ...green, failed: [failed] }
 
-test('names and counts failures', () => {
+test('the summary names and counts failed tests and steps', () => {
   const tally = new Tally()
   tally.add(record)
   tally.addStep('safety run', false)
@@ -19,7 +19,7 @@ test('names and counts failures', () => {
   expect(tally.isGreen).toBe(false)
 })
 
-test('counts an unsteady test as neither passed nor failed', () => {
+test('the summary counts an unsteady test as neither passed nor failed', () => {
   const tally = new Tally()
   tally.add(record, [failed])
   expect(tally.summary().join('\n')).toMatch(
@@ -28,13 +28,13 @@ test('counts an unsteady test as neither passed nor failed', () => {
   expect(tally.isGreen).toBe(true)
 })
 
-test('an error outside of any test always fails', () => {
+test('an error outside any test always fails the run', () => {
   const tally = new Tally()
   tally.add({ ...record, otherErrors: ['a hook'] }, [failed])
   expect(tally.summary().at(-1)).toBe('3 passed, 1 failed')
 })
 
-test('outside of CI, names a suite that could not run and stays green', () => {
+test('outside CI, the summary names a suite that could not run and the run still passes', () => {
   const tally = new Tally()
   tally.add({ ...green, skipped: [id] })
   tally.leaveOut('PostgreSQL', 'no apt-get', 40)
@@ -46,7 +46,7 @@ test('outside of CI, names a suite that could not run and stays green', () => {
   expect(tally.isGreen).toBe(true)
 })
 
-describe('in CI', () => {
+describe('the tally in CI', () => {
   test('fails for a suite that could not run', () => {
     const tally = new Tally({ strict: true })
     tally.leaveOut('PostgreSQL', 'no apt-get')
@@ -54,14 +54,14 @@ describe('in CI', () => {
     expect(tally.isGreen).toBe(false)
   })
 
-  test('names the allowed absences and stays green', () => {
+  test('passes and names the suites that are allowed to run separately', () => {
     const tally = new Tally({ strict: true })
     for (const [suite, command] of Object.entries(RUN_SEPARATELY)) tally.leaveOut(suite, command)
     expect(tally.summary()).toContain('left out: older versions of Redisson: npm run test:interop')
     expect(tally.isGreen).toBe(true)
   })
 
-  test('fails for a skipped test unless it is on the list', () => {
+  test('fails for a skipped test that is not on the allow list', () => {
     const tally = new Tally({ strict: true })
     const skipped = [{ ...id, file: '/test/compat/releases/wire.test.ts' }, id, { ...id, note: 'no server' }]
     tally.add({ ...green, skipped })

@@ -1,4 +1,4 @@
-/** The README's two commands on a machine that has no Redis and cannot download one. */
+/** Runs the demo and the tests on a simulated machine that has no Redis and cannot download it. */
 import { spawnSync } from 'node:child_process'
 import { describe, expect, test } from 'vitest'
 import { SHORT } from '../e2e/demo/assertions.js'
@@ -18,7 +18,7 @@ describe('without Redis', { timeout: 120_000 }, () => {
     expect(status).toBe(0)
   })
 
-  test('the demo does not replace a server that the user named', () => {
+  test('the demo fails instead of falling back if HOLDFAST_REDIS_SERVER is invalid', () => {
     const { status, stdout } = run(['demo'], { HOLDFAST_MISSING: '', HOLDFAST_REDIS_SERVER: '/nowhere' })
     expect({ status, stdout }).toEqual({ status: 1, stdout: '' })
   })
@@ -30,7 +30,7 @@ describe('without Redis', { timeout: 120_000 }, () => {
     expect(status).toBe(0)
   })
 
-  test('CI fails', () => {
+  test('the test run fails in CI mode', () => {
     const { status, stdout } = run(tests, { HOLDFAST_CI: '1' })
     expect(stdout).toContain('FAILED: tests that need redis-server could not run')
     expect(status).toBe(1)

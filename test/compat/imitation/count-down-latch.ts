@@ -1,4 +1,4 @@
-/** Redisson's count-down latch. */
+/** An imitation of Redisson's count-down latch. */
 import type { Raw } from '../../support/raw.js'
 import { run } from './wire.js'
 
@@ -19,7 +19,7 @@ if redis.call('DEL', KEYS[1]) == 0 then return 0 end
 redis.call(ARGV[1], KEYS[2], '1')
 return 1`
 
-/** `getCountDownLatch`. */
+/** Imitates `getCountDownLatch`. */
 export class PeerLatch {
   readonly name: string
   readonly #raw: Raw
@@ -29,7 +29,7 @@ export class PeerLatch {
     this.name = name
   }
 
-  /** Always in braces, also around a name that has some. */
+  /** The channel always wraps the name in braces, even if the name already contains some. */
   get channel(): string {
     return `redisson_countdownlatch__channel__{${this.name}}`
   }

@@ -1,8 +1,8 @@
-/** Redisson's fair lock in one Java thread. Its time is what the caller says it is: a client's clock, epoch ms. */
+/** An imitation of Redisson's fair lock for one Java thread. The caller supplies the client's time in epoch ms. */
 import type { Raw } from '../../support/raw.js'
 import { FAIR_WAIT_MS, LATCH_TTL_MS, maybeNumber, prefixed, run, texts, WATCHDOG_TIMEOUT_MS } from './wire.js'
 
-// KEYS: lock, queue, deadlines, in all of these.
+// Prelude of the scripts below. KEYS: lock, queue, deadlines.
 const PURGE = `
 local lock, queue, deadlines = KEYS[1], KEYS[2], KEYS[3]
 local function purge(now)
@@ -20,7 +20,7 @@ local function notifyHead(publish, channel)
   if head then redis.call(publish, channel .. ':' .. head, '0') end
 end`
 
-// ARGV: lease, owner, now, wait, refusal of a second entry or nothing.
+// ARGV: lease, owner, now, wait, error text for a re-entry (empty if reentrant).
 const ENTER = `${PURGE}
 local lease, owner, now, wait = ARGV[1], ARGV[2], ARGV[3], ARGV[4]
 purge(now)
@@ -102,15 +102,15 @@ redis.call('ZREM', KEYS[2], ARGV[1])
 redis.call('LREM', KEYS[1], 0, ARGV[1])
 return false`
 
-/** How a fair acquire is called. */
+/** Options of a call to the fair lock. */
 export interface FairLockCallOptions {
-  /** The caller's clock. */
+  /** The client's current time in epoch ms. */
   readonly now?: number
   readonly leaseMs?: number
   readonly waitMs?: number
 }
 
-/** `getFairLock`, and `getNonReentrantFairLock`. */
+/** Imitates `getFairLock` and `getNonReentrantFairLock`. */
 export class PeerFairLock {
   readonly name: string
   readonly owner: string
@@ -132,7 +132,7 @@ export class PeerFairLock {
     return prefixed('redisson_lock_timeout', this.name)
   }
 
-  /** Where a waiter listens. */
+  /** Returns the channel on which this waiter is notified. */
   channelOf(owner: string): string {
     return `${prefixed('redisson_lock__channel', this.name)}:${owner}`
   }
@@ -141,23 +141,26 @@ export class PeerFairLock {
     return `${prefixed('redisson_unlock_latch', this.name)}:${requestId}`
   }
 
-  /** `tryLock()`: undefined acquired, 1 busy. Does not queue. */
+  /** Imitates `tryLock()`, which does not queue. Resolves to undefined if acquired, or 1 if busy. */
   tryOnce(options: FairLockCallOptions = {}): Promise<number | undefined> {
     return this.#enter(TRY_ONCE, options)
   }
 
-  /** `lock`, `tryLock(wait)`: undefined acquired; else how long to wait, and it has queued. */
+  /**
+   * Imitates one attempt of `lock` or `tryLock(wait)`. Resolves to undefined if acquired; otherwise queues the owner
+   * and resolves to the time to wait in ms.
+   */
   tryWaiting(options: FairLockCallOptions = {}): Promise<number | undefined> {
     return this.#enter(TRY_WAITING, options)
   }
 
-  /** A waiter gives up. */
+  /** Removes the owner from the queue, as Redisson does when a waiter gives up. */
   async acquireFailed(waitMs: number = FAIR_WAIT_MS): Promise<void> {
     const keys = [this.queueKey, this.deadlinesKey]
     await run(this.#raw, { script: ACQUIRE_FAILED, keys, args: [this.owner, waitMs] })
   }
 
-  /** 1 released (also when nobody held it), 0 still held, undefined somebody else's. */
+  /** Resolves to 1 if released or already free, 0 if still held, or undefined if another owner holds the lock. */
   async unlock(
     requestId: string,
     { now = Date.now(), leaseMs = WATCHDOG_TIMEOUT_MS }: FairLockCallOptions = {},
@@ -174,7 +177,7 @@ export class PeerFairLock {
     return (await run(this.#raw, { script: FORCE_UNLOCK, keys, args: [now, 'PUBLISH'] })) === 1
   }
 
-  /** The owners that wait, the next one first. */
+  /** Returns the waiting owners, head of the queue first. */
   async queue(): Promise<readonly string[]> {
     return texts(await this.#raw.command('LRANGE', this.queueKey, 0, -1))
   }

@@ -1,4 +1,4 @@
-/** Redisson's locks with one holder and no queue, in one Java thread. */
+/** Imitations of Redisson's exclusive locks without a queue, each for one Java thread. */
 import type { Raw } from '../../support/raw.js'
 import { LATCH_TTL_MS, maybeNumber, prefixed, run, WATCHDOG_TIMEOUT_MS } from './wire.js'
 
@@ -55,21 +55,21 @@ for i = 1, #KEYS do
 end
 return held`
 
-/** What an unlock may say about itself. */
+/** Options of `PeerLock.unlock`. */
 export interface UnlockOptions {
   /** The TTL after a partial unlock. */
   readonly leaseMs?: number
-  /** Leaves out the last step, as after a lost reply. */
+  /** Skips deleting the unlock latch, as happens after a lost reply. */
   readonly keepLatch?: boolean
 }
 
-/** `getLock`: one Java thread on one lock name. */
+/** Imitates `getLock` for one Java thread and one lock name. */
 export class PeerLock {
   readonly name: string
   /** `<client id>:<thread id>`. */
   readonly owner: string
   protected readonly raw: Raw
-  /** Empty: nothing is told. */
+  /** The command that publishes a release, or empty to publish nothing. */
   protected readonly publish: string = 'PUBLISH'
 
   constructor(raw: Raw, name: string, owner: string) {
@@ -86,13 +86,13 @@ export class PeerLock {
     return `${prefixed('redisson_unlock_latch', this.name)}:${requestId}`
   }
 
-  /** Undefined: acquired. A number: held by somebody else, for so many milliseconds more (-1: for ever). */
+  /** Resolves to undefined if acquired, or to the current holder's TTL in ms (-1 if it has none). */
   async tryAcquire(leaseMs: number = WATCHDOG_TIMEOUT_MS): Promise<number | undefined> {
     const call = { script: TRY_ACQUIRE, keys: [this.name], args: [leaseMs, this.owner] }
     return maybeNumber(await run(this.raw, call))
   }
 
-  /** One logical unlock: 1 released, 0 still held, undefined when the caller holds nothing. */
+  /** Releases one hold. Resolves to 1 if released, 0 if still held, or undefined if the owner is not a holder. */
   async unlock(
     requestId: string,
     { leaseMs = WATCHDOG_TIMEOUT_MS, keepLatch = false }: UnlockOptions = {},
@@ -109,7 +109,7 @@ export class PeerLock {
     return (await run(this.raw, { script: FORCE_UNLOCK, keys, args: ['0', this.publish] })) === 1
   }
 
-  /** The watchdog's step. */
+  /** Renews the lease once, as Redisson's watchdog does. */
   async renew(ttlMs: number = WATCHDOG_TIMEOUT_MS): Promise<boolean> {
     const reply = await run(this.raw, { script: RENEW, keys: [this.name], args: [ttlMs, this.owner] })
     return Array.isArray(reply) && reply[0] === 1
@@ -132,7 +132,7 @@ export class PeerLock {
   }
 }
 
-/** `getNonReentrantLock`. A second entry rejects with the text below. */
+/** Imitates `getNonReentrantLock`. A re-entry rejects with `refusal`. */
 export class PeerNonReentrantLock extends PeerLock {
   static readonly refusal = 'NON_REENTRANT_REACQUIRE'
 
@@ -142,18 +142,18 @@ export class PeerNonReentrantLock extends PeerLock {
   }
 }
 
-/** `getSpinLock`: nobody is told of anything. */
+/** Imitates `getSpinLock`, which publishes no messages. */
 export class PeerSpinLock extends PeerLock {
   protected override readonly publish = ''
 }
 
-/** `getFencedLock`. */
+/** Imitates `getFencedLock`. */
 export class PeerFencedLock extends PeerLock {
   get tokenKey(): string {
     return prefixed('redisson_lock_token', this.name)
   }
 
-  /** [-1, token] when acquired, else [TTL, -1]. */
+  /** Resolves to [-1, token] if acquired, or [TTL, -1] if busy. */
   async acquireWithToken(leaseMs: number = WATCHDOG_TIMEOUT_MS): Promise<readonly [number, number]> {
     const call = {
       script: TRY_ACQUIRE_WITH_TOKEN,
@@ -165,18 +165,18 @@ export class PeerFencedLock extends PeerLock {
     return [ttl ?? NaN, token ?? NaN]
   }
 
-  /** Without looking at the token, which grows all the same. */
+  /** Acquires and discards the token. The counter is still incremented. */
   override async tryAcquire(leaseMs: number = WATCHDOG_TIMEOUT_MS): Promise<number | undefined> {
     const [ttl, token] = await this.acquireWithToken(leaseMs)
     return token > 0 ? undefined : ttl
   }
 
-  /** The last one given out; 0: none. */
+  /** Returns the last token issued, or 0 if there is none. */
   async token(): Promise<number> {
     return Number((await this.raw.command('GET', this.tokenKey)) ?? 0)
   }
 
-  /** Tokens begin anew, and nobody is told. */
+  /** Deletes the lock and its token counter without publishing a message. */
   async delete(): Promise<void> {
     await this.raw.command('DEL', this.name, this.tokenKey)
   }

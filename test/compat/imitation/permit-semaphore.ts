@@ -1,12 +1,12 @@
 /**
- * Redisson's semaphore whose permits have ids and leases. Ids are hex here and raw bytes in Redis. Its time is what
- * the caller says it is: a client's clock, epoch ms.
+ * An imitation of Redisson's semaphore with expiring permits. Permit ids are hex here and raw bytes in Redis. The
+ * caller supplies the client's time in epoch ms.
  */
 import { randomBytes } from 'node:crypto'
 import type { Raw } from '../../support/raw.js'
 import { NO_LEASE, prefixed, run, suffixed, texts } from './wire.js'
 
-// KEYS: value, permits, channel, in all of these. ARGV[1]: now. ARGV[2]: PUBLISH.
+// Prelude of the scripts below. KEYS: value, permits, channel. ARGV[1]: now. ARGV[2]: PUBLISH.
 const BEGIN = `
 local value, permits, channel = KEYS[1], KEYS[2], KEYS[3]
 local now, publish = ARGV[1], ARGV[2]
@@ -111,28 +111,28 @@ if not expiry then return false end
 if expiry == '${NO_LEASE}' then return -1 end
 return tonumber(expiry) - tonumber(now)`
 
-/** How permits are asked for. */
+/** Options of `PeerPermits.tryAcquire`. */
 export interface PermitRequest {
-  /** The caller's clock. */
+  /** The client's current time in epoch ms. */
   readonly now?: number
-  /** Omitted: none. */
+  /** If omitted, the permits never expire. */
   readonly leaseMs?: number
   /** One permit per id. */
   readonly ids?: readonly string[]
 }
 
-/** What an attempt came to. */
+/** The result of an attempt to acquire permits. */
 export type PermitReply =
   | { readonly ids: readonly string[] }
-  /** Nothing free; the earliest expiry, if there is one. */
+  /** Too few permits are available. `nextExpiry` is when the first leased permit expires. */
   | { readonly ids: undefined; readonly nextExpiry: number | undefined }
 
-/** A new id. */
+/** Returns a random permit id in hex. */
 export function permitId(): string {
   return randomBytes(16).toString('hex')
 }
 
-/** `getPermitExpirableSemaphore`. */
+/** Imitates `getPermitExpirableSemaphore`. */
 export class PeerPermits {
   readonly name: string
   readonly #raw: Raw
@@ -165,7 +165,7 @@ export class PeerPermits {
     return (await this.#run(TRY_RELEASE, now, [id])) === 1
   }
 
-  /** How many: all or none. */
+  /** Releases all of the permits or none, and resolves to the number released. */
   async tryReleaseAll(ids: readonly string[], now: number = Date.now()): Promise<number> {
     return Number(await this.#run(TRY_RELEASE_ALL, now, ids))
   }
@@ -174,7 +174,7 @@ export class PeerPermits {
     return Number(await this.#run(AVAILABLE, now, []))
   }
 
-  /** Free and taken. */
+  /** Returns the number of available plus acquired permits. */
   async total(now: number = Date.now()): Promise<number> {
     return Number(await this.#run(TOTAL, now, []))
   }
@@ -187,7 +187,7 @@ export class PeerPermits {
     return (await this.#run(TRY_SET, 0, [permits])) === 1
   }
 
-  /** Changes the total. */
+  /** Sets the total number of permits. */
   async set(permits: number): Promise<void> {
     await this.#run(SET, 0, [permits])
   }
@@ -200,13 +200,13 @@ export class PeerPermits {
     return (await this.#run(UPDATE, now, [id, now + leaseMs])) === 1
   }
 
-  /** -1: none; undefined: no such permit. */
+  /** Returns the remaining lease in ms, -1 if the permit never expires, or undefined if it does not exist. */
   async leaseOf(id: string, now: number = Date.now()): Promise<number | undefined> {
     const reply = await this.#run(LEASE, now, [id])
     return reply === null ? undefined : Number(reply)
   }
 
-  /** The ids of all permits that are out, the first to expire first. */
+  /** Returns the ids of all acquired permits in order of expiry. */
   async ids(): Promise<readonly string[]> {
     const script = `
 local ids = redis.call('ZRANGE', KEYS[1], 0, -1)

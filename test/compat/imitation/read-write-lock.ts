@@ -1,4 +1,4 @@
-/** Redisson's read-write lock in one Java thread. */
+/** An imitation of Redisson's read/write lock for one Java thread. */
 import type { Raw } from '../../support/raw.js'
 import { LATCH_TTL_MS, maybeNumber, prefixed, run, suffixed, WATCHDOG_TIMEOUT_MS } from './wire.js'
 
@@ -122,7 +122,7 @@ if redis.call('HEXISTS', KEYS[1], ARGV[2]) == 0 then return 0 end
 redis.call('PEXPIRE', KEYS[1], ARGV[1])
 return 1`
 
-/** `getReadWriteLock`: both locks of one Java thread. */
+/** Imitates `getReadWriteLock`: the read lock and the write lock of one Java thread. */
 export class PeerReadWriteLock {
   readonly name: string
   readonly owner: string
@@ -138,12 +138,12 @@ export class PeerReadWriteLock {
     return prefixed('redisson_rwlock', this.name)
   }
 
-  /** The field of the write lock's holder. */
+  /** The hash field under which this owner holds the write lock. */
   get writer(): string {
     return `${this.owner}:write`
   }
 
-  /** The key of the i-th read hold. */
+  /** Returns the key of an owner's read hold. `index` starts at 1. */
   holdKey(index: number, owner: string = this.owner): string {
     return `${suffixed(this.name, owner)}:rwlock_timeout:${index}`
   }
@@ -152,7 +152,7 @@ export class PeerReadWriteLock {
     return `${prefixed('redisson_unlock_latch', this.name)}:${requestId}`
   }
 
-  /** Undefined: acquired; else the holder's TTL. */
+  /** Resolves to undefined if acquired, or to the lock's TTL in ms. */
   async read(leaseMs: number = WATCHDOG_TIMEOUT_MS): Promise<number | undefined> {
     const keys = [this.name, this.#holds]
     return maybeNumber(
@@ -160,19 +160,19 @@ export class PeerReadWriteLock {
     )
   }
 
-  /** Undefined: acquired; else the holder's TTL. */
+  /** Resolves to undefined if acquired, or to the lock's TTL in ms. */
   async write(leaseMs: number = WATCHDOG_TIMEOUT_MS): Promise<number | undefined> {
     const call = { script: WRITE_ACQUIRE, keys: [this.name], args: [leaseMs, this.writer] }
     return maybeNumber(await run(this.#raw, call))
   }
 
-  /** 1 the lock is free, 0 it is still held, undefined nothing was held. */
+  /** Resolves to 1 if the lock became free, 0 if it is still held, or undefined if the owner had no read hold. */
   unlockRead(requestId: string): Promise<number | undefined> {
     const keys = [this.name, this.channel, this.#holds, this.#keyPrefix, this.latch(requestId)]
     return this.#unlock(requestId, READ_UNLOCK, keys, [this.owner, 'PUBLISH', LATCH_TTL_MS])
   }
 
-  /** 1 this write lock is free, 0 it is still held, undefined nothing was held. */
+  /** Resolves to 1 if the write lock was released, 0 if it is still held, or undefined if the owner did not hold it. */
   unlockWrite(requestId: string, leaseMs: number = WATCHDOG_TIMEOUT_MS): Promise<number | undefined> {
     const keys = [this.name, this.channel, this.latch(requestId)]
     return this.#unlock(requestId, WRITE_UNLOCK, keys, [leaseMs, this.writer, 'PUBLISH', LATCH_TTL_MS])
@@ -183,7 +183,7 @@ export class PeerReadWriteLock {
     return this.#succeeds({ script: FORCE_UNLOCK, keys: [this.name, this.channel], args })
   }
 
-  /** The watchdog's step for the read holds of this owner. */
+  /** Renews this owner's read holds once, as Redisson's watchdog does. */
   renewRead(ttlMs: number = WATCHDOG_TIMEOUT_MS): Promise<boolean> {
     return this.#succeeds({
       script: RENEW_READ,
@@ -192,7 +192,7 @@ export class PeerReadWriteLock {
     })
   }
 
-  /** The watchdog's step for the write hold of this owner. */
+  /** Renews this owner's write hold once, as Redisson's watchdog does. */
   renewWrite(ttlMs: number = WATCHDOG_TIMEOUT_MS): Promise<boolean> {
     return this.#succeeds({ script: RENEW_WRITE, keys: [this.name], args: [ttlMs, this.writer] })
   }

@@ -1,4 +1,4 @@
-/** Redisson's plain semaphore: permits without owners. */
+/** An imitation of Redisson's plain semaphore, whose permits have no owners. */
 import type { Raw } from '../../support/raw.js'
 import { prefixed, run } from './wire.js'
 
@@ -25,7 +25,7 @@ if not value then return 0 end
 redis.call('SET', KEYS[1], 0)
 return value`
 
-// ARGV: permits, PUBLISH, TTL or nothing.
+// ARGV: permits, PUBLISH, TTL (empty for none).
 const TRY_SET = `
 if redis.call('EXISTS', KEYS[1]) == 1 then return 0 end
 if ARGV[3] == '' then redis.call('SET', KEYS[1], ARGV[1])
@@ -39,7 +39,7 @@ redis.call('SET', KEYS[1], value)
 redis.call(ARGV[2], KEYS[2], value)
 return false`
 
-/** `getSemaphore`. */
+/** Imitates `getSemaphore`. */
 export class PeerSemaphore {
   readonly name: string
   readonly #raw: Raw
@@ -65,7 +65,7 @@ export class PeerSemaphore {
     return (await this.#run(RELEASE_IF_EXISTS, [permits, 'PUBLISH'])) === 1
   }
 
-  /** How many there were. */
+  /** Takes all available permits and resolves to their number. */
   async drain(): Promise<number> {
     return Number(await run(this.#raw, { script: DRAIN, keys: [this.name], args: [] }))
   }
@@ -82,7 +82,7 @@ export class PeerSemaphore {
     await this.#run(ADD, [permits, 'PUBLISH'])
   }
 
-  /** Nobody is told. */
+  /** Deletes the semaphore without publishing a message. */
   async delete(): Promise<boolean> {
     return (await this.#raw.command('DEL', this.name)) === 1
   }

@@ -1,18 +1,18 @@
-/** Exactly what a server holds, and what was published: keys, types, fields, scores, times, messages. */
+/** Snapshots of a Redis server for layout tests: keys, types, values, TTLs and published messages. */
 import type { Message, Messages, Raw } from '../../support/raw.js'
 import type { Value } from '../../support/resp.js'
 
-/** One key. */
+/** The type, value and expiry of one Redis key. */
 export interface StoredKey {
   /** string, hash, list or zset. */
   readonly type: string
-  /** A text, texts, fields, or members with their scores (those that are no text in hex). */
+  /** A string, list items, hash fields, or members with their scores. Binary members are hex-encoded. */
   readonly value: unknown
-  /** Epoch milliseconds of the server; undefined: it stays. */
+  /** The expiry in epoch ms on the server's clock, or undefined if the key is persistent. */
   readonly expiresAt: number | undefined
 }
 
-/** Everything that is there, by key. */
+/** The contents of a server, by key name. */
 export type Dump = Readonly<Record<string, StoredKey>>
 
 const DUMP_SCRIPT = `
@@ -38,13 +38,13 @@ for _, key in ipairs(redis.call('KEYS', '*')) do
 end
 return seen`
 
-/** Everything on the server whose key contains the text. */
+/** Reads all keys whose name contains `containing`. */
 export async function dump(raw: Raw, containing = ''): Promise<Dump> {
   const keys = items(await raw.command('EVAL', DUMP_SCRIPT, 0)).map(parseKey)
   return Object.fromEntries(keys.filter(([key]) => key.includes(containing)))
 }
 
-/** The server's clock, epoch milliseconds. */
+/** Returns the server's time in epoch ms. */
 export async function serverTime(raw: Raw): Promise<number> {
   const [seconds, micros] = items(await raw.command('TIME')).map(Number)
   return (seconds ?? NaN) * 1000 + Math.floor((micros ?? NaN) / 1000)
@@ -73,28 +73,28 @@ function items(value: Value): readonly Value[] {
   return Array.isArray(value) ? value : []
 }
 
-/** A key as golden tests write it down: its TTL in ms, or 'none'. */
+/** A key in the form that tests compare, with its TTL in ms or 'none'. */
 export interface KeySnapshot {
   readonly type: string
   readonly value: unknown
   readonly ttl: number | 'none'
 }
 
-/** What one step left behind. */
+/** The reply of one action, the keys after it, and the messages that it published. */
 export interface Step<R> {
   readonly reply: R
   readonly keys: Readonly<Record<string, KeySnapshot>>
   readonly messages: readonly Message[]
 }
 
-// The server's time is cut to milliseconds, and cached for a while.
+// Redis truncates its time to milliseconds and caches it briefly.
 const CLOCK_TOLERANCE_MS = 2
-/** TTLs in golden tests are multiples of this. */
+/** Tests that compare snapshots use only TTLs that are multiples of this. */
 const TTL_STEP_MS = 500
 
 /**
- * Does one thing at a time and writes down what is there then. A TTL is the multiple of half a second that the key
- * was given during the step; where none fits the time that the step took, it is what was measured.
+ * Runs one action at a time and takes a snapshot after each. A TTL is reported as the multiple of 500 ms that could
+ * have been set during the action, or as the measured value if no multiple fits.
  */
 export class Recorder {
   readonly raw: Raw
@@ -108,7 +108,7 @@ export class Recorder {
     this.#nameFilter = nameFilter
   }
 
-  /** Of everything, or of the keys and channels that have this text in their name. */
+  /** Starts recording the keys and channels whose name contains `nameFilter` (all by default). */
   static async on(raw: Raw, nameFilter = ''): Promise<Recorder> {
     return new Recorder(raw, await raw.subscribe('*'), nameFilter)
   }
@@ -125,7 +125,7 @@ export class Recorder {
   }
 
   async act<R>(action: () => Promise<R>): Promise<Step<R>> {
-    // What was told before is not this step's doing.
+    // Discard messages that were published before this action.
     await this.#messages.take()
     const start = await serverTime(this.raw)
     const reply = await action()
@@ -140,7 +140,7 @@ export class Recorder {
     return { reply, keys: Object.fromEntries(keys), messages: published }
   }
 
-  /** An unchanged time of death keeps the TTL under which it was first seen, however slow the test is. */
+  /** A key whose expiry has not changed keeps the TTL first recorded for it, so that slow tests are stable. */
   #ttl(
     key: string,
     expiresAt: number | undefined,
@@ -156,23 +156,23 @@ export class Recorder {
   }
 }
 
-/** A hash as {@link Step.keys} has it. */
+/** Builds the expected snapshot of a hash. */
 export function hash(value: Readonly<Record<string, string | number>>, ttl: KeySnapshot['ttl']): KeySnapshot {
   const texts = Object.entries(value).map(([field, count]) => [field, String(count)])
   return { type: 'hash', value: Object.fromEntries(texts) as unknown, ttl }
 }
 
-/** A string as {@link Step.keys} has it. */
+/** Builds the expected snapshot of a string. */
 export function text(value: string | number, ttl: KeySnapshot['ttl']): KeySnapshot {
   return { type: 'string', value: String(value), ttl }
 }
 
-/** A list as {@link Step.keys} has it. */
+/** Builds the expected snapshot of a list. */
 export function list(...value: readonly string[]): KeySnapshot {
   return { type: 'list', value, ttl: 'none' }
 }
 
-/** A sorted set as {@link Step.keys} has it. */
+/** Builds the expected snapshot of a sorted set. */
 export function zset(value: Readonly<Record<string, number>>, ttl: KeySnapshot['ttl'] = 'none'): KeySnapshot {
   return { type: 'zset', value, ttl }
 }

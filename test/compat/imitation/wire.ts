@@ -1,47 +1,47 @@
 /**
- * What all stand-ins for Redisson share. Everything in this folder is written from the description of the wire
- * (docs/protocol.md) and from nothing else: it must never use a script or a name of the library.
+ * Helpers shared by the imitations of Redisson. This folder is written only from docs/protocol.md. To remain an
+ * independent check, it must never use the library's scripts or key names.
  */
 import type { Raw } from '../../support/raw.js'
 import type { Value } from '../../support/resp.js'
 
-/** What Redisson takes where the caller gives no lease. */
+/** The lease that Redisson uses if the caller specifies none. */
 export const WATCHDOG_TIMEOUT_MS = 30_000
-/** The life of an unlock latch. */
+/** The TTL of an unlock latch. */
 export const LATCH_TTL_MS = 16_000
-/** The wait of a fair waiter that gives none. */
+/** The default wait time of a fair-lock waiter. */
 export const FAIR_WAIT_MS = 300_000
 /** The score of a permit without a lease. */
 export const NO_LEASE = '922337203685477'
 
-/** `prefix:{n}`, or `prefix:n` where the name has a brace. */
+/** Returns `prefix:{name}`, or `prefix:name` if the name contains an opening brace. */
 export function prefixed(prefix: string, name: string): string {
   return name.includes('{') ? `${prefix}:${name}` : `${prefix}:{${name}}`
 }
 
-/** `{n}:suffix`, or `n:suffix` where the name has a brace. */
+/** Returns `{name}:suffix`, or `name:suffix` if the name contains an opening brace. */
 export function suffixed(name: string, suffix: string): string {
   return name.includes('{') ? `${name}:${suffix}` : `{${name}}:${suffix}`
 }
 
-/** A script of ours, with its keys and arguments. */
+/** A Lua script with its keys and arguments. */
 export interface ScriptCall {
   readonly script: string
   readonly keys: readonly string[]
   readonly args: readonly (string | number)[]
 }
 
-/** Runs it. Rejects with the server's words. */
+/** Runs a script with EVAL. Rejects with the server's error message. */
 export function run(raw: Raw, { script, keys, args }: ScriptCall): Promise<Value> {
   return raw.command('EVAL', script, keys.length, ...keys, ...args)
 }
 
-/** Undefined for nil. */
+/** Converts a reply to a number, or nil to undefined. */
 export function maybeNumber(reply: Value): number | undefined {
   return reply === null ? undefined : Number(reply)
 }
 
-/** The items of a list as texts. */
+/** Converts an array reply to strings. */
 export function texts(reply: Value): readonly string[] {
   return Array.isArray(reply) ? reply.map(String) : []
 }

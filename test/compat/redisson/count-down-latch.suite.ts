@@ -1,4 +1,4 @@
-/** The count-down latch, between Java and Node. */
+/** Tests a count-down latch shared by Redisson (Java) and Holdfast (Node). */
 import { describe, expect } from 'vitest'
 import type { CountDownLatch } from '../../../src/index.js'
 import { PeerLatch } from '../imitation/count-down-latch.js'
@@ -12,27 +12,29 @@ interface Sides {
   readonly channel: string
 }
 
-/** Declares the tests of the latch. */
 export function latchSuite(fixture: RedissonFixture): void {
   describe('CountDownLatch and getCountDownLatch', () => {
-    fixture.test('one count for both, set once', async (scope) => {
-      const { java, node } = await sides(scope)
-      expect(await java.trySetCount(3)).toBe(true)
-      expect(await node.trySetCount(5)).toBe(false)
-      expect(await node.countDown()).toBe(2)
-      await java.countDown()
-      expect([await java.getCount(), await node.getCount()]).toEqual([1, 1])
-      expect(await java.awaitFor(50)).toBe(false)
-      expect(await node.tryWait({ waitTime: 50 })).toBe(false)
-      expect(await node.countDown()).toBe(0)
-      expect([await java.getCount(), await node.getCount()]).toEqual([0, 0])
-      await java.await()
-      await node.wait()
-      expect(await node.trySetCount(1)).toBe(true)
-      expect(await java.trySetCount(2)).toBe(false)
-    })
+    fixture.test(
+      'Java and Node share one count, which can be set again only after it reaches zero',
+      async (scope) => {
+        const { java, node } = await sides(scope)
+        expect(await java.trySetCount(3)).toBe(true)
+        expect(await node.trySetCount(5)).toBe(false)
+        expect(await node.countDown()).toBe(2)
+        await java.countDown()
+        expect([await java.getCount(), await node.getCount()]).toEqual([1, 1])
+        expect(await java.awaitFor(50)).toBe(false)
+        expect(await node.tryWait({ waitTime: 50 })).toBe(false)
+        expect(await node.countDown()).toBe(0)
+        expect([await java.getCount(), await node.getCount()]).toEqual([0, 0])
+        await java.await()
+        await node.wait()
+        expect(await node.trySetCount(1)).toBe(true)
+        expect(await java.trySetCount(2)).toBe(false)
+      },
+    )
 
-    fixture.test('Node counts down to zero: all who wait in Java and in Node go', async (scope) => {
+    fixture.test('all Java and Node waiters resume when Node counts down to zero', async (scope) => {
       const { node, waiters } = await waiting(scope, 2)
       expect(await node.countDown()).toBe(1)
       expect(waiters.map(({ settled }) => settled)).toEqual([false, false, false, false])
@@ -40,21 +42,21 @@ export function latchSuite(fixture: RedissonFixture): void {
       await Promise.all(waiters.map(({ promise }) => promise))
     })
 
-    fixture.test('Java counts down to zero: all who wait in Java and in Node go', async (scope) => {
+    fixture.test('all Java and Node waiters resume when Java counts down to zero', async (scope) => {
       const { java, waiters } = await waiting(scope, 1)
       await java.countDown()
       await Promise.all(waiters.map(({ promise }) => promise))
     })
 
-    // Java's await looks at the count once, and then sleeps until a message, with no time limit.
-    fixture.test('Node deletes it: all who wait in Java and in Node go, by its message', async (scope) => {
+    // Java's await reads the count once and then waits for a message without a timeout.
+    fixture.test('all Java and Node waiters resume when Node deletes the latch', async (scope) => {
       const { node, waiters } = await waiting(scope, 7)
       expect(await node.delete()).toBe(true)
       await Promise.all(waiters.map(({ promise }) => promise))
     })
 
     fixture.test(
-      'a latch that Node has deleted, or set to zero, is set anew by Java, and shut',
+      'Java can set a new count after Node deletes the latch or sets it to zero',
       async (scope) => {
         const { java, node } = await sides(scope)
         await node.trySetCount(2)
@@ -72,7 +74,7 @@ export function latchSuite(fixture: RedissonFixture): void {
     )
 
     fixture.test(
-      'a count of zero that Java has stored is open, and Node sets the next one',
+      'Node treats a zero count stored by Java as open, and can set a new count',
       async (scope) => {
         const { java, node } = await sides(scope)
         expect(await java.trySetCount(0)).toBe(true)
@@ -85,7 +87,7 @@ export function latchSuite(fixture: RedissonFixture): void {
       },
     )
 
-    fixture.test('Java deletes it, which tells its own waiters nothing: those of Node go', async (scope) => {
+    fixture.test('a Node waiter resumes when Java deletes the latch', async (scope) => {
       const { java, node, channel } = await sides(scope)
       await java.trySetCount(2)
       const inNode = node.wait()
@@ -96,7 +98,7 @@ export function latchSuite(fixture: RedissonFixture): void {
   })
 }
 
-/** Two waiters on each side of a latch with a count. */
+/** Sets the latch to `count` and starts two Java waiters and two Node waiters. */
 async function waiting(scope: TestScope, count: number) {
   const { java, node, channel } = await sides(scope)
   expect(await node.trySetCount(count)).toBe(true)

@@ -1,4 +1,4 @@
-/** docs/redisson.md is true: its programs run, and its tables have every method of Redisson's. */
+/** Checks that the programs in docs/redisson.md run, and that its tables list every Redisson method. */
 import { spawn } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -11,7 +11,7 @@ import type { TestScope, RedissonFixture } from './support/fixture.js'
 const root = fileURLToPath(new URL('../../..', import.meta.url))
 const page = readFileSync(join(root, 'docs/redisson.md'), 'utf8')
 
-/** Each interface, and the sections that have its methods. */
+/** The sections of the page that must list the methods of each Redisson interface. */
 const SECTIONS = {
   RLock: ['RLock'],
   RFencedLock: ['RLock', 'RFencedLock'],
@@ -21,30 +21,32 @@ const SECTIONS = {
   RCountDownLatch: ['RCountDownLatch'],
 } as const
 
-/** Declares the tests of the page. */
 export function docsSuite(fixture: RedissonFixture): void {
   describe('docs/redisson.md', () => {
-    fixture.test('both programs add what they should', async (scope) => {
-      const folder = mkdtempSync(join(tmpdir(), 'holdfast-docs-'))
-      scope.onCleanup(() => {
-        rmSync(folder, { recursive: true, force: true })
-      })
-      // The page has one name and one number: each version has a server of its own, and this one test uses them.
-      const url = `redis://127.0.0.1:${fixture.resources.server.port}`
-      const outputs = await Promise.all([runJava(fixture, folder, url), runNode(folder, url)])
-      expect(outputs).toEqual([
-        { code: 0, output: expect.any(String) as string },
-        { code: 0, output: '' },
-      ])
-      expect(await scope.connection.command('GET', 'stock:42')).toBe('200')
-    })
+    fixture.test(
+      'the Java and Node examples increment a shared counter without losing updates',
+      async (scope) => {
+        const folder = mkdtempSync(join(tmpdir(), 'holdfast-docs-'))
+        scope.onCleanup(() => {
+          rmSync(folder, { recursive: true, force: true })
+        })
+        // The examples use fixed key names. That is safe because no other test on this server uses them.
+        const url = `redis://127.0.0.1:${fixture.resources.server.port}`
+        const outputs = await Promise.all([runJava(fixture, folder, url), runNode(folder, url)])
+        expect(outputs).toEqual([
+          { code: 0, output: expect.any(String) as string },
+          { code: 0, output: '' },
+        ])
+        expect(await scope.connection.command('GET', 'stock:42')).toBe('200')
+      },
+    )
 
     for (const [type, titles] of Object.entries(SECTIONS))
-      fixture.test(`the table has all methods of ${type}`, async (scope) => {
+      fixture.test(`lists every method of ${type}`, async (scope) => {
         expect(await missing(scope, type, titles)).toEqual([])
       })
 
-    fixture.test('all factories of locks and synchronizers are there, or said not to be', async (scope) => {
+    fixture.test('mentions every Redisson factory for locks and synchronizers', async (scope) => {
       const factories = (await scope.thread().methods('RedissonClient')).filter((name) =>
         /(Lock|Semaphore|Latch|Limiter|IdGenerator)$/.test(name),
       )
@@ -52,14 +54,14 @@ export function docsSuite(fixture: RedissonFixture): void {
       expect(factories.filter((name) => !new RegExp(`\\b${name}\\b`).test(page))).toEqual([])
     })
 
-    fixture.test('names the versions', () => {
+    fixture.test('names every tested Redisson version', () => {
       for (const version of REDISSON_VERSIONS) expect(page).toContain(version)
       return Promise.resolve()
     })
   })
 }
 
-/** Methods that these sections do not mention. */
+/** Returns the methods of `type` that the given sections do not mention. */
 async function missing(
   scope: TestScope,
   type: string,
@@ -71,7 +73,7 @@ async function missing(
   return names.filter(lacks)
 }
 
-/** An interface that this version does not have. */
+/** An interface that this Redisson version does not have counts as having no methods. */
 function emptyIfClassMissing(error: unknown): readonly string[] {
   if (String(error).includes('ClassNotFound')) return []
   throw error
@@ -83,11 +85,12 @@ function section(title: string): string {
   return text
 }
 
-/** The one piece of code in this language. */
+/** Returns the page's only code block in this language. */
 function code(language: 'java' | 'ts'): string {
   const blocks = page.split(`\n\`\`\`${language}\n`).slice(1)
   const [block, ...more] = blocks.map((rest) => rest.slice(0, rest.indexOf('\n```')))
-  if (block === undefined || more.length > 0) throw new Error(`docs/redisson.md: one ${language} program`)
+  if (block === undefined || more.length > 0)
+    throw new Error(`docs/redisson.md must have exactly one ${language} code block`)
   return block
 }
 
@@ -95,7 +98,7 @@ function runJava({ version }: RedissonFixture, folder: string, url: string): Pro
   const { java, args } = ensureRedissonPeer(version)
   const file = join(folder, 'CountStock.java')
   writeFileSync(file, code('java'))
-  // The program, in the place of ours.
+  // Replace the peer's main class with the example's source file.
   return run(java, [...args.slice(0, -1), file], url)
 }
 

@@ -1,4 +1,4 @@
-/** What holds between Java and Node for every lock with one holder at a time. */
+/** Tests that apply to every exclusive lock shared by Redisson (Java) and Holdfast (Node). */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { describe, expect } from 'vitest'
 import type { CountingLock, ExclusiveLock, Holdfast, Lease } from '../../../src/index.js'
@@ -9,25 +9,28 @@ import { JavaError } from './support/java-peer.js'
 import { trackSettled } from './support/pending.js'
 import { VERY_LONG_MS, WATCHDOG_MS, type TestScope, type RedissonFixture } from './support/fixture.js'
 
-/** One kind of lock on both sides. */
+/** A Holdfast lock type and its Redisson counterpart. */
 export interface LockKind {
   readonly title: string
-  /** The first Redisson that has it. */
+  /** The first Redisson version that has this lock. */
   readonly since: string
-  /** Of Redisson's object. */
+  /** Returns the reference by which the Java peer finds the Redisson lock. */
   readonly reference: (name: string) => string
   readonly node: (holdfast: Holdfast, name: string) => ExclusiveLock
-  /** Where its releases are told, or what the channels of fair waiters begin with; undefined: nowhere. */
+  /**
+   * Returns the release channel (for a fair lock, the prefix of the waiters' channels). Undefined if the lock
+   * publishes nothing.
+   */
   readonly channel: ((name: string) => string) | undefined
   /**
-   * Older waiters of Redisson may miss that a lease ran out, and sleep until they are told of a release; that of an
-   * expired lease tells them too.
+   * Before this Redisson version, a waiter may miss a lease expiry and sleep until a release is published. Releasing
+   * an expired lease also publishes one.
    */
   readonly seesExpirySince?: string
   readonly reentrant: boolean
 }
 
-/** Declares the tests of one kind of lock. */
+/** Declares the shared tests for one lock type. */
 export function exclusiveSuite(fixture: RedissonFixture, kind: LockKind): void {
   describe(kind.title, () => {
     if (!fixture.since(kind.since)) {
@@ -39,17 +42,20 @@ export function exclusiveSuite(fixture: RedissonFixture, kind: LockKind): void {
     force(fixture, kind)
     expiry(fixture, kind)
     watchdogs(fixture, kind)
-    fixture.test('Java threads and Node callers never meet inside', async (scope) => {
-      const { node } = await both(scope, kind)
-      await expectSafeContention(scope, {
-        java: [{ reference: kind.reference(scope.name), kind: 'alone' }],
-        node: [{ enter: () => node.acquire(), kind: 'alone' }],
-      })
-    })
+    fixture.test(
+      'contending Java threads and Node callers never hold the lock at the same time',
+      async (scope) => {
+        const { node } = await both(scope, kind)
+        await expectSafeContention(scope, {
+          java: [{ reference: kind.reference(scope.name), kind: 'alone' }],
+          node: [{ enter: () => node.acquire(), kind: 'alone' }],
+        })
+      },
+    )
   })
 }
 
-/** Both sides of the lock of a test. */
+/** Returns the test's lock as a Redisson object and as a Holdfast object. */
 export async function both(
   scope: TestScope,
   kind: LockKind,
@@ -58,46 +64,52 @@ export async function both(
   return { java: javaLock(scope, kind), node: kind.node(holdfast, scope.name) }
 }
 
-/** The lock of a test in a Java thread. */
+/** Returns the test's lock as seen by one Java thread. */
 export function javaLock(scope: TestScope, kind: LockKind, thread?: string): JavaLock {
   return new JavaLock(scope.thread(thread), kind.reference(scope.name))
 }
 
 function unsupported(fixture: RedissonFixture, kind: LockKind): void {
-  fixture.test(`is not in Redisson before ${kind.since}`, async (scope) => {
+  fixture.test(`does not exist in Redisson before ${kind.since}`, async (scope) => {
     await expect(javaLock(scope, kind).isLocked()).rejects.toThrow(/lacks/)
   })
 }
 
 function refusals(fixture: RedissonFixture, kind: LockKind): void {
-  fixture.test('Java holds it: Node is refused and sees by whom', async (scope) => {
-    const { java, node } = await both(scope, kind)
-    await java.lock(60_000)
-    expect(await node.tryAcquire()).toBeNull()
-    expect(await node.isLocked()).toBe(true)
-    const owner = await java.thread.owner()
-    expect(await node.isHeldBy(owner)).toBe(true)
-    expect(await node.remainingTime()).toSatisfy((ms: number) => ms > 0 && ms <= 60_000)
-    await java.unlock()
-    expect(await node.isLocked()).toBe(false)
-    expect(await (await node.acquire()).release()).toBe('released')
-  })
+  fixture.test(
+    'while Java holds the lock, Node cannot acquire it and sees its owner and TTL',
+    async (scope) => {
+      const { java, node } = await both(scope, kind)
+      await java.lock(60_000)
+      expect(await node.tryAcquire()).toBeNull()
+      expect(await node.isLocked()).toBe(true)
+      const owner = await java.thread.owner()
+      expect(await node.isHeldBy(owner)).toBe(true)
+      expect(await node.remainingTime()).toSatisfy((ms: number) => ms > 0 && ms <= 60_000)
+      await java.unlock()
+      expect(await node.isLocked()).toBe(false)
+      expect(await (await node.acquire()).release()).toBe('released')
+    },
+  )
 
-  fixture.test('Node holds it: Java is refused, at once and after its wait', async (scope) => {
-    const { java, node } = await both(scope, kind)
-    const lease = await node.acquire({ leaseTime: 60_000 })
-    expect(await java.tryLock()).toBe(false)
-    expect(await java.tryLock(50, 1_000)).toBe(false)
-    expect(await java.isLocked()).toBe(true)
-    expect(await java.isHeldByCurrentThread()).toBe(false)
-    expect(await java.holdCount()).toBe(0)
-    expect(await java.remainTimeToLive()).toSatisfy((ms: number) => ms > 0 && ms <= 60_000)
-    expect(await lease.release()).toBe('released')
-    expect(await java.isLocked()).toBe(false)
-    expect(await java.tryLock()).toBe(true)
-  })
+  fixture.test(
+    "while Node holds the lock, Java's tryLock fails with and without a wait time",
+    async (scope) => {
+      const { java, node } = await both(scope, kind)
+      const lease = await node.acquire({ leaseTime: 60_000 })
+      expect(await java.tryLock()).toBe(false)
+      expect(await java.tryLock(50, 1_000)).toBe(false)
+      expect(await java.isLocked()).toBe(true)
+      expect(await java.isHeldByCurrentThread()).toBe(false)
+      expect(await java.holdCount()).toBe(0)
+      expect(await java.remainTimeToLive()).toSatisfy((ms: number) => ms > 0 && ms <= 60_000)
+      expect(await lease.release()).toBe('released')
+      expect(await java.isLocked()).toBe(false)
+      expect(await java.tryLock()).toBe(true)
+    },
+  )
 
-  fixture.test("Java cannot unlock Node's, and the refusal disturbs nothing", async (scope) => {
+  fixture.test("Java's unlock of a lock held by Node throws and leaves the lock held", async (scope) => {
     const { java, node } = await both(scope, kind)
     const lease = await node.acquire({ leaseTime: 60_000 })
     await expect(java.unlock()).rejects.toBeInstanceOf(JavaError)
@@ -109,32 +121,38 @@ function refusals(fixture: RedissonFixture, kind: LockKind): void {
 }
 
 function reentry(fixture: RedissonFixture, kind: LockKind): void {
-  fixture.test('Java inside twice: free for Node after the second unlock only', async (scope) => {
-    const { java, node } = await both(scope, kind)
-    await java.lock(60_000)
-    await java.lock(60_000)
-    const owner = await java.thread.owner()
-    expect(await (node as CountingLock).holdCount(owner)).toBe(2)
-    await java.unlock()
-    expect(await node.tryAcquire()).toBeNull()
-    await java.unlock()
-    expect(await node.tryAcquire()).not.toBeNull()
-  })
+  fixture.test(
+    'a lock that Java acquired twice is free for Node only after the second unlock',
+    async (scope) => {
+      const { java, node } = await both(scope, kind)
+      await java.lock(60_000)
+      await java.lock(60_000)
+      const owner = await java.thread.owner()
+      expect(await (node as CountingLock).holdCount(owner)).toBe(2)
+      await java.unlock()
+      expect(await node.tryAcquire()).toBeNull()
+      await java.unlock()
+      expect(await node.tryAcquire()).not.toBeNull()
+    },
+  )
 
-  fixture.test('Node inside twice: free for Java after the outer release only', async (scope) => {
-    const { java, node } = await both(scope, kind)
-    await node.using(async () => {
+  fixture.test(
+    'a lock that Node acquired twice is free for Java only after the outer release',
+    async (scope) => {
+      const { java, node } = await both(scope, kind)
       await node.using(async () => {
+        await node.using(async () => {
+          expect(await java.tryLock()).toBe(false)
+        })
         expect(await java.tryLock()).toBe(false)
       })
-      expect(await java.tryLock()).toBe(false)
-    })
-    expect(await java.tryLock()).toBe(true)
-  })
+      expect(await java.tryLock()).toBe(true)
+    },
+  )
 }
 
 function wakeUps(fixture: RedissonFixture, kind: LockKind, channel: NonNullable<LockKind['channel']>): void {
-  fixture.test("Node waits and hears Java's release, ages before the lease ends", async (scope) => {
+  fixture.test("Java's release wakes a Node waiter", async (scope) => {
     const { java, node } = await both(scope, kind)
     await java.lock(VERY_LONG_MS)
     const waiting = trackSettled(node.acquire({ pollInterval: VERY_LONG_MS }))
@@ -144,7 +162,7 @@ function wakeUps(fixture: RedissonFixture, kind: LockKind, channel: NonNullable<
     expect(await (await waiting.promise).release()).toBe('released')
   })
 
-  fixture.test("Java waits and hears Node's release, ages before the lease ends", async (scope) => {
+  fixture.test("Node's release wakes a Java waiter", async (scope) => {
     const { java, node } = await both(scope, kind)
     const lease = await node.acquire({ leaseTime: VERY_LONG_MS })
     const waiting = trackSettled(java.lock())
@@ -156,7 +174,7 @@ function wakeUps(fixture: RedissonFixture, kind: LockKind, channel: NonNullable<
     await java.unlock()
   })
 
-  fixture.test('Java waits with a limit, and has it before the limit', async (scope) => {
+  fixture.test("Java's tryLock with a wait time succeeds when Node releases the lock", async (scope) => {
     const { java, node } = await both(scope, kind)
     const lease = await node.acquire({ leaseTime: VERY_LONG_MS })
     const waiting = trackSettled(java.tryLock(VERY_LONG_MS, VERY_LONG_MS))
@@ -166,7 +184,7 @@ function wakeUps(fixture: RedissonFixture, kind: LockKind, channel: NonNullable<
     expect(await java.remainTimeToLive()).toBeGreaterThan(VERY_LONG_MS / 2)
   })
 
-  fixture.test('the lock goes to and fro', async (scope) => {
+  fixture.test('the lock is handed back and forth between Java and Node waiters', async (scope) => {
     const { java, node } = await both(scope, kind)
     for (let i = 0; i < 5; i++) {
       await java.lock(VERY_LONG_MS)
@@ -184,28 +202,31 @@ function wakeUps(fixture: RedissonFixture, kind: LockKind, channel: NonNullable<
   })
 }
 
-/** Until somebody listens where the release will be told. */
+/** Waits until a channel whose name starts with `channel` has a subscriber. */
 async function untilSubscribed({ connection }: TestScope, channel: string): Promise<void> {
   await eventually(async () => {
     const reply = await connection.command('PUBSUB', 'CHANNELS', `${channel}*`)
     return Array.isArray(reply) && reply.length > 0
-  }, 'the waiter listens')
+  }, 'the waiter has subscribed')
 }
 
 function force(fixture: RedissonFixture, kind: LockKind): void {
-  fixture.test("Java's force takes it from Node, who is told and releases nothing", async (scope) => {
-    const { java, node } = await both(scope, kind)
-    const lease = await node.acquire()
-    expect(await java.forceUnlock()).toBe(true)
-    await java.lock(60_000)
-    await eventually(() => lease.signal.aborted, 'the loss is seen at the next renewal')
-    expect(lease.signal.reason).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'stolen' })
-    expect(lease.held).toBe(false)
-    expect(await lease.release()).toBe('stolen')
-    expect(await java.isHeldByCurrentThread()).toBe(true)
-  })
+  fixture.test(
+    "Java's forceUnlock aborts Node's lease, whose release leaves the new holder alone",
+    async (scope) => {
+      const { java, node } = await both(scope, kind)
+      const lease = await node.acquire()
+      expect(await java.forceUnlock()).toBe(true)
+      await java.lock(60_000)
+      await eventually(() => lease.signal.aborted, 'the next renewal detects the loss')
+      expect(lease.signal.reason).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'stolen' })
+      expect(lease.held).toBe(false)
+      expect(await lease.release()).toBe('stolen')
+      expect(await java.isHeldByCurrentThread()).toBe(true)
+    },
+  )
 
-  fixture.test("Node's force takes it from Java, whose unlock fails", async (scope) => {
+  fixture.test("Node's forceRelease removes Java's hold, and Java's unlock then throws", async (scope) => {
     const { java, node } = await both(scope, kind)
     await java.lock()
     expect(await node.forceRelease()).toBe(true)
@@ -215,7 +236,7 @@ function force(fixture: RedissonFixture, kind: LockKind): void {
     expect(await node.isHeldBy(lease.owner)).toBe(true)
   })
 
-  fixture.test('nothing to take by force: both say so', async (scope) => {
+  fixture.test('forceUnlock and forceRelease return false for a free lock', async (scope) => {
     const { java, node } = await both(scope, kind)
     expect(await java.forceUnlock()).toBe(false)
     expect(await node.forceRelease()).toBe(false)
@@ -224,7 +245,7 @@ function force(fixture: RedissonFixture, kind: LockKind): void {
 
 function expiry(fixture: RedissonFixture, kind: LockKind): void {
   const missesExpiry = kind.seesExpirySince !== undefined && !fixture.since(kind.seesExpirySince)
-  fixture.test("Java's lease runs out under a waiting Node", async (scope) => {
+  fixture.test("a Node waiter acquires the lock when Java's lease expires", async (scope) => {
     const { java, node } = await both(scope, kind)
     await java.lock(600)
     const lease = await node.acquire({ waitTime: VERY_LONG_MS, leaseTime: 60_000 })
@@ -232,26 +253,26 @@ function expiry(fixture: RedissonFixture, kind: LockKind): void {
     expect(await lease.release()).toBe('released')
   })
 
-  fixture.test("Node's lease runs out under a waiting Java", async (scope) => {
+  fixture.test("a Java waiter acquires the lock after Node's lease expires", async (scope) => {
     const { java, node } = await both(scope, kind)
     const lease = await node.acquire({ leaseTime: 600 })
     const { signal } = lease
     const waiting = java.lock(60_000)
     if (missesExpiry) {
-      await eventually(() => !lease.held, 'the lease is over')
+      await eventually(() => !lease.held, 'the lease has expired')
       expect(await lease.release()).toBe('expired')
     }
     await waiting
     expect(lease.held).toBe(false)
     expect(await lease.release()).toBe('expired')
-    await eventually(() => signal.aborted, 'the loss is told')
+    await eventually(() => signal.aborted, "the lease's signal is aborted")
     expect(await java.isHeldByCurrentThread()).toBe(true)
   })
 }
 
 function watchdogs(fixture: RedissonFixture, kind: LockKind): void {
   fixture.test(
-    "Java's watchdog keeps what Java has, ours what Node has, each its own only",
+    'the Java and Node watchdogs each keep their own lock beyond the watchdog timeout',
     async (scope) => {
       const { java, node } = await both(scope, kind)
       await java.lock()
@@ -267,30 +288,33 @@ function watchdogs(fixture: RedissonFixture, kind: LockKind): void {
   )
 
   fixture.test(
-    "what Java's watchdog kept and Node took over is not renewed by Java any more",
+    "Java's watchdog stops renewing a lock that Java released and Node acquired",
     async (scope) => {
       const { java, node } = await both(scope, kind)
       await java.lock()
       await java.unlock()
       const lease = await node.acquire({ leaseTime: 60_000 })
       await sleep(0.8 * WATCHDOG_MS)
-      // A renewal would cut it down to the time-out of the watchdog.
+      // A renewal would reduce the TTL to the watchdog timeout.
       expect(await scope.ttl()).toBeGreaterThan(60_000 - 3 * WATCHDOG_MS)
       await lease.release()
     },
   )
 
-  fixture.test('what our watchdog kept and Java took over is not renewed by Node any more', async (scope) => {
-    const { java, node } = await both(scope, kind)
-    const lease: Lease = await node.acquire()
-    await lease.release()
-    await java.lock(1_500)
-    await eventually(async () => !(await java.isLocked()), "Java's lease runs out")
-    expect(await node.isLocked()).toBe(false)
-  })
+  fixture.test(
+    "Node's watchdog stops renewing a lock that Node released and Java acquired",
+    async (scope) => {
+      const { java, node } = await both(scope, kind)
+      const lease: Lease = await node.acquire()
+      await lease.release()
+      await java.lock(1_500)
+      await eventually(async () => !(await java.isLocked()), "Java's lease runs out")
+      expect(await node.isLocked()).toBe(false)
+    },
+  )
 }
 
-/** The lowest TTL of each key while so much time passes; 0 or less once it was gone. */
+/** Samples each key's TTL for `ms` and returns the minimum, which is 0 or less if the key disappeared. */
 async function lowestTtls(scope: TestScope, keys: readonly string[], ms: number): Promise<readonly number[]> {
   const lowest = keys.map(() => Infinity)
   const until = performance.now() + ms

@@ -1,4 +1,4 @@
-/** The fair lock, between Java and Node: one queue for both. */
+/** Tests a fair lock whose queue is shared by Redisson (Java) and Holdfast (Node). */
 import { describe, expect } from 'vitest'
 import type { ExclusiveLock } from '../../../src/index.js'
 import { PeerFairLock } from '../imitation/fair-lock.js'
@@ -20,19 +20,18 @@ const FAIR: LockKind = {
 
 const NON_REENTRANT: LockKind = {
   ...FAIR,
-  title: 'FairLock without re-entry and getNonReentrantFairLock',
+  title: 'non-reentrant FairLock and getNonReentrantFairLock',
   since: '4.4.0',
   reference: (name) => reference('getNonReentrantFairLock', name),
   node: (holdfast, name) => holdfast.fairLock(name, { reentrant: false }),
   reentrant: false,
 }
 
-/** Declares the tests of the fair lock. */
 export function fairSuite(fixture: RedissonFixture): void {
   exclusiveSuite(fixture, FAIR)
   exclusiveSuite(fixture, NON_REENTRANT)
-  describe('FairLock and getFairLock, the queue', () => {
-    fixture.test('Java and Node enter in the order in which they came', async (scope) => {
+  describe('the queue of FairLock and getFairLock', () => {
+    fixture.test('Java and Node waiters acquire the lock in order of arrival', async (scope) => {
       const { java, node } = await both(scope, FAIR)
       const order: string[] = []
       await java.lock(VERY_LONG_MS)
@@ -48,37 +47,43 @@ export function fairSuite(fixture: RedissonFixture): void {
       expect(await queueOf(scope).queue()).toEqual([])
     })
 
-    fixture.test('a Node waiter gives up at the head: Java behind it is told, and enters', async (scope) => {
-      const { java, node } = await both(scope, FAIR)
-      await java.lock(VERY_LONG_MS)
-      const abort = new AbortController()
-      const first = trackSettled(node.acquire({ signal: abort.signal }))
-      await queued(scope, 1)
-      const second = trackSettled(javaLock(scope, FAIR, 'second').lock(VERY_LONG_MS))
-      await queued(scope, 2)
-      abort.abort(new Error('enough'))
-      await expect(first.promise).rejects.toThrow('enough')
-      await queued(scope, 1)
-      await java.unlock()
-      await second.promise
-      expect(await queueOf(scope).queue()).toEqual([])
-    })
-
-    fixture.test("a Java waiter's time is over at the head: Node behind it enters", async (scope) => {
-      const { java, node } = await both(scope, FAIR)
-      await java.lock(VERY_LONG_MS)
-      const first = trackSettled(javaLock(scope, FAIR, 'first').tryLock(3_000, VERY_LONG_MS))
-      await queued(scope, 1)
-      const second = trackSettled(node.acquire({ leaseTime: VERY_LONG_MS }))
-      await queued(scope, 2)
-      expect(await first.promise).toBe(false)
-      await queued(scope, 1)
-      await java.unlock()
-      expect((await second.promise).held).toBe(true)
-    })
+    fixture.test(
+      'a Java waiter acquires the lock after the Node waiter ahead of it aborts',
+      async (scope) => {
+        const { java, node } = await both(scope, FAIR)
+        await java.lock(VERY_LONG_MS)
+        const abort = new AbortController()
+        const first = trackSettled(node.acquire({ signal: abort.signal }))
+        await queued(scope, 1)
+        const second = trackSettled(javaLock(scope, FAIR, 'second').lock(VERY_LONG_MS))
+        await queued(scope, 2)
+        abort.abort(new Error('enough'))
+        await expect(first.promise).rejects.toThrow('enough')
+        await queued(scope, 1)
+        await java.unlock()
+        await second.promise
+        expect(await queueOf(scope).queue()).toEqual([])
+      },
+    )
 
     fixture.test(
-      'a Java waiter that is killed at the head: its place lasts as long as its wait',
+      'a Node waiter acquires the lock after the Java waiter ahead of it times out',
+      async (scope) => {
+        const { java, node } = await both(scope, FAIR)
+        await java.lock(VERY_LONG_MS)
+        const first = trackSettled(javaLock(scope, FAIR, 'first').tryLock(3_000, VERY_LONG_MS))
+        await queued(scope, 1)
+        const second = trackSettled(node.acquire({ leaseTime: VERY_LONG_MS }))
+        await queued(scope, 2)
+        expect(await first.promise).toBe(false)
+        await queued(scope, 1)
+        await java.unlock()
+        expect((await second.promise).held).toBe(true)
+      },
+    )
+
+    fixture.test(
+      'Node acquires the lock after the queue entry of a killed Java waiter expires',
       async (scope) => {
         const { java, node } = await both(scope, FAIR)
         const other = await scope.otherJava()
@@ -95,7 +100,7 @@ export function fairSuite(fixture: RedissonFixture): void {
       },
     )
 
-    fixture.test('nobody overtakes a queue by trying once', async (scope) => {
+    fixture.test("Java's tryLock without a wait time fails and does not join the queue", async (scope) => {
       const { java, node } = await both(scope, FAIR)
       await java.lock(VERY_LONG_MS)
       const waiting = trackSettled(node.acquire({ leaseTime: VERY_LONG_MS }))
@@ -113,7 +118,10 @@ function queueOf({ connection, name }: TestScope): PeerFairLock {
 }
 
 async function queued(scope: TestScope, count: number): Promise<void> {
-  await eventually(async () => (await queueOf(scope).queue()).length === count, `${count} stand in the queue`)
+  await eventually(
+    async () => (await queueOf(scope).queue()).length === count,
+    `the queue has ${count} waiters`,
+  )
 }
 
 async function javaTurn(scope: TestScope, title: string, order: string[]): Promise<void> {

@@ -1,4 +1,4 @@
-/** The fenced lock, between Java and Node: one row of tokens for both. */
+/** Tests a fenced lock whose token sequence is shared by Redisson (Java) and Holdfast (Node). */
 import { describe, expect } from 'vitest'
 import { exclusiveSuite, type LockKind } from './exclusive.suite.js'
 import { expectSafeContention, tokensOf } from './support/contention.js'
@@ -14,12 +14,11 @@ const FENCED: LockKind = {
   reentrant: true,
 }
 
-/** Declares the tests of the fenced lock. */
 export function fencedSuite(fixture: RedissonFixture): void {
   exclusiveSuite(fixture, FENCED)
   if (!fixture.since(FENCED.since)) return
-  describe('FencedLock and getFencedLock, the tokens', () => {
-    fixture.test('they grow with every grant, whoever gets it', async (scope) => {
+  describe('the tokens of FencedLock and getFencedLock', () => {
+    fixture.test('increase with every grant to Java or Node', async (scope) => {
       const { java, node } = await fenced(scope)
       expect(await java.lockAndGetToken()).toBe(1)
       expect(await node.tryAcquire()).toBeNull()
@@ -32,19 +31,22 @@ export function fencedSuite(fixture: RedissonFixture): void {
       expect(await node.token()).toBe(3)
     })
 
-    fixture.test('they survive expiry, force from either side and a plain lock() of Java', async (scope) => {
-      const { java, node } = await fenced(scope)
-      await node.acquire({ leaseTime: 60_000 })
-      await java.forceUnlock()
-      expect(await java.lockAndGetToken()).toBe(2)
-      await node.forceRelease()
-      // Another thread: Java goes on to renew what it does not know to be lost.
-      await new JavaLock(scope.thread('other'), FENCED.reference(scope.name)).lock(300)
-      const lease = await node.acquire({ leaseTime: 60_000 })
-      expect(lease.token).toBe(4)
-    })
+    fixture.test(
+      "keep increasing after expiry, a forced release from either side, and Java's plain lock()",
+      async (scope) => {
+        const { java, node } = await fenced(scope)
+        await node.acquire({ leaseTime: 60_000 })
+        await java.forceUnlock()
+        expect(await java.lockAndGetToken()).toBe(2)
+        await node.forceRelease()
+        // Use another thread, because Java keeps renewing for a thread that has not noticed its loss.
+        await new JavaLock(scope.thread('other'), FENCED.reference(scope.name)).lock(300)
+        const lease = await node.acquire({ leaseTime: 60_000 })
+        expect(lease.token).toBe(4)
+      },
+    )
 
-    fixture.test('in the order of entry they are in ascending order', async (scope) => {
+    fixture.test('strictly increase in order of acquisition under contention', async (scope) => {
       const { node } = await fenced(scope)
       await expectSafeContention(scope, {
         java: [{ reference: FENCED.reference(scope.name), kind: 'fenced' }],

@@ -1,4 +1,4 @@
-/** The re-entrant and the non-re-entrant lock, between Java and Node. */
+/** Tests reentrant and non-reentrant locks shared by Redisson (Java) and Holdfast (Node). */
 import { describe, expect } from 'vitest'
 import { exclusiveSuite, both, javaLock, type LockKind } from './exclusive.suite.js'
 import { JavaLock, reference } from './support/java-objects.js'
@@ -17,7 +17,7 @@ const LOCK: LockKind = {
 
 const NON_REENTRANT: LockKind = {
   ...LOCK,
-  title: 'Lock without re-entry and getNonReentrantLock',
+  title: 'non-reentrant Lock and getNonReentrantLock',
   since: '4.4.0',
   reference: (name) => reference('getNonReentrantLock', name),
   node: (holdfast, name) => holdfast.lock(name, { reentrant: false }),
@@ -26,11 +26,10 @@ const NON_REENTRANT: LockKind = {
 
 const channel = (name: string) => `redisson_lock__channel:{${name}}`
 
-/** Declares the tests of the lock. */
 export function lockSuite(fixture: RedissonFixture): void {
   exclusiveSuite(fixture, LOCK)
   exclusiveSuite(fixture, NON_REENTRANT)
-  describe('Lock and getLock, more of it', () => {
+  describe('Lock and getLock: messages, interruptions and names', () => {
     messages(fixture)
     interruptions(fixture)
     names(fixture)
@@ -40,7 +39,7 @@ export function lockSuite(fixture: RedissonFixture): void {
 
 function messages(fixture: RedissonFixture): void {
   fixture.test(
-    'each release is told once, by 0, on the channel that Java uses; a partial one is not',
+    'only the final release publishes a message: one "0" on Redisson\'s channel',
     async (scope) => {
       const { java, node } = await both(scope, LOCK)
       const received = await scope.recordMessages(channel(scope.name))
@@ -55,7 +54,7 @@ function messages(fixture: RedissonFixture): void {
     },
   )
 
-  fixture.test('a forced release wakes waiters on the other side', async (scope) => {
+  fixture.test('a forced release by Node wakes a Java waiter, and vice versa', async (scope) => {
     const { java, node } = await both(scope, LOCK)
     const first = await node.acquire({ leaseTime: VERY_LONG_MS })
     const waiter = javaLock(scope, LOCK, 'waiter')
@@ -70,7 +69,7 @@ function messages(fixture: RedissonFixture): void {
     expect(await first.release()).toBe('stolen')
   })
 
-  fixture.test('one release, several waiters on both sides: all get their turn', async (scope) => {
+  fixture.test('all Java and Node waiters acquire the lock in turn after one release', async (scope) => {
     const { node } = await both(scope, LOCK)
     const lease = await node.acquire({ leaseTime: VERY_LONG_MS })
     const java = [1, 2, 3].map(async (i) => {
@@ -89,7 +88,7 @@ function messages(fixture: RedissonFixture): void {
 }
 
 function interruptions(fixture: RedissonFixture): void {
-  fixture.test('Java is killed: what its watchdog kept is free after the time-out', async (scope) => {
+  fixture.test('the lock of a killed Java process expires within the watchdog timeout', async (scope) => {
     const { node } = await both(scope, LOCK)
     const other = await scope.otherJava()
     await new JavaLock(other.thread('doomed'), LOCK.reference(scope.name)).lock()
@@ -99,7 +98,7 @@ function interruptions(fixture: RedissonFixture): void {
     await (await node.acquire({ waitTime: VERY_LONG_MS })).release()
   })
 
-  fixture.test('a Java waiter is interrupted: it leaves, and Node goes on', async (scope) => {
+  fixture.test("an interrupted Java waiter stops waiting and does not affect Node's hold", async (scope) => {
     const { java, node } = await both(scope, LOCK)
     const lease = await node.acquire()
     const waiting = trackSettled(java.lockInterruptibly())
@@ -110,7 +109,7 @@ function interruptions(fixture: RedissonFixture): void {
     expect(await java.isLocked()).toBe(false)
   })
 
-  fixture.test('a Node waiter is aborted: it leaves, and Java goes on', async (scope) => {
+  fixture.test("an aborted Node waiter stops waiting and does not affect Java's hold", async (scope) => {
     const { java, node } = await both(scope, LOCK)
     await java.lock(VERY_LONG_MS)
     const abort = new AbortController()
@@ -123,7 +122,7 @@ function interruptions(fixture: RedissonFixture): void {
   })
 
   fixture.test(
-    'a lease of Node that is longer than its Java predecessor keeps its whole TTL',
+    'Java sees the full TTL of a long Node lease that follows a short Java lease',
     async (scope) => {
       const { java, node } = await both(scope, LOCK)
       await java.lock(1_000)
@@ -139,26 +138,29 @@ const NAMES = ['{a}b', 'a{b}c{d}', 'with:colons:in', 'with spaces', 'näme ☃',
 
 function names(fixture: RedissonFixture): void {
   for (const unusualName of NAMES) {
-    fixture.test(`the name ${JSON.stringify(unusualName)}: one lock, one channel`, async (scope) => {
-      const name = `${unusualName}${scope.name}`
-      const java = new JavaLock(scope.thread(), reference('getLock', name))
-      const node = (await scope.holdfast()).lock(name)
-      const lease = await node.acquire({ leaseTime: VERY_LONG_MS })
-      expect(await java.tryLock()).toBe(false)
-      const inJava = trackSettled(java.lock(VERY_LONG_MS))
-      await java.thread.untilAsleep()
-      await lease.release()
-      await inJava.promise
-      const inNode = trackSettled(node.acquire({ pollInterval: VERY_LONG_MS }))
-      await scope.untilSubscribers(1, name.includes('{') ? `redisson_lock__channel:${name}` : channel(name))
-      await java.unlock()
-      await inNode.promise
-    })
+    fixture.test(
+      `Java and Node use the same key and channel for the name ${JSON.stringify(unusualName)}`,
+      async (scope) => {
+        const name = `${unusualName}${scope.name}`
+        const java = new JavaLock(scope.thread(), reference('getLock', name))
+        const node = (await scope.holdfast()).lock(name)
+        const lease = await node.acquire({ leaseTime: VERY_LONG_MS })
+        expect(await java.tryLock()).toBe(false)
+        const inJava = trackSettled(java.lock(VERY_LONG_MS))
+        await java.thread.untilAsleep()
+        await lease.release()
+        await inJava.promise
+        const inNode = trackSettled(node.acquire({ pollInterval: VERY_LONG_MS }))
+        await scope.untilSubscribers(1, name.includes('{') ? `redisson_lock__channel:${name}` : channel(name))
+        await java.unlock()
+        await inNode.promise
+      },
+    )
   }
 }
 
 function withoutReentry(fixture: RedissonFixture): void {
-  fixture.test('nobody enters twice without re-entry: each side says so in its own words', async (scope) => {
+  fixture.test('re-entering a non-reentrant lock throws in both Java and Node', async (scope) => {
     const { java, node } = await both(scope, NON_REENTRANT)
     await java.lock(60_000)
     await expect(java.tryLock()).rejects.toBeInstanceOf(JavaError)
@@ -169,15 +171,18 @@ function withoutReentry(fixture: RedissonFixture): void {
     expect(await java.tryLock()).toBe(true)
   })
 
-  fixture.test('with and without re-entry exclude each other, and wake each other', async (scope) => {
-    const { java } = await both(scope, NON_REENTRANT)
-    const node = (await scope.holdfast()).lock(scope.name)
-    await java.lock(VERY_LONG_MS)
-    const waiting = trackSettled(node.acquire({ pollInterval: VERY_LONG_MS }))
-    await scope.untilSubscribers(1, channel(scope.name))
-    await java.unlock()
-    const lease = await waiting.promise
-    expect(await java.tryLock()).toBe(false)
-    await lease.release()
-  })
+  fixture.test(
+    "Java's non-reentrant lock and Node's reentrant lock of the same name exclude each other",
+    async (scope) => {
+      const { java } = await both(scope, NON_REENTRANT)
+      const node = (await scope.holdfast()).lock(scope.name)
+      await java.lock(VERY_LONG_MS)
+      const waiting = trackSettled(node.acquire({ pollInterval: VERY_LONG_MS }))
+      await scope.untilSubscribers(1, channel(scope.name))
+      await java.unlock()
+      const lease = await waiting.promise
+      expect(await java.tryLock()).toBe(false)
+      await lease.release()
+    },
+  )
 }

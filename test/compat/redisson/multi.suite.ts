@@ -1,4 +1,4 @@
-/** Several locks as one, between Java and Node: each member is an ordinary lock to everybody else. */
+/** Tests a multi-lock shared by Redisson (Java) and Holdfast (Node). Each member is stored as an ordinary lock. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { describe, expect } from 'vitest'
 import type { Holdfast, MultiLock } from '../../../src/index.js'
@@ -14,42 +14,50 @@ interface Sides {
   readonly holdfast: Holdfast
 }
 
-/** Declares the tests of the multi-lock. */
 export function multiSuite(fixture: RedissonFixture): void {
   describe('MultiLock and getMultiLock', () => {
-    fixture.test('Java holds both: Node gets neither, nor the two as one', async (scope) => {
-      const { java, node, names, holdfast } = await sides(scope)
-      await java.lock()
-      expect(await node.tryAcquire()).toBeNull()
-      for (const name of names) expect(await holdfast.lock(name).tryAcquire()).toBeNull()
-      await java.unlock()
-      expect(await node.tryAcquire()).not.toBeNull()
-    })
+    fixture.test(
+      'while Java holds the multi-lock, Node can acquire neither it nor any member',
+      async (scope) => {
+        const { java, node, names, holdfast } = await sides(scope)
+        await java.lock()
+        expect(await node.tryAcquire()).toBeNull()
+        for (const name of names) expect(await holdfast.lock(name).tryAcquire()).toBeNull()
+        await java.unlock()
+        expect(await node.tryAcquire()).not.toBeNull()
+      },
+    )
 
-    fixture.test('Node holds both: Java gets neither, nor the two as one', async (scope) => {
-      const { java, node, names } = await sides(scope)
-      const lease = await node.acquire({ leaseTime: VERY_LONG_MS })
-      expect(await java.tryLock()).toBe(false)
-      for (const name of names) expect(await single(scope, name).tryLock()).toBe(false)
-      expect(await lease.release()).toBe('released')
-      expect(await java.tryLock()).toBe(true)
-    })
+    fixture.test(
+      'while Node holds the multi-lock, Java can acquire neither it nor any member',
+      async (scope) => {
+        const { java, node, names } = await sides(scope)
+        const lease = await node.acquire({ leaseTime: VERY_LONG_MS })
+        expect(await java.tryLock()).toBe(false)
+        for (const name of names) expect(await single(scope, name).tryLock()).toBe(false)
+        expect(await lease.release()).toBe('released')
+        expect(await java.tryLock()).toBe(true)
+      },
+    )
 
-    fixture.test('one of them is taken: all or nothing on both sides', async (scope) => {
-      const { java, node, names, holdfast } = await sides(scope)
-      const [first, second] = names
-      await single(scope, second, 'other').lock(VERY_LONG_MS)
-      expect(await node.tryAcquire()).toBeNull()
-      expect(await scope.ttl(first)).toBe(-2)
-      await single(scope, second, 'other').unlock()
-      const lease = await holdfast.lock(second).acquire({ leaseTime: VERY_LONG_MS })
-      expect(await java.tryLock()).toBe(false)
-      expect(await scope.ttl(first)).toBe(-2)
-      await lease.release()
-      expect(await java.tryLock()).toBe(true)
-    })
+    fixture.test(
+      'if one member is busy, Java and Node both fail and leave the other member free',
+      async (scope) => {
+        const { java, node, names, holdfast } = await sides(scope)
+        const [first, second] = names
+        await single(scope, second, 'other').lock(VERY_LONG_MS)
+        expect(await node.tryAcquire()).toBeNull()
+        expect(await scope.ttl(first)).toBe(-2)
+        await single(scope, second, 'other').unlock()
+        const lease = await holdfast.lock(second).acquire({ leaseTime: VERY_LONG_MS })
+        expect(await java.tryLock()).toBe(false)
+        expect(await scope.ttl(first)).toBe(-2)
+        await lease.release()
+        expect(await java.tryLock()).toBe(true)
+      },
+    )
 
-    fixture.test('each waits for the other', async (scope) => {
+    fixture.test("Node waits for Java's release, and Java waits for Node's", async (scope) => {
       const { java, node } = await sides(scope)
       await java.tryLock(0, VERY_LONG_MS)
       const inNode = trackSettled(node.acquire({ leaseTime: VERY_LONG_MS }))
@@ -65,7 +73,7 @@ export function multiSuite(fixture: RedissonFixture): void {
     })
 
     fixture.test(
-      'kept by the watchdogs, and lost as one when Java takes a member by force',
+      "the watchdog renews Node's lease, which is lost when Java force-unlocks one member",
       async (scope) => {
         const { java, node, names } = await sides(scope)
         const lease = await node.acquire()
@@ -83,7 +91,7 @@ export function multiSuite(fixture: RedissonFixture): void {
     )
 
     fixture.test(
-      'Java and Node with the two in the opposite order, and single ones between: always progress',
+      'Java and Node do not deadlock when they list the members in opposite order',
       async (scope) => {
         const { java, holdfast, names } = await sides(scope)
         const [first, second] = names

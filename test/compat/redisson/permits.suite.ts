@@ -1,4 +1,4 @@
-/** The semaphore whose permits have ids and leases, between Java and Node. */
+/** Tests a semaphore with expiring permits shared by Redisson (Java) and Holdfast (Node). */
 import { describe, expect } from 'vitest'
 import type { PermitSemaphore } from '../../../src/index.js'
 import { PeerPermits } from '../imitation/permit-semaphore.js'
@@ -11,20 +11,19 @@ import { VERY_LONG_MS, WATCHDOG_MS, type TestScope, type RedissonFixture } from 
 interface Sides {
   readonly java: JavaPermits
   readonly node: PermitSemaphore
-  /** Raw. */
+  /** Reads the stored state with raw commands. */
   readonly view: PeerPermits
 }
 
-/** Declares the tests of the permit semaphore. */
 export function permitsSuite(fixture: RedissonFixture): void {
   describe('PermitSemaphore and getPermitExpirableSemaphore', () => {
     sharedPermits(fixture)
     wakeUps(fixture)
     leases(fixture)
-    // Older ones cannot give back or count as many as are asked about here.
+    // Older Redisson versions have no acquiredPermits or setPermits.
     if (fixture.since('3.19.1')) totals(fixture)
     fixture.test(
-      'of Java threads and Node callers never more than there are permits are inside',
+      'contending Java threads and Node callers never exceed the number of permits',
       async (scope) => {
         const { java, node } = await sides(scope, 2)
         const enter = async () => {
@@ -50,7 +49,7 @@ async function sides(scope: TestScope, permits: number, thread?: string): Promis
 
 function sharedPermits(fixture: RedissonFixture): void {
   fixture.test(
-    'what one side takes the other lacks; each releases by id what the other took',
+    "Java and Node share the permits, and each can release the other's permit by id",
     async (scope) => {
       const { java, node, view } = await sides(scope, 2)
       const id = await java.acquire()
@@ -67,7 +66,7 @@ function sharedPermits(fixture: RedissonFixture): void {
     },
   )
 
-  fixture.test('the number is set once, by whoever comes first', async (scope) => {
+  fixture.test('only the first attempt to set the number of permits succeeds', async (scope) => {
     const { java, node } = await sides(scope, 0)
     expect(await java.trySetPermits(3)).toBe(true)
     expect(await node.trySet(5)).toBe(false)
@@ -76,7 +75,7 @@ function sharedPermits(fixture: RedissonFixture): void {
   })
 
   if (!fixture.since('3.41.0')) return
-  fixture.test('several at once: all or none', async (scope) => {
+  fixture.test('releasing several ids releases none if one id is unknown', async (scope) => {
     const { java, node } = await sides(scope, 3)
     const lease = await node.acquire(2, { leaseTime: VERY_LONG_MS })
     const unknown = '00'.repeat(16)
@@ -92,7 +91,7 @@ function sharedPermits(fixture: RedissonFixture): void {
 }
 
 function wakeUps(fixture: RedissonFixture): void {
-  fixture.test("Node waits and hears Java's release, ages before the lease ends", async (scope) => {
+  fixture.test("Java's release wakes a Node waiter", async (scope) => {
     const { java, node, view } = await sides(scope, 1)
     const id = await java.acquire(VERY_LONG_MS)
     const waiting = trackSettled(node.acquire({ pollInterval: VERY_LONG_MS }))
@@ -102,7 +101,7 @@ function wakeUps(fixture: RedissonFixture): void {
     expect(await (await waiting.promise).release()).toBe('released')
   })
 
-  fixture.test("Java waits and hears Node's release, ages before the lease ends", async (scope) => {
+  fixture.test("Node's release wakes a Java waiter", async (scope) => {
     const { java, node } = await sides(scope, 1)
     const lease = await node.acquire({ leaseTime: VERY_LONG_MS })
     const waiting = trackSettled(java.acquire())
@@ -112,7 +111,7 @@ function wakeUps(fixture: RedissonFixture): void {
     await java.release(await waiting.promise)
   })
 
-  fixture.test('permits that are added wake both sides', async (scope) => {
+  fixture.test('permits added by Java wake a Node waiter, and vice versa', async (scope) => {
     const { java, node, view } = await sides(scope, 1)
     await java.acquire()
     const inNode = trackSettled(node.acquire({ pollInterval: VERY_LONG_MS }))
@@ -126,7 +125,7 @@ function wakeUps(fixture: RedissonFixture): void {
     expect(await java.availablePermits()).toBe(0)
   })
 
-  fixture.test('one release of several permits lets several Java waiters in', async (scope) => {
+  fixture.test("Node's release of two permits wakes two Java waiters", async (scope) => {
     const { node } = await sides(scope, 2)
     const lease = await node.acquire(2, { leaseTime: VERY_LONG_MS })
     const waiting: Promise<string>[] = []
@@ -141,7 +140,7 @@ function wakeUps(fixture: RedissonFixture): void {
 }
 
 function leases(fixture: RedissonFixture): void {
-  fixture.test("Java's lease runs out under a waiting Node, Node's under a waiting Java", async (scope) => {
+  fixture.test("a Node waiter gets Java's expired permit, and vice versa", async (scope) => {
     const { java, node } = await sides(scope, 1)
     const id = await java.acquire(500)
     const lease = await node.acquire({ leaseTime: 500 })
@@ -150,11 +149,11 @@ function leases(fixture: RedissonFixture): void {
     const next = await java.acquire()
     expect(lease.held).toBe(false)
     expect(await lease.release()).toBe('expired')
-    await eventually(() => signal.aborted, 'the loss is told')
+    await eventually(() => signal.aborted, "the lease's signal is aborted")
     expect(await java.tryRelease(next)).toBe(true)
   })
 
-  fixture.test("each changes the lease of the other's permit", async (scope) => {
+  fixture.test("Java and Node can update the lease time of each other's permits", async (scope) => {
     const { java, node, view } = await sides(scope, 2)
     const id = await java.acquire(60_000)
     expect(await node.updateLeaseTime(id, VERY_LONG_MS)).toBe(true)
@@ -164,7 +163,7 @@ function leases(fixture: RedissonFixture): void {
     expect(await node.remainingTime(lease.ids[0] ?? '')).toBeGreaterThan(VERY_LONG_MS / 2)
   })
 
-  fixture.test('a permit that Java took without a lease never expires, also for Node', async (scope) => {
+  fixture.test('Node reports an infinite remaining time for a Java permit without a lease', async (scope) => {
     const { java, node } = await sides(scope, 1)
     const id = await java.acquire()
     expect(await node.remainingTime(id)).toBe(Infinity)
@@ -172,25 +171,25 @@ function leases(fixture: RedissonFixture): void {
     await node.release(id)
   })
 
-  fixture.test('our watchdog keeps a permit while a Java program waits for it', async (scope) => {
+  fixture.test("Node's watchdog renews a permit while Java waits for it", async (scope) => {
     const { java, node } = await sides(scope, 1)
     const lease = await node.acquire()
     expect(await java.tryAcquire(1.6 * WATCHDOG_MS)).toBeNull()
     expect([lease.held, await lease.release()]).toEqual([true, 'released'])
   })
 
-  fixture.test('Java releases a permit of ours by its id: the lease is lost', async (scope) => {
+  fixture.test("Node's lease is lost when Java releases its permit by id", async (scope) => {
     const { java, node } = await sides(scope, 1)
     const lease = await node.acquire()
     expect(await java.tryRelease(lease.ids[0] ?? '')).toBe(true)
-    await eventually(() => lease.signal.aborted, 'the loss is seen at the next renewal')
+    await eventually(() => lease.signal.aborted, 'the next renewal detects the loss')
     expect(await lease.release()).toBe('stolen')
     expect(await java.availablePermits()).toBe(1)
   })
 }
 
 function totals(fixture: RedissonFixture): void {
-  fixture.test('both count alike, and change the total alike', async (scope) => {
+  fixture.test('Java and Node report the same counts, and both can change the total', async (scope) => {
     const { java, node } = await sides(scope, 3)
     await java.acquire()
     await node.acquire({ leaseTime: VERY_LONG_MS })

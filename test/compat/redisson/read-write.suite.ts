@@ -1,4 +1,4 @@
-/** The read-write lock, between Java and Node. */
+/** Tests a read/write lock shared by Redisson (Java) and Holdfast (Node). */
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises'
 import { describe, expect } from 'vitest'
 import type { ReadWriteLock } from '../../../src/index.js'
@@ -30,31 +30,33 @@ interface Sides {
   readonly write: JavaLock
 }
 
-/** Declares the tests of the read-write lock. */
 export function readWriteSuite(fixture: RedissonFixture): void {
   exclusiveSuite(fixture, WRITE)
-  describe('ReadWriteLock and getReadWriteLock, both sides of it', () => {
+  describe('ReadWriteLock and getReadWriteLock', () => {
     sharedReads(fixture)
     wakeUps(fixture)
     handOffs(fixture)
     downgrades(fixture)
     renewals(fixture)
-    fixture.test('readers and writers of Java and Node: no writer meets anybody', async (scope) => {
-      const { node } = await sides(scope)
-      const [readLock, writeLock] = (['readLock', 'writeLock'] as const).map((part) =>
-        reference('getReadWriteLock', scope.name, part),
-      )
-      await expectSafeContention(scope, {
-        java: [
-          { reference: readLock ?? '', kind: 'shared' },
-          { reference: writeLock ?? '', kind: 'alone' },
-        ],
-        node: [
-          { enter: () => node.read.acquire(), kind: 'shared' },
-          { enter: () => node.write.acquire(), kind: 'alone' },
-        ],
-      })
-    })
+    fixture.test(
+      'under contention from Java and Node, a writer never overlaps another holder',
+      async (scope) => {
+        const { node } = await sides(scope)
+        const [readLock, writeLock] = (['readLock', 'writeLock'] as const).map((part) =>
+          reference('getReadWriteLock', scope.name, part),
+        )
+        await expectSafeContention(scope, {
+          java: [
+            { reference: readLock ?? '', kind: 'shared' },
+            { reference: writeLock ?? '', kind: 'alone' },
+          ],
+          node: [
+            { enter: () => node.read.acquire(), kind: 'shared' },
+            { enter: () => node.write.acquire(), kind: 'alone' },
+          ],
+        })
+      },
+    )
   })
 }
 
@@ -74,7 +76,7 @@ const channelOf = ({ name }: TestScope) => `redisson_rwlock:{${name}}`
 
 function sharedReads(fixture: RedissonFixture): void {
   fixture.test(
-    'Java and Node read at once; no writer of either gets in before the last one is gone',
+    'Java and Node read concurrently, and writers are refused until the last reader releases',
     async (scope) => {
       const { node, read } = await sides(scope)
       const { write } = javaSides(scope, 'writer')
@@ -92,48 +94,57 @@ function sharedReads(fixture: RedissonFixture): void {
     },
   )
 
-  fixture.test("Node's reader leaves first: Java's holds on, with its own time", async (scope) => {
-    const { node, read } = await sides(scope)
-    await read.lock(60_000)
-    const lease = await node.read.acquire({ leaseTime: VERY_LONG_MS })
-    expect(await scope.ttl()).toBeGreaterThan(VERY_LONG_MS / 2)
-    await lease.release()
-    expect(await scope.ttl()).toSatisfy((ms: number) => ms > 0 && ms <= 60_000)
-    expect(await read.isHeldByCurrentThread()).toBe(true)
-    expect(await node.write.tryAcquire()).toBeNull()
-    await read.unlock()
-    expect(await node.write.tryAcquire()).not.toBeNull()
-  })
+  fixture.test(
+    "when Node's reader releases first, the TTL drops to the lease of Java's reader",
+    async (scope) => {
+      const { node, read } = await sides(scope)
+      await read.lock(60_000)
+      const lease = await node.read.acquire({ leaseTime: VERY_LONG_MS })
+      expect(await scope.ttl()).toBeGreaterThan(VERY_LONG_MS / 2)
+      await lease.release()
+      expect(await scope.ttl()).toSatisfy((ms: number) => ms > 0 && ms <= 60_000)
+      expect(await read.isHeldByCurrentThread()).toBe(true)
+      expect(await node.write.tryAcquire()).toBeNull()
+      await read.unlock()
+      expect(await node.write.tryAcquire()).not.toBeNull()
+    },
+  )
 
-  fixture.test("Java's reader leaves first: Node's holds on, with its own time", async (scope) => {
-    const { node, read } = await sides(scope)
-    const lease = await node.read.acquire({ leaseTime: 60_000 })
-    await read.lock(VERY_LONG_MS)
-    await read.unlock()
-    expect(await scope.ttl()).toSatisfy((ms: number) => ms > 0 && ms <= 60_000)
-    expect(await node.read.isHeldBy(lease.owner)).toBe(true)
-    expect(await lease.release()).toBe('released')
-    expect(await scope.ttl()).toBe(-2)
-  })
+  fixture.test(
+    "when Java's reader releases first, the TTL drops to the lease of Node's reader",
+    async (scope) => {
+      const { node, read } = await sides(scope)
+      const lease = await node.read.acquire({ leaseTime: 60_000 })
+      await read.lock(VERY_LONG_MS)
+      await read.unlock()
+      expect(await scope.ttl()).toSatisfy((ms: number) => ms > 0 && ms <= 60_000)
+      expect(await node.read.isHeldBy(lease.owner)).toBe(true)
+      expect(await lease.release()).toBe('released')
+      expect(await scope.ttl()).toBe(-2)
+    },
+  )
 
-  fixture.test('readers inside twice on either side', async (scope) => {
-    const { node, read } = await sides(scope)
-    const { write } = javaSides(scope, 'writer')
-    await read.lock(60_000)
-    await read.lock(60_000)
-    await node.read.using(() =>
-      node.read.using(async () => {
-        await read.unlock()
-        await read.unlock()
-        expect(await write.tryLock()).toBe(false)
-      }),
-    )
-    expect(await write.tryLock()).toBe(true)
-  })
+  fixture.test(
+    'a writer is refused until all nested Java and Node read holds are released',
+    async (scope) => {
+      const { node, read } = await sides(scope)
+      const { write } = javaSides(scope, 'writer')
+      await read.lock(60_000)
+      await read.lock(60_000)
+      await node.read.using(() =>
+        node.read.using(async () => {
+          await read.unlock()
+          await read.unlock()
+          expect(await write.tryLock()).toBe(false)
+        }),
+      )
+      expect(await write.tryLock()).toBe(true)
+    },
+  )
 }
 
 function wakeUps(fixture: RedissonFixture): void {
-  fixture.test("Node's writer hears when Java's last reader leaves", async (scope) => {
+  fixture.test("the release of Java's last reader wakes a Node writer", async (scope) => {
     const { node, read } = await sides(scope)
     await read.lock(VERY_LONG_MS)
     const waiting = trackSettled(node.write.acquire({ pollInterval: VERY_LONG_MS }))
@@ -143,7 +154,7 @@ function wakeUps(fixture: RedissonFixture): void {
     expect(await (await waiting.promise).release()).toBe('released')
   })
 
-  fixture.test("Java's writer hears when Node's last reader leaves", async (scope) => {
+  fixture.test("the release of Node's last reader wakes a Java writer", async (scope) => {
     const { node, write } = await sides(scope)
     const leases = [
       await node.read.acquire({ leaseTime: VERY_LONG_MS }),
@@ -158,7 +169,7 @@ function wakeUps(fixture: RedissonFixture): void {
     await waiting.promise
   })
 
-  fixture.test("all readers of Node hear Java's writer leave", async (scope) => {
+  fixture.test("the release of Java's writer wakes all Node readers", async (scope) => {
     const { node, write } = await sides(scope)
     await write.lock(VERY_LONG_MS)
     const waiting = [1, 2, 3].map(() =>
@@ -170,7 +181,7 @@ function wakeUps(fixture: RedissonFixture): void {
     expect(leases.map(({ held }) => held)).toEqual([true, true, true])
   })
 
-  fixture.test("all readers of Java hear Node's writer leave", async (scope) => {
+  fixture.test("the release of Node's writer wakes all Java readers", async (scope) => {
     const { node } = await sides(scope)
     const lease = await node.write.acquire({ leaseTime: VERY_LONG_MS })
     const readers = [1, 2, 3].map((i) => javaSides(scope, `reader-${i}`).read)
@@ -184,25 +195,28 @@ function wakeUps(fixture: RedissonFixture): void {
 
 function handOffs(fixture: RedissonFixture): void {
   for (const side of ['readLock', 'writeLock'] as const) {
-    fixture.test(`${side}: whenever Node's write ends, Java's waiter hears it`, async (scope) => {
-      const { node } = await sides(scope)
-      const java = new JavaLock(scope.thread(), reference('getReadWriteLock', scope.name, side))
-      for (let i = 0; i < 300 * ITERATION_FACTOR; i++) {
-        const lease = await node.write.acquire({ leaseTime: VERY_LONG_MS })
-        const waiting = trackSettled(java.lock(VERY_LONG_MS).then(() => java.unlock()))
-        // Java is just about to sleep, or not quite yet.
-        await busyFor(Math.random() * 3)
-        await lease.release()
-        await Promise.race([
-          waiting.promise,
-          eventually(() => waiting.settled, `Java hears of the end of write ${i}`),
-        ])
-      }
-    })
+    fixture.test(
+      `a Java ${side} waiter never misses a concurrent release by Node's writer`,
+      async (scope) => {
+        const { node } = await sides(scope)
+        const java = new JavaLock(scope.thread(), reference('getReadWriteLock', scope.name, side))
+        for (let i = 0; i < 300 * ITERATION_FACTOR; i++) {
+          const lease = await node.write.acquire({ leaseTime: VERY_LONG_MS })
+          const waiting = trackSettled(java.lock(VERY_LONG_MS).then(() => java.unlock()))
+          // Release at a random point around the time at which Java starts to wait.
+          await busyFor(Math.random() * 3)
+          await lease.release()
+          await Promise.race([
+            waiting.promise,
+            eventually(() => waiting.settled, `Java is woken by release ${i}`),
+          ])
+        }
+      },
+    )
   }
 }
 
-/** Shorter than a timer can be. */
+/** Busy-waits, because timers are too coarse for delays this short. */
 async function busyFor(ms: number): Promise<void> {
   const endMs = performance.now() + ms
   while (performance.now() < endMs) await nextTurn()
@@ -210,7 +224,7 @@ async function busyFor(ms: number): Promise<void> {
 
 function downgrades(fixture: RedissonFixture): void {
   fixture.test(
-    "Node goes from writing to reading: Java's readers hear it and join, its writers do not",
+    "Node's downgrade from write to read wakes Java readers and still excludes Java writers",
     async (scope) => {
       const { node, read } = await sides(scope)
       const { write } = javaSides(scope, 'writer')
@@ -230,12 +244,12 @@ function downgrades(fixture: RedissonFixture): void {
   )
 
   fixture.test(
-    "Java goes from writing to reading: Node's readers join, its writers do not",
+    "Java's downgrade from write to read admits Node readers and still excludes Node writers",
     async (scope) => {
       const { node, read, write } = await sides(scope)
       await write.lock(VERY_LONG_MS)
       await read.lock(VERY_LONG_MS)
-      // Java tells nobody.
+      // Redisson publishes no message on a downgrade, so the reader has to poll.
       const joining = trackSettled(node.read.acquire({ leaseTime: VERY_LONG_MS, pollInterval: 100 }))
       await scope.untilSubscribers(1, channelOf(scope))
       expect(joining.settled).toBe(false)
@@ -251,12 +265,12 @@ function downgrades(fixture: RedissonFixture): void {
 }
 
 function renewals(fixture: RedissonFixture): void {
-  fixture.test("Java's watchdog cuts the time of all readers; Node's lease outlives it", async (scope) => {
+  fixture.test("Node's read lease survives when Java's watchdog shortens the lock's TTL", async (scope) => {
     const node = (await scope.holdfast()).readWriteLock(scope.name)
     const java = await scope.otherJava()
     const lease = await node.read.acquire({ leaseTime: 60_000 })
     await new JavaLock(java.thread('reader'), reference('getReadWriteLock', scope.name, 'readLock')).lock()
-    await eventually(async () => (await scope.ttl()) <= WATCHDOG_MS, "Java's renewal has cut the TTL")
+    await eventually(async () => (await scope.ttl()) <= WATCHDOG_MS, "Java's renewal has shortened the TTL")
     await java.kill()
     await sleep(1.5 * WATCHDOG_MS)
     expect(await javaSides(scope).write.tryLock()).toBe(false)
@@ -266,7 +280,7 @@ function renewals(fixture: RedissonFixture): void {
     expect(await javaSides(scope).write.tryLock()).toBe(true)
   })
 
-  fixture.test('readers of both under their watchdogs', async (scope) => {
+  fixture.test('the Java and Node watchdogs keep concurrent read holds alive', async (scope) => {
     const { node, read } = await sides(scope)
     await read.lock()
     const lease = await node.read.acquire()
@@ -277,14 +291,17 @@ function renewals(fixture: RedissonFixture): void {
     await read.unlock()
   })
 
-  fixture.test("Node's force on the readers takes Java's hold, and Java's takes Node's", async (scope) => {
-    const { node, read } = await sides(scope)
-    await read.lock()
-    expect(await node.read.forceRelease()).toBe(true)
-    expect(await read.isHeldByCurrentThread()).toBe(false)
-    const lease = await node.read.acquire()
-    expect(await read.forceUnlock()).toBe(true)
-    await eventually(() => lease.signal.aborted, 'the loss is seen')
-    expect(await lease.release()).toBe('stolen')
-  })
+  fixture.test(
+    "a forced release of the read lock by Node removes Java's hold, and vice versa",
+    async (scope) => {
+      const { node, read } = await sides(scope)
+      await read.lock()
+      expect(await node.read.forceRelease()).toBe(true)
+      expect(await read.isHeldByCurrentThread()).toBe(false)
+      const lease = await node.read.acquire()
+      expect(await read.forceUnlock()).toBe(true)
+      await eventually(() => lease.signal.aborted, "the lease's signal is aborted")
+      expect(await lease.release()).toBe('stolen')
+    },
+  )
 }

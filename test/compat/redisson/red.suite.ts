@@ -1,4 +1,7 @@
-/** A lock over three servers, between Java and Node: on each server it is an ordinary lock to everybody else. */
+/**
+ * Tests a red lock on three servers shared by Redisson (Java) and Holdfast (Node). Each server stores an ordinary
+ * lock.
+ */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, beforeAll, describe, expect } from 'vitest'
 import type { Holdfast, RedLock } from '../../../src/index.js'
@@ -12,10 +15,10 @@ import { VERY_LONG_MS, WATCHDOG_MS, type TestScope, type RedissonFixture } from 
 const SERVER_INDEXES = [0, 1, 2]
 const ALL = [true, true, true]
 const NONE = [false, false, false]
-/** For a member that hangs: none does, but on a busy machine an answer may take longer than is right for a lock. */
+/** No member hangs in these tests, but a busy machine can exceed the default timeout. */
 const MEMBER_TIMEOUT_MS = 20_000
 
-/** Three servers, and the places of Java's clients for them. */
+/** Three servers and the indexes of the Java clients connected to them. */
 interface ServerGroup {
   readonly servers: readonly RedisServer[]
   readonly clientIndexes: readonly number[]
@@ -28,7 +31,6 @@ interface Sides {
   readonly members: readonly Holdfast[]
 }
 
-/** Declares the tests of the lock over several servers. */
 export function redSuite(fixture: RedissonFixture): void {
   describe('RedLock and getRedLock', () => {
     let open: ServerGroup | undefined
@@ -39,7 +41,7 @@ export function redSuite(fixture: RedissonFixture): void {
       if (open !== undefined) await closeGroup(fixture, open)
     })
     const group = (): ServerGroup => {
-      if (open === undefined) throw new Error('outside of a test')
+      if (open === undefined) throw new Error('the servers are available only inside a test')
       return open
     }
     held(fixture, group)
@@ -78,13 +80,13 @@ async function sides(scope: TestScope, group: ServerGroup): Promise<Sides> {
   }
 }
 
-/** Java's lock of that name on one of the servers, as another thread has it. */
+/** Returns the member lock on one server, as seen by a separate Java thread. */
 function single(scope: TestScope, { group }: Sides, index: number): JavaLock {
   const ref = onServer(group.clientIndexes[index] ?? NaN, reference('getLock', scope.name))
   return new JavaLock(scope.thread('single'), ref)
 }
 
-/** On which servers somebody has the lock. */
+/** Returns, for each server, whether the lock is held there. */
 function taken({ name }: TestScope, { servers }: ServerGroup): Promise<boolean[]> {
   return Promise.all(servers.map(async (server) => (await server.send('EXISTS', name)) === 1))
 }
@@ -97,7 +99,7 @@ function untilTaken(scope: TestScope, group: ServerGroup, clientIndexes: readonl
 }
 
 function held(fixture: RedissonFixture, group: () => ServerGroup): void {
-  fixture.test('Java holds it: Node gets neither it nor the lock on any server', async (scope) => {
+  fixture.test('while Java holds the red lock, Node can acquire neither it nor any member', async (scope) => {
     const both = await sides(scope, group())
     const { java, node, members } = both
     await java.lock(VERY_LONG_MS)
@@ -110,7 +112,7 @@ function held(fixture: RedissonFixture, group: () => ServerGroup): void {
     await untilTaken(scope, both.group, ALL)
   })
 
-  fixture.test('Node holds it: Java gets neither it nor the lock on any server', async (scope) => {
+  fixture.test('while Node holds the red lock, Java can acquire neither it nor any member', async (scope) => {
     const both = await sides(scope, group())
     const { java, node } = both
     const lease = await node.acquire({ leaseTime: VERY_LONG_MS })
@@ -122,7 +124,7 @@ function held(fixture: RedissonFixture, group: () => ServerGroup): void {
     expect(await taken(scope, both.group)).toEqual(ALL)
   })
 
-  fixture.test('one server is taken by somebody: a majority is enough for either', async (scope) => {
+  fixture.test('Java and Node can each acquire a majority while one member is busy', async (scope) => {
     const both = await sides(scope, group())
     const { java, node } = both
     await single(scope, both, 1).lock(VERY_LONG_MS)
@@ -135,7 +137,7 @@ function held(fixture: RedissonFixture, group: () => ServerGroup): void {
     expect(await lease.release()).toBe('released')
   })
 
-  fixture.test('two servers are taken: neither gets it, and neither leaves anything', async (scope) => {
+  fixture.test('if two members are busy, Java and Node both fail and leave the third free', async (scope) => {
     const both = await sides(scope, group())
     for (const index of [0, 2]) await single(scope, both, index).lock(VERY_LONG_MS)
     expect(await both.node.tryAcquire()).toBeNull()
@@ -143,22 +145,25 @@ function held(fixture: RedissonFixture, group: () => ServerGroup): void {
     await untilTaken(scope, both.group, [true, false, true])
   })
 
-  fixture.test('kept by the watchdogs; lost when Java takes two of the servers by force', async (scope) => {
-    const both = await sides(scope, group())
-    const lease = await both.node.acquire()
-    await sleep(1.3 * WATCHDOG_MS)
-    expect([lease.held, await both.java.tryLock()]).toEqual([true, false])
-    await single(scope, both, 0).forceUnlock()
-    await single(scope, both, 1).forceUnlock()
-    await eventually(() => lease.signal.aborted, 'the loss is seen')
-    expect(['stolen', 'expired']).toContain(await lease.release())
-    await untilTaken(scope, both.group, NONE)
-    expect(await both.java.tryLock()).toBe(true)
-  })
+  fixture.test(
+    "the watchdog renews Node's lease, which is lost when Java force-unlocks two members",
+    async (scope) => {
+      const both = await sides(scope, group())
+      const lease = await both.node.acquire()
+      await sleep(1.3 * WATCHDOG_MS)
+      expect([lease.held, await both.java.tryLock()]).toEqual([true, false])
+      await single(scope, both, 0).forceUnlock()
+      await single(scope, both, 1).forceUnlock()
+      await eventually(() => lease.signal.aborted, "the lease's signal is aborted")
+      expect(['stolen', 'expired']).toContain(await lease.release())
+      await untilTaken(scope, both.group, NONE)
+      expect(await both.java.tryLock()).toBe(true)
+    },
+  )
 }
 
 function handOffs(fixture: RedissonFixture, group: () => ServerGroup): void {
-  fixture.test('each waits for the other, and hears it', async (scope) => {
+  fixture.test("Java's release wakes a Node waiter, and vice versa", async (scope) => {
     const both = await sides(scope, group())
     const { java, node } = both
     await java.lock(VERY_LONG_MS)
@@ -174,45 +179,51 @@ function handOffs(fixture: RedissonFixture, group: () => ServerGroup): void {
     expect(await inJava.promise).toBe(true)
   })
 
-  fixture.test('Java and Node in turn: nobody meets anybody', async (scope) => {
-    const both = await sides(scope, group())
-    await expectSafeContention(scope, {
-      java: [{ reference: both.java.reference, kind: 'alone' }],
-      node: [{ enter: () => both.node.acquire({ leaseTime: VERY_LONG_MS }), kind: 'alone' }],
-      leaseMs: VERY_LONG_MS,
-    })
-  })
+  fixture.test(
+    'contending Java threads and Node callers never hold the lock at the same time',
+    async (scope) => {
+      const both = await sides(scope, group())
+      await expectSafeContention(scope, {
+        java: [{ reference: both.java.reference, kind: 'alone' }],
+        node: [{ enter: () => both.node.acquire({ leaseTime: VERY_LONG_MS }), kind: 'alone' }],
+        leaseMs: VERY_LONG_MS,
+      })
+    },
+  )
 }
 
-/** Waits until somebody listens to the lock's channel on each server. */
+/** Waits until the lock's channel has a subscriber on every server. */
 function untilSubscribed({ name }: TestScope, { servers }: ServerGroup): Promise<void> {
   const channel = `redisson_lock__channel:{${name}}`
   return eventually(async () => {
     const replies = await Promise.all(servers.map((server) => server.send('PUBSUB', 'NUMSUB', channel)))
     return replies.every((reply) => Array.isArray(reply) && Number(reply[1]) >= 1)
-  }, 'somebody listens on each server')
+  }, 'every server has a subscriber')
 }
 
 function oneDown(fixture: RedissonFixture): void {
-  fixture.test('a server is down: the other two decide, for both, and hand over', async (scope) => {
-    const group = await openGroup(fixture)
-    scope.onCleanup(() => closeGroup(fixture, group))
-    const both = await sides(scope, group)
-    const { java, node } = both
-    await java.lock(VERY_LONG_MS)
-    await group.servers[2]?.stop()
-    expect(await node.tryAcquire()).toBeNull()
-    const waiting = trackSettled(node.acquire({ leaseTime: VERY_LONG_MS }))
-    await sleep(100)
-    expect(waiting.settled).toBe(false)
-    await java.unlock()
-    const lease = await waiting.promise
-    expect(await java.tryLock(0, VERY_LONG_MS)).toBe(false)
-    const inJava = trackSettled(java.tryLock(VERY_LONG_MS / 2, VERY_LONG_MS))
-    await sleep(100)
-    expect(inJava.settled).toBe(false)
-    expect(await lease.release()).toBe('released')
-    expect(await inJava.promise).toBe(true)
-    expect(await node.tryAcquire()).toBeNull()
-  })
+  fixture.test(
+    'with one server down, Java and Node still exclude each other and hand the lock over',
+    async (scope) => {
+      const group = await openGroup(fixture)
+      scope.onCleanup(() => closeGroup(fixture, group))
+      const both = await sides(scope, group)
+      const { java, node } = both
+      await java.lock(VERY_LONG_MS)
+      await group.servers[2]?.stop()
+      expect(await node.tryAcquire()).toBeNull()
+      const waiting = trackSettled(node.acquire({ leaseTime: VERY_LONG_MS }))
+      await sleep(100)
+      expect(waiting.settled).toBe(false)
+      await java.unlock()
+      const lease = await waiting.promise
+      expect(await java.tryLock(0, VERY_LONG_MS)).toBe(false)
+      const inJava = trackSettled(java.tryLock(VERY_LONG_MS / 2, VERY_LONG_MS))
+      await sleep(100)
+      expect(inJava.settled).toBe(false)
+      expect(await lease.release()).toBe('released')
+      expect(await inJava.promise).toBe(true)
+      expect(await node.tryAcquire()).toBeNull()
+    },
+  )
 }

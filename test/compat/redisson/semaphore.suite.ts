@@ -1,4 +1,4 @@
-/** The plain semaphore, between Java and Node. */
+/** Tests a plain semaphore shared by Redisson (Java) and Holdfast (Node). */
 import { describe, expect } from 'vitest'
 import type { Semaphore } from '../../../src/index.js'
 import { PeerSemaphore } from '../imitation/semaphore.js'
@@ -13,13 +13,12 @@ interface Sides {
   readonly channel: string
 }
 
-/** Declares the tests of the semaphore. */
 export function semaphoreSuite(fixture: RedissonFixture): void {
   describe('Semaphore and getSemaphore', () => {
     counting(fixture)
     wakeUps(fixture)
     fixture.test(
-      'of Java threads and Node callers never more than there are permits are inside',
+      'contending Java threads and Node callers never exceed the number of permits',
       async (scope) => {
         const { java, node } = await sides(scope, 2)
         await expectSafeContention(scope, {
@@ -44,7 +43,7 @@ function javaSemaphore(scope: TestScope, thread?: string): JavaSemaphore {
 }
 
 function counting(fixture: RedissonFixture): void {
-  fixture.test('one count for both', async (scope) => {
+  fixture.test('Java and Node acquire, release, add and drain permits of one shared count', async (scope) => {
     const { java, node } = await sides(scope, 0)
     expect(await java.trySetPermits(3)).toBe(true)
     expect(await node.trySet(5)).toBe(false)
@@ -64,18 +63,21 @@ function counting(fixture: RedissonFixture): void {
     expect(await java.availablePermits()).toBe(-2)
   })
 
-  fixture.test('Java sets it anew after it was deleted', async (scope) => {
-    const { java, node } = await sides(scope, 2)
-    expect(await java.delete()).toBe(true)
-    await expect(node.tryAcquire()).rejects.toMatchObject({ code: 'HOLDFAST_NOT_INITIALISED' })
-    expect(await node.releaseIfExists()).toBe(false)
-    expect(await java.trySetPermits(1)).toBe(true)
-    expect(await node.tryAcquire()).not.toBeNull()
-  })
+  fixture.test(
+    'Node reports a deleted semaphore as uninitialised until Java sets it again',
+    async (scope) => {
+      const { java, node } = await sides(scope, 2)
+      expect(await java.delete()).toBe(true)
+      await expect(node.tryAcquire()).rejects.toMatchObject({ code: 'HOLDFAST_NOT_INITIALISED' })
+      expect(await node.releaseIfExists()).toBe(false)
+      expect(await java.trySetPermits(1)).toBe(true)
+      expect(await node.tryAcquire()).not.toBeNull()
+    },
+  )
 }
 
 function wakeUps(fixture: RedissonFixture): void {
-  fixture.test("Node waits and hears Java's release", async (scope) => {
+  fixture.test("Java's release wakes a Node waiter", async (scope) => {
     const { java, node, channel } = await sides(scope, 1)
     await java.acquire()
     const waiting = trackSettled(node.acquire(1, { pollInterval: VERY_LONG_MS }))
@@ -85,8 +87,8 @@ function wakeUps(fixture: RedissonFixture): void {
     expect(await (await waiting.promise).release()).toBe('released')
   })
 
-  // A Java waiter sleeps until it is told: it never looks by itself.
-  fixture.test("Java waits and hears Node's release, or what Node adds", async (scope) => {
+  // A Java waiter never polls; only a message wakes it.
+  fixture.test('a Java waiter is woken when Node releases or adds a permit', async (scope) => {
     const { java, node } = await sides(scope, 1)
     const grant = await node.acquire()
     const first = trackSettled(java.acquire())
@@ -101,7 +103,7 @@ function wakeUps(fixture: RedissonFixture): void {
     await second.promise
   })
 
-  fixture.test('several waiters of Java, and several permits given back at once by Node', async (scope) => {
+  fixture.test("Node's release of three permits wakes three Java waiters", async (scope) => {
     const { node } = await sides(scope, 3)
     const grant = await node.acquire(3)
     const waiters = ['one', 'two', 'three'].map((title) => javaSemaphore(scope, title))
@@ -112,7 +114,7 @@ function wakeUps(fixture: RedissonFixture): void {
     await Promise.all(waiting.map(({ promise }) => promise))
   })
 
-  fixture.test('several waiters of Node, and several permits given back at once by Java', async (scope) => {
+  fixture.test("Java's release of three permits wakes several Node waiters", async (scope) => {
     const { java, node, channel } = await sides(scope, 3)
     await java.acquire(3)
     const waiting = [1, 2].map((permits) =>
@@ -124,7 +126,7 @@ function wakeUps(fixture: RedissonFixture): void {
     expect(await java.availablePermits()).toBe(0)
   })
 
-  fixture.test('the number is set while both wait', async (scope) => {
+  fixture.test('a Java waiter is woken when Node initialises the semaphore', async (scope) => {
     const { java } = await sides(scope, 0)
     const waiter = javaSemaphore(scope, 'waiter')
     const waiting = trackSettled(waiter.acquire())

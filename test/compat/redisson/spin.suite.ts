@@ -1,4 +1,4 @@
-/** The spin lock, between Java and Node: nobody is told of anything, and everybody finds out. */
+/** Tests a spin lock shared by Redisson (Java) and Holdfast (Node). Waiters poll, and no messages are published. */
 import { describe, expect } from 'vitest'
 import { both, exclusiveSuite, type LockKind } from './exclusive.suite.js'
 import { reference } from './support/java-objects.js'
@@ -14,23 +14,25 @@ const SPIN: LockKind = {
   reentrant: true,
 }
 
-/** Declares the tests of the spin lock. */
 export function spinSuite(fixture: RedissonFixture): void {
   exclusiveSuite(fixture, SPIN)
-  describe('SpinLock and getSpinLock, the waiting', () => {
-    fixture.test('to and fro, ages before the leases end, without a message', async (scope) => {
-      const { java, node } = await both(scope, SPIN)
-      const received = await scope.recordMessages(`redisson_lock__channel:{${scope.name}}`)
-      await java.lock(VERY_LONG_MS)
-      const inNode = trackSettled(node.acquire({ leaseTime: VERY_LONG_MS }))
-      expect(inNode.settled).toBe(false)
-      await java.unlock()
-      const lease = await inNode.promise
-      const inJava = trackSettled(java.lock(VERY_LONG_MS))
-      await lease.release()
-      await inJava.promise
-      await java.unlock()
-      expect(await received.take()).toEqual([])
-    })
+  describe('waiting for SpinLock and getSpinLock', () => {
+    fixture.test(
+      'Java and Node hand the lock over by polling, without publishing a message',
+      async (scope) => {
+        const { java, node } = await both(scope, SPIN)
+        const received = await scope.recordMessages(`redisson_lock__channel:{${scope.name}}`)
+        await java.lock(VERY_LONG_MS)
+        const inNode = trackSettled(node.acquire({ leaseTime: VERY_LONG_MS }))
+        expect(inNode.settled).toBe(false)
+        await java.unlock()
+        const lease = await inNode.promise
+        const inJava = trackSettled(java.lock(VERY_LONG_MS))
+        await lease.release()
+        await inJava.promise
+        await java.unlock()
+        expect(await received.take()).toEqual([])
+      },
+    )
   })
 }

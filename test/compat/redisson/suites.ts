@@ -1,4 +1,4 @@
-/** The table of objects. One more object is one more line. */
+/** Lists the suites that run against each Redisson version. */
 import { describe } from 'vitest'
 import { latchSuite } from './count-down-latch.suite.js'
 import { docsSuite } from './docs.suite.js'
@@ -29,7 +29,7 @@ const SUITES: readonly ((fixture: RedissonFixture) => void)[] = [
   docsSuite,
 ]
 
-/** Declares all tests with one version of Redisson. */
+/** Declares all interoperability tests for one Redisson version. */
 export function interopWith(version: string): void {
   describe.concurrent(`Redisson ${version}`, () => {
     const fixture = new RedissonFixture(version)

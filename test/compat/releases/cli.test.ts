@@ -1,4 +1,4 @@
-/** Scripts written for the command of c80bc81 keep working with today's built command. */
+/** Checks that scripts written for the CLI of c80bc81 work with the current build. */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
@@ -16,16 +16,19 @@ describe('commands, arguments and flags', () => {
     today = await surfaceOf(PROGRAM)
   }, 120_000)
 
-  test.for(Object.entries(RECORDED))('%s', ([command, recorded]) => {
-    expect(today[command]).toMatchObject({ flags: recorded.flags })
-    const all = today[command]?.arguments ?? []
-    expect(all.slice(0, recorded.arguments.length)).toEqual(recorded.arguments)
-    const added = all.slice(recorded.arguments.length)
-    expect(
-      added.filter((argument) => argument.startsWith('<')),
-      'new required arguments',
-    ).toEqual([])
-  })
+  test.for(Object.entries(RECORDED))(
+    '%s still accepts its released arguments and flags',
+    ([command, recorded]) => {
+      expect(today[command]).toMatchObject({ flags: recorded.flags })
+      const all = today[command]?.arguments ?? []
+      expect(all.slice(0, recorded.arguments.length)).toEqual(recorded.arguments)
+      const added = all.slice(recorded.arguments.length)
+      expect(
+        added.filter((argument) => argument.startsWith('<')),
+        'new required arguments',
+      ).toEqual([])
+    },
+  )
 })
 
 /** The exit code of c80bc81, the arguments, and a line for `-c`. The locks `busy` and `abandoned` are held. */
@@ -90,19 +93,19 @@ describe('exit codes', () => {
     await server.stop()
   })
 
-  // Each call has the address twice, so that it never falls back to the default server if one way breaks.
-  test.for(EXITS)('%i: holdfast %s', async ([code, args, line]) => {
+  // Pass the address by both flag and environment, so that a broken one never falls back to the default server.
+  test.for(EXITS)('exits with %i for holdfast %s', async ([code, args, line]) => {
     const shell = line === undefined ? [] : ['-c', line]
     const answer = await holdfast(server.url, '--url', server.url, ...args.split(' '), ...shell)
     expect(answer.code, answer.err).toBe(code)
   })
 
-  test('69: the server is unreachable', async () => {
+  test('exits with 69 if the server is unreachable', async () => {
     const url = `redis://127.0.0.1:${await freePort()}`
     expect(await holdfast(url, '--url', url, 'ls')).toMatchObject({ code: 69 })
   })
 
-  test.for(['observe', 'top'])('143: holdfast %s is terminated', async (command) => {
+  test.for(['observe', 'top'])('exits with 143 when holdfast %s receives SIGTERM', async (command) => {
     const running = startHoldfast(server.url, '--url', server.url, '--json', command, 'nothing')
     await running.waitForOutput('\n', 60_000)
     running.kill('SIGTERM')

@@ -1,6 +1,6 @@
 /**
- * The contract suites of the release, all of them, on today's sources. Many of their leases last 30 to 100 ms. The clock
- * here is moved by the tests, so that no such time can run out while the machine is busy with something else.
+ * Runs all of the release's contract suites against the current sources, in memory. Many of their leases last only
+ * 30 to 100 ms; the manual clock keeps them from expiring on a busy machine.
  */
 import { suiteOfRelease } from './suites-of-release.js'
 

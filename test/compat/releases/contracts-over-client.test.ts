@@ -1,6 +1,6 @@
 /**
- * The contract suites of the release over a real client, on today's sources: each object on real servers of one deployment,
- * as the release's own plan has it. And its guard for SQL, where there is a PostgreSQL.
+ * Runs the release's contract suites against the current sources, with ioredis and real servers. Also runs its SQL
+ * guard tests if PostgreSQL is available.
  */
 import { findPostgres } from '../../../tools/servers/postgres.mjs'
 import { suiteOfRelease } from './suites-of-release.js'

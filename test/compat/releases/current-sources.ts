@@ -1,15 +1,15 @@
-/** Lets the tests of a release run on today's sources. */
+/** A Vite plugin that runs a release's tests against the current sources. */
 import { dirname, join, resolve, sep } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { Plugin } from 'vitest/config'
 import { RELEASE_FOLDER } from '../../../tools/test/release.mjs'
 
 const here = dirname(fileURLToPath(import.meta.url))
-/** Those that compare every key. */
+/** The folder of the released tests that compare every key on the server. */
 const golden = join(RELEASE_FOLDER, 'test', 'golden') + sep
 const [tests, sources] = [join(RELEASE_FOLDER, 'test') + sep, join(RELEASE_FOLDER, 'src') + sep]
 
-/** What tests of the release import from its `src` comes from ours. */
+/** Redirects the imports of the release's tests from its own `src` to the current one. */
 export function currentSources(): Plugin {
   return {
     name: 'holdfast:current-sources',

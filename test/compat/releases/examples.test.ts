@@ -1,4 +1,4 @@
-/** The examples of the release, which users have copied, with today's `holdfast`. */
+/** Runs the release's examples, which users may have copied, against the current build. */
 import { cpSync, mkdtempSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, expect, test } from 'vitest'
@@ -7,16 +7,16 @@ import { ensureRelease } from '../../../tools/test/release.mjs'
 import { TIMING_SENSITIVE_EXAMPLES } from './exceptions.js'
 
 const release = ensureRelease()
-// Beside the release, whose own package would be found from within it.
+// Copy the examples out of the release folder, where `holdfast` would resolve to the released package.
 const folder = mkdtempSync(join(release, '..', 'examples-'))
 cpSync(join(release, 'examples'), folder, { recursive: true })
 afterAll(() => {
   rmSync(folder, { recursive: true, force: true })
 })
 
-// One after the other: some let a moment pass for a lock to be taken, which must be enough on a busy machine too.
+// Run sequentially: some examples allow only a short delay for a lock to be acquired.
 const reliable = examplesIn(folder).filter((file) => !Object.hasOwn(TIMING_SENSITIVE_EXAMPLES, file))
-test.for(reliable)('%s', async (file) => {
+test.for(reliable)('the released example %s exits with 0 on the current build', async (file) => {
   const { code, output } = await runExample(file, folder)
   expect(code, output).toBe(0)
 })

@@ -1,28 +1,28 @@
-/** Tests of the release that are no part of the promise, by file, each with the reason. */
+/** Lists the released tests that are exempt from the compatibility check, each with a reason. */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { beforeEach, expect, test, vi, type RunnerTask } from 'vitest'
 import { Holdfast, type HoldfastEvents } from '../../../src/index.js'
 
 interface Exceptions {
   /**
-   * By their name: what today's build does otherwise on purpose, and why a program that was written for the release
-   * does not suffer from it. They have to fail.
+   * Tests that must fail because the behaviour changed on purpose, by full title. The reason says why programs
+   * written for the release are not harmed.
    */
   readonly changed: Readonly<Record<string, string>>
-  /** By a part of their name: what cannot be told on a busy machine. They do not run. */
+  /** Tests that are skipped because they are unreliable on a busy machine, by a fragment of their title. */
   readonly timingSensitive: Readonly<Record<string, string>>
-  /** Whole groups, by their name, for the same reason. */
+  /** `describe` blocks that are skipped for the same reason, by title. */
   readonly timingSensitiveGroups?: Readonly<Record<string, string>>
 }
 
-const SHORT_LEASE = 'a lease of 1.8 to 3 s ends when the process has to stand still for that long'
+const SHORT_LEASE = 'its lease of 1.8 to 3 s expires if the process stalls for that long'
 
 const ASSUMES_SUBSCRIBED =
-  'it takes for granted that a waiter has subscribed, and looked once more, 20 ms after its first wake-up'
+  'it assumes that a waiter has subscribed and retried within 20 ms of its first wake-up'
 const CHECK_OUTSIDE_TRANSACTION =
-  'it calls `check` outside of a transaction, which guards nothing: the answer was wrong, and is now an error'
+  'it calls `check` outside a transaction, where it protects nothing; the release returned a misleading result, and the current version throws'
 
-/** Files that are not named have none. */
+/** The exceptions by test file of the release. Unlisted files have none. */
 export const EXCEPTIONS: Readonly<Record<string, Exceptions>> = {
   'contract/ioredis6': {
     changed: {},
@@ -32,8 +32,8 @@ export const EXCEPTIONS: Readonly<Record<string, Exceptions>> = {
     },
     timingSensitiveGroups: {
       'in the course of time':
-        'all of its tests run at once, with leases and waits of 40 to 1,000 ms. They run in memory, where the tests move ' +
-        'the clock. One of them tries nothing there, and is of the past: a fair waiter listens on the common channel, too',
+        'its tests run concurrently with leases and waits of 40 to 1,000 ms, so they run only in memory, with a manual ' +
+        'clock. One of them checks nothing in memory and is obsolete: a fair waiter also subscribes to the common channel',
     },
   },
   'postgres/sql-guard': {
@@ -46,7 +46,7 @@ export const EXCEPTIONS: Readonly<Record<string, Exceptions>> = {
   'golden/fair-lock': {
     changed: {
       'held without a queue: the key of the lock, and after the release nothing':
-        'the release also tells those who wait for a plain lock of that name: one message more, on the channel of plain locks',
+        'releasing a fair lock also notifies waiters for a plain lock of that name, which adds one message on the plain lock channel',
     },
     timingSensitive: {},
   },
@@ -56,7 +56,7 @@ export const EXCEPTIONS: Readonly<Record<string, Exceptions>> = {
       'three periods of renewal': SHORT_LEASE,
       'a Java program takes it by force': SHORT_LEASE,
       'a lost message costs no more than the pause between two looks':
-        'it takes for granted that a waiter listens before it looks by itself',
+        'it assumes that a waiter subscribes before its first poll',
     },
   },
   'golden/read-write-lock': {
@@ -65,17 +65,17 @@ export const EXCEPTIONS: Readonly<Record<string, Exceptions>> = {
       'our renewal raises our own holds only': SHORT_LEASE,
       'its renewal cuts the time of all to its own': SHORT_LEASE,
       'force from its side': SHORT_LEASE,
-      'a reader of its own that died': 'its lease of 300 ms may end before ours begins',
+      'a reader of its own that died':
+        "the simulated Redisson reader's lease of 300 ms may expire before Holdfast acquires",
     },
   },
 }
 
-/** Examples that cannot be told from broken ones on a busy machine. */
+/** Released examples that are skipped because they can fail on a busy machine. */
 export const TIMING_SENSITIVE_EXAMPLES: Readonly<Record<string, string>> = {
-  'cache-rebuild.ts':
-    'its readers, in two clients, leave the writer of a third no gap where each read takes long',
-  'graceful-shutdown.ts': 'it ends itself 100 ms after its start, by when it must have its lock',
-  'long-job.ts': 'it frees its own lock by force 300 ms after its start, by when it must have it',
+  'cache-rebuild.ts': 'if reads are slow, the readers in two clients starve the writer in a third',
+  'graceful-shutdown.ts': 'it must acquire its lock before it terminates itself 100 ms after starting',
+  'long-job.ts': 'it must acquire its lock before it force-releases it 300 ms after starting',
 }
 
 /**
@@ -130,7 +130,7 @@ export function hideAddedFields(file: string): void {
   if (!file.startsWith('contract/')) return
   // This file has every contract test.
   if (file === 'contract/memory')
-    test('has all tests that compare whole objects', ({ task }) => {
+    test('the release has every test listed in COMPARE_WHOLE', ({ task }) => {
       const names = task.suite?.tasks.flatMap(testNames)
       expect(names).toEqual(expect.arrayContaining(Object.values(COMPARE_WHOLE).flat()))
     })
@@ -149,7 +149,7 @@ function hide<T>(value: T, fields: readonly string[]): T {
   return value
 }
 
-/** Counted, because some tests run concurrently. */
+/** The number of running tests that need the `stats()` spy. Some tests run concurrently. */
 let hidingInStats = 0
 
 function hideInStats(): () => void {
@@ -164,7 +164,7 @@ function hideInStats(): () => void {
   }
 }
 
-/** The test's own listeners receive the same event objects. */
+/** Hides the added fields on each event object, which the test's own listeners also receive. */
 function hideInEvents(): () => void {
   const listeners = Object.entries(ADDED_TO_EVENTS).map(
     ([channel, fields]) => [channel, (event: unknown) => hide(event, fields)] as const,

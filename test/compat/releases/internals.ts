@@ -1,6 +1,6 @@
 /**
- * What the set-up of the release's tests takes from below the public API, to look into a store and to find a key's slot.
- * Nobody was promised any of it: where it moves or changes, it is given its old form here.
+ * Internals that the release's test setup imports to inspect a memory store and compute hash slots. They are not
+ * public API: if one moves or changes, re-export it here in its old form.
  */
 export { sharedStore } from '../../../src/stores/memory/store.js'
 export { FREE } from '../../../src/engine/model/state.js'

@@ -1,4 +1,4 @@
-/** The old side of every test here is the code of the released commit. */
+/** Checks that the compatibility tests really load the code of each released commit. */
 import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
@@ -11,7 +11,7 @@ function git(args: readonly string[], input = ''): readonly string[] {
   return execFileSync('git', args, { cwd: ROOT, input, encoding: 'utf8' }).trim().split('\n')
 }
 
-describe.each(RELEASES)('%s', (commit) => {
+describe.each(RELEASES)('release %s', (commit) => {
   test('every unpacked source file has the hash that git recorded', () => {
     const entries = git(['ls-tree', '-r', commit, 'src']).map((line) => line.split(/\s/))
     const paths = entries.map(([, , , path = '']) => join(ensureRelease(commit), path))
@@ -19,7 +19,7 @@ describe.each(RELEASES)('%s', (commit) => {
     expect(hashes).toEqual(entries.map(([, , hash]) => hash))
   })
 
-  test("the loaded library runs those files, and none of today's", async () => {
+  test("the loaded library runs the release's files and none of the current sources", async () => {
     const { Holdfast } = await libraryOf(commit)
     let stack = ''
     try {

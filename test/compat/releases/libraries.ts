@@ -1,4 +1,4 @@
-/** The library as programs import it: today's, and that of a release. */
+/** Provides the public API of the current sources and of each release. */
 import { join } from 'node:path'
 import * as today from '../../../src/index.js'
 import { ensureRelease } from '../../../tools/test/release.mjs'

@@ -1,4 +1,7 @@
-/** A program that uses what c80bc81 added. test/stores/sql/postgres runs it on a database, too. */
+/**
+ * Compiles and runs a program that uses the API added in c80bc81. test/stores/sql/postgres also runs it on
+ * PostgreSQL.
+ */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'

@@ -1,4 +1,4 @@
-/** Each API report matches the sources of its release, so nobody has edited it. */
+/** Detects edits to the API reports by regenerating each from the sources of its release. */
 import { spawnSync } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { createRequire } from 'node:module'

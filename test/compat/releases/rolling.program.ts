@@ -1,6 +1,7 @@
 /**
- * A member of a rolling deployment. Arguments: the module to import as `holdfast`, and the server's port. It goes through all
- * objects again and again, prints `round` after each time and what was not as it has to be, and ends with its input.
+ * One process of a rolling deployment. Arguments: the module to import as `holdfast`, and the server's port. It
+ * acquires every object in a loop, prints any violation, prints `round` after each pass, and exits when stdin
+ * closes.
  */
 import { pathToFileURL } from 'node:url'
 import { Redis } from 'ioredis'
@@ -9,7 +10,7 @@ import type * as today from '../../../src/index.js'
 const [module = '', port] = process.argv.slice(2)
 const { Holdfast } = (await import(pathToFileURL(module).href)) as typeof today
 const redis = new Redis(Number(port), { host: '127.0.0.1' })
-// No lease is to end only because the machine is busy.
+// Use a long lease, so that none expires on a busy machine.
 const holdfast = new Holdfast(redis, { lockWatchdogTimeout: 300_000 })
 
 const PERMITS = 2
@@ -23,17 +24,17 @@ const exclusive: Readonly<Record<string, today.ExclusiveLock>> = {
   red: holdfast.redLock('red', [holdfast]),
 }
 
-/** Counts who is inside, on the server, where all processes are counted. */
+/** Counts the holders across all processes in a Redis key, and prints a violation if there are too many. */
 async function checkHolderCount(name: string, maxHolders: number): Promise<void> {
   const count = await redis.incr(`inside:${name}`)
-  if (count > maxHolders) console.log(`${name}: ${count} are inside`)
+  if (count > maxHolders) console.log(`${name}: ${count} holders overlapped`)
   await redis.decr(`inside:${name}`)
 }
 
 async function round(): Promise<void> {
   for (const [name, lock] of Object.entries(exclusive)) await lock.using(() => checkHolderCount(name, 1))
   await holdfast.readWriteLock('read-write').read.using(async () => {
-    if (Number(await redis.get('inside:write')) > 0) console.log('read: a writer is inside')
+    if (Number(await redis.get('inside:write')) > 0) console.log('read: a reader overlapped a writer')
   })
   await holdfast.fencedLock('fenced').using(async ({ token }) => {
     await checkHolderCount('fenced', 1)

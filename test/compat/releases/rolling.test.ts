@@ -1,4 +1,7 @@
-/** A rolling deployment: processes of the release and of today take turns, while one after the other is replaced. */
+/**
+ * Simulates a rolling deployment: released and current processes contend for locks while they are replaced one by
+ * one.
+ */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { join } from 'node:path'
@@ -12,12 +15,12 @@ const [RELEASE, CURRENT] = [ensureRelease(), join(import.meta.dirname, '../../..
   join(folder, 'src/index.ts'),
 ) as [string, string]
 const PROGRAM = join(import.meta.dirname, 'rolling.program.ts')
-/** For each process, in the company of each other one. */
+/** The rounds that every process must complete after each change to the deployment. */
 const ROUNDS = 3
-/** Only says when to give up. */
+/** Only limits how long a failing test takes. */
 const TIMEOUT_MS = 100_000
 
-/** A process. It is killed when the test is finished. */
+/** A process of the deployment, killed when the test ends. */
 class Member {
   readonly lines: string[] = []
   errors = ''
@@ -40,7 +43,7 @@ class Member {
     return this.lines.filter((line) => line === 'round').length
   }
 
-  /** Lets it finish its round. */
+  /** Lets the process finish its round and exit, and asserts that it reported no violation. */
   async leave(): Promise<void> {
     this.#process.stdin.end()
     expect(await this.#ended, this.errors).toEqual([0, null])
@@ -51,14 +54,18 @@ class Member {
 async function untilMoreRounds(members: readonly Member[]): Promise<void> {
   const targets = members.map((member) => member.rounds + ROUNDS)
   const done = () => members.every((member, i) => member.rounds >= (targets[i] ?? 0))
-  await eventually(done, `all go around:\n${members.map(({ errors }) => errors).join('\n')}`, TIMEOUT_MS)
+  await eventually(
+    done,
+    `every process completes ${ROUNDS} more rounds:\n${members.map(({ errors }) => errors).join('\n')}`,
+    TIMEOUT_MS,
+  )
 }
 
-test('nobody meets anybody inside, nobody is kept out, and tokens only grow', async () => {
+test('a rolling upgrade and rollback preserve mutual exclusion, progress and increasing tokens', async () => {
   await using server = await startRedis()
   const members = [new Member(RELEASE, server.port), new Member(RELEASE, server.port)]
   await untilMoreRounds(members)
-  // On to today, and back again, as when something else was wrong with the deployment.
+  // Upgrade both processes, then roll one back.
   for (const module of [CURRENT, CURRENT, RELEASE]) {
     members.push(new Member(module, server.port))
     await untilMoreRounds(members)

@@ -1,6 +1,7 @@
 /**
- * A release and today's version share every object of a store, as in a rolling deployment. No lock expires during a
- * test, and waiters depend on the other version's message. Only those of spin locks, of mutexes and on MariaDB poll.
+ * Checks that a release and the current version can share every object of a store, as in a rolling deployment. No
+ * lock expires during a test, so waiters depend on the other version's release message, except for spin locks,
+ * mutexes and MariaDB, which poll.
  */
 import { createConnection } from 'mysql2/promise'
 import pg from 'pg'
@@ -24,7 +25,7 @@ const LOCKS: Readonly<Record<string, (holdfast: Holdfast, name: string) => Exclu
   'multi-lock': (holdfast, name) => holdfast.multiLock([holdfast.lock(name), holdfast.lock(`${name}:too`)]),
 }
 
-/** The table of objects and stores: a store has every object but these. */
+/** The objects that each store does not support. */
 const MISSING: Readonly<Record<Store['kind'], readonly string[]>> = {
   redis: ['SQL guard'],
   postgres: ['watch', 'guarded value'],
@@ -39,7 +40,7 @@ const ADDED_AFTER: Readonly<Record<string, readonly string[]>> = {
 
 let names = 0
 
-/** Unique, and with characters that ZooKeeper's layout escapes. */
+/** Returns a unique name with characters that the ZooKeeper layout must escape. */
 function newName(): string {
   names += 1
   return `shared/ü:${names}.`
@@ -49,10 +50,10 @@ function newName(): string {
 export async function sharedObjectsSuite(commit: string, store: Store): Promise<void> {
   const release = await libraryOf(commit)
   const missing = [...MISSING[store.kind], ...(ADDED_AFTER[commit] ?? [])]
-  describe(`${commit} first, then today`, () => {
+  describe(`${commit} first, then the current version`, () => {
     declareTests(store, missing, [release, CURRENT])
   })
-  describe(`today first, then ${commit}`, () => {
+  describe(`the current version first, then ${commit}`, () => {
     declareTests(store, missing, [CURRENT, release])
   })
 }
@@ -78,7 +79,7 @@ function declareTests(
   }
 
   for (const [kind, lockOf] of Object.entries(LOCKS))
-    shared(kind, 'excludes, wakes a waiter, and can be released by force', async () => {
+    shared(kind, 'one version excludes, wakes and force-releases the other', async () => {
       const name = newName()
       const [mine, theirs] = [
         lockOf(await store.holdfast(first), name),
@@ -97,7 +98,7 @@ function declareTests(
       expect(await next.release()).toBe('stolen')
     })
 
-  shared('fair lock', 'both wait in one queue, in order of arrival', async () => {
+  shared('fair lock', 'both versions wait in one queue, in order of arrival', async () => {
     const name = newName()
     const lease = await (await store.holdfast(first)).fairLock(name).acquire(HELD)
     const order: number[] = []
@@ -112,7 +113,7 @@ function declareTests(
     expect(order).toEqual([0, 1, 2, 3])
   })
 
-  shared('fenced lock', 'both draw from one sequence of tokens', async () => {
+  shared('fenced lock', 'both versions draw from one sequence of tokens', async () => {
     const name = newName()
     const locks = (await both()).map((holdfast) => holdfast.fencedLock(name))
     const tokens: number[] = []
@@ -123,7 +124,7 @@ function declareTests(
     expect(await Promise.all(locks.map((lock) => lock.token()))).toEqual([tokens[3], tokens[3]])
   })
 
-  shared('fenced lock', 'the stored token outlives its writer', async () => {
+  shared('fenced lock', 'one version reads the token that the other stored before closing', async () => {
     const name = newName()
     let last = 0
     const reader = await afterClosing((writer) =>
@@ -133,7 +134,7 @@ function declareTests(
     expect(await reader.fencedLock(name).using(({ token }) => token)).toBeGreaterThan(last)
   })
 
-  shared('leader', 'one leads, and the other succeeds it with a higher token', async () => {
+  shared('leader', 'one version succeeds the other with a higher token', async () => {
     const name = newName()
     const [mine, theirs] = await both()
     const term = await mine.leader(name).campaign()
@@ -156,7 +157,7 @@ function declareTests(
     expect(found).toMatchObject([{ type: 'lock', holders: [holder] }])
   })
 
-  shared('lock', 'nested holds are counted', async () => {
+  shared('lock', "one version respects the other's nested holds", async () => {
     const name = newName()
     const [mine, theirs] = (await both()).map((holdfast) => holdfast.lock(name))
     const lease = await mine?.acquire(HELD)
@@ -169,20 +170,24 @@ function declareTests(
     expect(await theirs?.isLocked()).toBe(false)
   })
 
-  shared('read/write lock', 'readers together, and the writer after the last of them', async () => {
-    const name = newName()
-    const [mine, theirs] = (await both()).map((holdfast) => holdfast.readWriteLock(name))
-    const readers = [await mine?.read.acquire(HELD), await theirs?.read.acquire(HELD)]
-    expect(await mine?.write.tryAcquire()).toBeNull()
-    const waiting = theirs?.write.acquire(WAITING)
-    await store.untilWaiters(name)
-    await readers[1]?.release()
-    expect(await theirs?.write.isLocked()).toBe(false)
-    await readers[0]?.release()
-    expect((await waiting)?.held).toBe(true)
-  })
+  shared(
+    'read/write lock',
+    'both versions read concurrently, and a writer waits for the last reader',
+    async () => {
+      const name = newName()
+      const [mine, theirs] = (await both()).map((holdfast) => holdfast.readWriteLock(name))
+      const readers = [await mine?.read.acquire(HELD), await theirs?.read.acquire(HELD)]
+      expect(await mine?.write.tryAcquire()).toBeNull()
+      const waiting = theirs?.write.acquire(WAITING)
+      await store.untilWaiters(name)
+      await readers[1]?.release()
+      expect(await theirs?.write.isLocked()).toBe(false)
+      await readers[0]?.release()
+      expect((await waiting)?.held).toBe(true)
+    },
+  )
 
-  shared('read/write lock', 'readers after the writer', async () => {
+  shared('read/write lock', "a reader waits for the other version's writer", async () => {
     const name = newName()
     const [mine, theirs] = (await both()).map((holdfast) => holdfast.readWriteLock(name))
     const writer = await theirs?.write.acquire(HELD)
@@ -193,7 +198,7 @@ function declareTests(
     expect((await reading)?.held).toBe(true)
   })
 
-  shared('multi-lock', 'its members are the locks that others take one by one', async () => {
+  shared('multi-lock', "its members exclude the other version's individual locks", async () => {
     const names = [newName(), newName(), newName()] as const
     const [mine, theirs] = await both()
     const members = (holdfast: Holdfast): readonly ExclusiveLock[] => [
@@ -209,7 +214,7 @@ function declareTests(
     expect(await members(theirs)[0]?.isLocked()).toBe(false)
   })
 
-  shared('red lock', 'one majority at a time', async () => {
+  shared('red lock', 'only one version holds a majority at a time', async () => {
     const name = newName()
     const members = await Promise.all(
       [first, second].map((library) =>
@@ -225,7 +230,7 @@ function declareTests(
     expect(await mine?.isHeldBy((await waiting)?.owner ?? '')).toBe(true)
   })
 
-  shared('semaphore', 'one number of permits', async () => {
+  shared('semaphore', 'both versions share one count of permits', async () => {
     const name = newName()
     const [mine, theirs] = (await both()).map((holdfast) => holdfast.semaphore(name, { permits: 3 }))
     const taken = await mine?.acquire(2)
@@ -239,21 +244,21 @@ function declareTests(
     expect(await theirs?.available()).toBe(0)
   })
 
-  shared('semaphore', 'the stored count outlives its writer', async () => {
+  shared('semaphore', 'one version reads the count that the other stored before closing', async () => {
     const name = newName()
     const reader = await afterClosing((writer) => writer.semaphore(name).trySet(5))
     expect(await reader.semaphore(name).trySet(9)).toBe(false)
     expect(await reader.semaphore(name).available()).toBe(5)
   })
 
-  shared('permit semaphore', 'the stored total outlives its writer', async () => {
+  shared('permit semaphore', 'one version reads the total that the other stored before closing', async () => {
     const name = newName()
     const reader = await afterClosing((writer) => writer.permitSemaphore(name).set(5))
     expect(await reader.permitSemaphore(name).trySet(9)).toBe(false)
     expect(await reader.permitSemaphore(name).total()).toBe(5)
   })
 
-  shared('permit semaphore', 'permits with ids that both know', async () => {
+  shared('permit semaphore', "one version can release the other's permits by id", async () => {
     const name = newName()
     const [mine, theirs] = (await both()).map((holdfast) => holdfast.permitSemaphore(name, { permits: 2 }))
     const taken = await mine?.acquire(2, HELD)
@@ -272,7 +277,7 @@ function declareTests(
     expect([await mine?.available(), await theirs?.total()]).toEqual([1, 2])
   })
 
-  shared('count-down latch', 'both count down, and both are woken', async () => {
+  shared('count-down latch', 'both versions count down, and the waiters of both are woken', async () => {
     const name = newName()
     const [mine, theirs] = (await both()).map((holdfast) => holdfast.countDownLatch(name))
     expect(await mine?.trySetCount(2)).toBe(true)
@@ -284,7 +289,7 @@ function declareTests(
     expect(await theirs?.getCount()).toBe(0)
   })
 
-  shared('count-down latch', 'the stored count outlives its writer', async () => {
+  shared('count-down latch', 'one version reads the count that the other stored before closing', async () => {
     const name = newName()
     const reader = await afterClosing(async (writer) => {
       await writer.countDownLatch(name).trySetCount(3)
@@ -300,27 +305,31 @@ function declareTests(
     await expect.poll(() => reader.countDownLatch(name).getCount(), { timeout: 45_000 }).toBe(0)
   })
 
-  shared('watch', 'what happens between two handlers is handled by the next one', async () => {
-    assert(store instanceof RedisStore)
-    const [name, key] = [newName(), newName()]
-    const [mine, theirs] = await both()
-    const changes: string[] = []
-    const handle = (holdfast: Holdfast, who: string) =>
-      holdfast.watch(key, {
-        under: holdfast.lock(name),
-        onChange: (change) => changes.push(`${who}: ${change.key}`),
-      })
-    await store.server().send('SET', key, 'one')
-    const before = handle(mine, 'first')
-    await before.ready
-    await before.close()
-    await store.server().send('SET', key, 'two')
-    const after = handle(theirs, 'second')
-    await after.ready
-    await expect.poll(() => changes, { timeout: 60_000 }).toEqual([`second: ${key}`])
-  })
+  shared(
+    'watch',
+    "a change made while no watch runs is delivered to the other version's next watch",
+    async () => {
+      assert(store instanceof RedisStore)
+      const [name, key] = [newName(), newName()]
+      const [mine, theirs] = await both()
+      const changes: string[] = []
+      const handle = (holdfast: Holdfast, who: string) =>
+        holdfast.watch(key, {
+          under: holdfast.lock(name),
+          onChange: (change) => changes.push(`${who}: ${change.key}`),
+        })
+      await store.server().send('SET', key, 'one')
+      const before = handle(mine, 'first')
+      await before.ready
+      await before.close()
+      await store.server().send('SET', key, 'two')
+      const after = handle(theirs, 'second')
+      await after.ready
+      await expect.poll(() => changes, { timeout: 60_000 }).toEqual([`second: ${key}`])
+    },
+  )
 
-  shared('guarded value', 'one floor for the tokens of both', async () => {
+  shared('guarded value', 'both versions enforce the same high-water mark for tokens', async () => {
     assert(store instanceof RedisStore)
     const key = newName()
     const values = [first, second].map(async ({ RedisGuard }) =>
@@ -334,7 +343,7 @@ function declareTests(
     expect(await mine?.read(7)).toBe('theirs')
   })
 
-  shared('SQL guard', 'each refuses a token below the one that the other stored', async () => {
+  shared('SQL guard', 'one version rejects a token below the one that the other stored', async () => {
     assert(store instanceof ServerStore)
     const [resource, query] = [newName(), await connect(store)]
     const options = { dialect: store.kind === 'mysql' ? 'mysql' : 'postgres' } as const
@@ -348,7 +357,7 @@ function declareTests(
   })
 }
 
-/** A connection of the application, closed when the test ends. */
+/** Opens an application connection to the database, closed when the test ends. */
 async function connect({ kind, url }: ServerStore): Promise<SqlQuery> {
   if (kind === 'mysql') {
     const connection = await createConnection(url)

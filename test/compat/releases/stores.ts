@@ -9,10 +9,10 @@ import { eventually } from '../../support/eventually.js'
 import { startRedis, type RedisServer } from '../../support/server.js'
 import type { Library } from './libraries.js'
 
-/** Creating one registers the hooks that start and stop its servers. */
+/** A store that both versions use. Its constructor registers the hooks that start and stop its servers. */
 export interface Store {
   readonly kind: 'redis' | 'postgres' | 'mysql' | 'zookeeper'
-  /** Closed when the test ends. Each `member`, from 0 to 2, has its own data, for red locks. */
+  /** Creates an instance that is closed when the test ends. Each `member` (0 to 2) has separate data, for red locks. */
   holdfast(library: Library, member?: number): Promise<Holdfast>
   /** Resolves when this many instances wait for the object. */
   untilWaiters(name: string, count?: number): Promise<void>
@@ -66,7 +66,7 @@ export class RedisStore implements Store {
       const sum = counts.reduce<number>((all, word, i) => (i % 2 === 0 ? all : all + Number(word)), 0)
       return sum >= count
     }
-    await eventually(subscribed, `${count} subscribe to ${name}`, TIMEOUT_MS)
+    await eventually(subscribed, `${name} has ${count} subscribers`, TIMEOUT_MS)
   }
 }
 
@@ -102,11 +102,14 @@ export class ServerStore implements Store {
   /** Counts the calls whose first attempt found the object busy. */
   async untilWaiters(name: string, count = 1): Promise<void> {
     const waiting = () => this.#waits.filter((lock) => lock.includes(name)).length >= count
-    await eventually(waiting, `${count} wait for ${name}`, TIMEOUT_MS)
+    await eventually(waiting, `${name} has ${count} waiters`, TIMEOUT_MS)
     if (this.kind === 'postgres') await this.#listening(name)
   }
 
-  /** A waiter marks the row once it listens, and then retries. A release before that retry would need no message. */
+  /**
+   * Waits until a waiter has marked the row, which it does after LISTEN and before it retries. A release before that
+   * retry would not exercise the notification.
+   */
   async #listening(name: string): Promise<void> {
     const query = `SELECT 1 FROM holdfast_locks WHERE name LIKE '%${name}%' AND wait_ms > 0`
     const marked = async () => (await POSTGRES_CLIENTS.pg(this.url, query)).length > 0

@@ -1,10 +1,10 @@
-/** Tests of the release, declared in a file of ours. */
+/** Runs a release's own test files inside the current test suite. */
 import { join } from 'node:path'
 import { beforeEach, describe, expect, test, type RunnerTask } from 'vitest'
 import { ensureRelease } from '../../../tools/test/release.mjs'
 import { EXCEPTIONS, hideAddedFields } from './exceptions.js'
 
-/** Declares the tests of one of its files, named by its path in `test` without the ending. */
+/** Declares the tests of one released file. `file` is its path below `test/`, without `.test.ts`. */
 export function suiteOfRelease(file: string): void {
   describe(file, async () => {
     applyExceptions(file)
@@ -17,14 +17,14 @@ function applyExceptions(file: string): void {
   const { changed = {}, timingSensitive = {}, timingSensitiveGroups = {} } = EXCEPTIONS[file] ?? {}
   const reasonFor = (name: string): string | undefined =>
     Object.entries(timingSensitive).find(([fragment]) => name.includes(fragment))?.[1]
-  test('has all tests that exceptions speak of', ({ task }) => {
+  test('the release has every test listed in exceptions.ts', ({ task }) => {
     const all = task.suite?.tasks ?? []
     const names = testsIn(all)
     const isTest = (fragment: string): boolean => names.some((name) => name.includes(fragment))
     expect(Object.keys({ ...changed, ...timingSensitive }).filter((fragment) => !isTest(fragment))).toEqual(
       [],
     )
-    // Now, since a group begins its tests before any of them could be skipped.
+    // Skip groups here, because a group starts its tests in `beforeAll`, before `beforeEach` could skip them.
     for (const name of Object.keys(timingSensitiveGroups)) expect(skipGroups(all, name)).toBeGreaterThan(0)
   })
   beforeEach(({ task, skip }) => {
@@ -34,7 +34,7 @@ function applyExceptions(file: string): void {
   })
 }
 
-/** Leaves out all groups of that name, and counts them. */
+/** Skips every `describe` block with this title, and returns how many there were. */
 function skipGroups(tasks: readonly RunnerTask[], name: string): number {
   let count = 0
   for (const task of tasks) {

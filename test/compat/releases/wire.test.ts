@@ -1,6 +1,6 @@
 /**
- * The keys, channels, payloads, tokens and permits of the release, as its own tests write them down, on today's sources and
- * a real server. Nearly all of their leases outlast a test; see the exceptions for the others.
+ * Runs the release's tests of keys, channels, payloads, tokens and permits against the current sources and a real
+ * server. The few whose leases can expire during a test are listed in exceptions.ts.
  */
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
@@ -8,7 +8,7 @@ import { ensureRelease } from '../../../tools/test/release.mjs'
 import { suiteOfRelease } from './suites-of-release.js'
 
 const FOLDER = 'golden'
-/** Those on the stand-ins for other programs try nothing of ours. */
+/** The `peer-*` files test only the imitations of Redisson, not Holdfast. */
 const files = readdirSync(join(ensureRelease(), 'test', FOLDER)).filter((file) =>
   /^(?!peer-).*\.test\.ts$/.test(file),
 )

@@ -1,6 +1,6 @@
 /**
- * The public API for tests that compare every key of a server. What a process tells of itself stands beside its locks, under a
- * key that no older program knows or minds; so these do without it.
+ * The public API with `identity: false` as the default, for released tests that compare every key on the server. The
+ * presence record is an extra key that those tests do not expect and that older programs ignore.
  */
 import { Holdfast as Today, type HoldfastOptions } from '../../../src/index.js'
 

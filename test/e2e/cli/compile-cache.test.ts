@@ -1,4 +1,4 @@
-/** The folder of the compile cache, whose content is executed. */
+/** Tests the permissions of the compile cache folder, which matter because Node executes its contents. */
 import {
   chmodSync,
   mkdirSync,
@@ -30,42 +30,42 @@ afterEach(() => {
   rmSync(home, { recursive: true })
 })
 
-test('is created for this user alone, and reused', () => {
+test('the compile cache folder is created with mode 0700 and then reused', () => {
   expect([privateCacheFolder(), privateCacheFolder()]).toEqual([folder, folder])
   expect(statSync(folder).mode & 0o777).toBe(0o700)
 })
 
-test('follows XDG_CACHE_HOME only if that is absolute', () => {
+test('the compile cache uses XDG_CACHE_HOME only if it is an absolute path', () => {
   expect(privateCacheFolder(home)).toBe(join(home, 'holdfast-cli'))
   expect(privateCacheFolder('.')).toBe(folder)
 })
 
-test('is not created without a cache folder', () => {
+test('the compile cache is disabled if ~/.cache does not exist', () => {
   rmSync(cache, { recursive: true })
   expect(privateCacheFolder()).toBeUndefined()
   expect(readdirSync(home)).toEqual([])
 })
 
-test('is not created below a folder that others can write', () => {
+test('the compile cache is disabled if other users can write to an ancestor folder', () => {
   chmodSync(home, 0o770)
   expect(privateCacheFolder()).toBeUndefined()
   expect(readdirSync(cache)).toEqual([])
 })
 
-test('is refused if it is open to others', () => {
+test('the compile cache is disabled if other users can access its folder', () => {
   mkdirSync(folder)
   chmodSync(folder, 0o777)
   expect(privateCacheFolder()).toBeUndefined()
 })
 
-test('is refused if it is a link', () => {
+test('the compile cache is disabled if its folder is a symbolic link', () => {
   symlinkSync(home, folder)
   expect(privateCacheFolder()).toBeUndefined()
 })
 
-test('is refused if it belongs to another user', () => {
+test('the compile cache is disabled if its folder belongs to another user', () => {
   expect(privateCacheFolder()).toBe(folder)
-  // Only root could change the owner.
+  // Mock the user id, because only root could change the folder's owner.
   vi.spyOn(process, 'geteuid').mockReturnValue(statSync(folder).uid + 1)
   expect(privateCacheFolder()).toBeUndefined()
 })

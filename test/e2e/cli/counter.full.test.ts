@@ -1,4 +1,4 @@
-/** Sixty shells add one to a number in a file, each by a read and a write; some are killed on the way. */
+/** Sixty shells increment a number in a file non-atomically under `holdfast run`, and some are killed midway. */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -22,27 +22,41 @@ afterAll(async () => {
   rmSync(folder, { recursive: true })
 })
 
-test('the sum is right', { timeout: 300_000 }, async () => {
-  const [number, journal] = [join(folder, 'number'), join(folder, 'journal')]
-  writeFileSync(number, '0')
-  writeFileSync(journal, '')
-  // What was written counts, and is noted in the same breath: whoever is killed before has done nothing.
-  const add = `n=$(cat ${number}); sleep 0.05; echo $((n + 1)) >${number}.$$; mv ${number}.$$ ${number}; echo "$((n + 1))" >>${journal}`
-  const runShell = async (i: number): Promise<void> => {
-    const shell = startHoldfast(server.url, 'run', '--lease', '3', 'sum', '--', 'sh', '-c', `echo in; ${add}`)
-    if (i % KILL_EVERY === 0) {
-      await shell.waitForOutput('in', TIMEOUT_MS)
-      shell.kill('SIGKILL')
+test(
+  'holdfast run loses no update to a shared counter, even when holders are killed',
+  { timeout: 300_000 },
+  async () => {
+    const [number, journal] = [join(folder, 'number'), join(folder, 'journal')]
+    writeFileSync(number, '0')
+    writeFileSync(journal, '')
+    // The counter is replaced atomically and then logged, so a shell killed before the `mv` changes nothing.
+    const add = `n=$(cat ${number}); sleep 0.05; echo $((n + 1)) >${number}.$$; mv ${number}.$$ ${number}; echo "$((n + 1))" >>${journal}`
+    const runShell = async (i: number): Promise<void> => {
+      const shell = startHoldfast(
+        server.url,
+        'run',
+        '--lease',
+        '3',
+        'sum',
+        '--',
+        'sh',
+        '-c',
+        `echo in; ${add}`,
+      )
+      if (i % KILL_EVERY === 0) {
+        await shell.waitForOutput('in', TIMEOUT_MS)
+        shell.kill('SIGKILL')
+      }
+      await shell.ended
     }
-    await shell.ended
-  }
-  const lanes = Array.from({ length: CONCURRENCY }, async (_, lane) => {
-    for (let i = lane; i < SHELLS; i += CONCURRENCY) await runShell(i)
-  })
-  await Promise.all(lanes)
-  const steps = readFileSync(journal, 'utf8').trimEnd().split('\n').map(Number)
-  expect(steps.length).toBeGreaterThanOrEqual(Math.floor(SHELLS - SHELLS / KILL_EVERY) - 1)
-  // Between the move and the note a killed one may have ended: then a number is missing, but none comes twice.
-  expect(steps).toEqual([...new Set(steps)].sort((a, b) => a - b))
-  expect(Number(readFileSync(number, 'utf8'))).toBe(Math.max(...steps))
-})
+    const lanes = Array.from({ length: CONCURRENCY }, async (_, lane) => {
+      for (let i = lane; i < SHELLS; i += CONCURRENCY) await runShell(i)
+    })
+    await Promise.all(lanes)
+    const steps = readFileSync(journal, 'utf8').trimEnd().split('\n').map(Number)
+    expect(steps.length).toBeGreaterThanOrEqual(Math.floor(SHELLS - SHELLS / KILL_EVERY) - 1)
+    // A shell killed between the `mv` and the log leaves a gap, but no number may appear twice.
+    expect(steps).toEqual([...new Set(steps)].sort((a, b) => a - b))
+    expect(Number(readFileSync(number, 'utf8'))).toBe(Math.max(...steps))
+  },
+)

@@ -1,4 +1,4 @@
-/** Leaders in processes of their own: how one follows another. */
+/** Tests leader succession between `holdfast elect` processes. */
 import { randomUUID } from 'node:crypto'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { eventually } from '../../support/eventually.js'
@@ -20,46 +20,49 @@ function candidates(name: string, lease: string): readonly RunningProcess[] {
   )
 }
 
-/** The one that leads, of those that have not led. */
+/** Waits for a candidate that is not in `before` to become the leader. */
 async function next(
   all: readonly RunningProcess[],
   before: readonly RunningProcess[],
 ): Promise<RunningProcess> {
   const leading = () => all.find((one) => !before.includes(one) && LEADS.test(one.out))
-  await eventually(() => leading() !== undefined, 'another one leads')
+  await eventually(() => leading() !== undefined, 'another candidate becomes the leader')
   const found = leading()
   if (found === undefined) throw new Error('nobody leads')
   return found
 }
 
 test.for([
-  // Long enough that only a resignation can let the next one in.
+  // This lease is long enough that only a resignation can elect the next leader in time.
   ['SIGTERM', '60'],
   ['SIGKILL', '3'],
-] as const)('after %s another process leads, with a higher token', async ([signal, lease]) => {
-  const all = candidates(signal, lease)
-  const observer = startHoldfast(server.url, 'observe', signal, '--json')
-  const led: RunningProcess[] = []
-  while (led.length < all.length) {
-    const leader = await next(all, led)
-    expect(all.filter((one) => !led.includes(one) && LEADS.test(one.out))).toEqual([leader])
-    led.push(leader)
-    leader.kill(signal)
-    await leader.ended
-  }
-  expect(led.map(({ out }) => Number(LEADS.exec(out)?.[1]))).toEqual([1, 2, 3])
-  await observer.waitForOutput('"token":3')
-  observer.kill('SIGTERM')
-  expect(await observer.ended).toMatchObject({ code: 143 })
-})
+] as const)(
+  'after the leader receives %s, another process leads with a higher token',
+  async ([signal, lease]) => {
+    const all = candidates(signal, lease)
+    const observer = startHoldfast(server.url, 'observe', signal, '--json')
+    const led: RunningProcess[] = []
+    while (led.length < all.length) {
+      const leader = await next(all, led)
+      expect(all.filter((one) => !led.includes(one) && LEADS.test(one.out))).toEqual([leader])
+      led.push(leader)
+      leader.kill(signal)
+      await leader.ended
+    }
+    expect(led.map(({ out }) => Number(LEADS.exec(out)?.[1]))).toEqual([1, 2, 3])
+    await observer.waitForOutput('"token":3')
+    observer.kill('SIGTERM')
+    expect(await observer.ended).toMatchObject({ code: 143 })
+  },
+)
 
-test('who has lost a term campaigns again, and runs its command anew', async () => {
+test('a leader that loses its term campaigns again and restarts its command', async () => {
   const script =
     'trap "exit 0" TERM; trap "echo reloaded" HUP; echo "term $HOLDFAST_TOKEN"; [ "$HOLDFAST_TOKEN" = 2 ] && exit 4; while :; do sleep 0.05; done'
   const leader = startHoldfast(server.url, 'elect', 'again', '--lease', '3', '--', 'sh', '-c', script)
   // The log on stderr names the term before the command has set its traps.
   await eventually(() => leader.out.includes('term 1'), 'the command runs')
-  // A reload is not a request to end.
+  // SIGHUP means reload, so the leader must keep running.
   leader.kill('SIGHUP')
   await leader.waitForOutput('reloaded')
   const freed = startHoldfast(server.url, 'free', '--yes', 'again')
@@ -72,7 +75,7 @@ test('who has lost a term campaigns again, and runs its command anew', async () 
   ])
 })
 
-test('a standby that has never led waits through an outage that ends a waiting run', async () => {
+test('a standby waits through an outage that makes a waiting holdfast run exit with 69', async () => {
   await using store = await startRedis()
   await store.send('HSET', 'outage', `${randomUUID()}:1`, '1')
   const standby = startHoldfast(store.url, 'elect', '-v', 'outage', '--', 'echo', 'leads')
@@ -87,13 +90,13 @@ test('a standby that has never led waits through an outage that ends a waiting r
   expect(await restarted.send('EXISTS', 'outage')).toBe(0)
 }, 120_000)
 
-test('a standby without the permission to lead exits', async () => {
+test('a standby exits with 69 if the ACL denies access to the election', async () => {
   await server.send('ACL', 'SETUSER', 'other', 'on', '>pw', '~other:*', '&*', '+@all')
   const standby = startHoldfast(server.url.replace('//', '//other:pw@'), 'elect', 'forbidden', '--', 'true')
   expect(await standby.ended).toMatchObject({ code: 69 })
 })
 
-test('who is told to end while a term is lost does not campaign again', async () => {
+test('a leader that receives SIGTERM while losing its term does not campaign again', async () => {
   const script =
     'n=0; trap "n=\\$((n + 1)); echo asked \\$n; [ \\$n = 2 ] && exit 0" TERM; echo "term $HOLDFAST_TOKEN"; while :; do sleep 0.05; done'
   const lease = ['--lease', '12', '--grace', '5'] as const

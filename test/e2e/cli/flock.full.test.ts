@@ -1,4 +1,4 @@
-/** A command under `holdfast run` behaves as it does under `flock`, and the options that go beyond it. */
+/** Compares `holdfast run` with `flock`, and tests the options that `flock` does not have. */
 import { randomUUID } from 'node:crypto'
 import { constants, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -47,7 +47,7 @@ async function sameAsFlock(script: string, shell = withoutTerminal): Promise<str
 describe.for([
   ['without a terminal', withoutTerminal],
   ['on a terminal', withTerminal],
-] as const)('%s, as under flock', ([, shell]) => {
+] as const)('holdfast run %s, compared with flock', ([, shell]) => {
   test('the command has the inherited descriptors and no others', async () => {
     // 5 and 6 are the two ends of one pipe, like the jobserver of make.
     const script = `exec 5< <(:); exec 6>/proc/self/fd/5
@@ -71,7 +71,7 @@ describe.for([
     expect(out.replaceAll('\r', '')).toBe('IFS=x\nOPTIND=7\nPWD=/old\ndb.password=secret\n0\n')
   })
 
-  test('a command killed by a real-time signal has failed', async () => {
+  test('a command killed by a real-time signal yields exit code 128 + signal', async () => {
     const script = `locked sh -c 'kill -40 $$' 2>/dev/null; echo $?`
     expect(await sameAsFlock(script, shell)).toBe('168\n')
     expect(await shell(`${HOLDFAST} run group -c 'kill -40 0'; exit $?`)).toMatchObject({ code: 168 })
@@ -111,7 +111,7 @@ test.for([
   expect(answer).toMatchObject({ code: 64, out: '', err: expect.stringContaining(String(message)) as string })
 })
 
-test("flock's spellings give flock's exit codes", async () => {
+test("flock's option spellings produce the same exit codes as in flock", async () => {
   const tries = ['--shared --nb', '-x --timeout 0.1', '--exclusive --nonblocking -E 9']
   const codes = (program: string, target: string) =>
     `${program} -s ${target} sh -c '${tries.map((flags) => `${program} ${flags} ${target} true; echo $?`).join('; ')}'`
@@ -164,7 +164,7 @@ describe('a nested holdfast', () => {
   })
 })
 
-test('a busy lock names the --holder, its host and its pid, even without waiting', async () => {
+test('run -nv reports the --holder name, host and pid of a busy lock', async () => {
   const holder = startHoldfast(
     server.url,
     'run',
@@ -182,7 +182,7 @@ test('a busy lock names the --holder, its host and its pid, even without waiting
   await holder.ended
 })
 
-test('busy permits name up to three processes, once each', async () => {
+test('run -nv lists up to three distinct holders of a full semaphore', async () => {
   // One letter per permit. The holder `-` publishes no identity.
   const semaphores = { 'all[1]*': 'aab', unknown: 'a-', many: 'dcba' }
   await Promise.all(
@@ -211,7 +211,7 @@ test('busy permits name up to three processes, once each', async () => {
   ])
 })
 
-test('busy permits are reported without holders if the scan for them gets no answer', async () => {
+test('run -nv reports a full semaphore without its holders if the SCAN times out', async () => {
   const holder = await Holdfast.connect(server.url)
   onTestFinished(() => holder.close({ drain: 0 }))
   await holder.permitSemaphore('crowded', { permits: 1 }).acquire()
@@ -222,7 +222,7 @@ test('busy permits are reported without holders if the scan for them gets no ans
   expect(await busy.ended).toMatchObject({ code: 75, err: "holdfast: 'crowded' is busy\n" })
 })
 
-test('reading the holder of a busy lock does not scan, and TERM ends it', async () => {
+test('the holder lookup for a busy lock uses no SCAN and can be interrupted by SIGTERM', async () => {
   await server.send('HSET', 'slow', `${randomUUID()}:1`, '1')
   using proxy = await startProxy({ port: server.port })
   const lookup = proxy.holdRequests(/^(SCAN|GET) /i)
@@ -239,13 +239,13 @@ test('--max-hold ends even a command that ignores TERM, and releases the lock', 
   expect(await server.send('EXISTS', 'long')).toBe(0)
 })
 
-test('a different --permits names the command that changes the total', async () => {
+test('a mismatched --permits suggests the command that changes the total', async () => {
   await run('seats', '--permits', '1', '--', 'true')
   const { err } = await run('seats', '--permits', '3', '--', 'true')
   expect(err).toMatch(/^holdfast: .* in --permits.*"holdfast semaphore set <name> 3".*\n$/)
 })
 
-test('run loads only the client of its address, and no code for tables', async () => {
+test('run loads only the client for its address and no table-formatting code', async () => {
   const list = `process.on('exit', () => console.log(Object.keys(module.constructor._cache).join('\\n')))`
   const { out } = await withoutTerminal(
     `cat >"${folder}/list.cjs" <<'END'\n${list}\nEND\n"${process.execPath}" -r "${folder}/list.cjs" "${PROGRAM}" run light -- true`,

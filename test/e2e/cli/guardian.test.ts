@@ -1,4 +1,4 @@
-/** The work ends before the lock does: whatever happens to the command, to the processes around it, and to the server. */
+/** Checks that the command ends before its lock is freed, whatever happens to holdfast, its guardian or the server. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
@@ -30,7 +30,7 @@ interface CommandOptions {
 
 const IGNORES_TERM = 'trap "echo asked" TERM; echo "pid $$"; while :; do sleep 0.1; done'
 
-/** A command that tells its process id, and does not care for TERM. */
+/** Starts `holdfast run` with a command that prints its pid and, by default, ignores SIGTERM. */
 async function startIgnoringTerm(
   name: string,
   { url = server.url, lease = LEASE, script = IGNORES_TERM }: Partial<CommandOptions> = {},
@@ -40,21 +40,21 @@ async function startIgnoringTerm(
   return { shell, pid: Number(/pid (\d+)/.exec(shell.out)?.[1]) }
 }
 
-/** Takes the lock as soon as it can be had, and tells whether the command is still there then. */
+/** Waits for the lock and returns whether process `pid` is still alive once it is acquired. */
 async function isAliveAtNextAcquire(name: string, pid: number): Promise<boolean> {
   return observer.lock(name).using(() => isAlive(pid))
 }
 
-describe('the command is gone before the next holder enters', () => {
-  test.for(['SIGKILL', 'SIGSTOP'] as const)('when %s hits whoever renews the lock', async (signal) => {
+describe('the command has ended before the next holder acquires the lock', () => {
+  test.for(['SIGKILL', 'SIGSTOP'] as const)('when holdfast receives %s', async (signal) => {
     const { shell, pid } = await startIgnoringTerm(signal)
     shell.kill(signal)
     expect(await isAliveAtNextAcquire(signal, pid)).toBe(false)
     shell.kill('SIGKILL')
   })
 
-  test('when a terminal stops its guardian, and whoever renews the lock', async () => {
-    // Only jobs of a shell are stopped.
+  test('when holdfast is stopped and its guardian receives terminal stop signals', async () => {
+    // Terminal stop signals affect only processes under a shell's job control.
     const job = `set -m; holdfast run --lease 3 job -- sh -c '${IGNORES_TERM}' & wait`
     const shell = onTerminal(server.url, job)
     await shell.waitForOutput('pid')
@@ -69,18 +69,18 @@ describe('the command is gone before the next holder enters', () => {
 
   test.for([
     ['timeout', `timeout 60 sh -c '${IGNORES_TERM}'; true`],
-    // Its command is in a session of its own, and is asked to end by way of both.
+    // The inner command has its own session, so the termination must pass through both holdfast processes.
     [
       'another holdfast',
       `"${process.execPath}" "${PROGRAM}" run inner -- sh -c 'echo "pid $$"; sleep 60'; true`,
     ],
-  ] as const)('when it works in a group that %s has made', async ([name, script]) => {
+  ] as const)('when the command runs in a process group created by %s', async ([name, script]) => {
     const { shell, pid } = await startIgnoringTerm(name, { script, lease: ['--lease', '6'] })
     shell.kill('SIGKILL')
     expect(await isAliveAtNextAcquire(name, pid)).toBe(false)
   })
 
-  test('when whoever renews the lock is killed before it has heard that the command runs', async () => {
+  test('when holdfast is killed before the guardian reports that the command has started', async () => {
     const guardian = JSON.stringify(join(dirname(PROGRAM), 'guardian.js'))
     const untilMs = Number(process.hrtime.bigint()) / 1e6 + 60_000
     const order = {
@@ -92,7 +92,7 @@ describe('the command is gone before the next holder enters', () => {
       graceMs: 500,
       untilMs,
     }
-    // The guardian is held up with the order in its hands until nobody is there any more.
+    // Stop the guardian, so that it reads the start message only after its parent has died.
     const parent = `const child = require('node:child_process').fork(${guardian})
       setTimeout(() => {
         process.kill(child.pid, 'SIGSTOP')
@@ -103,20 +103,23 @@ describe('the command is gone before the next holder enters', () => {
     await once(child.child, 'exit')
     await child.waitForOutput('stopped')
     process.kill(Number(/stopped (\d+)/.exec(child.out)?.[1]), 'SIGCONT')
-    // Its output ends with the last who can write there.
+    // The output closes only when every process that inherited it has exited.
     const { out } = await child.ended
     const [, pid] = /pid (\d+)/.exec(out) ?? []
     expect(pid === undefined || !isAlive(Number(pid))).toBe(true)
   })
 
-  test.for(['SIGKILL', 'SIGSTOP'] as const)('when %s hits the process group of holdfast', async (signal) => {
-    const { shell, pid } = await startIgnoringTerm(`group ${signal}`)
-    process.kill(-shell.pid, signal)
-    expect(await isAliveAtNextAcquire(`group ${signal}`, pid)).toBe(false)
-    shell.kill('SIGKILL')
-  })
+  test.for(['SIGKILL', 'SIGSTOP'] as const)(
+    'when the process group of holdfast receives %s',
+    async (signal) => {
+      const { shell, pid } = await startIgnoringTerm(`group ${signal}`)
+      process.kill(-shell.pid, signal)
+      expect(await isAliveAtNextAcquire(`group ${signal}`, pid)).toBe(false)
+      shell.kill('SIGKILL')
+    },
+  )
 
-  test('when KILL hits that group in the foreground of a terminal', async () => {
+  test('when the foreground process group of a terminal receives SIGKILL', async () => {
     // The shell outlives the job, so that no hangup ends the command.
     const job = `set -m; holdfast run --lease 3 foreground -- sh -c '${IGNORES_TERM}'; sleep 60`
     const shell = onTerminal(server.url, job)
@@ -138,14 +141,14 @@ describe('the command is gone before the next holder enters', () => {
     expect(await isAliveAtNextAcquire('guardian', pid)).toBe(false)
   })
 
-  test('when the server is away for too long, and the code tells of the loss', async () => {
+  test('when the server stops responding, and holdfast exits with 76', async () => {
     await using away = await startRedis()
     const { shell, pid } = await startIgnoringTerm('away', {
       url: away.url,
       lease: ['--lease', '8', '--grace', '3'],
     })
     away.pause()
-    await eventually(() => !isAlive(pid), 'it is gone')
+    await eventually(() => !isAlive(pid), 'the command has exited')
     away.resume()
     expect(await away.send('PTTL', 'away')).toBeGreaterThan(0)
     const { code, out, err } = await shell.ended
@@ -154,19 +157,19 @@ describe('the command is gone before the next holder enters', () => {
   })
 })
 
-test('a guardian that is killed while the lock is awaited is replaced', async () => {
+test('a guardian that is killed while holdfast waits for the lock is replaced', async () => {
   const lease = await observer.lock('awaited').acquire()
   const waiter = startHoldfast(server.url, 'run', '-v', 'awaited', '--', 'echo', 'ran')
   await waiter.waitForOutput('Waiting')
   const children = () => readFileSync(`/proc/${waiter.pid}/task/${waiter.pid}/children`, 'utf8')
   expect(children()).toMatch(/^\d+ $/)
   process.kill(Number(children()), 'SIGKILL')
-  await eventually(() => children() === '', 'it is reaped')
+  await eventually(() => children() === '', 'the guardian is reaped')
   await lease.release()
   expect(await waiter.ended).toMatchObject({ code: 0, out: 'ran\n' })
 })
 
-test('a command that ends in order after a loss is told of as lost all the same', async () => {
+test('holdfast run exits with 76 after losing the lock, even if the command exits with 0', async () => {
   const script = 'trap "exit 0" TERM; echo in; while :; do sleep 0.1; done'
   const shell = startHoldfast(server.url, 'run', ...LEASE, 'forced', '--', 'sh', '-c', script)
   await shell.waitForOutput('in')
@@ -174,7 +177,7 @@ test('a command that ends in order after a loss is told of as lost all the same'
   expect(await shell.ended).toMatchObject({ code: 76 })
 })
 
-test('all that the command has started gets the signal that was sent to us', async () => {
+test('SIGTERM sent to holdfast also reaches the child processes of the command', async () => {
   const script =
     '(trap "echo child; exit" TERM; echo "c $$"; while :; do sleep 0.1; done) & trap "wait; exit 5" TERM; wait'
   const shell = startHoldfast(server.url, 'run', 'tree', '--', 'sh', '-c', script)
@@ -185,7 +188,7 @@ test('all that the command has started gets the signal that was sent to us', asy
   expect(out).toContain('child')
 })
 
-test('what a command leaves behind is its work, too; what has left its group is not', async () => {
+test('background processes keep the lock held unless they leave the session', async () => {
   const script = 'exec 3<&0; (read -r line <&3; echo last) & echo first'
   const left = startHoldfast(server.url, 'run', 'left', '--', 'sh', '-c', script)
   await left.waitForOutput('first')
@@ -202,7 +205,7 @@ test('what a command leaves behind is its work, too; what has left its group is 
     'setsid sleep 5 >/dev/null 2>&1 & echo first',
   )
   expect(await away.ended).toMatchObject({ code: 0 })
-  await eventually(async () => (await server.send('EXISTS', 'gone')) === 0, 'it is free')
+  await eventually(async () => (await server.send('EXISTS', 'gone')) === 0, 'the lock is released')
 })
 
 async function parentOf(pid: number): Promise<string | undefined> {

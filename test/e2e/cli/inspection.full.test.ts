@@ -1,4 +1,4 @@
-/** What the inspection commands show an operator at a terminal, and their help. */
+/** Tests the terminal output and the help of the inspection commands. */
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { program } from '../../../cli/src/program.js'
 import { Holdfast } from '../../../src/index.js'
@@ -42,7 +42,7 @@ test('"Nobody holds" names the store and prefix without the password', async () 
   expect(err).toBe(`holdfast: Nobody holds 'x' (${server.url}, prefix 'app:')\n`)
 })
 
-test('ls lists a leader as such on a terminal, and keeps its piped columns', async () => {
+test('ls shows the type "leader" on a terminal, and "lock" when piped', async () => {
   expect(await screenOf('holdfast ls')).toMatch(/FOR +TTL +WAITING[^]*former +lock [^]*scheduler +leader /)
   const { out } = await holdfast(server.url, 'ls', 'scheduler')
   expect(out).toMatch(/^scheduler\tlock\tbilling@host-3, pid \d+\t\d[^\t]+\t\d+ s\t0\n$/)
@@ -56,7 +56,7 @@ test('show prints the term of a leader but not of a former one, within 80 column
   expect(screen.split('\r\n').filter((line) => line.length > 80)).toEqual([])
 })
 
-test('piped show keeps its released first line, without the term', async () => {
+test('piped show prints its first line in the released format, without the term', async () => {
   const { out } = await holdfast(server.url, 'show', 'scheduler')
   expect(out).toMatch(/^scheduler \(lock\), free in \d+ s if nobody renews it\nholds\t/)
 })
@@ -80,7 +80,7 @@ test('observe names the type of a lock that cannot be an election', async () => 
   })
 })
 
-test('show points out a number with a TTL, which may be a SET NX lock', async () => {
+test('show warns that a number with a TTL may be a SET NX lock', async () => {
   await server.send('SET', 'theirs', '1', 'NX', 'EX', '600')
   expect(await screenOf('holdfast show theirs')).toMatch(/a number that expires in \d.*SET NX lock/)
 })

@@ -14,7 +14,7 @@ function withOptions(options: string, ...argv: readonly string[]): RunningProces
   return startInNewSession('env', [`NODE_OPTIONS=${options}`, process.execPath, PROGRAM, ...argv], server.url)
 }
 
-test('a preload with a timer skips the guardian, reaches the command and does not prevent the exit', async () => {
+test('a NODE_OPTIONS preload with a timer reaches the command, skips the guardian and does not block the exit', async () => {
   const options = importOption(`console.log(process.argv[1].split('/').at(-1)); setInterval(() => {}, 1_000)`)
   const running = withOptions(options, 'run', 'timer', '-c', 'echo "$NODE_OPTIONS"; exit 3')
   await running.waitForOutput(options)
@@ -22,7 +22,7 @@ test('a preload with a timer skips the guardian, reaches the command and does no
   expect(await running.ended).toMatchObject({ code: 3, err: '' })
 })
 
-test('a slow reader gets all output before the exit', async () => {
+test('holdfast flushes all output to a slow reader before it exits', async () => {
   const name = 'n'.repeat(200)
   await Promise.all(
     Array.from({ length: 500 }, (_, index) =>
@@ -49,7 +49,7 @@ test("a preload's signal handler does not end holdfast before the command", asyn
   expect(await server.send('EXISTS', 'handler')).toBe(0)
 })
 
-test('the port of --inspect is free for the command', async () => {
+test('holdfast frees the --inspect port for the command', async () => {
   const script = `read -r port; exec "${process.execPath}" --inspect=127.0.0.1:$port -p 'inspector.url()'`
   const running = withOptions('--inspect=127.0.0.1:0', 'run', 'inspect', '-c', script)
   await running.waitForOutput('For help')

@@ -1,4 +1,4 @@
-/** What operators type: who holds what, latches, semaphores, the doctor. */
+/** Tests the commands for operators: ls, show, wait, free, latch, semaphore, doctor and completion. */
 import { spawnSync } from 'node:child_process'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { Holdfast as Built } from 'holdfast'
@@ -22,7 +22,7 @@ afterAll(async () => {
 const type = (...argv: readonly string[]) => holdfast(server.url, ...argv)
 
 describe('ls and show', () => {
-  test('tell who holds what, in lines for other programs', async () => {
+  test('print the holders as tab-separated lines or JSON', async () => {
     await holder.lock('list:a').acquire()
     await holder.readWriteLock('list:b').read.acquire()
     await holder.lock('other').acquire()
@@ -50,7 +50,7 @@ describe('ls and show', () => {
     expect((await type('show', 'list:c')).out).toMatch(/^list:c \(lock\), held without a time limit$/m)
   })
 
-  test('show text that others wrote as text', async () => {
+  test('escape control characters in lock names', async () => {
     const name = 'evil\x1b[2J\u202e\n$(touch x)`'
     await holder.lock(name).acquire()
     const { out } = await type('ls', 'evil*')
@@ -60,7 +60,7 @@ describe('ls and show', () => {
     expect((JSON.parse(json) as { readonly name: string }).name).toBe(name)
   })
 
-  test('do not mind a reader that has seen enough', async () => {
+  test('exit quietly with 141 when the reader closes the pipe', async () => {
     await Promise.all(
       Array.from({ length: 300 }, (_, i) => holder.lock(`many:${String(i)}:${'x'.repeat(500)}`).acquire()),
     )
@@ -73,7 +73,7 @@ describe('ls and show', () => {
   })
 })
 
-test('wait ends when nobody holds the lock, and does not take it', async () => {
+test('wait exits with 0 once the lock is free, and with 1 on timeout', async () => {
   const lease = await holder.lock('awaited').acquire()
   expect(await type('wait', 'awaited', '-w', '0.2')).toMatchObject({ code: 1 })
   const waiting = startHoldfast(server.url, 'wait', 'awaited')
@@ -82,7 +82,7 @@ test('wait ends when nobody holds the lock, and does not take it', async () => {
   expect(await type('wait', 'awaited')).toMatchObject({ code: 0 })
 })
 
-test('free takes every kind of lock away, and asks nobody with --yes', async () => {
+test('free --yes releases every lock type without a prompt', async () => {
   const kinds = {
     lock: holder.lock('free:lock'),
     fair: holder.fairLock('free:fair'),
@@ -100,7 +100,7 @@ test('free takes every kind of lock away, and asks nobody with --yes', async () 
   expect(await type('free', '--yes', 'free:lock')).toMatchObject({ code: 1 })
 })
 
-test('what is no lock of ours is not called free', async () => {
+test('wait and show exit with 69 for a key that holds unrelated data', async () => {
   await server.send('SET', 'theirs', 'cron on host-3', 'NX', 'EX', '60')
   const refused = {
     code: 69,
@@ -114,7 +114,7 @@ test('what is no lock of ours is not called free', async () => {
   expect(await type('wait', 'nothing')).toMatchObject({ code: 0 })
 })
 
-test('a mutex that is taken right behind a look is no data of others', async () => {
+test('findLock recognises a mutex acquired just after its first scan', async () => {
   const inspector = await Built.connect(server.url)
   const locks = inspector.locks.bind(inspector)
   let taken = 0
@@ -126,7 +126,7 @@ test('a mutex that is taken right behind a look is no data of others', async () 
   await inspector.close()
 })
 
-test('latches and semaphores', async () => {
+test('the latch and semaphore subcommands set, change and print their counts', async () => {
   expect(await type('latch', 'set', 'parts', '2')).toMatchObject({ code: 0, out: '2\n' })
   expect(await type('latch', 'set', 'parts', '3')).toMatchObject({ code: 1 })
   const waiting = startHoldfast(server.url, 'latch', 'wait', 'parts')
@@ -144,14 +144,14 @@ test('latches and semaphores', async () => {
   expect(JSON.parse((await type('semaphore', 'show', 'seats', '--json')).out)).toMatchObject({ total: 3 })
 })
 
-test('the doctor tells what to mend, and by its code that there is something', async () => {
+test('doctor prints a fix and exits with 1 when it finds a problem', async () => {
   const { code, out } = await type('doctor')
   expect(code).toBe(1)
   expect(out).toContain('Fix: ')
   expect(JSON.parse((await type('doctor', '--json')).out)).toMatchObject({ ok: false })
 })
 
-test('the doctor looks at what is in use only, under the names that a user may use', async () => {
+test('doctor checks the ACL only for the types in --objects, under the prefix in --name', async () => {
   await server.send(
     'ACL',
     'SETUSER',
@@ -179,7 +179,7 @@ test('the doctor looks at what is in use only, under the names that a user may u
   })
 })
 
-test('a user without rights is told what is missing', async () => {
+test('run reports an ACL error without printing the password', async () => {
   await server.send('ACL', 'SETUSER', 'poor', 'on', '>secret', '~other:*', '&*', '+@all')
   const restrictedUrl = `redis://poor:secret@127.0.0.1:${String(server.port)}`
   const { code, err } = await holdfast(restrictedUrl, 'run', 'mine', '--', 'echo', 'no')
@@ -188,7 +188,7 @@ test('a user without rights is told what is missing', async () => {
   expect(err).not.toContain('secret')
 })
 
-test('shells complete commands and options, and leave what stands behind -- alone', async () => {
+test('shell completion offers commands and options, but nothing after --', async () => {
   const { out } = await type('completion', 'bash')
   const completed = (...argv: readonly string[]): string => {
     const line = `${out}\nCOMP_WORDS=(holdfast ${argv.map((word) => `'${word}'`).join(' ')})

@@ -1,4 +1,4 @@
-/** Commands that look again and again, while their server goes away and comes back. */
+/** Tests the polling commands, wait and top, during a server outage. */
 import { expect, test } from 'vitest'
 import { eventually } from '../../support/eventually.js'
 import { startRedis, type RedisServer } from '../../support/server.js'
@@ -6,23 +6,26 @@ import { startHoldfast, holdfast, onTerminal, type RunningProcess } from './shel
 
 const RETRY_MESSAGE = 'Trying again'
 
-/** The lock outlives a restart. */
+/** Writes a held lock and saves it to disk, so that it survives a restart. */
 async function hold(server: RedisServer, name: string): Promise<void> {
   await server.send('HSET', name, '9b1deb4d-3b7d-4bad-9bdd-2b0d7b3dcb6d:1', '1')
   await server.send('SAVE')
 }
 
-/** Resolves when it has seen that the lock is held: a look has two scans at most, so the first one is over. */
+/**
+ * Starts `holdfast wait` and resolves after its first poll. A poll has at most two SCANs, so a third proves it is
+ * over.
+ */
 async function waiter(server: RedisServer, ...options: readonly string[]): Promise<RunningProcess> {
   const waiting = startHoldfast(server.url, 'wait', 'orders', ...options)
   await eventually(async () => {
     const stats = String(await server.send('INFO', 'commandstats'))
     return Number(/^cmdstat_scan:calls=(\d+)/m.exec(stats)?.[1]) > 2
-  }, 'it looks again')
+  }, 'the second poll has started')
   return waiting
 }
 
-test('wait and top go on when the server is back', async () => {
+test('wait and top resume after the server restarts', async () => {
   await using server = await startRedis()
   await hold(server, 'orders')
   const waiting = await waiter(server)
@@ -42,7 +45,7 @@ test('wait and top go on when the server is back', async () => {
   await table.ended
 })
 
-test('wait does not call a lock held or free if its time is over while the server is away', async () => {
+test('wait exits with 69 if it times out while the server is down', async () => {
   await using server = await startRedis()
   await hold(server, 'orders')
   const waiting = await waiter(server, '-w', '12')
@@ -50,7 +53,7 @@ test('wait does not call a lock held or free if its time is over while the serve
   expect(await waiting.ended).toMatchObject({ code: 69 })
 })
 
-test('wait and top end if their first look is refused', async () => {
+test('wait and top exit with 69 if the ACL denies their first poll', async () => {
   await using server = await startRedis()
   await server.send('ACL', 'SETUSER', 'default', '-scan', '-@scripting')
   expect(await holdfast(server.url, 'wait', 'orders')).toMatchObject({ code: 69 })

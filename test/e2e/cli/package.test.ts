@@ -1,4 +1,4 @@
-/** What users of the command install. */
+/** Tests the contents and dependencies of the CLI package. */
 import { spawnSync } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
 import { isBuiltin } from 'node:module'
@@ -11,7 +11,7 @@ interface Manifest {
   readonly dependencies: Readonly<Record<string, string>>
 }
 
-test('the package holds its two programs with their chunks, and needs what they import', () => {
+test('the CLI package contains both programs with their chunks, and declares exactly the dependencies they use', () => {
   const args = ['pack', '--dry-run', '--json', '--ignore-scripts']
   const { stdout } = spawnSync('npm', args, { cwd: folder, encoding: 'utf8' })
   const [{ files }] = JSON.parse(stdout) as [{ files: readonly { readonly path: string }[] }]
@@ -26,6 +26,6 @@ test('the package holds its two programs with their chunks, and needs what they 
   const imported = [...code.matchAll(/\b(?:require|import)\("([^"]+)"\)/g)].map(([, name]) => String(name))
   const packages = new Set(imported.filter((name) => !isBuiltin(name) && !name.startsWith('./')))
   const { dependencies } = JSON.parse(readFileSync(`${folder}package.json`, 'utf8')) as Manifest
-  // Clients are loaded by the library, by the address.
+  // The library loads the client packages on demand, depending on the address.
   expect([...packages, 'ioredis', 'mysql2', 'pg'].sort()).toEqual(Object.keys(dependencies).sort())
 })

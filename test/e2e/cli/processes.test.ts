@@ -1,10 +1,10 @@
-/** Only what a command has started is ever signalled. */
+/** Checks that the CLI signals only processes that the command started. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { expect, test } from 'vitest'
 import { isPidReused, identifyLeader, signalAll, signalGroup } from '../../../cli/src/running/processes.js'
 
-test('a number that belongs to another process by now is told from the first one', async () => {
+test('isPidReused detects a reused pid by its start time', async () => {
   const child = spawn('sleep', ['60'], { detached: true, stdio: 'ignore' })
   const leader = identifyLeader(child.pid ?? 0)
   expect(leader.startTime).toMatch(/^\d+$/)
@@ -12,11 +12,11 @@ test('a number that belongs to another process by now is told from the first one
   expect(isPidReused({ ...leader, startTime: '1' })).toBe(true)
   signalAll([leader.id], 'SIGKILL')
   expect(await once(child, 'exit')).toEqual([null, 'SIGKILL'])
-  // Nobody has it now.
+  // A pid that no process has does not count as reused.
   expect(isPidReused(leader)).toBe(false)
 })
 
-test('numbers that mean our own group, or everybody, reach nobody', () => {
-  // Signal 0 only asks whether anybody would be reached.
+test('signalGroup refuses invalid ids and ids that address its own group or all processes', () => {
+  // Signal 0 only checks that the target exists.
   for (const id of [0, 1, -1, NaN, 1.5]) expect(signalGroup(id, 0)).toBe(false)
 })

@@ -1,4 +1,4 @@
-/** The recipes of docs/command-line.md, as they stand there, on three hosts each. */
+/** Runs the recipes of docs/command-line.md as written, each with three simulated hosts. */
 import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { spawn } from 'node:child_process'
 import { tmpdir } from 'node:os'
@@ -26,12 +26,12 @@ afterEach(() => {
   rmSync(folder, { recursive: true })
 })
 
-/** The block of code under a heading. */
+/** Returns the first code block under a heading. */
 function recipe(heading: string): string {
   return /```\w+\n([^]*?)```/.exec(page.split(`\n## ${heading}\n`)[1] ?? '')?.[1] ?? ''
 }
 
-/** A program that the recipe finds by its name. */
+/** Writes an executable script into the folder that is first on the recipe's PATH. */
 function writeProgram(name: string, script: string): void {
   writeFileSync(join(folder, name), `#!/bin/sh\n${script}\n`)
   chmodSync(join(folder, name), 0o755)
@@ -45,7 +45,7 @@ function start(file: string, ...args: readonly string[]): RunningProcess {
 
 const journal = (): string => readFileSync(join(folder, 'journal'), 'utf8')
 
-test('a crontab on three hosts', async () => {
+test('the crontab recipe runs the job on only one of three hosts', async () => {
   writeProgram('report.sh', 'echo ran >>journal')
   const [path = '', setting = '', job = ''] = recipe('A crontab on three hosts').split('\n')
   expect(path).toMatch(/^PATH=/)
@@ -58,7 +58,7 @@ test('a crontab on three hosts', async () => {
   expect(journal()).toBe('ran\n')
 })
 
-test('a migration when containers start', async () => {
+test('the migration recipe runs one migration at a time and then starts every container', async () => {
   writeProgram('entry', recipe('A migration when containers start').replace(/^#!.*\n/, ''))
   writeProgram('npm', 'echo "begin $*" >>journal; sleep 0.2; echo "end $*" >>journal')
   const containers = HOSTS.map(() => start(join(folder, 'entry')))
@@ -82,7 +82,7 @@ interface Deployment {
   }
 }
 
-test('a leader in Kubernetes', async () => {
+test('the Kubernetes recipe runs one leader at a time and fails over on SIGTERM', async () => {
   writeFileSync(join(folder, 'scheduler.js'), "console.log('leads'); setInterval(() => undefined, 1_000)")
   const { spec } = parse(recipe('A leader in Kubernetes')) as Deployment
   expect(spec.template.spec.shareProcessNamespace, 'the pod has an init').toBe(true)
@@ -90,7 +90,7 @@ test('a leader in Kubernetes', async () => {
   const pods = Array.from({ length: spec.replicas }, () => start(join(folder, file), ...args))
   const left = new Set(pods)
   while (left.size > 0) {
-    await eventually(() => [...left].some(({ out }) => out.includes('leads')), 'one leads')
+    await eventually(() => [...left].some(({ out }) => out.includes('leads')), 'a pod becomes the leader')
     const leading = [...left].filter(({ out }) => out.includes('leads'))
     expect(leading).toHaveLength(1)
     for (const pod of leading) {

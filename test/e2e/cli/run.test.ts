@@ -1,4 +1,4 @@
-/** `holdfast run`: what it answers its shell, and what the command sees. */
+/** Tests the exit codes of `holdfast run` and the environment that it gives the command. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { startRedis, type RedisServer } from '../../support/server.js'
 import { startHoldfast, holdfast, PROGRAM } from './shell.js'
@@ -13,15 +13,15 @@ afterAll(() => server.stop())
 
 const run = (...argv: readonly string[]) => holdfast(url, 'run', ...argv)
 
-describe('run', () => {
-  test('gives what the command gave, and frees the lock', async () => {
+describe('holdfast run', () => {
+  test("returns the command's exit code and output, and releases the lock", async () => {
     expect(await run('code', '--', 'sh', '-c', 'exit 7')).toMatchObject({ code: 7, out: '', err: '' })
     expect(await run('code', '--', 'sh', '-c', 'kill -TERM $$')).toMatchObject({ code: 143 })
     expect(await run('code', '-c', 'echo "$0 $((1 + 1))"')).toMatchObject({ code: 0, out: '/bin/sh 2\n' })
     expect(await server.send('EXISTS', 'code')).toBe(0)
   })
 
-  test('tells the command its lock, and until when it is ours at least', async () => {
+  test('passes the lock name, lease deadline and fencing token in environment variables', async () => {
     const before = Math.floor(Date.now() / 1_000)
     const argv = '"$HOLDFAST_LOCK_NAME" "$HOLDFAST_VALID_UNTIL" "${HOLDFAST_TOKEN-none}"'
     const { out } = await run('told', '--', 'sh', '-c', `printf "%s|" ${argv}`)
@@ -37,7 +37,7 @@ describe('run', () => {
     expect(await run('outer', '--fenced', '-c', inner)).toMatchObject({ out: 'none\n' })
   })
 
-  test('a lease may last longer than any timer', async () => {
+  test('accepts a lease longer than the maximum timer delay', async () => {
     expect(await run('month', '--lease', '2592000', '--', 'echo', 'done')).toMatchObject({
       code: 0,
       out: 'done\n',
@@ -45,7 +45,7 @@ describe('run', () => {
     })
   })
 
-  test('passes its input and its arguments on as they are', async () => {
+  test('passes stdin and the arguments to the command unchanged', async () => {
     const copying = startHoldfast(url, 'run', 'copy', '--', 'cat', '-')
     copying.type('line\n')
     copying.child.stdin?.end()
@@ -55,7 +55,7 @@ describe('run', () => {
     })
   })
 
-  test('says by its code that somebody else has the lock, and by words only where it is asked to', async () => {
+  test('reports a busy lock by exit code, and names the holder only with -v', async () => {
     const holder = startHoldfast(url, 'run', 'busy', '--', 'sh', '-c', 'echo in; read -r line')
     await holder.waitForOutput('in')
     expect(await run('-n', 'busy', '--', 'echo', 'no')).toMatchObject({ code: 1, out: '', err: '' })
@@ -67,7 +67,7 @@ describe('run', () => {
     expect(await next.ended).toMatchObject({ code: 0, out: 'next\n' })
   })
 
-  test('takes the other objects, too', async () => {
+  test('supports --read, --write, --permits and --fair', async () => {
     const reading = startHoldfast(url, 'run', 'books', '--read', '--', 'sh', '-c', 'echo in; read -r line')
     await reading.waitForOutput('in')
     expect(await run('books', '--read', '-n', '--', 'true')).toMatchObject({ code: 0 })
@@ -82,34 +82,34 @@ describe('run', () => {
     expect(await run('books', '--fair', '--', 'true')).toMatchObject({ code: 0 })
   })
 
-  test('keeps the lock for --min-hold, however short the command was', async () => {
+  test('keeps the lock for --min-hold after a short command has exited', async () => {
     expect(await run('cron', '--min-hold', '60', '--', 'true')).toMatchObject({ code: 0 })
     expect(await run('cron', '-n', '--', 'true')).toMatchObject({ code: 1 })
   })
 
   test.for([
-    ['no command', ['x'], /Put the command after --/],
-    ['no name', ['--', 'ls', '-l'], /Put the name of the lock before --/],
-    ['a command without dashes', ['x', 'ls'], /Put the command after --/],
-    ['a command and a line', ['x', '-c', 'ls', '--', 'ls'], /Use either -c LINE or a command/],
-    ['an option that is none', ['x', '--bogus', '--', 'ls'], /unknown option '--bogus'/],
+    ['a missing command', ['x'], /Put the command after --/],
+    ['a missing lock name', ['--', 'ls', '-l'], /Put the name of the lock before --/],
+    ['a command without --', ['x', 'ls'], /Put the command after --/],
+    ['both -c and a command', ['x', '-c', 'ls', '--', 'ls'], /Use either -c LINE or a command/],
+    ['an unknown option', ['x', '--bogus', '--', 'ls'], /unknown option '--bogus'/],
     [
-      'a time that is none',
+      'an invalid duration',
       ['x', '-w', 'soon', '--', 'ls'],
       /'soon' is invalid. It must be a number of seconds/,
     ],
     [
-      'a code that is none',
+      'an exit code above 255',
       ['x', '-E', '256', '--', 'ls'],
       /'256' is invalid. It must be a whole number from 0 to 255/,
     ],
     [
-      'two kinds of lock',
+      'conflicting lock types',
       ['x', '--fair', '--read', '--', 'ls'],
       /'--fair' cannot be used with option '-s, --read'/,
     ],
     [
-      'a minimum for permits',
+      '--min-hold with --permits',
       ['x', '--permits', '2', '--min-hold', '1', '--', 'ls'],
       /'--permits <n>' cannot be used with option '--min-hold/,
     ],
@@ -123,19 +123,19 @@ describe('run', () => {
       ['x', '--grace', '15', '--', 'ls'],
       /--grace must be shorter than half of --lease \(30\), but is 15/,
     ],
-    ['a command with -h and no dashes', ['x', 'pg_dump', '-h', 'db'], /Unexpected argument 'pg_dump'/],
-    ['a command with -V and no dashes', ['-nw', '5', 'x', 'psql', '-V'], /Unexpected argument 'psql'/],
+    ['a command with -h and no --', ['x', 'pg_dump', '-h', 'db'], /Unexpected argument 'pg_dump'/],
+    ['a command with -V and no --', ['-nw', '5', 'x', 'psql', '-V'], /Unexpected argument 'psql'/],
     ['a --max-hold of zero', ['x', '--max-hold', '0s', '--', 'ls'], /more than 0 and at most 24 days/],
     ['an empty holder name', ['x', '--holder', '', '--', 'ls'], /1 to 64 printable characters/],
     ['--stay without --min-hold', ['x', '--stay', '--', 'ls'], /--stay needs --min-hold/],
-    ['a bad name', ['', '--', 'ls'], /name must not be empty/],
-  ] as const)('%s is bad usage', async ([, argv, message]) => {
+    ['an empty lock name', ['', '--', 'ls'], /name must not be empty/],
+  ] as const)('exits with 64 for %s', async ([, argv, message]) => {
     const { code, out, err } = await run(...argv)
     expect({ code, out }).toEqual({ code: 64, out: '' })
     expect(err).toMatch(message)
   })
 
-  test('says what is wrong with the server or its address', async () => {
+  test('exits with 69 for an unreachable server and 64 for an invalid address', async () => {
     expect(await holdfast('redis://127.0.0.1:1', 'run', 'x', '--', 'echo', 'no')).toMatchObject({
       code: 69,
       out: '',
@@ -145,20 +145,20 @@ describe('run', () => {
     expect(wrong.err).toMatch(/redis:\/\//)
   })
 
-  test('does not take data of others for a lock that somebody has', async () => {
+  test('exits with 69 if the key holds unrelated data', async () => {
     await server.send('SET', 'text', 'theirs')
     const { code, out, err } = await run('text', '--', 'echo', 'no')
     expect({ code, out }).toEqual({ code: 69, out: '' })
     expect(err).toMatch(/^holdfast: Key 'text' does not hold a lock .*\n$/)
   })
 
-  test('says as shells do that a command is not there, or cannot be run', async () => {
+  test('exits with 127 for a missing command and 126 for a non-executable one', async () => {
     expect(await run('x', '--', 'no-such-command')).toMatchObject({ code: 127 })
     expect(await run('x', '--', '/etc/passwd')).toMatchObject({ code: 126 })
     expect(await server.send('EXISTS', 'x')).toBe(0)
   })
 
-  test('a signal ends the waiting, and leaves nothing behind', async () => {
+  test('stops waiting on SIGTERM and leaves the lock available to others', async () => {
     const holder = startHoldfast(url, 'run', 'wait', '--fair', '--', 'sh', '-c', 'echo in; read -r line')
     await holder.waitForOutput('in')
     const waiter = startHoldfast(url, 'run', '-v', 'wait', '--fair', '--', 'echo', 'no')

@@ -1,4 +1,4 @@
-/** The global options and their environment variables, as they come out of env files. */
+/** Tests the global options and their environment variables, including values mangled by env files. */
 import { spawn } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -77,7 +77,7 @@ describe('--url-file', () => {
     expect(() => readUrlFile(ADDRESS)).toThrow(/^--url-file takes a file name, not an address$/)
   })
 
-  test('overrides HOLDFAST_URL, and keeps the address from the command', async () => {
+  test('overrides HOLDFAST_URL, and does not pass the address to the command', async () => {
     const file = fileWith(`${server.url}\r\n`)
     const { code, out } = await holdfast('memory:', '--url-file', file, 'run', 'a', '--', 'env')
     expect(code).toBe(0)
@@ -111,7 +111,7 @@ describe('HOLDFAST_PREFIX', () => {
     expect(prefixWarning('app:\r', false)).toContain('--prefix contains')
   })
 
-  test('keeps a carriage return, so that the locks do not move', async () => {
+  test('keeps a carriage return and warns, so that existing key names do not change', async () => {
     const { code, err } = await withEnv({ HOLDFAST_PREFIX: 'app:\r' }, 'latch', 'set', 'parts', '1')
     expect(code).toBe(0)
     expect(err).toContain("HOLDFAST_PREFIX contains a carriage return (Windows line ending): 'app:\\u{d}'")
@@ -119,7 +119,7 @@ describe('HOLDFAST_PREFIX', () => {
   })
 })
 
-test('a variable with a damaged name is ignored with a warning that omits its value', async () => {
+test('an environment variable with a malformed name is ignored, with a warning that omits its value', async () => {
   const { code, err } = await withEnv({ '\ufeffHOLDFAST_PREFIX': SECRET }, 'show', 'free')
   expect(code).toBe(1)
   expect(err).toMatch(/HOLDFAST_PREFIX is not set.*byte order mark\n.*no prefix/)
@@ -129,7 +129,7 @@ test('a variable with a damaged name is ignored with a warning that omits its va
   expect(nameWarnings({ 'HOLDFAST_URL ': ADDRESS, HOLDFAST_URL: ADDRESS })).toEqual([])
 })
 
-test('HOLDFAST_TABLE loses white space and quotes, and is unset if empty', () => {
+test('HOLDFAST_TABLE is stripped of white space and quotes, and ignored if empty', () => {
   for (const value of ['app.locks', 'app.locks\r', ' "app.locks"\r', "'app.locks'"])
     expect(cleanTable(value)).toBe('app.locks')
   for (const value of ['"my-app"."locks"', '"my-locks"']) expect(cleanTable(value)).toBe(value)

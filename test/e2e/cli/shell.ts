@@ -1,4 +1,4 @@
-/** The command as people start it: real processes, and a real terminal. */
+/** Helpers that run the built CLI as a real process, optionally on a pseudo-terminal. */
 import { spawn, type ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
@@ -6,10 +6,10 @@ import { fileURLToPath } from 'node:url'
 import { onTestFinished } from 'vitest'
 import { eventually } from '../../support/eventually.js'
 
-/** The program that `npm run build` has made. */
+/** The path of the CLI script built by `npm run build`. */
 export const PROGRAM: string = fileURLToPath(new URL('../../../cli/dist/holdfast.js', import.meta.url))
 
-/** How it ended, and what it wrote. */
+/** The exit status and output of a finished process. */
 export interface CommandResult {
   readonly code: number | null
   readonly signal: NodeJS.Signals | null
@@ -17,7 +17,7 @@ export interface CommandResult {
   readonly err: string
 }
 
-/** A command under way. */
+/** A child process and the output that it has written so far. */
 export class RunningProcess {
   readonly child: ChildProcess
   readonly ended: Promise<CommandResult>
@@ -40,13 +40,18 @@ export class RunningProcess {
     return this.child.pid ?? 0
   }
 
-  /** Waits until it has written this. */
+  /** Waits until stdout or stderr contains `text`. Rejects if the process exits without writing it. */
   async waitForOutput(text: string, timeoutMs?: number): Promise<void> {
     const isWritten = () => this.out.includes(text) || this.err.includes(text)
     const hasExited = () => this.child.exitCode !== null || this.child.signalCode !== null
-    await eventually(() => isWritten() || hasExited(), `it writes ${JSON.stringify(text)}`, timeoutMs)
+    await eventually(
+      () => isWritten() || hasExited(),
+      `the process writes ${JSON.stringify(text)}`,
+      timeoutMs,
+    )
     if (!isWritten()) await this.ended
-    if (!isWritten()) throw new Error(`It has ended without ${JSON.stringify(text)}: ${this.out}${this.err}`)
+    if (!isWritten())
+      throw new Error(`The process exited without writing ${JSON.stringify(text)}: ${this.out}${this.err}`)
   }
 
   type(text: string): void {
@@ -58,17 +63,17 @@ export class RunningProcess {
   }
 }
 
-/** Starts `holdfast` with these words, without a terminal. */
+/** Starts `holdfast` with these arguments, without a terminal. */
 export function startHoldfast(url: string, ...argv: readonly string[]): RunningProcess {
   return startInNewSession(process.execPath, [PROGRAM, ...argv], url)
 }
 
-/** The same, to its end. */
+/** Runs `holdfast` with these arguments, without a terminal, and resolves when it has exited. */
 export function holdfast(url: string, ...argv: readonly string[]): Promise<CommandResult> {
   return startHoldfast(url, ...argv).ended
 }
 
-/** Runs a script of a shell on a terminal; `holdfast` is there a command. What is typed comes by `type`. */
+/** Runs a shell script on a pseudo-terminal, with `holdfast` defined as a function. Send keystrokes with `type`. */
 export function onTerminal(url: string, script: string, shell = 'bash'): RunningProcess {
   const command = `holdfast() { "${process.execPath}" "${PROGRAM}" "$@"; }\nstty cols 120 rows 30\n${script}`
   const quoted = `'${command.replaceAll("'", `'\\''`)}'`
@@ -77,13 +82,13 @@ export function onTerminal(url: string, script: string, shell = 'bash'): Running
 
 /** Starts any program in its own session, with `HOLDFAST_URL` set. */
 export function startInNewSession(file: string, args: readonly string[], url: string): RunningProcess {
-  // Of its own session: else it would find the terminal of whoever runs the tests.
+  // Use a new session, or the child would inherit the test runner's terminal.
   const child = spawn(file, args, {
     env: { ...process.env, HOLDFAST_URL: url, NO_COLOR: '1' },
     stdio: 'pipe',
     detached: true,
   })
-  // A reader that has gone is no matter of the test.
+  // Ignore EPIPE if the child has already closed its stdin.
   child.stdin.on('error', () => undefined)
   onTestFinished(() => {
     if (child.exitCode === null && child.signalCode === null) child.kill('SIGKILL')
@@ -91,12 +96,12 @@ export function startInNewSession(file: string, args: readonly string[], url: st
   return new RunningProcess(child)
 }
 
-/** The option of Node that runs this code before the program. It has no spaces or quotes. */
+/** Returns a Node option that runs this code before the program. The option contains no spaces or quotes. */
 export function importOption(code: string): string {
   return `--import=data:text/javascript,${encodeURIComponent(code).replaceAll("'", '%27')}`
 }
 
-/** Whether a process is there and not dead, as some stay whom nobody has asked for how they ended. */
+/** Whether a process exists and is not a zombie. */
 export function isAlive(pid: number): boolean {
   try {
     const [state = 'Z'] =

@@ -1,4 +1,4 @@
-/** The table of signals in docs/command-line.md, cell by cell, as an ordinary process and as PID 1. */
+/** Checks every cell of the signal table in docs/command-line.md, as an ordinary process and as PID 1. */
 import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
 import { readFileSync, readlinkSync } from 'node:fs'
@@ -22,7 +22,7 @@ const [heads = [], , ...allRows] = (/### Signals\n\n((?:\|.*\n)+)/.exec(page)?.[
   .split('\n')
   .map((line) => line.split(/ *\| */).slice(1, -1))
 const rows = allRows.slice(0, -1)
-/** Stands for the last row, "any other". Node cannot listen for it. */
+/** A real-time signal that represents the table's last row, "any other". Node cannot handle it. */
 const REAL_TIME = 40
 
 /** The signals for which the table gives this effect. */
@@ -52,7 +52,7 @@ function start(asPid1: boolean, url: string, argv: readonly string[]): RunningPr
     : startInNewSession('bash', [...AS_JOB, ...command], url)
 }
 
-/** The process id of holdfast, which is killed if the test fails. */
+/** Returns the pid of the holdfast process, and kills it when the test ends if it is still alive. */
 function holdfastIn(running: RunningProcess): number {
   let { pid } = running
   while (readlinkSync(`/proc/${pid}/exe`) !== process.execPath)
@@ -104,32 +104,35 @@ const REPORTER = `const role = process.argv[1] ?? 'command'
 describe.for([
   ['an ordinary process', false],
   ['PID 1', true],
-] as const)('as %s', { timeout: 120_000 }, ([, asPid1]) => {
-  test.for(['connecting', 'waiting', 'standing by'])('%s', async (state) => {
-    const [exits = [], ignored = [], stops = []] = ['exits', 'ignored', 'stops'].map((effect) =>
-      documented(state, effect, asPid1),
-    )
-    expect([...exits, ...ignored, ...stops]).toHaveLength(ALL.length)
-    await Promise.all(
-      exits.map(async (last) => {
-        const running = await inState(state, asPid1)
-        const pid = holdfastIn(running)
-        for (const signal of ignored) await deliver(pid, signal)
-        for (const signal of stops) {
-          process.kill(pid, signal)
-          await eventually(() => /^State:\s+T/m.test(statusOf(pid)), 'it is stopped')
-          await deliver(pid, 'SIGCONT')
-        }
-        process.kill(pid, last)
-        const { code, err } = await running.ended
-        expect(code).toBe(128 + constants.signals[last])
-        expect(err).not.toMatch(/debugger|inspector/i)
-        expect(err.includes('under an init')).toBe(asPid1)
-      }),
-    )
-  })
+] as const)('holdfast as %s', { timeout: 120_000 }, ([, asPid1]) => {
+  test.for(['connecting', 'waiting', 'standing by'])(
+    'handles each signal as documented while %s',
+    async (state) => {
+      const [exits = [], ignored = [], stops = []] = ['exits', 'ignored', 'stops'].map((effect) =>
+        documented(state, effect, asPid1),
+      )
+      expect([...exits, ...ignored, ...stops]).toHaveLength(ALL.length)
+      await Promise.all(
+        exits.map(async (last) => {
+          const running = await inState(state, asPid1)
+          const pid = holdfastIn(running)
+          for (const signal of ignored) await deliver(pid, signal)
+          for (const signal of stops) {
+            process.kill(pid, signal)
+            await eventually(() => /^State:\s+T/m.test(statusOf(pid)), 'holdfast is stopped')
+            await deliver(pid, 'SIGCONT')
+          }
+          process.kill(pid, last)
+          const { code, err } = await running.ended
+          expect(code).toBe(128 + constants.signals[last])
+          expect(err).not.toMatch(/debugger|inspector/i)
+          expect(err.includes('under an init')).toBe(asPid1)
+        }),
+      )
+    },
+  )
 
-  test('running', async () => {
+  test('forwards or ignores each signal as documented while the command runs', async () => {
     const [ignored = [], alone = [], group = []] = ['ignored', 'to the command', 'to the group'].map(
       (effect) => documented('running', effect, asPid1),
     )
@@ -157,7 +160,7 @@ describe.for([
     expect(err).not.toMatch(/debugger|inspector/i)
   })
 
-  test('any other signal', async () => {
+  test('handles a signal that the table does not list as documented', async () => {
     expect(allRows.at(-1)).toEqual(['any other', 'default', 'default', 'default', 'default', 'ignored'])
     const command = start(asPid1, server.url, [
       'run',
@@ -193,7 +196,7 @@ describe('the command receives TERM once', () => {
 
   test.for([
     ['every process, as under systemd', Infinity],
-    ['holdfast and its guardian, as by their name', 2],
+    ['holdfast and its guardian, as when killed by name', 2],
   ] as const)('if it is sent to %s', async ([name, count]) => {
     const running = startHoldfast(server.url, 'run', name, '--', process.execPath, '-e', COUNTER)
     await running.waitForOutput('ready', 60_000)
@@ -225,14 +228,14 @@ test.for([['timeout', '600'], ['setsid']])(
   },
 )
 
-test('the rest of the group gets a HUP that has killed the command', async () => {
+test('HUP reaches the rest of the process group once it has killed the command', async () => {
   const running = startHoldfast(server.url, 'run', 'hangup', '-c', '(echo in; exec sleep 600) & wait')
   await running.waitForOutput('in')
   running.kill('SIGHUP')
   expect(await running.ended).toMatchObject({ code: 129 })
 })
 
-test('on a terminal, a reload reaches the command alone', async () => {
+test('on a terminal, USR2 reaches the command but not its children', async () => {
   // Two shells and the guardian are between the command and holdfast.
   const command = `trap "reloaded=1" USR2; sleep 600 & worker=$!
     pid=$$; for _ in 1 2 3 4; do read -r _ _ _ pid _ </proc/$pid/stat; done
@@ -244,7 +247,7 @@ test('on a terminal, a reload reaches the command alone', async () => {
 
 test.for([
   ['its own', ['--mount-proc']],
-  ['a foreign', []],
+  ["the host's", []],
 ] as const)(
   'as PID 1 with %s /proc, a background process keeps the lock and its zombie does not',
   async ([name, flags]) => {

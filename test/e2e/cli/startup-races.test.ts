@@ -1,4 +1,4 @@
-/** What a terminal sends at moments that are over at once: while a command is started, and while its lock is given back. */
+/** Tests signals and failures in two short windows: while the command starts and while its lock is released. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { Holdfast } from '../../../src/index.js'
 import { eventually } from '../../support/eventually.js'
@@ -14,12 +14,12 @@ beforeAll(async () => {
 })
 afterAll(() => server.stop())
 
-/** Makes `holdfast` run this code before its own. */
+/** Returns a shell statement that makes `holdfast` run this code at startup. */
 function preload(code: string): string {
   return `export NODE_OPTIONS='${importOption(code)}'`
 }
 
-/** The same for the guardian, which does not get NODE_OPTIONS. */
+/** Like `preload`, but for the guardian, which does not inherit NODE_OPTIONS. */
 function preloadInGuardian(code: string): string {
   return preload(`import { ChildProcess } from 'node:child_process'
     const { spawn } = ChildProcess.prototype
@@ -29,12 +29,12 @@ function preloadInGuardian(code: string): string {
     }`)
 }
 
-/** Prolongs the time before the guardian listens for signals. */
+/** Delays the guardian for two seconds before it installs its signal handlers. */
 const SLOW_START = preloadInGuardian(`process.stderr.write('starting')
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2_000)`)
 
-describe('while a command is started', () => {
-  test('Ctrl-C ends that, and the script around it', async () => {
+describe('while holdfast run is starting its command', () => {
+  test('Ctrl-C cancels the start, releases the lock and ends the calling script', async () => {
     const loop = 'for i in 1 2; do holdfast run c -- echo begun; echo "after $i"; done'
     const running = onTerminal(server.url, `${SLOW_START}\n${loop}`)
     await running.waitForOutput('starting')
@@ -45,8 +45,8 @@ describe('while a command is started', () => {
     expect(await server.send('EXISTS', 'c')).toBe(0)
   })
 
-  test('Ctrl-Z does not leave the lock with a command that never begins', async () => {
-    // Only jobs of a shell are stopped.
+  test('Ctrl-Z is ignored and the command still runs', async () => {
+    // Terminal stop signals affect only processes under a shell's job control.
     const running = onTerminal(
       server.url,
       `${SLOW_START}\nset -m; holdfast run z -- echo begun; echo "code $?"`,
@@ -56,7 +56,7 @@ describe('while a command is started', () => {
     expect((await running.ended).out).toMatch(/begun\s+code 0/)
   })
 
-  test('a lock that is lost meanwhile lets it not begin', async () => {
+  test('losing the lock prevents the command from running', async () => {
     const running = onTerminal(
       server.url,
       `${SLOW_START}\nholdfast run lost --lease 2 -- echo begun; echo "code $?"`,
@@ -70,7 +70,7 @@ describe('while a command is started', () => {
   })
 })
 
-test('a command is killed if its guardian dies before reporting it', async () => {
+test('the command is killed if its guardian dies before reporting that it has started', async () => {
   const stalled = preloadInGuardian(`import { ChildProcess } from 'node:child_process'
     const { spawn } = ChildProcess.prototype
     ChildProcess.prototype.spawn = function (options) {
@@ -88,11 +88,11 @@ test('a command is killed if its guardian dies before reporting it', async () =>
   expect(out).not.toContain('survived')
 })
 
-test('a signal that nobody listens to any more leaves no lock behind', async () => {
+test('the lock is released even if SIGINT arrives just after holdfast removes its handler', async () => {
   const signalOnUnlisten = preload(`process.on('removeListener', (name) => {
     if (name === 'SIGINT' && process.listenerCount(name) === 0) process.kill(process.pid, name)
   })`)
   const running = onTerminal(server.url, `${signalOnUnlisten}\nholdfast run given -- echo begun`)
   expect(await running.ended).toMatchObject({ code: 130, out: 'begun\r\n' })
-  await eventually(async () => (await server.send('EXISTS', 'given')) === 0, 'it is free', 1_000)
+  await eventually(async () => (await server.send('EXISTS', 'given')) === 0, 'the lock is released', 1_000)
 })

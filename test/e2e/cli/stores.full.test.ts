@@ -1,4 +1,4 @@
-/** The packed command, installed globally, on every store. */
+/** Installs the packed CLI globally in a temporary prefix and runs it against every store. */
 import { spawn } from 'node:child_process'
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -20,7 +20,7 @@ import { RunningProcess, type CommandResult } from './shell.js'
 
 const TIMEOUT_MS = 240_000
 
-/** Arguments, and the exit codes that they may have on an empty store. The doctor's depends on the server. */
+/** Inspection commands with their allowed exit codes on an empty store. The code of `doctor` depends on the server. */
 const INSPECTIONS = [
   ['ls', [0]],
   ['wait a', [0]],
@@ -56,13 +56,13 @@ afterAll(() => {
   rmSync(folder, { recursive: true })
 })
 
-/** The environment has no NODE_PATH, through which the library could find this repository's clients. */
+/** Starts the installed CLI without NODE_PATH, so that it cannot find this repository's client packages. */
 function start(url: string, args: string, env: NodeJS.ProcessEnv = {}): RunningProcess {
   const options = { cwd: folder, env: { PATH: process.env['PATH'], HOLDFAST_URL: url, ...env } }
   return new RunningProcess(spawn(join(folder, 'bin', 'holdfast'), args.split(' '), options))
 }
 
-/** Runs the inspection commands, and returns the answer of `show`. */
+/** Runs the inspection commands and returns the result of `show`. */
 async function inspect(url: string): Promise<CommandResult> {
   for (const [args, codes] of INSPECTIONS) {
     const { code, err } = await start(url, args).ended

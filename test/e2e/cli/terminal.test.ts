@@ -1,4 +1,4 @@
-/** On a real terminal: commands that need it, Ctrl-C, Ctrl-Z, the live table, questions. */
+/** Tests the CLI on a pseudo-terminal: interactive commands, Ctrl-C, Ctrl-Z, `top` and prompts. */
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { Holdfast } from '../../../src/index.js'
 import { eventually } from '../../support/eventually.js'
@@ -19,7 +19,7 @@ afterAll(async () => {
   await server.stop()
 })
 
-test('a command reads what is typed, and has the size of the screen', async () => {
+test('a command under holdfast run can read from the terminal and sees its size', async () => {
   const shell = onTerminal(
     server.url,
     `holdfast run t -- sh -c 'stty size; read -r line </dev/tty; echo "got $line"; exit 3'`,
@@ -31,7 +31,7 @@ test('a command reads what is typed, and has the size of the screen', async () =
   expect(out).toContain('got hello')
 })
 
-test('a command that draws on the screen gets each key as it is, and leaves the terminal as it was', async () => {
+test('a raw-mode command receives Ctrl-C and Ctrl-Z as input, and the terminal settings are preserved', async () => {
   const editor = 'stty raw -echo; echo drawn; dd bs=1 count=3 2>/dev/null | od -An -c; stty sane'
   const script = `before=$(stty -g); holdfast run raw -- sh -c '${editor}'; [ "$before" = "$(stty -g)" ] && echo same`
   const running = onTerminal(server.url, script)
@@ -41,7 +41,7 @@ test('a command that draws on the screen gets each key as it is, and leaves the 
   expect(out).toMatch(/003 +032 +q\s+same/)
 })
 
-test.for(['bash', 'dash'])('Ctrl-C ends the command, and the script of %s around it', async (shell) => {
+test.for(['bash', 'dash'])('Ctrl-C ends the command and the calling %s script', async (shell) => {
   const running = onTerminal(
     server.url,
     `for i in 1 2 3; do holdfast run c -- sh -c 'echo begun; exec sleep 20'; echo "after $i"; done`,
@@ -55,7 +55,7 @@ test.for(['bash', 'dash'])('Ctrl-C ends the command, and the script of %s around
   expect(await server.send('EXISTS', 'c')).toBe(0)
 })
 
-test('Ctrl-C ends the waiting for a lock, and the script around it', async () => {
+test('Ctrl-C ends the wait for a lock and the calling script', async () => {
   const lease = await holder.lock('busy').acquire()
   const loop = 'for i in 1 2 3; do holdfast run busy -- true; echo "after $i"; done'
   const running = onTerminal(server.url, loop)
@@ -67,17 +67,17 @@ test('Ctrl-C ends the waiting for a lock, and the script around it', async () =>
   await lease.release()
 })
 
-test('what a command leaves in the background is told of once', async () => {
+test('holdfast run warns once about background processes that keep the lock held', async () => {
   const { out } = await onTerminal(server.url, `holdfast run left -- sh -c 'sleep 2 & echo first'`).ended
   expect(out.match(/left background processes running: 'left' is held/g)).toHaveLength(1)
 })
 
-test('a command finds the environment that it was given', async () => {
+test("the wrapper shells do not overwrite the command's environment variables", async () => {
   const script = `export inner=1 code=2 by=INT; holdfast run env -- sh -c 'echo "$inner$code$by"'; echo "code $?"`
   expect((await onTerminal(server.url, script).ended).out).toBe('12INT\r\ncode 0\r\n')
 })
 
-test('in a pipe the others keep the terminal, as less needs it', async () => {
+test('a pager later in the pipeline can still read from the terminal', async () => {
   const pager = '{ read -r page; read -r key </dev/tty; echo "$page $key"; }'
   const running = onTerminal(server.url, `holdfast run pipe -- sh -c 'echo page; sleep 1' | ${pager}`)
   await eventually(async () => (await server.send('EXISTS', 'pipe')) === 1, 'the command runs')
@@ -85,14 +85,14 @@ test('in a pipe the others keep the terminal, as less needs it', async () => {
   expect((await running.ended).out).toContain('page key')
 })
 
-test('the code is that of the command, and of no shell between', async () => {
+test('holdfast run returns the exit code of the command, not of a wrapper shell', async () => {
   const argv = ['sh -c "kill -KILL 0"', 'exit 3', 'sh -c "kill -USR1 0; exit 3"', '/etc/passwd']
   const script = argv.map((command) => `holdfast run code -- ${command}; echo "code $?"`).join('\n')
   const { out } = await onTerminal(server.url, script).ended
   expect([...out.matchAll(/code (\d+)/g)].map(([, code]) => Number(code))).toEqual([137, 127, 138, 126])
 })
 
-test('a command that handles Ctrl-C by itself goes on', async () => {
+test('a command that handles Ctrl-C keeps running', async () => {
   const script = `trap "echo heard" INT; echo begun; sleep 0.2 & wait; read -r line; exit 0`
   const running = onTerminal(server.url, `holdfast run own -- bash -c '${script}'; echo "code $?"`)
   await running.waitForOutput('begun')
@@ -102,7 +102,7 @@ test('a command that handles Ctrl-C by itself goes on', async () => {
   expect((await running.ended).out).toContain('code 0')
 })
 
-test('Ctrl-Z does not leave a lock with a command that sleeps', async () => {
+test('Ctrl-Z does not leave the command suspended while it holds the lock', async () => {
   const running = onTerminal(
     server.url,
     `holdfast run z -- sh -c 'echo begun; sleep 1; echo done'; echo "code $?"`,
@@ -113,7 +113,7 @@ test('Ctrl-Z does not leave a lock with a command that sleeps', async () => {
   expect(out).toMatch(/done\s+code 0/)
 })
 
-test('in the background of a terminal nothing is taken from it', async () => {
+test('holdfast run in a background job does not consume terminal input', async () => {
   const script = `set -m; holdfast run bg -- cat & wait $!; echo "code $?"; read -r line; echo "mine $line"`
   const running = onTerminal(server.url, script)
   await running.waitForOutput('code 0')
@@ -121,7 +121,7 @@ test('in the background of a terminal nothing is taken from it', async () => {
   expect((await running.ended).out).toContain('mine typed')
 })
 
-test('top shows what is held, with those most waited for first, until Ctrl-C', async () => {
+test('top lists held locks, most waiters first, until Ctrl-C', async () => {
   await holder.lock('quiet').acquire()
   await holder.lock('wanted').acquire()
   const other = await Holdfast.connect(server.url)
@@ -135,7 +135,7 @@ test('top shows what is held, with those most waited for first, until Ctrl-C', a
   await other.close({ drain: 0 })
 })
 
-test('free says whom it hits, and asks', async () => {
+test('free names the holder and asks for confirmation', async () => {
   const lease = await holder.lock('stuck').acquire()
   const asked = onTerminal(server.url, 'holdfast free stuck')
   await asked.waitForOutput('[y/N]')
@@ -150,7 +150,7 @@ test('free says whom it hits, and asks', async () => {
   expect(await holder.lock('stuck').isLocked()).toBe(false)
 })
 
-test('free leaves alone who has got the lock while it asked', async () => {
+test('free changes nothing if the holder changed during the prompt', async () => {
   const lease = await holder.lock('moved').acquire()
   const asked = onTerminal(server.url, 'holdfast free moved')
   await asked.waitForOutput('[y/N]')

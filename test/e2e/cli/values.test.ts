@@ -1,4 +1,4 @@
-/** The parsers of durations and of the `--` separator. */
+/** Tests the parsing of durations and of the `--` separator. */
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { checkSeparator } from '../../../cli/src/definitions/command-arguments.js'
@@ -8,7 +8,7 @@ import { program } from '../../../cli/src/program.js'
 const SEEDED = { seed: 1, numRuns: 200 }
 const UNITS = { '': 1, ms: 0.001, s: 1, m: 60, h: 3_600, d: 86_400 }
 
-test('a duration is a number of seconds, or a number with a unit', () => {
+test('parseSeconds accepts a number of seconds or a number with a unit', () => {
   const amounts = fc.nat(1e6).map((hundredths) => hundredths / 100)
   fc.assert(
     fc.property(amounts, fc.constantFrom(...Object.entries(UNITS)), (amount, [unit, factor]) => {
@@ -19,7 +19,7 @@ test('a duration is a number of seconds, or a number with a unit', () => {
 })
 
 test.for(['', ' ', 's', '-1', '-1s', '5 m', '5M', '1h30m', '5min', 'Infinity'])(
-  '%j is not a duration',
+  'parseSeconds rejects %j',
   (text) => {
     expect(() => parseSeconds(text)).toThrow(/a duration such as/)
   },

@@ -1,4 +1,4 @@
-/** Whoever reads docs/architecture.md first finds each room of the sources there, and each file where the page says. */
+/** Checks that docs/architecture.md mentions every main source folder, and names only files that exist. */
 import { readdirSync, readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
@@ -11,11 +11,11 @@ const foldersIn = (path: string): string[] =>
     .filter((entry) => entry.isDirectory())
     .map(({ name }) => name)
 
-test.each(['src', 'src/lease', 'src/engine'])('the page has all folders of %s', (path) => {
+test.each(['src', 'src/lease', 'src/engine'])('docs/architecture.md mentions every folder in %s', (path) => {
   expect(foldersIn(path).filter((name) => !new RegExp(`\\b${name}\\b`).test(page))).toEqual([])
 })
 
-test('the files that the page names are there', () => {
+test('every file named in docs/architecture.md exists', () => {
   const files = ['src', 'tools', 'test', 'safety'].flatMap((top) =>
     readdirSync(`${root}/${top}`, { recursive: true, encoding: 'utf8' }).map(
       (path) => `/${top}/${path.replaceAll('\\', '/')}`,

@@ -1,11 +1,11 @@
-/** docs/events.md lists every event with all of its fields, as the types have them. */
+/** Checks docs/events.md against the event types in src/diagnostics.ts. */
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 
 const read = (file: string): string => readFileSync(new URL(`../../../${file}`, import.meta.url), 'utf8')
 const source = read('src/diagnostics.ts')
 
-/** The fields of an exported type, those that it inherits first. */
+/** Returns the fields of an exported type, inherited fields first. */
 function fieldsOf(type: string): readonly string[] {
   const alias = new RegExp(`^export type ${type} = (\\w+)$`, 'm').exec(source)?.[1]
   if (alias !== undefined) return fieldsOf(alias)
@@ -20,7 +20,7 @@ const events = [...source.matchAll(/^ {2}'(holdfast:[\w:]+)': (\w+)$/gm)].map(
   ([, channel = '', type = '']) => ({ channel, type, fields: fieldsOf(type) }),
 )
 
-test('all events are there with their types and fields', () => {
+test('docs/events.md lists every event with its type and fields', () => {
   expect(events.length).toBeGreaterThan(10)
   const rows = [...read('docs/events.md').matchAll(/^\| `(holdfast:[^`]+)`.*\| `(\w+)` +\| (.*?) +\|$/gm)]
   const listed = rows.map(([, channel = '', type = '', fields = '']) => ({

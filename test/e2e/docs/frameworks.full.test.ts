@@ -1,4 +1,4 @@
-/** The recipe for Express in docs/frameworks.md, as it stands there, in an application. */
+/** Runs the Express recipe of docs/frameworks.md, as written, in a real application. */
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import type { Server } from 'node:http'
@@ -19,7 +19,7 @@ const apply = runInThisContext(`(holdfast, app, pay) => {${recipe}}`) as (
 
 let holdfast: Holdfast
 let server: Server
-/** What the handler does, in order. */
+/** A log of when each request handler begins and ends. */
 const events: string[] = []
 let gate = new Gate()
 
@@ -56,7 +56,7 @@ async function pay(id: string): Promise<string> {
   return `${String(response.status)} ${await response.text()}`
 }
 
-test('requests for one order take turns, and others do not wait for them', async () => {
+test('the Express recipe serialises requests for one order without blocking other orders', async () => {
   const answers = Promise.all([pay('1'), pay('1'), pay('2')])
   await expect.poll(() => holdfast.stats()).toMatchObject({ held: 2, waiting: 1 })
   expect([...events].sort()).toEqual(['begin 1', 'begin 2'])
@@ -65,7 +65,7 @@ test('requests for one order take turns, and others do not wait for them', async
   expect(events.filter((event) => event.endsWith('1'))).toEqual(['begin 1', 'end 1', 'begin 1', 'end 1'])
 })
 
-test('what the handler throws goes to the handler of errors, and the lock is free', async () => {
+test('the Express recipe passes a thrown error to the error handler and releases the lock', async () => {
   gate.open()
   expect(await pay('bad')).toBe('500 it cannot be paid')
   expect(holdfast.stats().held).toBe(0)

@@ -1,11 +1,11 @@
-/** Limits that docs/guarantees.md states for the default options. */
+/** Checks the limits that docs/guarantees.md states for the default options. */
 import { expect, test } from 'vitest'
 import { Holdfast, ManualClock } from '../../../src/index.js'
 
 test.each([
   [19_000, true],
   [20_000, false],
-])('after a block of %i ms just before a renewal, held is %s', async (blockMs, held) => {
+])('after the event loop blocks for %i ms just before a renewal, lease.held is %s', async (blockMs, held) => {
   const clock = new ManualClock()
   const holdfast = await Holdfast.connect('memory:', { clock })
   const lease = await holdfast.lock('job').acquire()

@@ -9,14 +9,14 @@ import { startRedis } from '../../support/server.js'
 const read = (file: string): string => readFileSync(new URL(`../../../${file}`, import.meta.url), 'utf8')
 const page = read('docs/options.md')
 
-/** The first column of the table behind these words. */
+/** Returns the option names in the first column of the table that follows `marker`. */
 function listed(marker: string): readonly string[] {
   const lines = page.split(marker)[1]?.split('\n').slice(2) ?? []
   const table = lines.slice(0, lines.indexOf(''))
   return table.flatMap((line) => /^\| `(\w+)`/.exec(line)?.[1] ?? []).sort()
 }
 
-/** What the refusal of an unknown option names. */
+/** Returns the option names that the error for an unknown option lists. */
 function known(resolve: (options: object) => unknown): readonly string[] {
   try {
     resolve({ nothing: 1 })
@@ -26,20 +26,20 @@ function known(resolve: (options: object) => unknown): readonly string[] {
   }
 }
 
-test('all options of a Holdfast are in its table', () => {
+test('docs/options.md lists every Holdfast option', () => {
   expect(
     listed('Options of `new Holdfast(client, options)` and `Holdfast.connect(address, options)`:'),
   ).toEqual(known(resolveHoldfastOptions))
 })
 
-test('all options of acquiring are in theirs', () => {
+test('docs/options.md lists every acquire option', () => {
   const settings = resolveHoldfastOptions()
   expect(listed('Options of acquiring:')).toEqual(
     known((options) => resolveAcquireOptions(options, settings, false)),
   )
 })
 
-/** What the example of the objects has from the program around it. */
+/** Variables that the example in docs/choosing.md uses without declaring them. */
 const EXAMPLE_GLOBALS = {
   url: '',
   article: '',
@@ -52,7 +52,7 @@ const EXAMPLE_GLOBALS = {
   runId: 'a run',
 }
 
-test('the example of the objects runs as it stands there', async () => {
+test('the "Which object" example in docs/choosing.md runs as written', async () => {
   const example =
     /```ts\n([^`]*)```/.exec(read('docs/choosing.md').split('\n## Which object\n')[1] ?? '')?.[1] ?? ''
   expect(example).toContain('countDownLatch')
@@ -61,7 +61,7 @@ test('the example of the objects runs as it stands there', async () => {
   const holdfast = new Holdfast(redis)
   const scope = { ...EXAMPLE_GLOBALS, redis, holdfast, RedisGuard }
   const names = Object.keys(scope).join(', ')
-  // eslint-disable-next-line @typescript-eslint/no-implied-eval -- it is our own page
+  // eslint-disable-next-line @typescript-eslint/no-implied-eval -- the code comes from this repository's docs
   const run = new Function('scope', `return (async ({ ${names} }) => { ${example} })(scope)`) as (
     scope: object,
   ) => Promise<void>

@@ -1,4 +1,4 @@
-/** docs/stuck.md is true: what it says to type by hand frees a lock, and its next holder comes at once. */
+/** Checks that the manual commands in docs/stuck.md free a lock and wake its next waiter. */
 import { readFileSync } from 'node:fs'
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { Redis } from 'ioredis'
@@ -9,7 +9,7 @@ import { startRedis } from '../../support/server.js'
 
 const page = readFileSync(new URL('../../../docs/stuck.md', import.meta.url), 'utf8')
 
-/** The first commands for `redis-cli` behind these words, each as its arguments. */
+/** Returns the arguments of each `redis-cli` command in the first shell block after `marker`. */
 function commandsAfter(marker: string): readonly (readonly string[])[] {
   const [, block = ''] = /```sh\n(.*?)```/s.exec(page.split(marker)[1] ?? '') ?? []
   const lines = block.split('\n').filter((line) => line.startsWith('redis-cli '))
@@ -27,7 +27,10 @@ interface MutexLike {
   isLocked(): Promise<boolean>
 }
 
-/** One holds `orders:42` while another waits for it; then somebody types. */
+/**
+ * Starts a holder and a waiter for `orders:42`, runs the manual commands, and asserts that a message woke the
+ * waiter.
+ */
 async function expectManualRelease(
   of: Kind,
   type: (admin: Redis, owner: string) => Promise<void>,
@@ -41,8 +44,8 @@ async function expectManualRelease(
   try {
     const { owner } = await of(holder).acquire()
     const next = of(waiter).acquire()
-    // It listens, and looks once more; what this asks is answered after that look.
-    await eventually(() => causes.includes('resync'), 'the waiter listens')
+    // After subscribing, the waiter retries once. The reply to `isLocked` arrives after that retry.
+    await eventually(() => causes.includes('resync'), 'the waiter has subscribed')
     await of(waiter).isLocked()
     await type(admin, owner)
     await (await next).release()
@@ -54,7 +57,7 @@ async function expectManualRelease(
   }
 }
 
-test('a lock is freed by hand', () =>
+test('the redis-cli commands in docs/stuck.md identify the holder, free the lock and wake the waiter', () =>
   expectManualRelease(
     (holdfast) => holdfast.lock('orders:42'),
     async (admin, owner) => {
@@ -72,7 +75,7 @@ test.each<[string, Kind]>([
   ['A mutex has the channel', (holdfast) => holdfast.mutex('orders:42')],
   ['a read/write lock', (holdfast) => holdfast.readWriteLock('orders:42').write],
   ['a fair lock', (holdfast) => holdfast.fairLock('orders:42')],
-])('%s …, and who waits there is told', (marker, of) =>
+])('publishing on the channel that docs/stuck.md gives after "%s" wakes the waiter', (marker, of) =>
   expectManualRelease(of, async (admin) => {
     const [, channel = ''] = /^\s`([^`]+)`/.exec(page.split(marker).at(-1) ?? '') ?? []
     const first = await admin.lindex('redisson_lock_queue:{orders:42}', 0)

@@ -1,7 +1,6 @@
 /**
- * Writes a program that uses all of a public API as its report tells it: it reads every property, makes every call, gives
- * every option. Compiled against the declarations of a later version, it shows what of the API has gone or has become
- * narrower. Whatever was added since is not in it, and so it never complains of additions.
+ * Generates a program that reads every property, makes every call and passes every option in an API report.
+ * Compiling it against later declarations reveals removed or narrowed API. Additions never cause errors.
  */
 import ts from 'typescript'
 
@@ -13,15 +12,18 @@ type Declaration =
   | ts.InterfaceDeclaration
   | ts.TypeAliasDeclaration
   | ts.VariableDeclaration
-/** Who makes the values of a type: `given` by Holdfast, `taken` from its users. */
+/** Which way values of a type flow: `given` to users by Holdfast, or `taken` by Holdfast from users. */
 type Direction = 'given' | 'taken'
 type Generics = ts.NodeArray<ts.TypeParameterDeclaration> | undefined
 type Parameters = readonly ts.ParameterDeclaration[]
 
-/** Users hand them over, but cannot make them: what is none of ours is refused. So they may get new members. */
+/**
+ * Types that users pass in but cannot implement, because Holdfast accepts only its own instances. They may gain
+ * members.
+ */
 const LIBRARY_MADE_TYPES: ReadonlySet<string> = new Set(['ExclusiveLock'])
 
-/** The program, for the report's text and the module that is to be tried. */
+/** Returns the source of a program that uses everything in `report`, imported from `module`. */
 export function generateApiUses(report: string, module: string): string {
   const statements = parse(report)
   const declarations = declarationsIn(statements)
@@ -69,14 +71,14 @@ function declared(statement: ts.Statement): readonly Declaration[] {
     ts.isTypeAliasDeclaration(statement)
   )
     return [statement]
-  throw new Error(`nothing is known of such a declaration: ${statement.getText()}`)
+  throw new Error(`unsupported declaration in the report: ${statement.getText()}`)
 }
 
-/** Follows all types from what a program can begin with: classes, functions and constants. */
+/** Finds the directions of every type that is reachable from the exported classes, functions and constants. */
 function directionsOf(declarations: Declarations): ReadonlyMap<string, ReadonlySet<Direction>> {
   const directions = new Map<string, Set<Direction>>()
   const visit = (node: ts.Node, direction: Direction): void => {
-    // On which side a generic type has what it is given depends on that type; a class only ever gives.
+    // Skip type parameters: their direction depends on how the generic type uses them.
     if (ts.isTypeParameterDeclaration(node)) return
     const name = referencedName(node)
     if (name !== undefined && declarations.has(name)) {
@@ -124,7 +126,7 @@ function usesOfDeclaration(
   if (ts.isVariableDeclaration(declaration)) return usesOfConstant(declaration)
   if (ts.isFunctionDeclaration(declaration)) return calls(declaration, declaration.name?.text ?? '')
   if (ts.isTypeAliasDeclaration(declaration)) return usesOfAlias(declaration, directions)
-  // Only we make objects of our classes.
+  // Only Holdfast creates instances of its classes, so only interfaces can be implemented by users.
   const isTaken = directions.has('taken') && ts.isInterfaceDeclaration(declaration)
   return [
     ...(directions.has('given') ? usesOfGiven(declaration) : []),
@@ -132,7 +134,7 @@ function usesOfDeclaration(
   ]
 }
 
-/** A list of words may grow. */
+/** Generates checks for a constant. A tuple of strings may gain elements but must not lose any. */
 function usesOfConstant({ name, type }: ts.VariableDeclaration): readonly string[] {
   const [constant, text] = [name.getText(), type?.getText() ?? 'unknown']
   const isList = type !== undefined && ts.isTypeOperatorNode(type) && ts.isTupleTypeNode(type.type)
@@ -150,13 +152,13 @@ function usesOfAlias(alias: ts.TypeAliasDeclaration, directions: ReadonlySet<Dir
   ]
   const generics = formatTypeParameters(alias.typeParameters)
   const taken = `${generics}(it: ${text}): ${name} { return it }`
-  // A set of words may grow, but none that a program looks for may go.
+  // A string union may gain members but must not lose any.
   if (isStringUnion(alias.type)) return [taken, `(it: ${name}): string { return it }`]
   const given = `${generics}(it: ${name}): ${text} { return it }`
   return [...(directions.has('given') ? [given] : []), ...(directions.has('taken') ? [taken] : [])]
 }
 
-/** Objects that Holdfast makes: their users read and call. */
+/** Generates property reads and method calls for an object that Holdfast creates. */
 function usesOfGiven(declaration: ts.ClassDeclaration | ts.InterfaceDeclaration): readonly string[] {
   const { typeParameters, members } = declaration
   const type = `${declaration.name?.text ?? ''}${formatTypeArguments(typeParameters)}`
@@ -190,10 +192,13 @@ function usesOfMember(
   }
   if (ts.isPropertySignature(member) || ts.isPropertyDeclaration(member) || ts.isGetAccessor(member))
     return reads(member, path, container)
-  throw new Error(`nothing is known of such a member: ${member.getText()}`)
+  throw new Error(`unsupported member in the report: ${member.getText()}`)
 }
 
-/** A set of words may grow: whoever looks at the word has to expect others. None that he looks for may go. */
+/**
+ * Generates a read of a property, and a write if it is mutable. A string union may gain members but must not lose
+ * any.
+ */
 function reads(
   member: ts.PropertySignature | ts.PropertyDeclaration | ts.GetAccessorDeclaration,
   path: string,
@@ -222,7 +227,7 @@ interface Callee {
   readonly result?: string
 }
 
-/** Two calls: one with all parameters, one without those that may be omitted. */
+/** Generates one call with all parameters and one with only the required ones. */
 function calls(
   { parameters, typeParameters, type }: ts.SignatureDeclaration,
   callee: string,
@@ -236,13 +241,13 @@ function calls(
     )
     const all = it === undefined ? entries : [`it: ${it}`, ...entries]
     const values = given.map(({ name }) => name.getText()).join(', ')
-    // `this` is what was called.
+    // A return type of `this` stands for the receiver's type.
     return `${generics}(${all.join(', ')}): ${result === 'this' ? String(it) : result} { return ${callee}(${values}) }`
   }
   return required.length === parameters.length ? [call(required)] : [call(parameters), call(required)]
 }
 
-/** Objects that users make, as literals: one with all members, one without those that may be omitted. */
+/** Generates literals for an object that users create: one with all members and one with only the required ones. */
 function usesOfTaken(declarations: Declarations, declaration: ts.InterfaceDeclaration): readonly string[] {
   const type = `${declaration.name.text}${formatTypeArguments(declaration.typeParameters)}`
   const members = membersOf(declarations, declaration)
@@ -260,7 +265,7 @@ function usesOfTaken(declarations: Declarations, declaration: ts.InterfaceDeclar
   ]
 }
 
-/** What Holdfast gives to a method of its users' must suit them. It may give more. */
+/** Checks that a user-implemented method still receives its released argument types. Extra arguments are allowed. */
 function callbackArgumentCheck(method: ts.MethodSignature, type: string): string {
   const given = `Parameters<${type}['${method.name.getText()}']>`
   return `(given: ${given}): [...Parameters<${typeOf(method)}>, ...unknown[]] { return given }`
@@ -268,12 +273,12 @@ function callbackArgumentCheck(method: ts.MethodSignature, type: string): string
 
 function typeOf(member: ts.TypeElement): string {
   if (ts.isPropertySignature(member)) return member.type?.getText() ?? 'unknown'
-  if (!ts.isMethodSignature(member)) throw new Error(`nothing is known of such a member: ${member.getText()}`)
+  if (!ts.isMethodSignature(member)) throw new Error(`unsupported member in the report: ${member.getText()}`)
   const parameters = member.parameters.map((parameter) => parameter.getText()).join(', ')
   return `(${formatTypeParameters(member.typeParameters)}(${parameters}) => ${member.type?.getText() ?? 'void'})`
 }
 
-/** Inherited ones too. */
+/** Returns the members of an interface, including inherited ones. */
 function membersOf(
   declarations: Declarations,
   declaration: ts.InterfaceDeclaration,
@@ -289,7 +294,7 @@ function parentsOf({
   return (heritageClauses ?? []).flatMap(({ types }) => [...types])
 }
 
-/** Several texts to choose from. A single one is a mark, on which programs rest. */
+/** Whether the type is a union of string literals. A single literal is a discriminant, which must not change. */
 function isStringUnion(type: ts.TypeNode): boolean {
   return (
     ts.isUnionTypeNode(type) &&
@@ -297,7 +302,7 @@ function isStringUnion(type: ts.TypeNode): boolean {
   )
 }
 
-/** Without defaults: those must come last, and here some may follow. */
+/** Omits defaults, because merging two lists could put a required type parameter after an optional one. */
 function formatTypeParameters(...lists: readonly Generics[]): string {
   const all = lists.flatMap((list) => [...(list ?? [])])
   const entries = all.map(({ name, constraint }) =>

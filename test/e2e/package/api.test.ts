@@ -1,4 +1,4 @@
-/** What programs written for a release use of the API is there today, and takes and gives what it did. */
+/** Checks that the current declarations are backward compatible with the API report of each release. */
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it, test } from 'vitest'
@@ -21,7 +21,7 @@ afterAll(() => {
   rmSync(folder, { recursive: true, force: true })
 })
 
-/** The compiler's complaints about some programs, by the program's name, each with the line that it is about. */
+/** Compiles the programs and returns the errors by program name, each with the offending line. */
 function errorsByProgram(programs: Readonly<Record<string, string>>): Readonly<Record<string, string[]>> {
   for (const [name, text] of Object.entries(programs)) writeFileSync(join(folder, `${name}.ts`), text)
   const files = Object.keys(programs).map((name) => `${name}.ts`)
@@ -39,7 +39,7 @@ test.each(API_REPORTS)('$module still has the API of $file', ({ file, module }) 
   expect(errorsByProgram({ program })['program']).toEqual([])
 })
 
-test('every report is checked', () => {
+test('API_REPORTS lists every *.api.md file', () => {
   const files = readdirSync(REPORTS).filter((file) => file.endsWith('.api.md'))
   expect(API_REPORTS.map(({ file }) => file).sort()).toEqual(files.sort())
 })
@@ -48,7 +48,7 @@ interface Change {
   readonly title: string
   readonly then: string
   readonly now: string
-  /** What is complained of. Omitted: nothing. */
+  /** The expected compiler error. Omitted for compatible changes. */
   readonly error?: RegExp
 }
 
@@ -58,103 +58,103 @@ const STRING_UNION = "readonly why: 'late' | 'lost'"
 
 const NARROWER: readonly Change[] = [
   {
-    title: 'a name has gone',
+    title: 'an export is removed',
     then: 'function a(): void',
     now: 'function b(): void',
     error: /member 'a'/,
   },
   {
-    title: 'a type has gone',
+    title: 'a type is removed',
     then: 'interface Given { a: 1 }; function give(): Given',
     now: 'function give(): { a: 1 }',
     error: /member.*'Given'/,
   },
   {
-    title: 'a method has gone',
+    title: 'a method is removed',
     then: 'class Given { a(): void; b(): void }',
     now: 'class Given { a(): void }',
     error: /'b' does not exist/,
   },
   {
-    title: 'a method takes less',
+    title: 'a parameter type is narrowed',
     then: 'class Given { a(b: string | number): void }',
     now: 'class Given { a(b: string): void }',
     error: /'string \| number'/,
   },
   {
-    title: 'a parameter must be given',
+    title: 'an optional parameter becomes required',
     then: 'function a(b?: number): void',
     now: 'function a(b: number | undefined): void',
     error: /Expected 1 arguments/,
   },
   {
-    title: 'a result may be missing',
+    title: 'a return type becomes nullable',
     then: 'function a(): Promise<string>',
     now: 'function a(): Promise<string | null>',
     error: /'null'/,
   },
   {
-    title: 'one of several forms has gone',
+    title: 'an overload is removed',
     then: 'class Given { a(b: string): void; a(b: number): void }',
     now: 'class Given { a(b: string): void }',
     error: /'number'/,
   },
   {
-    title: 'the result of one of several forms may be missing',
+    title: 'the return type of one overload gains undefined',
     then: 'class Given { a<T>(b: () => T): T; a<T>(c: number, b: () => T): T }',
     now: 'class Given { a<T>(b: () => T): T; a<T>(c: number, b: () => T): T | undefined }',
     error: /'T \| undefined'/,
   },
   {
-    title: 'a property may be missing',
+    title: 'a property becomes optional',
     then: 'class Given { readonly a: string }',
     now: 'class Given { readonly a?: string }',
     error: /undefined/,
   },
   {
-    title: 'a property can no longer be set',
+    title: 'a property becomes read-only',
     then: 'class Given { a: number }',
     now: 'class Given { readonly a: number }',
     error: /read-only/,
   },
   {
-    title: 'a word has gone',
+    title: 'a member of a string union is removed',
     then: `class Given { ${STRING_UNION} }`,
     now: "class Given { readonly why: 'late' | 'gone' }",
     error: /"lost"/,
   },
   {
-    title: 'the mark of a class is another one',
+    title: 'the discriminant of a class changes',
     then: 'class Given { readonly code = "A" }',
     now: 'class Given { readonly code = "B" }',
     error: /"A"/,
   },
   {
-    title: 'a class is no longer one of its kind',
+    title: 'a class loses its base class',
     then: 'class Given extends Error { a: 1 }',
     now: 'class Given { a: 1 }',
     error: /'Error'/,
   },
   {
-    title: 'an option has gone',
+    title: 'an option is removed',
     then: `${OPTION}; ${TAKES}`,
     now: `interface Options { a?: number | undefined }; ${TAKES}`,
     error: /'b' does not exist/,
   },
   {
-    title: 'an option takes less',
+    title: "an option's type is narrowed",
     then: `${OPTION}; ${TAKES}`,
     now: `interface Options { a?: 1 | undefined; b?: string | undefined }; ${TAKES}`,
     error: /'number \| undefined'/,
   },
   {
-    title: 'there is a new option that must be given',
+    title: 'a required option is added',
     then: `${OPTION}; ${TAKES}`,
     now: `interface Options { a?: number | undefined; b?: string | undefined; c: number }; ${TAKES}`,
     error: /'c' is missing/,
   },
   {
-    title: "a method of the user's gets something else",
+    title: 'a user-implemented method receives a wider argument type',
     then: 'interface Clock { wait(ms: number): void }; function take(clock: Clock): void',
     now: 'interface Clock { wait(ms: number | string): void }; function take(clock: Clock): void',
     error: /'string'/,
@@ -162,40 +162,40 @@ const NARROWER: readonly Change[] = [
 ]
 
 const WIDER: readonly Change[] = [
-  { title: 'a name', then: 'function a(): void', now: 'function a(): void; function b(): void' },
+  { title: 'an export', then: 'function a(): void', now: 'function a(): void; function b(): void' },
   {
-    title: 'a member of what Holdfast gives, also where it takes it back',
+    title: 'a member of a class that Holdfast both returns and accepts',
     then: 'class Given { a(): void; b(other: Given): void }',
     now: 'class Given { a(): void; b(other: Given): void; c(): void }',
   },
   {
-    title: 'an option, and values of one',
+    title: 'an option, or a value of an option',
     then: `${OPTION}; ${TAKES}`,
     now: `interface Options { a?: number | string | undefined; b?: string | undefined; c?: 1 }; ${TAKES}`,
   },
   {
-    title: 'a parameter that may be omitted, and another form',
+    title: 'an optional parameter or an overload',
     then: 'class Given { a(b: string): void }',
     now: 'class Given { a(b: string, c?: number): void; a(d: () => void): void }',
   },
   {
-    title: 'a word, to one set of them or a list',
+    title: 'a member of a string union or tuple',
     then: `class Given { ${STRING_UNION} }; const CODES: readonly ["a", "b"]`,
     now: 'class Given { readonly why: "late" | "lost" | "gone" }; const CODES: readonly ["a", "c", "b"]',
   },
   {
-    title: "something that a method of the user's gets",
+    title: 'an argument to a user-implemented method',
     then: 'interface Clock { wait(ms: number): void }; function take(clock: Clock): void',
     now: 'interface Clock { wait(ms: number, why: string): void }; function take(clock: Clock): void',
   },
 ]
 
-/** Each statement exported, as in declarations. */
+/** Prefixes each statement with `export declare`, as in a declaration file. */
 function declarationsOf(text: string): string {
   return text.replace(/(^|; )(?=(?:class|const|function|interface) )/g, '\nexport declare ')
 }
 
-describe('a program that uses all of an API', () => {
+describe('the program generated from an API report', () => {
   let found: Readonly<Record<string, string[]>>
   beforeAll(() => {
     const programs = [...NARROWER, ...WIDER].map(({ title, then, now }, i) => {
@@ -205,13 +205,13 @@ describe('a program that uses all of an API', () => {
     })
     found = errorsByProgram(Object.fromEntries(programs) as Record<string, string>)
   })
-  const of = (title: string): string => (found[title.replace(/\W/g, '-')] ?? ['not tried']).join('\n')
+  const of = (title: string): string => (found[title.replace(/\W/g, '-')] ?? ['not compiled']).join('\n')
 
   it.each(NARROWER)('does not compile when $title', ({ title, error }) => {
     expect(of(title)).toMatch(error ?? /./)
   })
 
-  it.each(WIDER)('compiles when there is more: $title', ({ title }) => {
+  it.each(WIDER)('still compiles after adding $title', ({ title }) => {
     expect(of(title)).toBe('')
   })
 })

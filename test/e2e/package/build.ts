@@ -1,4 +1,4 @@
-/** Before the tests of the package: the build, once. */
+/** Global setup: builds the package if the build is stale. */
 import { spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 

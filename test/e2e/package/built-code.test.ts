@@ -1,4 +1,4 @@
-/** What the build must preserve: names, positions in the sources, and the library's reading of stack traces. */
+/** Checks that the build preserves function names, source positions and the library's stack trace analysis. */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
@@ -32,8 +32,8 @@ function resultOf(body: string, flags: readonly string[] = []): unknown {
 
 const stackOf = (call: string): string => `try { ${call} } catch (error) { return error.stack }`
 
-describe('a stack trace', () => {
-  it('has the names of the functions', () => {
+describe('a stack trace of the built package', () => {
+  it('contains the original function names', () => {
     expect(resultOf(stackOf("holdfast.lock('')"))).toMatch(/at checkName .*#nameOf .*Holdfast\.lock /s)
   })
 
@@ -52,7 +52,7 @@ describe('a stack trace', () => {
 describe.for([
   { maps: 'without', flags: [] },
   { maps: 'with', flags: ['--enable-source-maps'] },
-])('$maps source maps', ({ flags }) => {
+])('the built package $maps source maps', ({ flags }) => {
   it("a hold records the caller's line", () => {
     const body = `const lease = await holdfast.lock('acquired').acquire()
       const held = await holdfast.lock('used').using(() => holdfast.held())
@@ -91,7 +91,7 @@ it('exported classes and functions keep their names', () => {
   expect(names.filter(([exported, own]) => exported !== own)).toEqual([])
 })
 
-it('a running program reads no more files, so a deployment may replace them', () => {
+it('the library loads no files after startup, so a deployment can replace them', () => {
   const body = `require('node:fs').rmSync('node_modules/holdfast', { recursive: true })
     await holdfast.doctor()
     return holdfast.lock('job').using((lease) => lease.held)`

@@ -14,7 +14,7 @@ const OWN_CLIENT = {
     const open = (url) => createClient({ url }).connect()`,
 }
 
-/** One instance has the program's client and the other finds the package itself. They compete for a lock. */
+/** Two instances compete for a lock: one uses the program's client, and the other loads the client package itself. */
 const PROGRAM = `
   import { Holdfast, WaitTimeoutError } from 'holdfast'
   async function main(url, name) {
@@ -39,7 +39,10 @@ export interface Case {
   readonly minify: boolean
 }
 
-/** Plain with node-redis, which `connect()` finds only after missing ioredis, and minified with the smaller ioredis. */
+/**
+ * Returns two cases: unminified with node-redis, which `connect()` tries only if ioredis is missing, and minified
+ * with the smaller ioredis.
+ */
 export function casesOf(bundler: Bundler): Case[] {
   return [
     { bundler, client: 'redis', minify: false },

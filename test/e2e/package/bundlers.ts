@@ -1,4 +1,4 @@
-/** Each bundler with its usual configuration for a Node server: everything in the bundle, nothing installed beside it. */
+/** Typical configurations of each bundler for a Node server, with all dependencies inside the bundle. */
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { promisify } from 'node:util'

@@ -2,17 +2,17 @@
 import { join } from 'node:path'
 import ts from 'typescript'
 
-/** How the consumer compiles. */
+/** The compiler options that vary between consumer projects. */
 export interface Compilation {
   readonly module: string
   readonly moduleResolution: string
-  /** @defaultValue that of ES2022, and `esnext.disposable` */
+  /** @defaultValue `['es2022', 'esnext.disposable']` */
   readonly lib?: readonly string[]
-  /** @defaultValue those of Node */
+  /** @defaultValue `['node']` */
   readonly types?: readonly string[]
 }
 
-/** What every consumer here has set. Declarations of packages are checked too. */
+/** Adds the strict options that all consumer projects share. Library declarations are checked too. */
 export function compilerOptionsFor(compilation: Compilation): Record<string, unknown> {
   return {
     target: 'es2022',
@@ -26,10 +26,10 @@ export function compilerOptionsFor(compilation: Compilation): Record<string, unk
   }
 }
 
-// Declarations of other packages stay the same from one compilation to the next.
+// Cache the parsed declarations of other packages, which do not change between compilations.
 const parsed = new Map<string, ts.SourceFile | undefined>()
 
-/** The compiler's complaints about files of a folder and about the declarations of the package in it. */
+/** Returns the compiler errors in the given files and in every declaration file under `folder` that they load. */
 export function compileErrors(folder: string, files: readonly string[], compilation: Compilation): string[] {
   const { options, errors } = ts.convertCompilerOptionsFromJson(compilerOptionsFor(compilation), folder)
   const rootNames = files.map((file) => join(folder, file))

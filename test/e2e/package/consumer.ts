@@ -1,4 +1,4 @@
-/** Projects that use the packed package, each with one client library or none. */
+/** Creates temporary projects that depend on the packed package and, optionally, a client library. */
 import { spawnSync } from 'node:child_process'
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
@@ -27,7 +27,7 @@ export function run(command: string, args: readonly string[], cwd: string): Resu
   return { status, stdout, stderr }
 }
 
-/** Without what npm and the test runner set for their own child processes. */
+/** Returns the environment without the variables that npm and the test runner set. */
 function bareEnv(): NodeJS.ProcessEnv {
   const ours = /^(npm_|NODE_|VITEST|INIT_CWD)/
   return Object.fromEntries(
@@ -40,7 +40,7 @@ function requireSuccess(result: Result): Result {
   return result
 }
 
-/** The package as users get it: packed, and installed without network into an empty project. */
+/** The package as users receive it: packed, then installed offline into an empty project. */
 export class PackedPackage implements Disposable {
   readonly files: readonly string[]
   readonly #folder = mkdtempSync(join(tmpdir(), 'holdfast-package-'))
@@ -57,18 +57,21 @@ export class PackedPackage implements Disposable {
     requireSuccess(run('npm', install, installed))
   }
 
-  /** What npm brought along with the package. */
+  /** The names of the packages that npm installed. */
   get installed(): readonly string[] {
     return readdirSync(join(this.#folder, 'installed', 'node_modules')).filter(
       (name) => !name.startsWith('.'),
     )
   }
 
-  /** A project with the package and some packages of our development tools under the given names. */
+  /**
+   * Creates a project with Holdfast and `packages`, which maps installed names to this repository's dev
+   * dependencies.
+   */
   project(name: string, packages: Readonly<Record<string, string>> = {}): Project {
     const folder = this.#emptyProject(name)
     const target = join(folder, 'node_modules', 'holdfast')
-    // A copy, not a link: from the real place of a link other packages would be found.
+    // Copy the package: through a symlink, Node would resolve dependencies from the link's target.
     cpSync(join(this.#folder, 'installed', 'node_modules', 'holdfast'), target, { recursive: true })
     for (const [as, from] of Object.entries({ '@types/node': '@types/node', ...packages })) {
       const link = join(folder, 'node_modules', as)
@@ -106,7 +109,7 @@ export class Project {
     return run(process.execPath, args, this.folder)
   }
 
-  /** What `tsc` prints for a file of this project. */
+  /** Runs `tsc` on a file of this project and returns its output. */
   tsc(file: string, compilation: Compilation): string {
     const compilerOptions = compilerOptionsFor(compilation)
     const lib = ['es2022', 'esnext.disposable']

@@ -1,6 +1,6 @@
 /**
- * What the documents show as a whole program can be copied as it stands, into a crontab, too: it ends by itself, also
- * when the work throws, and closes what it has opened.
+ * Checks that each complete program in the documentation can be copied as is, even into a crontab: it closes its
+ * connections and exits, also when the work throws.
  */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -25,7 +25,7 @@ const examples = EXAMPLES.map((file) => ({
   text: readFileSync(join(root, 'examples', file), 'utf8'),
 }))
 
-/** The work that programs in the documents leave to their reader. */
+/** Placeholder functions that the documented programs call but do not define. */
 const WORK = /\b(chargeCustomer|sendReport)\b/
 
 function codeBlocksOf(page: string): readonly Program[] {
@@ -41,7 +41,7 @@ function isCompleteProgram({ text }: Program): boolean {
   return /^import .* from 'holdfast'|^const .* = require\('holdfast'\)/m.test(text)
 }
 
-/** A leader runs until it gets a signal, and has a test of its own. */
+/** Whether the program runs a leader election. Such a program runs until it is signalled, so it has a separate test. */
 function campaigns({ text }: Program): boolean {
   return text.includes('.leader(')
 }
@@ -50,7 +50,7 @@ function opens({ text }: Pick<Program, 'text'>): boolean {
   return /new Redis\(|Holdfast\.connect\(/.test(text)
 }
 
-/** The program with the test's server in the place of the reader's, and with work that ends well or not. */
+/** Points the program at the test server and defines its placeholder function, which throws unless `works` is true. */
 function adaptForTest({ text }: Program, works: boolean): string {
   const here = text
     .replaceAll(/'redis:\/\/[^']*'/g, 'process.env.REDIS_URL')
@@ -61,7 +61,7 @@ function adaptForTest({ text }: Program, works: boolean): string {
 }
 
 mkdirSync(join(root, '.cache'), { recursive: true })
-// Inside the package, where `holdfast` is found by its name.
+// Write the programs inside the repository, where `holdfast` resolves through the package's own `exports`.
 const folder = mkdtempSync(join(root, '.cache', 'documents-'))
 afterAll(() => {
   rmSync(folder, { recursive: true, force: true })
@@ -74,12 +74,12 @@ async function run(program: Program, works: boolean): Promise<Awaited<ReturnType
 }
 
 const programs = codeBlocks.filter(isCompleteProgram)
-/** Those for ZooKeeper run where its tests do. */
+/** The programs to run on Redis. ZooKeeper programs run with the ZooKeeper tests. */
 const onRedis = programs.filter((program) => !program.text.includes('zookeeper://') && !campaigns(program))
 
-describe.concurrent('a program in the documents', () => {
+describe.concurrent('a complete program in the documentation', () => {
   test.for(onRedis.map((program) => [program.title, program] as const))(
-    'ends by itself: %s',
+    'exits with 0: %s',
     async ([, program], { expect }) => {
       const { code, output } = await run(program, true)
       expect(code, output).toBe(0)
@@ -87,7 +87,7 @@ describe.concurrent('a program in the documents', () => {
   )
 
   test.for(onRedis.filter(({ text }) => WORK.test(text)).map((program) => [program.title, program] as const))(
-    'ends when its work throws: %s',
+    'exits with 1 when its work throws: %s',
     async ([, program], { expect }) => {
       const { code, output } = await run(program, false)
       expect(output).toContain('the work failed')
@@ -96,7 +96,7 @@ describe.concurrent('a program in the documents', () => {
   )
 })
 
-test('the leader in the documents ends quietly on SIGTERM, as standby and as leader', async ({
+test('the documented leader program exits cleanly on SIGTERM, as standby and as leader', async ({
   onTestFinished,
 }) => {
   const [program, ...others] = programs.filter(campaigns)
@@ -136,7 +136,7 @@ test('the leader in the documents ends quietly on SIGTERM, as standby and as lea
   expect(await server.send('EXISTS', 'scheduler')).toBe(0)
 })
 
-test('what opens a connection is a whole program', () => {
+test('every documented code block that opens a connection is a complete program', () => {
   expect(programs.length).toBeGreaterThan(3)
   expect(
     codeBlocks.filter((block) => opens(block) && !isCompleteProgram(block)).map(({ title }) => title),

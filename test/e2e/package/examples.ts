@@ -1,8 +1,8 @@
-/** Examples must end by themselves, and well. They take `holdfast` as users do: from the build, or by their own TypeScript. */
+/** Runs the examples, which import `holdfast` as users do, and expects each to exit with 0. */
 import { describe, test } from 'vitest'
 import { EXAMPLES, needsDatabase, runExample } from '../../../tools/test/examples.mjs'
 
-/** One of each kind, for the quick run. */
+/** A representative sample for the quick test run. */
 const SAMPLE = [
   'cache-rebuild.ts',
   'cron-job-once.ts',
@@ -12,13 +12,13 @@ const SAMPLE = [
   'parallel-downloads.ts',
 ]
 
-/** Declares the tests of the sample, or of all others. */
+/** Declares the tests for the sample or for the remaining examples. */
 export function examples(share: 'sample' | 'rest'): void {
-  // Those on a database run where its tests do.
+  // Examples that need a database run with that database's tests.
   const others = EXAMPLES.filter((file) => !SAMPLE.includes(file) && !needsDatabase(file))
   const files = share === 'sample' ? SAMPLE : others
   describe.concurrent('example', () => {
-    test.for(files)('%s', async (file, { expect }) => {
+    test.for(files)('%s exits with 0', async (file, { expect }) => {
       const { code, output } = await runExample(file)
       expect(code, output).toBe(0)
     })

@@ -9,7 +9,7 @@ import { PackedPackage, root, type Project } from './consumer.js'
 
 let packed: PackedPackage
 let bare: Project
-/** A server that never answers, and its address. */
+/** A server that closes every connection without replying. */
 const silent = createServer((socket) => socket.destroy())
 let silentUrl: string
 
@@ -40,7 +40,7 @@ function exportsOf(file: string, text: string): string[] {
     .sort()
 }
 
-/** Where the links of a page lead, from the root of the package. */
+/** Returns the targets of a page's relative links, as paths from the package root. */
 function linksOf(page: string): readonly string[] {
   const links = readFileSync(join(bare.folder, 'node_modules/holdfast', page), 'utf8').matchAll(
     /\]\((?!https?:|#)([^)#]+)/g,
@@ -49,14 +49,14 @@ function linksOf(page: string): readonly string[] {
 }
 
 describe('the packed package', () => {
-  it('holds the build and the documents for users, and nothing else', () => {
+  it('contains only the build and the files meant for users', () => {
     const expected =
       /^(dist\/((index|holdfast|otel)\.cjs(\.map)?|(index|otel)\.d\.cts)|observability\/[\w-]+\.(json|yaml)|docs\/[\w-]+\.md|examples\/[\w-]+\.m?[jt]s|[A-Z]+(\.md)?|package\.json)$/
     expect(packed.files.filter((file) => !expected.test(file))).toEqual([])
     expect(packed.files).toEqual(expect.arrayContaining(['package.json', 'LICENSE', 'dist/index.cjs']))
   })
 
-  it('has what its pages link to', () => {
+  it('contains every file that its Markdown pages link to', () => {
     const pages = packed.files.filter((file) => file.endsWith('.md'))
     expect(pages).toEqual(expect.arrayContaining(['README.md', 'docs/questions.md']))
     const there = (file: string): boolean =>
@@ -66,18 +66,18 @@ describe('the packed package', () => {
     expect(links.filter(({ file }) => !there(file))).toEqual([])
   })
 
-  it('brings no other package along', () => {
+  it('installs no dependencies', () => {
     expect(packed.installed).toEqual(['holdfast'])
   })
 
-  it('has every file that its exports name', () => {
+  it('contains every file named in its exports', () => {
     const manifest = readFileSync(join(root, 'package.json'), 'utf8')
     const named = [...manifest.matchAll(/"\.\/(dist\/[^"*]+)"/g)].map(([, file]) => String(file))
     expect(named).toContain('dist/index.d.cts')
     expect(named.filter((file) => !packed.files.includes(file))).toEqual([])
   })
 
-  it('can be imported and required, with the same names', () => {
+  it('exports the same names to import and require', () => {
     const imported = exportsOf('a.mjs', `import * as all from 'holdfast'; ${print('Object.keys(all)')}`)
     const required = exportsOf('a.cjs', print("Object.keys(require('holdfast'))"))
     expect(imported).toContain('Holdfast')
@@ -92,7 +92,7 @@ describe('the packed package', () => {
     expect(evaluate('b.mjs', text)).toBe(true)
   })
 
-  it('locks when required', () => {
+  it('acquires a lock when loaded with require', () => {
     const text = `const { Holdfast } = require('holdfast')
       Holdfast.connect('memory:').then(async (holdfast) => {
         const held = await holdfast.lock('job').using((lease) => lease.held)
@@ -102,8 +102,8 @@ describe('the packed package', () => {
     expect(evaluate('e.cjs', text)).toBe(true)
   })
 
-  describe('finds the client', () => {
-    /** What comes of an address that does not answer. */
+  describe('loads the client library', () => {
+    /** Returns code that connects to the unresponsive server and prints the error name. */
     const connecting = (holdfast: string): string =>
       `${holdfast}.connect('${silentUrl}', { unavailableAfter: 0, commandTimeout: 200 })
         .catch((error) => ${print('error.name')})`
@@ -112,7 +112,7 @@ describe('the packed package', () => {
       project = packed.project('with a client', { ioredis: 'ioredis' })
     })
 
-    it('in a bundle that is written as ESM, where nothing can be required', async () => {
+    it('from an ESM bundle, where require is unavailable', async () => {
       project.write('app.mjs', `import { Holdfast } from 'holdfast'\n${connecting('Holdfast')}`)
       await build({
         entryPoints: [join(project.folder, 'app.mjs')],
@@ -125,7 +125,7 @@ describe('the packed package', () => {
       expect(project.node('bundle.mjs')).toEqual({ status: 0, stdout: '"UnavailableError"\n', stderr: '' })
     })
 
-    it.for(['ioredis', 'redis'])('%s where a test runner loads CommonJS and has no import()', (client) => {
+    it.for(['ioredis', 'redis'])('%s under a CommonJS test runner that lacks import()', (client) => {
       const runner = packed.project(`test runner with ${client}`, { [client]: client })
       const text = `const { compileFunction } = require('node:vm')
         function load(name) {
@@ -148,7 +148,7 @@ describe('the packed package', () => {
     expect(evaluate('f.mjs', text)).toMatch(/ioredis|redis/)
   })
 
-  describe('with the API of OpenTelemetry', () => {
+  describe('with @opentelemetry/api installed', () => {
     const observing = `import { Holdfast } from 'holdfast'
       import { observeLocks } from 'holdfast/otel'
       let count = 0
@@ -166,7 +166,7 @@ describe('the packed package', () => {
       project = packed.project('with telemetry', { '@opentelemetry/api': '@opentelemetry/api' })
     })
 
-    it('tells it of locks', () => {
+    it('holdfast/otel records lock metrics', () => {
       project.write('app.mjs', observing)
       expect(project.node('app.mjs')).toEqual({ status: 0, stdout: '2\n', stderr: '' })
     })
@@ -184,7 +184,7 @@ describe('the packed package', () => {
       expect(project.node('both.mjs')).toEqual({ status: 0, stdout: '[true,["index.cjs"]]\n', stderr: '' })
     })
 
-    it('can be required, and is typed', () => {
+    it('holdfast/otel can be required and has type declarations', () => {
       project.write('app.cjs', print("Object.keys(require('holdfast/otel'))"))
       expect(project.node('app.cjs').stdout).toBe('["observeLocks"]\n')
       const text = `import { metrics } from '@opentelemetry/api'
@@ -197,13 +197,13 @@ describe('the packed package', () => {
     })
   })
 
-  it('says which package is missing where there is no API of OpenTelemetry', () => {
+  it('names the missing package when @opentelemetry/api is not installed', () => {
     const text = `const error = await import('holdfast/otel').catch((error) => error)
       ${print('String(error)')}`
     expect(evaluate('h.mjs', text)).toContain("Cannot find module '@opentelemetry/api'")
   })
 
-  it('is typed where a program has set nothing but its target', () => {
+  it("type-checks in a project without Node's types or the disposable lib", () => {
     const project = packed.project('plain')
     project.write(
       'app.mts',
@@ -216,7 +216,7 @@ describe('the packed package', () => {
     expect(compileErrors(project.folder, ['app.mts'], settings)).toEqual([])
   })
 
-  it('shows its package.json', () => {
+  it('exports its package.json and contains the licence', () => {
     expect(evaluate('g.cjs', print("require('holdfast/package.json').name"))).toBe('holdfast')
     expect(existsSync(join(bare.folder, 'node_modules/holdfast/LICENSE'))).toBe(true)
   })

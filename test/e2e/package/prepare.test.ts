@@ -1,4 +1,4 @@
-/** Without a compiler nothing can be built: that is said, and no package without code is made. */
+/** Checks that the prepare script explains a missing compiler and never lets an unbuilt package be packed. */
 import { spawnSync } from 'node:child_process'
 import { cpSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -20,15 +20,15 @@ function prepare(env: NodeJS.ProcessEnv): { readonly status: number | null; read
 }
 
 test.each([
-  ['after an installation', {}, 0],
-  ['before packing', { npm_package_resolved: 'a folder' }, 1],
-])('without a compiler, %s', (_, env, status) => {
+  ['succeeds after an install', {}, 0],
+  ['fails before packing', { npm_package_resolved: 'a folder' }, 1],
+])('the prepare script reports a missing compiler and %s', (_, env, status) => {
   const ended = prepare(env)
   expect(ended.stderr).toMatch(/^holdfast: not built, .*npm ci --include=dev\n$/)
   expect(ended.status).toBe(status)
 })
 
-test('what is built already needs none', () => {
+test('the prepare script needs no compiler if dist/ exists', () => {
   mkdirSync(join(folder, 'dist'))
   expect(prepare({ npm_package_resolved: 'a folder' })).toMatchObject({ status: 0, stderr: '' })
 })

@@ -1,4 +1,4 @@
-/** Users' own tests, in the real Jest and Vitest, against the packed package. Each runner is started once. */
+/** Runs typical user tests in real Jest and Vitest against the packed package. Each runner starts once. */
 import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
@@ -28,7 +28,7 @@ const JEST = [
 const jestOn = (file: string) => [...JEST, '--config', JSON.stringify({ testRegex: file, transform: {} })]
 const JEST_TOOLS = 'timers: jest, selfAdvancing: { advanceTimers: true }'
 
-/** How each runner is started, and how its test files get their tools. */
+/** For each runner: its arguments, and the code that passes its test API to a suite. */
 const RUNNERS = {
   Jest: {
     file: 'jest.test.cjs',

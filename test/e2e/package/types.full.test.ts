@@ -80,7 +80,7 @@ const compilations: readonly CompilationCase[] = [
   { module: 'commonjs', moduleResolution: 'bundler', files: ['consumer.cts'] },
 ]
 
-describe.each(clients)('the declarations, with only $title installed', ({ title, packages, text }) => {
+describe.each(clients)('the type declarations with $title installed', ({ title, packages, text }) => {
   it.each(compilations)('compile for $module with resolution $moduleResolution', ({ files, ...options }) => {
     const project = packed.project(`${title} ${options.module}`, packages)
     for (const file of files) project.write(file, text)
@@ -88,16 +88,16 @@ describe.each(clients)('the declarations, with only $title installed', ({ title,
   })
 })
 
-describe('the declarations', () => {
+describe('the type declarations', () => {
   const options = { module: 'nodenext', moduleResolution: 'nodenext' }
 
-  it('satisfy the compiler as users start it', () => {
+  it('compile with the tsc command', () => {
     const project = packed.project('by tsc')
     project.write('consumer.mts', withoutClient)
     expect(project.tsc('consumer.mts', options)).toBe('')
   })
 
-  it('refuse what is not an option', () => {
+  it('reject a misspelled option', () => {
     const project = packed.project('wrong')
     project.write(
       'wrong.mts',
@@ -108,7 +108,7 @@ describe('the declarations', () => {
     ])
   })
 
-  it('are read and checked: a fault in them is found', () => {
+  it('are really checked by these tests: an injected error is reported', () => {
     const project = packed.project('fault')
     project.write('node_modules/holdfast/dist/index.d.cts', 'export declare const Holdfast: Missing\n')
     project.write('fault.mts', "export { Holdfast } from 'holdfast'\n")
@@ -118,7 +118,7 @@ describe('the declarations', () => {
   })
 })
 
-it('async iterators are declared with one argument: more are known to TypeScript from 5.6 on only', () => {
+it('async iterator types have one type argument, because more require TypeScript 5.6', () => {
   const declarations = readFileSync(join(root, 'dist/index.d.cts'), 'utf8')
   const declared = [...declarations.matchAll(/\bAsync(?:Iterable|IterableIterator)<[^<>]*>/g)]
   expect(declared.length).toBeGreaterThan(0)

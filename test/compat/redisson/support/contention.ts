@@ -1,24 +1,24 @@
-/** Node's half of a contest with Java: the same looks inside as `interop/`'s Contest, by raw commands. */
+/** The Node side of a contention test. It makes the same checks as Contest.java in `interop/`, with raw commands. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect } from 'vitest'
 import type { Raw } from '../../../support/raw.js'
 import type { CanaryKind } from './java-peer.js'
 import { ITERATION_FACTOR, type TestScope } from './fixture.js'
 
-/** One stay inside. */
+/** An acquired lock or permit. */
 export interface Hold {
   readonly token?: number | undefined
   release(): Promise<unknown>
 }
 
-/** Who takes part, and how. */
+/** The Java and Node participants of a contention test. */
 export interface Contenders {
-  /** What Java's threads enter, each in a loop. */
+  /** The objects that Java threads acquire in a loop. */
   readonly java: readonly {
     readonly reference: string
     readonly kind: CanaryKind
   }[]
-  /** The same for Node's callers. */
+  /** The acquire functions that Node callers run in a loop. */
   readonly node: readonly { readonly enter: () => Promise<Hold>; readonly kind: CanaryKind }[]
   readonly leaseMs?: number | undefined
 }
@@ -28,7 +28,7 @@ const CALLERS = 3
 const TIMES = 6 * ITERATION_FACTOR
 const PAUSE_MS = 4
 
-/** Java's threads and Node's callers enter the same object; expects that nobody met anybody that must not be there. */
+/** Runs Java threads and Node callers against one object, and asserts that no conflicting holds overlapped. */
 export async function expectSafeContention(scope: TestScope, contenders: Contenders): Promise<void> {
   const { java, node, leaseMs } = contenders
   const { connection } = scope
@@ -48,7 +48,7 @@ export async function expectSafeContention(scope: TestScope, contenders: Contend
   })
 }
 
-/** Fencing tokens in the order of entry. */
+/** Returns the recorded fencing tokens in order of acquisition. */
 export async function tokensOf(scope: TestScope): Promise<readonly number[]> {
   const tokens = await scope.connection.command('LRANGE', `${scope.name}:canary:tokens`, 0, -1)
   return Array.isArray(tokens) ? tokens.map(Number) : []
@@ -58,7 +58,7 @@ function isExclusive(kind: CanaryKind): boolean {
   return kind === 'alone' || kind === 'fenced'
 }
 
-/** Every update by one that was alone is still in the sum. */
+/** Asserts that no increment by an exclusive holder was lost. */
 async function expectSum(
   connection: Raw,
   canary: string,
@@ -93,17 +93,17 @@ async function inside(connection: Raw, canary: string, kind: CanaryKind): Promis
   const limit = typeof kind === 'number' ? kind : 1
   const violations: string[] = []
   const count = Number(await connection.command('INCR', `${canary}:${part}`))
-  if (kind !== 'shared' && count > limit) violations.push(`${count} were inside`)
+  if (kind !== 'shared' && count > limit) violations.push(`${count} holders overlapped`)
   const others = kind === 'shared' ? 'inside' : 'readers'
   if (Number(await connection.command('GET', `${canary}:${others}`)) > 0)
-    violations.push('a reader and a writer met')
+    violations.push('a reader overlapped a writer')
   if (isExclusive(kind)) await addOne(connection, `${canary}:sum`)
   else await pause()
   await connection.command('DECR', `${canary}:${part}`)
   return violations
 }
 
-/** Not atomic on purpose. */
+/** Increments a key non-atomically, so that overlapping holders lose an update. */
 async function addOne(connection: Raw, key: string): Promise<void> {
   const sum = Number(await connection.command('GET', key))
   await pause()

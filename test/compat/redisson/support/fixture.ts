@@ -1,4 +1,7 @@
-/** One server, one Java process with one version of Redisson, and for every test names and owners of its own. */
+/**
+ * The fixture of the Redisson tests: a shared Redis server and Java process, with separate names and owners per
+ * test.
+ */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { afterAll, beforeAll, test } from 'vitest'
 import { Holdfast, type HoldfastEvents, type HoldfastOptions } from '../../../../src/index.js'
@@ -9,14 +12,14 @@ import { raw, type Messages, type Raw } from '../../../support/raw.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
 import { JavaPeer, type JavaThread } from './java-peer.js'
 
-/** The watchdog's time-out on both sides: short, so that renewal is seen. */
+/** The watchdog timeout in both Java and Node. It is short so that tests can observe renewals. */
 export const WATCHDOG_MS = 3_000
-/** A lease, or a pause between two looks, that no test lives to see the end of. */
+/** A lease or poll interval that outlasts every test. */
 export const VERY_LONG_MS = 600_000
 
 const FIRST_BUILD_MS = 300_000
 
-/** How much the contests are to do. */
+/** Multiplies the number of iterations in contention tests. */
 export const ITERATION_FACTOR: number = process.env['HOLDFAST_INTEROP'] === 'full' ? 3 : 1
 
 interface SharedResources {
@@ -25,7 +28,7 @@ interface SharedResources {
   readonly java: JavaPeer
 }
 
-/** What all tests of a file share. */
+/** Starts and stops the Redis server and Java process that all tests of a file share. */
 export class RedissonFixture {
   readonly version: string
   #resources: SharedResources | undefined
@@ -47,7 +50,7 @@ export class RedissonFixture {
     })
   }
 
-  /** Declares a test. Tests of a file run side by side: each looks only at what is its own. */
+  /** Declares a test. Tests run concurrently, so each must use only the names and threads of its own scope. */
   test(name: string, body: (scope: TestScope) => Promise<void>): void {
     test.concurrent(name, async () => {
       this.#scopeCount += 1
@@ -60,7 +63,7 @@ export class RedissonFixture {
     })
   }
 
-  /** Whether this Redisson is of that version or newer. */
+  /** Whether the Redisson under test is `version` or newer. */
   since(version: string): boolean {
     const [ours, theirs] = [this.version, version].map((text) => text.split('.').map(Number))
     const at = ours?.findIndex((number, i) => number !== theirs?.[i]) ?? -1
@@ -68,21 +71,21 @@ export class RedissonFixture {
   }
 
   get resources(): SharedResources {
-    if (this.#resources === undefined) throw new Error('outside of a test')
+    if (this.#resources === undefined) throw new Error('the Redisson fixture is available only inside a test')
     return this.#resources
   }
 
-  /** One more Java process. */
+  /** Starts another Java process. */
   startJava(port: number): Promise<JavaPeer> {
-    if (this.#peer === undefined) throw new Error('outside of a test')
+    if (this.#peer === undefined) throw new Error('the Redisson fixture is available only inside a test')
     return JavaPeer.start(this.#peer, port, { watchdogMs: WATCHDOG_MS })
   }
 }
 
-/** What one test has. */
+/** The object name, Java threads and Holdfast instances of one test, cleaned up when the test ends. */
 export class TestScope {
   readonly fixture: RedissonFixture
-  /** Nobody else's. */
+  /** An object name that no other test uses. */
   readonly name: string
   readonly #number: number
   readonly #cleanups: (() => unknown)[] = []
@@ -97,19 +100,19 @@ export class TestScope {
     return this.fixture.resources.connection
   }
 
-  /** A Java thread of this test. */
+  /** Returns a Java thread that only this test uses. */
   thread(title = 'main'): JavaThread {
     return this.fixture.resources.java.thread(`${title}-${this.#number}`)
   }
 
-  /** A Java process of this test. */
+  /** Starts a separate Java process that is killed when the test ends. */
   async otherJava(): Promise<JavaPeer> {
     const java = await this.fixture.startJava(this.fixture.resources.server.port)
     this.onCleanup(() => java.kill())
     return java
   }
 
-  /** A Holdfast of this test, as a Node process would have it. */
+  /** Creates a Holdfast instance with its own client, closed when the test ends. */
   async holdfast(
     options: HoldfastOptions = {},
     port: number = this.fixture.resources.server.port,
@@ -123,7 +126,7 @@ export class TestScope {
     return holdfast
   }
 
-  /** The messages on these channels from now on. */
+  /** Starts recording the messages on these channels. */
   recordMessages(...channels: readonly string[]): Promise<Messages> {
     return this.connection.subscribe(...channels).then((messages) => {
       this.onCleanup(() => {
@@ -133,7 +136,7 @@ export class TestScope {
     })
   }
 
-  /** Collects the events about a lock. */
+  /** Records the diagnostics events of one lock. */
   events<N extends keyof HoldfastEvents>(event: N, lock: string = this.name): HoldfastEvents[N][] {
     const received: HoldfastEvents[N][] = []
     const listener = (message: unknown) => {
@@ -145,13 +148,13 @@ export class TestScope {
     return received
   }
 
-  /** Waits until so many connections listen to a channel. */
+  /** Waits until a channel has at least `listeners` subscribers. */
   async untilSubscribers(listeners: number, channel: string): Promise<void> {
     const counted = async () => {
       const reply = await this.connection.command('PUBSUB', 'NUMSUB', channel)
       return Array.isArray(reply) && Number(reply[1]) >= listeners
     }
-    await eventually(counted, `${listeners} listen to ${channel}`)
+    await eventually(counted, `${channel} has ${listeners} subscribers`)
   }
 
   async ttl(key: string = this.name): Promise<number> {

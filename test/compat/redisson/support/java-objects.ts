@@ -1,18 +1,18 @@
-/** Redisson's objects with their Java methods, as one Java thread sees them. All times are milliseconds. */
+/** Proxies that call Redisson objects from one Java thread. All times are in ms. */
 import { MS, type JavaResult, type Argument, type JavaThread } from './java-peer.js'
 
-/** The reference of an object with one name. */
+/** Returns the string by which the Java peer identifies a named Redisson object. */
 export function reference(factory: string, name: string, part?: 'readLock' | 'writeLock'): string {
   const whole = `${factory}/${encodeURIComponent(name)}`
   return part === undefined ? whole : `${whole}/${part}`
 }
 
-/** The reference of the same object on one server of several. */
+/** Returns a reference to the same object on the server of another Java client. */
 export function onServer(clientIndex: number, ref: string): string {
   return `${clientIndex}@${ref}`
 }
 
-/** The reference of a multi-lock over others, or a red lock. */
+/** Returns a reference to a multi-lock or red lock with these members. */
 export function multiReference(
   members: readonly string[],
   factory: 'getMultiLock' | 'getRedLock' = 'getMultiLock',
@@ -46,9 +46,9 @@ class JavaObject {
   }
 }
 
-/** An `RLock`, and what an `RFencedLock` adds. */
+/** A proxy for an `RLock` or `RFencedLock`. */
 export class JavaLock extends JavaObject {
-  /** Without a lease its watchdog keeps it alive. */
+  /** Without `leaseMs`, Redisson's watchdog renews the lock. */
   lock(leaseMs?: number): Promise<void> {
     return leaseMs === undefined ? this.none('lock') : this.none('lock', leaseMs, MS)
   }
@@ -57,7 +57,7 @@ export class JavaLock extends JavaObject {
     return this.none('lockInterruptibly')
   }
 
-  /** Without arguments one attempt. A lease of -1 means the watchdog. */
+  /** Makes a single attempt if `waitMs` is omitted. A lease of -1 enables the watchdog. */
   tryLock(waitMs?: number, leaseMs = -1): Promise<boolean> {
     return waitMs === undefined ? this.bool('tryLock') : this.bool('tryLock', waitMs, leaseMs, MS)
   }
@@ -82,12 +82,12 @@ export class JavaLock extends JavaObject {
     return this.number('getHoldCount')
   }
 
-  /** -2: free, -1: no TTL. */
+  /** Resolves to the TTL in ms, -2 if the lock is free, or -1 if it has no TTL. */
   remainTimeToLive(): Promise<number> {
     return this.number('remainTimeToLive')
   }
 
-  /** Always with the watchdog: Redisson's method with a lease does not use it. */
+  /** Always uses the watchdog, because Redisson's overload with a lease ignores the lease. */
   lockAndGetToken(): Promise<number> {
     return this.number('lockAndGetToken')
   }
@@ -102,7 +102,7 @@ export class JavaLock extends JavaObject {
   }
 }
 
-/** An `RSemaphore`. */
+/** A proxy for an `RSemaphore`. */
 export class JavaSemaphore extends JavaObject {
   acquire(permits = 1): Promise<void> {
     return this.none('acquire', permits)
@@ -137,7 +137,7 @@ export class JavaSemaphore extends JavaObject {
   }
 }
 
-/** An `RPermitExpirableSemaphore`. */
+/** A proxy for an `RPermitExpirableSemaphore`. */
 export class JavaPermits extends JavaObject {
   async acquire(leaseMs?: number): Promise<string> {
     return String(
@@ -145,7 +145,7 @@ export class JavaPermits extends JavaObject {
     )
   }
 
-  /** The id, or null. A lease of -1 means none. */
+  /** Resolves to the permit id, or null on timeout. A lease of -1 never expires. */
   async tryAcquire(waitMs: number, leaseMs = -1): Promise<string | null> {
     const id = await this.call('tryAcquire', waitMs, leaseMs, MS)
     return id === null ? null : String(id)
@@ -159,7 +159,7 @@ export class JavaPermits extends JavaObject {
     return this.bool('tryRelease', id)
   }
 
-  /** Since 3.23.4. */
+  /** Requires Redisson 3.23.4 or later. */
   tryReleaseAll(ids: readonly string[]): Promise<number> {
     return this.number('tryRelease', ids)
   }
@@ -168,7 +168,7 @@ export class JavaPermits extends JavaObject {
     return this.number('availablePermits')
   }
 
-  /** Since 3.19.1. */
+  /** Requires Redisson 3.19.1 or later. */
   acquiredPermits(): Promise<number> {
     return this.number('acquiredPermits')
   }
@@ -177,7 +177,7 @@ export class JavaPermits extends JavaObject {
     return this.bool('trySetPermits', permits)
   }
 
-  /** Since 3.19.1. */
+  /** Requires Redisson 3.19.1 or later. */
   setPermits(permits: number): Promise<void> {
     return this.none('setPermits', permits)
   }
@@ -190,13 +190,13 @@ export class JavaPermits extends JavaObject {
     return this.bool('updateLeaseTime', id, leaseMs, MS)
   }
 
-  /** Since 3.41.0; -1: none. */
+  /** Resolves to -1 if the permit has no lease. Requires Redisson 3.41.0 or later. */
   leaseTime(id: string): Promise<number> {
     return this.number('getLeaseTime', id)
   }
 }
 
-/** An `RCountDownLatch`. */
+/** A proxy for an `RCountDownLatch`. */
 export class JavaLatch extends JavaObject {
   await(): Promise<void> {
     return this.none('await')

@@ -1,4 +1,4 @@
-/** Redisson in a Java process of its own, told over stdin what to do. */
+/** Runs Redisson in a Java child process and controls it over stdin and stdout. */
 import { type ChildProcessByStdio, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync } from 'node:fs'
@@ -8,10 +8,10 @@ import { eventually } from '../../../support/eventually.js'
 import { parseTurn, type Turn, type TurnsPlan } from '../../../support/java-turns.js'
 import type { RedissonPeer } from '../../../../tools/servers/redisson-peer.mjs'
 
-/** A number goes as int or long, whichever the method takes. */
+/** An argument of a Java method. A number is passed as int or long, whichever the method takes. */
 export type Argument = string | number | readonly string[] | Duration | typeof MS
 
-/** What comes back: null, or the text of the result, or a list of texts. */
+/** The result of a Java method: null, its string form, or a list of strings. */
 export type JavaResult = string | null | readonly string[]
 
 /** `TimeUnit.MILLISECONDS`. */
@@ -22,7 +22,7 @@ export interface Duration {
   readonly ms: number
 }
 
-/** Java threw. `className` is the simple name of the exception's class. */
+/** An exception thrown in Java. `className` is the simple name of its class. */
 export class JavaError extends Error {
   readonly className: string
 
@@ -48,7 +48,7 @@ interface PendingCall {
 
 const SETPRIV = ['/usr/bin/setpriv', '/bin/setpriv'].find((path) => existsSync(path))
 
-/** One Java process with a Redisson client, and more of them if asked. Use {@link JavaPeer.start}. */
+/** A Java process with one or more Redisson clients. Create it with {@link JavaPeer.start}. */
 export class JavaPeer implements AsyncDisposable {
   readonly version: string
   readonly #child: ChildProcessByStdio<Writable, Readable, Readable>
@@ -62,7 +62,7 @@ export class JavaPeer implements AsyncDisposable {
     this.version = peer.version
     const settings = [`-Dport=${port}`, `-Dwatchdog=${watchdogMs}`]
     const words = [peer.java, ...settings, ...peer.args]
-    // Java ends with the process that started it, also when that one is killed.
+    // setpriv makes the kernel kill Java when this process dies, even by SIGKILL.
     const [command = '', ...args] =
       SETPRIV === undefined ? words : [SETPRIV, '--pdeathsig', 'KILL', '--', ...words]
     this.#child = spawn(command, args, { stdio: ['pipe', 'pipe', 'pipe'] })
@@ -84,27 +84,27 @@ export class JavaPeer implements AsyncDisposable {
     return java
   }
 
-  /** The id of Redisson's first client, which its owners begin with. */
+  /** The id of the first Redisson client, which prefixes its owner ids. */
   get clientId(): string {
     return this.#clientId
   }
 
-  /** The thread of this name; it begins with its first command. */
+  /** Returns the Java thread with this name. The thread starts with its first command. */
   thread(name: string): JavaThread {
     return new JavaThread((command, ...words) => this.#send(name, command, words))
   }
 
-  /** Connects one more client, to another server. Resolves to its place, which references to its objects name. */
+  /** Connects a new client to another server. Resolves to the client's index, for use with `onServer`. */
   async open(port: number): Promise<number> {
     return Number(await this.#send(`port-${port}`, 'open', [String(port)]))
   }
 
-  /** Ends a client that was opened, so that it does not look for its server any more. */
+  /** Shuts down a client created by `open`, so that it stops reconnecting. */
   async close(clientIndex: number): Promise<void> {
     await this.#send(`close-${clientIndex}`, 'close', [String(clientIndex)])
   }
 
-  /** `kill -9`: nothing is released, nobody is told. */
+  /** Kills the process with SIGKILL, so it releases no locks and publishes no messages. */
   async kill(): Promise<void> {
     if (this.#child.exitCode !== null || this.#child.signalCode !== null) return
     const gone = once(this.#child, 'exit')
@@ -138,12 +138,13 @@ export class JavaPeer implements AsyncDisposable {
   }
 
   #fail(): void {
-    for (const call of this.#pending.values()) call.reject(new Error(`Java has ended:\n${this.#log}`))
+    for (const call of this.#pending.values())
+      call.reject(new Error(`The Java process has exited:\n${this.#log}`))
     this.#pending.clear()
   }
 }
 
-/** One Java thread: its calls run one after the other, and it is one owner. */
+/** A Java thread, which runs its calls in order and is a single lock owner. */
 export class JavaThread {
   readonly #send: (command: string, ...words: readonly string[]) => Promise<JavaResult>
 
@@ -151,33 +152,36 @@ export class JavaThread {
     this.#send = send
   }
 
-  /** Calls a method of an object; see `interop/` for how objects are named. */
+  /** Calls a method of a Redisson object. Objects.java in `interop/` describes the reference format. */
   call(reference: string, method: string, ...args: readonly Argument[]): Promise<JavaResult> {
     return this.#send('call', reference, method, ...args.map(encode))
   }
 
-  /** What this thread is called in Redis: `<client id>:<thread id>`. */
+  /** Returns this thread's owner id in Redis: `<client id>:<thread id>`. */
   async owner(): Promise<string> {
     return String(await this.#send('owner'))
   }
 
-  /** The names of the methods that one of Redisson's interfaces has of its own. */
+  /** Returns the names of the methods that a Redisson interface declares itself or inherits from the JDK. */
   async methods(type: string): Promise<readonly string[]> {
     const names = await this.#send('methods', type)
     return typeof names === 'string' || names === null ? [] : names
   }
 
-  /** Resolves when it has looked for the last time and sleeps until it hears something. */
+  /** Resolves when the thread has finished its attempt and is blocked waiting for a message. */
   async untilAsleep(): Promise<void> {
-    await eventually(async () => (await this.#send('asleep')) === 'true', 'the Java thread sleeps')
+    await eventually(
+      async () => (await this.#send('asleep')) === 'true',
+      'the Java thread is waiting for a message',
+    )
   }
 
-  /** Interrupts what it waits for. */
+  /** Interrupts the thread's current call. */
   async interrupt(): Promise<void> {
     await this.#send('interrupt')
   }
 
-  /** Enters an object many times from many threads. Resolves to what went wrong. */
+  /** Acquires an object repeatedly from several threads. Resolves to the violations detected. */
   async contend(reference: string, plan: ContentionPlan): Promise<readonly string[]> {
     const { canary, kind, threads, times, pauseMs, leaseMs = 0 } = plan
     const numbers = [threads, times, pauseMs, leaseMs].map(String)
@@ -191,7 +195,7 @@ export class JavaThread {
     return typeof violations === 'string' || violations === null ? ['no list'] : violations
   }
 
-  /** Takes a lock from many threads until the end, and resolves to every turn they had. */
+  /** Acquires a lock in a loop from several threads until `endAt`. Resolves to the timestamps of every hold. */
   async takeTurns(reference: string, plan: TurnsPlan): Promise<readonly Turn[]> {
     const { threads, beginAt, endAt, holdMs, restMs } = plan
     const turns = await this.#send(
@@ -204,20 +208,20 @@ export class JavaThread {
   }
 }
 
-/** Who may be together inside: one, all that share, one with a token, or so many. */
+/** The exclusion rule to check: exclusive, shared, exclusive with a fencing token, or a maximum number of holders. */
 export type CanaryKind = 'alone' | 'shared' | 'fenced' | number
 
-/** How often, and how, an object is entered. */
+/** The parameters of a contention test. */
 export interface ContentionPlan {
-  /** What the keys of the canary begin with. */
+  /** The prefix of the keys that count concurrent holders. */
   readonly canary: string
   readonly kind: CanaryKind
   readonly threads: number
-  /** Per thread. */
+  /** The number of acquisitions per thread. */
   readonly times: number
-  /** The longest stay. */
+  /** The maximum time for which the object is held. */
   readonly pauseMs: number
-  /** Omitted: kept by the watchdog. */
+  /** If omitted, locks use the watchdog and permits never expire. */
   readonly leaseMs?: number | undefined
 }
 
@@ -235,7 +239,7 @@ function decode(word: string): JavaResult {
   return word === '[' ? [] : word.slice(1).split(',').map(text)
 }
 
-/** Java writes a space as a plus sign. */
+/** Java's URLEncoder encodes a space as a plus sign. */
 function text(word: string): string {
   return decodeURIComponent(word.replaceAll('+', ' '))
 }

@@ -1,12 +1,12 @@
-/** Promises that are looked at before they settle. */
+/** Lets a test check whether a promise has settled without awaiting it. */
 
-/** A promise, and whether it has settled by now. */
+/** A promise with a flag that shows whether it has settled. */
 export interface Pending<T> {
   readonly promise: Promise<T>
   readonly settled: boolean
 }
 
-/** Watches a promise. A rejection is not lost: `promise` has it. */
+/** Tracks when a promise settles. A rejection remains observable through `promise`. */
 export function trackSettled<T>(promise: Promise<T>): Pending<T> {
   const state = { promise, settled: false }
   const settle = () => {

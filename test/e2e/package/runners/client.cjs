@@ -18,7 +18,7 @@ module.exports = ({ test, expect, afterEach, timers, selfAdvancing, Holdfast }, 
         await holdfast.close()
       })
 
-    test(`an error keeps its cause with ${mode} timers`, async () => {
+    test(`a connection error keeps its cause with ${mode} timers`, async () => {
       install()
       let error
       // On a busy machine, a short timeout can end the attempt before the client has reported anything.

@@ -16,7 +16,7 @@ module.exports = ({ test, expect, afterEach, timers, Holdfast, ManualClock }) =>
     leader: (holdfast) => ({ using: (work) => holdfast.leader('a').run(work) }),
   }
 
-  // More turns than one run of local hand-offs allows, and in two instances, which wake each other by messages.
+  // Use more acquisitions than the limit on local hand-offs, and two instances, so that wake-up messages are needed.
   for (const [name, objectOf] of Object.entries(OBJECTS))
     for (const time of ['real timers', 'fake timers', 'a ManualClock'])
       test(`callers of ${name} take turns with ${time}`, async () => {
@@ -69,7 +69,7 @@ module.exports = ({ test, expect, afterEach, timers, Holdfast, ManualClock }) =>
     await holdfast.close()
   })
 
-  test('real time that passes under fake timers is not taken for a sleep of the machine', async () => {
+  test('real time that passes under fake timers is not mistaken for a system suspend', async () => {
     timers.useFakeTimers()
     const holdfast = await Holdfast.connect('memory:')
     const held = await holdfast.lock('a').using((lease) => {

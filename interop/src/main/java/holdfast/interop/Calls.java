@@ -4,7 +4,7 @@ import java.lang.reflect.Method;
 import java.util.Arrays;
 import java.util.List;
 
-/** Calls by name, since the versions of Redisson differ in what they have. */
+/** Calls methods by reflection, because the available methods differ between Redisson versions. */
 final class Calls {
     private Calls() {}
 
@@ -17,7 +17,7 @@ final class Calls {
         return method.invoke(target, values);
     }
 
-    /** The names of what an interface of Redisson's adds to those that it extends, but for Java's own. */
+    /** Returns the names of the methods that a Redisson interface declares itself or inherits from the JDK. */
     static List<String> declared(String type) throws ReflectiveOperationException {
         return Arrays.stream(Class.forName("org.redisson.api." + type).getMethods())
                 .filter(method -> method.getDeclaringClass().getSimpleName().equals(type)

@@ -15,20 +15,20 @@ import org.redisson.api.RedissonClient;
 import org.redisson.client.codec.StringCodec;
 
 /**
- * Several threads enter an object again and again, and look inside whether somebody is there who must not be:
+ * Acquires an object repeatedly from several threads, and detects conflicting holders with these keys (C is the canary prefix):
  *
  * <pre>
- *   C:inside   INCR on entry, DECR on leaving: never above the limit
- *   C:readers  the same for those who share; never together with anybody in C:inside
- *   C:sum      read, pause, written back plus one (only where one at a time is inside)
- *   C:tokens   the fencing tokens in the order of entry
+ *   C:inside   incremented after acquiring, decremented before releasing; must not exceed the limit
+ *   C:readers  the same for shared holders; must be 0 while C:inside is above 0
+ *   C:sum      incremented non-atomically by exclusive holders, so an overlap loses an update
+ *   C:tokens   the fencing tokens in order of acquisition
  * </pre>
  */
 final class Contest {
     private final RedissonClient redisson;
     private final Object object;
     private final String canary;
-    /** {@code alone}, {@code shared}, {@code fenced} or a number: how many may be inside. */
+    /** {@code alone}, {@code shared}, {@code fenced}, or the maximum number of concurrent holders. */
     private final String kind;
     private final int threads;
     private final int times;
@@ -46,13 +46,16 @@ final class Contest {
         leaseMs = Long.parseLong(words.get(6));
     }
 
-    /** Words: reference, canary, kind, threads, times, pause, lease (0: none). */
+    /**
+     * Parses the arguments: reference, canary prefix, kind, threads, iterations, pause in ms, lease in ms (0 for
+     * none).
+     */
     static Contest read(RedissonClient redisson, Objects objects, List<String> words)
             throws ReflectiveOperationException {
         return new Contest(redisson, objects.get(words.get(0)), words);
     }
 
-    /** What went wrong, in words; empty if nothing did. */
+    /** Returns a description of each violation, or an empty list. */
     List<String> run() throws InterruptedException, ExecutionException {
         ExecutorService executor = Executors.newFixedThreadPool(threads);
         try {

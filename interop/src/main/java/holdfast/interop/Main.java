@@ -14,20 +14,20 @@ import org.redisson.api.RedissonClient;
 import org.redisson.config.Config;
 
 /**
- * Reads one command a line, answers with one line each, in the order in which the commands end:
+ * Reads one command per line from stdin and writes one reply per line, in order of completion:
  *
  * <pre>
  *   ID THREAD COMMAND WORD…      →      ID ok VALUE | ID lacks METHOD | ID failed CLASS MESSAGE
  * </pre>
  *
- * Every THREAD is a Java thread of that name, hence an owner of its own; its commands run one after the other.
+ * Each THREAD names a Java thread, and therefore a separate lock owner. A thread runs its commands in order.
  */
 public final class Main {
-    /** For what hangs only: a machine that is busy with many tests takes seconds for its first answer. */
+    /** Connect and command timeout. It is generous because the first reply can take seconds on a busy machine. */
     private static final int PATIENCE_MS = 60_000;
 
     private final RedissonClient redisson;
-    /** One per server, in the order in which they were opened. */
+    /** One client per server, in the order in which they were opened. */
     private final List<RedissonClient> clients = new CopyOnWriteArrayList<>();
     private final Objects objects;
     private final PrintStream out;
@@ -41,13 +41,13 @@ public final class Main {
     }
 
     public static void main(String[] args) throws Exception {
-        // Whatever a library prints must not end up among the answers.
+        // Redirect library output to stderr, so that stdout carries only replies.
         PrintStream out = new PrintStream(System.out, true, StandardCharsets.UTF_8);
         System.setOut(System.err);
         RedissonClient redisson = Redisson.create(config(System.getProperty("port")));
         out.println("ready " + redisson.getId());
         new Main(redisson, out).serve();
-        // The program that started us is gone, or told us to end. Locks are left as they are.
+        // The parent process has exited or closed stdin. Halt without releasing any lock.
         Runtime.getRuntime().halt(0);
     }
 
@@ -57,13 +57,13 @@ public final class Main {
         config.setNettyThreads(4);
         config.setLockWatchdogTimeout(Long.getLong("watchdog", 30_000));
         Long fairWait = Long.getLong("fairWait");
-        // Since 3.46.0.
+        // This setter exists since Redisson 3.46.0.
         if (fairWait != null) Config.class.getMethod("setFairLockWaitTimeout", long.class).invoke(config, fairWait);
         config.useSingleServer()
                 .setAddress("redis://127.0.0.1:" + port)
                 .setConnectTimeout(PATIENCE_MS)
                 .setTimeout(PATIENCE_MS)
-                // A server that is down stays so.
+                // Do not retry: the tests never restart a stopped server.
                 .setRetryAttempts(0)
                 .setConnectionMinimumIdleSize(2)
                 .setConnectionPoolSize(32)
@@ -119,13 +119,13 @@ public final class Main {
         };
     }
 
-    /** Connects to one more server. Its place among the clients is what references to its objects begin with. */
+    /** Connects to another server. Returns the client's index, which prefixes references to its objects. */
     private synchronized int open(String port) throws ReflectiveOperationException {
         clients.add(Redisson.create(config(port)));
         return clients.size() - 1;
     }
 
-    /** Its place stays taken. */
+    /** Shuts a client down. Its index is not reused. */
     private Object close(int place) {
         clients.get(place).shutdown();
         return null;

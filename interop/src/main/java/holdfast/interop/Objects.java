@@ -7,12 +7,12 @@ import org.redisson.api.RLock;
 import org.redisson.api.RedissonClient;
 
 /**
- * Redisson's objects by reference: {@code factory/name}, {@code getReadWriteLock/name/readLock}, or, for several as one,
- * {@code getMultiLock/reference/reference…} (or {@code getRedLock}) with the inner ones encoded. {@code 2@reference} is
- * the object of the third client. The same reference gives the same object.
+ * Resolves references to Redisson objects, and caches the objects. A reference is {@code factory/name}, {@code
+ * getReadWriteLock/name/readLock}, or {@code getMultiLock/reference/reference…} (or {@code getRedLock}) with
+ * percent-encoded members. {@code 2@reference} uses the client with index 2.
  */
 final class Objects {
-    /** One per server. */
+    /** One client per server. */
     private final List<RedissonClient> clients;
     private final Map<String, Object> made = new ConcurrentHashMap<>();
 
@@ -20,7 +20,7 @@ final class Objects {
         this.clients = clients;
     }
 
-    /** Throws NoSuchMethodException where this version of Redisson lacks the object. */
+    /** Throws NoSuchMethodException if this Redisson version does not have the object. */
     Object get(String reference) throws ReflectiveOperationException {
         Object known = made.get(reference);
         if (known != null) return known;

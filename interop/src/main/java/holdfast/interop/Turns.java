@@ -9,8 +9,8 @@ import java.util.concurrent.Future;
 import org.redisson.api.RLock;
 
 /**
- * Threads take a lock again and again until a moment, and note when each of them was inside. Moments are those of the
- * machine's monotonic clock, which all its processes share, in nanoseconds.
+ * Acquires a lock in a loop from several threads until a deadline, and records each hold. Timestamps are nanoseconds
+ * on the machine's monotonic clock, which all processes share.
  */
 final class Turns {
     private final RLock lock;
@@ -29,13 +29,13 @@ final class Turns {
         restMs = numbers.get(4);
     }
 
-    /** Words: reference, threads, begin, end, hold and rest in milliseconds. */
+    /** Parses the arguments: reference, threads, start and end in ns, hold time and pause in ms. */
     static Turns read(Objects objects, List<String> words) throws ReflectiveOperationException {
         RLock lock = (RLock) objects.get(words.get(0));
         return new Turns(lock, words.subList(1, words.size()).stream().map(Long::valueOf).toList());
     }
 
-    /** {@code THREAD:ASKED:ENTERED:LEFT} for each turn. */
+    /** Returns {@code THREAD:ASKED:ENTERED:LEFT} for each hold. */
     List<String> run() throws InterruptedException, ExecutionException {
         ExecutorService executor = Executors.newFixedThreadPool(threads);
         try {

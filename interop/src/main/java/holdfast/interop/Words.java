@@ -10,7 +10,7 @@ import java.util.List;
 import java.util.concurrent.TimeUnit;
 import java.util.stream.Collectors;
 
-/** Values as words of a line: percent-encoded, behind one character that tells their kind. */
+/** Encodes and decodes the values of the line protocol: one type character, then percent-encoded text. */
 final class Words {
     private Words() {}
 
@@ -22,14 +22,20 @@ final class Words {
         return URLDecoder.decode(word, StandardCharsets.UTF_8);
     }
 
-    /** {@code -} null, {@code =} anything by its text, {@code [} a list of texts. */
+    /**
+     * Encodes a result: {@code -} for null, {@code =} for a single value as a string, {@code [} for a list of
+     * strings.
+     */
     static String encode(Object value) {
         if (value == null) return "-";
         if (!(value instanceof Collection<?> items)) return "=" + text(String.valueOf(value));
         return "[" + items.stream().map(item -> text(String.valueOf(item))).collect(Collectors.joining(","));
     }
 
-    /** {@code n} number, {@code s} string, {@code l} list of strings, {@code d} duration in ms, {@code u} unit ms. */
+    /**
+     * Decodes an argument: {@code n} number, {@code s} string, {@code l} list of strings, {@code d} duration in ms,
+     * {@code u} TimeUnit.MILLISECONDS.
+     */
     static Object argument(String word) {
         String rest = word.substring(1);
         return switch (word.charAt(0)) {

@@ -4,7 +4,7 @@ import java.util.Arrays;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 
-/** One Java thread that runs what it is given, in order. */
+/** A named Java thread that runs tasks in order. */
 final class Worker {
     private final ExecutorService executor;
     private volatile Thread thread;
@@ -25,7 +25,7 @@ final class Worker {
         if (thread != null) thread.interrupt();
     }
 
-    /** Whether it waits for a message: not before, in the middle of an attempt. */
+    /** Whether the thread is blocked waiting for a pub/sub message, as opposed to still making an attempt. */
     boolean asleep() {
         if (thread == null) return false;
         return Arrays.stream(thread.getStackTrace())
