@@ -49,7 +49,8 @@ async function holdLock(job: HoldJob, { name, holdfast, signal }: WorkerContext)
     console.log(`${time} ms  ${name}  ${event.padEnd(10)}${detail}`.trimEnd())
   }
   log('requests', `the lock (pid ${process.pid})`)
-  const interval = await holdfast.lock('turn_lock').using({ signal }, async (lease) => {
+  // Only the work is aborted, not the wait: cancelling an acquire in flight can leave a short-lived key in Redis.
+  const interval = await holdfast.lock('turn_lock').using(async (lease) => {
     const startMs = monotonicMs()
     log('acquired')
     const stopLogging = onRenewal(lease.owner, ({ slack }) =>
