@@ -65,8 +65,8 @@ export const PLAN: Readonly<Record<ObjectName, readonly TopologyName[]>> = {
   permits: ['cluster', 'sentinel', 'replicas', 'single', 'single', 'secure', 'cluster'],
   group: ['single', 'secure', 'cluster', 'sentinel', 'secure', 'replicas', 'cluster'],
   'multi-lock': ['secure', 'cluster', 'sentinel', 'replicas', 'replicas', 'single', 'cluster'],
-  watch: ['cluster', 'replicas', 'secure', 'sentinel', 'secure', 'single', 'cluster'],
-  semaphore: ['sentinel', 'replicas', 'cluster', 'single', 'replicas', 'secure', 'secure'],
+  watch: ['cluster', 'replicas', 'secure', 'sentinel', 'secure', 'single', 'single'],
+  semaphore: ['sentinel', 'replicas', 'cluster', 'single', 'replicas', 'secure', 'single'],
   latch: ['cluster', 'sentinel', 'single', 'replicas', 'single', 'secure', 'secure'],
 }
 
@@ -102,8 +102,9 @@ export const FULL_RUN: Readonly<Record<ObjectName, readonly ClientName[]>> = {
   permits: ['ioredis 6', 'node-redis 6 pool', 'valkey-glide 2'],
   group: ['ioredis 6', 'valkey-glide 2'],
   'multi-lock': ['ioredis 5', 'node-redis 6'],
-  watch: ['ioredis 6', 'node-redis 5 pool', 'valkey-glide 2'],
-  semaphore: ['node-redis 5', 'node-redis 6', 'valkey-glide 2'],
+  // Short suites that reach client-specific code, so they run on every client.
+  watch: CLIENT_NAMES.filter((name) => name !== SAMPLE.watch),
+  semaphore: CLIENT_NAMES.filter((name) => name !== SAMPLE.semaphore),
   latch: ['ioredis 5', 'node-redis 6', 'valkey-glide 2'],
 }
 
