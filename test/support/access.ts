@@ -1,25 +1,25 @@
-/** How the servers of a test let clients in: with TLS, with a password, with both, or just so. */
+/** Authentication and TLS settings for test servers. */
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { generate } from 'selfsigned'
 
-/** What a server asks of those who connect, our own bare links included. */
+/** What a server requires of clients, including the tests' own raw connections. */
 export interface Access {
   readonly tls?: Certificates | undefined
-  /** Of the user `default`. */
+  /** Password of the `default` user. */
   readonly password?: string | undefined
-  /** Other users, by name, with their rules in the words of ACL SETUSER. */
+  /** Additional users by name, with their ACL SETUSER rules. */
   readonly users?: Readonly<Record<string, readonly string[]>> | undefined
 }
 
-/** A server's certificate for 127.0.0.1 and localhost, and the authority that stands behind it. PEM. */
+/** A PEM key and certificate for 127.0.0.1 and localhost, and the CA that signed the certificate. */
 export interface Certificates {
   readonly key: string
   readonly cert: string
   readonly ca: string
 }
 
-/** Makes an authority and a certificate of it, good for this day. */
+/** Generates a CA and a server certificate signed by it. */
 export async function makeCertificates(): Promise<Certificates> {
   const kind = { keyType: 'ec', algorithm: 'sha256' } as const
   const authority = await generate([{ name: 'commonName', value: 'Holdfast test authority' }], {
@@ -47,11 +47,13 @@ export async function makeCertificates(): Promise<Certificates> {
   return { key: server.private, cert: server.cert, ca: authority.cert }
 }
 
-/** The arguments of a server on a port; certificates are written into a folder below `dir`. */
+/**
+ * Returns the server arguments for a port and its access settings. Writes certificates to a folder in `dir`.
+ */
 export function accessArgs({ tls, password, users = {} }: Access, port: number, dir: string): string[] {
-  const secret = password === undefined ? [] : ['--requirepass', password, '--masterauth', password]
-  for (const [name, rules] of Object.entries(users)) secret.push('--user', name, ...rules)
-  if (tls === undefined) return ['--port', String(port), ...secret]
+  const authArgs = password === undefined ? [] : ['--requirepass', password, '--masterauth', password]
+  for (const [name, rules] of Object.entries(users)) authArgs.push('--user', name, ...rules)
+  if (tls === undefined) return ['--port', String(port), ...authArgs]
   const path = (name: keyof Certificates): string => {
     const folder = join(dir, 'tls')
     mkdirSync(folder, { recursive: true })
@@ -66,6 +68,6 @@ export function accessArgs({ tls, password, users = {} }: Access, port: number, 
     '--tls-ca-cert-file',
     path('ca'),
   ]
-  const links = ['--tls-auth-clients', 'no', '--tls-replication', 'yes', '--tls-cluster', 'yes']
-  return ['--port', '0', '--tls-port', String(port), ...files, ...links, ...secret]
+  const tlsArgs = ['--tls-auth-clients', 'no', '--tls-replication', 'yes', '--tls-cluster', 'yes']
+  return ['--port', '0', '--tls-port', String(port), ...files, ...tlsArgs, ...authArgs]
 }

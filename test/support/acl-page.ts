@@ -1,10 +1,10 @@
-/** The rules for users that docs/deploy.md has, as they stand there. */
+/** Parses the ACL rules out of docs/deploy.md. */
 import { readFileSync } from 'node:fs'
 
 const page = readFileSync(new URL('../../docs/deploy.md', import.meta.url), 'utf8')
 const [, block = ''] = /^## Users \(ACL\)\n.*?^```\n(.*?)^```/ms.exec(page) ?? []
 
-/** Each line by what stands before its rules; a line that begins with spaces goes on. */
+/** Maps the label of each line to its rules. An indented line continues the previous one. */
 const lines = new Map(
   [...block.replaceAll(/\n +/g, ' ').matchAll(/^(\S+(?: \S+)*) {2,}(.+)$/gm)].map(
     ([, name = '', rules = '']) => [name, rules],
@@ -18,7 +18,10 @@ function rulesOf(name: string): readonly string[] {
   return [...(other === undefined ? [] : rulesOf(other)), ...(line.match(/[+~&]\S+/g) ?? [])]
 }
 
-/** What a user needs who does all of this, as words of `ACL SETUSER`; the names begin with `app:`. */
+/**
+ * Returns the `ACL SETUSER` rules for the lines with these labels. They allow lock names that start with
+ * `app:`.
+ */
 export function rulesFor(...names: readonly string[]): readonly string[] {
   return [...new Set(['every user', ...names].flatMap(rulesOf))]
 }

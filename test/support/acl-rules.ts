@@ -1,11 +1,14 @@
-/** What a user may do who has the rules of docs/deploy.md. `test/stores/redis/doctor/acl-rules.test.ts` compares the page with the same table. */
+/** Builds the ACL rules of docs/deploy.md. `test/stores/redis/doctor/acl-rules.test.ts` checks the page against the same table. */
 import type { ObjectKind } from '../../src/engine/facts.js'
 import { ACL_REQUIREMENTS } from '../../src/stores/redis/doctor/requirements.js'
 
-/** Whoever uses any object. */
+/** The commands that every object needs. */
 const BASE = ['evalsha', 'eval', 'publish', 'subscribe', 'unsubscribe', 'ping', 'info', 'wait']
 
-/** The documented rights for these objects, whose names fit the pattern; each is a word of `ACL SETUSER`. */
+/**
+ * Returns the documented `ACL SETUSER` rules for these kinds of object, with names that match the pattern
+ * `names`.
+ */
 export function documentedAclRules(objects: readonly ObjectKind[], names: string): readonly string[] {
   const needs = objects.map((object) => ACL_REQUIREMENTS[object])
   const rights = [

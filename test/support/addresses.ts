@@ -1,18 +1,18 @@
-/** What the tests of addresses share. */
+/** Shared helpers for the tests of connection URLs. */
 import { chownSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { makeCertificates, type Certificates } from './access.js'
 import { SERVER_USER } from './databases/processes.js'
 
-/** Requests for TLS in the spellings of other tools. */
+/** The query strings with which other tools request TLS. */
 export const TLS_QUERY_STRINGS = [
   ...['ssl=true', 'ssl=1', 'ssl=require', 'SSL=true', 'tls=true', 'tls=skip-verify', 'sslmode=require'],
   ...['sslMode=REQUIRED', 'ssl-mode=VERIFY_CA', 'sslmode=verify-full', 'requiressl=1', 'requireSSL=true'],
   ...['useSSL=true', 'sslaccept=strict', 'ssl_cert_reqs=required', 'ssl={"rejectUnauthorized":true}'],
 ]
 
-/** Certificates, and the paths of their files, which a database server may read. */
+/** Paths of certificate files that a database server can read, and their contents in `pem`. */
 export interface CertificateFiles extends Certificates, Disposable {
   readonly pem: Certificates
 }
@@ -27,7 +27,10 @@ export async function makeCertificateFiles(): Promise<CertificateFiles> {
   return { ...paths, pem, [Symbol.dispose]: () => rmSync(dir, { recursive: true }) }
 }
 
-/** The `find` of a project in which only one client is installed. `ioredis5` stands for an older `ioredis`. */
+/**
+ * Returns a package loader that finds only this client library. `ioredis5` is loaded under the name
+ * `ioredis`.
+ */
 export function onlyInstalled(library: string) {
   return async (name: string): Promise<unknown> =>
     name === library.replace(/5$/, '') ? ((await import(library)) as unknown) : undefined

@@ -1,18 +1,21 @@
-/** Clients as they would be if a later release hid some of their parts from us. */
+/** Simulates future client releases that no longer expose the internals that Holdfast uses. */
 
-/** What we use of each library beside its public methods. */
+/** The non-public members that Holdfast uses in each library. */
 export const CLIENT_INTERNALS = {
   ioredis: ['connectionEpoch', 'createBuiltinCommand', 'condition', 'manuallyClosing', 'slots', 'stream'],
   'node-redis': ['socketEpoch', '_slots', '_execute', '_clientId', '_keyPrefix'],
   'valkey-glide': ['isClosed', 'config'],
 } as const
 
-/** Methods that give other clients of the library. */
+/** Methods that return other clients of the same library. */
 const CLIENT_FACTORIES: ReadonlySet<PropertyKey> = new Set(['nodes', 'duplicate'])
 
 const views = new WeakMap<object, object>()
 
-/** The same client without these parts, as are the clients that it makes. The client itself goes on using them. */
+/**
+ * Returns a view of the client, and of clients derived from it, that hides these members. The client itself
+ * still uses them.
+ */
 export function withoutMembers<T extends object>(client: T, names: readonly string[]): T {
   const known = views.get(client)
   if (known !== undefined) return known as T

@@ -1,4 +1,4 @@
-/** A cluster of primaries, each with replicas, made by commands alone. */
+/** Starts a Redis Cluster for tests, using only server commands. */
 import { eventually } from './eventually.js'
 import {
   buildTopology,
@@ -14,71 +14,72 @@ import type { Value } from './resp.js'
 import type { RedisServer } from './server.js'
 
 const SLOTS = 16_384
-/** After this time without an answer a primary counts as dead. */
+/** A primary that is unresponsive for this long is considered failed. */
 const NODE_TIMEOUT_MS = 1_500
 const FAILOVER_TIMEOUT_MS = 60_000
 const ELECTION_RETRY_MS = 6_000
 
 export interface ClusterOptions extends TopologyOptions {
-  /** Omitted: 3. */
+  /** Defaults to 3. */
   readonly primaries?: number | undefined
-  /** For each primary. Omitted: 1. */
+  /** Replicas per primary. Defaults to 1. */
   readonly replicas?: number | undefined
 }
 
-/** Starts it; resolves when every node says that all is well. */
+/** Starts a cluster and resolves once every node reports it healthy. */
 export function startCluster(options: ClusterOptions = {}): Promise<TestCluster> {
   const { primaries = 3, replicas = 1, ...others } = options
-  return buildTopology(others, async (faces) => {
+  return buildTopology(others, async (group) => {
     const count = primaries * (1 + replicas)
-    const nodes = await Promise.all(Array.from({ length: count }, () => startNode(faces)))
-    await join(nodes, faces, primaries)
-    // Not from the beginning: nodes that may be silent for long also get to know each other slowly.
+    const nodes = await Promise.all(Array.from({ length: count }, () => startNode(group)))
+    await join(nodes, group, primaries)
+    // Raised only after joining, because a long node timeout also slows down node discovery.
     if (options.noFailover === true)
       for (const node of nodes)
         await node.send('CONFIG', 'SET', 'cluster-node-timeout', NO_FAILOVER_TIMEOUT_MS)
-    return new TestCluster(faces, nodes)
+    return new TestCluster(group, nodes)
   })
 }
 
-async function startNode(faces: ServerGroup): Promise<RedisServer> {
+async function startNode(group: ServerGroup): Promise<RedisServer> {
   const args = [
     ...['--cluster-enabled', 'yes', '--cluster-node-timeout', String(NODE_TIMEOUT_MS)],
-    // The usual bus port, 10 000 above the port, does not exist for every port.
+    // The default bus port (port + 10,000) is not necessarily free.
     ...['--cluster-port', String(await freePort())],
-    // A node learns its address from others, which one alone does not have.
+    // A node learns its address from its peers, and a single-node cluster has none.
     ...['--cluster-announce-ip', '127.0.0.1'],
     ...['--cluster-replica-validity-factor', '0', '--repl-diskless-sync-delay', '0'],
   ]
-  return faces.start({ args }, (port) => ['--cluster-announce-port', String(port)])
+  return group.start({ args }, (port) => ['--cluster-announce-port', String(port)])
 }
 
-async function join(nodes: readonly RedisServer[], faces: ServerGroup, primaries: number): Promise<void> {
+async function join(nodes: readonly RedisServer[], group: ServerGroup, primaries: number): Promise<void> {
   const [first, ...others] = nodes
   if (first === undefined) throw new Error('a cluster needs nodes')
-  const beginOf = (place: number): number => Math.round((place * SLOTS) / primaries)
-  for (const [place, node] of nodes.slice(0, primaries).entries())
-    await node.send('CLUSTER', 'ADDSLOTSRANGE', beginOf(place), beginOf(place + 1) - 1)
+  const firstSlotOf = (index: number): number => Math.round((index * SLOTS) / primaries)
+  for (const [index, node] of nodes.slice(0, primaries).entries())
+    await node.send('CLUSTER', 'ADDSLOTSRANGE', firstSlotOf(index), firstSlotOf(index + 1) - 1)
   for (const node of others) {
     const bus = /@(\d+)/.exec(String(await node.send('CLUSTER', 'NODES')))?.[1] ?? ''
-    await first.send('CLUSTER', 'MEET', '127.0.0.1', faces.portOf(node), bus)
+    await first.send('CLUSTER', 'MEET', '127.0.0.1', group.portOf(node), bus)
   }
   const known = `cluster_known_nodes:${String(nodes.length)}`
-  await eventually(() => allNodesReport(nodes, known), 'nodes that know each other')
-  for (const [place, node] of nodes.entries())
-    if (place >= primaries) await replicate(node, nodes[place % primaries])
-  // Where full coverage is not required, a node calls that a good order before it has heard of the others' slots.
-  for (const order of [`cluster_slots_ok:${String(SLOTS)}`, 'cluster_state:ok'])
-    await eventually(() => allNodesReport(nodes, order), 'a cluster in good order')
-  const inStep = async (node: RedisServer): Promise<boolean> =>
+  await eventually(() => allNodesReport(nodes, known), 'all nodes have discovered each other')
+  for (const [index, node] of nodes.entries())
+    if (index >= primaries) await replicate(node, nodes[index % primaries])
+  // If full coverage is not required, a node reports `cluster_state:ok` before it knows the other nodes'
+  // slots.
+  for (const status of [`cluster_slots_ok:${String(SLOTS)}`, 'cluster_state:ok'])
+    await eventually(() => allNodesReport(nodes, status), 'the cluster is healthy')
+  const isInSync = async (node: RedisServer): Promise<boolean> =>
     String(await node.send('INFO', 'replication')).includes('master_link_status:up')
-  for (const node of nodes.slice(primaries)) await eventually(() => inStep(node), 'a replica in step')
-  // Clients are told of a replica only when it has read something.
+  for (const node of nodes.slice(primaries)) await eventually(() => isInSync(node), 'the replica is in sync')
+  // CLUSTER SLOTS lists a replica only after it has replicated a write.
   for (const node of nodes.slice(0, primaries)) await node.send('FLUSHALL')
   const perSlot = nodes.length / primaries
   const listsAll = async (node: RedisServer): Promise<boolean> =>
     (await slotRows(node)).every((row) => row.length === 2 + perSlot)
-  for (const node of nodes) await eventually(() => listsAll(node), 'replicas that clients are told of')
+  for (const node of nodes) await eventually(() => listsAll(node), 'CLUSTER SLOTS lists every replica')
 }
 
 async function allNodesReport(nodes: readonly RedisServer[], text: string): Promise<boolean> {
@@ -88,43 +89,43 @@ async function allNodesReport(nodes: readonly RedisServer[], text: string): Prom
 
 async function replicate(node: RedisServer, primary: RedisServer | undefined): Promise<void> {
   const id = String(await primary?.send('CLUSTER', 'MYID'))
-  // The node may not have heard of the primary's slots yet.
+  // The node may not know the primary yet.
   const tried = () =>
     node.send('CLUSTER', 'REPLICATE', id).then(
       () => true,
       () => false,
     )
-  await eventually(tried, 'a replica')
+  await eventually(tried, 'CLUSTER REPLICATE succeeds')
 }
 
-/** How a replica takes over: in agreement with its primary, without it, or without anybody's consent. */
+/** The CLUSTER FAILOVER mode. `agreed` is the default mode, which is coordinated with the primary. */
 export type FailoverMode = 'agreed' | 'FORCE' | 'TAKEOVER'
 
-/** Slots one after the other, of one primary. */
+/** A contiguous range of slots and its primary. */
 export interface SlotRange {
   readonly from: number
   readonly to: number
   readonly primary: RedisServer
 }
 
-/** The nodes: the first ones, three unless asked otherwise, were made primaries. */
+/** A running cluster. The first `primaries` entries of `nodes` are the initial primaries. */
 export class TestCluster implements AsyncDisposable {
   readonly nodes: readonly RedisServer[]
   readonly #group: ServerGroup
 
   /** Use {@link startCluster}. */
-  constructor(faces: ServerGroup, nodes: readonly RedisServer[]) {
-    this.#group = faces
+  constructor(group: ServerGroup, nodes: readonly RedisServer[]) {
+    this.#group = group
     this.nodes = nodes
   }
 
-  /** What clients connect to first. */
+  /** The port of a responsive node, for use as a seed. */
   get port(): number {
     const node = this.#anyLiveNode()
     return this.portOf(node)
   }
 
-  /** What clients connect to for a node. */
+  /** Returns the port that clients use for a node: its proxy's, if it has one. */
   portOf(node: RedisServer): number {
     return this.#group.portOf(node)
   }
@@ -133,7 +134,7 @@ export class TestCluster implements AsyncDisposable {
     return this.#group.proxyOf(node)
   }
 
-  /** Which primary has which slots, as a node that is up sees it. */
+  /** Returns the slot ranges and their primaries, according to a responsive node. */
   async ranges(): Promise<readonly SlotRange[]> {
     const rows = await slotRows(this.#anyLiveNode())
     return rows.flatMap((row) => {
@@ -142,62 +143,65 @@ export class TestCluster implements AsyncDisposable {
     })
   }
 
-  /** The primary that has a slot, as a node that is up sees it. */
+  /** Returns the primary of a slot, according to a responsive node. */
   async primaryOf(slot: number): Promise<RedisServer> {
     const [primary] = await this.#nodesServing(slot, this.#anyLiveNode())
-    if (primary === undefined) throw new Error(`nobody has slot ${String(slot)}`)
+    if (primary === undefined) throw new Error(`no node owns slot ${String(slot)}`)
     return primary
   }
 
-  /** The replicas of the primary that has a slot. */
+  /** Returns the replicas of a slot's primary. */
   async replicasOf(slot: number): Promise<readonly RedisServer[]> {
     return (await this.#nodesServing(slot, this.#anyLiveNode())).slice(1)
   }
 
   /**
-   * Has a replica take over from the primary of a slot. Resolves when every node that runs agrees, with the new primary.
-   * Not shortly before the new one is killed: in Redis 7.0 a replica may then take an old election for a new one, and
-   * the slots stay without a primary.
+   * Fails a slot's primary over to its replica, and resolves to the new primary once all responsive nodes
+   * agree.
+   * Do not kill the new primary soon afterwards: in Redis 7.0 a replica may mistake the old election for a
+   * new one, which leaves the slots without a primary.
    */
-  async failover(slot: number, how: FailoverMode = 'agreed'): Promise<RedisServer> {
+  async failover(slot: number, mode: FailoverMode = 'agreed'): Promise<RedisServer> {
     await this.waitForReplica(slot)
     const [replica] = await this.replicasOf(slot)
     if (replica === undefined) throw new Error(`slot ${String(slot)} has no replica`)
-    let askedAt = -Infinity
+    let requestedAtMs = -Infinity
     const taken = async (): Promise<boolean> => {
       if (await this.#allNodesAgree(slot, ([primary]) => primary === replica)) return true
-      // An election fails when the primaries have voted a moment ago, and nobody tries again.
-      if (performance.now() > askedAt + ELECTION_RETRY_MS) {
-        askedAt = performance.now()
-        await replica.send('CLUSTER', 'FAILOVER', ...(how === 'agreed' ? [] : [how]))
+      // An election fails if the primaries have just voted, and Redis does not retry it.
+      if (performance.now() > requestedAtMs + ELECTION_RETRY_MS) {
+        requestedAtMs = performance.now()
+        await replica.send('CLUSTER', 'FAILOVER', ...(mode === 'agreed' ? [] : [mode]))
       }
       return false
     }
-    await eventually(taken, `another primary of slot ${String(slot)}`, FAILOVER_TIMEOUT_MS)
+    await eventually(taken, `slot ${String(slot)} has a new primary`, FAILOVER_TIMEOUT_MS)
     return replica
   }
 
-  /** Resolves when the primary of a slot has a replica that follows, and every node that runs tells clients of it. */
+  /** Resolves once a slot's primary has an online replica that every responsive node lists. */
   async waitForReplica(slot: number): Promise<void> {
     const followed = async (): Promise<boolean> =>
       String(await (await this.primaryOf(slot)).send('INFO', 'replication')).includes('state=online') &&
       (await this.#allNodesAgree(slot, (servers) => servers.length > 1))
-    await eventually(followed, `a replica of slot ${String(slot)} in step`, FAILOVER_TIMEOUT_MS)
+    await eventually(followed, `a replica of slot ${String(slot)} is in sync`, FAILOVER_TIMEOUT_MS)
   }
 
-  /** Resolves when every node that runs has another primary for a slot than this. */
+  /** Resolves to the slot's new primary once no responsive node names `before` any more. */
   async waitForNewPrimary(slot: number, before: RedisServer): Promise<RedisServer> {
     const other = ([primary]: readonly RedisServer[]): boolean => primary !== undefined && primary !== before
     await eventually(
       () => this.#allNodesAgree(slot, other),
-      `another primary of slot ${String(slot)}`,
+      `slot ${String(slot)} has a new primary`,
       FAILOVER_TIMEOUT_MS,
     )
-    await eventually(() => allNodesReport(this.#running(), 'cluster_state:ok'), 'a cluster in good order')
+    await eventually(() => allNodesReport(this.#running(), 'cluster_state:ok'), 'the cluster is healthy')
     return this.primaryOf(slot)
   }
 
-  /** What `write` writes to a slot is lost: its primary dies before a replica hears of it, and a replica takes over. */
+  /**
+   * Runs `write`, then kills the slot's primary before the writes are replicated, and waits for the failover.
+   */
   async loseWritesInFailover<T>(slot: number, write: () => Promise<T>): Promise<T> {
     const primary = await this.primaryOf(slot)
     const replicas = await this.replicasOf(slot)
@@ -206,12 +210,12 @@ export class TestCluster implements AsyncDisposable {
     return result
   }
 
-  /** Begins to move a slot to another primary: new keys of it are made there. */
+  /** Starts migrating a slot to another primary, where new keys of the slot are then created. */
   async migrate(slot: number): Promise<Migration> {
     const from = await this.primaryOf(slot)
     const primaries = await this.#primaries()
     const to = primaries.find((node) => node !== from && node.running)
-    if (to === undefined) throw new Error('there is nobody to move the slot to')
+    if (to === undefined) throw new Error('there is no other primary to migrate the slot to')
     const migration = new Migration(primaries, { slot, from, to, port: this.portOf(to) })
     await migration.begin()
     return migration
@@ -226,18 +230,18 @@ export class TestCluster implements AsyncDisposable {
   }
 
   #anyLiveNode(): RedisServer {
-    const [witness] = this.#running()
-    if (witness === undefined) throw new Error('no node is running')
-    return witness
+    const [observer] = this.#running()
+    if (observer === undefined) throw new Error('no node is running')
+    return observer
   }
 
   async #primaries(): Promise<readonly RedisServer[]> {
     return [...new Set((await this.ranges()).map(({ primary }) => primary))]
   }
 
-  /** The primary of a slot and its replicas, as one node sees it. */
-  async #nodesServing(slot: number, witness: RedisServer): Promise<readonly RedisServer[]> {
-    const rows = await slotRows(witness)
+  /** Returns the primary of a slot followed by its replicas, according to one node. */
+  async #nodesServing(slot: number, observer: RedisServer): Promise<readonly RedisServer[]> {
+    const rows = await slotRows(observer)
     const row = rows.find(([from, to]) => Number(from) <= slot && slot <= Number(to))
     return row === undefined ? [] : this.#serversIn(row)
   }
@@ -253,6 +257,6 @@ export class TestCluster implements AsyncDisposable {
   }
 }
 
-async function slotRows(witness: RedisServer): Promise<readonly (readonly Value[])[]> {
-  return (await witness.send('CLUSTER', 'SLOTS')) as readonly (readonly Value[])[]
+async function slotRows(observer: RedisServer): Promise<readonly (readonly Value[])[]> {
+  return (await observer.send('CLUSTER', 'SLOTS')) as readonly (readonly Value[])[]
 }

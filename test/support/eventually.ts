@@ -1,10 +1,10 @@
-/** Waiting for a state, with a deadline that only says when to give up. */
+/** Waits for a condition by polling. The timeout only bounds how long a failing test takes. */
 import { setTimeout as sleep } from 'node:timers/promises'
 
 const TIMEOUT_MS = 15_000
 const POLL_INTERVAL_MS = 5
 
-/** Polls until the condition holds. Rejects with the description after 15 s, or so long. */
+/** Polls until the condition holds. Rejects with the description after the timeout, 15 s by default. */
 export async function eventually(
   condition: () => boolean | Promise<boolean>,
   description: string,
@@ -12,7 +12,7 @@ export async function eventually(
 ): Promise<void> {
   const deadline = performance.now() + timeoutMs
   while (!(await condition())) {
-    if (performance.now() > deadline) throw new Error(`never came true: ${description}`)
+    if (performance.now() > deadline) throw new Error(`timed out waiting for the condition: ${description}`)
     await sleep(POLL_INTERVAL_MS)
   }
 }

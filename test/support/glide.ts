@@ -1,4 +1,4 @@
-/** valkey-glide for tests: silent about what they provoke, and without the socket file that it would leave behind. */
+/** Re-exports valkey-glide for tests, with logging disabled and its socket file removed on exit. */
 import { Logger } from '@valkey/valkey-glide'
 import { removeGlideSocket } from './glide-socket.js'
 
@@ -15,7 +15,7 @@ Logger.init('off')
 process.on('exit', () => {
   removeGlideSocket(process.pid)
 })
-// That is how the test runner ends its workers; by itself it would be no exit.
+// The test runner stops its workers with SIGTERM, which by default skips `exit` handlers.
 process.once('SIGTERM', () => {
   process.exit()
 })

@@ -1,4 +1,6 @@
-/** The memory engine with a stage manager: a test sees every operation and decides what becomes of it. */
+/**
+ * A memory engine that lets a test observe and intercept every operation, and a runtime fixture built on it.
+ */
 import { MemoryEngine } from '../../src/stores/memory/engine.js'
 import { MemoryStore } from '../../src/stores/memory/store.js'
 import { EngineError, type Delivery } from '../../src/engine/engine.js'
@@ -8,19 +10,19 @@ import { PlainLeaseLock } from '../../src/locks/single-lock.js'
 import { ManualClock } from '../../src/util/clock.js'
 import { resolveHoldfastOptions, type HoldfastOptions } from '../../src/options/options.js'
 
-/** What becomes of one operation; `run` executes it. */
+/** Decides the outcome of an operation. Calling `run` executes it on the memory store. */
 export type Interceptor = (
   operation: Operation,
   run: () => Promise<unknown>,
   delivery: Delivery,
 ) => Promise<unknown>
 
-/** The memory engine, directed. */
+/** A memory engine that passes every operation through `interceptor`. */
 export class InterceptingEngine extends MemoryEngine {
-  /** Everything that was asked, in order. */
+  /** All operations requested so far, in order. */
   readonly requests: Operation[] = []
   interceptor: Interceptor = (_operation, run) => run()
-  /** Those who want to know of links that are back. */
+  /** The `onReconnect` listeners, which a test calls to simulate a reconnect. */
   readonly reconnectListeners: Set<() => void> = new Set<() => void>()
 
   onReconnect(listener: () => void): () => void {
@@ -37,7 +39,7 @@ export class InterceptingEngine extends MemoryEngine {
   }
 }
 
-/** A runtime on a staged engine, and a clock that the test moves. */
+/** Creates a runtime with an intercepting engine and a manual clock. */
 export function runtimeFixture(options: HoldfastOptions = {}): RuntimeFixture {
   const clock = new ManualClock()
   const store = new MemoryStore(clock)
@@ -46,7 +48,7 @@ export function runtimeFixture(options: HoldfastOptions = {}): RuntimeFixture {
   return { clock, store, engine, runtime, lock: (name = 'x') => lockOn(runtime, name) }
 }
 
-/** What {@link runtimeFixture} gives. */
+/** The result of {@link runtimeFixture}. */
 export interface RuntimeFixture {
   readonly clock: ManualClock
   readonly store: MemoryStore
@@ -59,28 +61,28 @@ function lockOn(runtime: Runtime, name: string): PlainLeaseLock {
   return new PlainLeaseLock(runtime, { type: 'lock', name, displayName: name }, true)
 }
 
-/** Another runtime on the same store: somebody else's process. */
+/** Returns lock `x` of a second runtime on the same store, which simulates another process. */
 export function lockInOtherProcess({ store, clock }: RuntimeFixture): PlainLeaseLock {
   return lockOn(new Runtime(new MemoryEngine(store), resolveHoldfastOptions({ clock })), 'x')
 }
 
-/** The operation was sent, but no answer will come. */
+/** An interceptor for an operation that is sent but never answered. */
 export function neverReply(_operation: Operation, _run: unknown, delivery: Delivery): Promise<never> {
   delivery.sends += 1
   return new Promise(() => undefined)
 }
 
-/** There is no connection: nothing is sent. */
+/** An interceptor for an operation that is never sent because there is no connection. */
 export function noConnection(): Promise<never> {
   return new Promise(() => undefined)
 }
 
-/** The engine does not serve. */
+/** Rejects with an `unavailable` engine error that has the given outcome. */
 export function unavailable(outcome: 'unknown' | 'not-applied'): Promise<never> {
   return Promise.reject(new EngineError('away', { kind: 'unavailable', outcome }))
 }
 
-/** A promise and how it ended, so that a test can look without waiting. */
+/** Records how a promise settles, so that a test can inspect it synchronously. */
 export function trackPromise<T>(promise: Promise<T>): { value?: T; error?: unknown; settled: boolean } {
   const seen: { value?: T; error?: unknown; settled: boolean } = { settled: false }
   promise.then(

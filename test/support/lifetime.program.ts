@@ -1,4 +1,4 @@
-/** The child of lifetime.suite.ts. Prints what it does, and whether the process would have exited meanwhile. */
+/** The child process of lifetime.suite.ts. It prints the name of each step that it stays alive to finish. */
 import { Holdfast } from '../../src/index.js'
 
 const [url = '', ...objects] = process.argv.slice(2)
@@ -24,7 +24,7 @@ const steps: Record<string, (work: () => Promise<void>) => Promise<unknown>> = {
     await work()
     await term.resign()
   },
-  // These two end the program, which has to exit by itself.
+  // Each of these two steps comes last, and the process must then exit by itself.
   idle: async () => {
     await holdfast.lock('idle').acquire()
     console.log('idle')

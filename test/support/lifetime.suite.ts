@@ -1,4 +1,4 @@
-/** What keeps a process alive on a store whose idle connections do not. */
+/** Tests what keeps a process alive, for stores whose idle connections do not. */
 import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
@@ -6,7 +6,9 @@ import { test } from 'vitest'
 
 const program = fileURLToPath(new URL('lifetime.program.ts', import.meta.url))
 
-/** Runs the steps in a child process, which has to exit by itself with code 0. Resolves to those it finished. */
+/**
+ * Runs the steps in a child process, which must exit by itself with code 0. Resolves to the finished steps.
+ */
 async function run(url: string, steps: readonly string[]): Promise<readonly string[]> {
   const args = ['--import', 'tsx', '--no-warnings', program, url, ...steps]
   const { stdout } = await promisify(execFile)(process.execPath, args, { timeout: 50_000 })

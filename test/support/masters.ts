@@ -1,34 +1,34 @@
-/** Servers that know nothing of each other, as a RedLock wants them. */
+/** Independent Redis servers, as a RedLock requires. */
 import { buildTopology, type ServerGroup, type TopologyOptions } from './server-group.js'
 import type { Proxy } from './proxy.js'
 import type { RedisServer } from './server.js'
 
 export interface MastersOptions extends TopologyOptions {
-  /** Omitted: 5. */
+  /** Defaults to 5. */
   readonly count?: number | undefined
 }
 
-/** Starts them. */
+/** Starts independent servers. */
 export function startMasters(options: MastersOptions = {}): Promise<Masters> {
-  return buildTopology(options, async (faces) => {
+  return buildTopology(options, async (group) => {
     const count = options.count ?? 5
-    const servers = await Promise.all(Array.from({ length: count }, () => faces.start({}, () => [])))
-    return new Masters(faces, servers)
+    const servers = await Promise.all(Array.from({ length: count }, () => group.start({}, () => [])))
+    return new Masters(group, servers)
   })
 }
 
-/** The servers. */
+/** A group of independent servers. */
 export class Masters implements AsyncDisposable {
   readonly servers: readonly RedisServer[]
   readonly #group: ServerGroup
 
   /** Use {@link startMasters}. */
-  constructor(faces: ServerGroup, servers: readonly RedisServer[]) {
-    this.#group = faces
+  constructor(group: ServerGroup, servers: readonly RedisServer[]) {
+    this.#group = group
     this.servers = servers
   }
 
-  /** What clients connect to for a server. */
+  /** Returns the port that clients use for a server: its proxy's, if it has one. */
   portOf(server: RedisServer): number {
     return this.#group.portOf(server)
   }

@@ -1,15 +1,15 @@
-/** A slot on its way from one primary to another, step by step. */
+/** Migrates a cluster slot between primaries, one step at a time. */
 import type { RedisServer } from './server.js'
 
 interface Move {
   readonly slot: number
   readonly from: RedisServer
   readonly to: RedisServer
-  /** By which others reach the one that gets it. */
+  /** The port on which other nodes reach `to`. */
   readonly port: number
 }
 
-/** Use `TestCluster.migrate`, which begins it. */
+/** A slot migration in progress. Start one with `TestCluster.migrate`. */
 export class Migration {
   readonly from: RedisServer
   readonly to: RedisServer
@@ -25,14 +25,16 @@ export class Migration {
     this.#port = port
   }
 
-  /** From now on keys that are not there yet are made at the other one. */
+  /** Marks the slot as migrating, so that new keys are created on the target. */
   async begin(): Promise<void> {
     const [mine, theirs] = [await idOf(this.from), await idOf(this.to)]
     await this.to.send('CLUSTER', 'SETSLOT', this.#slot, 'IMPORTING', mine)
     await this.from.send('CLUSTER', 'SETSLOT', this.#slot, 'MIGRATING', theirs)
   }
 
-  /** The keys that are there go over; or only those named, which leaves the slot on both sides. */
+  /**
+   * Moves all keys of the slot. With `only`, moves just those keys, which splits the slot across both nodes.
+   */
   async moveKeys(only?: readonly string[]): Promise<void> {
     if (only !== undefined) return this.#move(only)
     for (;;) {
@@ -42,7 +44,7 @@ export class Migration {
     }
   }
 
-  /** The slot belongs to the other one. */
+  /** Moves the remaining keys and assigns the slot to the target. */
   async end(): Promise<void> {
     await this.moveKeys()
     const id = await idOf(this.to)

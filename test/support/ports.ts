@@ -1,14 +1,14 @@
 /** Free ports on this machine. */
 import { createServer } from 'node:net'
 
-// Below the range from which the system takes ports for outgoing connections: a server that restarts on its
-// port must not find it taken by somebody's connection, and a client that reconnects must not meet itself.
+// Stay below the ephemeral port range. Otherwise an outgoing connection could take the port of a restarting
+// server, or a reconnecting client could connect to itself.
 const LOWEST = 12_000
 const HIGHEST = 31_999
 
 const given = new Set<number>()
 
-/** A port that nobody listens on and that was not given out by this process before. */
+/** Returns an unused port that this process has not handed out before. */
 export async function freePort(): Promise<number> {
   for (;;) {
     const port = LOWEST + Math.floor(Math.random() * (HIGHEST - LOWEST + 1))

@@ -1,4 +1,4 @@
-/** One client connection of a proxy and its link to the server. */
+/** One client connection of the proxy, with its upstream connection to the server. */
 import type { Socket } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { delayOf, passGates, takeDrop, type Reply, type Request, type Rules } from './proxy-rules.js'
@@ -9,7 +9,7 @@ export interface ConnectionConfig {
   readonly client: Socket
   readonly upstream: Socket
   readonly rules: Rules
-  /** See `ProxyOptions.foreign`. */
+  /** See `ProxyOptions.opaque`. */
   readonly opaque: boolean
   readonly onRequest: (request: Request) => void
   readonly onReply: (reply: Reply) => void
@@ -22,11 +22,14 @@ interface Unanswered {
 }
 
 const ONE_REPLY_PER_CHANNEL = /^[PS]?(UN)?SUBSCRIBE$/
-/** A replica asks: what follows is a stream and no conversation. */
+/**
+ * After a replica sends this command, the connection carries a replication stream instead of requests and
+ * replies.
+ */
 const BEGINS_STREAM = /^P?SYNC$/
 const MESSAGE_KINDS = new Set(['message', 'pmessage', 'smessage'])
 
-/** Of a protocol that is not looked into: each piece as it comes, as its text. */
+/** Treats each TCP chunk as one frame, for protocols that the proxy does not parse. */
 class ChunkSplitter implements Pick<Splitter, 'push'> {
   push(bytes: Buffer): Frame[] {
     return [{ bytes, value: [bytes.toString('latin1')] }]
@@ -35,18 +38,18 @@ class ChunkSplitter implements Pick<Splitter, 'push'> {
 
 export class Connection {
   readonly #config: ConnectionConfig
-  // Each direction is a chain: the next item is looked at when the one before has gone on.
+  // Each direction is a promise chain, so an item is processed only after the previous one was forwarded.
   #toServer: Promise<void> = Promise.resolve()
   #toClient: Promise<void> = Promise.resolve()
   readonly #unanswered: Unanswered[] = []
-  /** The last one that went on, of a protocol that is not looked into. */
+  /** The last forwarded request. Used only for opaque protocols. */
   #lastRequest: Request | undefined
   #subscriber = false
   #streaming = false
   #muted = false
 
-  constructor(parts: ConnectionConfig) {
-    this.#config = parts
+  constructor(config: ConnectionConfig) {
+    this.#config = config
     this.#listenToClient()
     this.#listenToServer()
   }
@@ -59,12 +62,12 @@ export class Connection {
     return !this.#config.client.destroyed
   }
 
-  /** Nothing goes through any more, in either direction, and nobody is told. */
+  /** Silently discards all further traffic in both directions. */
   mute(): void {
     this.#muted = true
   }
 
-  /** Writes to the client what the server behind has not said. */
+  /** Writes bytes to the client as if the server had sent them. */
   inject(bytes: string): void {
     const { client } = this.#config
     this.#toClient = this.#toClient.then(() => {
@@ -97,7 +100,8 @@ export class Connection {
     })
     client.on('error', () => undefined)
     client.on('close', () => {
-      // Behind what is held or delayed: bytes of a dead link may still reach the server.
+      // Close upstream after the held and delayed requests: bytes from a dead connection can still reach the
+      // server.
       this.#toServer = this.#toServer.then(() => {
         if (!this.#muted) upstream.end()
       })
@@ -130,7 +134,7 @@ export class Connection {
     if (client.destroyed && upstream.destroyed) onEnd()
   }
 
-  /** Of a replica's stream: no rule about commands applies. */
+  /** Forwards replication stream data, to which the command rules do not apply. */
   #pass(chunk: Buffer, to: Socket): void {
     if (!this.#muted && !to.destroyed) to.write(chunk)
   }

@@ -1,19 +1,19 @@
-/** What a proxy does to requests and replies: predicates, gates, and the set of rules of one proxy. */
+/** The fault rules of a proxy: matchers, gates, delays and drops. */
 import { eventually } from './eventually.js'
 import type { Value } from './resp.js'
 
-/** A whole command of a client. */
+/** One complete command from a client. */
 export interface Request {
-  /** Counts the client connections of the proxy, from 1. */
+  /** The number of the client connection, starting at 1. */
   readonly connection: number
-  /** The command's name in capitals. */
+  /** The command name in upper case. */
   readonly name: string
-  /** The whole command, name included. */
+  /** The command name and its arguments. */
   readonly argv: readonly string[]
   readonly bytes: Buffer
 }
 
-/** A whole reply, or a published message (then without `request`). */
+/** One complete reply, or a pub/sub message, which has no `request`. */
 export interface Reply {
   readonly connection: number
   readonly request: Request | undefined
@@ -21,10 +21,13 @@ export interface Reply {
   readonly bytes: Buffer
 }
 
-/** A name (`'EVALSHA'`), a pattern over the words joined by spaces, or a function. */
+/**
+ * Selects requests by command name (`'EVALSHA'`), by a pattern over the space-joined `argv`, or by a
+ * predicate.
+ */
 export type Match = string | RegExp | ((request: Request) => boolean)
 
-/** Like {@link Match} for the request that is answered; a function looks at the reply. */
+/** Selects replies. A name or pattern is matched against the request, and a predicate receives the reply. */
 export type ReplyMatch = string | RegExp | ((reply: Reply) => boolean)
 
 export function toPredicate(match?: Match): (request: Request) => boolean {
@@ -48,7 +51,7 @@ interface HeldItem<T> {
   readonly decide: (verdict: Verdict) => void
 }
 
-/** Withholds what matches until told otherwise. */
+/** Holds back matching items until they are released or dropped. */
 export class Gate<T> {
   readonly #match: (item: T) => boolean
   readonly #held: HeldItem<T>[] = []
@@ -59,35 +62,35 @@ export class Gate<T> {
     this.#match = match
   }
 
-  /** What is withheld now, oldest first. */
+  /** The items currently held, oldest first. */
   get held(): readonly T[] {
     return this.#held.map(({ item }) => item)
   }
 
-  /** Resolves when so many have been withheld since the gate was set, whatever became of them; gives the last one. */
+  /** Waits until the gate has caught `count` items in total, and returns the newest one still held. */
   async caught(count = 1): Promise<T | undefined> {
     await eventually(() => this.#seen >= count, `the gate holds ${count}`)
     return this.held.at(-1)
   }
 
-  /** Lets go all that is held, and withholds nothing from now on. */
+  /** Forwards all held items and disables the gate. */
   release(): void {
     this.#open = true
     this.#decideAll('pass')
   }
 
-  /** Lets go the oldest one; the gate stays shut. */
+  /** Forwards the oldest held item. The gate stays active. */
   releaseNext(): void {
     this.#held.shift()?.decide('pass')
   }
 
-  /** Loses all that is held, without a word to anybody, and withholds nothing from now on. */
+  /** Silently discards all held items and disables the gate. */
   drop(): void {
     this.#open = true
     this.#decideAll('drop')
   }
 
-  /** For the proxy: resolves when the item may go on. */
+  /** Called by the proxy. Resolves once the item is to be forwarded or dropped. */
   pass(item: T): Promise<Verdict> {
     if (this.#open || !this.#match(item)) return Promise.resolve('pass')
     this.#seen += 1
@@ -139,7 +142,7 @@ export function delayOf(delays: readonly Delay[], request: Request | undefined):
   return Math.max(0, ...delays.filter(({ match }) => match(request)).map(({ ms }) => ms))
 }
 
-/** True if the item is to be dropped, which uses up one of the times. */
+/** Whether a drop rule matches the item. A match uses up one of the rule's remaining drops. */
 export function takeDrop<T>(drops: readonly Drop<T>[], item: T): boolean {
   const drop = drops.find(({ remaining, match }) => remaining > 0 && match(item))
   if (drop === undefined) return false
@@ -147,7 +150,7 @@ export function takeDrop<T>(drops: readonly Drop<T>[], item: T): boolean {
   return true
 }
 
-/** Asks all gates that are there when the item arrives, one after the other. */
+/** Passes an item through the gates that exist when it arrives, in order. */
 export async function passGates<T>(gates: readonly Gate<T>[], item: T): Promise<Verdict> {
   for (const gate of [...gates]) {
     if ((await gate.pass(item)) === 'drop') return 'drop'

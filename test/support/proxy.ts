@@ -1,4 +1,4 @@
-/** A TCP proxy in front of a server that understands whole commands and replies, for link faults on purpose. */
+/** A fault-injecting TCP proxy that parses Redis commands and replies. */
 import { connect, createServer, type Server, type Socket } from 'node:net'
 import { RespConnection } from './resp-connection.js'
 import { freePort } from './ports.js'
@@ -10,17 +10,19 @@ import type { Value } from './resp.js'
 export type { Gate, Match, Reply, ReplyMatch, Request } from './proxy-rules.js'
 
 export interface ProxyOptions {
-  /** The port of the server behind. */
+  /** The port of the upstream server. */
   readonly port: number
-  /** The port to listen on. Omitted: a free one. */
+  /** The port to listen on. Defaults to a free one. */
   readonly listen?: number | undefined
-  /** The server does not speak as Redis does: what comes in one piece is one request, and what follows is its answer. */
+  /**
+   * Do not parse RESP. Each TCP chunk is one request, and the data that follows from the server is its reply.
+   */
   readonly opaque?: boolean | undefined
-  /** Told of every reply and message as it comes from the server, whatever becomes of it. */
+  /** Called for every reply and message from the server, before any fault rule applies. */
   readonly onReply?: ((reply: Reply) => void) | undefined
 }
 
-/** Starts a proxy that passes everything. */
+/** Starts a proxy with no faults configured. */
 export async function startProxy(options: ProxyOptions): Promise<Proxy> {
   const proxy = new Proxy(options.listen ?? (await freePort()), options)
   await proxy.accept()
@@ -28,15 +30,15 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
 }
 
 /**
- * Faults are set on the proxy and hold for all its connections, present and future.
+ * A running proxy. Its fault rules apply to all current and future connections.
  *
- * Within one connection the order is kept, as TCP keeps it: what comes behind a held or delayed request
- * waits too. Re-ordering needs two connections, or {@link Proxy.sendAgain}.
+ * Each connection preserves order, as TCP does, so a held or delayed request also blocks later ones.
+ * Reordering requires two connections or {@link Proxy.sendAgain}.
  */
 export class Proxy implements Disposable {
   readonly port: number
   readonly url: string
-  /** Every request that clients sent, in the order of arrival, also those that never reached the server. */
+  /** All client requests in order of arrival, including those that never reached the server. */
   readonly requests: Request[] = []
   readonly #rules = new Rules()
   readonly #connections = new Set<Connection>()
@@ -55,69 +57,68 @@ export class Proxy implements Disposable {
     this.#onReply = onReply
   }
 
-  /** Client connections that are open now. */
+  /** The number of open client connections. */
   get connections(): number {
     return [...this.#connections].filter((connection) => connection.clientOpen).length
   }
 
-  /** Client connections accepted so far. */
+  /** The number of client connections accepted so far. */
   get accepted(): number {
     return this.#accepted
   }
 
-  /** How many requests clients sent so far. */
+  /** Counts the matching requests received so far. */
   count(match?: Match): number {
     return match === undefined ? this.requests.length : this.requests.filter(toPredicate(match)).length
   }
 
-  /** Ends every fault: lets go what is held, delays nothing, swallows nothing, accepts connections. */
+  /** Clears all faults: releases held items, removes the rules, and accepts connections again. */
   async pass(): Promise<void> {
     this.#rules.clear()
     await this.accept()
   }
 
   /**
-   * Swallows all bytes both ways and keeps the sockets open: nobody is told. Connections that were open
-   * meanwhile have lost bytes, and stay mute after `pass` until they are cut.
+   * Silently discards all traffic and keeps the sockets open. Affected connections have lost bytes, so they
+   * stay silent even after `pass`, until they are cut.
    */
   blackHole(): void {
     this.#rules.mute = true
     for (const connection of this.#connections) connection.mute()
   }
 
-  /** Every request (that matches) goes on only after so many ms. */
+  /** Delays matching requests. */
   delayRequests(ms: number, match?: Match): void {
     this.#rules.requestDelays.push({ ms, match: toPredicate(match) })
   }
 
-  /** Every reply (to a request that matches) goes on only after so many ms. */
+  /** Delays the replies to matching requests. */
   delayReplies(ms: number, match?: Match): void {
     this.#rules.replyDelays.push({ ms, match: toPredicate(match) })
   }
 
-  /** Withholds requests that match, and what comes behind them on their connections. */
+  /** Holds back matching requests, and with them all later requests on the same connection. */
   holdRequests(match?: Match): Gate<Request> {
     const gate = new Gate<Request>(toPredicate(match))
     this.#rules.requestGates.push(gate)
     return gate
   }
 
-  /**
-   * Withholds replies that match, and what comes behind them. Published messages are replies without a
-   * request; a word or pattern looks at the request that is answered, a function at the reply.
-   */
+  /** Holds back matching replies, and with them all later replies on the same connection. */
   holdReplies(match?: ReplyMatch): Gate<Reply> {
     const gate = new Gate<Reply>(toReplyPredicate(match))
     this.#rules.replyGates.push(gate)
     return gate
   }
 
-  /** The server executes the next `times` matching requests; instead of the reply both sockets are cut. */
+  /**
+   * Lets the server execute the next `times` matching requests, then cuts both sockets instead of replying.
+   */
   dropReply(match?: ReplyMatch, times = 1): void {
     this.#rules.replyDrops.push({ match: toReplyPredicate(match), remaining: times })
   }
 
-  /** Swallows every reply that matches; the connection stays, and nobody is told. */
+  /** Silently discards matching replies and keeps the connection open. */
   loseReplies(match?: ReplyMatch): void {
     this.#rules.replyLosses.push(toReplyPredicate(match))
   }
@@ -127,35 +128,38 @@ export class Proxy implements Disposable {
     this.#rules.requestDrops.push({ match: toPredicate(match), remaining: times })
   }
 
-  /** A notice that the server behind does not give, to all connections that have sent a matching request. */
+  /** Writes bytes, as if from the server, to every connection that has sent a matching request. */
   inject(bytes: string, match: Match): void {
-    const asked = new Set(this.requests.filter(toPredicate(match)).map(({ connection }) => connection))
-    for (const connection of this.#connections) if (asked.has(connection.id)) connection.inject(bytes)
+    const recipients = new Set(this.requests.filter(toPredicate(match)).map(({ connection }) => connection))
+    for (const connection of this.#connections) if (recipients.has(connection.id)) connection.inject(bytes)
   }
 
-  /** Cuts all connections on both sides. What is held on them is lost. */
+  /** Closes both sides of all connections and discards held items. */
   cutAll(): void {
     for (const connection of this.#connections) connection.cut()
   }
 
-  /** Cuts the clients' sides only: requests that are held still reach the server when they are let go. */
+  /** Closes only the client sides. Held requests still reach the server when they are released. */
   cutClients(): void {
     for (const connection of this.#connections) connection.cutClient()
   }
 
-  /** Cuts the server's side only, as a firewall does: the clients' connections stay open, and mute until they are cut. */
+  /**
+   * Closes only the server sides, as a firewall would. Client connections stay open but silent until they are
+   * cut.
+   */
   cutServers(): void {
     for (const connection of this.#connections) connection.cutServer()
   }
 
-  /** New connections are refused; those that are open stay. */
+  /** Refuses new connections and keeps the existing ones. */
   refuse(): void {
-    // Stops listening at once; that its callback waits for the open connections does not matter here.
+    // `close()` stops listening immediately. Only its callback waits for the open connections.
     this.#server?.close()
     this.#server = undefined
   }
 
-  /** Takes connections again after `refuse`. */
+  /** Accepts connections again after `refuse`. */
   accept(): Promise<void> {
     if (this.#server !== undefined) return Promise.resolve()
     const server = createServer((socket) => {
@@ -168,24 +172,23 @@ export class Proxy implements Disposable {
     })
   }
 
-  /** New connections go to another server from now on, as after a fail-over. */
+  /** Routes new connections to another server, as after a failover. */
   retarget(port: number): void {
     this.#target = port
   }
 
   /**
-   * A late copy: the bytes of a request once more, over a fresh connection to the server, with the same
-   * user and database.
+   * Simulates a late duplicate by replaying a request on a new connection with the same user and database.
    */
   async sendAgain(request: Request): Promise<Value> {
     const isSetUp = ({ connection, name }: Request): boolean =>
       connection === request.connection && ['AUTH', 'HELLO', 'SELECT'].includes(name)
-    const link = await RespConnection.open(this.#target)
+    const connection = await RespConnection.open(this.#target)
     try {
-      for (const earlier of this.requests.filter(isSetUp)) await link.sendBytes(earlier.bytes)
-      return await link.sendBytes(request.bytes)
+      for (const earlier of this.requests.filter(isSetUp)) await connection.sendBytes(earlier.bytes)
+      return await connection.sendBytes(request.bytes)
     } finally {
-      link.close()
+      connection.close()
     }
   }
 

@@ -1,4 +1,4 @@
-/** A lock over three servers whose engines a test directs. */
+/** A quorum lock over three intercepting engines. */
 import { ManualClock } from '../../src/util/clock.js'
 import { MemoryStore } from '../../src/stores/memory/store.js'
 import { Runtime } from '../../src/lease/runtime.js'
@@ -6,19 +6,19 @@ import { createQuorumLock, RedLockImpl } from '../../src/locks/red-lock.js'
 import { resolveHoldfastOptions, type HoldfastOptions } from '../../src/options/options.js'
 import { InterceptingEngine, type Interceptor } from './intercepting-engine.js'
 
-/** What {@link quorumFixture} gives. */
+/** The result of {@link quorumFixture}. */
 export interface QuorumFixture {
   readonly clock: ManualClock
   readonly engines: readonly [InterceptingEngine, InterceptingEngine, InterceptingEngine]
-  /** Of the first member, which the lock belongs to. */
+  /** The runtime of the first member, which owns the lock object. */
   readonly runtime: Runtime
   readonly runtimes: readonly Runtime[]
   readonly red: RedLockImpl
-  /** The same lock for another program. */
+  /** Returns the same lock as another process would see it. */
   readonly lockInOtherProcess: () => RedLockImpl
 }
 
-/** `separateServers`: each member has a server of its own; else all are one server, as in development. */
+/** Creates a three-member RedLock. The members share one store unless `separateServers` is set. */
 export function quorumFixture({
   separateServers = false,
   ...options
@@ -56,7 +56,10 @@ export function quorumFixture({
   }
 }
 
-/** Grants whose answers come when nobody waits for a member any more. */
+/**
+ * Returns an interceptor that delays acquire replies until the quorum lock has stopped waiting for the
+ * member.
+ */
 export function lateGrants(clock: ManualClock): Interceptor {
   return async (operation, run) => {
     const reply = await run()
@@ -65,7 +68,7 @@ export function lateGrants(clock: ManualClock): Interceptor {
   }
 }
 
-/** Waits on the clock that the test moves. */
+/** Sleeps on a manual clock. */
 export function sleepOn(clock: ManualClock, ms: number): Promise<void> {
   return new Promise((resolve) => {
     clock.setTimer(resolve, ms)

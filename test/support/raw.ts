@@ -1,4 +1,4 @@
-/** A bare connection for looking at a server's state and at every message that it publishes. */
+/** A raw connection for inspecting a server's state and recording its pub/sub messages. */
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
 import { eventually } from './eventually.js'
@@ -16,23 +16,23 @@ export async function raw(port: number): Promise<Raw> {
   return new Raw(port, await RespConnection.open(port))
 }
 
-/** Commands in order over one connection. Use {@link raw}. */
+/** Sends commands in order over one connection. Create one with {@link raw}. */
 export class Raw implements AsyncDisposable {
   readonly #port: number
   readonly #connection: RespConnection
   readonly #subscriptions: Messages[] = []
 
-  constructor(port: number, link: RespConnection) {
+  constructor(port: number, connection: RespConnection) {
     this.#port = port
-    this.#connection = link
+    this.#connection = connection
   }
 
-  /** Rejects with the server's own words when the reply is an error. */
-  command(...words: readonly (string | number)[]): Promise<Value> {
-    return this.#connection.send(...words)
+  /** Sends a command. Rejects with the server's message on an error reply. */
+  command(...argv: readonly (string | number)[]): Promise<Value> {
+    return this.#connection.send(...argv)
   }
 
-  /** Subscribes, over a connection of its own, to every channel (`*`) or to those named. */
+  /** Opens a separate connection that subscribes to the given channels, or to all channels for `*`. */
   async subscribe(...channels: readonly string[]): Promise<Messages> {
     const socket = connect({ host: '127.0.0.1', port: this.#port, noDelay: true })
     await once(socket, 'connect')
@@ -52,12 +52,12 @@ export class Raw implements AsyncDisposable {
 const FENCE = 'fence:of:the:test'
 let fences = 0
 
-/** What arrived on a subscription. Use {@link Raw.subscribe}. */
+/** Records the messages of a subscription. Create one with {@link Raw.subscribe}. */
 export class Messages {
   readonly #raw: Raw
   readonly #socket: Socket
   readonly #splitter = new Splitter()
-  // Its own: where several watch at once, each knows its fence.
+  // Each recorder has its own fence channel, so that concurrent recorders do not interfere.
   readonly #fence = `${FENCE}:${++fences}`
   #confirmed = 0
   #fences = 0
@@ -75,14 +75,14 @@ export class Messages {
 
   async subscribe(channels: readonly string[]): Promise<void> {
     const all = channels.includes('*')
-    const words = all ? ['PSUBSCRIBE', '*'] : ['SUBSCRIBE', ...channels, this.#fence]
-    this.#socket.write(encode(words))
-    await eventually(() => this.#confirmed === words.length - 1, 'the subscription is confirmed')
+    const argv = all ? ['PSUBSCRIBE', '*'] : ['SUBSCRIBE', ...channels, this.#fence]
+    this.#socket.write(encode(argv))
+    await eventually(() => this.#confirmed === argv.length - 1, 'the subscription is confirmed')
   }
 
   /**
-   * The messages since the last call. Complete: a message of our own is sent behind them, and a server
-   * delivers in order.
+   * Returns all messages published since the last call. It publishes a fence message and waits for it, which
+   * is enough because the server delivers in order.
    */
   async take(): Promise<readonly Message[]> {
     this.#fences += 1

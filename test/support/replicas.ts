@@ -1,4 +1,4 @@
-/** A primary with replicas that nobody watches over. */
+/** A Redis primary with replicas and no automatic failover. */
 import { eventually } from './eventually.js'
 import { buildTopology, type ServerGroup, type TopologyOptions } from './server-group.js'
 import { RespConnection } from './resp-connection.js'
@@ -6,60 +6,63 @@ import type { Proxy } from './proxy.js'
 import type { RedisServer } from './server.js'
 
 const CONFIRM_MS = 10_000
-/** Replicas follow without delay. */
+/** Starts the initial sync of a replica immediately. */
 const NO_SYNC_DELAY = ['--repl-diskless-sync-delay', '0']
 
 export interface ReplicasOptions extends TopologyOptions {
-  /** Omitted: 2. */
+  /** Defaults to 2. */
   readonly replicas?: number | undefined
 }
 
-/** Starts them, and resolves when all replicas are in step. */
+/** Starts a primary with replicas and resolves once all replicas are in sync. */
 export function startReplicas(options: ReplicasOptions = {}): Promise<Replicas> {
-  return buildTopology(options, async (faces) => {
-    const [primary, replicas] = await startPrimaryWithReplicas(faces, options.replicas ?? 2)
-    return new Replicas(faces, primary, replicas)
+  return buildTopology(options, async (group) => {
+    const [primary, replicas] = await startPrimaryWithReplicas(group, options.replicas ?? 2)
+    return new Replicas(group, primary, replicas)
   })
 }
 
-/** A primary and so many replicas of it, in step. */
+/** Adds a primary and `count` replicas to a group, and waits until they are in sync. */
 export async function startPrimaryWithReplicas(
-  faces: ServerGroup,
+  group: ServerGroup,
   count: number,
 ): Promise<readonly [primary: RedisServer, replicas: readonly RedisServer[]]> {
   const announce = (port: number): string[] => ['--replica-announce-port', String(port)]
-  const primary = await faces.start({ args: NO_SYNC_DELAY }, announce)
-  const follow = ['--replicaof', `127.0.0.1 ${String(faces.portOf(primary))}`, ...NO_SYNC_DELAY]
+  const primary = await group.start({ args: NO_SYNC_DELAY }, announce)
+  const follow = ['--replicaof', `127.0.0.1 ${String(group.portOf(primary))}`, ...NO_SYNC_DELAY]
   const replicas = await Promise.all(
-    Array.from({ length: count }, () => faces.start({ args: follow }, announce)),
+    Array.from({ length: count }, () => group.start({ args: follow }, announce)),
   )
   await waitForReplicas(primary, count)
   return [primary, replicas]
 }
 
-/** Resolves when so many replicas follow, or more. */
+/** Resolves once at least `count` replicas are online. */
 export async function waitForReplicas(primary: RedisServer, count: number): Promise<void> {
-  // Sentinels end the connections of one that they promote, ours too.
+  // Sentinel closes all client connections of a server that it promotes, including this one.
   const info = (): Promise<unknown> => primary.send('INFO', 'replication').catch(() => '')
   const online = async (): Promise<boolean> => String(await info()).split('state=online').length > count
-  await eventually(online, `${String(count)} replicas in step`)
+  await eventually(online, `${String(count)} replicas are in sync`)
 }
 
-/** Writes, and resolves when so many replicas have it. WAIT knows only of its own connection's writes. */
+/**
+ * Writes and waits for `replicas` acknowledgements. Uses one connection, because WAIT covers only its own
+ * connection's writes.
+ */
 export async function writeThrough(
   primary: RedisServer,
   replicas: number,
   ...command: readonly (string | number)[]
 ): Promise<void> {
-  await using link = await RespConnection.open(primary.port, primary.access)
-  await link.send(...command)
-  const confirmed = await link.send('WAIT', replicas, CONFIRM_MS)
+  await using connection = await RespConnection.open(primary.port, primary.access)
+  await connection.send(...command)
+  const confirmed = await connection.send('WAIT', replicas, CONFIRM_MS)
   if (Number(confirmed) < replicas) throw new Error(`only ${String(confirmed)} replicas confirmed a write`)
 }
 
 /**
- * The primary dies with everything that was written meanwhile. To stop the replicas alone would not do: what was sent
- * to them stands in their sockets, and they read it when they go on.
+ * Runs `write` and kills the primary before any replica receives the writes. Pausing the replicas is not
+ * enough: they would read the data from their socket buffers on resuming.
  */
 export async function killBeforeReplication<T>(
   primary: RedisServer,
@@ -77,15 +80,15 @@ export async function killBeforeReplication<T>(
   }
 }
 
-/** The servers. `primary` and `replicas` change places when one is promoted. */
+/** A primary and its replicas. `promote` updates `primary` and `replicas`. */
 export class Replicas implements AsyncDisposable {
   readonly #group: ServerGroup
   #primary: RedisServer
   #replicas: readonly RedisServer[]
 
   /** Use {@link startReplicas}. */
-  constructor(faces: ServerGroup, primary: RedisServer, replicas: readonly RedisServer[]) {
-    this.#group = faces
+  constructor(group: ServerGroup, primary: RedisServer, replicas: readonly RedisServer[]) {
+    this.#group = group
     this.#primary = primary
     this.#replicas = replicas
   }
@@ -98,7 +101,7 @@ export class Replicas implements AsyncDisposable {
     return this.#replicas
   }
 
-  /** What clients connect to for a server. */
+  /** Returns the port that clients use for a server: its proxy's, if it has one. */
   portOf(server: RedisServer): number {
     return this.#group.portOf(server)
   }
@@ -107,7 +110,7 @@ export class Replicas implements AsyncDisposable {
     return this.#group.proxyOf(server)
   }
 
-  /** Another one becomes the primary, and all that run follow it. Clients of the old one find a replica there. */
+  /** Promotes a replica and makes all other running servers, including the old primary, replicate it. */
   async promote(chosen: RedisServer | undefined = this.#replicas[0]): Promise<RedisServer> {
     if (chosen === undefined) throw new Error('there is no replica')
     await chosen.send('REPLICAOF', 'NO', 'ONE')
@@ -120,7 +123,7 @@ export class Replicas implements AsyncDisposable {
     return chosen
   }
 
-  /** What `write` writes is lost: the primary dies before a replica hears of it, and a replica takes over. */
+  /** Runs `write`, then kills the primary before the writes are replicated, and promotes a replica. */
   async loseWritesInFailover<T>(write: () => Promise<T>): Promise<T> {
     const result = await killBeforeReplication(this.#primary, this.#replicas, write)
     await this.promote()

@@ -1,4 +1,7 @@
-/** A bare connection to a server: no client library, and no retries but while the server reads its data. For set-up and for looking at the server's state. */
+/**
+ * A minimal RESP connection for setting up and inspecting a server without a client library. It retries only
+ * on LOADING.
+ */
 import { connect, type Socket } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { connect as connectTls } from 'node:tls'
@@ -28,14 +31,14 @@ export class RespConnection implements AsyncDisposable {
     socket.on('error', () => undefined)
     socket.on('close', () => {
       for (const call of this.#pending.splice(0))
-        call.reject(new Error(`the link was closed before the answer to ${describeCommand(call.bytes)}`))
+        call.reject(new Error(`the connection was closed before the reply to ${describeCommand(call.bytes)}`))
     })
   }
 
   /** Opens a connection to a server on this machine. */
   static async open(port: number, { tls, password }: Access = {}): Promise<RespConnection> {
-    const place = { host: '127.0.0.1', port, noDelay: true }
-    const socket = tls === undefined ? connect(place) : connectTls({ ...place, ca: tls.ca })
+    const address = { host: '127.0.0.1', port, noDelay: true }
+    const socket = tls === undefined ? connect(address) : connectTls({ ...address, ca: tls.ca })
     await new Promise<void>((resolve, reject) => {
       socket.once('error', reject)
       socket.once(tls === undefined ? 'connect' : 'secureConnect', () => {
@@ -43,12 +46,12 @@ export class RespConnection implements AsyncDisposable {
         resolve()
       })
     })
-    const link = new RespConnection(socket)
+    const connection = new RespConnection(socket)
     try {
-      if (password !== undefined) await link.send('AUTH', password)
-      return link
+      if (password !== undefined) await connection.send('AUTH', password)
+      return connection
     } catch (error) {
-      link.close()
+      connection.close()
       throw error
     }
   }
@@ -59,16 +62,16 @@ export class RespConnection implements AsyncDisposable {
       try {
         return await this.sendBytes(bytes)
       } catch (error) {
-        // A replica that begins anew with its primary's data refuses everything for a moment.
+        // A replica briefly refuses all commands while it loads its primary's data.
         if (times === LOADING_TRIES || !(error as Error).message.startsWith('LOADING ')) throw error
       }
       await sleep(LOADING_PAUSE_MS)
     }
   }
 
-  /** Sends one command that is encoded already. */
+  /** Sends one already encoded command. */
   sendBytes(bytes: Buffer): Promise<Value> {
-    if (this.#socket.destroyed) return Promise.reject(new Error('the link was closed'))
+    if (this.#socket.destroyed) return Promise.reject(new Error('the connection was closed'))
     return new Promise((resolve, reject) => {
       this.#pending.push({ bytes, resolve, reject })
       this.#socket.write(bytes)
@@ -93,7 +96,7 @@ export class RespConnection implements AsyncDisposable {
   }
 }
 
-/** The first words of a command, on one line. */
+/** Returns the start of an encoded command as one line, for error messages. */
 function describeCommand(bytes: Buffer): string {
   return String(bytes.subarray(0, 100))
     .replace(/[*$]\d+\r\n/g, '')

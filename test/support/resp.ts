@@ -1,6 +1,6 @@
-/** The Redis protocol, as far as tests need it: encode commands, find whole values in a stream, decode them. */
+/** A minimal RESP codec for tests: encodes commands, splits a stream into values, and decodes them. */
 
-/** A decoded value. Maps come as flat arrays; error replies as `Error` objects. */
+/** A decoded value. Maps become flat arrays, and error replies become `Error` objects. */
 export type Value = null | number | bigint | boolean | string | Error | Value[]
 
 const CR = 13
@@ -20,7 +20,7 @@ interface Parsed {
   readonly end: number
 }
 
-/** Decodes the value that begins at `start`; undefined while it is not complete. */
+/** Decodes the value at `start`, or returns undefined if it is incomplete. */
 export function parse(bytes: Buffer, start = 0): Parsed | undefined {
   const lineEnd = bytes.indexOf('\r\n', start)
   if (lineEnd < 0) return undefined
@@ -76,21 +76,23 @@ function parseLine(type: string, line: string): Value {
     case '_':
       return null
     default:
-      // An inline command: a line of words.
+      // An inline command: space-separated arguments on one line.
       return (type + line).trim().split(/\s+/)
   }
 }
 
-/** One whole value of a stream, as bytes and decoded. */
+/** One complete value from a stream, both raw and decoded. */
 export interface Frame {
   readonly bytes: Buffer
   readonly value: Value
 }
 
-/** Cuts a stream of chunks into whole values. Each byte is looked at twice, however many chunks a value comes in. */
+/**
+ * Splits a stream into complete values. Each byte is scanned twice, however many chunks a value arrives in.
+ */
 export class Splitter {
   #buffer: Buffer = Buffer.alloc(0)
-  /** How far it was looked for the end of the next value, and how many parts that still has from there on. */
+  /** How far the current value has been scanned. `#missing` counts the elements that it still needs. */
   #offset = 0
   #missing = 1
 
@@ -124,10 +126,10 @@ export class Splitter {
   }
 }
 
-/** How many values follow a line that belong to it. */
+/** Returns the number of nested values that follow a header line. */
 function childCount(type: string, count: number): number {
   if ('*~>'.includes(type)) return Math.max(count, 0)
   if (type === '%') return 2 * count
-  // Attributes stand before the value that they are of.
+  // Attributes precede the value that they describe.
   return type === '|' ? 2 * count + 1 : 0
 }

@@ -1,8 +1,8 @@
-/** Files share a process: what one has replaced in it is put back for the next. */
+/** Restores mocks and timers after each test file, because files share a process. */
 import { afterAll, vi } from 'vitest'
 
 afterAll(() => {
-  // Spies first: one on a timer that was not real would bring it back.
+  // Restore spies first: restoring a spy on a fake timer would reinstall the fake timer.
   vi.restoreAllMocks()
   vi.useRealTimers()
 })

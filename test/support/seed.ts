@@ -1,6 +1,7 @@
 /**
- * Drawn tests draw the same cases in every run, so that a red run speaks of the change that it tries.
- * `HOLDFAST_SEED=random npm test` looks for new ones; a number there repeats what such a run has found.
+ * Fixes the seed of property tests, so that a failure is caused by the change under test and not by a new
+ * random case.
+ * `HOLDFAST_SEED=random npm test` explores new cases, and a numeric seed reproduces such a run.
  */
 import fc from 'fast-check'
 

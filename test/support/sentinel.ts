@@ -1,4 +1,4 @@
-/** A primary with two replicas, and three Sentinels that watch over them. */
+/** A primary with two replicas, monitored by three Sentinels. */
 import { eventually } from './eventually.js'
 import {
   buildTopology,
@@ -10,21 +10,21 @@ import type { Proxy } from './proxy.js'
 import { killBeforeReplication, waitForReplicas, startPrimaryWithReplicas } from './replicas.js'
 import type { RedisServer } from './server.js'
 
-/** The name by which clients ask for the primary. */
+/** The master name under which the Sentinels monitor the primary. */
 export const PRIMARY_NAME = 'orders'
-/** After this time without an answer the primary counts as dead. */
+/** A primary that is unresponsive for this long is considered down. */
 const DOWN_AFTER_MS = 1_000
 const REPLICAS = 2
-/** A switch takes some seconds, and is refused for a while after the last one. */
+/** A failover takes several seconds, and Sentinel refuses another one for a while afterwards. */
 const FAILOVER_TIMEOUT_MS = 60_000
 
-/** Starts them, and resolves when every Sentinel knows of the others and of both replicas. */
+/** Starts the servers and resolves once every Sentinel has discovered its peers and both replicas. */
 export function startSentinelGroup(options: TopologyOptions = {}): Promise<SentinelGroup> {
-  return buildTopology(options, async (faces) => {
-    const [primary, replicas] = await startPrimaryWithReplicas(faces, REPLICAS)
+  return buildTopology(options, async (group) => {
+    const [primary, replicas] = await startPrimaryWithReplicas(group, REPLICAS)
     const { password } = options.access ?? {}
     const config = [
-      `sentinel monitor ${PRIMARY_NAME} 127.0.0.1 ${String(faces.portOf(primary))} 2`,
+      `sentinel monitor ${PRIMARY_NAME} 127.0.0.1 ${String(group.portOf(primary))} 2`,
       `sentinel down-after-milliseconds ${PRIMARY_NAME} ${String(DOWN_AFTER_MS)}`,
       `sentinel failover-timeout ${PRIMARY_NAME} 6000`,
       `sentinel parallel-syncs ${PRIMARY_NAME} ${String(REPLICAS)}`,
@@ -34,9 +34,12 @@ export function startSentinelGroup(options: TopologyOptions = {}): Promise<Senti
       'sentinel announce-ip 127.0.0.1',
       `sentinel announce-port ${String(port)}`,
     ]
-    const sentinels = await Promise.all([1, 2, 3].map(() => faces.start({ sentinel: config }, announce)))
+    const sentinels = await Promise.all([1, 2, 3].map(() => group.start({ sentinel: config }, announce)))
     for (const sentinel of sentinels) {
-      await eventually(() => hasDiscoveredAll(sentinel), 'Sentinels that know each other')
+      await eventually(
+        () => hasDiscoveredAll(sentinel),
+        'the Sentinel has discovered its peers and the replicas',
+      )
       if (options.noFailover === true)
         await sentinel.send(
           'SENTINEL',
@@ -46,31 +49,31 @@ export function startSentinelGroup(options: TopologyOptions = {}): Promise<Senti
           NO_FAILOVER_TIMEOUT_MS,
         )
     }
-    return new SentinelGroup(faces, [primary, ...replicas], sentinels)
+    return new SentinelGroup(group, [primary, ...replicas], sentinels)
   })
 }
 
 async function hasDiscoveredAll(sentinel: RedisServer): Promise<boolean> {
-  const words = (await sentinel.send('SENTINEL', 'MASTER', PRIMARY_NAME)) as readonly string[]
-  const fact = (name: string): string | undefined => words[words.indexOf(name) + 1]
-  return fact('num-slaves') === String(REPLICAS) && fact('num-other-sentinels') === '2'
+  const fields = (await sentinel.send('SENTINEL', 'MASTER', PRIMARY_NAME)) as readonly string[]
+  const field = (name: string): string | undefined => fields[fields.indexOf(name) + 1]
+  return field('num-slaves') === String(REPLICAS) && field('num-other-sentinels') === '2'
 }
 
-/** The servers. */
+/** Data servers and the Sentinels that monitor them. */
 export class SentinelGroup implements AsyncDisposable {
-  /** The first one was the primary at the beginning. */
+  /** The data servers. The first is the initial primary. */
   readonly data: readonly RedisServer[]
   readonly sentinels: readonly RedisServer[]
   readonly #group: ServerGroup
 
   /** Use {@link startSentinelGroup}. */
-  constructor(faces: ServerGroup, data: readonly RedisServer[], sentinels: readonly RedisServer[]) {
-    this.#group = faces
+  constructor(group: ServerGroup, data: readonly RedisServer[], sentinels: readonly RedisServer[]) {
+    this.#group = group
     this.data = data
     this.sentinels = sentinels
   }
 
-  /** What clients connect to for a server. */
+  /** Returns the port that clients use for a server: its proxy's, if it has one. */
   portOf(server: RedisServer): number {
     return this.#group.portOf(server)
   }
@@ -79,18 +82,18 @@ export class SentinelGroup implements AsyncDisposable {
     return this.#group.proxyOf(server)
   }
 
-  /** The primary as the Sentinels see it. */
+  /** Returns the primary according to the Sentinels. */
   async primary(): Promise<RedisServer> {
-    const witness = this.sentinels.find(({ running }) => running)
-    const words = await witness?.send('SENTINEL', 'GET-MASTER-ADDR-BY-NAME', PRIMARY_NAME)
-    const primary = this.#group.serverAt(Number((words as readonly string[])[1]))
+    const observer = this.sentinels.find(({ running }) => running)
+    const fields = await observer?.send('SENTINEL', 'GET-MASTER-ADDR-BY-NAME', PRIMARY_NAME)
+    const primary = this.#group.serverAt(Number((fields as readonly string[])[1]))
     if (primary === undefined) throw new Error('the Sentinels know of no primary')
     return primary
   }
 
   /**
-   * Has the Sentinels make another one the primary while this one lives. Resolves when the old one follows: until then
-   * it takes writes that are thrown away.
+   * Triggers a failover while the primary is alive. Resolves once the old primary is a replica, because until
+   * then it accepts writes that are later discarded.
    */
   async failover(): Promise<RedisServer> {
     const before = await this.primary()
@@ -98,29 +101,35 @@ export class SentinelGroup implements AsyncDisposable {
       await this.sentinels[0]?.send('SENTINEL', 'FAILOVER', PRIMARY_NAME).catch(() => undefined)
       return (await this.primary()) !== before
     }
-    await eventually(switched, 'another primary', FAILOVER_TIMEOUT_MS)
+    await eventually(switched, 'the Sentinels name a new primary', FAILOVER_TIMEOUT_MS)
     await this.waitForDemotion(before)
     return this.primary()
   }
 
-  /** Resolves when a server that was the primary follows another one. */
+  /** Resolves once a former primary replicates the new one. */
   async waitForDemotion(before: RedisServer): Promise<void> {
-    // The Sentinels end its connections, ours too.
+    // Sentinel closes all client connections of a server that it demotes, including this one.
     const info = (): Promise<unknown> => before.send('INFO', 'replication').catch(() => '')
-    const says = async (): Promise<boolean> => String(await info()).includes('master_link_status:up')
-    await eventually(says, 'the old primary following the new one', FAILOVER_TIMEOUT_MS)
+    const isReplicating = async (): Promise<boolean> => String(await info()).includes('master_link_status:up')
+    await eventually(isReplicating, 'the old primary replicates the new one', FAILOVER_TIMEOUT_MS)
   }
 
-  /** Resolves when the Sentinels have made another one the primary than this, and it is followed. */
+  /**
+   * Resolves to the new primary once the Sentinels have replaced `before` and the other replicas are in sync.
+   */
   async waitForNewPrimary(before: RedisServer): Promise<RedisServer> {
-    await eventually(async () => (await this.primary()) !== before, 'another primary', FAILOVER_TIMEOUT_MS)
+    await eventually(
+      async () => (await this.primary()) !== before,
+      'the Sentinels name a new primary',
+      FAILOVER_TIMEOUT_MS,
+    )
     const primary = await this.primary()
     const followers = this.data.filter((server) => server.running && server !== primary && server !== before)
     await waitForReplicas(primary, followers.length)
     return primary
   }
 
-  /** What `write` writes is lost: the primary dies before a replica hears of it, and a replica takes over. */
+  /** Runs `write`, then kills the primary before the writes are replicated, and waits for the failover. */
   async loseWritesInFailover<T>(write: () => Promise<T>): Promise<T> {
     const primary = await this.primary()
     const replicas = this.data.filter((server) => server.running && server !== primary)

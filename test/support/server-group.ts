@@ -1,24 +1,26 @@
-/** How clients reach the servers of a topology: directly, or by way of a proxy in front of each. */
+/** Starts and tracks the servers of a topology, optionally with a proxy in front of each. */
 import type { Access } from './access.js'
 import { startProxy, type Proxy } from './proxy.js'
 import { startRedis, type RedisOptions, type RedisServer } from './server.js'
 
-/** What all topologies have in common. */
+/** Options shared by all topologies. */
 export interface TopologyOptions extends Pick<RedisOptions, 'server' | 'args'> {
   readonly access?: Access | undefined
-  /** Servers tell clients, and each other, the address of the proxy in front of them. Not with TLS. */
+  /** Puts a proxy in front of each server, which announces the proxy's address. Incompatible with TLS. */
   readonly proxied?: boolean | undefined
-  /** Nobody dies here: a server that does not answer for some seconds is busy, and no replica takes over. */
+  /** Raises the failure detection timeout, so that a stall of a few seconds does not trigger a failover. */
   readonly noFailover?: boolean | undefined
 }
 
-/** After this time without an answer a server of a calm topology counts as dead. */
+/** The failure detection timeout of a topology with `noFailover`. */
 export const NO_FAILOVER_TIMEOUT_MS = 120_000
 
-/** Settings that tell others a port: arguments, or the lines of a Sentinel's file. */
+/**
+ * Returns the settings with which a server announces a port: arguments, or lines of a Sentinel config file.
+ */
 type Announce = (port: number) => readonly string[]
 
-/** The servers of a topology, and what stands in front of them. */
+/** The servers of a topology and their proxies. */
 export class ServerGroup implements AsyncDisposable {
   readonly #options: TopologyOptions
   readonly #servers: RedisServer[] = []
@@ -26,11 +28,11 @@ export class ServerGroup implements AsyncDisposable {
 
   constructor(options: TopologyOptions) {
     if (options.proxied === true && options.access?.tls !== undefined)
-      throw new Error('the proxy reads commands, and cannot with TLS')
+      throw new Error('`proxied` cannot be combined with TLS, because the proxy parses commands')
     this.#options = options
   }
 
-  /** Starts one more. */
+  /** Starts a server and adds it to the group. */
   async start(own: Pick<RedisOptions, 'args' | 'sentinel'>, announce: Announce): Promise<RedisServer> {
     const { server, access, args = [], proxied = false } = this.#options
     const proxy = proxied ? await startProxy({ port: 0 }) : undefined
@@ -38,7 +40,7 @@ export class ServerGroup implements AsyncDisposable {
     const started = await startRedis(
       own.sentinel === undefined
         ? { server, access, args: [...(own.args ?? []), ...announced, ...args] }
-        : // A Sentinel reads such things from its file, and lets everybody in.
+        : // A Sentinel takes these settings from its config file, and requires no password.
           { server, access: { tls: access?.tls }, sentinel: [...own.sentinel, ...announced] },
     )
     this.#servers.push(started)
@@ -47,17 +49,17 @@ export class ServerGroup implements AsyncDisposable {
     return started
   }
 
-  /** The port that clients know. */
+  /** Returns the port that clients use for a server: its proxy's, if it has one. */
   portOf(server: RedisServer): number {
     return this.#proxies.get(server)?.port ?? server.port
   }
 
-  /** The server that clients know by a port. */
+  /** Returns the server that clients reach on a port. */
   serverAt(port: number): RedisServer | undefined {
     return this.#servers.find((server) => this.portOf(server) === port)
   }
 
-  /** What stands in front of a server. Throws unless the topology was started with proxies. */
+  /** Returns a server's proxy. Throws unless the topology was started with `proxied`. */
   proxyOf(server: RedisServer): Proxy {
     const proxy = this.#proxies.get(server)
     if (proxy === undefined) throw new Error('started without proxies')
@@ -70,16 +72,16 @@ export class ServerGroup implements AsyncDisposable {
   }
 }
 
-/** Starts a topology; when that fails, nothing of it stays. */
+/** Builds a topology, and stops all of its servers if that fails. */
 export async function buildTopology<T>(
   options: TopologyOptions,
-  build: (faces: ServerGroup) => Promise<T>,
+  build: (group: ServerGroup) => Promise<T>,
 ): Promise<T> {
-  const faces = new ServerGroup(options)
+  const group = new ServerGroup(options)
   try {
-    return await build(faces)
+    return await build(group)
   } catch (error) {
-    await faces[Symbol.asyncDispose]()
+    await group[Symbol.asyncDispose]()
     throw error
   }
 }

@@ -1,4 +1,4 @@
-/** Real servers for tests: each on a free port of 127.0.0.1, in a temporary folder, ended by its process id. */
+/** Runs a real Redis server for tests, on a loopback port and in a temporary directory. */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import {
@@ -22,24 +22,24 @@ import { freePort } from './ports.js'
 import type { Value } from './resp.js'
 
 export interface RedisOptions {
-  /** More command-line arguments for the server, after the usual ones, so that they win. */
+  /** Extra command-line arguments, which override the defaults. */
   readonly args?: readonly string[] | undefined
-  /** Omitted: the usual one, which is what HOLDFAST_REDIS_SERVER names. */
+  /** The server version to run. Defaults to the executable that HOLDFAST_REDIS_SERVER names. */
   readonly server?: ServerName | undefined
-  /** What it asks of those who connect. Omitted: nothing. */
+  /** TLS and authentication settings. Defaults to none. */
   readonly access?: Access | undefined
-  /** Lines of a configuration file that the server may rewrite; with them it is a Sentinel. */
+  /** Runs the server as a Sentinel, with these lines as its config file. */
   readonly sentinel?: readonly string[] | undefined
-  /** Fixed port. Omitted: a free one. */
+  /** A fixed port. Defaults to a free one. */
   readonly port?: number | undefined
-  /** Working folder, which is then left in place. Omitted: a temporary one, removed by `stop`. */
+  /** A working directory, which is kept. Defaults to a temporary one that `stop` removes. */
   readonly dir?: string | undefined
 }
 
 const READY_WITHIN_MS = 15_000
 const STOP_WITHIN_MS = 5_000
 const START_TRIES = 5
-// The server dies with the process that started it, also when that one is killed.
+// With setpriv, the server dies with its parent process even if the parent is killed.
 const SETPRIV = ['/usr/bin/setpriv', '/bin/setpriv'].find((path) => existsSync(path))
 
 const running = new Set<RedisServer>()
@@ -59,14 +59,14 @@ export async function startRedis(options: RedisOptions = {}): Promise<RedisServe
       return server
     } catch (error) {
       await server.stop()
-      // Somebody else may have taken the free port in the meantime.
+      // Another process may have taken the free port in the meantime.
       const portTaken = String(error).includes('Address already in use')
       if (!portTaken || options.port !== undefined || tries === START_TRIES) throw error
     }
   }
 }
 
-/** One server. `pid` changes with a restart; port and folder stay. */
+/** A Redis server. A restart changes `pid`, but keeps the port and directory. */
 export class RedisServer implements AsyncDisposable {
   readonly port: number
   readonly url: string
@@ -84,8 +84,8 @@ export class RedisServer implements AsyncDisposable {
     this.port = port
     this.access = options.access ?? {}
     const { tls, password } = this.access
-    const secret = password === undefined ? '' : `:${password}@`
-    this.url = `${tls === undefined ? 'redis' : 'rediss'}://${secret}127.0.0.1:${port}`
+    const userinfo = password === undefined ? '' : `:${password}@`
+    this.url = `${tls === undefined ? 'redis' : 'rediss'}://${userinfo}127.0.0.1:${port}`
     this.#name = options.server
     this.#keepDir = options.dir !== undefined
     this.dir = options.dir ?? mkdtempSync(join(tmpdir(), 'holdfast-redis-'))
@@ -105,12 +105,12 @@ export class RedisServer implements AsyncDisposable {
     return this.#process !== undefined
   }
 
-  /** Running, and not paused. */
+  /** Whether the server is running and not paused. */
   get responsive(): boolean {
     return this.running && !this.#paused
   }
 
-  /** Starts it again after `stop` or `kill`, with whatever data its folder holds. */
+  /** Starts the server again after `stop` or `kill`, with any data in its directory. */
   async start(): Promise<void> {
     if (this.#process !== undefined) throw new Error('the server is running already')
     const child = this.#spawn()
@@ -126,12 +126,12 @@ export class RedisServer implements AsyncDisposable {
     await this.#untilReady(child)
   }
 
-  /** Ends it in good order; what it holds in memory is gone unless `args` made it persistent. */
+  /** Shuts the server down cleanly. Its data is lost unless `args` enabled persistence. */
   async stop(): Promise<void> {
     const child = this.#process
     if (child !== undefined) {
       const gone = once(child, 'exit')
-      // A stopped process acts on TERM only when it goes on.
+      // A paused process handles SIGTERM only after SIGCONT.
       child.kill('SIGTERM')
       child.kill('SIGCONT')
       const timer = setTimeout(() => child.kill('SIGKILL'), STOP_WITHIN_MS)
@@ -141,7 +141,7 @@ export class RedisServer implements AsyncDisposable {
     if (!this.#keepDir) rmSync(this.dir, { recursive: true, force: true })
   }
 
-  /** `kill -9`: no farewell, nothing saved. The folder stays for `start` or `restart`. */
+  /** Sends SIGKILL, so nothing is saved. The directory remains for `start` or `restart`. */
   async kill(): Promise<void> {
     const child = this.#process
     if (child === undefined) return
@@ -150,21 +150,21 @@ export class RedisServer implements AsyncDisposable {
     await gone
   }
 
-  /** SIGSTOP: the links stay open and nobody answers. */
+  /** Sends SIGSTOP. Connections stay open but get no replies. */
   pause(): void {
     process.kill(this.pid, 'SIGSTOP')
     this.#paused = true
   }
 
-  /** SIGCONT. */
+  /** Sends SIGCONT. */
   resume(): void {
     process.kill(this.pid, 'SIGCONT')
     this.#paused = false
   }
 
   /**
-   * Kills it and starts it again on the same port. With `keepData` the data set is saved before (or, if it
-   * is down already, whatever the folder holds is loaded); otherwise it comes back empty.
+   * Kills the server and restarts it empty on the same port. With `keepData`, a running server saves its data
+   * first, and the new one loads whatever the directory contains.
    */
   async restart({ keepData = false }: { keepData?: boolean | undefined } = {}): Promise<void> {
     if (keepData && this.running) await this.send('SAVE')
@@ -173,17 +173,17 @@ export class RedisServer implements AsyncDisposable {
     await this.start()
   }
 
-  /** One command over a connection of its own. */
+  /** Sends one command on a new connection. */
   async send(...command: readonly (string | number)[]): Promise<Value> {
-    const link = await RespConnection.open(this.port, this.access)
+    const connection = await RespConnection.open(this.port, this.access)
     try {
-      return await link.send(...command)
+      return await connection.send(...command)
     } finally {
-      link.close()
+      connection.close()
     }
   }
 
-  /** Kills it without waiting; for the end of the process. */
+  /** Kills the server synchronously, for use in an `exit` handler. */
   reap(): void {
     this.#process?.kill('SIGKILL')
     if (!this.#keepDir) rmSync(this.dir, { recursive: true, force: true })
@@ -218,10 +218,10 @@ export class RedisServer implements AsyncDisposable {
   }
 
   #serverArgs(): string[] {
-    const place = [...accessArgs(this.access, this.port, this.dir), '--bind', '127.0.0.1']
-    if (this.#isSentinel) return [this.#configFile(), '--sentinel', ...place, ...this.#args]
-    const usual = ['--dir', this.dir, '--save', '', '--daemonize', 'no', '--enable-debug-command', 'yes']
-    return [...place, ...usual, ...this.#args]
+    const network = [...accessArgs(this.access, this.port, this.dir), '--bind', '127.0.0.1']
+    if (this.#isSentinel) return [this.#configFile(), '--sentinel', ...network, ...this.#args]
+    const defaults = ['--dir', this.dir, '--save', '', '--daemonize', 'no', '--enable-debug-command', 'yes']
+    return [...network, ...defaults, ...this.#args]
   }
 
   async #untilReady(child: ChildProcess): Promise<void> {

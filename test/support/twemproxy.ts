@@ -53,7 +53,7 @@ export async function startTwemproxy(password?: string): Promise<Twemproxy> {
 }
 
 async function accepts(port: number): Promise<boolean> {
-  const link = await RespConnection.open(port).catch(() => undefined)
-  link?.close()
-  return link !== undefined
+  const connection = await RespConnection.open(port).catch(() => undefined)
+  connection?.close()
+  return connection !== undefined
 }

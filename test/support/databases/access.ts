@@ -1,16 +1,16 @@
-/** What the servers of tests have in common for those who connect. */
+/** Credentials and program locations shared by the test databases. */
 import { findDatabase } from '../../../tools/servers/databases.mjs'
 
-/** The user of every server, who may do everything. */
+/** The superuser of every test database. */
 export const USER = 'holdfast'
 export const PASSWORD = 'secret'
 
-/** The address of a server on this machine. */
+/** Returns the URL of a database on this machine. */
 export function urlOf(scheme: string, port: number, database: string): string {
   return `${scheme}://${USER}:${PASSWORD}@127.0.0.1:${port}/${database}`
 }
 
-/** The folder of a database's programs. @throws where they were not brought */
+/** Returns the directory of a database's executables. @throws if the database is not installed */
 export function binDirectoryOf(kind: string, version: string | undefined): string {
   const name = version === undefined ? kind : `${kind}-${version}`
   const found = findDatabase(name)

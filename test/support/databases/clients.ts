@@ -1,4 +1,4 @@
-/** One statement over each client, on a connection of its own. */
+/** For each client library, a function that runs one statement on a new connection. */
 import { createConnection as connectMariadb } from 'mariadb'
 import { createConnection as connectMysql2 } from 'mysql2/promise'
 import pg from 'pg'

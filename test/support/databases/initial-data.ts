@@ -1,4 +1,7 @@
-/** The data of a new database server: made once for each program, kept in the cache folder, and copied. */
+/**
+ * Initial data directories for database servers. Each is created once per executable, cached, and then
+ * copied.
+ */
 import { execFile } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { once } from 'node:events'
@@ -18,32 +21,32 @@ import { promisify } from 'node:util'
 import { cached } from '../../../tools/servers/debian.mjs'
 import { launch, SERVER_USER } from './processes.js'
 
-/** How a program makes them. */
+/** The command that initializes a data directory. */
 export interface InitCommand {
   readonly program: string
-  /** `folder` has the files, and an empty folder `data` to be filled. */
+  /** `folder` contains `files` and an empty `data` directory for the command to fill. */
   readonly args: (folder: string) => readonly string[]
-  /** Files that the program reads, by name. That of the name `input` is its input. */
+  /** Files that the command reads, by name. The file named `input` becomes its stdin. */
   readonly files: Readonly<Record<string, string>>
 }
 
 const copy = promisify(execFile)
 
-/** Puts the data of a new server into `dir`/data. */
-export async function copyInitialData(dir: string, making: InitCommand): Promise<void> {
-  const { size, mtimeMs } = statSync(making.program)
-  const what = [realpathSync(making.program), size, mtimeMs, making.args(''), making.files, SERVER_USER]
-  const key = createHash('sha256').update(JSON.stringify(what)).digest('hex').slice(0, 12)
-  const kept = cached(`new-data-${key}`, process.env)
-  if (!existsSync(kept)) await initialize(kept, making)
-  // With the owner and the rights, which servers insist on.
-  await copy('cp', ['-Rp', kept, join(dir, 'data')])
+/** Copies a freshly initialized data directory to `dir`/data. */
+export async function copyInitialData(dir: string, command: InitCommand): Promise<void> {
+  const { size, mtimeMs } = statSync(command.program)
+  const inputs = [realpathSync(command.program), size, mtimeMs, command.args(''), command.files, SERVER_USER]
+  const key = createHash('sha256').update(JSON.stringify(inputs)).digest('hex').slice(0, 12)
+  const cachedDir = cached(`new-data-${key}`, process.env)
+  if (!existsSync(cachedDir)) await initialize(cachedDir, command)
+  // Preserve owner and permissions, which the servers check.
+  await copy('cp', ['-Rp', cachedDir, join(dir, 'data')])
 }
 
-async function initialize(kept: string, { program, args, files }: InitCommand): Promise<void> {
+async function initialize(cachedDir: string, { program, args, files }: InitCommand): Promise<void> {
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-new-data-'))
-  mkdirSync(dirname(kept), { recursive: true })
-  const work = mkdtempSync(join(dirname(kept), '.new-data-'))
+  mkdirSync(dirname(cachedDir), { recursive: true })
+  const work = mkdtempSync(join(dirname(cachedDir), '.new-data-'))
   try {
     for (const [name, text] of Object.entries(files)) writeFileSync(join(folder, name), text)
     mkdirSync(join(folder, 'data'))
@@ -54,19 +57,22 @@ async function initialize(kept: string, { program, args, files }: InitCommand): 
     const [code] = (await once(launch({ program, args: args(folder), dir: folder, log, input }), 'exit')) as [
       number,
     ]
-    if (code !== 0) throw new Error(`${program} made no data:\n${readFileSync(log, 'utf8').slice(-2_000)}`)
+    if (code !== 0)
+      throw new Error(
+        `${program} failed to initialize a data directory:\n${readFileSync(log, 'utf8').slice(-2_000)}`,
+      )
     await copy('cp', ['-Rp', join(folder, 'data'), join(work, 'data')])
-    publish(join(work, 'data'), kept)
+    publish(join(work, 'data'), cachedDir)
   } finally {
     for (const path of [folder, work]) rmSync(path, { recursive: true, force: true })
   }
 }
 
-function publish(ready: string, kept: string): void {
+function publish(ready: string, cachedDir: string): void {
   try {
-    renameSync(ready, kept)
+    renameSync(ready, cachedDir)
   } catch (error) {
-    // Somebody else was faster, and theirs is as good.
-    if (!existsSync(kept)) throw error
+    // Another process has cached an equivalent directory first.
+    if (!existsSync(cachedDir)) throw error
   }
 }

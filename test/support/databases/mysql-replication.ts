@@ -9,7 +9,7 @@ import type { DatabaseOptions, DatabaseServer } from './server.js'
 /** Whether a commit waits for the replica before other sessions can see it, or afterwards. */
 export type WaitPoint = 'AFTER_SYNC' | 'AFTER_COMMIT'
 
-/** The two have the same feature under different names. */
+/** MySQL and MariaDB have the same feature under different names. */
 interface ReplicationFlavor {
   readonly start: (options: DatabaseOptions) => Promise<DatabaseServer>
   readonly source: 'source' | 'master'

@@ -17,19 +17,19 @@ const FAST = {
   innodb_doublewrite: 0,
   sync_binlog: 0,
 }
-// Nobody has a use for the data if the machine fails while they are made.
+// Initialization need not be durable: its result is discarded if the machine crashes.
 const INIT_ARGS = [
   '--innodb-flush-method=nosync',
   '--innodb-flush-log-at-trx-commit=0',
   '--innodb-doublewrite=0',
 ]
 
-/** What differs between the two. */
+/** The differences between MySQL and MariaDB. */
 interface Flavor {
   readonly name: 'mysql' | 'mariadb'
-  /** Settings that have other defaults in some packages than in those of the makers. */
+  /** Settings for which some distributions override the vendor's defaults. */
   readonly defaults: Readonly<Record<string, string | number>>
-  /** `common` are the arguments that every start has. */
+  /** `common` holds the arguments that every invocation of the server needs. */
   readonly initCommand: (program: string, common: readonly string[]) => InitCommand
 }
 
@@ -64,25 +64,25 @@ const MARIADB: Flavor = {
   }),
 }
 
-/** Starts a MySQL and resolves when it takes logins. */
+/** Starts MySQL and resolves once it accepts logins. */
 export function startMysql(options: DatabaseOptions = {}): Promise<DatabaseServer> {
   return start(MYSQL, 'mysqld', options)
 }
 
-/** Starts a MariaDB and resolves when it takes logins. */
+/** Starts MariaDB and resolves once it accepts logins. */
 export function startMariadb(options: DatabaseOptions = {}): Promise<DatabaseServer> {
   return start(MARIADB, 'mariadbd', options)
 }
 
-function start(brand: Flavor, programName: string, options: DatabaseOptions): Promise<DatabaseServer> {
-  const program = join(binDirectoryOf(brand.name, options.version), programName)
-  // The first has to be the first.
-  const common = ['--no-defaults', `--basedir=${baseOf(program)}`, ...argsOf(brand.defaults)]
+function start(flavor: Flavor, programName: string, options: DatabaseOptions): Promise<DatabaseServer> {
+  const program = join(binDirectoryOf(flavor.name, options.version), programName)
+  // `--no-defaults` must be the first argument.
+  const common = ['--no-defaults', `--basedir=${baseOf(program)}`, ...argsOf(flavor.defaults)]
   const given = argsOf({ ...(options.fast === true ? FAST : {}), ...options.settings })
-  const recipe = {
-    name: brand.name,
+  const spec = {
+    name: flavor.name,
     prepare: async (dir: string) => {
-      await copyInitialData(dir, brand.initCommand(program, common))
+      await copyInitialData(dir, flavor.initCommand(program, common))
       // It holds MySQL's `server_uuid`, and servers with the same one cannot replicate.
       rmSync(join(dir, 'data', 'auto.cnf'), { force: true })
     },
@@ -96,11 +96,11 @@ function start(brand: Flavor, programName: string, options: DatabaseOptions): Pr
       '--bind-address=127.0.0.1',
       ...given,
     ],
-    url: (port: number) => urlOf(brand.name, port, DATABASE),
+    url: (port: number) => urlOf(flavor.name, port, DATABASE),
     logIn,
     shutdownSignal: 'SIGTERM' as const,
   }
-  return startServer(recipe, options)
+  return startServer(spec, options)
 }
 
 /** A starting server deletes all temporary tables in its `tmpdir`, so servers must not share one. */
@@ -112,24 +112,24 @@ function argsOf(settings: Readonly<Record<string, string | number>>): string[] {
   return Object.entries(settings).map(([name, value]) => `--${name}=${value}`)
 }
 
-/** The folder below which all files of a program are. */
+/** Returns the installation directory of an executable. */
 function baseOf(program: string): string {
   return dirname(dirname(realpathSync(program)))
 }
 
-/** What `mariadb-install-db` has the server read. */
+/** Returns the bootstrap SQL that `mariadb-install-db` would feed to the server. */
 function mariadbTables(base: string): string {
   const share = ['mariadb', 'mysql', '.'].map((name) => join(base, 'share', name))
   const folder = share.find((path) => filesOf(path).includes('fill_help_tables.sql'))
   if (folder === undefined) throw new Error(`no fill_help_tables.sql below ${join(base, 'share')}`)
-  const wanted = [
+  const patterns = [
     /_system_tables\.sql$/,
     /_performance_tables\.sql$/,
     /_system_tables_data\.sql$/,
     /^maria_add_gis_sp_bootstrap\.sql$/,
     /_sys_schema\.sql$/,
   ]
-  const texts = wanted.map((pattern) => {
+  const texts = patterns.map((pattern) => {
     const name = filesOf(folder).find((file) => pattern.test(file))
     if (name === undefined) throw new Error(`no ${pattern.source} in ${folder}`)
     return readFileSync(join(folder, name), 'utf8')
@@ -147,8 +147,8 @@ function filesOf(folder: string): string[] {
 }
 
 /**
- * One login, as a user has it. MySQL wants the password itself at a user's first one after each start, for which some
- * clients need another setting; later ones do with a proof.
+ * Logs in once. After each start, MySQL requires full authentication at a user's first login, for which some
+ * clients need an extra option. Later logins use the server's credential cache.
  */
 async function logIn(url: string): Promise<void> {
   const connection = await createConnection({

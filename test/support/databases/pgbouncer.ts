@@ -6,16 +6,16 @@ import { SERVER_USER } from './processes.js'
 import { type DatabaseServer, type ServerOptions, startServer } from './server.js'
 
 export interface PgbouncerOptions extends ServerOptions {
-  /** The PostgreSQL behind it. */
+  /** The upstream PostgreSQL server. */
   readonly server: { readonly port: number }
-  /** When a client gives its connection back. Omitted: after each transaction. */
+  /** PgBouncer's `pool_mode`. Defaults to `transaction`. */
   readonly mode?: 'session' | 'transaction' | 'statement' | undefined
 }
 
-/** Starts a PgBouncer before a PostgreSQL and resolves when it takes logins. */
+/** Starts PgBouncer in front of a PostgreSQL server and resolves once it accepts logins. */
 export function startPgbouncer(options: PgbouncerOptions): Promise<DatabaseServer> {
   const { server, mode = 'transaction' } = options
-  const recipe = {
+  const spec = {
     name: 'pgbouncer',
     prepare: (dir: string) => {
       write(join(dir, 'users'), `"${USER}" "${PASSWORD}"\n`)
@@ -40,7 +40,7 @@ export function startPgbouncer(options: PgbouncerOptions): Promise<DatabaseServe
     logIn,
     shutdownSignal: 'SIGQUIT' as const,
   }
-  return startServer(recipe, options)
+  return startServer(spec, options)
 }
 
 function write(path: string, text: string): void {

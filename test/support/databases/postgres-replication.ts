@@ -13,7 +13,7 @@ import type { DatabaseOptions, DatabaseServer } from './server.js'
 const { pg: query } = POSTGRES_CLIENTS
 const run = promisify(execFile)
 
-/** Standbys have them too, so that a promoted one commits nothing before it has a standby of its own. */
+/** Standbys get these settings too, so that a promoted standby commits nothing until it has a standby of its own. */
 const SYNCHRONOUS = {
   synchronous_commit: 'on',
   synchronous_standby_names: '*',

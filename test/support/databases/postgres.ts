@@ -4,21 +4,21 @@ import { PASSWORD, binDirectoryOf, urlOf, USER } from './access.js'
 import { copyInitialData } from './initial-data.js'
 import { type DatabaseOptions, type DatabaseServer, startServer } from './server.js'
 
-// Without the compiler, which `tools/servers/databases.mjs` leaves out.
+// JIT is off because `tools/servers/databases.mjs` does not install the compiler.
 const DEFAULTS = { jit: 'off', listen_addresses: '127.0.0.1', unix_socket_directories: '' }
 const FAST = { fsync: 'off', synchronous_commit: 'off', full_page_writes: 'off' }
 
 export interface PostgresOptions extends DatabaseOptions {
-  /** Fills `dir`/data. Omitted: the data of a new server. */
+  /** Fills `dir`/data. Defaults to a freshly initialized data directory. */
   readonly prepare?: ((dir: string) => Promise<void>) | undefined
 }
 
-/** Starts a PostgreSQL and resolves when it takes logins. */
+/** Starts PostgreSQL and resolves once it accepts logins. */
 export function startPostgres(options: PostgresOptions = {}): Promise<DatabaseServer> {
   const programs = binDirectoryOf('postgres', options.version)
   const settings = { ...DEFAULTS, ...(options.fast === true ? FAST : {}), ...options.settings }
   const given = Object.entries(settings).flatMap(([name, value]) => ['-c', `${name}=${value}`])
-  const recipe = {
+  const spec = {
     name: 'postgres',
     prepare: options.prepare ?? ((dir: string) => copyInitialData(dir, initCommand(programs))),
     program: join(programs, 'postgres'),
@@ -27,7 +27,7 @@ export function startPostgres(options: PostgresOptions = {}): Promise<DatabaseSe
     logIn,
     shutdownSignal: 'SIGINT' as const,
   }
-  return startServer(recipe, options)
+  return startServer(spec, options)
 }
 
 function initCommand(programs: string) {
@@ -36,7 +36,7 @@ function initCommand(programs: string) {
   return { program: join(programs, 'initdb'), args, files: { password: PASSWORD } }
 }
 
-/** One login, as a user has it. Also for a pooler. */
+/** Logs in to PostgreSQL or a pooler and runs one query. */
 export async function logIn(connectionString: string): Promise<void> {
   const client = new pg.Client({ connectionString })
   client.on('error', () => undefined)

@@ -1,4 +1,4 @@
-/** Processes of this machine: who they run as, when they end, and who started whom. */
+/** Launches, lists and signals server processes. */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { closeSync, existsSync, openSync, readdirSync, readFileSync, realpathSync, statSync } from 'node:fs'
 import { dirname } from 'node:path'
@@ -6,23 +6,26 @@ import { dirname } from 'node:path'
 const SETPRIV = ['/usr/bin/setpriv', '/bin/setpriv'].find((path) => existsSync(path))
 const NOBODY = 65_534
 
-/** Whom servers run as where we are root, since they refuse to be; undefined: as we do. */
+/** The uid for servers if the tests run as root, which the servers refuse to do. Otherwise undefined. */
 export const SERVER_USER = process.getuid?.() === 0 ? NOBODY : undefined
 
 export interface Command {
   readonly program: string
   readonly args: readonly string[]
-  /** The working folder. */
+  /** The working directory. */
   readonly dir: string
-  /** What the program prints is added to this file. */
+  /** The file to which stdout and stderr are appended. */
   readonly log: string
-  /** What it reads. Omitted: nothing. */
+  /** The file to use as stdin, if any. */
   readonly input?: string | undefined
-  /** Where its own files are, if not beside the program. */
+  /** The location of the program's support files, if they are not next to the executable. */
   readonly files?: string | undefined
 }
 
-/** Starts a program as {@link SERVER_USER}. It ends with this process, also when this one is killed. */
+/**
+ * Starts a program as {@link SERVER_USER}. The program dies with this process, even if this process is
+ * killed.
+ */
 export function launch({ program, args, dir, log, input, files = program }: Command): ChildProcess {
   const [file, ...before] = prefixFor(program, files)
   const user =
@@ -41,7 +44,7 @@ function prefixFor(program: string, files: string): [string, ...string[]] {
   if (SETPRIV === undefined) return [program]
   const user =
     SERVER_USER === undefined ? [] : ['--reuid', SERVER_USER, '--regid', SERVER_USER, '--clear-groups']
-  // The cache folder of root is often closed to everybody else.
+  // Root's cache directory is often inaccessible to other users.
   const reading = [
     '--inh-caps',
     '+dac_override',
@@ -50,8 +53,8 @@ function prefixFor(program: string, files: string): [string, ...string[]] {
     '--securebits',
     '+no_setuid_fixup',
   ]
-  const rights = SERVER_USER === undefined || isWorldAccessible(realpathSync(files)) ? [] : reading
-  return [SETPRIV, ...user.map(String), ...rights, '--pdeathsig', 'KILL', '--', program]
+  const capabilities = SERVER_USER === undefined || isWorldAccessible(realpathSync(files)) ? [] : reading
+  return [SETPRIV, ...user.map(String), ...capabilities, '--pdeathsig', 'KILL', '--', program]
 }
 
 function isWorldAccessible(path: string): boolean {
@@ -59,7 +62,7 @@ function isWorldAccessible(path: string): boolean {
   return open && (dirname(path) === path || isWorldAccessible(dirname(path)))
 }
 
-/** A process and all that it has started, without those that have ended. */
+/** Returns the pids of a process and its live descendants. */
 export function processTree(root: number): number[] {
   const parents = parentPids()
   const isBelow = (pid: number | undefined): boolean =>
@@ -67,29 +70,29 @@ export function processTree(root: number): number[] {
   return [...parents.keys()].filter(isBelow)
 }
 
-/** Whether one of them has not ended. */
+/** Whether any of the processes is still running. */
 export function isAnyRunning(pids: readonly number[]): boolean {
   const parents = parentPids()
   return pids.some((pid) => parents.has(pid))
 }
 
-/** Sends a signal to each that is still there. */
+/** Sends a signal to each process that still exists. */
 export function signal(pids: readonly number[], name: NodeJS.Signals): void {
   for (const pid of pids) {
     try {
       process.kill(pid, name)
     } catch {
-      // It has ended by itself.
+      // The process has already exited.
     }
   }
 }
 
-/** Every process that has not ended, with the one that started it. */
+/** Maps the pid of every live process to its parent's pid. */
 function parentPids(): Map<number, number> {
   const lines = existsSync('/proc/self/stat') ? linesOfProc() : linesOfPs()
-  const words = lines.map((line) => line.trim().split(/\s+/))
+  const columns = lines.map((line) => line.trim().split(/\s+/))
   return new Map(
-    words
+    columns
       .filter(([, , state]) => !state?.startsWith('Z'))
       .map(([pid, parent]) => [Number(pid), Number(parent)]),
   )
@@ -99,12 +102,12 @@ function linesOfPs(): string[] {
   return spawnSync('ps', ['-A', '-o', 'pid=,ppid=,state='], { encoding: 'utf8' }).stdout.trim().split('\n')
 }
 
-/** The same from Linux itself: `ps` is missing in many containers. */
+/** Reads the same columns from /proc, because many containers lack `ps`. */
 function linesOfProc(): string[] {
   const pids = readdirSync('/proc').filter((name) => /^\d+$/.test(name))
   return pids.flatMap((pid) => {
     try {
-      // The name of the program, in brackets, may hold anything.
+      // The command name in parentheses may contain any character.
       return readFileSync(`/proc/${pid}/stat`, 'utf8').replace(/^(\d+) \(.*\) (\S) (\d+) .*$/s, '$1 $3 $2')
     } catch {
       return []

@@ -6,7 +6,7 @@ import type { DatabaseServer } from './server.js'
 /** How a commit's wait for the standby is ended: by cancelling its statement, or by terminating its session. */
 export type Interruption = 'cancel' | 'terminate'
 
-/** What differs between the databases. */
+/** The database-specific steps of replication. */
 export interface Replication {
   /** A promoted standby commits nothing until it has a standby of its own. */
   readonly staysSynchronous: boolean

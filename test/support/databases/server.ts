@@ -1,4 +1,4 @@
-/** A real database server for tests: on a port of 127.0.0.1, in a temporary folder, ended by its process id. */
+/** Runs a real database server for tests, on a loopback port and in a temporary directory. */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { chownSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
@@ -10,32 +10,35 @@ import { freePort } from '../ports.js'
 import { isAnyRunning, launch, SERVER_USER, signal, processTree } from './processes.js'
 
 export interface ServerOptions {
-  /** Settings of the server by name, which win over all others. */
+  /** Server settings by name, which override the defaults. */
   readonly settings?: Readonly<Record<string, string | number>> | undefined
-  /** Fixed port. Omitted: a free one. */
+  /** A fixed port. Defaults to a free one. */
   readonly port?: number | undefined
 }
 
 export interface DatabaseOptions extends ServerOptions {
-  /** Another version than the usual one, as `tools/servers/databases.mjs` names it after the dash. */
+  /** A non-default version, as named after the dash in `tools/servers/databases.mjs`. */
   readonly version?: string | undefined
-  /** Nothing waits for the disk: for tests that lose no server. By default everything is as durable as users have it. */
+  /**
+   * Disables fsync, for tests that never crash the server. By default the server is as durable as in
+   * production.
+   */
   readonly fast?: boolean | undefined
 }
 
-/** What differs between the databases. */
+/** Describes how to run one kind of server. */
 export interface ServerSpec {
   readonly name: string
-  /** Fills the folder before the first start. */
+  /** Prepares the directory before the first start. */
   readonly prepare: (dir: string) => Promise<void> | void
   readonly program: string
-  /** Where its own files are, if not beside the program. */
+  /** The location of the program's support files, if they are not next to the executable. */
   readonly files?: string | undefined
   readonly args: (dir: string, port: number) => readonly string[]
   readonly url: (port: number) => string
-  /** Rejects until the server takes logins. */
+  /** Rejects until the server accepts logins. */
   readonly logIn: (url: string) => Promise<void>
-  /** Ends it in good order, whoever is connected. */
+  /** The signal for a clean shutdown that does not wait for clients. */
   readonly shutdownSignal: NodeJS.Signals
 }
 
@@ -48,39 +51,39 @@ process.on('exit', () => {
   for (const server of started) server.reap()
 })
 
-/** Starts a server and resolves when it takes logins. */
-export async function startServer(recipe: ServerSpec, { port }: ServerOptions): Promise<DatabaseServer> {
+/** Starts a server and resolves once it accepts logins. */
+export async function startServer(spec: ServerSpec, { port }: ServerOptions): Promise<DatabaseServer> {
   for (let tries = 1; ; tries++) {
-    const server = new DatabaseServer(recipe, port ?? (await freePort()))
+    const server = new DatabaseServer(spec, port ?? (await freePort()))
     try {
-      await recipe.prepare(server.dir)
+      await spec.prepare(server.dir)
       await server.start()
       return server
     } catch (error) {
       await server.stop()
-      // Somebody else may have taken the free port in the meantime.
+      // Another process may have taken the free port in the meantime.
       const portTaken = /address already in use/i.test(String(error))
       if (!portTaken || port !== undefined || tries === START_TRIES) throw error
     }
   }
 }
 
-/** One server. `pid` changes with a restart; port, address and data stay. */
+/** A database server. A restart changes `pid`, but keeps the port, URL and data. */
 export class DatabaseServer implements AsyncDisposable {
   readonly port: number
-  /** With the name and the password of a user who may do everything. */
+  /** Includes the superuser's name and password. */
   readonly url: string
   readonly dir: string
   readonly #spec: ServerSpec
   #process: ChildProcess | undefined
   #guard: ChildProcess | undefined
 
-  /** Use `startPostgres` and the like. */
-  constructor(recipe: ServerSpec, port: number) {
-    this.#spec = recipe
+  /** Use a factory such as `startPostgres`. */
+  constructor(spec: ServerSpec, port: number) {
+    this.#spec = spec
     this.port = port
-    this.url = recipe.url(port)
-    this.dir = mkdtempSync(join(tmpdir(), `holdfast-${recipe.name}-`))
+    this.url = spec.url(port)
+    this.dir = mkdtempSync(join(tmpdir(), `holdfast-${spec.name}-`))
     if (SERVER_USER !== undefined) chownSync(this.dir, SERVER_USER, SERVER_USER)
     started.add(this)
   }
@@ -96,7 +99,7 @@ export class DatabaseServer implements AsyncDisposable {
     return this.#process !== undefined
   }
 
-  /** Starts it again after `kill`, with its data. */
+  /** Starts the server again after `kill`, with its data. */
   async start(): Promise<void> {
     if (this.running) throw new Error(`${this.#spec.name} is running already`)
     const { program, args, files } = this.#spec
@@ -110,47 +113,50 @@ export class DatabaseServer implements AsyncDisposable {
     await this.#untilReady()
   }
 
-  /** Ends it for good, and removes its data, which nobody waits to see saved. */
+  /** Kills the server and deletes its data. */
   async stop(): Promise<void> {
     await this.kill()
     started.delete(this)
     rmSync(this.dir, { recursive: true, force: true })
   }
 
-  /** Ends it in good order unless it is down, and starts it again with its data. */
+  /** Shuts the server down cleanly if it is running, and starts it again with its data. */
   async restart(): Promise<void> {
     await this.#shutDown()
     await this.start()
   }
 
-  /** `kill -9` for all its processes, as when the machine fails. The data stay for `start` or `restart`. */
+  /**
+   * Sends SIGKILL to all server processes, like a machine crash. The data remains for `start` or `restart`.
+   */
   async kill(): Promise<void> {
     if (!this.running) return
-    const gone = this.#exited()
+    const exited = this.#exited()
     const pids = this.#freeze()
     signal(pids, 'SIGKILL')
     this.#stopGuard()
-    await gone
-    // What they share would keep the next one from starting.
+    await exited
+    // Shared memory that a surviving process holds would prevent the next start.
     await eventually(() => !isAnyRunning(pids), `all processes of ${this.#spec.name} have ended`)
   }
 
-  /** SIGSTOP for all its processes: connections stay open and nobody answers. */
+  /** Sends SIGSTOP to all server processes. Connections stay open but get no replies. */
   pause(): void {
     const pids = this.#freeze()
     if (this.#guard !== undefined) return
-    // Should this process be killed, only the first of them would end. Its end closes the guard's input.
+    // If the test process is killed, only the main server process dies with it. The guard then reads EOF and
+    // kills the rest.
     const script = `read -r _; kill -KILL ${pids.join(' ')}`
     this.#guard = spawn('/bin/sh', ['-c', script], { stdio: ['pipe', 'ignore', 'ignore'] })
   }
 
-  /** SIGCONT for all its processes. */
+  /** Sends SIGCONT to all server processes. */
   resume(): void {
     this.#stopGuard()
     signal(processTree(this.pid), 'SIGCONT')
   }
 
-  /** Kills it without waiting; for the end of the process. */
+  /** Kills the server synchronously, for use in an `exit` handler. */
   reap(): void {
     if (this.running) signal(this.#freeze(), 'SIGKILL')
     rmSync(this.dir, { recursive: true, force: true })
@@ -164,7 +170,7 @@ export class DatabaseServer implements AsyncDisposable {
     return join(this.dir, 'server.log')
   }
 
-  /** The first process is stopped before the others are looked for: it starts no more of them. */
+  /** Stops the main process before listing its descendants, so that it cannot fork new ones. */
   #freeze(): number[] {
     process.kill(this.pid, 'SIGSTOP')
     const pids = processTree(this.pid)
@@ -179,11 +185,11 @@ export class DatabaseServer implements AsyncDisposable {
 
   async #shutDown(): Promise<void> {
     if (!this.running) return
-    const gone = this.#exited()
+    const exited = this.#exited()
     this.resume()
     this.#process?.kill(this.#spec.shutdownSignal)
     const timer = setTimeout(() => void this.kill(), STOP_WITHIN_MS)
-    await gone
+    await exited
     clearTimeout(timer)
   }
 
@@ -193,17 +199,17 @@ export class DatabaseServer implements AsyncDisposable {
 
   async #untilReady(): Promise<void> {
     const deadline = performance.now() + READY_WITHIN_MS
-    let refusal: unknown
+    let lastError: unknown
     while (this.running && performance.now() < deadline) {
       try {
         await this.#spec.logIn(this.url)
         return
       } catch (error) {
-        refusal = error
+        lastError = error
         await sleep(10)
       }
     }
     const lines = readFileSync(this.#log, 'utf8').trimEnd().split('\n').slice(-15).join('\n')
-    throw new Error(`${this.#spec.name} on port ${this.port} did not start:\n${lines}`, { cause: refusal })
+    throw new Error(`${this.#spec.name} on port ${this.port} did not start:\n${lines}`, { cause: lastError })
   }
 }

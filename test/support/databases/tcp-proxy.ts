@@ -1,43 +1,43 @@
-/** The way to a database, for faults of links: it passes bytes, and stops at statements that a test waits for. */
+/** A TCP proxy for database tests. It forwards bytes, and can hold back statements that match a pattern. */
 import { once } from 'node:events'
 import { connect, createServer, type Server, type Socket } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { freePort } from '../ports.js'
 
-/** A statement that was stopped. */
+/** A statement, or its reply, that the proxy holds back. */
 export interface HeldStatement {
-  /** Resolves when it is there. */
+  /** Resolves when the statement has reached the proxy. */
   readonly reached: Promise<void>
-  /** Resolves when that connection to the server is over. */
+  /** Resolves when the statement's connection to the server has closed. */
   readonly ended: Promise<void>
-  /** Lets it go on, and all that came behind it. */
+  /** Forwards the held data and everything queued after it. */
   release(): void
 }
 
 interface PendingHold {
   readonly pattern: RegExp
-  readonly take: (link: ProxiedConnection) => void
+  readonly take: (connection: ProxiedConnection) => void
 }
 
 export interface TcpProxyOptions {
-  /** Who comes before the server listens waits for it here, and is not hung up on. */
+  /** Keep a client waiting until the server listens, instead of closing its connection. */
   readonly waitForServer?: boolean
 }
 
 const RETRY_MS = 20
 
-/** Opens a way to the server on this port. */
+/** Starts a proxy in front of the server on port `target`. */
 export async function startTcpProxy(target: number, options: TcpProxyOptions = {}): Promise<TcpProxy> {
-  const cable = new TcpProxy(await freePort(), target, options)
-  await cable.listen()
-  return cable
+  const proxy = new TcpProxy(await freePort(), target, options)
+  await proxy.listen()
+  return proxy
 }
 
 export class TcpProxy implements Disposable {
   readonly port: number
-  /** All that clients have sent, also what was stopped. Statements are readable in it. */
+  /** Everything that clients have sent, including held data, as Latin-1 text. */
   readonly sent: string[] = []
-  /** How many bytes have passed, in both directions. */
+  /** The number of bytes received from both sides. */
   bytes = 0
   readonly #connections = new Set<ProxiedConnection>()
   readonly #server: Server
@@ -60,43 +60,43 @@ export class TcpProxy implements Disposable {
     return new Promise((resolve) => this.#server.listen(this.port, '127.0.0.1', resolve))
   }
 
-  /** Connections to the server that are open now. */
+  /** The number of open connections to the server. */
   get openConnections(): number {
     return [...this.#connections].filter(({ server }) => !server.destroyed).length
   }
 
-  /** How many statements like this one were sent. */
+  /** Counts the sent chunks that match the pattern. */
   count(pattern: RegExp): number {
     return this.sent.filter((text) => pattern.test(text)).length
   }
 
-  /** Stops the next statement like this one on its way to the server. */
+  /** Holds back the next matching statement before it reaches the server. */
   holdRequest(pattern: RegExp): HeldStatement {
-    return holdAt(this.#requests, pattern, (link) => link.toServer)
+    return holdAt(this.#requests, pattern, (connection) => connection.toServer)
   }
 
-  /** Lets the server do the next statement like this one, and stops its answer. */
+  /** Lets the server execute the next matching statement, and holds back the reply. */
   holdReply(pattern: RegExp): HeldStatement {
-    return holdAt(this.#replies, pattern, (link) => link.toClient)
+    return holdAt(this.#replies, pattern, (connection) => connection.toClient)
   }
 
-  /** Nothing passes any more over the links that are open, and nobody is told. */
+  /** Stops forwarding on the open connections without closing them. */
   mute(): void {
-    for (const link of this.#connections) link.mute()
+    for (const connection of this.#connections) connection.mute()
   }
 
-  /** The same, and the server's side is closed, as by a firewall; links that are opened later are no better. */
+  /** Like `mute`, but also closes the server side, as a firewall would. Applies to later connections too. */
   sever(): void {
     this.#severed = true
-    for (const link of this.#connections) link.sever()
+    for (const connection of this.#connections) connection.sever()
   }
 
-  /** Cuts the clients' sides only: what is stopped still reaches the server when it is let go. */
+  /** Closes only the client sides. Held statements still reach the server when they are released. */
   cutClients(): void {
-    for (const link of this.#connections) link.client.destroy()
+    for (const connection of this.#connections) connection.client.destroy()
   }
 
-  /** Later links lead to another server. */
+  /** Routes new connections to another server. */
   retarget(port: number): void {
     this.#target = port
   }
@@ -115,11 +115,11 @@ export class TcpProxy implements Disposable {
     client.on('error', () => undefined)
     while (this.#server.listening && !client.destroyed) {
       const server = this.#dial()
-      const isThere = await once(server, 'connect').then(
+      const connected = await once(server, 'connect').then(
         () => true,
         () => false,
       )
-      if (isThere) {
+      if (connected) {
         this.#connect(client, server)
         return
       }
@@ -129,19 +129,19 @@ export class TcpProxy implements Disposable {
   }
 
   #connect(client: Socket, server: Socket): void {
-    const link = new ProxiedConnection(client, server)
-    this.#connections.add(link)
-    if (this.#severed) link.sever()
+    const connection = new ProxiedConnection(client, server)
+    this.#connections.add(connection)
+    if (this.#severed) connection.sever()
     client.on('data', (bytes: Buffer) => {
       const text = bytes.toString('latin1')
       this.sent.push(text)
       for (const list of [this.#requests, this.#replies]) {
         const at = list.findIndex(({ pattern }) => pattern.test(text))
-        if (at >= 0) for (const { take } of list.splice(at, 1)) take(link)
+        if (at >= 0) for (const { take } of list.splice(at, 1)) take(connection)
       }
-      link.toServer.pass(bytes)
+      connection.toServer.pass(bytes)
     })
-    link.server.on('data', (bytes: Buffer) => link.toClient.pass(bytes))
+    connection.server.on('data', (bytes: Buffer) => connection.toClient.pass(bytes))
     for (const socket of [client, server]) socket.on('data', ({ length }: Buffer) => (this.bytes += length))
   }
 }
@@ -149,23 +149,23 @@ export class TcpProxy implements Disposable {
 function holdAt(
   list: PendingHold[],
   pattern: RegExp,
-  laneOf: (link: ProxiedConnection) => Pipe,
+  pipeOf: (connection: ProxiedConnection) => Pipe,
 ): HeldStatement {
   const stopped = new Promise<ProxiedConnection>((resolve) => {
-    const take = (link: ProxiedConnection): void => {
-      laneOf(link).close()
-      resolve(link)
+    const take = (connection: ProxiedConnection): void => {
+      pipeOf(connection).close()
+      resolve(connection)
     }
     list.push({ pattern, take })
   })
   return {
     reached: stopped.then(() => undefined),
     ended: stopped.then(({ ended }) => ended),
-    release: () => void stopped.then((link) => laneOf(link).open()),
+    release: () => void stopped.then((connection) => pipeOf(connection).open()),
   }
 }
 
-/** One direction. */
+/** One direction of a connection, which can be paused. */
 class Pipe {
   readonly #to: Socket
   #held: Buffer[] | undefined
@@ -190,14 +190,14 @@ class Pipe {
     if (this.#ending) this.#to.end()
   }
 
-  /** Behind what is stopped. */
+  /** Ends the socket once the held data has been forwarded. */
   end(): void {
     this.#ending = true
     if (this.#held === undefined) this.#to.end()
   }
 }
 
-/** One connection of a client, and that to the server behind it. */
+/** A client connection and its upstream connection to the server. */
 class ProxiedConnection {
   readonly client: Socket
   readonly server: Socket

@@ -1,4 +1,4 @@
-/** Apache Curator in a Java process of its own, told over stdin which locks to take. */
+/** Runs Apache Curator in a Java child process that takes commands on stdin. */
 import { type ChildProcessByStdio, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
@@ -7,10 +7,10 @@ import { ensureCurator } from '../../../tools/servers/curator.mjs'
 import { parseTurn, type Turn, type TurnsPlan } from '../java-turns.js'
 import { findJava } from './server.js'
 
-/** What Java takes: `permits:3` is a semaphore of three. */
+/** The Curator recipe to use. For example, `permits:3` is a semaphore with three permits. */
 export type CuratorObject = 'lock' | 'read' | 'write' | 'leader' | `permits:${number}`
 
-/** A program that is ready to take locks. */
+/** A connected Curator process. */
 export class Curator implements AsyncDisposable {
   readonly #child: ChildProcessByStdio<Writable, Readable, null>
   readonly #pending = new Map<string, (answer: string) => void>()
@@ -31,7 +31,7 @@ export class Curator implements AsyncDisposable {
     })
   }
 
-  /** Resolves when it is connected. `program`: what to start Java with. */
+  /** Starts the process and resolves once it is connected. `program` holds the arguments for `java`. */
   static async start(port: number, program: readonly string[] = ensureCurator()): Promise<Curator> {
     const curator = new Curator(port, program)
     const answer = await curator.#replyTo('ready')
@@ -40,22 +40,22 @@ export class Curator implements AsyncDisposable {
     throw new Error(answer)
   }
 
-  /** Waits for a lock. Of one thread, one thing comes after the other. */
+  /** Acquires a lock, waiting if necessary. Commands for the same thread run in order. */
   async take(object: CuratorObject, path: string, thread = 'main'): Promise<void> {
     await this.#command('take', { object, path, thread })
   }
 
-  /** Takes a lock if it can be had within half a second. */
+  /** Tries to acquire a lock, waiting for up to half a second. */
   try(object: CuratorObject, path: string, thread = 'main'): Promise<boolean> {
     return this.#command('try', { object, path, thread })
   }
 
-  /** Gives back what the thread has there. */
+  /** Releases the thread's hold on a lock. */
   async release(object: CuratorObject, path: string, thread = 'main'): Promise<void> {
     await this.#command('release', { object, path, thread })
   }
 
-  /** Takes a mutex from many threads until the end, and resolves to every turn they had. */
+  /** Acquires a mutex repeatedly from several threads until `plan.endAt`, and resolves to all their turns. */
   async takeTurns(path: string, plan: TurnsPlan, thread = 'main'): Promise<readonly Turn[]> {
     const { threads, beginAt, endAt, holdMs, restMs } = plan
     const numbers = [threads, beginAt, endAt, holdMs, restMs].join(' ')
@@ -65,7 +65,7 @@ export class Curator implements AsyncDisposable {
     return turns
   }
 
-  /** `kill -9`. */
+  /** Kills the process with SIGKILL. */
   async kill(): Promise<void> {
     if (this.#child.exitCode !== null || this.#child.signalCode !== null) return
     const gone = once(this.#child, 'exit')

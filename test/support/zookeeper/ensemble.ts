@@ -7,7 +7,7 @@ import { modeOf, zookeeperSpec, type ZookeeperOptions } from './server.js'
 const TRIES = 3
 const LEADER_WITHIN_MS = 20_000
 
-/** From a member to another one, on this port. */
+/** A proxy through which one member reaches another member's quorum port. */
 interface QuorumRoute {
   readonly proxy: TcpProxy
   readonly port: number
@@ -18,7 +18,7 @@ interface Ports {
   readonly election: number
 }
 
-/** Starts servers that are one store, and resolves when all of them serve. */
+/** Starts a three-server ensemble and resolves once all servers accept sessions. */
 export async function startEnsemble(options: Omit<ZookeeperOptions, 'port'> = {}): Promise<Ensemble> {
   for (let tries = 1; ; tries++) {
     try {
@@ -33,56 +33,65 @@ async function attempt(options: Omit<ZookeeperOptions, 'port'>): Promise<Ensembl
   const ports = await Promise.all(
     [1, 2, 3].map(async () => ({ quorum: await freePort(), election: await freePort() })),
   )
-  const ways: QuorumRoute[][] = []
+  const routes: QuorumRoute[][] = []
   for (const own of ports) {
     const others = ports.filter((port) => port !== own)
-    ways.push(await Promise.all(others.map(({ quorum }) => openRoute(quorum))))
+    routes.push(await Promise.all(others.map(({ quorum }) => openRoute(quorum))))
   }
   const starts = ports.map((own, at) => {
-    const members = Object.fromEntries(addressesOf(ports, own, ways[at] ?? []))
+    const members = Object.fromEntries(addressesOf(ports, own, routes[at] ?? []))
     const settings = { initLimit: 10, syncLimit: 5, ...members }
     return startServer(zookeeperSpec(options, { id: at + 1, settings }), {})
   })
   const results = await Promise.allSettled(starts)
   const servers = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []))
-  const ensemble = new Ensemble(servers, ways)
+  const ensemble = new Ensemble(servers, routes)
   const failed = results.find((result) => result.status === 'rejected')
   if (failed === undefined) return ensemble
   await ensemble.stop()
   throw failed.reason
 }
 
-/** Who is elected may be looked for before it listens, and another election would take its time. */
+/**
+ * A follower may connect before the elected leader listens. The proxy waits, which avoids a slow second
+ * election.
+ */
 async function openRoute(port: number): Promise<QuorumRoute> {
   return { proxy: await startTcpProxy(port, { waitForServer: true }), port }
 }
 
-/** A member reaches the others over cables of its own, and is itself where it says. */
-function addressesOf(ports: readonly Ports[], own: Ports, ways: readonly QuorumRoute[]): [string, string][] {
-  const left = [...ways]
+/**
+ * Returns one member's `server.N` settings: its own real quorum port, and proxy ports for the other members.
+ */
+function addressesOf(
+  ports: readonly Ports[],
+  own: Ports,
+  routes: readonly QuorumRoute[],
+): [string, string][] {
+  const remaining = [...routes]
   return ports.map((port, at) => {
-    const quorum = port === own ? own.quorum : (left.shift()?.proxy.port ?? 0)
+    const quorum = port === own ? own.quorum : (remaining.shift()?.proxy.port ?? 0)
     return [`server.${at + 1}`, `127.0.0.1:${quorum}:${port.election}`]
   })
 }
 
-/** Three servers. */
+/** A three-server ZooKeeper ensemble. */
 export class Ensemble implements AsyncDisposable {
   readonly servers: readonly DatabaseServer[]
   readonly #routes: readonly (readonly QuorumRoute[])[]
 
   /** Use {@link startEnsemble}. */
-  constructor(servers: readonly DatabaseServer[], ways: readonly (readonly QuorumRoute[])[]) {
+  constructor(servers: readonly DatabaseServer[], routes: readonly (readonly QuorumRoute[])[]) {
     this.servers = servers
-    this.#routes = ways
+    this.#routes = routes
   }
 
-  /** The address of all of them. */
+  /** A URL that lists all servers. */
   get url(): string {
     return `zookeeper://${this.servers.map(({ port }) => `127.0.0.1:${port}`).join(',')}`
   }
 
-  /** The one that leads now, as soon as one does. */
+  /** Waits until the ensemble has a leader, and returns it. */
   async leader(): Promise<DatabaseServer> {
     const deadline = performance.now() + LEADER_WITHIN_MS
     for (;;) {
@@ -90,14 +99,14 @@ export class Ensemble implements AsyncDisposable {
         const mode = await modeOf(server.port).catch(() => undefined)
         if (mode === 'leader') return server
       }
-      if (performance.now() > deadline) throw new Error('no server leads')
+      if (performance.now() > deadline) throw new Error('the ensemble elected no leader')
       await sleep(20)
     }
   }
 
   /**
-   * Nothing passes any more between this follower and the leader, and neither is told. It goes on to answer its clients until
-   * it gives the leader up, and does not find the way back before {@link rejoin}.
+   * Silently partitions a follower from the leader. The follower keeps serving clients until it times out,
+   * and cannot reconnect before {@link rejoin}.
    */
   async cutOff(follower: DatabaseServer): Promise<void> {
     const nowhere = await freePort()
@@ -107,7 +116,7 @@ export class Ensemble implements AsyncDisposable {
     }
   }
 
-  /** The way back for a follower that was cut off. */
+  /** Ends the partition that `cutOff` created. */
   rejoin(follower: DatabaseServer): void {
     for (const { proxy, port } of this.#routes[this.servers.indexOf(follower)] ?? []) {
       proxy.retarget(port)
@@ -115,7 +124,7 @@ export class Ensemble implements AsyncDisposable {
     }
   }
 
-  /** Ends all of them for good. */
+  /** Stops all servers and deletes their data. */
   async stop(): Promise<void> {
     await Promise.all(this.servers.map((server) => server.stop()))
     for (const { proxy } of this.#routes.flat()) proxy[Symbol.dispose]()

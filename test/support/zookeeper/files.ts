@@ -2,7 +2,7 @@ import { chownSync, mkdirSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { SERVER_USER } from '../databases/processes.js'
 
-/** Writes a file that a server may read and change, in a folder that it may fill. */
+/** Writes a file, and makes the server's user the owner of the file and its directory. */
 export function writeForServer(path: string, text: string): void {
   mkdirSync(dirname(path), { recursive: true })
   writeFileSync(path, text)

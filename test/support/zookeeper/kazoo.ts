@@ -1,4 +1,4 @@
-/** kazoo in a Python process of its own. */
+/** Runs kazoo in a Python child process. */
 import { spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'

@@ -11,14 +11,14 @@ const PROGRAM = fileURLToPath(new URL('Seed.java', import.meta.url))
 
 /** `nodes` are described in `Seed.java`. Parents come first. */
 export function startSeeded(nodes: readonly string[]): Promise<DatabaseServer> {
-  const recipe = zookeeperSpec({ properties: { 'zookeeper.forceSync': 'no' } })
+  const spec = zookeeperSpec({ properties: { 'zookeeper.forceSync': 'no' } })
   const prepare = async (dir: string): Promise<void> => {
     const snapshot = join(dir, 'data', 'version-2', 'snapshot.1')
     // Creates the folders and the file with the server's user as their owner.
     writeForServer(join(dir, 'data', 'myid'), '1')
     writeForServer(snapshot, '')
-    const java = ['-XX:TieredStopAtLevel=1', '-cp', join(recipe.files ?? '', '*'), PROGRAM]
-    await promisify(execFile)(recipe.program, [...java, snapshot, ...nodes])
+    const java = ['-XX:TieredStopAtLevel=1', '-cp', join(spec.files ?? '', '*'), PROGRAM]
+    await promisify(execFile)(spec.program, [...java, snapshot, ...nodes])
   }
-  return startServer({ ...recipe, prepare }, {})
+  return startServer({ ...spec, prepare }, {})
 }

@@ -6,24 +6,29 @@ import { type DatabaseServer, type ServerSpec, type ServerOptions, startServer }
 import { writeForServer } from './files.js'
 
 export interface ZookeeperOptions extends ServerOptions {
-  /** Another version than the usual one, as `tools/servers/zookeeper.mjs` names it. */
+  /** A non-default version, as named in `tools/servers/zookeeper.mjs`. */
   readonly version?: string | undefined
-  /** Properties of Java by name: some settings are read from nowhere else. */
+  /** Java system properties, which are the only way to set some options. */
   readonly properties?: Readonly<Record<string, string | number>> | undefined
 }
 
-/** For a server that runs for seconds: most of what Java compiles in the thorough way would never pay. */
+/** JVM options for a short-lived server, where optimizing compilation would not pay off. */
 const QUICK_START = ['-Xmx192m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1', '-XX:-UsePerfData']
-/** A session ends after 2 to 20 ticks without a word: 400 ms to 60 s here, and so the usual 30 s are given as asked. */
+/**
+ * Allows session timeouts from 400 ms (2 ticks) to 60 s, so that the default of 30 s is granted unchanged.
+ */
 const DEFAULTS = { tickTime: 200, maxSessionTimeout: 60_000, 'admin.enableServer': 'false' }
 const UNRESTRICTED = { maxClientCnxns: 0, '4lw.commands.whitelist': '*' }
 
-/** Starts a single ZooKeeper and resolves when it takes sessions. */
+/** Starts a standalone ZooKeeper and resolves once it accepts sessions. */
 export function startZookeeper(options: ZookeeperOptions = {}): Promise<DatabaseServer> {
   return startServer(zookeeperSpec(options), options)
 }
 
-/** How a server is started. `members`: the settings and the number of one of several. */
+/**
+ * Describes how to run a ZooKeeper server. For an ensemble, `member` gives the server's id and extra
+ * settings.
+ */
 export function zookeeperSpec(
   { version, settings, properties = {} }: ZookeeperOptions,
   member?: { readonly id: number; readonly settings: Readonly<Record<string, string | number>> },
@@ -38,11 +43,11 @@ export function zookeeperSpec(
       if (member !== undefined) writeForServer(join(dir, 'data', 'myid'), String(member.id))
     },
     args: (dir, port) => {
-      const place = { dataDir: join(dir, 'data'), clientPort: port, clientPortAddress: '127.0.0.1' }
+      const location = { dataDir: join(dir, 'data'), clientPort: port, clientPortAddress: '127.0.0.1' }
       const lines = Object.entries({
         ...DEFAULTS,
         ...UNRESTRICTED,
-        ...place,
+        ...location,
         ...member?.settings,
         ...settings,
       })
@@ -58,23 +63,23 @@ export function zookeeperSpec(
   }
 }
 
-/** What a server is now. Rejects where it does not serve. */
+/** Returns the server's current role. Rejects if the server is not serving requests. */
 export async function modeOf(port: number): Promise<'standalone' | 'leader' | 'follower'> {
   const answer = await fourLetterCommand(port, 'srvr')
   const mode = /^Mode: (standalone|leader|follower)$/m.exec(answer)?.[1]
-  if (mode === undefined) throw new Error(`it does not serve: ${answer}`)
+  if (mode === undefined) throw new Error(`ZooKeeper is not serving requests: ${answer}`)
   return mode as 'standalone' | 'leader' | 'follower'
 }
 
-/** Asks one of the questions of four letters that operators have, such as `dump` for the sessions and their nodes. */
-export function fourLetterCommand(port: number, question: string): Promise<string> {
+/** Sends a four-letter admin command, such as `dump`, which lists sessions and their ephemeral nodes. */
+export function fourLetterCommand(port: number, command: string): Promise<string> {
   return new Promise((resolve, reject) => {
-    const pieces: Buffer[] = []
-    const socket = connect(port, '127.0.0.1', () => socket.write(question))
-    socket.setTimeout(2_000, () => socket.destroy(new Error(`no answer to ${question}`)))
-    socket.on('data', (piece: Buffer) => pieces.push(piece))
+    const chunks: Buffer[] = []
+    const socket = connect(port, '127.0.0.1', () => socket.write(command))
+    socket.setTimeout(2_000, () => socket.destroy(new Error(`no answer to ${command}`)))
+    socket.on('data', (chunk: Buffer) => chunks.push(chunk))
     socket.once('error', reject)
-    socket.once('close', () => resolve(Buffer.concat(pieces).toString()))
+    socket.once('close', () => resolve(Buffer.concat(chunks).toString()))
   })
 }
 
@@ -86,7 +91,7 @@ function libDirectoryOf(version: string | undefined): string {
   )
 }
 
-/** The program of Java that there is. */
+/** Returns the path of `java`, from JAVA_HOME or else PATH. */
 export function findJava({ JAVA_HOME, PATH = '' }: NodeJS.ProcessEnv): string {
   const folders = JAVA_HOME === undefined ? PATH.split(':') : [join(JAVA_HOME, 'bin')]
   const found = folders.map((folder) => join(folder, 'java')).find((path) => existsSync(path))

@@ -2,20 +2,20 @@ import { systemClock } from '../../../src/util/clock.js'
 import { openSession, parseZooKeeperAddress } from '../../../src/stores/zookeeper/clients/open-session.js'
 import type { Session, SessionConfig } from '../../../src/stores/zookeeper/clients/session.js'
 
-/** Opens a session that ends with the block it was opened in. */
+/** Opens a session that can be closed with `await using`. */
 export async function openTestSession(
   url: string,
   settings: Partial<SessionConfig> = {},
 ): Promise<OpenedSession> {
   const address = parseZooKeeperAddress(url)
-  const usual = {
+  const defaults = {
     address,
     timeoutMs: 10_000,
     openTimeoutMs: 15_000,
     clock: systemClock,
     acl: 'open',
   } as const
-  const session = await openSession({ ...usual, ...settings })
+  const session = await openSession({ ...defaults, ...settings })
   return Object.assign(session, { [Symbol.asyncDispose]: () => session.close() })
 }
 

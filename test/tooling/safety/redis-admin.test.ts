@@ -6,7 +6,7 @@ test('`RedisAdmin` retries until a paused server resumes', async () => {
   await using server = await startRedis()
   const admin = new RedisAdmin(server.port, 100)
   server.pause()
-  await expect(admin.send('PING')).rejects.toThrow('the link was closed')
+  await expect(admin.send('PING')).rejects.toThrow('the connection was closed')
   const flushed = admin.flushScripts()
   const listed = admin.keys([])
   setTimeout(() => {

@@ -1,4 +1,4 @@
-/** Addresses of Redis with each client, on a server with TLS and on one without. */
+/** Connecting by Redis URL with each client library, with and without TLS. */
 import { once } from 'node:events'
 import { connect as connectTcp } from 'node:net'
 import { join } from 'node:path'
@@ -20,7 +20,7 @@ import { RespConnection } from '../../../support/resp-connection.js'
 import { freePort } from '../../../support/ports.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
 
-const LONG = 20_000
+const LONG_TIMEOUT_MS = 20_000
 const GLIDE = '@valkey/valkey-glide'
 const LIBRARIES = ['ioredis', 'ioredis5', 'iovalkey', 'redis', 'redis5', '@redis/client']
 
@@ -39,39 +39,39 @@ afterAll(async () => {
   files[Symbol.dispose]()
 })
 
-/** Hands a lock from one client to another, which needs the connection for messages too. */
+/** Hands a lock from a holder to a waiter, which also exercises the subscriber connection. */
 async function handOver(url: string, library: string, server: Pick<RespConnection, 'send'>): Promise<void> {
   const name = `job-${names++}`
-  const own = await connectTo(url, LONG, onlyInstalled(library))
-  const [holder, waiter] = [new Holdfast(own.client), new Holdfast(own.client)]
+  const connection = await connectTo(url, LONG_TIMEOUT_MS, onlyInstalled(library))
+  const [holder, waiter] = [new Holdfast(connection.client), new Holdfast(connection.client)]
   const lease = await holder.lock(name).acquire()
   const waiting = waiter.lock(name).acquire()
   await eventually(async () => String(await server.send('PUBSUB', 'CHANNELS')).includes(name), 'subscribed')
   await lease.release()
   await (await waiting).release()
   await Promise.all([holder.close(), waiter.close()])
-  await own.close()
+  await connection.close()
 }
 
-/** The database in which a lock over this address is stored. */
+/** Returns the database in which a lock is stored when connecting with this URL. */
 async function databaseOf(url: string, library: string, connect = connectTo): Promise<string | undefined> {
   await plain.send('FLUSHALL')
-  const own = await connect(url, LONG, onlyInstalled(library))
-  const holdfast = new Holdfast(own.client)
+  const connection = await connect(url, LONG_TIMEOUT_MS, onlyInstalled(library))
+  const holdfast = new Holdfast(connection.client)
   const keyspace = await holdfast.lock('job').using(() => plain.send('INFO', 'keyspace'))
   await holdfast.close()
-  await own.close()
+  await connection.close()
   return /db\d+/.exec(String(keyspace))?.[0]
 }
 
-describe.each([...LIBRARIES, GLIDE])('with %s', (library) => {
-  it('reads the password from a parameter, and a pasted address', async () => {
+describe.each([...LIBRARIES, GLIDE])('connecting by URL with %s', (library) => {
+  it('accepts a password parameter, an upper-case scheme and a trailing newline', async () => {
     expect(
       await databaseOf(`VALKEY://127.0.0.1:${plain.port}/3?password=pw&family=0&tls=false\r\n`, library),
     ).toBe('db3')
   })
 
-  it('trusts the CA that the address names, or any with no-verify', async () => {
+  it('trusts the CA in `sslrootcert`, or any certificate with `ssl_cert_reqs=none`', async () => {
     const url = `valkeys://127.0.0.1:${secure.port}`
     await handOver(`${url}?sslrootcert=${files.ca}`, library, secure)
     await handOver(`${url}?ssl_cert_reqs=none`, library, secure)
@@ -79,7 +79,7 @@ describe.each([...LIBRARIES, GLIDE])('with %s', (library) => {
 })
 
 it.each(['ioredis', 'redis', GLIDE])(
-  '%s refuses an unknown CA, and a server without TLS',
+  '%s refuses an unknown CA, and a plaintext server when the URL requests TLS',
   async (library) => {
     const refusal = (url: string) =>
       connectTo(url, 100, onlyInstalled(library)).then(() => 'connected', String)
@@ -91,40 +91,46 @@ it.each(['ioredis', 'redis', GLIDE])(
   },
 )
 
-it.each(['ioredis', 'redis'])('%s uses TLS for every spelling', async (library) => {
-  for (const query of TLS_QUERY_STRINGS) {
-    const own = await connectTo(
-      `redis://127.0.0.1:${secure.port}?${query}&sslrootcert=${files.ca}`,
-      LONG,
-      onlyInstalled(library),
-    )
-    await own.close()
-  }
-})
+it.each(['ioredis', 'redis'])(
+  '%s uses TLS for every supported spelling of the TLS parameter',
+  async (library) => {
+    for (const query of TLS_QUERY_STRINGS) {
+      const connection = await connectTo(
+        `redis://127.0.0.1:${secure.port}?${query}&sslrootcert=${files.ca}`,
+        LONG_TIMEOUT_MS,
+        onlyInstalled(library),
+      )
+      await connection.close()
+    }
+  },
+)
 
-it.each(['ioredis', 'redis'])('%s reaches the same database as c80bc81', async (library) => {
-  const path = join(ensureRelease('c80bc81'), 'src/stores/redis/clients/connect.ts')
-  const released = ((await import(path)) as { connectTo: typeof connectTo }).connectTo
-  const host = `127.0.0.1:${plain.port}`
-  const urls = [
-    ...[
-      `redis://:pw@${host}/2`,
-      `redis://default:pw\n@${host}/?database=4`,
-      `redis://:pw@${host}/1?port=1&DB=5`,
-    ],
-    ...(library === 'ioredis'
-      ? [
-          `redis://127.0.0.1/6?port=${plain.port}&password=pw`,
-          `redis:///8?host=127.0.0.1&port=${plain.port}&password=pw`,
-          `redis://:pw@127.0.0.1:1/7?path=${plain.dir}/redis.sock`,
-        ]
-      : []),
-  ]
-  for (const url of urls)
-    expect(await databaseOf(url, library), url).toBe(await databaseOf(url, library, released))
-})
+it.each(['ioredis', 'redis'])(
+  '%s resolves a URL to the same database as release c80bc81',
+  async (library) => {
+    const path = join(ensureRelease('c80bc81'), 'src/stores/redis/clients/connect.ts')
+    const released = ((await import(path)) as { connectTo: typeof connectTo }).connectTo
+    const host = `127.0.0.1:${plain.port}`
+    const urls = [
+      ...[
+        `redis://:pw@${host}/2`,
+        `redis://default:pw\n@${host}/?database=4`,
+        `redis://:pw@${host}/1?port=1&DB=5`,
+      ],
+      ...(library === 'ioredis'
+        ? [
+            `redis://127.0.0.1/6?port=${plain.port}&password=pw`,
+            `redis:///8?host=127.0.0.1&port=${plain.port}&password=pw`,
+            `redis://:pw@127.0.0.1:1/7?path=${plain.dir}/redis.sock`,
+          ]
+        : []),
+    ]
+    for (const url of urls)
+      expect(await databaseOf(url, library), url).toBe(await databaseOf(url, library, released))
+  },
+)
 
-describe.each(LIBRARIES)('with %s', (library) => {
+describe.each(LIBRARIES)('connecting by URL with %s', (library) => {
   it('connects over a Unix socket', async () => {
     const url = `unix://:pw@${plain.dir}/redis.sock?db=2`
     expect(await databaseOf(url, library)).toBe('db2')
@@ -174,23 +180,27 @@ it('connects with ioredis to a cluster that is down at first', async () => {
   const args = ['--cluster-enabled', 'yes', '--cluster-announce-ip', '127.0.0.1']
   await using node = await startRedis({ args: [...args, '--cluster-port', String(await freePort())] })
   await node.send('CLUSTER', 'ADDSLOTSRANGE', 1, 16_383)
-  const connecting = connectTo(`redis+cluster://127.0.0.1:${node.port}`, LONG, onlyInstalled('ioredis'))
+  const connecting = connectTo(
+    `redis+cluster://127.0.0.1:${node.port}`,
+    LONG_TIMEOUT_MS,
+    onlyInstalled('ioredis'),
+  )
   const wasChecked = async () => String(await node.send('INFO', 'commandstats')).includes('cluster|info')
   await eventually(wasChecked, "the client's ready check has failed")
   await node.send('CLUSTER', 'ADDSLOTS', 0)
-  const own = await connecting
-  expect(own.client).toMatchObject({ status: 'ready' })
-  await own.close()
+  const connection = await connecting
+  expect(connection.client).toMatchObject({ status: 'ready' })
+  await connection.close()
 })
 
-it('says what valkey-glide lacks', async () => {
+it('rejects client certificates and Unix sockets with valkey-glide', async () => {
   const certified = `rediss://127.0.0.1:${secure.port}?sslcert=${files.cert}&sslkey=${files.key}`
-  await expect(connectTo(certified, LONG, onlyInstalled(GLIDE))).rejects.toThrow(
+  await expect(connectTo(certified, LONG_TIMEOUT_MS, onlyInstalled(GLIDE))).rejects.toThrow(
     /does not support client certificates/,
   )
-  await expect(connectTo(`unix://${plain.dir}/redis.sock`, LONG, onlyInstalled(GLIDE))).rejects.toThrow(
-    /Unix sockets/,
-  )
+  await expect(
+    connectTo(`unix://${plain.dir}/redis.sock`, LONG_TIMEOUT_MS, onlyInstalled(GLIDE)),
+  ).rejects.toThrow(/Unix sockets/)
 })
 
 it('keeps a refused password out of the error and its causes', async () => {

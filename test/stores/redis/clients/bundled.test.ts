@@ -1,4 +1,4 @@
-/** A program in one file with the library and its client, where nothing is installed. */
+/** Runs Holdfast from a single-file bundle, in a directory with no packages installed. */
 import { spawn } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -17,8 +17,8 @@ const PROGRAM = `
   main().catch((error) => console.log(String(error)))
 `
 
-/** What the program prints with these packages left out of the bundle. */
-async function printed(
+/** Bundles the program without the `external` packages, runs it, and returns its output. */
+async function runBundled(
   url: string,
   external: readonly string[],
   format: 'cjs' | 'esm' = 'cjs',
@@ -37,7 +37,7 @@ async function printed(
     })
     const program = spawn(process.execPath, [outfile, url], { cwd: folder })
     let text = ''
-    program.stdout.on('data', (piece) => (text += String(piece)))
+    program.stdout.on('data', (chunk) => (text += String(chunk)))
     await new Promise((resolve) => program.once('close', resolve))
     return text.trim()
   } finally {
@@ -45,17 +45,17 @@ async function printed(
   }
 }
 
-test('connect() says what to do in a bundle without a client', async () => {
+test('`connect()` explains the fix when a bundle contains no client library', async () => {
   await using server = await startRedis()
   const native = '@valkey/valkey-glide'
-  expect(await printed(server.url, [native, 'ioredis', 'redis', 'iovalkey', '@redis/client'])).toMatch(
+  expect(await runBundled(server.url, [native, 'ioredis', 'redis', 'iovalkey', '@redis/client'])).toMatch(
     /^TypeError: .*If your program is bundled, /,
   )
 })
 
-test('a bundle in which a client has no `require` says how to give it one', async () => {
+test('`connect()` points to the bundling docs when a client in an ESM bundle lacks `require`', async () => {
   await using server = await startRedis()
-  expect(await printed(server.url, ['@valkey/valkey-glide'], 'esm')).toMatch(
+  expect(await runBundled(server.url, ['@valkey/valkey-glide'], 'esm')).toMatch(
     /^TypeError: .*cannot load it: Dynamic require of .*"Bundles" in docs\/clients\.md/,
   )
 })

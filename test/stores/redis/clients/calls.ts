@@ -1,4 +1,4 @@
-/** Scripts and deliveries for the adapter tests. */
+/** Lua scripts and helpers for the adapter tests. */
 import { createHash } from 'node:crypto'
 import {
   type ClientAdapter,
@@ -24,17 +24,17 @@ export const SET = script("return redis.call('set', KEYS[1], ARGV[1])")
 export const HGET = script("return redis.call('hget', KEYS[1], 'field')")
 export const ECHO = script('return {KEYS, ARGV}')
 
-/** Runs a script once and forgets how it travelled. */
+/** Runs a script and discards its delivery record. */
 export function run(
-  port: ClientAdapter,
+  adapter: ClientAdapter,
   { source }: Script,
   keys: readonly string[] = ['key'],
   args: readonly string[] = [],
 ) {
-  return port.run({ script: script(source), keys, args }, passThroughRun(delivery()))
+  return adapter.run({ script: script(source), keys, args }, passThroughRun(delivery()))
 }
 
-/** The error that a run ends with. */
+/** Returns the adapter error with which a call rejects. Throws on any other outcome. */
 export async function failure(result: Promise<RawReply>): Promise<AdapterError> {
   const settled = await result.then(
     (reply) => new Error(`resolved with ${JSON.stringify(reply)}`),
@@ -46,7 +46,7 @@ export async function failure(result: Promise<RawReply>): Promise<AdapterError> 
 
 export type Counts = Readonly<Record<string, number>>
 
-/** How often the server was given each command since the last reset. */
+/** Returns the server's call count for each command since the last CONFIG RESETSTAT. */
 export async function commandCounts(server: RedisServer): Promise<Counts> {
   const text = String(await server.send('INFO', 'commandstats'))
   const entries = [...text.matchAll(/^cmdstat_(\S+?):calls=(\d+),.*?(?:rejected_calls=(\d+))?/gm)]

@@ -1,4 +1,4 @@
-/** Whoever waits hears at once that the program has closed its client: what it waits for cannot come any more. */
+/** Waiters fail as soon as the application closes its client, because they can no longer succeed. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { Holdfast } from '../../../../src/index.js'
 import { TrackedPromise, eventLoopTurns } from '../../../contract/concurrency.js'
@@ -11,14 +11,14 @@ beforeAll(async () => {
 }, 60_000)
 afterAll(() => server[Symbol.asyncDispose]())
 
-/** Nobody looks by himself while the test runs. */
+/** Keeps waiters from polling during the test. */
 const OPTIONS = { pollInterval: 600_000 }
 
 type Wait = (holdfast: Holdfast) => Promise<unknown>
 
 const waits: readonly (readonly [string, Wait])[] = [
   ['lock', (holdfast) => holdfast.lock('held').acquire(OPTIONS)],
-  ['lock behind another caller', (holdfast) => holdfast.lock('held').using(OPTIONS, () => 0)],
+  ['lock queued after another local caller', (holdfast) => holdfast.lock('held').using(OPTIONS, () => 0)],
   ['fairLock', (holdfast) => holdfast.fairLock('held').acquire(OPTIONS)],
   ['read', (holdfast) => holdfast.readWriteLock('read-write').read.acquire(OPTIONS)],
   [
@@ -33,9 +33,9 @@ const waits: readonly (readonly [string, Wait])[] = [
 
 const variants = [IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2]
 
-describe('closing the client ends all that wait', () => {
+describe('closing the client', () => {
   it.each(variants)(
-    '$name',
+    'rejects the waiters of every kind of object with $name',
     async (variant) => {
       const other = await open(variant, server.port)
       const holder = new Holdfast(other.raw as object)

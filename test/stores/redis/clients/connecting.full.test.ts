@@ -1,28 +1,31 @@
-/** Some releases do not tell when a cluster client is connected: locks are had all the same as soon as it is. */
+/**
+ * Some node-redis releases emit no event when a cluster client becomes ready. Acquiring must still proceed
+ * promptly.
+ */
 import { createCluster } from 'redis'
 import { createCluster as createCluster5 } from 'redis5'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { Holdfast } from '../../../../src/index.js'
 import { startCluster, type TestCluster } from '../../../support/cluster.js'
 
-const LONG = 60_000
-/** Whoever is not told would wait for so long. */
-const FOR_EVER = 3_600_000
+const SETUP_TIMEOUT_MS = 60_000
+/** A call that missed the readiness change would wait this long. */
+const ONE_HOUR_MS = 3_600_000
 
 let cluster: TestCluster
 beforeAll(async () => {
   cluster = await startCluster({ replicas: 0, noFailover: true })
-}, LONG)
+}, SETUP_TIMEOUT_MS)
 afterAll(() => cluster[Symbol.asyncDispose]())
 
 test.each([
   ['node-redis 5', createCluster5 as unknown as typeof createCluster],
   ['node-redis 6', createCluster],
-])('the first lock over a cluster client of %s that still connects', async (_name, create) => {
+])('acquires a lock with a %s cluster client that is still connecting', async (_name, create) => {
   const client = create({ rootNodes: [{ socket: { host: '127.0.0.1', port: cluster.port } }] })
   client.on('error', () => undefined)
   const connecting = client.connect()
-  const holdfast = new Holdfast(client, { commandTimeout: FOR_EVER })
+  const holdfast = new Holdfast(client, { commandTimeout: ONE_HOUR_MS })
   expect(await holdfast.lock('first').using(() => 'had')).toBe('had')
   await connecting
   await holdfast.close()

@@ -14,23 +14,26 @@ import { withoutMembers } from '../../../support/client-internals.js'
 
 const NO_EVENTS = { onMessage: () => undefined, onResync: () => undefined, onDown: () => undefined }
 
-const NOTHING = (): void => undefined
+const noop = (): void => undefined
 
 const SENTINELS = { name: 'main', sentinelRootNodes: [{ host: 'a', port: 1 }] }
 
-/** By the form of client, as the functions that make them are named. Their types are too large to be compared. */
-const SEVERAL_DATABASES: Readonly<Record<string, unknown>> = {
+/**
+ * Multi-database clients, keyed by the suffix of their factory. Typed `unknown` because the real types are
+ * too large to compare.
+ */
+const MULTI_DB_CLIENTS: Readonly<Record<string, unknown>> = {
   Client: createMultiDbClient({ databases: [{ options: {} }] }),
   ClientPool: createMultiDbClientPool({ databases: [{ options: {} }] }),
   Cluster: createMultiDbCluster({ databases: [{ options: { rootNodes: [] } }] }),
   Sentinel: createMultiDbSentinel({ databases: [{ options: SENTINELS }] }),
 }
 
-interface Made {
+interface MultiDbResult {
   readonly client: { withTypeMapping(mapping: object): object }
 }
 
-describe('recognising a client', () => {
+describe('`createAdapter`', () => {
   const lazy = { lazyConnect: true }
   it.each([
     ['ioredis', new Redis(lazy)],
@@ -39,14 +42,14 @@ describe('recognising a client', () => {
     ['node-redis', createClientPool()],
     ['node-redis', createCluster({ rootNodes: [] })],
     ['node-redis', createSentinel({ name: 'main', sentinelRootNodes: [{ host: 'a', port: 1 }] })],
-  ])('takes a client of %s', (name, client) => {
-    const port = createAdapter(client)
-    expect(port.library).toBe(name)
-    expect(port.readiness).toBe(name === 'ioredis' ? 'waiting' : 'closed')
-    expect(port.cluster).toBe(client instanceof Redis.Cluster || 'masters' in client)
+  ])('accepts a client of %s', (name, client) => {
+    const adapter = createAdapter(client)
+    expect(adapter.library).toBe(name)
+    expect(adapter.readiness).toBe(name === 'ioredis' ? 'waiting' : 'closed')
+    expect(adapter.cluster).toBe(client instanceof Redis.Cluster || 'masters' in client)
   })
 
-  it('takes clients of valkey-glide that have not connected yet', async () => {
+  it('accepts valkey-glide clients that have not connected yet', async () => {
     const options = { addresses: [{ host: '127.0.0.1', port: 1 }], databaseId: 3, lazyConnect: true }
     const one = await GlideClient.createClient(options)
     const cluster = await GlideClusterClient.createClient(options)
@@ -58,17 +61,17 @@ describe('recognising a client', () => {
     expect(createAdapter(cluster).readiness).toBe('closed')
   })
 
-  it('takes a view of a client of node-redis with other options', () => {
+  it('accepts a node-redis client derived with `withTypeMapping`', () => {
     expect(createAdapter(createClient().withTypeMapping({})).library).toBe('node-redis')
   })
 
-  it('knows the key prefix that node-redis 6 puts before its own commands only', () => {
+  it('reads the key prefix of a node-redis 6 client, pool or cluster', () => {
     expect(createAdapter(createClient({ keyPrefix: 'p:' })).keyPrefix).toBe('p:')
     expect(createAdapter(createClientPool({ keyPrefix: 'p:' })).keyPrefix).toBe('p:')
     expect(createAdapter(createCluster({ rootNodes: [], keyPrefix: 'p:' })).keyPrefix).toBe('p:')
   })
 
-  it('knows the key prefix of a cluster of ioredis, wherever it is set', () => {
+  it('reads the key prefix of an ioredis cluster from its options or `redisOptions`', () => {
     expect(createAdapter(new Redis.Cluster([{ port: 1 }], { ...lazy, keyPrefix: 'p:' })).keyPrefix).toBe('p:')
     const redisOptions = { keyPrefix: 'p:' }
     expect(createAdapter(new Redis.Cluster([{ port: 1 }], { ...lazy, redisOptions })).keyPrefix).toBe('p:')
@@ -87,30 +90,30 @@ describe('recognising a client', () => {
     [[], /got an object of class Array/],
     [new Redis(lazy).pipeline(), /got an object of class/],
     [createClient().multi(), /got an object of class/],
-  ])('refuses %s', (value, message) => {
+  ])('rejects %s with a `TypeError` that describes the value', (value, message) => {
     expect(() => createAdapter(value)).toThrow(TypeError)
     expect(() => createAdapter(value)).toThrow(message)
     expect(() => createAdapter(value)).toThrow(/Expected a client of ioredis 5 or 6, of node-redis/)
     expect(() => subscriberFrom(value, NO_EVENTS)).toThrow(TypeError)
   })
 
-  it.each(Object.entries(SEVERAL_DATABASES))('refuses a client of createMultiDb%s', (form, made) => {
+  it.each(Object.entries(MULTI_DB_CLIENTS))('rejects a client from createMultiDb%s', (form, made) => {
     const message = new RegExp(`got a client from createMultiDb${form}, .* pass a client from create${form}$`)
-    const { client: several } = made as Made
-    const hidden = [several, several.withTypeMapping({})].map((client) => withoutMembers(client, ['_mgr']))
-    // The library returns a pair with a controller.
-    for (const client of [several, several.withTypeMapping({}), made, ...hidden]) {
+    const { client: multiDb } = made as MultiDbResult
+    const hidden = [multiDb, multiDb.withTypeMapping({})].map((client) => withoutMembers(client, ['_mgr']))
+    // `made` is the `{ client, controller }` pair that the factory returns.
+    for (const client of [multiDb, multiDb.withTypeMapping({}), made, ...hidden]) {
       expect(() => createAdapter(client)).toThrow(TypeError)
       expect(() => createAdapter(client)).toThrow(message)
       expect(() => subscriberFrom(client, NO_EVENTS)).toThrow(message)
     }
   })
 
-  it('refuses a client of node-redis 4, which has other methods to end it', () => {
-    // As far as we look at it; the library itself is no dependency.
+  it('rejects a node-redis 4 client and names the supported versions', () => {
+    // A stub with only the members that detection inspects, since node-redis 4 is not a dependency.
     const old = Object.assign(new EventEmitter(), {
       isOpen: false,
-      ...{ connect: NOTHING, sendCommand: NOTHING, quit: NOTHING, disconnect: NOTHING },
+      ...{ connect: noop, sendCommand: noop, quit: noop, disconnect: noop },
     })
     expect(() => createAdapter(old)).toThrow(
       /got a client of node-redis 4: install version 5 or 6 of the package redis/,
@@ -118,12 +121,12 @@ describe('recognising a client', () => {
     expect(() => subscriberFrom(old, NO_EVENTS)).toThrow(/node-redis 4/)
   })
 
-  it('refuses a mock of a client, and names what there is for tests', () => {
+  it('rejects a mock client and suggests `memory:`', () => {
     class RedisMock extends EventEmitter {}
     expect(() => createAdapter(new RedisMock())).toThrow(/class RedisMock, .*Holdfast\.connect\('memory:'\)/)
   })
 
-  it('refuses a cluster of node-redis as subscriber', () => {
+  it('rejects a node-redis cluster client as the subscriber', () => {
     expect(() => subscriberFrom(createCluster({ rootNodes: [] }), NO_EVENTS)).toThrow(/as subscriber/)
   })
 })

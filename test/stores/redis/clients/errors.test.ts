@@ -1,4 +1,7 @@
-/** Texts of other servers and of clients; those of a real server are met in the suites. */
+/**
+ * Classifies error messages of client libraries and other server versions. The suites cover errors from a
+ * live server.
+ */
 import {
   CircuitBreakerError,
   ClosingError,
@@ -14,23 +17,31 @@ import {
   normaliseStringNumbers,
 } from '../../../../src/stores/redis/clients/replies.js'
 
-const IN_REDIS_6 =
+const REDIS_6_SCRIPT_PREFIX =
   'ERR Error running script (call to f_6b1bf486c81ceb7edf3c093f4c48582e38c0e791): @user_script:1: '
 
-describe('sorting an error', () => {
-  const sort = (message: string, unbroken = true, cluster = false) =>
-    toAdapterError({ error: new Error(message), sameConnection: unbroken, cluster })
+describe('`toAdapterError`', () => {
+  const classify = (message: string, sameConnection = true, cluster = false) =>
+    toAdapterError({ error: new Error(message), sameConnection, cluster })
 
   it.each([
     [
-      `${IN_REDIS_6}WRONGTYPE Operation against a key holding the wrong kind of value`,
+      `${REDIS_6_SCRIPT_PREFIX}WRONGTYPE Operation against a key holding the wrong kind of value`,
       'wrong-type',
       'unknown',
     ],
-    [`${IN_REDIS_6}OOM command not allowed when used memory > 'maxmemory'.`, 'unavailable', 'not-applied'],
-    [`${IN_REDIS_6}-READONLY You can't write against a read only replica.`, 'unavailable', 'not-applied'],
     [
-      `${IN_REDIS_6}-NOPERM The user executing the script can't run this command or subcommand`,
+      `${REDIS_6_SCRIPT_PREFIX}OOM command not allowed when used memory > 'maxmemory'.`,
+      'unavailable',
+      'not-applied',
+    ],
+    [
+      `${REDIS_6_SCRIPT_PREFIX}-READONLY You can't write against a read only replica.`,
+      'unavailable',
+      'not-applied',
+    ],
+    [
+      `${REDIS_6_SCRIPT_PREFIX}-NOPERM The user executing the script can't run this command or subcommand`,
       'refused',
       'unknown',
     ],
@@ -56,22 +67,22 @@ describe('sorting an error', () => {
       'not-applied',
     ],
     ['Connection in subscriber mode, only subscriber commands may be used', 'refused', 'not-applied'],
-  ])('%s', (message, kind, outcome) => {
-    const error = sort(message)
+  ])('classifies "%s" as %s, %s', (message, kind, outcome) => {
+    const error = classify(message)
     expect(error).toMatchObject({ kind, outcome, cause: { message } })
     expect(error.message).not.toBe('')
   })
 
-  it('has no proof in a reply behind a link that broke', () => {
-    expect(sort('READONLY You', false).outcome).toBe('unknown')
-    expect(sort('MOVED 1 a:1', false, true)).toMatchObject({ kind: 'unavailable', outcome: 'unknown' })
+  it('reports an unknown outcome for an error reply that follows a reconnect', () => {
+    expect(classify('READONLY You', false).outcome).toBe('unknown')
+    expect(classify('MOVED 1 a:1', false, true)).toMatchObject({ kind: 'unavailable', outcome: 'unknown' })
   })
 
-  it('hears the last answer out of what ioredis says when it has asked a cluster in vain', () => {
+  it('extracts the last reply from the ioredis error "Too many Cluster redirections"', () => {
     const text = 'TRYAGAIN Multiple keys request during rehashing of slot'
     const error = new Error(`Too many Cluster redirections. Last error: ReplyError: ${text}`)
     expect(replyCode(error)).toBe('TRYAGAIN')
-    expect(sort(error.message, true, true)).toMatchObject({
+    expect(classify(error.message, true, true)).toMatchObject({
       message: text,
       kind: 'unavailable',
       outcome: 'not-applied',
@@ -81,28 +92,28 @@ describe('sorting an error', () => {
   it.each([
     'Script attempted to access a non local key in a cluster node',
     "Unable to execute command 'pttl' in script because undeclared keys were accessed during rehashing of the slot",
-  ])('takes a slot of which a part has moved for trouble that ends: %s', (text) => {
+  ])('treats an error from a partly migrated slot as temporary: %s', (text) => {
     const message = `ERR ${text} script: ${'0'.repeat(40)}, on @user_script:7.`
-    expect(sort(message, true, true)).toMatchObject({ kind: 'unavailable', outcome: 'unknown' })
+    expect(classify(message, true, true)).toMatchObject({ kind: 'unavailable', outcome: 'unknown' })
   })
 
-  it("leaves out of the message where in which script it was; the cause has the server's own words", () => {
+  it('strips the script location from the message and keeps the full text in `cause`', () => {
     const oom = "OOM command not allowed when used memory > 'maxmemory'."
     for (const text of [
-      `${IN_REDIS_6}${oom}`,
+      `${REDIS_6_SCRIPT_PREFIX}${oom}`,
       `${oom} script: 7bdcbe82a54c7929378e6c7c4be72fd3a6a352b0, on @user_script:28.`,
     ])
-      expect(sort(text)).toMatchObject({ message: oom, cause: { message: text } })
+      expect(classify(text)).toMatchObject({ message: oom, cause: { message: text } })
   })
 
-  it('says what to do about it', () => {
-    expect(sort('MOVED 1 a:1').message).toMatch(/cluster client/)
+  it('adds advice to MOVED and subscriber-mode errors', () => {
+    expect(classify('MOVED 1 a:1').message).toMatch(/cluster client/)
     const text =
       "ERR Can't execute 'evalsha': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed"
-    expect(sort(text).message).toMatch(/subscriber mode/)
+    expect(classify(text).message).toMatch(/subscriber mode/)
   })
 
-  it('tells replies from what clients say', () => {
+  it('recognises error codes only in server replies, not in client errors', () => {
     expect(replyCode(new Error('NOSCRIPT No matching script.'))).toBe('NOSCRIPT')
     expect(replyCode(new Error('Command timed out'))).toBeUndefined()
     expect(replyCode('no error at all')).toBeUndefined()
@@ -110,16 +121,16 @@ describe('sorting an error', () => {
   })
 })
 
-describe('an error in place of the number of replicas', () => {
-  const sort = (error: Error) => toWaitError({ error, sameConnection: false, cluster: false })
-  const NAMED = 'An error was signalled by the server: - '
+describe('`toWaitError`', () => {
+  const classify = (error: Error) => toWaitError({ error, sameConnection: false, cluster: false })
+  const GLIDE_PREFIX = 'An error was signalled by the server: - '
 
   it.each([
     'UNBLOCKED force unblock from blocking operation, instance state changed (master -> replica?)',
     'ERR WAIT cannot be used with replica instances. Please also note that since Redis 4.0 if a replica is …',
     'ERR something of later',
-  ])('%s: it says nothing of them', (message) => {
-    expect(sort(new Error(message))).toMatchObject({ kind: 'unavailable', message, cause: { message } })
+  ])('treats "%s" as temporary', (message) => {
+    expect(classify(new Error(message))).toMatchObject({ kind: 'unavailable', message, cause: { message } })
   })
 
   it.each([
@@ -127,48 +138,54 @@ describe('an error in place of the number of replicas', () => {
     "ERR unknown command 'WAIT', with args beginning with: '1' '1000' ",
     "ERR unsupported command 'WAIT'",
     'ERR unknown command `WAIT`, with args beginning with: `1`, `1000`, ',
-  ])('%s: it will never be told', (message) => {
-    expect(sort(new Error(message))).toMatchObject({ kind: 'refused', message, cause: { message } })
+  ])('treats "%s" as a permanent refusal of WAIT', (message) => {
+    expect(classify(new Error(message))).toMatchObject({ kind: 'refused', message, cause: { message } })
   })
 
-  it('is the same in the words of valkey-glide', () => {
-    const typeOf = (message: string) => sort(new RequestError(message)).kind
+  it('classifies the valkey-glide wording of WAIT errors the same way', () => {
+    const typeOf = (message: string) => classify(new RequestError(message)).kind
     expect(typeOf('UNBLOCKED: force unblock from blocking operation')).toBe('unavailable')
-    expect(typeOf(`${NAMED}ResponseError: WAIT cannot be used with replica instances.`)).toBe('unavailable')
-    expect(typeOf(`${NAMED}ResponseError: unknown command 'WAIT'`)).toBe('refused')
-    expect(typeOf(`${NAMED}PermissionDenied: this user has no permissions`)).toBe('refused')
+    expect(typeOf(`${GLIDE_PREFIX}ResponseError: WAIT cannot be used with replica instances.`)).toBe(
+      'unavailable',
+    )
+    expect(typeOf(`${GLIDE_PREFIX}ResponseError: unknown command 'WAIT'`)).toBe('refused')
+    expect(typeOf(`${GLIDE_PREFIX}PermissionDenied: this user has no permissions`)).toBe('refused')
   })
 
-  it('leaves trouble with the link what it is', () => {
-    expect(sort(new Error('read ECONNRESET')).kind).toBe('connection')
-    expect(sort(new Error('The client is closed')).kind).toBe('closed')
+  it('leaves connection errors classified as `connection` or `closed`', () => {
+    expect(classify(new Error('read ECONNRESET')).kind).toBe('connection')
+    expect(classify(new Error('The client is closed')).kind).toBe('closed')
   })
 })
 
-describe('an error of valkey-glide', () => {
-  const sort = (error: Error) => toAdapterError({ error, sameConnection: true, cluster: false })
-  const NAMED = 'An error was signalled by the server: - '
+describe('`toAdapterError` with valkey-glide errors', () => {
+  const classify = (error: Error) => toAdapterError({ error, sameConnection: true, cluster: false })
+  const GLIDE_PREFIX = 'An error was signalled by the server: - '
 
   it.each([
-    [`${NAMED}NoScriptError: No matching script. Please use EVAL.`, 'NOSCRIPT', 'refused'],
-    [`${NAMED}BusyLoadingError: Redis is loading the dataset in memory`, 'LOADING', 'unavailable'],
-    [`${NAMED}ReadOnly: You can't write against a read only replica.`, 'READONLY', 'unavailable'],
-    [`${NAMED}MasterDown: Link with MASTER is down`, 'MASTERDOWN', 'unavailable'],
-    [`${NAMED}ClusterDown: Hash slot not served`, 'CLUSTERDOWN', 'unavailable'],
-    [`${NAMED}TryAgain: Multiple keys request during rehashing of slot`, 'TRYAGAIN', 'unavailable'],
-    [`${NAMED}CrossSlot: Keys in request don't hash to the same slot`, 'CROSSSLOT', 'refused'],
-    [`${NAMED}Moved: 15495 127.0.0.1:7002`, 'MOVED', 'refused'],
-    [`${NAMED}PermissionDenied: this user has no permissions to run the 'eval' command`, 'NOPERM', 'refused'],
-    [`${NAMED}ResponseError: max number of clients reached`, 'ERR', 'unavailable'],
-    [`${NAMED}SomethingNew: of later`, 'ERR', 'refused'],
+    [`${GLIDE_PREFIX}NoScriptError: No matching script. Please use EVAL.`, 'NOSCRIPT', 'refused'],
+    [`${GLIDE_PREFIX}BusyLoadingError: Redis is loading the dataset in memory`, 'LOADING', 'unavailable'],
+    [`${GLIDE_PREFIX}ReadOnly: You can't write against a read only replica.`, 'READONLY', 'unavailable'],
+    [`${GLIDE_PREFIX}MasterDown: Link with MASTER is down`, 'MASTERDOWN', 'unavailable'],
+    [`${GLIDE_PREFIX}ClusterDown: Hash slot not served`, 'CLUSTERDOWN', 'unavailable'],
+    [`${GLIDE_PREFIX}TryAgain: Multiple keys request during rehashing of slot`, 'TRYAGAIN', 'unavailable'],
+    [`${GLIDE_PREFIX}CrossSlot: Keys in request don't hash to the same slot`, 'CROSSSLOT', 'refused'],
+    [`${GLIDE_PREFIX}Moved: 15495 127.0.0.1:7002`, 'MOVED', 'refused'],
+    [
+      `${GLIDE_PREFIX}PermissionDenied: this user has no permissions to run the 'eval' command`,
+      'NOPERM',
+      'refused',
+    ],
+    [`${GLIDE_PREFIX}ResponseError: max number of clients reached`, 'ERR', 'unavailable'],
+    [`${GLIDE_PREFIX}SomethingNew: of later`, 'ERR', 'refused'],
     ["OOM: command not allowed when used memory > 'maxmemory'.", 'OOM', 'unavailable'],
     ['WRONGTYPE: Operation against a key holding the wrong kind of value', 'WRONGTYPE', 'wrong-type'],
-  ])('%s', (message, code, kind) => {
+  ])('classifies the reply "%s" as %s, %s', (message, code, kind) => {
     const error = new RequestError(message)
     expect(replyCode(error)).toBe(code)
-    expect(sort(error)).toMatchObject({ kind, outcome: 'not-applied', cause: error })
-    expect(sort(error).message).toMatch(new RegExp(`^${code} `))
-    // The same words mean nothing where another library says them.
+    expect(classify(error)).toMatchObject({ kind, outcome: 'not-applied', cause: error })
+    expect(classify(error).message).toMatch(new RegExp(`^${code} `))
+    // This wording is recognised only in valkey-glide's own error class.
     expect(replyCode(new Error(message))).toBeUndefined()
   })
 
@@ -192,14 +209,14 @@ describe('an error of valkey-glide', () => {
       'connection',
       'not-applied',
     ],
-  ])('%s', (error, kind, outcome) => {
+  ])('classifies the client error "%s" as %s, %s', (error, kind, outcome) => {
     expect(replyCode(error)).toBeUndefined()
-    expect(sort(error)).toMatchObject({ kind, outcome, cause: error })
+    expect(classify(error)).toMatchObject({ kind, outcome, cause: error })
   })
 })
 
-describe('one form of replies', () => {
-  it('takes whatever clients make of them', () => {
+describe('reply normalisation', () => {
+  it('converts maps, sets, buffers, booleans and bigints to RESP2 form', () => {
     const map = new Map<string, unknown>([
       ['a', 1n],
       ['b', [true, false]],
@@ -212,7 +229,7 @@ describe('one form of replies', () => {
     expect(() => normalise([Symbol('odd')])).toThrow(TypeError)
   })
 
-  it('tells integers from texts where both come without a number', () => {
+  it('with `stringNumbers`, reads strings as integers and buffers as strings', () => {
     expect(normaliseStringNumbers(['1', Buffer.from('1'), null, ['-2', Buffer.from('')]])).toEqual([
       1,
       '1',
@@ -221,7 +238,7 @@ describe('one form of replies', () => {
     ])
   })
 
-  it('takes a map as a list of keys with their values, at any depth', () => {
+  it('flattens valkey-glide key/value records at any depth', () => {
     const map = [{ key: Buffer.from('a'), value: [{ key: 'b', value: 1n }] }]
     expect(normaliseRecords(map)).toEqual(['a', ['b', 1]])
     expect(normaliseRecords([map, [], 'c'])).toEqual([['a', ['b', 1]], [], 'c'])

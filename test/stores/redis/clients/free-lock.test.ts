@@ -1,10 +1,13 @@
-/** Every acquire pays for each function on the way of a free lock, so there are to be few: docs/architecture.md lists them. */
+/**
+ * Limits the call depth of an uncontended acquire, since every acquire pays for it. docs/architecture.md
+ * lists the calls.
+ */
 import { Redis } from 'ioredis'
 import { expect, it } from 'vitest'
 import { Holdfast } from '../../../../src/index.js'
 import { startRedis } from '../../../support/server.js'
 
-/** The functions of ours that are running, the last called first. */
+/** Returns the current stack frames that are in src/, innermost first. */
 function ourFrames(): string[] {
   const { stackTraceLimit } = Error
   Error.stackTraceLimit = 100
@@ -14,24 +17,24 @@ function ourFrames(): string[] {
 }
 
 it.each(['lock', 'mutex'] as const)(
-  'a free %s passes ten functions before ioredis has its command',
+  'acquiring a free %s is at most ten calls deep when ioredis receives the command',
   async (type) => {
     await using server = await startRedis()
     const redis = new Redis(server.port, '127.0.0.1')
     const holdfast = new Holdfast(redis)
     const lock = holdfast[type]('x')
     try {
-      // The first one waits for the connection, and sends the script's text.
+      // The first acquire waits for the connection and sends the script source.
       await (await lock.acquire()).release()
       const sendCommand = redis.sendCommand.bind(redis)
-      const ways: string[][] = []
+      const stacks: string[][] = []
       redis.sendCommand = (command, stream) => {
-        ways.push(ourFrames())
+        stacks.push(ourFrames())
         return sendCommand(command, stream)
       }
       const lease = await lock.acquire()
-      expect(ways[0]?.at(-1)).toMatch(/single-lock\.ts/)
-      expect(ways[0]?.length).toBeLessThanOrEqual(10)
+      expect(stacks[0]?.at(-1)).toMatch(/single-lock\.ts/)
+      expect(stacks[0]?.length).toBeLessThanOrEqual(10)
       await lease.release()
     } finally {
       await holdfast.close()

@@ -1,4 +1,4 @@
-/** What valkey-glide does not show of a cluster, and is found out beside it. */
+/** valkey-glide does not expose the cluster topology, so the adapter discovers it separately. */
 import { afterAll, beforeAll, beforeEach, afterEach, describe, expect, it } from 'vitest'
 import { createAdapter } from '../../../../src/stores/redis/clients/detect.js'
 import type { ClientAdapter, SubscriberEvents } from '../../../../src/stores/redis/clients/adapter.js'
@@ -9,12 +9,12 @@ import { GlideClusterClient } from '../../../support/glide.js'
 import { failure, INCR, delivery, run, script } from './calls.js'
 
 const LONG_MS = 60_000
-const DEMAND = { acks: 1, timeoutMs: 5_000, responseTimeoutMs: 8_000 }
+const ONE_ACK = { acks: 1, timeoutMs: 5_000, responseTimeoutMs: 8_000 }
 
-describe('a cluster over valkey-glide 2', () => {
+describe('the valkey-glide 2 cluster adapter', () => {
   let cluster: TestCluster
   let client: GlideClusterClient
-  let port: ClientAdapter
+  let adapter: ClientAdapter
 
   beforeAll(async () => {
     cluster = await startCluster({ noFailover: true })
@@ -24,10 +24,10 @@ describe('a cluster over valkey-glide 2', () => {
       addresses: [{ host: '127.0.0.1', port: cluster.port }],
       requestTimeout: 2_000,
     })
-    port = createAdapter(client)
+    adapter = createAdapter(client)
   })
   afterEach(async () => {
-    await port.close()
+    await adapter.close()
     client.close()
   })
   afterAll(() => cluster[Symbol.asyncDispose]())
@@ -36,83 +36,84 @@ describe('a cluster over valkey-glide 2', () => {
     return `127.0.0.1:${String((await cluster.primaryOf(slotOf(key))).port)}`
   }
 
-  it('knows the place of each key once it was asked anything', async () => {
-    expect(port.primaries()).toEqual([''])
-    await port.query(['PING'])
-    for (const key of ['a', 'b', 'c', '{tag}:d']) expect(port.primaryOf(key)).toBe(await addressOf(key))
-    expect(new Set(port.primaries())).toEqual(new Set(await Promise.all(['a', 'b', 'c'].map(addressOf))))
+  it('knows the primary of each key after its first query', async () => {
+    expect(adapter.primaries()).toEqual([''])
+    await adapter.query(['PING'])
+    for (const key of ['a', 'b', 'c', '{tag}:d']) expect(adapter.primaryOf(key)).toBe(await addressOf(key))
+    expect(new Set(adapter.primaries())).toEqual(new Set(await Promise.all(['a', 'b', 'c'].map(addressOf))))
   })
 
-  it('asks the primary of a key, or the one at an address and no other', async () => {
+  it('routes `query` to the primary of a key, and `queryAt` only to the given address', async () => {
     for (const key of ['a', 'b', 'c']) {
       const address = await addressOf(key)
-      const itsPort = String(address.split(':')[1])
-      expect(await port.query(['CONFIG', 'GET', 'port'], key)).toEqual(['port', itsPort])
-      expect(await port.queryAt(address, ['CONFIG', 'GET', 'port'])).toEqual(['port', itsPort])
+      const nodePort = String(address.split(':')[1])
+      expect(await adapter.query(['CONFIG', 'GET', 'port'], key)).toEqual(['port', nodePort])
+      expect(await adapter.queryAt(address, ['CONFIG', 'GET', 'port'])).toEqual(['port', nodePort])
     }
-    expect(await failure(port.queryAt('127.0.0.1:1', ['PING']))).toMatchObject({ kind: 'connection' })
+    expect(await failure(adapter.queryAt('127.0.0.1:1', ['PING']))).toMatchObject({ kind: 'connection' })
   })
 
-  it('runs scripts, and scripts that a replica confirms, where their keys are', async () => {
+  it('runs scripts on the primary of their keys, with or without WAIT', async () => {
     for (const key of ['a', 'b', 'c']) {
-      expect(await run(port, INCR, [key])).toBe(1)
+      expect(await run(adapter, INCR, [key])).toBe(1)
       const call = { script: INCR, keys: [key], args: [] }
       const sent = delivery()
-      expect(await port.runAndWait(call, sent, DEMAND)).toEqual({ reply: 2, acks: 1 })
+      expect(await adapter.runAndWait(call, sent, ONE_ACK)).toEqual({ reply: 2, acks: 1 })
       expect(sent.atMostOnce).toBe(true)
       expect(await (await cluster.primaryOf(slotOf(key))).send('GET', key)).toBe('2')
     }
   })
 
-  it('has sent nothing when it does not get to know the places', async () => {
-    const lost = await GlideClusterClient.createClient({
+  it('reports `not-applied` if it cannot load the slot map', async () => {
+    const unreachable = await GlideClusterClient.createClient({
       addresses: [{ host: '127.0.0.1', port: 1 }],
       lazyConnect: true,
       advancedConfiguration: { connectionTimeout: 200 },
     })
     const call = { script: INCR, keys: ['a'], args: [] }
-    const waited = createAdapter(lost).runAndWait(call, delivery(), DEMAND)
+    const waited = createAdapter(unreachable).runAndWait(call, delivery(), ONE_ACK)
     await expect(waited).rejects.toMatchObject({ kind: 'connection', outcome: 'not-applied' })
-    lost.close()
+    unreachable.close()
   })
 
-  it('goes on after a slot has moved, with what it knew before', async () => {
+  it('keeps working with a stale slot map after a slot has moved', async () => {
     const key = '{moves}:key'
-    await run(port, INCR, [key])
+    await run(adapter, INCR, [key])
     const call = { script: INCR, keys: [key], args: [] }
-    expect(await port.runAndWait(call, delivery(), DEMAND)).toEqual({ reply: 2, acks: 1 })
-    const before = port.primaryOf(key)
+    expect(await adapter.runAndWait(call, delivery(), ONE_ACK)).toEqual({ reply: 2, acks: 1 })
+    const before = adapter.primaryOf(key)
     const migration = await cluster.migrate(slotOf(key))
     await migration.end()
-    expect(port.primaryOf(key)).toBe(before)
+    expect(adapter.primaryOf(key)).toBe(before)
     const sent = delivery()
-    expect(await port.runAndWait(call, sent, DEMAND)).toMatchObject({ reply: 3 })
-    expect(await run(port, INCR, [key])).toBe(4)
-    await eventually(() => port.primaryOf(key) !== before, 'the new place')
-    expect(port.primaryOf(key)).toBe(await addressOf(key))
+    expect(await adapter.runAndWait(call, sent, ONE_ACK)).toMatchObject({ reply: 3 })
+    expect(await run(adapter, INCR, [key])).toBe(4)
+    await eventually(() => adapter.primaryOf(key) !== before, 'the slot map is updated')
+    expect(adapter.primaryOf(key)).toBe(await addressOf(key))
   })
 
-  it('is told of the end of a subscription whose slot moves, and has it again', async () => {
+  it('reports a subscription as down when its slot moves, and resubscribes', async () => {
     const lines: string[] = []
     const events: SubscriberEvents = {
       onMessage: (channel, payload) => lines.push(`${channel}: ${payload}`),
       onDown: (_cause, channels) => lines.push(`down ${String(channels)}`),
       onResync: (channels) => lines.push(`resync ${String(channels)}`),
     }
-    const subscriber = port.createSubscriber(events, true)
+    const subscriber = adapter.createSubscriber(events, true)
     const channel = 'news:{leaves}'
     await subscriber.subscribe(channel)
-    const publish = (): Promise<unknown> => port.queryAt(port.primaryOf(channel), ['SPUBLISH', channel, '1'])
+    const publish = (): Promise<unknown> =>
+      adapter.queryAt(adapter.primaryOf(channel), ['SPUBLISH', channel, '1'])
     await publish()
     await eventually(() => lines.length === 1, 'a message')
     const migration = await cluster.migrate(slotOf(channel))
     await migration.end()
     await eventually(() => lines.includes(`resync ${channel}`), 'a resync')
     expect(lines.slice(0, 2)).toEqual([`${channel}: 1`, `down ${channel}`])
-    const heardBefore = lines.length
-    await run(port, script("return redis.call('spublish', KEYS[1], '2')"), [channel])
-    await eventually(() => lines.includes(`${channel}: 2`), 'a message from the new place')
-    expect(lines.slice(heardBefore)).toEqual([`${channel}: 2`])
+    const linesBefore = lines.length
+    await run(adapter, script("return redis.call('spublish', KEYS[1], '2')"), [channel])
+    await eventually(() => lines.includes(`${channel}: 2`), 'a message arrives from the new primary')
+    expect(lines.slice(linesBefore)).toEqual([`${channel}: 2`])
     await subscriber.close()
   })
 })

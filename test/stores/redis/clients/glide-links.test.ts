@@ -1,4 +1,6 @@
-/** Where the connections go that are made with the settings of a client of valkey-glide, and as whom. */
+/**
+ * Tests which server and user Holdfast's own connections use when they are built from a valkey-glide config.
+ */
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
 import { Holdfast } from '../../../../src/index.js'
 import { createAdapter } from '../../../../src/stores/redis/clients/detect.js'
@@ -16,25 +18,25 @@ const NO_EVENTS = { onMessage: () => undefined, onResync: () => undefined, onDow
 
 let servers: Replicated
 let client: OpenClient
-const clean: (() => unknown)[] = []
+const cleanups: (() => unknown)[] = []
 
 beforeAll(async () => {
   servers = await startReplicated()
   client = await open(VALKEY_GLIDE_2, servers.primary.port)
 })
 afterEach(async () => {
-  for (const step of clean.splice(0)) await step()
+  for (const step of cleanups.splice(0)) await step()
 })
 afterAll(async () => {
   client.destroy()
   await servers[Symbol.asyncDispose]()
 })
 
-/** A subscriber with these settings, whatever the client itself is connected to. */
+/** Creates a subscriber from this config, regardless of where the client itself is connected. */
 function subscriberWith(config: GlideConfig): SubscriberAdapter {
   const view = Object.create(client.raw as object, { config: { value: config } }) as object
   const subscriber = createAdapter(view).createSubscriber(NO_EVENTS, false)
-  clean.push(() => subscriber.close())
+  cleanups.push(() => subscriber.close())
   return subscriber
 }
 
@@ -42,65 +44,65 @@ function addressesOf(...ports: readonly number[]): GlideConfig['addresses'] {
   return ports.map((port) => ({ host: HOST, port }))
 }
 
-async function hears(server: RedisServer, channel: string): Promise<boolean> {
+async function hasSubscriber(server: RedisServer, channel: string): Promise<boolean> {
   return ((await server.send('PUBSUB', 'CHANNELS', channel)) as string[]).length > 0
 }
 
-describe('a connection with the settings of a client of valkey-glide', () => {
-  it('leads to the primary, wherever it stands among the addresses', async () => {
+describe('a connection built from a valkey-glide config', () => {
+  it('reaches the primary even if it is the last address', async () => {
     const { primary, replicas } = servers
     const addresses = addressesOf(...replicas.map(({ port }) => port), primary.port)
     await subscriberWith({ addresses }).subscribe('among')
-    expect(await hears(primary, 'among')).toBe(true)
-    expect(await hears(replicas[0], 'among')).toBe(false)
+    expect(await hasSubscriber(primary, 'among')).toBe(true)
+    expect(await hasSubscriber(replicas[0], 'among')).toBe(false)
   })
 
-  it('leads there from a replica alone, where the client looks for more addresses itself', async () => {
+  it('finds the primary from a replica address with `NodeDiscoveryMode.DiscoverAll`', async () => {
     const { primary, replicas } = servers
     const addresses = addressesOf(replicas[1].port)
     await subscriberWith({ addresses, nodeDiscoveryMode: NodeDiscoveryMode.DiscoverAll }).subscribe('from')
-    expect(await hears(primary, 'from')).toBe(true)
+    expect(await hasSubscriber(primary, 'from')).toBe(true)
   })
 
-  it('leads to the first address, where the client asks nobody', async () => {
+  it('uses the first address with `NodeDiscoveryMode.Static`', async () => {
     const { primary, replicas } = servers
     const addresses = addressesOf(replicas[0].port, primary.port)
     await subscriberWith({ addresses, nodeDiscoveryMode: NodeDiscoveryMode.Static }).subscribe('first')
-    expect(await hears(replicas[0], 'first')).toBe(true)
-    expect(await hears(primary, 'first')).toBe(false)
+    expect(await hasSubscriber(replicas[0], 'first')).toBe(true)
+    expect(await hasSubscriber(primary, 'first')).toBe(false)
   })
 
-  it('goes on to the next address when nobody answers at one, or only takes the connection', async () => {
+  it('skips addresses that refuse the connection or never reply', async () => {
     const silent = await startProxy({ port: servers.primary.port })
-    clean.push(() => silent.close())
+    cleanups.push(() => silent.close())
     silent.holdReplies(/PING/)
     const addresses = addressesOf(1, silent.port, servers.primary.port)
     const advancedConfiguration = { connectionTimeout: 300 }
     await subscriberWith({ addresses, advancedConfiguration }).subscribe('next')
     expect(silent.count('PING')).toBe(1)
-    expect(await hears(servers.primary, 'next')).toBe(true)
+    expect(await hasSubscriber(servers.primary, 'next')).toBe(true)
   })
 
-  it('says so when none of the addresses is a primary', async () => {
+  it('fails if none of the addresses is a primary', async () => {
     const addresses = addressesOf(...servers.replicas.map(({ port }) => port))
     const refused = subscriberWith({ addresses }).subscribe('nowhere')
     await expect(refused).rejects.toMatchObject({ kind: 'connection' })
     await expect(refused).rejects.toThrow(/None of the addresses is a primary/)
   })
 
-  it('asks the primary what the client would ask a replica', async () => {
+  it('sends queries to the primary even if the client reads from replicas', async () => {
     const { primary, replicas } = servers
     const reader = await GlideClient.createClient({
       addresses: [...addressesOf(...replicas.map(({ port }) => port), primary.port)] as { host: string }[],
       readFrom: 'preferReplica',
       requestTimeout: 2_000,
     })
-    clean.push(() => {
+    cleanups.push(() => {
       reader.close()
     })
     expect(await reader.customCommand(['INFO', 'replication'])).toMatch(/role:slave/)
-    const port = createAdapter(reader)
-    expect(await port.query(['CONFIG', 'GET', 'port'])).toEqual(['port', String(primary.port)])
+    const adapter = createAdapter(reader)
+    expect(await adapter.query(['CONFIG', 'GET', 'port'])).toEqual(['port', String(primary.port)])
     const holdfast = new Holdfast(reader)
     const before = await countOf(primary, 'wait')
     expect(await holdfast.lock('a').using(() => 'done')).toBe('done')
@@ -108,7 +110,7 @@ describe('a connection with the settings of a client of valkey-glide', () => {
     await holdfast.close()
   })
 
-  it('goes where the resolver of addresses says, by the name of the client', async () => {
+  it('uses the `addressResolver`, client name and database of the config', async () => {
     const config: GlideConfig = {
       addresses: [{ host: 'not.there', port: 7 }],
       addressResolver: (host, port) =>
@@ -138,23 +140,23 @@ describe('a connection with the settings of a client of valkey-glide', () => {
       advancedConfiguration: more,
     })
 
-    it('trusts the authority that the client was given', async () => {
+    it('trusts the configured root certificate', async () => {
       const trusting = { tlsAdvancedConfiguration: { rootCertificates: tls.ca } }
       await subscriberWith(config(trusting)).subscribe('trusted')
-      expect(await hears(server, 'trusted')).toBe(true)
+      expect(await hasSubscriber(server, 'trusted')).toBe(true)
     })
 
-    it('trusts anybody only where the client does', async () => {
+    it('accepts an unknown certificate only with `insecure: true`', async () => {
       await expect(subscriberWith(config({})).subscribe('a')).rejects.toThrow(/certificate/)
       await subscriberWith(config({ tlsAdvancedConfiguration: { insecure: true } })).subscribe('anybody')
-      expect(await hears(server, 'anybody')).toBe(true)
+      expect(await hasSubscriber(server, 'anybody')).toBe(true)
     })
 
-    it.each([undefined, ''])('comes in as the default user where the name is %o', async (username) => {
+    it.each([undefined, ''])('logs in as the default user if the username is %o', async (username) => {
       const tlsAdvancedConfiguration = { rootCertificates: tls.ca }
       const credentials = { username, password: 'other' }
       await subscriberWith({ ...config({ tlsAdvancedConfiguration }), credentials }).subscribe('default')
-      expect(await hears(server, 'default')).toBe(true)
+      expect(await hasSubscriber(server, 'default')).toBe(true)
     })
 
     it('is refused with a wrong password', async () => {

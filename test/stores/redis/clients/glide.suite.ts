@@ -1,4 +1,7 @@
-/** What is peculiar to valkey-glide: nothing is told of links, and connections of our own are no clients of the library. */
+/**
+ * Tests specific to valkey-glide, which emits no connection events and whose clients Holdfast cannot
+ * duplicate.
+ */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { createAdapter, subscriberFrom } from '../../../../src/stores/redis/clients/detect.js'
 import { type ClientAdapter, passThroughRun } from '../../../../src/stores/redis/clients/adapter.js'
@@ -12,11 +15,11 @@ import { open, type OpenClient, type Variant } from './variants.js'
 const NO_EVENTS = { onMessage: () => undefined, onResync: () => undefined, onDown: () => undefined }
 
 export function describeGlide(variant: Variant): void {
-  describe(`${variant.name} tells nothing of its links`, () => {
+  describe(`the ${variant.name} adapter, which gets no connection events,`, () => {
     let server: RedisServer
     let proxy: Proxy
     let client: OpenClient
-    let port: ClientAdapter
+    let adapter: ClientAdapter
 
     beforeAll(async () => {
       server = await startRedis()
@@ -25,10 +28,10 @@ export function describeGlide(variant: Variant): void {
       await server.send('FLUSHALL')
       proxy = await startProxy({ port: server.port })
       client = await open(variant, proxy.port)
-      port = createAdapter(client.raw)
+      adapter = createAdapter(client.raw)
     })
     afterEach(async () => {
-      await port.close()
+      await adapter.close()
       client.destroy()
       proxy.close()
     })
@@ -36,37 +39,37 @@ export function describeGlide(variant: Variant): void {
       await server.stop()
     })
 
-    /** The link is down, and a command was in want of it. */
-    async function inDoubt(): Promise<void> {
+    /** Cuts the connection and runs commands until the adapter notices. */
+    async function disconnect(): Promise<void> {
       proxy.refuse()
       proxy.cutAll()
       await eventually(async () => {
-        await run(port, INCR, ['lost']).catch(() => undefined)
-        return port.readiness === 'waiting'
+        await run(adapter, INCR, ['lost']).catch(() => undefined)
+        return adapter.readiness === 'waiting'
       }, 'waiting')
     }
 
-    it('is waiting once a command has failed for want of a link, until the server answers', async () => {
-      await inDoubt()
+    it('is `waiting` from a connection failure until the server replies again', async () => {
+      await disconnect()
       let called = 0
       for (let i = 0; i < 3; i += 1)
-        port.onceReady(() => {
+        adapter.onceReady(() => {
           called += 1
-          expect(port.readiness).toBe('ready')
+          expect(adapter.readiness).toBe('ready')
         })
       await proxy.accept()
       await eventually(() => called === 3, 'called back')
-      expect(await run(port, INCR)).toBe(1)
+      expect(await run(adapter, INCR)).toBe(1)
       expect(called).toBe(3)
     })
 
-    it('calls nobody back who waits no more', async () => {
-      await inDoubt()
+    it('does not call a withdrawn `onceReady` callback', async () => {
+      await disconnect()
       const withdraw = [
-        port.onceReady(() => expect.unreachable()),
-        port.onceReady(() => expect.unreachable()),
+        adapter.onceReady(() => expect.unreachable()),
+        adapter.onceReady(() => expect.unreachable()),
       ]
-      for (const give of withdraw) give()
+      for (const cancel of withdraw) cancel()
       await proxy.accept()
       await eventually(
         () =>
@@ -74,101 +77,103 @@ export function describeGlide(variant: Variant): void {
             (x) => x === 'x',
             () => false,
           ),
-        'a link',
+        'the client has reconnected',
       )
-      await new Promise<void>((resolve) => port.onceReady(resolve))
-      expect(port.readiness).toBe('ready')
+      await new Promise<void>((resolve) => adapter.onceReady(resolve))
+      expect(adapter.readiness).toBe('ready')
     })
 
-    it('is ready again when a command that was under way is answered', async () => {
+    it('becomes ready again when a timed-out command is answered', async () => {
       const gate = proxy.holdRequests('EVALSHA')
-      const late = failure(run(port, INCR))
+      const late = failure(run(adapter, INCR))
       expect(await late).toMatchObject({ kind: 'connection', outcome: 'unknown' })
-      expect(port.readiness).toBe('waiting')
+      expect(adapter.readiness).toBe('waiting')
       gate.release()
-      await new Promise<void>((resolve) => port.onceReady(resolve))
-      expect(port.readiness).toBe('ready')
+      await new Promise<void>((resolve) => adapter.onceReady(resolve))
+      expect(adapter.readiness).toBe('ready')
     })
 
-    it('calls back those who wait when the client is closed', async () => {
-      await inDoubt()
-      const called = new Promise<void>((resolve) => port.onceReady(resolve))
+    it('calls `onceReady` callbacks when the client is closed', async () => {
+      await disconnect()
+      const called = new Promise<void>((resolve) => adapter.onceReady(resolve))
       client.destroy()
       await called
-      expect(port.readiness).toBe('closed')
+      expect(adapter.readiness).toBe('closed')
     })
 
-    it('sends nothing to a client that is closed', async () => {
+    it('rejects with `not-applied` if the client is closed', async () => {
       client.destroy()
       const sent = delivery()
-      const error = await failure(port.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(sent)))
+      const error = await failure(
+        adapter.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(sent)),
+      )
       expect(error).toMatchObject({ kind: 'closed', outcome: 'not-applied' })
     })
 
-    it('takes what the library does not send for lack of room as not sent', async () => {
-      const narrow = await GlideClient.createClient({
+    it('reports `not-applied` for a command above `inflightRequestsLimit`', async () => {
+      const limited = await GlideClient.createClient({
         addresses: [{ host: '127.0.0.1', port: proxy.port }],
         inflightRequestsLimit: 1,
         requestTimeout: 5_000,
       })
-      const narrowPort = createAdapter(narrow)
-      await run(narrowPort, INCR)
+      const limitedAdapter = createAdapter(limited)
+      await run(limitedAdapter, INCR)
       const gate = proxy.holdReplies('EVALSHA')
-      const first = run(narrowPort, INCR).catch((error: unknown) => error)
+      const first = run(limitedAdapter, INCR).catch((error: unknown) => error)
       await gate.caught()
-      expect(await failure(run(narrowPort, INCR))).toMatchObject({
+      expect(await failure(run(limitedAdapter, INCR))).toMatchObject({
         kind: 'connection',
         outcome: 'not-applied',
       })
-      expect(narrowPort.readiness).toBe('ready')
+      expect(limitedAdapter.readiness).toBe('ready')
       gate.release()
       expect(await first).toBe(2)
-      narrow.close()
+      limited.close()
     })
 
-    it('keeps the order of commands for one key, which the library does not', async () => {
+    it('preserves the order of commands on one key, which the library does not', async () => {
       const numbers = Array.from({ length: 200 }, (_, n) => String(n))
-      const lengths = numbers.map((n) => port.command(['RPUSH', 'list', n], 'list', delivery()))
-      const elsewhere = port.command(['SET', 'other', '1'], 'other', delivery())
-      expect(await Promise.race([elsewhere, ...lengths.slice(2)])).toBe('OK')
+      const lengths = numbers.map((n) => adapter.command(['RPUSH', 'list', n], 'list', delivery()))
+      const otherKey = adapter.command(['SET', 'other', '1'], 'other', delivery())
+      expect(await Promise.race([otherKey, ...lengths.slice(2)])).toBe('OK')
       expect(await Promise.all(lengths)).toEqual(numbers.map((n) => Number(n) + 1))
       expect(await server.send('LRANGE', 'list', '0', '-1')).toEqual(numbers)
     })
 
-    it('sends what comes behind a command that has failed', async () => {
+    it('sends the next command on a key after the previous one has failed', async () => {
       await server.send('SET', 'text', 'x')
-      const failing = failure(port.command(['HGET', 'text', 'f'], 'text', delivery()))
-      const next = port.command(['GET', 'text'], 'text', delivery())
+      const failing = failure(adapter.command(['HGET', 'text', 'f'], 'text', delivery()))
+      const next = adapter.command(['GET', 'text'], 'text', delivery())
       expect(await failing).toMatchObject({ kind: 'wrong-type' })
       expect(await next).toBe('x')
     })
 
-    it('does not send a command that was given up while it waited for one before it', async () => {
+    it('does not send a command that was abandoned while queued after another', async () => {
       const gate = proxy.holdReplies('SET')
-      const first = port.command(['SET', 'key', '1'], 'key', delivery())
-      const given = delivery()
-      const second = failure(port.command(['SET', 'key', '2'], 'key', given))
+      const first = adapter.command(['SET', 'key', '1'], 'key', delivery())
+      const abandoned = delivery()
+      const second = failure(adapter.command(['SET', 'key', '2'], 'key', abandoned))
       await gate.caught()
-      given.abandoned = true
+      abandoned.abandoned = true
       gate.release()
       expect(await first).toBe('OK')
       expect(await second).toMatchObject({ kind: 'abandoned', outcome: 'not-applied' })
-      expect(given.sends).toBe(0)
+      expect(abandoned.sends).toBe(0)
       expect(await server.send('GET', 'key')).toBe('1')
     })
 
-    it('refuses a client of the library for messages', () => {
+    it('rejects a valkey-glide client as the `subscriber` option', () => {
       expect(() => subscriberFrom(client.raw, NO_EVENTS)).toThrow(/leave `subscriber` at 'auto'/)
     })
 
     it.each([
-      ['does not tell its settings', undefined, /does not expose its settings/],
+      ['does not expose its config', undefined, /does not expose its settings/],
       [
-        'has passwords that the library makes',
+        'uses IAM authentication',
         { addresses: [{ host: '127.0.0.1' }], credentials: { username: 'u', iamConfig: {} } },
         /IAM/,
       ],
-    ])('opens no connection with the settings of a client that %s', async (_name, config, message) => {
+    ])('opens no subscriber connection for a client that %s', async (_name, config, message) => {
       const raw = client.raw as GlideClient
       const view = Object.create(raw, { config: { value: config } }) as GlideClient
       const subscriber = createAdapter(view).createSubscriber(NO_EVENTS, false)

@@ -1,4 +1,4 @@
-/** A later release of a client may hide what we use beside its public methods: the answers stay right. */
+/** Results stay correct if a future client release hides the internals that Holdfast uses. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { createAdapter } from '../../../../src/stores/redis/clients/detect.js'
 import { passThroughRun } from '../../../../src/stores/redis/clients/adapter.js'
@@ -11,38 +11,38 @@ import { INCR, delivery, run } from './calls.js'
 import { IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2 } from './variants.js'
 import { open, type Variant } from './variants.js'
 
-const COUNTING = [IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6]
+const VARIANTS = [IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6]
 
-describe.each(COUNTING)('$name that hides its private parts', (variant: Variant) => {
+describe.each(VARIANTS)('$name with its internals hidden', (variant: Variant) => {
   let server: RedisServer
   beforeAll(async () => {
     server = await startRedis()
   })
   afterAll(() => server.stop())
 
-  it('knows of each call whether it was sent once', async () => {
+  it('still reports whether each call was sent at most once', async () => {
     const proxy = await startProxy({ port: server.port })
     const client = await open(variant, proxy.port)
-    const port = createAdapter(withoutMembers(client.raw as object, CLIENT_INTERNALS[variant.library]))
+    const adapter = createAdapter(withoutMembers(client.raw as object, CLIENT_INTERNALS[variant.library]))
     const call = { script: INCR, keys: [variant.name], args: [] }
-    await run(port, INCR, [variant.name])
-    const calm = delivery()
-    await port.run(call, passThroughRun(calm))
-    expect(calm).toMatchObject({ atMostOnce: true, sends: 1 })
+    await run(adapter, INCR, [variant.name])
+    const undisturbed = delivery()
+    await adapter.run(call, passThroughRun(undisturbed))
+    expect(undisturbed).toMatchObject({ atMostOnce: true, sends: 1 })
     proxy.dropReply('EVALSHA')
-    const doubtful = delivery()
-    await port.run(call, passThroughRun(doubtful)).catch(() => undefined)
-    expect(doubtful.atMostOnce).toBe(false)
-    await eventually(() => port.readiness === 'ready', 'the link is up again')
+    const interrupted = delivery()
+    await adapter.run(call, passThroughRun(interrupted)).catch(() => undefined)
+    expect(interrupted.atMostOnce).toBe(false)
+    await eventually(() => adapter.readiness === 'ready', 'the client has reconnected')
     const again = delivery()
-    await port.run(call, passThroughRun(again))
+    await adapter.run(call, passThroughRun(again))
     expect(again.atMostOnce).toBe(true)
-    await port.close()
+    await adapter.close()
     client.destroy()
     proxy.close()
   })
 
-  it('does not say "released" of a lock that somebody else has', async () => {
+  it('reports `stolen` when releasing a lock that another owner has taken', async () => {
     const client = await open(variant, server.port)
     const holdfast = new Holdfast(withoutMembers(client.raw as object, CLIENT_INTERNALS[variant.library]))
     const lock = holdfast.lock(`stolen:${variant.name}`)
@@ -56,7 +56,7 @@ describe.each(COUNTING)('$name that hides its private parts', (variant: Variant)
   })
 })
 
-it('a client of valkey-glide that hides them has locks, and says so when it is closed', async () => {
+it('valkey-glide with its internals hidden acquires locks, and reports a closed client', async () => {
   await using server = await startRedis()
   const client = await open(VALKEY_GLIDE_2, server.port)
   const view = withoutMembers(client.raw as object, CLIENT_INTERNALS['valkey-glide'])

@@ -5,17 +5,17 @@ import { CLIENTS } from '../../../contract/clients.js'
 import { CLIENT_NAMES, REACH } from '../../../contract/plan.js'
 import { TOPOLOGIES, type Deployment } from '../../../contract/topologies.js'
 
-/** More than an emitter of Node takes without a warning. */
-const MANY = 12
+/** More than the 10 listeners above which Node warns of a leak. */
+const INSTANCES = 12
 
 function listenersOf(client: object): number {
-  // valkey-glide has nothing to listen to.
+  // A valkey-glide client is not an event emitter.
   if (!(client instanceof EventEmitter)) return 0
   return client.eventNames().reduce((sum, event) => sum + client.listenerCount(event), 0)
 }
 
 describe.each(['single', 'replicas', 'cluster'] as const)(
-  'one client for many a Holdfast, %s',
+  'Holdfast instances that share one client (%s)',
   (topology) => {
     let deployment: Deployment
     beforeAll(async () => {
@@ -23,11 +23,11 @@ describe.each(['single', 'replicas', 'cluster'] as const)(
     }, 60_000)
     afterAll(() => deployment[Symbol.asyncDispose]())
 
-    const reaching = CLIENT_NAMES.filter((name) => (REACH[name] as readonly string[]).includes(topology))
-    it.each(reaching)('%s has no more listeners for each one that is closed', async (name) => {
+    const supported = CLIENT_NAMES.filter((name) => (REACH[name] as readonly string[]).includes(topology))
+    it.each(supported)('leave no listeners on %s after they are closed', async (name) => {
       const client = await CLIENTS[name].open(deployment.entry)
       const counts: number[] = []
-      for (let i = 0; i < MANY; i++) {
+      for (let i = 0; i < INSTANCES; i++) {
         const holdfast = new Holdfast(client.raw)
         const lock = holdfast.lock('a')
         const lease = await lock.acquire()

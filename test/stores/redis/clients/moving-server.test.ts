@@ -1,6 +1,6 @@
 /**
- * Rented servers tell whoever asks for it that they move (MOVING). A client that asked changes its connection without a word to
- * those who use it: what was subscribed is gone, and WAIT counts replicas that have confirmed nothing.
+ * Managed servers send a MOVING notification to clients that opted in. Such a client silently switches
+ * connections, which drops its subscriptions and makes WAIT count replicas that have acknowledged nothing.
  */
 import { Redis } from 'ioredis'
 import { createClient as createClient6, createClientPool } from 'redis'
@@ -14,9 +14,9 @@ import { startRedis, type RedisServer } from '../../../support/server.js'
 import { INCR, delivery } from './calls.js'
 
 const HOST = '127.0.0.1'
-const ASKS_FOR_NOTICES = /^CLIENT MAINT_NOTIFICATIONS ON/i
-/** For messages, and for WAIT. */
-const OF_OURS = 2
+const MAINTENANCE_OPT_IN = /^CLIENT MAINT_NOTIFICATIONS ON/i
+/** Holdfast opens one connection for pub/sub and one for WAIT. */
+const OWN_CONNECTIONS = 2
 const NO_REPLICAS = { acks: 0, timeoutMs: 10, responseTimeoutMs: 10_000 }
 
 interface Opened {
@@ -54,12 +54,12 @@ async function nodeRedis(client: NodeRedis): Promise<Opened> {
   return { raw: client, destroy: () => client.destroy() }
 }
 
-function moving(port: number): string {
-  const place = `${HOST}:${String(port)}`
-  return `>4\r\n$6\r\nMOVING\r\n:1\r\n:30\r\n$${String(place.length)}\r\n${place}\r\n`
+function movingNotification(port: number): string {
+  const address = `${HOST}:${String(port)}`
+  return `>4\r\n$6\r\nMOVING\r\n:1\r\n:30\r\n$${String(address.length)}\r\n${address}\r\n`
 }
 
-class Diary implements SubscriberEvents {
+class EventLog implements SubscriberEvents {
   readonly #lines: string[] = []
 
   onMessage(_channel: string, payload: string): void {
@@ -74,14 +74,14 @@ class Diary implements SubscriberEvents {
     this.#lines.push('down')
   }
 
-  async hearsAgain(server: RedisServer): Promise<void> {
+  async expectRecovery(server: RedisServer): Promise<void> {
     await eventually(() => this.#lines.includes('resync'), 'all is subscribed again')
     await server.send('PUBLISH', 'channel', 'message')
     await eventually(() => this.#lines.includes('message'), 'a message')
   }
 }
 
-describe('a server that moves', () => {
+describe('when the server sends MOVING', () => {
   let server: RedisServer
   let before: Proxy
   let after: Proxy
@@ -98,38 +98,44 @@ describe('a server that moves', () => {
   })
   afterAll(() => server.stop())
 
-  it.each(CLIENTS)('tells no connection of our own, and is heard again, with %s', async (_, open) => {
-    const client = await open(before.port)
-    const port = createAdapter(client.raw)
-    const diary = new Diary()
-    const subscriber = port.createSubscriber(diary, false)
-    try {
-      await new Promise<void>((resolve) => port.onceReady(resolve))
-      const usersOwn = before.count(ASKS_FOR_NOTICES)
-      await subscriber.subscribe('channel')
-      await port.runAndWait({ script: INCR, keys: ['key'], args: [] }, delivery(), NO_REPLICAS)
-      expect(before.count(ASKS_FOR_NOTICES)).toBe(usersOwn)
+  it.each(CLIENTS)(
+    "Holdfast's own connections have not opted in, and the subscriber recovers, with %s",
+    async (_, open) => {
+      const client = await open(before.port)
+      const adapter = createAdapter(client.raw)
+      const log = new EventLog()
+      const subscriber = adapter.createSubscriber(log, false)
+      try {
+        await new Promise<void>((resolve) => adapter.onceReady(resolve))
+        const userOptIns = before.count(MAINTENANCE_OPT_IN)
+        await subscriber.subscribe('channel')
+        await adapter.runAndWait({ script: INCR, keys: ['key'], args: [] }, delivery(), NO_REPLICAS)
+        expect(before.count(MAINTENANCE_OPT_IN)).toBe(userOptIns)
 
-      before.inject(moving(after.port), ASKS_FOR_NOTICES)
-      await eventually(() => before.connections === OF_OURS, "the user's client has gone over")
-      before.close()
-      await diary.hearsAgain(server)
-    } finally {
-      await subscriber.close()
-      await port.close()
-      client.destroy()
-    }
-  })
+        before.inject(movingNotification(after.port), MAINTENANCE_OPT_IN)
+        await eventually(
+          () => before.connections === OWN_CONNECTIONS,
+          "the user's client has switched connections",
+        )
+        before.close()
+        await log.expectRecovery(server)
+      } finally {
+        await subscriber.close()
+        await adapter.close()
+        client.destroy()
+      }
+    },
+  )
 
-  it("is heard again over a subscriber of the user's, with node-redis", async () => {
+  it('a user-supplied node-redis subscriber receives messages again', async () => {
     const client = createClient6({ socket: { port: before.port, host: HOST } })
     await nodeRedis(client)
-    const diary = new Diary()
-    const subscriber = subscriberFrom(client, diary)
+    const log = new EventLog()
+    const subscriber = subscriberFrom(client, log)
     try {
       await subscriber.subscribe('channel')
-      before.inject(moving(after.port), ASKS_FOR_NOTICES)
-      await diary.hearsAgain(server)
+      before.inject(movingNotification(after.port), MAINTENANCE_OPT_IN)
+      await log.expectRecovery(server)
     } finally {
       await subscriber.close()
       client.destroy()

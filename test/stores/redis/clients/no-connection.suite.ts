@@ -1,4 +1,7 @@
-/** What `Holdfast.connect` says when it gets to no server: the reason at each address, in the same words over every library, and what to do. */
+/**
+ * When `Holdfast.connect` reaches no server, its error gives each address, the reason and advice, in the same
+ * words for every library.
+ */
 import { createServer, type Server, type Socket } from 'node:net'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { connectTo } from '../../../../src/stores/redis/clients/connect.js'
@@ -6,13 +9,13 @@ import '../../../support/glide.js'
 import { freePort } from '../../../support/ports.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
 
-const SHORT = 100
-/** Much longer than a test may take: whoever is refused is told at once. */
-const LONG = 3_600_000
+const SHORT_TIMEOUT_MS = 100
+/** Far longer than the test timeout, so a refused login must be reported immediately. */
+const LONG_TIMEOUT_MS = 3_600_000
 
-/** Declares the tests; the names are those under which the packages are installed here. */
+/** Declares the tests. `libraries` are package names as installed in this repository. */
 export function describeNoConnection(libraries: readonly string[]): void {
-  const knowSentinels = libraries.filter((library) => !library.includes('glide'))
+  const sentinelLibraries = libraries.filter((library) => !library.includes('glide'))
   let dead: readonly string[]
   let closing: Server
   let server: RedisServer
@@ -33,57 +36,65 @@ export function describeNoConnection(libraries: readonly string[]): void {
     await Promise.all([server.stop(), sentinel.stop()])
   })
 
-  describe.each(libraries)('%s', (library) => {
-    it('a dead server, and a dead cluster: each address, and that nobody listens', async () => {
+  describe.each(libraries)('a failed connect with %s', (library) => {
+    it('names each address of a server or cluster where nothing is listening', async () => {
       const [one = '', other = ''] = dead
       const refused = (at: string): string => `connect ECONNREFUSED ${at}`
-      expect(await said(library, `redis://${one}`, SHORT)).toMatch(
+      expect(await connectError(library, `redis://${one}`, SHORT_TIMEOUT_MS)).toMatch(
         `${refused(one)} (nothing is listening there: `,
       )
       const ofBoth = `${refused(one)}, ${refused(other)} (nothing is listening there: `
-      expect(await said(library, `redis+cluster://who:secret@${one},${other}`, SHORT)).toMatch(ofBoth)
+      expect(
+        await connectError(library, `redis+cluster://who:secret@${one},${other}`, SHORT_TIMEOUT_MS),
+      ).toMatch(ofBoth)
     })
 
-    it('a port that hangs up: that it does, and where', async () => {
+    it('names the address of a server that closes the connection', async () => {
       const at = addressOf(closing)
-      const hangsUp = new RegExp(`${at}: .*(closed|ECONNRESET|EPIPE).* \\(the server closed the connection: `)
-      expect(await said(library, `redis://${at}`, SHORT)).toMatch(hangsUp)
-      expect(await said(library, `redis+cluster://${at}`, SHORT)).toMatch(hangsUp)
+      const closedPattern = new RegExp(
+        `${at}: .*(closed|ECONNRESET|EPIPE).* \\(the server closed the connection: `,
+      )
+      expect(await connectError(library, `redis://${at}`, SHORT_TIMEOUT_MS)).toMatch(closedPattern)
+      expect(await connectError(library, `redis+cluster://${at}`, SHORT_TIMEOUT_MS)).toMatch(closedPattern)
     })
 
-    it('a wrong password and none: at once, and what to check', async () => {
+    it('reports a wrong or missing password immediately, with advice', async () => {
       const at = `127.0.0.1:${String(server.port)}`
       const wrong = `${at}: WRONGPASS invalid username-password pair or user is disabled. (check user and password)`
-      expect(await said(library, `redis://:wrong@${at}`, LONG)).toMatch(wrong)
-      expect(await said(library, `redis+cluster://:wrong@${at}`, LONG)).toMatch(wrong)
+      expect(await connectError(library, `redis://:wrong@${at}`, LONG_TIMEOUT_MS)).toMatch(wrong)
+      expect(await connectError(library, `redis+cluster://:wrong@${at}`, LONG_TIMEOUT_MS)).toMatch(wrong)
       const none = `${at}: NOAUTH Authentication required. (check user and password)`
-      expect(await said(library, `redis://${at}`, LONG)).toMatch(none)
+      expect(await connectError(library, `redis://${at}`, LONG_TIMEOUT_MS)).toMatch(none)
     })
   })
 
-  describe.each(knowSentinels)('%s by Sentinels', (library) => {
-    it('dead ones: each of them', async () => {
+  describe.each(sentinelLibraries)('a failed connect through Sentinel with %s', (library) => {
+    it('names each Sentinel where nothing is listening', async () => {
       const [one = '', other = ''] = dead
-      const text = await said(library, `redis+sentinel://${one},${other}/main?sentinelPassword=secret`, SHORT)
+      const text = await connectError(
+        library,
+        `redis+sentinel://${one},${other}/main?sentinelPassword=secret`,
+        SHORT_TIMEOUT_MS,
+      )
       expect(text).toMatch(
         `connect ECONNREFUSED ${one}, connect ECONNREFUSED ${other} (nothing is listening there: `,
       )
     })
 
-    it('that do not know the name, or whose primary does not know the password: at once', async () => {
+    it('reports an unknown master name or a wrong password immediately', async () => {
       const at = `127.0.0.1:${String(sentinel.port)}`
-      expect(await said(library, `redis+sentinel://${at}/nobody`, LONG)).toMatch(
+      expect(await connectError(library, `redis+sentinel://${at}/nobody`, LONG_TIMEOUT_MS)).toMatch(
         `${at}: ERR No such master with that name: 'nobody' (SENTINEL MASTERS lists the names`,
       )
-      expect(await said(library, `redis+sentinel://:wrong@${at}/main`, LONG)).toMatch(
+      expect(await connectError(library, `redis+sentinel://:wrong@${at}/main`, LONG_TIMEOUT_MS)).toMatch(
         `127.0.0.1:${String(server.port)}: WRONGPASS`,
       )
     })
   })
 }
 
-/** What becomes of connecting, without a secret. */
-async function said(library: string, url: string, limitMs: number): Promise<string> {
+/** Returns the message of the connect error, after checking that it contains no password. */
+async function connectError(library: string, url: string, limitMs: number): Promise<string> {
   const packageName = library.replace(/\d$/, '')
   const find = async (name: string): Promise<unknown> =>
     name === packageName ? ((await import(library)) as unknown) : undefined

@@ -1,4 +1,7 @@
-/** Whether a client of node-redis that has subscribed still takes commands: it depends on its protocol, which it need not tell. */
+/**
+ * Whether a subscribed node-redis client accepts commands depends on its protocol version, which its options
+ * may not state.
+ */
 import { createClient as createClient6 } from 'redis'
 import { createClient as createClient5 } from 'redis5'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
@@ -19,14 +22,14 @@ const SETTINGS = [
   { RESP: 3, maintNotifications: 'disabled' },
 ] as const
 
-describe.each(VERSIONS)('node-redis %s that has subscribed', (_, createClient) => {
+describe.each(VERSIONS)('a subscribed node-redis %s client', (_, createClient) => {
   let server: RedisServer
   beforeAll(async () => {
     server = await startRedis()
   })
   afterAll(() => server.stop())
 
-  it.each(SETTINGS)('is ready if the server takes its commands, with %j', async (settings) => {
+  it.each(SETTINGS)('is `ready` only if it can still run commands, with %j', async (settings) => {
     const client = createClient({ ...settings, url: server.url })
     client.on('error', () => undefined)
     await client.connect()

@@ -12,80 +12,83 @@ import { failure, INCR, delivery, run } from './calls.js'
 import { passThroughRun } from '../../../../src/stores/redis/clients/adapter.js'
 
 const LIBRARIES = ['ioredis 5', 'ioredis 6', 'node-redis 5', 'node-redis 6', 'valkey-glide 2'] as const
-const LONG = 60_000
+const TIMEOUT_MS = 60_000
 
-interface Place {
+interface TargetServer {
   readonly entry: Endpoint
   readonly server: RedisServer
   readonly proxy: Proxy
 }
 
-/** The link drops when the server has executed the script, and before it has answered. */
-async function answerLost(
+/**
+ * Drops the connection after the server has run a script but before its reply. Returns the total number of
+ * runs.
+ */
+async function runWithLostReply(
   library: (typeof LIBRARIES)[number],
-  { entry, server, proxy }: Place,
+  { entry, server, proxy }: TargetServer,
 ): Promise<number> {
   const client = await CLIENTS[library].open(entry)
-  const port = createAdapter(client.raw)
+  const adapter = createAdapter(client.raw)
   const key = `counter:{a}:${library}`
   try {
-    const calm = delivery()
-    await run(port, INCR, [key])
-    await port.run({ script: INCR, keys: [key], args: [] }, passThroughRun(calm))
-    expect(calm).toMatchObject({ atMostOnce: true, sends: 1 })
+    const undisturbed = delivery()
+    await run(adapter, INCR, [key])
+    await adapter.run({ script: INCR, keys: [key], args: [] }, passThroughRun(undisturbed))
+    expect(undisturbed).toMatchObject({ atMostOnce: true, sends: 1 })
     proxy.dropReply('EVALSHA')
-    const doubtful = delivery()
-    const result = port.run({ script: INCR, keys: [key], args: [] }, passThroughRun(doubtful))
+    const interrupted = delivery()
+    const result = adapter.run({ script: INCR, keys: [key], args: [] }, passThroughRun(interrupted))
     const error = await failure(result).catch(() => undefined)
     if (error !== undefined) expect(error).toMatchObject({ kind: 'connection', outcome: 'unknown' })
-    expect(doubtful.atMostOnce).toBe(false)
-    await eventually(() => port.readiness === 'ready', 'the link is up again')
-    await run(port, INCR, [key])
+    expect(interrupted.atMostOnce).toBe(false)
+    await eventually(() => adapter.readiness === 'ready', 'the client has reconnected')
+    await run(adapter, INCR, [key])
     return Number(await server.send('GET', key))
   } finally {
-    await port.close()
+    await adapter.close()
     client.destroy()
   }
 }
 
-describe('a script whose answer is lost', () => {
-  let watched: SentinelGroup
+describe('a script whose reply is lost', () => {
+  let group: SentinelGroup
   let cluster: TestCluster
   beforeAll(async () => {
-    watched = await startSentinelGroup({ proxied: true, noFailover: true })
+    group = await startSentinelGroup({ proxied: true, noFailover: true })
     cluster = await startCluster({ proxied: true, replicas: 0, noFailover: true })
-  }, LONG)
+  }, TIMEOUT_MS)
   afterAll(async () => {
-    await watched[Symbol.asyncDispose]()
+    await group[Symbol.asyncDispose]()
     await cluster[Symbol.asyncDispose]()
   })
 
-  async function underSentinels(): Promise<Place> {
-    const server = await watched.primary()
-    const ports = watched.sentinels.map((sentinel) => watched.portOf(sentinel))
-    return { entry: { kind: 'sentinel', ports, name: PRIMARY_NAME }, server, proxy: watched.proxyOf(server) }
+  async function sentinelTarget(): Promise<TargetServer> {
+    const server = await group.primary()
+    const ports = group.sentinels.map((sentinel) => group.portOf(sentinel))
+    return { entry: { kind: 'sentinel', ports, name: PRIMARY_NAME }, server, proxy: group.proxyOf(server) }
   }
 
-  async function inCluster(): Promise<Place> {
+  async function clusterTarget(): Promise<TargetServer> {
     const server = await cluster.primaryOf(slotOf('a'))
     return { entry: { kind: 'cluster', port: cluster.port }, server, proxy: cluster.proxyOf(server) }
   }
 
   it.each(LIBRARIES)(
-    'is known to be doubtful, in a cluster over %s',
+    'is not reported as sent at most once, in a cluster with %s',
     async (library) => {
-      const count = await answerLost(library, await inCluster())
-      // Clusters of ioredis send again by themselves.
+      const count = await runWithLostReply(library, await clusterTarget())
+      // The ioredis cluster client resends on its own.
       expect(count).toBe(library.startsWith('ioredis') ? 5 : 4)
     },
-    LONG,
+    TIMEOUT_MS,
   )
 
   it.each(['node-redis 5', 'node-redis 6'] as const)(
-    'is not sent again, under Sentinels over %s',
+    'is not resent, behind Sentinel with %s',
     async (library) => {
-      expect(await answerLost(library, await underSentinels())).toBe(4)
+      expect(await runWithLostReply(library, await sentinelTarget())).toBe(4)
     },
-    LONG,
+    TIMEOUT_MS,
   )
 })

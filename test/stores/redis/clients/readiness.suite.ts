@@ -1,4 +1,4 @@
-/** What an adapter says about the state of the link; the same for every client library. */
+/** Tests the connection state that an adapter reports. Runs for every client library. */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { createAdapter } from '../../../../src/stores/redis/clients/detect.js'
 import type { ClientAdapter } from '../../../../src/stores/redis/clients/adapter.js'
@@ -10,7 +10,9 @@ import { open, untilEpoch, type OpenClient, type Variant } from './variants.js'
 
 const EVENTS = ['ready', 'end', 'close', 'error', 'reconnecting', 'connect', 'message']
 
-/** What a client is that was never used. node-redis leaves connecting to the user, the others do it when they are used. */
+/**
+ * Readiness of an unused client before and after `onceReady`. Only node-redis leaves connecting to the user.
+ */
 const UNUSED = {
   ioredis: { before: 'waiting', after: 'ready' },
   'node-redis': { before: 'closed', after: 'closed' },
@@ -18,11 +20,11 @@ const UNUSED = {
 } as const
 
 export function describeReadiness(variant: Variant): void {
-  describe(`${variant.name} knows its state`, () => {
+  describe(`the ${variant.name} adapter`, () => {
     let server: RedisServer
     let proxy: Proxy
     let client: OpenClient
-    let port: ClientAdapter
+    let adapter: ClientAdapter
 
     beforeAll(async () => {
       server = await startRedis()
@@ -30,7 +32,7 @@ export function describeReadiness(variant: Variant): void {
     beforeEach(async () => {
       proxy = await startProxy({ port: server.port })
       client = await open(variant, proxy.port)
-      port = createAdapter(client.raw)
+      adapter = createAdapter(client.raw)
     })
     afterEach(() => {
       client.destroy()
@@ -40,14 +42,14 @@ export function describeReadiness(variant: Variant): void {
       await server.stop()
     })
 
-    const untilReady = (): Promise<void> => new Promise<void>((resolve) => port.onceReady(resolve))
+    const untilReady = (): Promise<void> => new Promise<void>((resolve) => adapter.onceReady(resolve))
     const listeners = (): number => EVENTS.reduce((sum, event) => sum + client.listeners(event), 0)
 
-    it('names the library', () => {
-      expect(port).toMatchObject({ library: variant.library, cluster: false, keyPrefix: '' })
+    it('reports its library, cluster mode and key prefix', () => {
+      expect(adapter).toMatchObject({ library: variant.library, cluster: false, keyPrefix: '' })
     })
 
-    it('sends nothing to make a port or to tell the state, and listens to nothing', () => {
+    it('sends no command and adds no listener when it is created or its readiness is read', () => {
       const before = proxy.requests.length
       const listening = listeners()
       expect(createAdapter(client.raw).readiness).toBe('ready')
@@ -57,104 +59,105 @@ export function describeReadiness(variant: Variant): void {
     })
 
     if (variant.tellsLinks) {
-      it('is waiting while the link is down, and ready when it is back', async () => {
+      it('is `waiting` while disconnected, and `ready` after reconnecting', async () => {
         proxy.refuse()
         proxy.cutAll()
-        await eventually(() => port.readiness === 'waiting', 'waiting')
+        await eventually(() => adapter.readiness === 'waiting', 'waiting')
         let called = 0
-        port.onceReady(() => {
+        adapter.onceReady(() => {
           called += 1
-          expect(port.readiness).toBe('ready')
+          expect(adapter.readiness).toBe('ready')
         })
         await proxy.accept()
         await eventually(() => called > 0, 'called back')
-        await run(port, INCR)
+        await run(adapter, INCR)
         proxy.cutAll()
         await untilEpoch(client, 3)
-        await eventually(() => port.readiness === 'ready', 'ready again')
+        await eventually(() => adapter.readiness === 'ready', 'ready again')
         expect(called).toBe(1)
       })
     }
 
-    it('calls back also if the state changed before anybody asked', async () => {
+    it('calls an `onceReady` callback if the client is already ready or closed', async () => {
       await untilReady()
       client.destroy()
       await untilReady()
-      expect(port.readiness).toBe('closed')
+      expect(adapter.readiness).toBe('closed')
     })
 
     if (variant.tellsLinks) {
-      it('is closed after quit, also for those who wait', async () => {
+      it('becomes `closed` and calls pending callbacks if the client is closed while disconnected', async () => {
         proxy.refuse()
         proxy.cutAll()
-        await eventually(() => port.readiness === 'waiting', 'waiting')
+        await eventually(() => adapter.readiness === 'waiting', 'waiting')
         const called = untilReady()
         client.destroy()
-        // ioredis tells nobody when it is closed between two attempts to reconnect; whoever asks next finds out.
-        expect(port.readiness).toBe('closed')
+        // ioredis emits no event when it is closed between reconnect attempts. The next readiness check
+        // detects it.
+        expect(adapter.readiness).toBe('closed')
         await untilReady()
         await called
       })
     }
 
-    it('is closed after a quit in good order', async () => {
+    it('is `closed` after a graceful quit', async () => {
       await client.quit()
-      await eventually(() => port.readiness === 'closed', 'closed')
+      await eventually(() => adapter.readiness === 'closed', 'closed')
     })
 
     if (variant.tellsLinks) {
-      it('is closed when the client gives reconnecting up', async () => {
-        const stubborn = await open(variant, proxy.port, { noReconnect: true })
-        const stubbornPort = createAdapter(stubborn.raw)
+      it('is `closed` when the client stops reconnecting', async () => {
+        const noReconnect = await open(variant, proxy.port, { noReconnect: true })
+        const noReconnectAdapter = createAdapter(noReconnect.raw)
         proxy.cutAll()
-        await eventually(() => stubbornPort.readiness === 'closed', 'closed')
-        stubborn.destroy()
+        await eventually(() => noReconnectAdapter.readiness === 'closed', 'closed')
+        noReconnect.destroy()
       })
 
-      it('listens once per event for any number of waiters, and not at all afterwards', async () => {
+      it('shares its client listeners among 500 callbacks, and removes them afterwards', async () => {
         const before = listeners()
         const handlers = client.listeners('error')
         proxy.refuse()
         proxy.cutAll()
-        await eventually(() => port.readiness === 'waiting', 'waiting')
+        await eventually(() => adapter.readiness === 'waiting', 'waiting')
         let called = 0
         const count = (): void => {
           called += 1
         }
-        const withdraw = Array.from({ length: 500 }, () => port.onceReady(count))
+        const withdraw = Array.from({ length: 500 }, () => adapter.onceReady(count))
         for (const event of EVENTS) expect(client.listeners(event), event).toBeLessThanOrEqual(3)
-        // Whoever has no handler for errors must go on hearing of it.
+        // An added `error` listener would hide errors from a user who has none.
         expect(client.listeners('error')).toBe(handlers)
-        for (const give of withdraw.slice(0, 200)) give()
+        for (const cancel of withdraw.slice(0, 200)) cancel()
         await proxy.accept()
         await eventually(() => called > 0, 'called back')
         expect(called).toBe(300)
         expect(listeners()).toBe(before)
       })
 
-      it('does not listen any more when all waiters have withdrawn', async () => {
+      it('removes its listeners when all callbacks are withdrawn', async () => {
         const before = listeners()
         proxy.refuse()
         proxy.cutAll()
-        await eventually(() => port.readiness === 'waiting', 'waiting')
+        await eventually(() => adapter.readiness === 'waiting', 'waiting')
         const withdraw = [
-          port.onceReady(() => expect.unreachable()),
-          port.onceReady(() => expect.unreachable()),
+          adapter.onceReady(() => expect.unreachable()),
+          adapter.onceReady(() => expect.unreachable()),
         ]
         expect(listeners()).toBeGreaterThan(before)
-        for (const give of withdraw) give()
-        for (const give of withdraw) give()
+        for (const cancel of withdraw) cancel()
+        for (const cancel of withdraw) cancel()
         expect(listeners()).toBe(before)
         await proxy.accept()
-        await eventually(() => port.readiness === 'ready', 'ready')
+        await eventually(() => adapter.readiness === 'ready', 'ready')
       })
 
-      it('says when the connection is in subscriber mode (fault 54)', async () => {
+      it('reports a connection in subscriber mode (fault 54)', async () => {
         const messages = await open(variant, proxy.port, { resp: 2 })
-        const messagesPort = createAdapter(messages.raw)
+        const subscribedAdapter = createAdapter(messages.raw)
         await messages.subscribe('channel')
-        expect(messagesPort.readiness).toBe('subscriber')
-        expect(await failure(run(messagesPort, INCR))).toMatchObject({
+        expect(subscribedAdapter.readiness).toBe('subscriber')
+        expect(await failure(run(subscribedAdapter, INCR))).toMatchObject({
           kind: 'refused',
           outcome: 'not-applied',
         })
@@ -162,20 +165,20 @@ export function describeReadiness(variant: Variant): void {
       })
     }
 
-    it('takes commands beside messages where the protocol does', async (context) => {
-      context.skip(!variant.subscribes, 'this release cannot')
+    it('runs commands on a subscribed client if the protocol allows it', async (context) => {
+      context.skip(!variant.subscribes, 'this release cannot subscribe after connecting')
       await client.subscribe('channel')
-      expect(port.readiness).toBe(variant.mixesMessages ? 'ready' : 'subscriber')
-      if (variant.mixesMessages) expect(await run(port, INCR, [variant.name])).toBe(1)
+      expect(adapter.readiness).toBe(variant.mixesMessages ? 'ready' : 'subscriber')
+      if (variant.mixesMessages) expect(await run(adapter, INCR, [variant.name])).toBe(1)
     })
 
-    it('says of a client that was never connected what it is', async () => {
+    it('reports the readiness of a client that has never connected', async () => {
       const fresh = await variant.idle(proxy.port)
-      const freshPort = createAdapter(fresh.raw)
+      const freshAdapter = createAdapter(fresh.raw)
       expect(proxy.accepted).toBe(1)
-      expect(freshPort.readiness).toBe(UNUSED[variant.library].before)
-      await new Promise<void>((resolve) => freshPort.onceReady(resolve))
-      expect(freshPort.readiness).toBe(UNUSED[variant.library].after)
+      expect(freshAdapter.readiness).toBe(UNUSED[variant.library].before)
+      await new Promise<void>((resolve) => freshAdapter.onceReady(resolve))
+      expect(freshAdapter.readiness).toBe(UNUSED[variant.library].after)
       fresh.destroy()
     })
   })

@@ -1,4 +1,4 @@
-/** What listeners are told when their link comes back, and the server refuses one of its channels. */
+/** Tests the notifications after a reconnect at which the server refuses one of the channels. */
 import { expect, onTestFinished, test } from 'vitest'
 import { systemClock } from '../../../../src/util/clock.js'
 import type { ChannelKind } from '../../../../src/engine/subscriptions/subscriber-adapter.js'
@@ -9,36 +9,36 @@ import { startRedis } from '../../../support/server.js'
 import { IOREDIS_6, NODE_REDIS_6, open, VALKEY_GLIDE_2 } from './variants.js'
 
 test.each([IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2])(
-  'over $name, only the listeners of a refused channel go on polling',
+  'after a reconnect with $name, only listeners of a refused channel stay down',
   async (variant) => {
     await using server = await startRedis()
     const allow = (...rules: readonly string[]) => server.send('ACL', 'SETUSER', 'app', ...rules)
     await allow('on', '>secret', '~*', '&*', '+@all')
     const client = await open(variant, server.port, { username: 'app', password: 'secret' })
-    const port = createAdapter(client.raw)
-    const subscriptions = new Subscriptions((events) => port.createSubscriber(events, false), systemClock)
+    const adapter = createAdapter(client.raw)
+    const subscriptions = new Subscriptions((events) => adapter.createSubscriber(events, false), systemClock)
     onTestFinished(async () => {
       await subscriptions.close()
-      await port.close()
+      await adapter.close()
       client.destroy()
     })
     const listen = async (name: string, kind?: ChannelKind): Promise<readonly string[]> => {
-      const hints: string[] = []
-      await subscriptions.add(name, (hint) => hints.push(hint), kind).live
-      return hints
+      const notifications: string[] = []
+      await subscriptions.add(name, (notification) => notifications.push(notification), kind).live
+      return notifications
     }
     const [refused, channel, pattern] = [await listen('a'), await listen('b'), await listen('c*', 'pattern')]
 
-    // The server closes links whose user may no longer listen to what they listen to.
+    // The server closes connections that are subscribed to a channel that their user has lost.
     await allow('resetchannels', '&b', '&c*')
-    await eventually(() => channel.includes('resync'), 'the others are told that they hear again')
+    await eventually(() => channel.includes('resync'), 'the allowed channel is resubscribed')
     await server.send('CLIENT', 'KILL', 'TYPE', 'pubsub')
-    await eventually(() => channel.length >= 4, 'they are told of the next outage, too')
+    await eventually(() => channel.length >= 4, 'the second outage is reported')
     expect(channel).toEqual(['down', 'resync', 'down', 'resync'])
     expect(pattern).toEqual(channel)
     expect(refused).toEqual(['down', 'down'])
 
     await allow('&a')
-    await eventually(() => refused.includes('resync'), 'the refused one is back')
+    await eventually(() => refused.includes('resync'), 'the refused channel is resubscribed')
   },
 )

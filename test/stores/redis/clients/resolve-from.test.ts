@@ -10,7 +10,7 @@ import { freePort } from '../../../support/ports.js'
 test.for([
   ['redis', 'ioredis'],
   ['postgres', 'pg'],
-] as const)('a %s address loads %s from the given location', async ([scheme, name]) => {
+] as const)('a %s URL loads %s from the `resolveFrom` location', async ([scheme, name]) => {
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-resolve-'))
   onTestFinished(() => {
     rmSync(folder, { recursive: true })
@@ -23,7 +23,7 @@ test.for([
     await expect(Holdfast.connect(url, { resolveFrom })).rejects.toThrow('cannot load it: a broken copy')
 })
 
-test('rejects a relative path', async () => {
+test('rejects a relative path as `resolveFrom`', async () => {
   const connecting = Holdfast.connect(`redis://127.0.0.1:${await freePort()}`, { resolveFrom: './tool.js' })
   await expect(connecting).rejects.toThrow(
     new TypeError('resolveFrom must be an absolute path or a file URL, but is "./tool.js"'),

@@ -1,4 +1,4 @@
-/** How an adapter runs scripts; the same for every client library. */
+/** Tests how an adapter runs scripts. Runs for every client library. */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { createAdapter } from '../../../../src/stores/redis/clients/detect.js'
 import { type ClientAdapter, passThroughRun } from '../../../../src/stores/redis/clients/adapter.js'
@@ -8,11 +8,11 @@ import { commandCounts, ECHO, failure, INCR, delivery, run, script } from './cal
 import { open, untilEpoch, type OpenClient, type Settings, type Variant } from './variants.js'
 
 export function describeScripts(variant: Variant): void {
-  describe(`${variant.name} runs scripts`, () => {
+  describe(`the ${variant.name} adapter`, () => {
     let server: RedisServer
     let proxy: Proxy
     let client: OpenClient
-    let port: ClientAdapter
+    let adapter: ClientAdapter
     const others: OpenClient[] = []
 
     beforeAll(async () => {
@@ -23,10 +23,10 @@ export function describeScripts(variant: Variant): void {
       await server.send('SCRIPT', 'FLUSH')
       proxy = await startProxy({ port: server.port })
       client = await open(variant, proxy.port)
-      port = createAdapter(client.raw)
+      adapter = createAdapter(client.raw)
     })
     afterEach(async () => {
-      await port.close()
+      await adapter.close()
       client.destroy()
       for (const other of others.splice(0)) other.destroy()
       proxy.close()
@@ -35,32 +35,32 @@ export function describeScripts(variant: Variant): void {
       await server.stop()
     })
 
-    /** A port over a client with other settings, through the same proxy. */
-    async function portWith(settings: Settings): Promise<ClientAdapter> {
+    /** Returns an adapter for another client with these settings, through the same proxy. */
+    async function adapterWith(settings: Settings): Promise<ClientAdapter> {
       const other = await open(variant, proxy.port, settings)
       others.push(other)
       return createAdapter(other.raw)
     }
 
     it('sends EVALSHA, and EVAL only while the server does not know the script', async () => {
-      await run(port, INCR)
+      await run(adapter, INCR)
       await server.send('CONFIG', 'RESETSTAT')
-      expect(await run(port, INCR)).toBe(2)
+      expect(await run(adapter, INCR)).toBe(2)
       expect(await commandCounts(server)).toMatchObject({ evalsha: 1 })
       expect(await commandCounts(server)).not.toHaveProperty('eval')
       await server.send('SCRIPT', 'FLUSH')
       await server.send('CONFIG', 'RESETSTAT')
-      expect(await run(port, INCR)).toBe(3)
-      expect(await run(port, INCR)).toBe(4)
+      expect(await run(adapter, INCR)).toBe(3)
+      expect(await run(adapter, INCR)).toBe(4)
       expect(await commandCounts(server)).toMatchObject({ evalsha: 2, eval: 1, incr: 2 })
     })
 
-    it('writes down how a call travelled', async () => {
+    it('records the send count and send times in the delivery', async () => {
       const before = performance.now()
       const first = delivery()
-      await port.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(first))
+      await adapter.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(first))
       const second = delivery()
-      await port.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(second))
+      await adapter.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(second))
       expect(first).toMatchObject({ sends: 2, atMostOnce: true })
       expect(second).toMatchObject({ sends: 1, atMostOnce: true })
       expect(second.firstSentAtMs).toBe(second.lastSentAtMs)
@@ -68,10 +68,10 @@ export function describeScripts(variant: Variant): void {
       expect(times).toEqual([...times].sort((a, b) => a - b))
     })
 
-    it('cannot say "once" of a delivery that was used before', async () => {
+    it('clears `atMostOnce` when a delivery is reused', async () => {
       const used = delivery()
-      await port.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(used))
-      await port.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(used))
+      await adapter.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(used))
+      await adapter.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(used))
       expect(used).toMatchObject({ sends: 3, atMostOnce: false })
     })
 
@@ -111,18 +111,18 @@ export function describeScripts(variant: Variant): void {
       ['default settings', {}],
       ['RESP2', { resp: 2 }],
       ['RESP3', { resp: 3 }],
-      ['odd replies over RESP2', { oddReplies: true, resp: 2 }],
-      ['odd replies over RESP3', { oddReplies: true, resp: 3 }],
+      ['unusual reply types over RESP2', { oddReplies: true, resp: 2 }],
+      ['unusual reply types over RESP3', { oddReplies: true, resp: 3 }],
     ]
-    it.each(SETTINGS)('gives replies in one form, with %s', async (_name, settings) => {
-      const other = await portWith(settings)
+    it.each(SETTINGS)('normalises script replies, with %s', async (_name, settings) => {
+      const other = await adapterWith(settings)
       for (const [lua, reply] of REPLIES) {
         await server.send('DEL', 'key')
         expect(await run(other, script(lua)), lua).toEqual(reply)
       }
     })
 
-    it.each(SETTINGS)('carries any text both ways, with %s', async (_name, settings) => {
+    it.each(SETTINGS)('round-trips any string, with %s', async (_name, settings) => {
       const texts = [
         '',
         ' ',
@@ -134,25 +134,25 @@ export function describeScripts(variant: Variant): void {
         '$5\r\nhello',
         'a'.repeat(70_000),
       ]
-      expect(await run(await portWith(settings), ECHO, ['{k}', ...texts], texts)).toEqual([
+      expect(await run(await adapterWith(settings), ECHO, ['{k}', ...texts], texts)).toEqual([
         ['{k}', ...texts],
         texts,
       ])
     })
 
     it('uses the database of the client', async () => {
-      await run(await portWith({ database: 3 }), INCR, ['there'])
+      await run(await adapterWith({ database: 3 }), INCR, ['there'])
       expect(
-        await run(port, script("redis.call('select', 3) return redis.call('get', KEYS[1])"), ['there']),
+        await run(adapter, script("redis.call('select', 3) return redis.call('get', KEYS[1])"), ['there']),
       ).toBe('1')
     })
 
-    it('hands calls over in the tick in which they are made, without waiting for replies', async () => {
-      await run(port, INCR)
+    it('passes calls to the client in the same tick, without waiting for replies', async () => {
+      await run(adapter, INCR)
       const gate = proxy.holdReplies('EVALSHA')
       const deliveries = Array.from({ length: 64 }, delivery)
       const calls = deliveries.map((p) =>
-        port.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(p)),
+        adapter.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(p)),
       )
       expect(deliveries.every(({ sends }) => sends === 1)).toBe(true)
       await gate.caught()
@@ -164,67 +164,75 @@ export function describeScripts(variant: Variant): void {
       expect(deliveries.every(({ atMostOnce: once }) => once)).toBe(true)
     })
 
-    it('sends nothing for a call that was given up before', async () => {
+    it('sends nothing for a call that is already abandoned', async () => {
       const before = proxy.requests.length
-      const given = { ...delivery(), abandoned: true }
-      const error = await failure(port.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(given)))
+      const abandoned = { ...delivery(), abandoned: true }
+      const error = await failure(
+        adapter.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(abandoned)),
+      )
       expect(error).toMatchObject({ kind: 'abandoned', outcome: 'not-applied' })
-      expect(given.sends).toBe(0)
+      expect(abandoned.sends).toBe(0)
       expect(proxy.requests.length).toBe(before)
     })
 
-    it('does not send the text of a script behind NOSCRIPT once the call was given up', async () => {
+    it('does not send EVAL after NOSCRIPT if the call was abandoned meanwhile', async () => {
       const gate = proxy.holdReplies('EVALSHA')
-      const given = delivery()
-      const result = failure(port.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(given)))
+      const abandoned = delivery()
+      const result = failure(
+        adapter.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(abandoned)),
+      )
       await gate.caught()
-      given.abandoned = true
+      abandoned.abandoned = true
       gate.release()
       expect(await result).toMatchObject({ kind: 'abandoned', outcome: 'not-applied' })
-      expect(given.sends).toBe(1)
+      expect(abandoned.sends).toBe(1)
       expect(proxy.count('EVAL')).toBe(0)
       expect(await server.send('GET', 'key')).toBeNull()
     })
 
-    it('sends the text at once after a NOSCRIPT that came when the call was given up', async () => {
+    it('starts the next call with EVAL after an abandoned call received NOSCRIPT', async () => {
       const gate = proxy.holdReplies('EVALSHA')
-      const given = delivery()
-      const result = failure(port.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(given)))
+      const abandoned = delivery()
+      const result = failure(
+        adapter.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(abandoned)),
+      )
       await gate.caught()
-      given.abandoned = true
+      abandoned.abandoned = true
       gate.release()
       await result
-      // As slow as before: no second NOSCRIPT is waited for.
+      // The server may still be slow, so the next call avoids a second NOSCRIPT round trip.
       const next = delivery()
-      expect(await port.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(next))).toBe(1)
+      expect(await adapter.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(next))).toBe(1)
       expect(next).toMatchObject({ sends: 1, atMostOnce: true })
       expect([proxy.count('EVALSHA'), proxy.count('EVAL')]).toEqual([1, 1])
-      // It is known from there on.
-      expect(await run(port, INCR)).toBe(2)
+      // The script is now cached.
+      expect(await run(adapter, INCR)).toBe(2)
       expect([proxy.count('EVALSHA'), proxy.count('EVAL')]).toEqual([2, 1])
     })
 
-    it('does not put the text of a script into a queue when the link is given up behind NOSCRIPT', async () => {
-      let looks = 0
+    it('does not queue EVAL if the client is closed right after NOSCRIPT', async () => {
+      let reads = 0
       const sent = Object.defineProperty(delivery(), 'abandoned', {
         get: () => {
-          looks += 1
-          // The second look comes between NOSCRIPT and the next command.
-          if (looks === 2) client.destroy()
+          reads += 1
+          // The second read of `abandoned` happens between NOSCRIPT and EVAL.
+          if (reads === 2) client.destroy()
           return false
         },
       })
-      const error = await failure(port.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(sent)))
+      const error = await failure(
+        adapter.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(sent)),
+      )
       expect(error).toMatchObject({ kind: 'connection', outcome: 'not-applied' })
       expect(sent.sends).toBe(1)
       expect(proxy.count('EVAL')).toBe(0)
     })
 
-    it('tells that a call may have been sent twice when the link broke under it', async () => {
-      await run(port, INCR)
+    it('clears `atMostOnce` if the connection breaks during a call', async () => {
+      await run(adapter, INCR)
       proxy.dropReply('EVALSHA')
       const cut = delivery()
-      const result = port.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(cut))
+      const result = adapter.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(cut))
       if (variant.resends) {
         expect(await result).toBe(3)
       } else {
@@ -234,37 +242,39 @@ export function describeScripts(variant: Variant): void {
       expect(cut).toMatchObject({ sends: 1, atMostOnce: false })
       await untilEpoch(client, 2)
       const next = delivery()
-      await port.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(next))
+      await adapter.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(next))
       expect(next.atMostOnce).toBe(true)
     })
 
-    it('does not vouch for a call that it handed over right when the link broke', async () => {
-      await run(port, INCR)
+    it('clears `atMostOnce` for a call sent as the connection breaks, unless the client never resends', async () => {
+      await run(adapter, INCR)
       proxy.cutAll()
       const late = delivery()
-      const result = port.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(late))
+      const result = adapter.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(late))
       const count = await result.catch(() => undefined)
-      // Without a look at the link: what never sends twice can vouch for whatever is answered.
+      // valkey-glide has no connection events, but it never resends, so a reply proves a single send.
       expect(late.atMostOnce).toBe(!variant.tellsLinks && count === 2)
     })
 
-    it('calls a call of unknown outcome when the client closes under it', async () => {
-      await run(port, INCR)
+    it('reports an unknown outcome if the client is closed during a call', async () => {
+      await run(adapter, INCR)
       const gate = proxy.holdReplies('EVALSHA')
-      const result = failure(port.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(delivery())))
+      const result = failure(
+        adapter.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(delivery())),
+      )
       await gate.caught()
       client.destroy()
       expect(await result).toMatchObject({ kind: 'connection', outcome: 'unknown' })
-      expect(port.readiness).toBe('closed')
+      expect(adapter.readiness).toBe('closed')
     })
 
     if (variant.resends) {
-      it('takes NOSCRIPT for no proof when the script was sent again', async () => {
-        await run(port, INCR)
+      it('does not treat NOSCRIPT as proof that a resent script never ran', async () => {
+        await run(adapter, INCR)
         proxy.refuse()
         proxy.dropReply('EVALSHA')
         const cut = delivery()
-        const result = port.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(cut))
+        const result = adapter.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(cut))
         await expect.poll(() => server.send('GET', 'key')).toBe('2')
         await server.send('SCRIPT', 'FLUSH')
         await proxy.accept()
@@ -272,11 +282,11 @@ export function describeScripts(variant: Variant): void {
         expect(cut).toMatchObject({ sends: 2, atMostOnce: false })
       })
 
-      it('takes no refusal for proof when the script was sent again', async () => {
-        await run(port, INCR)
+      it('reports an unknown outcome if a resent script is refused', async () => {
+        await run(adapter, INCR)
         proxy.refuse()
         proxy.dropReply('EVALSHA')
-        const result = failure(run(port, INCR))
+        const result = failure(run(adapter, INCR))
         await expect.poll(() => server.send('GET', 'key')).toBe('2')
         await server.send('CONFIG', 'SET', 'maxmemory', '1')
         await proxy.accept()
@@ -285,20 +295,20 @@ export function describeScripts(variant: Variant): void {
       })
     }
 
-    it('refuses a reply out of a transaction that somebody has open on the connection', async () => {
-      await run(port, INCR)
+    it("rejects a call that was queued in the user's open MULTI", async () => {
+      await run(adapter, INCR)
       await client.command('MULTI')
-      const error = await failure(run(port, INCR))
+      const error = await failure(run(adapter, INCR))
       expect(error).toMatchObject({ kind: 'refused', outcome: 'unknown' })
       expect(error.message).toMatch(/MULTI/)
       await client.command('DISCARD')
     })
 
-    it('closes idempotently, and never the client', async () => {
-      await port.close()
-      await port.close()
+    it('can be closed repeatedly, and leaves the client open', async () => {
+      await adapter.close()
+      await adapter.close()
       expect(await client.command('PING')).toBe('PONG')
-      expect(port.readiness).toBe('ready')
+      expect(adapter.readiness).toBe('ready')
     })
   })
 }

@@ -1,4 +1,7 @@
-/** Links that are dead without a word, as behind a firewall that has forgotten them: what clients and their settings make of it. */
+/**
+ * Tests how clients and their options recover from a silently dead connection, such as one that a firewall
+ * has dropped.
+ */
 import { Redis as Redis6 } from 'ioredis'
 import { Redis as Redis5 } from 'ioredis5'
 import { createClient as createClient6 } from 'redis'
@@ -18,25 +21,25 @@ const NODE_REDIS = [
   ['node-redis 6', createClient6],
 ] as const
 
-/** A proxy before a server, and what is to be closed at the end. */
-async function stage() {
+/** Starts a server behind a proxy, and collects cleanup steps. */
+async function startFixture() {
   const server = await startRedis()
   const proxy = await startProxy({ port: server.port })
-  const endings: (() => unknown)[] = []
+  const cleanups: (() => unknown)[] = []
   return {
     proxy,
-    atEnd: (ending: () => unknown) => endings.unshift(ending),
+    atEnd: (cleanup: () => unknown) => cleanups.unshift(cleanup),
     [Symbol.asyncDispose]: async () => {
-      for (const ending of endings) await ending()
+      for (const cleanup of cleanups) await cleanup()
       proxy.close()
       await server.stop()
     },
   }
 }
 
-type Stage = Awaited<ReturnType<typeof stage>>
+type Fixture = Awaited<ReturnType<typeof startFixture>>
 
-function ioredis(Redis: typeof Redis6, { proxy, atEnd }: Stage, settings: object): object {
+function ioredis(Redis: typeof Redis6, { proxy, atEnd }: Fixture, settings: object): object {
   const client = new Redis({ host: '127.0.0.1', port: proxy.port, ...settings })
   client.on('error', () => undefined)
   atEnd(() => {
@@ -45,91 +48,97 @@ function ioredis(Redis: typeof Redis6, { proxy, atEnd }: Stage, settings: object
   return client
 }
 
-function holdfast({ atEnd }: Stage, client: object, settings: object = {}): Holdfast {
+function holdfast({ atEnd }: Fixture, client: object, settings: object = {}): Holdfast {
   const made = new Holdfast(client, { lockWatchdogTimeout: 600_000, unavailableAfter: 60_000, ...settings })
   atEnd(() => made.close({ drain: 0 }))
   return made
 }
 
-/** What is open stays mute; new connections pass. */
-async function forget(proxy: Proxy): Promise<void> {
+/** Silences the open connections, while new connections work. */
+async function silenceOpenConnections(proxy: Proxy): Promise<void> {
   proxy.blackHole()
   await proxy.pass()
 }
 
-test.each(IOREDIS)('%s gives such a link up by socketTimeout, and locks go on', async (_name, Redis) => {
-  await using scene = await stage()
-  const locks = holdfast(scene, ioredis(Redis, scene, { socketTimeout: 2_000 }))
-  const held = await locks.lock('held').acquire()
-  await forget(scene.proxy)
-  expect((await locks.lock('new').acquire()).held).toBe(true)
-  expect(await held.release()).toBe('released')
-})
-
-test('so does the client that connect() has made', async () => {
-  await using scene = await stage()
-  const locks = await Holdfast.connect(scene.proxy.url)
-  scene.atEnd(() => locks.close({ drain: 0 }))
-  const held = await locks.lock('held').acquire()
-  await forget(scene.proxy)
-  expect((await locks.lock('new').acquire({ waitTime: 25_000 })).held).toBe(true)
-  expect(await held.release()).toBe('released')
-})
-
-test.each(NODE_REDIS)(
-  '%s gives such a link up while it is idle by socketTimeout, pingInterval and a reconnectStrategy, and locks go on',
-  async (_name, createClient) => {
-    await using scene = await stage()
-    const { proxy } = scene
-    // By itself the library closes a client for good whose socket has timed out.
-    const reconnectStrategy = (tries: number): number => Math.min(tries * 50, 2_000)
-    const socket = { host: '127.0.0.1', port: proxy.port, socketTimeout: 2_000, reconnectStrategy }
-    const client = createClient({ socket, pingInterval: 500 })
-    client.on('error', () => undefined)
-    await client.connect()
-    scene.atEnd(() => {
-      if (client.isOpen) client.destroy()
-    })
-    const locks = holdfast(scene, client)
+test.each(IOREDIS)(
+  '%s replaces a silently dead connection after `socketTimeout`, and locks keep working',
+  async (_name, Redis) => {
+    await using fixture = await startFixture()
+    const locks = holdfast(fixture, ioredis(Redis, fixture, { socketTimeout: 2_000 }))
     const held = await locks.lock('held').acquire()
-    const before = proxy.accepted
-    await forget(proxy)
-    await eventually(() => proxy.accepted > before && client.isReady, 'it has another link')
+    await silenceOpenConnections(fixture.proxy)
     expect((await locks.lock('new').acquire()).held).toBe(true)
     expect(await held.release()).toBe('released')
   },
 )
 
-test.each(NODE_REDIS)('%s goes on when it is closed and connected again', async (_name, createClient) => {
-  await using scene = await stage()
-  const client = createClient({ socket: { host: '127.0.0.1', port: scene.proxy.port } })
-  client.on('error', () => undefined)
-  await client.connect()
-  scene.atEnd(() => {
-    if (client.isOpen) client.destroy()
-  })
-  const locks = holdfast(scene, client, { commandTimeout: 500, unavailableAfter: 2_500 })
+test('the client from `connect()` replaces a silently dead connection', async () => {
+  await using fixture = await startFixture()
+  const locks = await Holdfast.connect(fixture.proxy.url)
+  fixture.atEnd(() => locks.close({ drain: 0 }))
   const held = await locks.lock('held').acquire()
-  await forget(scene.proxy)
-  const error: unknown = await locks
-    .lock('new')
-    .acquire()
-    .catch((e: unknown) => e)
-  expect(error).toBeInstanceOf(UnavailableError)
-  expect(String(error)).toMatch(/connected, but silent for \d+ s/)
-  client.destroy()
-  await client.connect()
-  expect((await locks.lock('new').acquire()).held).toBe(true)
+  await silenceOpenConnections(fixture.proxy)
+  expect((await locks.lock('new').acquire({ waitTime: 25_000 })).held).toBe(true)
   expect(await held.release()).toBe('released')
 })
 
-test.each(IOREDIS)(
-  'with a key prefix, locks go over a connection of our own beside %s, which is opened anew',
-  async (_name, Redis) => {
-    await using scene = await stage()
-    const locks = holdfast(scene, ioredis(Redis, scene, { keyPrefix: 'app:' }), { commandTimeout: 500 })
+test.each(NODE_REDIS)(
+  '%s replaces an idle dead connection given `socketTimeout`, `pingInterval` and `reconnectStrategy`',
+  async (_name, createClient) => {
+    await using fixture = await startFixture()
+    const { proxy } = fixture
+    // By default, node-redis closes a client permanently after a socket timeout.
+    const reconnectStrategy = (tries: number): number => Math.min(tries * 50, 2_000)
+    const socket = { host: '127.0.0.1', port: proxy.port, socketTimeout: 2_000, reconnectStrategy }
+    const client = createClient({ socket, pingInterval: 500 })
+    client.on('error', () => undefined)
+    await client.connect()
+    fixture.atEnd(() => {
+      if (client.isOpen) client.destroy()
+    })
+    const locks = holdfast(fixture, client)
     const held = await locks.lock('held').acquire()
-    await forget(scene.proxy)
+    const before = proxy.accepted
+    await silenceOpenConnections(proxy)
+    await eventually(() => proxy.accepted > before && client.isReady, 'the client has reconnected')
+    expect((await locks.lock('new').acquire()).held).toBe(true)
+    expect(await held.release()).toBe('released')
+  },
+)
+
+test.each(NODE_REDIS)(
+  '%s recovers from a dead connection when the user reconnects it',
+  async (_name, createClient) => {
+    await using fixture = await startFixture()
+    const client = createClient({ socket: { host: '127.0.0.1', port: fixture.proxy.port } })
+    client.on('error', () => undefined)
+    await client.connect()
+    fixture.atEnd(() => {
+      if (client.isOpen) client.destroy()
+    })
+    const locks = holdfast(fixture, client, { commandTimeout: 500, unavailableAfter: 2_500 })
+    const held = await locks.lock('held').acquire()
+    await silenceOpenConnections(fixture.proxy)
+    const error: unknown = await locks
+      .lock('new')
+      .acquire()
+      .catch((e: unknown) => e)
+    expect(error).toBeInstanceOf(UnavailableError)
+    expect(String(error)).toMatch(/connected, but silent for \d+ s/)
+    client.destroy()
+    await client.connect()
+    expect((await locks.lock('new').acquire()).held).toBe(true)
+    expect(await held.release()).toBe('released')
+  },
+)
+
+test.each(IOREDIS)(
+  'with `keyPrefix` on %s, Holdfast replaces its own silently dead connection',
+  async (_name, Redis) => {
+    await using fixture = await startFixture()
+    const locks = holdfast(fixture, ioredis(Redis, fixture, { keyPrefix: 'app:' }), { commandTimeout: 500 })
+    const held = await locks.lock('held').acquire()
+    await silenceOpenConnections(fixture.proxy)
     expect((await locks.lock('new').acquire()).held).toBe(true)
     expect(await held.release()).toBe('released')
   },

@@ -1,4 +1,7 @@
-/** What callers hear when a client does not get to its server: where that is, and why, whether the client's user listens or not. */
+/**
+ * When a client cannot reach its server, errors give the address and the reason, even if the user has no
+ * `error` listener.
+ */
 import { createServer } from 'node:net'
 import { Cluster as Cluster6, Redis as Redis6 } from 'ioredis'
 import { Valkey } from 'iovalkey'
@@ -14,52 +17,58 @@ import { startRedis, type RedisServer } from '../../../support/server.js'
 
 const HOST = '127.0.0.1'
 
-/** A client that is on its way to a server, and how to end it. */
-interface OnItsWay {
+/** A client that is connecting, and a function that closes it. */
+interface ConnectingClient {
   readonly client: object
   end(): unknown
 }
 
-/** Starts connecting. */
-export type Start = (port: number, password: string | undefined) => OnItsWay | Promise<OnItsWay>
+/** Creates a client and starts connecting it. */
+export type Start = (
+  port: number,
+  password: string | undefined,
+) => ConnectingClient | Promise<ConnectingClient>
 
-/** Of ioredis, whose errors nobody listens to. */
+/** ioredis clients without an `error` listener. */
 export const IOREDIS: Readonly<Record<string, Start>> = {
-  ioredis: (port, password) => ending(new Redis6({ host: HOST, port, ...secret(password) })),
+  ioredis: (port, password) => wrapIoredis(new Redis6({ host: HOST, port, ...passwordOption(password) })),
   'ioredis in a cluster': (port, password) =>
-    ending(new Cluster6([{ host: HOST, port }], { redisOptions: secret(password) })),
+    wrapIoredis(new Cluster6([{ host: HOST, port }], { redisOptions: passwordOption(password) })),
 }
 
-/** All others. node-redis ends the process where nobody listens. */
+/** All other clients. node-redis needs an `error` listener, or it crashes the process. */
 export const OTHERS: Readonly<Record<string, Start>> = {
-  'ioredis by Sentinels': (port, password) =>
-    ending(new Redis6({ sentinels: [{ host: HOST, port }], name: 'main', ...secret(password) })),
+  'ioredis with Sentinel': (port, password) =>
+    wrapIoredis(new Redis6({ sentinels: [{ host: HOST, port }], name: 'main', ...passwordOption(password) })),
   'ioredis with a key prefix': (port, password) =>
-    ending(
-      new Redis6({ host: HOST, port, keyPrefix: 'app:', lazyConnect: true, ...secret(password) }).on(
+    wrapIoredis(
+      new Redis6({ host: HOST, port, keyPrefix: 'app:', lazyConnect: true, ...passwordOption(password) }).on(
         'error',
         () => undefined,
       ),
     ),
-  iovalkey: (port, password) => ending(new Valkey({ host: HOST, port, ...secret(password) })),
-  '@redis/client': (port, password) => begun(createCoreClient({ ...nodeRedis(port), ...secret(password) })),
+  iovalkey: (port, password) => wrapIoredis(new Valkey({ host: HOST, port, ...passwordOption(password) })),
+  '@redis/client': (port, password) =>
+    startNodeRedis(createCoreClient({ ...nodeRedis(port), ...passwordOption(password) })),
   'node-redis 5': (port, password) =>
-    begun(nodeRedis5.createClient({ ...nodeRedis(port), ...secret(password) })),
+    startNodeRedis(nodeRedis5.createClient({ ...nodeRedis(port), ...passwordOption(password) })),
   'node-redis': (port, password) =>
-    begun(nodeRedis6.createClient({ ...nodeRedis(port), ...secret(password) })),
+    startNodeRedis(nodeRedis6.createClient({ ...nodeRedis(port), ...passwordOption(password) })),
   'a pool of node-redis': (port, password) =>
-    begun(nodeRedis6.createClientPool({ ...nodeRedis(port), ...secret(password) })),
+    startNodeRedis(nodeRedis6.createClientPool({ ...nodeRedis(port), ...passwordOption(password) })),
   'node-redis in a cluster': (port, password) =>
-    begun(nodeRedis6.createCluster({ rootNodes: [nodeRedis(port)], defaults: secret(password) })),
+    startNodeRedis(
+      nodeRedis6.createCluster({ rootNodes: [nodeRedis(port)], defaults: passwordOption(password) }),
+    ),
   'valkey-glide': async (port, password) =>
     glide(await GlideClient.createClient(glideOptions(port, password))),
   'valkey-glide in a cluster': async (port, password) =>
     glide(await GlideClusterClient.createClient(glideOptions(port, password))),
 }
 
-/** Declares the tests. */
+/** Declares the tests for each of the clients. */
 export function describeUnreachable(clients: Readonly<Record<string, Start>>): void {
-  describe.each(Object.entries(clients))('%s', (_name, start) => {
+  describe.each(Object.entries(clients))('an acquire with an unreachable server and %s', (_name, start) => {
     let server: RedisServer
     beforeAll(async () => {
       server = await startRedis()
@@ -67,9 +76,9 @@ export function describeUnreachable(clients: Readonly<Record<string, Start>>): v
     })
     afterAll(() => server.stop())
 
-    async function told(port: number, password: string | undefined, reason: RegExp): Promise<void> {
-      const onItsWay = await start(port, password)
-      const holdfast = new Holdfast(onItsWay.client, { commandTimeout: 500 })
+    async function expectReason(port: number, password: string | undefined, reason: RegExp): Promise<void> {
+      const connecting = await start(port, password)
+      const holdfast = new Holdfast(connecting.client, { commandTimeout: 500 })
       const seen: string[] = []
       await eventually(
         async () => {
@@ -81,28 +90,28 @@ export function describeUnreachable(clients: Readonly<Record<string, Start>>): v
           seen.push(String(error))
           return reason.test(String(error))
         },
-        `one of them says ${String(reason)}`,
+        `an error matches ${String(reason)}`,
       ).catch((error: unknown) => {
         throw new Error(seen.at(-1), { cause: error })
       })
       for (const message of seen) expect(message).toContain(`${HOST}:${String(port)}`)
       await holdfast.close()
-      onItsWay.end()
+      connecting.end()
     }
 
-    it('says that nobody is there', async () => {
-      await told(
+    it('reports that nothing is listening', async () => {
+      await expectReason(
         await freePort(),
         undefined,
         /refused.* \(nothing is listening there: check the host and port/i,
       )
     })
 
-    it('says that whoever is there hangs up', async () => {
+    it('reports that the server closes the connection', async () => {
       const closing = createServer((socket) => socket.destroy())
       const port = await freePort()
       await new Promise<void>((resolve) => closing.listen(port, HOST, resolve))
-      await told(port, undefined, /: .* \(the server closed the connection: /)
+      await expectReason(port, undefined, /: .* \(the server closed the connection: /)
       closing.close()
     })
 
@@ -110,10 +119,10 @@ export function describeUnreachable(clients: Readonly<Record<string, Start>>): v
       ['wrong', 'wrong'],
       ['missing', undefined],
     ])('rejects without retrying if the password is %s', async (_what, password) => {
-      const onItsWay = await start(server.port, password)
-      onTestFinished(() => void onItsWay.end())
+      const connecting = await start(server.port, password)
+      onTestFinished(() => void connecting.end())
       // A call that is retried would outlast the test.
-      await using holdfast = new Holdfast(onItsWay.client, { commandTimeout: 2_000 })
+      await using holdfast = new Holdfast(connecting.client, { commandTimeout: 2_000 })
       for (let call = 0; call < 2; call++) {
         const acquiring = holdfast.lock('a').acquire({ waitTime: 600_000 })
         await expect(acquiring).rejects.toMatchObject({ code: 'HOLDFAST_UNAVAILABLE' })
@@ -121,17 +130,17 @@ export function describeUnreachable(clients: Readonly<Record<string, Start>>): v
       }
     })
 
-    it('says that the password is wrong', async () => {
-      await told(server.port, 'wrong', /(WRONGPASS|NOAUTH).* \(check user and password\)/)
+    it('reports a wrong password', async () => {
+      await expectReason(server.port, 'wrong', /(WRONGPASS|NOAUTH).* \(check user and password\)/)
     })
   })
 }
 
-function secret(password: string | undefined): { password?: string } {
+function passwordOption(password: string | undefined): { password?: string } {
   return password === undefined ? {} : { password }
 }
 
-function ending(client: { disconnect(): void }): OnItsWay {
+function wrapIoredis(client: { disconnect(): void }): ConnectingClient {
   return {
     client,
     end: () => {
@@ -144,12 +153,12 @@ function nodeRedis(port: number): { socket: { host: string; port: number } } {
   return { socket: { host: HOST, port } }
 }
 
-function begun(client: {
+function startNodeRedis(client: {
   on(event: 'error', listener: () => void): unknown
   connect(): Promise<unknown>
   readonly isOpen: boolean
   destroy(): unknown
-}): OnItsWay {
+}): ConnectingClient {
   client.on('error', () => undefined)
   client.connect().catch(() => undefined)
   return { client, end: () => client.isOpen && client.destroy() }
@@ -160,7 +169,7 @@ function glideOptions(port: number, password: string | undefined) {
   return { addresses: [{ host: HOST, port }], lazyConnect: true, requestTimeout: 200, ...credentials }
 }
 
-function glide(client: { close(): void }): OnItsWay {
+function glide(client: { close(): void }): ConnectingClient {
   return {
     client,
     end: () => {

@@ -1,4 +1,7 @@
-/** What a client of node-redis has not written when its link drops must not arrive over the next one. */
+/**
+ * Commands that node-redis has not yet written when the connection drops must not be sent on the next
+ * connection.
+ */
 import { createClient } from 'redis'
 import { createClient as createClient5 } from 'redis5'
 import { expect, test } from 'vitest'
@@ -6,29 +9,32 @@ import { createAdapter } from '../../../../src/stores/redis/clients/detect.js'
 import { startRedis } from '../../../support/server.js'
 import { failure, INCR, run } from './calls.js'
 
-const MANY = 40
+const COMMANDS = 40
 
 test.each([
   ['5', (url: string) => createClient5({ url })],
   ['6', (url: string) => createClient({ url })],
-])('all of many commands are taken back, and the client goes on, with node-redis %s', async (_, create) => {
-  await using server = await startRedis()
-  const client = create(server.url)
-  client.on('error', () => undefined)
-  await client.connect()
-  const port = createAdapter(client)
-  try {
-    await run(port, INCR, ['known'])
-    for (let times = 0; times < 2; times++) {
-      const results = Array.from({ length: MANY }, () => failure(run(port, INCR)))
-      // In the turn in which they were handed over, before the client writes them.
-      client.emit('reconnecting')
-      expect(await Promise.all(results)).toHaveLength(MANY)
-      expect(await server.send('GET', 'key')).toBeNull()
+])(
+  'withdraws all unwritten commands on a reconnect and keeps working, with node-redis %s',
+  async (_, create) => {
+    await using server = await startRedis()
+    const client = create(server.url)
+    client.on('error', () => undefined)
+    await client.connect()
+    const adapter = createAdapter(client)
+    try {
+      await run(adapter, INCR, ['known'])
+      for (let times = 0; times < 2; times++) {
+        const results = Array.from({ length: COMMANDS }, () => failure(run(adapter, INCR)))
+        // Emit in the same tick as the calls, before the client writes them.
+        client.emit('reconnecting')
+        expect(await Promise.all(results)).toHaveLength(COMMANDS)
+        expect(await server.send('GET', 'key')).toBeNull()
+      }
+      expect(await run(adapter, INCR)).toBe(1)
+    } finally {
+      await adapter.close()
+      client.destroy()
     }
-    expect(await run(port, INCR)).toBe(1)
-  } finally {
-    await port.close()
-    client.destroy()
-  }
-})
+  },
+)

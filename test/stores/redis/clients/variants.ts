@@ -1,4 +1,4 @@
-/** The client libraries and versions that every adapter test is run over. */
+/** The client libraries and versions on which the adapter tests run. */
 import { Redis as Redis6 } from 'ioredis'
 import { Redis as Redis5 } from 'ioredis5'
 import { createClient as createClient6 } from 'redis'
@@ -6,29 +6,29 @@ import { createClient as createClient5 } from 'redis5'
 import { eventually } from '../../../support/eventually.js'
 import { Decoder, GlideClient, ProtocolVersion } from '../../../support/glide.js'
 
-/** Settings that a test asks for, in no client's words. */
+/** Library-independent client options. */
 export interface Settings {
   readonly username?: string
   readonly password?: string
   readonly database?: number
   readonly resp?: 2 | 3
   readonly keyPrefix?: string
-  /** The client gives up when the link drops. */
+  /** The client does not reconnect. */
   readonly noReconnect?: boolean
-  /** Replies in the most inconvenient form that the client's settings allow. */
+  /** Use the most unusual reply types that the client's options allow. */
   readonly oddReplies?: boolean
 }
 
-/** A client as tests use it, whatever library it is of. */
+/** A library-independent wrapper around a client. */
 export interface OpenClient {
   readonly raw: unknown
-  /** How often the link was established. */
+  /** How many times the client has connected, if the library counts it. */
   epoch(): number | undefined
-  command(...words: string[]): Promise<unknown>
+  command(...argv: string[]): Promise<unknown>
   subscribe(channel: string): Promise<unknown>
   connect(): Promise<unknown>
   listeners(event: string): number
-  /** In good order. */
+  /** Closes the client gracefully. */
   quit(): Promise<unknown>
   destroy(): void
 }
@@ -37,33 +37,33 @@ export interface OpenClient {
 export interface Variant {
   readonly name: 'ioredis 5' | 'ioredis 6' | 'node-redis 5' | 'node-redis 6' | 'valkey-glide 2'
   readonly library: 'ioredis' | 'node-redis' | 'valkey-glide'
-  /** For programs that tests write. */
+  /** The module name, for programs that tests generate. */
   readonly module: string
-  /** Commands in flight are sent again when the link is back. */
+  /** Resends in-flight commands after a reconnect. */
   readonly resends: boolean
-  /** Can be asked to subscribe when it is connected. */
+  /** Can subscribe after it has connected. */
   readonly subscribes: boolean
-  /** Takes commands in subscriber mode, with its default settings. */
+  /** Accepts commands while subscribed, with its default options. */
   readonly mixesMessages: boolean
-  /** Tells by itself when its link is down or up again, and how often it was. */
+  /** Emits connection events and counts its connections. */
   readonly tellsLinks: boolean
-  /** What is sent in one turn arrives in that order. */
+  /** Preserves the order of commands that are sent in one tick. */
   readonly keepsOrder: boolean
-  /** A client of the user's can be given for messages. */
+  /** Can be passed as the `subscriber` option. */
   readonly lendsMessages: boolean
   create(port: number, settings?: Settings): OpenClient
-  /** A client that has made no attempt to connect yet. */
+  /** Creates a client that has not tried to connect yet. */
   idle(port: number): Promise<OpenClient>
 }
 
-/** A client that is connected. */
+/** Creates and connects a client. */
 export async function open(variant: Variant, port: number, settings: Settings = {}): Promise<OpenClient> {
   const client = variant.create(port, settings)
   await client.connect()
   return client
 }
 
-const USUAL = { subscribes: true, tellsLinks: true, keepsOrder: true, lendsMessages: true } as const
+const COMMON_TRAITS = { subscribes: true, tellsLinks: true, keepsOrder: true, lendsMessages: true } as const
 
 function ioredis(name: 'ioredis 5' | 'ioredis 6', module: string, Redis: typeof Redis6): Variant {
   const create = (port: number, settings: Settings = {}): OpenClient => {
@@ -83,7 +83,7 @@ function ioredis(name: 'ioredis 5' | 'ioredis 6', module: string, Redis: typeof 
     return {
       raw: client,
       epoch: () => Reflect.get(client, 'connectionEpoch') as number | undefined,
-      command: (...words) => client.call(...(words as [string, ...string[]])),
+      command: (...argv) => client.call(...(argv as [string, ...string[]])),
       subscribe: (channel) => client.subscribe(channel),
       connect: () => client.connect(),
       listeners: (event) => client.listenerCount(event),
@@ -99,7 +99,7 @@ function ioredis(name: 'ioredis 5' | 'ioredis 6', module: string, Redis: typeof 
     module,
     resends: true,
     mixesMessages: name === 'ioredis 6',
-    ...USUAL,
+    ...COMMON_TRAITS,
     create,
     idle: (port) => Promise.resolve(create(port)),
   }
@@ -124,7 +124,7 @@ function nodeRedis(
     return {
       raw: client,
       epoch: () => client.socketEpoch,
-      command: (...words) => client.sendCommand(words),
+      command: (...argv) => client.sendCommand(argv),
       subscribe: (channel) => client.subscribe(channel, () => undefined),
       connect: () => client.connect(),
       listeners: (event) => client.listenerCount(event),
@@ -140,7 +140,7 @@ function nodeRedis(
     module,
     resends: false,
     mixesMessages: name === 'node-redis 6',
-    ...USUAL,
+    ...COMMON_TRAITS,
     create,
     idle: (port) => Promise.resolve(create(port)),
   }
@@ -153,7 +153,7 @@ function glide(): Variant {
     library: 'valkey-glide',
     module: '@valkey/valkey-glide',
     resends: false,
-    // The oldest releases take channels only when they are made.
+    // The oldest releases accept channels only at creation.
     subscribes: Reflect.has(GlideClient.prototype, 'subscribe'),
     mixesMessages: true,
     tellsLinks: false,
@@ -183,7 +183,7 @@ function glideClient(port: number, settings: Settings, lazyConnect = false): Ope
       return opened()
     },
     epoch: () => undefined,
-    command: (...words) => opened().customCommand(words),
+    command: (...argv) => opened().customCommand(argv),
     subscribe: (channel) => opened().subscribe(new Set([channel]), 5_000),
     connect: async () => {
       client = await GlideClient.createClient({
@@ -215,10 +215,11 @@ export const NODE_REDIS_5: Variant = nodeRedis(
 export const NODE_REDIS_6: Variant = nodeRedis('node-redis 6', 'redis', createClient6)
 export const VALKEY_GLIDE_2: Variant = glide()
 
-/** Waits until the client's link is up for the n-th time; where that is not counted, until it is up. */
+/** Waits for the client's `epoch`-th connection, or for any connection if the library does not count them. */
 export async function untilEpoch(client: OpenClient, epoch: number): Promise<void> {
-  if (client.epoch() === undefined) await eventually(() => answers(client), 'a link')
-  else await eventually(() => (client.epoch() ?? 0) >= epoch, `link number ${String(epoch)}`)
+  if (client.epoch() === undefined) await eventually(() => answers(client), 'the client is connected')
+  else
+    await eventually(() => (client.epoch() ?? 0) >= epoch, `the client has connected ${String(epoch)} times`)
 }
 
 function answers(client: OpenClient): Promise<boolean> {

@@ -1,4 +1,7 @@
-/** What a program has put around its client of node-redis sees all commands, and decides which client gets them. */
+/**
+ * An application's wrapper around a node-redis client sees every command and decides which client receives
+ * it.
+ */
 import { createClient } from 'redis'
 import { createClient as createClient5 } from 'redis5'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
@@ -9,7 +12,7 @@ import { INCR, run } from './calls.js'
 type Client = ReturnType<typeof createClient>
 type Command = readonly [readonly string[], ...unknown[]]
 
-/** An object of the program's own, which has what adapters use and nothing else. */
+/** Returns a wrapper that has only the members that the adapter uses. */
 function wrapper(client: Client, seen: Command[]): object {
   return {
     get isOpen() {
@@ -31,7 +34,7 @@ function wrapper(client: Client, seen: Command[]): object {
   }
 }
 
-/** Whatever is asked of it, the present client does. */
+/** Returns a proxy that forwards every access to the current client. */
 function forwarder(current: () => Client): object {
   return new Proxy(
     {},
@@ -48,7 +51,7 @@ function forwarder(current: () => Client): object {
 describe.each([
   ['5', createClient5 as unknown as typeof createClient],
   ['6', createClient],
-])('a client of node-redis %s', (_, create) => {
+])('the node-redis %s adapter', (_, create) => {
   let server: RedisServer
   beforeAll(async () => {
     server = await startRedis()
@@ -62,40 +65,40 @@ describe.each([
     return client
   }
 
-  it('may get another sendCommand at any time', async () => {
+  it('uses a `sendCommand` that was replaced after the first call', async () => {
     const client = await open()
-    const port = createAdapter(client)
-    expect(await run(port, INCR, ['spied'])).toBe(1)
+    const adapter = createAdapter(client)
+    expect(await run(adapter, INCR, ['spied'])).toBe(1)
     const seen: string[] = []
     const send = client.sendCommand.bind(client)
     client.sendCommand = (args, options) => {
       seen.push(String(args[0]))
       return send(args, options)
     }
-    expect(await run(port, INCR, ['spied'])).toBe(2)
+    expect(await run(adapter, INCR, ['spied'])).toBe(2)
     expect(seen).toEqual(['EVALSHA'])
-    await port.close()
+    await adapter.close()
     client.destroy()
   })
 
-  it('may stand behind an object that has only what is needed', async () => {
+  it('works through a minimal wrapper object', async () => {
     const client = await open()
     const seen: Command[] = []
-    const port = createAdapter(wrapper(client, seen))
-    expect(await run(port, INCR, ['wrapped'])).toBe(1)
+    const adapter = createAdapter(wrapper(client, seen))
+    expect(await run(adapter, INCR, ['wrapped'])).toBe(1)
     expect(seen.length).toBeGreaterThan(0)
-    await port.close()
+    await adapter.close()
     client.destroy()
   })
 
-  it('may be exchanged behind a forwarder', async () => {
+  it('follows a forwarding proxy to a replacement client', async () => {
     let client = await open()
-    const port = createAdapter(forwarder(() => client))
-    expect(await run(port, INCR, ['forwarded'])).toBe(1)
+    const adapter = createAdapter(forwarder(() => client))
+    expect(await run(adapter, INCR, ['forwarded'])).toBe(1)
     client.destroy()
     client = await open()
-    expect(await run(port, INCR, ['forwarded'])).toBe(2)
-    await port.close()
+    expect(await run(adapter, INCR, ['forwarded'])).toBe(2)
+    await adapter.close()
     client.destroy()
   })
 })

@@ -1,4 +1,7 @@
-/** Commands of one turn go out together, by way of the client's stream, which may be another one at the end of it. */
+/**
+ * The commands of one tick are batched by corking the client's stream, which a reconnect may replace during
+ * that tick.
+ */
 import { expect, it } from 'vitest'
 import type { IoredisClient } from '../../../../src/stores/redis/clients/ioredis/client.js'
 import { WriteBatcher } from '../../../../src/stores/redis/clients/ioredis/write-batcher.js'
@@ -8,7 +11,7 @@ function countingStream() {
   return stream
 }
 
-it('lets go the stream that it held back, whatever stream the client has by then', async () => {
+it('`WriteBatcher` uncorks the stream that it corked, even if the client has a new stream', async () => {
   const [first, second] = [countingStream(), countingStream()]
   const client = { stream: first }
   const writes = new WriteBatcher()

@@ -6,13 +6,13 @@ import { createCluster as createCluster5 } from 'redis5'
 import { Holdfast, type HoldfastOptions } from 'holdfast'
 import { GlideClusterClient } from '../../../support/glide.js'
 
-/** A client that is connected. */
+/** A connected cluster client. */
 export interface ClusterClient {
   readonly raw: object
   destroy(): void
 }
 
-/** By the name of the library and its version. */
+/** Client factories, keyed by library and version. */
 export const CLUSTER_CLIENTS: Readonly<Record<string, (port: number) => Promise<ClusterClient>>> = {
   'ioredis 5': (port) => ioredis(new Cluster5([{ host: '127.0.0.1', port }]) as unknown as Cluster6),
   'ioredis 6': (port) => ioredis(new Cluster6([{ host: '127.0.0.1', port }])),
@@ -54,12 +54,12 @@ async function nodeRedis(createCluster: typeof createCluster6, port: number): Pr
   }
 }
 
-/** A Holdfast over a client of its own. */
+/** A Holdfast instance with its own client. */
 export interface Member extends AsyncDisposable {
   readonly holdfast: Holdfast
 }
 
-/** Connects. */
+/** Connects a new instance with the named client library. */
 export async function member(name: string, port: number, options?: HoldfastOptions): Promise<Member> {
   const client = await (CLUSTER_CLIENTS[name] as (at: number) => Promise<ClusterClient>)(port)
   const holdfast = new Holdfast(client.raw, options)

@@ -9,9 +9,9 @@ import { startCluster, type TestCluster } from '../../../support/cluster.js'
 import { eventually } from '../../../support/eventually.js'
 import { CLUSTER_CLIENTS, member, type Member } from './clients.js'
 
-/** Who waits looks by itself after this time only: what comes earlier came by message. */
-const LONG_MS = 25_000
-const PATIENT = { waitTime: 60_000, pollInterval: LONG_MS } as const
+/** The poll interval of waiters. An earlier hand-over must have been triggered by a message. */
+const POLL_INTERVAL_MS = 25_000
+const SLOW_POLLING = { waitTime: 60_000, pollInterval: POLL_INTERVAL_MS } as const
 const NAMES = Object.keys(CLUSTER_CLIENTS)
 
 let cluster: TestCluster
@@ -31,8 +31,8 @@ async function start(client: string, options?: HoldfastOptions): Promise<Holdfas
   return made.holdfast
 }
 
-/** Resolves when somebody hears the releases of a lock, on the node that has its slot. */
-async function heard(name: string): Promise<void> {
+/** Resolves once a lock's channel has a subscriber on the node that owns its slot. */
+async function untilSubscribed(name: string): Promise<void> {
   const channel = `redisson_lock__channel:{${name}}`
   await eventually(async () => {
     const primary = await cluster.primaryOf(slotOf(name))
@@ -40,7 +40,7 @@ async function heard(name: string): Promise<void> {
   }, `a subscription of ${channel}`)
 }
 
-/** The release, and how long until the one that waits has it. */
+/** Releases the lease and returns how many milliseconds the waiter then took to acquire the lock. */
 async function handOver(lease: Lease, waiting: Promise<Lease>): Promise<number> {
   const releasedAt = performance.now()
   expect(await lease.release()).toBe('released')
@@ -50,31 +50,31 @@ async function handOver(lease: Lease, waiting: Promise<Lease>): Promise<number> 
   return ms
 }
 
-describe.each(NAMES)('a cluster over %s', (client) => {
-  it('hands over by a message of the slot, on every node', async () => {
+describe.each(NAMES)('Redis Cluster with %s', (client) => {
+  it('wakes waiters by sharded pub/sub on every node', async () => {
     const [one, other] = [await start(client), await start(client)]
     for (const name of ['a', 'b', 'c', 'd', 'e', 'f']) {
       const lease = await one.lock(name).acquire()
-      const waiting = other.lock(name).acquire(PATIENT)
-      await heard(name)
-      expect(await handOver(lease, waiting)).toBeLessThan(LONG_MS / 2)
+      const waiting = other.lock(name).acquire(SLOW_POLLING)
+      await untilSubscribed(name)
+      expect(await handOver(lease, waiting)).toBeLessThan(POLL_INTERVAL_MS / 2)
     }
   })
 
-  it('told to use messages of the slots, hears those who found out by themselves, and is heard by them', async () => {
-    const [told, found] = [await start(client, { shardedPubSub: 'on' }), await start(client)]
+  it("hands over in both directions between `shardedPubSub: 'on'` and auto-detection", async () => {
+    const [explicit, detected] = [await start(client, { shardedPubSub: 'on' }), await start(client)]
     for (const [one, other] of [
-      [told, found],
-      [found, told],
+      [explicit, detected],
+      [detected, explicit],
     ] as const) {
       const lease = await one.lock('on').acquire()
-      const waiting = other.lock('on').acquire(PATIENT)
-      await heard('on')
-      expect(await handOver(lease, waiting)).toBeLessThan(LONG_MS / 2)
+      const waiting = other.lock('on').acquire(SLOW_POLLING)
+      await untilSubscribed('on')
+      expect(await handOver(lease, waiting)).toBeLessThan(POLL_INTERVAL_MS / 2)
     }
   })
 
-  it('waits for the replica of the slot before it grants', async () => {
+  it("waits for the slot's replica before granting a lock", async () => {
     const holdfast = await start(client)
     const primary = await cluster.primaryOf(slotOf('waited'))
     const before = await countOf(primary, 'wait')
@@ -82,20 +82,20 @@ describe.each(NAMES)('a cluster over %s', (client) => {
     expect(await countOf(primary, 'wait')).toBeGreaterThan(before)
   })
 
-  it('without sharded messages, hands over by messages to all nodes', async () => {
+  it("wakes waiters by ordinary pub/sub with `shardedPubSub: 'off'`", async () => {
     const options = { shardedPubSub: 'off' } as const
     const [one, other] = [await start(client, options), await start(client, options)]
     const lease = await one.lock('off').acquire()
-    const waiting = other.lock('off').acquire(PATIENT)
+    const waiting = other.lock('off').acquire(SLOW_POLLING)
     const channel = 'redisson_lock__channel:{off}'
     await eventually(async () => {
       const counts = cluster.nodes.map((node) => node.send('PUBSUB', 'NUMSUB', channel))
       return (await Promise.all(counts)).some((count) => (count as [string, number])[1] > 0)
     }, 'a subscription')
-    expect(await handOver(lease, waiting)).toBeLessThan(LONG_MS / 2)
+    expect(await handOver(lease, waiting)).toBeLessThan(POLL_INTERVAL_MS / 2)
   })
 
-  it('takes objects of different slots as one, and keeps them alive', async () => {
+  it('acquires and renews a multiLock whose members are in different slots', async () => {
     const holdfast = await start(client, { lockWatchdogTimeout: 900 })
     const locks = ['m1', 'm2', 'm3', 'm4'].map((name) => holdfast.lock(name))
     const lease = await holdfast.multiLock(locks).acquire()
@@ -105,7 +105,7 @@ describe.each(NAMES)('a cluster over %s', (client) => {
     expect(await Promise.all(locks.map((lock) => lock.isLocked()))).toEqual([false, false, false, false])
   })
 
-  it('runs every other object', async () => {
+  it('supports the other lock types, semaphores and latches', async () => {
     const holdfast = await start(client)
     const done: string[] = []
     await holdfast.mutex('mutex').using(() => done.push('mutex'))
@@ -132,16 +132,16 @@ describe.each(NAMES)('a cluster over %s', (client) => {
     ])
   })
 
-  it('a slot moves while its lock is held and waited for', async () => {
+  it('keeps a lease and its waiter while their slot migrates', async () => {
     const name = `moves:${client}`
     const slot = slotOf(name)
     const [one, other] = [await start(client, { lockWatchdogTimeout: 900 }), await start(client)]
     const lease = await one.lock(name).acquire()
-    const waiting = other.lock(name).acquire(PATIENT)
-    await heard(name)
+    const waiting = other.lock(name).acquire(SLOW_POLLING)
+    await untilSubscribed(name)
     const migration = await cluster.migrate(slot)
     await migration.moveKeys()
-    // A key of the slot that is nowhere yet.
+    // A key in the same slot that does not exist on either node yet.
     const fresh = one.lock(`{${name}}:fresh`).acquire({ waitTime: 20_000 })
     await sleep(1_200)
     expect(lease.held).toBe(true)
@@ -149,16 +149,16 @@ describe.each(NAMES)('a cluster over %s', (client) => {
     await (await fresh).release()
     await sleep(1_200)
     expect(lease.held).toBe(true)
-    await heard(name)
-    expect(await handOver(lease, waiting)).toBeLessThan(LONG_MS / 2)
+    await untilSubscribed(name)
+    expect(await handOver(lease, waiting)).toBeLessThan(POLL_INTERVAL_MS / 2)
   }, 60_000)
 })
 
 it.each(NAMES.filter((name) => name.startsWith('ioredis')))(
-  'tells which right is missing when %s may not ask where the slots are',
+  'names the missing permission if %s may not run CLUSTER',
   async (client) => {
-    const setUser = (right: string): Promise<unknown> =>
-      Promise.all(cluster.nodes.map((node) => node.send('ACL', 'SETUSER', 'default', right)))
+    const setUser = (rule: string): Promise<unknown> =>
+      Promise.all(cluster.nodes.map((node) => node.send('ACL', 'SETUSER', 'default', rule)))
     await setUser('-cluster')
     try {
       const holdfast = await start(client, { commandTimeout: 1_000 })
@@ -169,7 +169,7 @@ it.each(NAMES.filter((name) => name.startsWith('ioredis')))(
   },
 )
 
-it.each(NAMES)('calls wait while the cluster serves nobody, over %s', async (client) => {
+it.each(NAMES)('an acquire waits out CLUSTERDOWN with %s', async (client) => {
   const name = `nobody:${client}`
   const primary = await cluster.primaryOf(slotOf(name))
   const ranges = await cluster.ranges()
@@ -177,7 +177,7 @@ it.each(NAMES)('calls wait while the cluster serves nobody, over %s', async (cli
   const holdfast = await start(client)
   await holdfast.lock(name).using(() => undefined)
   await primary.send('CONFIG', 'RESETSTAT')
-  // With one slot less it refuses all of them.
+  // With one slot unassigned, the node refuses commands for all slots.
   await primary.send('CLUSTER', 'DELSLOTS', other)
   const refused = async (): Promise<boolean> =>
     /errorstat_CLUSTERDOWN:count=\d/.test(String(await primary.send('INFO', 'errorstats')))
@@ -190,24 +190,23 @@ it.each(NAMES)('calls wait while the cluster serves nobody, over %s', async (cli
   expect(await (await waiting).release()).toBe('released')
 })
 
-// At the end: it leaves the cluster with a node less.
 it.each([IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2])(
-  'a client of $name for one server takes nothing on the other nodes, where it could not free it',
+  'a standalone $name client acquires nothing on other cluster nodes, where it could not release it',
   async (variant) => {
     await using one = await memberOfOne(variant, cluster.port)
     const names = ['a', 'b', 'c', 'd', 'e', 'f']
     const primaries = await Promise.all(names.map((name) => cluster.primaryOf(slotOf(name))))
-    const elsewhere = names.filter((_, i) => primaries[i]?.port !== cluster.port)
-    expect(elsewhere.length).toBeGreaterThan(0)
-    for (const name of elsewhere) {
+    const onOtherNodes = names.filter((_, i) => primaries[i]?.port !== cluster.port)
+    expect(onOtherNodes.length).toBeGreaterThan(0)
+    for (const name of onOtherNodes) {
       await expect(one.holdfast.lock(name).acquire()).rejects.toThrow('give Holdfast a cluster client')
       expect(await (await cluster.primaryOf(slotOf(name))).send('EXISTS', name)).toBe(0)
     }
   },
 )
 
-describe('a primary dies', () => {
-  it('while its locks are held and waited for, over every client', async () => {
+describe('when a cluster primary dies', () => {
+  it('leases and waiters survive the failover with every client', async () => {
     const names = NAMES.map((client) => `{dies}:${client}`)
     const ones = await Promise.all(NAMES.map((client) => start(client, { lockWatchdogTimeout: 20_000 })))
     const others = await Promise.all(NAMES.map((client) => start(client)))
@@ -222,6 +221,6 @@ describe('a primary dies', () => {
     expect(await Promise.all(again)).toEqual(NAMES)
     expect(leases.map(({ held }) => held)).toEqual(NAMES.map(() => true))
     for (const [i, lease] of leases.entries())
-      expect(await handOver(lease, waiting[i] as Promise<Lease>)).toBeLessThan(LONG_MS)
+      expect(await handOver(lease, waiting[i] as Promise<Lease>)).toBeLessThan(POLL_INTERVAL_MS)
   }, 120_000)
 })

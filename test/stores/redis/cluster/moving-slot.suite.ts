@@ -1,4 +1,4 @@
-/** What can be done to a lock while its slot is on the move. */
+/** Tests lock operations while the lock's slot is being migrated. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Holdfast, type CountingLock, type Lease } from 'holdfast'
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
@@ -20,14 +20,14 @@ interface Held {
   release(): Promise<string>
 }
 
-/** ioredis asks again for some two seconds before it says that a slot is on the move. */
-const PATIENT = { commandTimeout: 20_000 } as const
+/** ioredis retries for about two seconds before it reports a migrating slot. */
+const LONG_TIMEOUT = { commandTimeout: 20_000 } as const
 const LEASE_MS = 60_000
-const KEPT_MS = 3 * LEASE_MS
+const MIN_HOLD_MS = 3 * LEASE_MS
 const WATCHDOG_MS = 3_000
 
-/** Each kind of lock, under a name. */
-const TAKEN: Readonly<Record<string, (holdfast: Holdfast, name: string) => Promise<Held>>> = {
+/** Acquires each kind of object under the given name. */
+const ACQUIRERS: Readonly<Record<string, (holdfast: Holdfast, name: string) => Promise<Held>>> = {
   lock: (holdfast, name) => holdfast.lock(name).acquire(),
   mutex: (holdfast, name) => holdfast.mutex(name).acquire(),
   fairLock: (holdfast, name) => holdfast.fairLock(name).acquire(),
@@ -42,8 +42,8 @@ const TAKEN: Readonly<Record<string, (holdfast: Holdfast, name: string) => Promi
   'lock with a minimum hold': (holdfast, name) => holdfast.lock(name).acquire({ minHold: 60_000 }),
 }
 
-/** What can be entered once more. */
-const NESTING: Readonly<Record<string, (holdfast: Holdfast, name: string) => CountingLock>> = {
+/** The reentrant lock types. */
+const REENTRANT_LOCKS: Readonly<Record<string, (holdfast: Holdfast, name: string) => CountingLock>> = {
   lock: (holdfast, name) => holdfast.lock(name),
   fairLock: (holdfast, name) => holdfast.fairLock(name),
   fencedLock: (holdfast, name) => holdfast.fencedLock(name),
@@ -52,14 +52,14 @@ const NESTING: Readonly<Record<string, (holdfast: Holdfast, name: string) => Cou
   writeLock: (holdfast, name) => holdfast.readWriteLock(name).write,
 }
 
-/** Both ends of a move that takes long. */
+/** The first and last phases of a long migration. */
 const STATES: Readonly<Record<string, (migration: Migration) => Promise<void>>> = {
-  'before its keys go over': () => Promise.resolve(),
-  'after its keys have gone over': (migration) => migration.moveKeys(),
+  'before the keys have moved': () => Promise.resolve(),
+  'after the keys have moved': (migration) => migration.moveKeys(),
 }
 
-/** Asks until there is an answer, as the runtime does: ASK is not always followed well. */
-async function answer<O extends Operation>(engine: RedisEngine, operation: O): Promise<ReplyOf<O>> {
+/** Retries an operation as the runtime would, because clients do not always follow ASK correctly. */
+async function executeWithRetry<O extends Operation>(engine: RedisEngine, operation: O): Promise<ReplyOf<O>> {
   for (;;) {
     try {
       return await engine.execute(operation, newDelivery())
@@ -73,7 +73,7 @@ async function answer<O extends Operation>(engine: RedisEngine, operation: O): P
 const OWNER = '9b1deb4d-3b7d-4bad-9bdd-2b0d7b3dcb6d:1'
 const PERMIT = '0123456789abcdef0123456789abcdef'
 
-/** The behaviour, over each of these clients. */
+/** Declares the tests for each of the named clients. */
 export function movingSlot(clients: readonly string[]): void {
   let cluster: TestCluster
   const atEnd: (() => unknown)[] = []
@@ -93,13 +93,13 @@ export function movingSlot(clients: readonly string[]): void {
     return made
   }
   const start = async (client: string): Promise<Holdfast> => {
-    const holdfast = new Holdfast((await connect(client)).raw, PATIENT)
+    const holdfast = new Holdfast((await connect(client)).raw, LONG_TIMEOUT)
     atEnd.push(() => holdfast.close({ drain: 0 }))
     return holdfast
   }
   const engineOver = async (client: string): Promise<RedisEngine> => {
-    const port = createAdapter((await connect(client)).raw)
-    return new RedisEngine(port, { clock: systemClock, subscriber: undefined })
+    const adapter = createAdapter((await connect(client)).raw)
+    return new RedisEngine(adapter, { clock: systemClock, subscriber: undefined })
   }
   const migrate = async (tag: string): Promise<Migration> => {
     const migration = await cluster.migrate(slotOf(tag))
@@ -107,12 +107,14 @@ export function movingSlot(clients: readonly string[]): void {
     return migration
   }
 
-  describe.each(clients)('while a slot moves, over %s', (client) => {
-    it.each(Object.keys(STATES))('every lock of it can be released %s', async (state) => {
+  describe.each(clients)('during a slot migration with %s', (client) => {
+    it.each(Object.keys(STATES))('every kind of lock can be released %s', async (state) => {
       const holdfast = await start(client)
       const tag = `{${client} ${state}}`
       const leases = await Promise.all(
-        Object.entries(TAKEN).map(async ([kind, take]) => [kind, await take(holdfast, tag + kind)] as const),
+        Object.entries(ACQUIRERS).map(
+          async ([kind, take]) => [kind, await take(holdfast, tag + kind)] as const,
+        ),
       )
       await STATES[state]?.(await migrate(tag))
       const outcomes = leases.map(async ([kind, lease]) => [kind, await lease.release()] as const)
@@ -120,7 +122,7 @@ export function movingSlot(clients: readonly string[]): void {
       expect(Object.fromEntries(await Promise.all(outcomes))).toEqual(Object.fromEntries(expected))
     })
 
-    it('the holder enters once more, and others are told that it is held', async () => {
+    it('the holder can re-enter, and other callers find the lock held', async () => {
       const [one, other] = [await start(client), await start(client)]
       const tag = `{${client} busy}`
       const lease = await one.lock(tag).acquire()
@@ -134,13 +136,13 @@ export function movingSlot(clients: readonly string[]): void {
       expect(await Promise.all([lease.release(), mutex.release()])).toEqual(['released', 'released'])
     })
 
-    it('every lock that can be is entered once more, with a minimum hold beyond its lease, and freed by force', async () => {
+    it('every reentrant lock supports re-entry, a `minHold` longer than its lease, and `forceRelease()`', async () => {
       const holdfast = await start(client)
       const tag = `{${client} nested}`
       const entries = await Promise.all(
-        Object.entries(NESTING).map(async ([kind, make]) => {
+        Object.entries(REENTRANT_LOCKS).map(async ([kind, make]) => {
           const [lock, forced] = [make(holdfast, tag + kind), make(holdfast, `${tag}forced ${kind}`)]
-          const lease = await lock.acquire({ minHold: KEPT_MS })
+          const lease = await lock.acquire({ minHold: MIN_HOLD_MS })
           await forced.acquire()
           return { kind, lock, forced, lease }
         }),
@@ -155,7 +157,7 @@ export function movingSlot(clients: readonly string[]): void {
       expect(await Promise.all(outcomes)).toEqual(expected)
     })
 
-    it('a release leaves a tombstone where one is needed, and a late acquire is refused', async () => {
+    it('a release writes a tombstone that refuses a late acquire', async () => {
       const engine = await engineOver(client)
       const tag = `{${client} late}`
       const types = Object.keys(LOCK_TYPES) as LockTypeName[]
@@ -167,14 +169,14 @@ export function movingSlot(clients: readonly string[]): void {
       })
       const ownerOf = (type: LockTypeName): string => (type === 'permits' ? PERMIT : OWNER)
       const acquire = async (type: LockTypeName): Promise<string> => {
-        const terms = { count: 1, leaseMs: LEASE_MS }
-        const operation = LOCK_TYPES[type].acquire(targetOf(type), ownerOf(type), terms)
-        return (await answer(engine, operation)).outcome
+        const params = { count: 1, leaseMs: LEASE_MS }
+        const operation = LOCK_TYPES[type].acquire(targetOf(type), ownerOf(type), params)
+        return (await executeWithRetry(engine, operation)).outcome
       }
       const release = async (type: LockTypeName): Promise<string> => {
-        const terms = { keepMs: 0, tombstoneMs: LEASE_MS }
-        const operation = LOCK_TYPES[type].release(targetOf(type), ownerOf(type), terms)
-        return (await answer(engine, operation)).outcome
+        const params = { keepMs: 0, tombstoneMs: LEASE_MS }
+        const operation = LOCK_TYPES[type].release(targetOf(type), ownerOf(type), params)
+        return (await executeWithRetry(engine, operation)).outcome
       }
       expect(await Promise.all(types.map(acquire))).toEqual(types.map(() => 'granted'))
       const migration = await migrate(tag)
@@ -183,28 +185,29 @@ export function movingSlot(clients: readonly string[]): void {
       expect(await Promise.all(types.map(acquire))).toEqual(types.map(() => 'dead'))
     })
 
-    it('a read lock that has gone over before its holds is neither lost nor freed under other readers', async () => {
+    it("a read lock that moved before its hold keys survives one reader's release", async () => {
       const engine = await engineOver(client)
       const name = `{${client} torn}`
       const [one, two] = [OWNER, OWNER.replace(/1$/, '2')]
-      const terms = { writer: OWNER, count: 1, leaseMs: LEASE_MS }
-      for (const owner of [one, two]) await answer(engine, { op: 'read.acquire', name, owner, ...terms })
-      await answer(engine, { op: 'read.acquire', name, owner: one, ...terms, count: 2 })
+      const params = { writer: OWNER, count: 1, leaseMs: LEASE_MS }
+      for (const owner of [one, two])
+        await executeWithRetry(engine, { op: 'read.acquire', name, owner, ...params })
+      await executeWithRetry(engine, { op: 'read.acquire', name, owner: one, ...params, count: 2 })
       const migration = await migrate(name)
       await migration.moveKeys([name])
       const leave = { op: 'read.leave', name, owner: one, count: 1 } as const
-      expect(await answer(engine, leave)).toEqual({ outcome: 'kept' })
+      expect(await executeWithRetry(engine, leave)).toEqual({ outcome: 'kept' })
       const release = { op: 'read.release', name, owner: one, keepMs: 0, tombstoneMs: 0 } as const
-      expect(await answer(engine, release)).toEqual({ outcome: 'released' })
+      expect(await executeWithRetry(engine, release)).toEqual({ outcome: 'released' })
       const renewal = { op: 'read.renew', holds: [{ name, owner: two }], ttlMs: 2 * LEASE_MS } as const
       await expect(engine.execute(renewal, newDelivery())).rejects.toThrow()
       await migration.end()
-      expect(await answer(engine, renewal)).toEqual({ results: ['renewed'] })
+      expect(await executeWithRetry(engine, renewal)).toEqual({ results: ['renewed'] })
     })
 
-    it('what can be renewed is kept, though the slot is torn and one of its readers cannot be', async () => {
+    it('leases in a split slot are renewed, except a read lock separated from its hold key', async () => {
       const holdfast = new Holdfast((await connect(client)).raw, {
-        ...PATIENT,
+        ...LONG_TIMEOUT,
         lockWatchdogTimeout: WATCHDOG_MS,
       })
       atEnd.push(() => holdfast.close({ drain: 0 }))

@@ -13,7 +13,7 @@ import type { RedisServer } from '../../../support/server.js'
 const LIBRARIES = ['ioredis 5', 'ioredis 6', 'node-redis 5', 'node-redis 6', 'valkey-glide 2'] as const
 const ACKS = ['any', 1, 0] as const
 /** No lock expires during a test. */
-const PATIENT = { lockWatchdogTimeout: 600_000, commandTimeout: 20_000, identity: false } as const
+const LONG_TIMEOUTS = { lockWatchdogTimeout: 600_000, commandTimeout: 20_000, identity: false } as const
 
 interface Process {
   readonly name: string
@@ -22,7 +22,7 @@ interface Process {
 
 let servers: Replicas
 const cleanups: (() => unknown)[] = []
-const lent = new Map<string, Process>()
+const userSupplied = new Map<string, Process>()
 const owned = new Map<string, Process>()
 const held = new Map<string, { release(): Promise<string> }>()
 
@@ -32,11 +32,17 @@ beforeAll(async () => {
   cleanups.push(() => address.close())
   for (const library of LIBRARIES) {
     for (const acks of ACKS) {
-      const options = { ...PATIENT, replication: { acks, timeout: 10_000 } }
-      lent.set(`${library} ${acks}`, await join(library, address.port, { options, lent: true }))
-      owned.set(`${library} ${acks}`, await join(library, address.port, { options, lent: false }))
+      const options = { ...LONG_TIMEOUTS, replication: { acks, timeout: 10_000 } }
+      userSupplied.set(
+        `${library} ${acks}`,
+        await join(library, address.port, { options, userSupplied: true }),
+      )
+      owned.set(`${library} ${acks}`, await join(library, address.port, { options, userSupplied: false }))
     }
-    const { name, holdfast } = await join(library, address.port, { options: PATIENT, lent: true })
+    const { name, holdfast } = await join(library, address.port, {
+      options: LONG_TIMEOUTS,
+      userSupplied: true,
+    })
     held.set(library, await holdfast.mutex(name).acquire())
   }
   await servers.promote()
@@ -48,11 +54,15 @@ afterAll(async () => {
   await servers[Symbol.asyncDispose]()
 })
 
-/** `lent: false` treats the client as `Holdfast.connect()` treats its own. */
-async function join(library: ClientName, port: number, how: { options: HoldfastOptions; lent: boolean }) {
+/** With `userSupplied: false`, the client is treated like one that `Holdfast.connect()` created. */
+async function join(
+  library: ClientName,
+  port: number,
+  how: { options: HoldfastOptions; userSupplied: boolean },
+) {
   const client = await CLIENTS[library].open({ kind: 'server', port })
   const holdfast = new Holdfast(
-    new PreparedBackend((settings) => createRedisBackend(client.raw, settings, how.lent)),
+    new PreparedBackend((settings) => createRedisBackend(client.raw, settings, how.userSupplied)),
     how.options,
   )
   cleanups.push(
@@ -74,11 +84,11 @@ async function closeWaitConnection(server: RedisServer): Promise<void> {
   await server.send('CLIENT', 'KILL', 'ID', id)
 }
 
-describe.each(LIBRARIES)('over %s', (library) => {
+describe.each(LIBRARIES)('after a switch-over, with %s', (library) => {
   test.each(ACKS)(
     "with acks: %s, the application's client leaves no lock behind and stops granting",
     async (acks) => {
-      const { name, holdfast } = lent.get(`${library} ${acks}`) as Process
+      const { name, holdfast } = userSupplied.get(`${library} ${acks}`) as Process
       const attempt = (): Promise<string> =>
         holdfast
           .lock(name)
@@ -93,25 +103,31 @@ describe.each(LIBRARIES)('over %s', (library) => {
     },
   )
 
-  test.each(ACKS)('with acks: %s, a client of our own reconnects to the new primary', async (acks) => {
-    const { name, holdfast } = owned.get(`${library} ${acks}`) as Process
-    for (let round = 0; round < 3; round += 1) {
-      const lease = await holdfast.lock(name).acquire({ waitTime: 20_000 })
-      expect(await servers.primary.send('HEXISTS', name, lease.owner)).toBe(1)
-      await lease.release()
-      await untilFree(name)
-    }
-  })
+  test.each(ACKS)(
+    'with acks: %s, a client that Holdfast owns reconnects to the new primary',
+    async (acks) => {
+      const { name, holdfast } = owned.get(`${library} ${acks}`) as Process
+      for (let round = 0; round < 3; round += 1) {
+        const lease = await holdfast.lock(name).acquire({ waitTime: 20_000 })
+        expect(await servers.primary.send('HEXISTS', name, lease.owner)).toBe(1)
+        await lease.release()
+        await untilFree(name)
+      }
+    },
+  )
 
   test('a lock from before the switch-over is released on the new primary', async () => {
     expect(await held.get(library)?.release()).toBe('released')
   })
 })
 
-test('a grant on the new primary is undone there when the recount finds a replica', async () => {
+test("a grant on the new primary is undone when recounting replicas shows that the client's server is demoted", async () => {
   await using pair = await startReplicas({ replicas: 1 })
   using address = await startProxy({ port: pair.primary.port })
-  const { name, holdfast } = await join('node-redis 6', address.port, { options: PATIENT, lent: true })
+  const { name, holdfast } = await join('node-redis 6', address.port, {
+    options: LONG_TIMEOUTS,
+    userSupplied: true,
+  })
   const countedAtMs = performance.now()
   await closeWaitConnection(pair.primary)
   await pair.promote()
@@ -125,8 +141,8 @@ test('a grant on the new primary is undone there when the recount finds a replic
 test('with a numeric acks, a demoted server that lags is noticed and no mutex is left behind', async () => {
   await using trio = await startReplicas({ replicas: 2 })
   using address = await startProxy({ port: trio.primary.port })
-  const options = { ...PATIENT, replication: { acks: 1, timeout: 10_000 } }
-  const { name, holdfast } = await join('node-redis 6', address.port, { options, lent: true })
+  const options = { ...LONG_TIMEOUTS, replication: { acks: 1, timeout: 10_000 } }
+  const { name, holdfast } = await join('node-redis 6', address.port, { options, userSupplied: true })
   const checkedAtMs = performance.now()
   const demoted = trio.primary
   await closeWaitConnection(demoted)

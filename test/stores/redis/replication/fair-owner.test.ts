@@ -26,34 +26,34 @@ describe.each([IOREDIS_6, NODE_REDIS_6])('a fair lock over $name, with replicas'
     return made
   }
 
-  /** The owners in the queue, of whom somebody listens to messages for each. */
+  /** Returns the queued owners whose wake-up channel has a subscriber. */
   async function listening(): Promise<readonly string[]> {
     const owners = (await servers.primary.send('LRANGE', QUEUE, 0, -1)) as readonly string[]
     const channels = (await servers.primary.send('PUBSUB', 'CHANNELS')) as readonly string[]
     return owners.filter((owner) => channels.includes(`redisson_lock__channel:{${NAME}}:${owner}`))
   }
 
-  it('a waiter whose grant was undone, for want of replicas, is heard under its new owner', async () => {
+  it('a waiter whose unreplicated grant was undone subscribes again under its new owner id', async () => {
     const { holdfast: holder } = await start({ replication: { acks: 0 } })
     const { holdfast: waiter } = await start({ replication: { acks: 2, timeout: 100 } })
     const first = await holder.fairLock(NAME).acquire()
     const waiting = waiter.fairLock(NAME).acquire()
     waiting.catch(() => undefined)
-    await eventually(async () => (await listening()).length === 1, 'a waiter that listens')
+    await eventually(async () => (await listening()).length === 1, 'the waiter has subscribed')
     const [before] = await listening()
 
     for (const replica of servers.replicas) replica.pause()
     await first.release()
-    // In a pause of the waiter, whose grants are all undone.
+    // Take the lock between two of the waiter's attempts, whose grants are all undone.
     let second: Lease | null = null
     const taken = async (): Promise<boolean> => {
       second = await holder.fairLock(NAME).tryAcquire()
       return second !== null
     }
-    await eventually(taken, 'the lock in between')
+    await eventually(taken, 'the holder has taken the lock again')
     for (const replica of servers.replicas) replica.resume()
 
-    await eventually(async () => (await listening()).length === 1, 'a waiter that listens again')
+    await eventually(async () => (await listening()).length === 1, 'the waiter has subscribed again')
     expect(await listening()).not.toEqual([before])
     await (second as Lease | null)?.release()
     await (await waiting).release()

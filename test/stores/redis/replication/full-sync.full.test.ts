@@ -1,4 +1,4 @@
-/** Replicas that take their first copy of the data: the primary lists them, and WAIT does not count them. */
+/** During a full sync the primary lists a replica, but WAIT does not count it. */
 import type { ReplicationOptions } from 'holdfast'
 import { expect, test } from 'vitest'
 import { IOREDIS_6, NODE_REDIS_6 } from '../clients/variants.js'
@@ -7,91 +7,91 @@ import { eventually } from '../../../support/eventually.js'
 import { waitForReplicas } from '../../../support/replicas.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
 
-const LONG = 90_000
-/** With this pause after each key the copy is never finished while a test runs. */
-const ENDLESS = 10_000_000
+const TIMEOUT_MS = 90_000
+/** With this `rdb-key-save-delay`, a full sync outlasts the test. */
+const STALLING_DELAY_US = 10_000_000
 
-/** A primary from which copies take for ever, once they are told to. */
-async function startSlow(): Promise<RedisServer> {
+/** Starts a primary with some keys, so that `rdb-key-save-delay` can stall a full sync. */
+async function startPrimary(): Promise<RedisServer> {
   const primary = await startRedis({ args: ['--repl-diskless-sync-delay', '0'] })
   for (let n = 0; n < 20; n += 1) await primary.send('SET', `data:${String(n)}`, n)
   return primary
 }
 
-function follow(primary: RedisServer): Promise<RedisServer> {
+function startReplica(primary: RedisServer): Promise<RedisServer> {
   return startRedis({ args: ['--replicaof', `127.0.0.1 ${String(primary.port)}`] })
 }
 
-async function copies(primary: RedisServer): Promise<void> {
+async function untilFullSync(primary: RedisServer): Promise<void> {
   const begun = async (): Promise<boolean> =>
     /state=(?!online)/.test(String(await primary.send('INFO', 'replication')))
-  await eventually(begun, 'a replica that takes its copy')
+  await eventually(begun, 'a replica has started a full sync')
 }
 
-async function takes(primary: RedisServer, replication: ReplicationOptions | undefined): Promise<void> {
+async function expectGrant(primary: RedisServer, replication: ReplicationOptions | undefined): Promise<void> {
   await using one = await openInstance(IOREDIS_6, primary.port, { replication })
   const lease = await one.holdfast.lock('orders').acquire({ waitTime: 20_000 })
   expect(await lease.release()).toBe('released')
 }
 
-const BY_COUNT: readonly (ReplicationOptions | undefined)[] = [
+const COUNTED_ACKS: readonly (ReplicationOptions | undefined)[] = [
   undefined,
   { acks: 'majority' },
   { acks: 'all' },
 ]
 
-test.each(BY_COUNT)(
-  'with replication %j locks are had while the only replica takes its first copy',
+test.each(COUNTED_ACKS)(
+  'with replication %j, locks are granted while the only replica is in a full sync',
   async (replication) => {
-    await using primary = await startSlow()
-    await primary.send('CONFIG', 'SET', 'rdb-key-save-delay', ENDLESS)
-    await using replica = await follow(primary)
-    await copies(primary)
-    await takes(primary, replication)
+    await using primary = await startPrimary()
+    await primary.send('CONFIG', 'SET', 'rdb-key-save-delay', STALLING_DELAY_US)
+    await using replica = await startReplica(primary)
+    await untilFullSync(primary)
+    await expectGrant(primary, replication)
     expect(replica.running).toBe(true)
   },
-  LONG,
+  TIMEOUT_MS,
 )
 
 test(
-  "with 'all' locks are had while one replica is in step and another one takes its first copy",
+  "with `acks: 'all'`, locks are granted while one of two replicas is in a full sync",
   async () => {
-    await using primary = await startSlow()
-    await using first = await follow(primary)
+    await using primary = await startPrimary()
+    await using first = await startReplica(primary)
     await waitForReplicas(primary, 1)
-    await primary.send('CONFIG', 'SET', 'rdb-key-save-delay', ENDLESS)
-    await using second = await follow(primary)
-    await copies(primary)
-    await takes(primary, { acks: 'all' })
+    await primary.send('CONFIG', 'SET', 'rdb-key-save-delay', STALLING_DELAY_US)
+    await using second = await startReplica(primary)
+    await untilFullSync(primary)
+    await expectGrant(primary, { acks: 'all' })
     expect([first.running, second.running]).toEqual([true, true])
   },
-  LONG,
+  TIMEOUT_MS,
 )
 
 test(
-  'a replica that was known and has to take a new copy is waited for no longer',
+  'grants stop waiting for a known replica once it needs a new full sync',
   async () => {
-    await using primary = await startSlow()
-    await using replica = await follow(primary)
+    await using primary = await startPrimary()
+    await using replica = await startReplica(primary)
     await waitForReplicas(primary, 1)
     await using one = await openInstance(NODE_REDIS_6, primary.port)
     const lock = one.holdfast.lock('orders')
     await lock.using(() => undefined)
-    await primary.send('CONFIG', 'SET', 'rdb-key-save-delay', ENDLESS)
+    await primary.send('CONFIG', 'SET', 'rdb-key-save-delay', STALLING_DELAY_US)
     await replica.restart()
-    await copies(primary)
+    await untilFullSync(primary)
     expect(await (await lock.acquire({ waitTime: 20_000 })).release()).toBe('released')
   },
-  LONG,
+  TIMEOUT_MS,
 )
 
 test(
-  'a replica that takes its copy is none of those that a number asks for, and the doctor says so',
+  'a replica in a full sync does not count towards a numeric `acks`, and the doctor reports it',
   async () => {
-    await using primary = await startSlow()
-    await primary.send('CONFIG', 'SET', 'rdb-key-save-delay', ENDLESS)
-    await using replica = await follow(primary)
-    await copies(primary)
+    await using primary = await startPrimary()
+    await primary.send('CONFIG', 'SET', 'rdb-key-save-delay', STALLING_DELAY_US)
+    await using replica = await startReplica(primary)
+    await untilFullSync(primary)
     await using one = await openInstance(IOREDIS_6, primary.port, { replication: { acks: 1, timeout: 100 } })
     await expect(one.holdfast.lock('orders').tryAcquire()).rejects.toMatchObject({ acks: 0, wanted: 1 })
     const report = await one.holdfast.doctor()
@@ -99,5 +99,5 @@ test(
     expect(findingsWithCode(report, 'replication-unmet')[0]?.what).toMatch(/asks for 1 replicas, and 0 /)
     expect(findingsWithCode(report, 'replica-behind')[0]?.what).toContain(String(replica.port))
   },
-  LONG,
+  TIMEOUT_MS,
 )

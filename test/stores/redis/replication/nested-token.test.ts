@@ -1,10 +1,10 @@
-/** A token that no replica knows of would be given once more after a failover. */
+/** A token that no replica has received would be issued again after a failover. */
 import { expect, test } from 'vitest'
 import { IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2 } from '../clients/variants.js'
 import { actor, countOf, startReplicated } from './stage.js'
 
 test.each([IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2])(
-  'over $name, a nested use waits for replicas only if it gets a token',
+  'with $name, a nested acquire waits for replicas only if it gets a token',
   async (variant) => {
     await using servers = await startReplicated()
     await using one = await actor(variant, servers, {
@@ -22,7 +22,7 @@ test.each([IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2])(
   },
 )
 
-test('a nested use that no replica confirms keeps its token, so that the holder after a failover has a higher one', async () => {
+test('an unreplicated nested acquire keeps its token, so that the holder after a failover gets a higher one', async () => {
   await using servers = await startReplicated()
   await using one = await actor(IOREDIS_6, servers, { replication: { acks: 2 } })
   const lock = one.holdfast.fencedLock('orders')

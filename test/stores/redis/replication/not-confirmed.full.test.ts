@@ -1,4 +1,4 @@
-/** A primary that is demoted while a grant waits for its replica: what it says then is no confirmation. */
+/** If a primary is demoted while a grant waits for its replica, the reply to WAIT is not a confirmation. */
 import { expect, test } from 'vitest'
 import type { ReplicationOptions } from 'holdfast'
 import { IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2, type Variant } from '../clients/variants.js'
@@ -10,57 +10,61 @@ import { waitForReplicas, startReplicas } from '../../../support/replicas.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
 import { countOf } from './stage.js'
 
-/** WAIT is under way, or about to arrive, for as long as a busy machine needs to demote the primary. */
-const PATIENT = { commandTimeout: 25_000 } as const
-const TIMEOUT = 20_000
+/** Long enough for a busy machine to demote the primary while WAIT is pending. */
+const LONG_TIMEOUT = { commandTimeout: 25_000 } as const
+const WAIT_TIMEOUT_MS = 20_000
 
-interface Cut {
-  /** What the demoted primary answers. */
+interface Demotion {
+  /** The demoted primary's reply to WAIT. */
   readonly answer: string
-  /** Demotes it so that it answers this. */
-  readonly demote: (primary: RedisServer, proxy: Proxy, become: () => Promise<unknown>) => Promise<unknown>
+  /** Demotes the primary at the moment that produces this reply. */
+  readonly demote: (
+    primary: RedisServer,
+    proxy: Proxy,
+    makeReplica: () => Promise<unknown>,
+  ) => Promise<unknown>
 }
 
-const CUTS: readonly Cut[] = [
+const DEMOTIONS: readonly Demotion[] = [
   {
     answer: 'UNBLOCKED',
-    demote: async (primary, _, become) => {
+    demote: async (primary, _, makeReplica) => {
       const waits = async (): Promise<boolean> =>
         String(await primary.send('INFO', 'clients')).includes('blocked_clients:1')
-      await eventually(waits, 'a WAIT under way')
-      await become()
+      await eventually(waits, 'WAIT is blocking')
+      await makeReplica()
     },
   },
   {
     answer: 'WAIT cannot be used with replica instances',
-    demote: async (primary, proxy, become) => {
+    demote: async (primary, proxy, makeReplica) => {
       const gate = proxy.holdRequests('WAIT')
       await eventually(async () => (await primary.send('EXISTS', 'orders')) === 1, 'a grant')
       await gate.caught()
-      await become()
+      await makeReplica()
       gate.release()
     },
   },
 ]
 
-const BY_DEFAULT: ReplicationOptions = { timeout: TIMEOUT }
-const ASKED_FOR: ReplicationOptions = { acks: 1, timeout: TIMEOUT }
+const DEFAULT_ACKS: ReplicationOptions = { timeout: WAIT_TIMEOUT_MS }
+const EXPLICIT_ACKS: ReplicationOptions = { acks: 1, timeout: WAIT_TIMEOUT_MS }
 
-const CASES = CUTS.flatMap((cut) => [
-  { variant: IOREDIS_6, cut, replication: BY_DEFAULT },
-  { variant: IOREDIS_6, cut, replication: ASKED_FOR },
-  { variant: NODE_REDIS_6, cut, replication: BY_DEFAULT },
-  { variant: VALKEY_GLIDE_2, cut, replication: BY_DEFAULT },
+const CASES = DEMOTIONS.flatMap((cut) => [
+  { variant: IOREDIS_6, cut, replication: DEFAULT_ACKS },
+  { variant: IOREDIS_6, cut, replication: EXPLICIT_ACKS },
+  { variant: NODE_REDIS_6, cut, replication: DEFAULT_ACKS },
+  { variant: VALKEY_GLIDE_2, cut, replication: DEFAULT_ACKS },
 ])
 
 test.each(CASES)(
-  'over $variant.name, $cut.answer is no confirmation with $replication: the grant is tried again',
+  'with $variant.name and $replication, a grant is retried if WAIT fails with $cut.answer',
   async ({ variant, cut, replication }) => {
     await using servers = await startReplicas({ replicas: 1 })
     const { primary } = servers
     const [replica] = servers.replicas
     using proxy = await startProxy({ port: primary.port })
-    await using one = await openInstance(variant, proxy.port, { ...PATIENT, replication })
+    await using one = await openInstance(variant, proxy.port, { ...LONG_TIMEOUT, replication })
     await one.holdfast.lock('warm').using(() => undefined)
     const answers: string[] = []
     proxy.holdReplies(({ request, value }) => {
@@ -68,8 +72,8 @@ test.each(CASES)(
       return false
     })
     replica?.pause()
-    const become = (): Promise<unknown> => primary.send('REPLICAOF', '127.0.0.1', String(replica?.port))
-    const demoted = cut.demote(primary, proxy, become)
+    const makeReplica = (): Promise<unknown> => primary.send('REPLICAOF', '127.0.0.1', String(replica?.port))
+    const demoted = cut.demote(primary, proxy, makeReplica)
     let settled = false
     const acquiring = one.holdfast.lock('orders').acquire({ waitTime: 60_000 })
     const over = (): void => {
@@ -77,7 +81,7 @@ test.each(CASES)(
     }
     acquiring.then(over, over)
     await demoted
-    await eventually(async () => settled || (await refusals(primary)) > 1, 'it is tried again')
+    await eventually(async () => settled || (await refusals(primary)) > 1, 'the acquire is retried')
     expect(answers[0]).toContain(cut.answer)
     expect(settled).toBe(false)
     await primary.send('REPLICAOF', 'NO', 'ONE')
@@ -89,7 +93,7 @@ test.each(CASES)(
   90_000,
 )
 
-test('how many replicas a demoted primary has says nothing of the one that takes its place', async () => {
+test('does not reuse the replica count of a demoted primary for its successor', async () => {
   await using servers = await startReplicas({ replicas: 1 })
   const { primary } = servers
   const [next = primary] = servers.replicas
@@ -98,37 +102,37 @@ test('how many replicas a demoted primary has says nothing of the one that takes
   await primary.send('REPLICAOF', '127.0.0.1', String(next.port))
   await using one = await openInstance(IOREDIS_6, proxy.port)
   const acquiring = one.holdfast.lock('orders').acquire({ waitTime: 60_000 })
-  const asks = ({ argv }: Request): boolean => argv[1] === 'replication'
-  await eventually(() => proxy.count(asks) > 0, 'the old one is asked for its replicas')
+  const isReplicationQuery = ({ argv }: Request): boolean => argv[1] === 'replication'
+  await eventually(() => proxy.count(isReplicationQuery) > 0, 'the old primary is queried for its replicas')
   await waitForReplicas(next, 1)
-  // The same address, as behind a balancer or a name.
+  // The address stays the same, as with a load balancer or a DNS name.
   proxy.retarget(next.port)
   proxy.cutAll()
   await acquiring
   expect(await countOf(next, 'wait')).toBeGreaterThan(0)
 }, 90_000)
 
-/** How often a demoted primary has refused to write. */
+/** Returns the number of READONLY errors that a server has sent. */
 async function refusals(server: RedisServer): Promise<number> {
   const stats = String(await server.send('INFO', 'errorstats'))
   return Number(/^errorstat_READONLY:count=(\d+)/m.exec(stats)?.[1] ?? 0)
 }
 
 test.each<readonly [what: string, variant: Variant, args: readonly string[]]>([
-  ['a user who may not WAIT', NODE_REDIS_6, []],
-  ['a user who may not WAIT, over valkey-glide,', VALKEY_GLIDE_2, []],
+  ['a user who may not run WAIT', NODE_REDIS_6, []],
+  ['a valkey-glide user who may not run WAIT', VALKEY_GLIDE_2, []],
   ['a server without WAIT', IOREDIS_6, ['--rename-command', 'WAIT', '']],
-])('%s: nobody is waited for, and nothing granted if replicas were asked for', async (_, variant, args) => {
+])('for %s, grants succeed by default but fail with an explicit `acks`', async (_, variant, args) => {
   await using primary = await startRedis({ args: ['--repl-diskless-sync-delay', '0', ...args] })
   await using replica = await startRedis({ args: ['--replicaof', `127.0.0.1 ${String(primary.port)}`] })
   const online = async (): Promise<boolean> =>
     String(await primary.send('INFO', 'replication')).includes('state=online')
-  await eventually(online, `a replica at ${String(replica.port)} in step`)
+  await eventually(online, `the replica on port ${String(replica.port)} is in sync`)
   if (args.length === 0) await primary.send('ACL', 'SETUSER', 'default', '-wait')
-  await using soft = await openInstance(variant, primary.port)
-  expect(await (await soft.holdfast.lock('orders').acquire()).release()).toBe('released')
-  await using hard = await openInstance(variant, primary.port, { replication: { acks: 1 } })
-  await expect(hard.holdfast.lock('orders').acquire({ waitTime: 60_000 })).rejects.toMatchObject({
+  await using lenient = await openInstance(variant, primary.port)
+  expect(await (await lenient.holdfast.lock('orders').acquire()).release()).toBe('released')
+  await using strict = await openInstance(variant, primary.port, { replication: { acks: 1 } })
+  await expect(strict.holdfast.lock('orders').acquire({ waitTime: 60_000 })).rejects.toMatchObject({
     code: 'HOLDFAST_REPLICATION',
     cause: { message: expect.stringMatching(/NOPERM|PermissionDenied|unknown command/i) as unknown },
   })

@@ -1,16 +1,18 @@
-/** A primary with two replicas, and a Holdfast on it over each client. */
+/**
+ * Fixtures for the replication tests: a primary with two replicas, and Holdfast instances connected to it.
+ */
 import { Holdfast, type HoldfastOptions } from 'holdfast'
 import { open, type OpenClient, type Variant } from '../clients/variants.js'
 import { eventually } from '../../../support/eventually.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
 
-/** The servers. The replicas follow the primary without delay. */
+/** A primary and its two replicas. */
 export interface Replicated extends AsyncDisposable {
   readonly primary: RedisServer
   readonly replicas: readonly [RedisServer, RedisServer]
 }
 
-/** Starts them and resolves when both replicas are in step. */
+/** Starts a primary with two replicas and resolves once both are online. */
 export async function startReplicated(): Promise<Replicated> {
   const primary = await startRedis({ args: ['--repl-diskless-sync-delay', '0'] })
   const follow = ['--replicaof', `127.0.0.1 ${String(primary.port)}`]
@@ -22,21 +24,21 @@ export async function startReplicated(): Promise<Replicated> {
   return { primary, replicas, [Symbol.asyncDispose]: stop }
 }
 
-/** Resolves when both replicas confirm what was written last. */
+/** Resolves once both replicas are online. */
 export async function inStep(primary: RedisServer): Promise<void> {
   await eventually(async () => {
     const info = String(await primary.send('INFO', 'replication'))
     return info.match(/state=online/g)?.length === 2
-  }, 'two replicas in step')
+  }, 'both replicas are online')
 }
 
-/** A Holdfast with its client. */
+/** A Holdfast instance and its client. */
 export interface Actor extends AsyncDisposable {
   readonly holdfast: Holdfast
   readonly client: OpenClient
 }
 
-/** Connects. */
+/** Connects a new instance to the primary. */
 export async function actor(
   variant: Variant,
   { primary }: Replicated,
@@ -51,7 +53,7 @@ export async function actor(
   return { holdfast, client, [Symbol.asyncDispose]: dispose }
 }
 
-/** How often the primary has run a command. */
+/** Returns how many times a server has run a command. */
 export async function countOf(server: RedisServer, command: string): Promise<number> {
   const stats = String(await server.send('INFO', 'commandstats'))
   return Number(new RegExp(`^cmdstat_${command}:calls=(\\d+)`, 'm').exec(stats)?.[1] ?? 0)

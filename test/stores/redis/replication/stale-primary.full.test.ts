@@ -44,7 +44,7 @@ afterAll(async () => {
   await Promise.all([current[Symbol.asyncDispose](), stale.stop()])
 })
 
-/** Connects to the stale server, and then lets the address lead to the current primary. */
+/** Connects to the stale server, then points the address at the current primary. */
 async function join() {
   await stale.send('REPLICAOF', 'NO', 'ONE')
   const address = await startProxy({ port: stale.port })

@@ -9,36 +9,36 @@ import { startRedis } from '../../../support/server.js'
 
 const AN_HOUR_MS = 3_600_000
 
-test('a grant counts only where its replicas were counted: another server may have taken over meanwhile', async () => {
+test('repeats a grant on the new server if a failover happens before the replicas are counted', async () => {
   await using old = await startRedis()
   await using next = await startRedis()
   const clients = [old, next].map(({ port }) => new Redis(port, '127.0.0.1'))
   const [before, after] = clients.map((client) => createAdapter(client))
-  let leaves = false
+  let failsOver = false
   let current = before as ClientAdapter
-  // The link that breaks behind the grant, and leads to the other server when it is back.
-  const ask: ClientAdapter['query'] = (...question) => {
-    if (!leaves) return current.query(...question)
-    leaves = false
+  // Simulates a connection that breaks after the grant and reconnects to the other server.
+  const query: ClientAdapter['query'] = (...args) => {
+    if (!failsOver) return current.query(...args)
+    failsOver = false
     current = after as ClientAdapter
     return Promise.reject(new AdapterError('gone', { kind: 'connection', outcome: 'not-applied' }))
   }
-  const port = new Proxy({} as ClientAdapter, {
+  const adapter = new Proxy({} as ClientAdapter, {
     get: (_, name) => {
-      if (name === 'query') return ask
+      if (name === 'query') return query
       const value: unknown = Reflect.get(current, name)
       return typeof value === 'function' ? (value.bind(current) as unknown) : value
     },
   })
   const clock = new ManualClock()
   const replication = { acks: 'any', timeoutMs: 1_000, explicit: false } as const
-  const engine = new RedisEngine(port, { clock, subscriber: undefined, replication })
+  const engine = new RedisEngine(adapter, { clock, subscriber: undefined, replication })
   const acquire = (name: string) =>
     engine.execute({ op: 'lock.acquire', name, owner: 'a:1', count: 1, leaseMs: 60_000 }, newDelivery())
   await Promise.all(clients.map((client) => client.ping()))
   await acquire('first')
   await clock.advance(AN_HOUR_MS)
-  leaves = true
+  failsOver = true
   expect(await acquire('second')).toEqual({ outcome: 'granted' })
   expect(await clients[1]?.exists('second')).toBe(1)
   await engine.close()

@@ -16,7 +16,7 @@ import { actor, countOf, startReplicated, type Actor, type Replicated } from './
 
 type Take = (holdfast: Holdfast, name: string) => Promise<{ release(): Promise<unknown> } | null>
 
-/** Everything whose grant has to be confirmed. */
+/** The objects whose grants need replica acknowledgement. */
 const OBJECTS: Readonly<Record<string, Take>> = {
   lock: (holdfast, name) => holdfast.lock(name).tryAcquire(),
   mutex: (holdfast, name) => holdfast.mutex(name).tryAcquire(),
@@ -73,34 +73,31 @@ describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2]
       },
     )
 
-    it.each(Object.keys(OBJECTS))(
-      '%s: without a confirmation there is no grant, and nothing is left',
-      async (kind) => {
-        const { holdfast } = await start({ replication: { timeout: 150 } })
-        const take = OBJECTS[kind] as Take
-        // So that the number of permits is there.
-        await (await take(holdfast, 'orders'))?.release()
-        const before = await servers.primary.send('GET', 'orders').catch(() => 'no string')
-        for (const replica of servers.replicas) replica.pause()
-        await expect(take(holdfast, 'orders')).rejects.toMatchObject({
-          code: 'HOLDFAST_REPLICATION',
-          acks: 0,
-          wanted: 1,
-        })
-        await eventually(() => holdfast.stats().compensating === 0, 'everything undone')
-        expect(await servers.primary.send('GET', 'orders').catch(() => 'no string')).toEqual(before)
-        for (const replica of servers.replicas) replica.resume()
-        // A paused replica may have to connect anew.
-        const taken = async (): Promise<boolean> => {
-          const lease = await take(holdfast, 'orders').catch(() => null)
-          await lease?.release()
-          return lease !== null
-        }
-        await eventually(taken, 'a grant after the replicas are back')
-      },
-    )
+    it.each(Object.keys(OBJECTS))('%s: an unacknowledged grant fails and is undone', async (kind) => {
+      const { holdfast } = await start({ replication: { timeout: 150 } })
+      const take = OBJECTS[kind] as Take
+      // Initialises the permit counter.
+      await (await take(holdfast, 'orders'))?.release()
+      const before = await servers.primary.send('GET', 'orders').catch(() => 'no string')
+      for (const replica of servers.replicas) replica.pause()
+      await expect(take(holdfast, 'orders')).rejects.toMatchObject({
+        code: 'HOLDFAST_REPLICATION',
+        acks: 0,
+        wanted: 1,
+      })
+      await eventually(() => holdfast.stats().compensating === 0, 'the grant is undone')
+      expect(await servers.primary.send('GET', 'orders').catch(() => 'no string')).toEqual(before)
+      for (const replica of servers.replicas) replica.resume()
+      // A paused replica may have to reconnect.
+      const taken = async (): Promise<boolean> => {
+        const lease = await take(holdfast, 'orders').catch(() => null)
+        await lease?.release()
+        return lease !== null
+      }
+      await eventually(taken, 'a grant after the replicas are back')
+    })
 
-    it("'all' needs each, 'majority' and 'any' one of two, a number so many", async () => {
+    it("'all' needs both replicas, 'majority' and 'any' need one, and a number needs that many", async () => {
       const timeout = 300
       servers.replicas[0].pause()
       const all = await start({ replication: { acks: 'all', timeout } })
@@ -116,18 +113,18 @@ describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2]
       await expect(three.holdfast.lock('d').tryAcquire()).rejects.toMatchObject({ acks: 2, wanted: 3 })
     })
 
-    it('a script that the server had forgotten is waited for, too', async () => {
+    it('waits for replicas after falling back to EVAL on NOSCRIPT', async () => {
       const { holdfast, client } = await start({ replication: { timeout: 200 } })
       await holdfast.lock('a').using(() => undefined)
       await servers.primary.send('SCRIPT', 'FLUSH')
-      // All that was written so far is confirmed: a WAIT ahead of the script would say so at once.
+      // All earlier writes are acknowledged, so a WAIT sent before the EVAL would succeed immediately.
       await client.command('PING')
       expect(await client.command('WAIT', '2', '10000')).toBe(2)
       for (const replica of servers.replicas) replica.pause()
       await expect(holdfast.lock('a').tryAcquire()).rejects.toMatchObject({ acks: 0, wanted: 1 })
     })
 
-    it('0 asks nobody', async () => {
+    it('sends no WAIT with `acks: 0`', async () => {
       const { holdfast } = await start({ replication: { acks: 0 } })
       for (const replica of servers.replicas) replica.pause()
       const before = await countOf(servers.primary, 'wait')
@@ -135,7 +132,7 @@ describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2]
       expect(await countOf(servers.primary, 'wait')).toBe(before)
     })
 
-    it('whoever waits is granted, as another owner, when a replica is back', async () => {
+    it('a waiter retries under new owner ids, and acquires once a replica is back', async () => {
       const { holdfast } = await start({ replication: { timeout: 100 } })
       const first = await holdfast.lock('a').acquire()
       await first.release()
@@ -156,7 +153,7 @@ describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2]
       await lease.release()
     })
 
-    it('a replica that is away holds up neither the commands of the user nor renewals', async () => {
+    it("an unresponsive replica delays neither the user's commands nor renewals", async () => {
       const { holdfast, client } = await start({ lockWatchdogTimeout: 900, replication: { timeout: 900 } })
       const held = await holdfast.lock('held').acquire()
       for (const replica of servers.replicas) replica.pause()
@@ -174,45 +171,42 @@ describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2]
       )
       await eventually(
         async () => String(await servers.primary.send('CLIENT', 'LIST')).includes(' cmd=wait '),
-        'a WAIT under way',
+        'WAIT is blocking',
       )
       for (let index = 0; index < 20; index += 1) expect(await client.command('PING')).toBe('PONG')
       expect(settled).toBe(0)
       const outcomes = await Promise.all(takers)
       for (const outcome of outcomes) expect(outcome).toMatchObject({ code: 'HOLDFAST_REPLICATION' })
-      // Longer than the key would have lived without a renewal.
+      // Without a renewal, the key would have expired by now.
       expect(held.held).toBe(true)
-      // All of them share the waits.
+      // The callers share WAIT commands.
       expect((await countOf(servers.primary, 'wait')) - before).toBeLessThan(names.length)
       await held.release()
     })
   },
 )
 
-describe.each([IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2])(
-  'the question how many replicas there are, over $name',
-  (variant) => {
-    it('is asked again if its answer does not come, while the link stays up', async () => {
-      await using server = await startRedis()
-      using proxy = await startProxy({ port: server.port })
-      const client = await open(variant, proxy.port)
-      const holdfast = new Holdfast(client.raw as object, { commandTimeout: 300 })
-      const isQuestion = ({ argv }: Request): boolean => argv.join(' ') === 'INFO replication'
-      const gate = proxy.holdReplies(({ request }) => request !== undefined && isQuestion(request))
-      const waiting = holdfast.lock('a').acquire({ waitTime: 10_000 })
-      await eventually(() => proxy.count(isQuestion) > 1, 'a second question')
-      gate.release()
-      const lease = await waiting
-      expect(lease.held).toBe(true)
-      expect(proxy.connections).toBe(1)
-      await lease.release()
-      await holdfast.close()
-      client.destroy()
-    })
-  },
-)
+describe.each([IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2])('the replica count query with $name', (variant) => {
+  it('is repeated on the same connection if its reply does not arrive', async () => {
+    await using server = await startRedis()
+    using proxy = await startProxy({ port: server.port })
+    const client = await open(variant, proxy.port)
+    const holdfast = new Holdfast(client.raw as object, { commandTimeout: 300 })
+    const isCountQuery = ({ argv }: Request): boolean => argv.join(' ') === 'INFO replication'
+    const gate = proxy.holdReplies(({ request }) => request !== undefined && isCountQuery(request))
+    const waiting = holdfast.lock('a').acquire({ waitTime: 10_000 })
+    await eventually(() => proxy.count(isCountQuery) > 1, 'the query is repeated')
+    gate.release()
+    const lease = await waiting
+    expect(lease.held).toBe(true)
+    expect(proxy.connections).toBe(1)
+    await lease.release()
+    await holdfast.close()
+    client.destroy()
+  })
+})
 
-describe('the option replication', () => {
+describe('the `replication` option', () => {
   it.each([
     [{ acks: -1 }, /replication\.acks .* from 0 .* -1/],
     [{ acks: 1.5 }, /replication\.acks .* 1\.5/],
@@ -222,7 +216,7 @@ describe('the option replication', () => {
     [{ timeout: 3_000 }, /replication\.timeout must be less than commandTimeout \(3000\), but is 3000/],
     [{ ack: 1 }, /Unknown key 'ack' in replication/],
     [null, /replication must be an object, but are null|replication .* null/],
-  ])('%o is refused before anything is sent', async (replication, message) => {
+  ])('rejects the invalid value %o', async (replication, message) => {
     await expect(Holdfast.connect('memory:', { replication } as never)).rejects.toThrow(message)
   })
 })

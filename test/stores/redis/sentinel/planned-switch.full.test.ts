@@ -6,9 +6,9 @@ import { expect, it } from 'vitest'
 import { eventually } from '../../../support/eventually.js'
 import { PRIMARY_NAME, startSentinelGroup, type SentinelGroup } from '../../../support/sentinel.js'
 
-const LONG = 120_000
+const TIMEOUT_MS = 120_000
 const PAUSE_MS = 30_000
-/** Names that were granted. */
+/** The names of the locks that were granted. */
 type Granted = Set<string>
 
 const CLIENTS: Readonly<
@@ -29,13 +29,13 @@ const CLIENTS: Readonly<
   },
 }
 
-/** Takes one lock after the other until it is told to end. */
-async function work(holdfast: Holdfast, granted: Granted, mine: string, end: AbortSignal): Promise<void> {
+/** Acquires new locks in a loop until `end` is aborted. */
+async function work(holdfast: Holdfast, granted: Granted, prefix: string, end: AbortSignal): Promise<void> {
   for (let i = 0; !end.aborted; i++) {
-    const name = `${mine}:${i}`
+    const name = `${prefix}:${i}`
     const lease = await holdfast
       .lock(name)
-      .tryAcquire({ leaseTime: LONG, waitTime: 2_000 })
+      .tryAcquire({ leaseTime: TIMEOUT_MS, waitTime: 2_000 })
       .catch(() => null)
     if (lease !== null) granted.add(name)
     await sleep(2)
@@ -43,7 +43,7 @@ async function work(holdfast: Holdfast, granted: Granted, mine: string, end: Abo
 }
 
 it.each(Object.keys(CLIENTS))(
-  'a planned switch forgets no grant while the old primary takes no writes, over %s',
+  'a planned failover loses no grant if writes to the old primary are paused, with %s',
   async (library) => {
     await using servers = await startSentinelGroup({ noFailover: true })
     const client = await CLIENTS[library]?.(servers)
@@ -59,11 +59,11 @@ it.each(Object.keys(CLIENTS))(
         await servers.sentinels[0]?.send('SENTINEL', 'FAILOVER', PRIMARY_NAME).catch(() => undefined)
         return (await servers.primary()) !== before
       },
-      'another primary',
+      'the Sentinels name a new primary',
       PAUSE_MS,
     )
     const then = granted.size
-    await eventually(() => granted.size > then + 200, 'locks are taken of the new primary', PAUSE_MS)
+    await eventually(() => granted.size > then + 200, 'the new primary grants locks', PAUSE_MS)
     end.abort()
     await Promise.all(workers)
     const primary = await servers.primary()
@@ -73,5 +73,5 @@ it.each(Object.keys(CLIENTS))(
     await holdfast.close({ drain: 0 })
     await client?.destroy()
   },
-  LONG,
+  TIMEOUT_MS,
 )

@@ -9,15 +9,15 @@ import { countOf, inStep } from '../replication/stage.js'
 import { eventually } from '../../../support/eventually.js'
 import { PRIMARY_NAME, startSentinelGroup, type SentinelGroup } from '../../../support/sentinel.js'
 
-const LONG_MS = 25_000
+const POLL_INTERVAL_MS = 25_000
 let servers: SentinelGroup
-const clean: (() => unknown)[] = []
+const cleanups: (() => unknown)[] = []
 
 beforeAll(async () => {
   servers = await startSentinelGroup()
 }, 60_000)
 afterEach(async () => {
-  for (const step of clean.splice(0)) await step()
+  for (const step of cleanups.splice(0)) await step()
 })
 afterAll(() => servers[Symbol.asyncDispose]())
 
@@ -57,22 +57,22 @@ const CLIENTS: Readonly<Record<string, () => Promise<Opened>>> = {
 async function start(name: string, options?: HoldfastOptions): Promise<Holdfast> {
   const client = await (CLIENTS[name] as () => Promise<Opened>)()
   const holdfast = new Holdfast(client.raw, options)
-  clean.push(
+  cleanups.push(
     () => holdfast.close({ drain: 0 }),
     () => client.destroy(),
   )
   return holdfast
 }
 
-describe.each(Object.keys(CLIENTS))('Sentinels over %s', (name) => {
-  it('hands over by message, after the grant was confirmed by a replica', async () => {
+describe.each(Object.keys(CLIENTS))('Redis Sentinel with %s', (name) => {
+  it('waits for a replica before granting, and wakes the waiter by pub/sub', async () => {
     const [one, other] = [await start(name), await start(name)]
     const primary = await servers.primary()
     await inStep(primary)
     const before = await countOf(primary, 'wait')
     const lease = await one.lock('a').acquire()
     expect(await countOf(primary, 'wait')).toBeGreaterThan(before)
-    const waiting = other.lock('a').acquire({ waitTime: 60_000, pollInterval: LONG_MS })
+    const waiting = other.lock('a').acquire({ waitTime: 60_000, pollInterval: POLL_INTERVAL_MS })
     const channel = 'redisson_lock__channel:{a}'
     await eventually(
       async () => ((await primary.send('PUBSUB', 'NUMSUB', channel)) as [string, number])[1] > 0,
@@ -81,18 +81,19 @@ describe.each(Object.keys(CLIENTS))('Sentinels over %s', (name) => {
     const releasedAt = performance.now()
     expect(await lease.release()).toBe('released')
     const next = await waiting
-    expect(performance.now() - releasedAt).toBeLessThan(LONG_MS / 2)
+    expect(performance.now() - releasedAt).toBeLessThan(POLL_INTERVAL_MS / 2)
     await next.release()
   })
 
-  it('a lease and who waits for it outlive a switch to another primary', async () => {
+  it('keeps a lease and its waiter across a failover', async () => {
     const [one, other] = [await start(name, { lockWatchdogTimeout: 20_000 }), await start(name)]
     const lease = await one.lock('b').acquire()
     const waiting = other.lock('b').acquire({ waitTime: 60_000 })
     await sleep(200)
-    // Until the old one follows it takes writes that are thrown away: what no client and no lock can know.
+    // Until it is demoted, the old primary accepts writes that are later discarded, which no client can
+    // detect.
     await servers.failover()
-    // Calls find the new one.
+    // New calls reach the new primary.
     await one.lock('c').using({ waitTime: 60_000 }, () => undefined)
     expect(lease.held).toBe(true)
     const after = await servers.primary()

@@ -6,58 +6,58 @@ import { RespConnection } from '../../../support/resp-connection.js'
 import { startSentinelGroup } from '../../../support/sentinel.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
 
-const LONG = 120_000
+const TIMEOUT_MS = 120_000
 let access: Access & { readonly password: string }
 beforeAll(async () => {
   const users = { reader: ['on', '>secret', '~read:*', '&*', '+@read'] }
   access = { tls: await makeCertificates(), password: 'open sesame', users }
 })
 
-describe('a server with TLS, a password and users', () => {
+describe('a test server with TLS, a password and users', () => {
   let server: RedisServer
   beforeAll(async () => {
     server = await startRedis({ access })
   })
   afterAll(() => server.stop())
 
-  it('lets those in who know both', async () => {
+  it('accepts clients with TLS and the password, also after a restart', async () => {
     expect(server.url).toMatch(/^rediss:/)
     expect(await server.send('ACL', 'WHOAMI')).toBe('default')
     await server.restart()
     expect(await server.send('PING')).toBe('PONG')
   })
 
-  it('refuses those without a password, without TLS, and those who trust somebody else', async () => {
-    await using link = await RespConnection.open(server.port, { tls: access.tls })
-    await expect(link.send('PING')).rejects.toThrow(/^NOAUTH/)
+  it('refuses clients without the password, without TLS, or with another CA', async () => {
+    await using connection = await RespConnection.open(server.port, { tls: access.tls })
+    await expect(connection.send('PING')).rejects.toThrow(/^NOAUTH/)
     await using plain = await RespConnection.open(server.port)
-    await expect(plain.send('PING')).rejects.toThrow('the link was closed')
+    await expect(plain.send('PING')).rejects.toThrow('the connection was closed')
     const tls = await makeCertificates()
     await expect(RespConnection.open(server.port, { ...access, tls })).rejects.toThrow(/certificate/)
   })
 
-  it('lets a user do what its rules say', async () => {
-    await using link = await RespConnection.open(server.port, { tls: access.tls })
-    await link.send('AUTH', 'reader', 'secret')
-    expect(await link.send('GET', 'read:a')).toBeNull()
-    await expect(link.send('GET', 'a')).rejects.toThrow(/^NOPERM/)
-    await expect(link.send('SET', 'read:a', 1)).rejects.toThrow(/^NOPERM/)
+  it('enforces the ACL rules of a user', async () => {
+    await using connection = await RespConnection.open(server.port, { tls: access.tls })
+    await connection.send('AUTH', 'reader', 'secret')
+    expect(await connection.send('GET', 'read:a')).toBeNull()
+    await expect(connection.send('GET', 'a')).rejects.toThrow(/^NOPERM/)
+    await expect(connection.send('SET', 'read:a', 1)).rejects.toThrow(/^NOPERM/)
   })
 })
 
-describe('with TLS and a password', () => {
+describe('test topologies with TLS and a password', () => {
   it(
-    'Sentinels watch over servers',
+    'support a Sentinel failover',
     async () => {
       await using servers = await startSentinelGroup({ access })
       const after = await servers.failover()
       expect(await after.send('SET', 'a', 1)).toBe('OK')
     },
-    LONG,
+    TIMEOUT_MS,
   )
 
   it(
-    'a cluster moves slots, and replicas take over',
+    'support a cluster slot migration and failover',
     async () => {
       await using cluster = await startCluster({ access })
       const slot = slotOf('a')
@@ -68,6 +68,6 @@ describe('with TLS and a password', () => {
       const after = await cluster.failover(slot)
       expect(await after.send('GET', 'a')).toBe('1')
     },
-    LONG,
+    TIMEOUT_MS,
   )
 })

@@ -1,4 +1,7 @@
-/** Settings of users' clients behind Sentinels and in a cluster: keys stand where they say, and messages still come. */
+/**
+ * Tests client options with Sentinel and Cluster: keys get the right prefix and database, and pub/sub still
+ * works.
+ */
 import { Cluster, Redis } from 'ioredis'
 import { createCluster, createSentinel } from 'redis'
 import { Holdfast } from 'holdfast'
@@ -8,8 +11,8 @@ import { startCluster, type TestCluster } from '../../../support/cluster.js'
 import { PRIMARY_NAME, startSentinelGroup, type SentinelGroup } from '../../../support/sentinel.js'
 
 const HOST = '127.0.0.1'
-/** Who waits looks by itself after this time only: what comes earlier came by message. */
-const LONG_MS = 25_000
+/** The waiter's poll interval. An earlier hand-over must have been triggered by a message. */
+const POLL_INTERVAL_MS = 25_000
 const DATABASE = 3
 
 interface Opened {
@@ -20,23 +23,23 @@ interface Opened {
 interface Case {
   readonly what: string
   readonly open: () => Promise<Opened>
-  /** Where the lock `a` is. */
+  /** The expected key of lock `a`. */
   readonly key: string
   readonly database: number
 }
 
 let cluster: TestCluster
-let watched: SentinelGroup
+let group: SentinelGroup
 beforeAll(async () => {
-  ;[cluster, watched] = await Promise.all([
+  ;[cluster, group] = await Promise.all([
     startCluster({ noFailover: true }),
     startSentinelGroup({ noFailover: true }),
   ])
 }, 120_000)
-afterAll(() => Promise.all([cluster[Symbol.asyncDispose](), watched[Symbol.asyncDispose]()]))
+afterAll(() => Promise.all([cluster[Symbol.asyncDispose](), group[Symbol.asyncDispose]()]))
 
 const nodes = () => [{ host: HOST, port: cluster.port }]
-const sentinels = () => watched.sentinels.map(({ port }) => ({ host: HOST, port }))
+const sentinels = () => group.sentinels.map(({ port }) => ({ host: HOST, port }))
 
 function ioredis(client: Redis | Cluster): Promise<Opened> {
   client.on('error', () => undefined)
@@ -93,8 +96,8 @@ const BEHIND_SENTINELS: readonly Case[] = [
   },
 ]
 
-/** Whether the server has the key in that database. */
-const HAS = `if ARGV[1] ~= '0' then redis.call('select', ARGV[1]) end return redis.call('exists', KEYS[1])`
+/** A script that checks whether a key exists in the given database. */
+const EXISTS_SCRIPT = `if ARGV[1] ~= '0' then redis.call('select', ARGV[1]) end return redis.call('exists', KEYS[1])`
 
 async function handOver(
   { open, key, database }: Case,
@@ -106,15 +109,15 @@ async function handOver(
     const lease = await one.lock('a').acquire()
     expect(await has(key, database)).toBe(1)
     let waits = true
-    const waiting = other.lock('a').acquire({ pollInterval: LONG_MS })
+    const waiting = other.lock('a').acquire({ pollInterval: POLL_INTERVAL_MS })
     void waiting.then(() => (waits = false))
-    // Long enough to be subscribed, so that nothing but the message is left.
+    // Give the waiter time to subscribe, so that only the message can wake it.
     await new Promise((resolve) => setTimeout(resolve, 500))
     expect(waits).toBe(true)
     const releasedAt = performance.now()
     await lease.release()
     await (await waiting).release()
-    expect(performance.now() - releasedAt).toBeLessThan(LONG_MS / 2)
+    expect(performance.now() - releasedAt).toBeLessThan(POLL_INTERVAL_MS / 2)
   } finally {
     await Promise.all([one.close({ drain: 0 }), other.close({ drain: 0 })])
     for (const client of clients) await client.destroy()
@@ -122,15 +125,17 @@ async function handOver(
 }
 
 describe('in a cluster', () => {
-  test.each(IN_CLUSTER)('$what', (one) =>
+  test.each(IN_CLUSTER)('stores and hands over a lock using $what', (one) =>
     handOver(one, async (key, database) =>
-      (await cluster.primaryOf(slotOf(key))).send('EVAL', HAS, 1, key, database),
+      (await cluster.primaryOf(slotOf(key))).send('EVAL', EXISTS_SCRIPT, 1, key, database),
     ),
   )
 })
 
 describe('behind Sentinels', () => {
-  test.each(BEHIND_SENTINELS)('$what', (one) =>
-    handOver(one, async (key, database) => (await watched.primary()).send('EVAL', HAS, 1, key, database)),
+  test.each(BEHIND_SENTINELS)('stores and hands over a lock using $what', (one) =>
+    handOver(one, async (key, database) =>
+      (await group.primary()).send('EVAL', EXISTS_SCRIPT, 1, key, database),
+    ),
   )
 })

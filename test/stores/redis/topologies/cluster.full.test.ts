@@ -3,18 +3,18 @@ import { slotOf } from '../../../../src/stores/redis/clients/slot.js'
 import { startCluster, type TestCluster } from '../../../support/cluster.js'
 import { writeThrough } from '../../../support/replicas.js'
 
-const LONG = 120_000
+const TIMEOUT_MS = 120_000
 const SLOT = slotOf('a')
 
-// The tests of a group go on where the last one ended.
-describe('a cluster', () => {
+// Each test in a group continues from the state that the previous one left.
+describe('the test cluster', () => {
   let cluster: TestCluster
   beforeAll(async () => {
     cluster = await startCluster()
-  }, LONG)
+  }, TIMEOUT_MS)
   afterAll(() => cluster[Symbol.asyncDispose]())
 
-  it('has three primaries with a replica each, and all slots', async () => {
+  it('has three primaries with one replica each, and covers all slots', async () => {
     const info = String(await cluster.nodes[0]?.send('CLUSTER', 'INFO'))
     expect(info).toContain('cluster_slots_ok:16384')
     expect(info).toContain('cluster_known_nodes:6')
@@ -26,7 +26,7 @@ describe('a cluster', () => {
     }
   })
 
-  it('moves a slot step by step', async () => {
+  it('migrates a slot step by step', async () => {
     const before = await cluster.primaryOf(SLOT)
     for (const key of ['{a}1', '{a}2', '{a}3']) await writeThrough(before, 1, 'SET', key, 1)
     const migration = await cluster.migrate(SLOT)
@@ -45,7 +45,7 @@ describe('a cluster', () => {
     ['FORCE', 16_383],
     ['TAKEOVER', 8_000],
   ] as const)(
-    'has a replica take over (%s)',
+    'fails over to a replica (%s)',
     async (how, slot) => {
       const before = await cluster.primaryOf(slot)
       const after = await cluster.failover(slot, how)
@@ -54,11 +54,11 @@ describe('a cluster', () => {
       await cluster.waitForReplica(slot)
       expect(await cluster.replicasOf(slot)).toEqual([before])
     },
-    LONG,
+    TIMEOUT_MS,
   )
 
   it(
-    'loses what no replica heard of, when a primary dies; and takes it in again',
+    'loses unreplicated writes when a primary dies, and readmits the node as a replica',
     async () => {
       const before = await cluster.primaryOf(SLOT)
       await cluster.loseWritesInFailover(SLOT, () => before.send('SET', '{a}lost', 1))
@@ -68,13 +68,13 @@ describe('a cluster', () => {
       await cluster.waitForReplica(SLOT)
       expect(await cluster.replicasOf(SLOT)).toEqual([before])
     },
-    LONG,
+    TIMEOUT_MS,
   )
 })
 
-describe('a cluster, each node behind a proxy', () => {
+describe('the test cluster with a proxy in front of each node', () => {
   it(
-    'is known by the addresses of the proxies',
+    'announces the addresses of the proxies',
     async () => {
       await using cluster = await startCluster({ proxied: true })
       const rows = (await cluster.nodes[0]?.send('CLUSTER', 'SLOTS')) as unknown[][]
@@ -87,13 +87,13 @@ describe('a cluster, each node behind a proxy', () => {
       await migration.end()
       expect(await cluster.primaryOf(SLOT)).toBe(migration.to)
     },
-    LONG,
+    TIMEOUT_MS,
   )
 })
 
-describe('a cluster of another size', () => {
+describe('a test cluster of a custom size', () => {
   it.each([1, 6])(
-    'has %i primaries with equal parts of the slots',
+    'divides the slots evenly among %i primaries',
     async (primaries) => {
       await using cluster = await startCluster({ primaries, replicas: 0 })
       const ranges = await cluster.ranges()
@@ -101,6 +101,6 @@ describe('a cluster of another size', () => {
       for (const { from, to } of ranges)
         expect(Math.abs(to + 1 - from - 16_384 / primaries)).toBeLessThanOrEqual(1)
     },
-    LONG,
+    TIMEOUT_MS,
   )
 })

@@ -1,4 +1,7 @@
-/** `Holdfast.connect` by address, with each library, to each kind of deployment. In processes of their own, which trust the test's authority. */
+/**
+ * Connects by URL to each kind of deployment with each library. Uses child processes, so that they can trust
+ * the test CA.
+ */
 import { execFile } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -12,11 +15,14 @@ import { startRedis, type RedisServer } from '../../../support/server.js'
 
 const PROGRAM = fileURLToPath(new URL('connect.program.ts', import.meta.url))
 const PASSWORD = 'open: sesame/@'
-const WHO = `default:${encodeURIComponent(PASSWORD)}`
-const LONG = 120_000
+const USERINFO = `default:${encodeURIComponent(PASSWORD)}`
+const TIMEOUT_MS = 120_000
 
-/** What a process prints that connects to these, and ends by itself. */
-async function connected(
+/**
+ * Runs a child process that connects to each URL, and returns its output lines. The child must exit by
+ * itself.
+ */
+async function runConnect(
   library: string,
   urls: readonly string[],
   env: NodeJS.ProcessEnv = {},
@@ -31,7 +37,7 @@ async function connected(
   return stdout.trim().split('\n')
 }
 
-describe('with TLS and a password', () => {
+describe('connecting by URL with TLS and a password', () => {
   const started: AsyncDisposable[] = []
   let env: NodeJS.ProcessEnv
   let server: RedisServer
@@ -49,77 +55,77 @@ describe('with TLS and a password', () => {
     const ca = join(server.dir, 'authority.pem')
     writeFileSync(ca, access.tls.ca)
     env = { NODE_EXTRA_CA_CERTS: ca, SSL_CERT_FILE: ca }
-  }, LONG)
+  }, TIMEOUT_MS)
   afterAll(async () => {
     for (const one of started) await one[Symbol.asyncDispose]()
   })
 
   it.each(['ioredis', 'ioredis5', 'redis', 'redis5'])(
-    '%s reaches a server, its primary by Sentinels, and a cluster',
+    '%s reaches a standalone server, a Sentinel-managed primary and a cluster',
     async (library) => {
       const sentinels = sentinel.sentinels.map(({ port }) => `localhost:${String(port)}`).join(',')
       const urls = [
-        `rediss://${WHO}@localhost:${String(server.port)}/2`,
-        `rediss+sentinel://${WHO}@${sentinels}/${PRIMARY_NAME}/1`,
-        `rediss+cluster://${WHO}@localhost:${String(cluster.port)}`,
+        `rediss://${USERINFO}@localhost:${String(server.port)}/2`,
+        `rediss+sentinel://${USERINFO}@${sentinels}/${PRIMARY_NAME}/1`,
+        `rediss+cluster://${USERINFO}@localhost:${String(cluster.port)}`,
       ]
-      expect(await connected(library, urls, env)).toEqual(['released', 'released', 'released'])
+      expect(await runConnect(library, urls, env)).toEqual(['released', 'released', 'released'])
       expect(await server.send('INFO', 'commandstats')).toMatch(/cmdstat_select:calls=[1-9]/)
     },
-    LONG,
+    TIMEOUT_MS,
   )
 
   it(
-    'valkey-glide reaches a server and a cluster, and says that it knows no Sentinels',
+    'valkey-glide reaches a standalone server and a cluster, and rejects a Sentinel URL',
     async () => {
       const urls = [
-        `rediss://${WHO}@localhost:${String(server.port)}/2`,
-        `rediss+cluster://${WHO}@localhost:${String(cluster.port)}`,
+        `rediss://${USERINFO}@localhost:${String(server.port)}/2`,
+        `rediss+cluster://${USERINFO}@localhost:${String(cluster.port)}`,
         `rediss+sentinel://localhost/${PRIMARY_NAME}`,
       ]
-      const [first, second, third] = await connected('@valkey/valkey-glide', urls, env)
+      const [first, second, third] = await runConnect('@valkey/valkey-glide', urls, env)
       expect([first, second]).toEqual(['released', 'released'])
       expect(third).toMatch(/^TypeError: valkey-glide does not support Sentinel: install ioredis or redis/)
     },
-    LONG,
+    TIMEOUT_MS,
   )
 
   it(
-    'a wrong password is told, and leaves nothing open',
+    'reports a wrong password and leaves no connection open',
     async () => {
       const url = `rediss://default:wrong@localhost:${String(server.port)}`
       for (const library of ['ioredis', 'redis', '@valkey/valkey-glide'])
-        expect((await connected(library, [url], env)).join(' ')).toMatch(/Error: .*WRONGPASS/)
+        expect((await runConnect(library, [url], env)).join(' ')).toMatch(/Error: .*WRONGPASS/)
     },
-    LONG,
+    TIMEOUT_MS,
   )
 })
 
-describe('an address that the server does not fit', () => {
+describe('a URL that does not match the server', () => {
   it.each(['ioredis', 'ioredis5', 'redis'])(
-    '%s is refused, in the words of the server',
+    "fails with the server's own error message, with %s",
     async (library) => {
       await using server = await startRedis()
       const host = `127.0.0.1:${String(server.port)}`
-      const [database, cluster] = await connected(library, [`redis://${host}/99`, `redis+cluster://${host}`])
+      const [database, cluster] = await runConnect(library, [`redis://${host}/99`, `redis+cluster://${host}`])
       expect(database).toMatch(/Error: ERR DB index is out of range/)
       expect(cluster).toMatch(/Error: .*: ERR This instance has cluster support disabled/)
     },
-    LONG,
+    TIMEOUT_MS,
   )
 })
 
-describe('Sentinels with a password of their own', () => {
+describe('the `sentinelPassword` URL parameter', () => {
   it.each(['ioredis', 'redis'])(
-    '%s gives it to them',
+    'authenticates %s to the Sentinels',
     async (library) => {
       await using primary = await startRedis()
       const monitor = `sentinel monitor ${PRIMARY_NAME} 127.0.0.1 ${String(primary.port)} 1`
       await using sentinel = await startRedis({ sentinel: [monitor] })
       await sentinel.send('ACL', 'SETUSER', 'default', 'resetpass', '>of sentinels')
       const base = `redis+sentinel://127.0.0.1:${String(sentinel.port)}/${PRIMARY_NAME}`
-      expect(await connected(library, [`${base}?sentinelPassword=of%20sentinels`])).toEqual(['released'])
+      expect(await runConnect(library, [`${base}?sentinelPassword=of%20sentinels`])).toEqual(['released'])
     },
-    LONG,
+    TIMEOUT_MS,
   )
 })

@@ -1,4 +1,4 @@
-/** Connects to addresses with one client library, and takes a lock that is handed over by message. Prints what came of each. */
+/** Connects to each URL with one client library, hands a lock over to a waiter, and prints the outcome. */
 import { connectTo } from '../../../../src/stores/redis/clients/connect.js'
 import { Holdfast } from '../../../../src/index.js'
 

@@ -1,4 +1,4 @@
-/** Starts servers, tells their process ids, and never ends. */
+/** Starts servers, prints their pids, and runs until it is killed. */
 import { startSentinelGroup } from '../../../support/sentinel.js'
 
 const { data, sentinels } = await startSentinelGroup()

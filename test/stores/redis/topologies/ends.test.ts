@@ -17,7 +17,7 @@ function isAlive(pid: number): boolean {
 }
 
 it.each(['SIGKILL', 'SIGTERM'] as const)(
-  'every server ends with the process that started it (%s), also one that is paused',
+  'test servers, even paused ones, exit when their parent process receives %s',
   async (signal) => {
     await ensureRedisServer()
     const child = spawn(process.execPath, ['--import', 'tsx', PROGRAM], {
@@ -28,6 +28,6 @@ it.each(['SIGKILL', 'SIGTERM'] as const)(
     expect(pids).toHaveLength(6)
     expect(pids.every(isAlive)).toBe(true)
     child.kill(signal)
-    await eventually(() => !pids.some(isAlive), 'the end of every server')
+    await eventually(() => !pids.some(isAlive), 'all servers have exited')
   },
 )

@@ -1,4 +1,4 @@
-/** A hosted cluster whose front leaves `PUBSUB SHARDNUMSUB` without an answer unless a channel is named. */
+/** Simulates a hosted cluster whose proxy never answers `PUBSUB SHARDNUMSUB` without a channel argument. */
 import { Cluster } from 'ioredis'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { Holdfast } from '../../../../src/index.js'
@@ -21,7 +21,7 @@ const LIBRARIES = ['ioredis 6', 'node-redis 6', 'valkey-glide 2'] as const
 
 function open(library: (typeof LIBRARIES)[number]): Promise<OpenClient> {
   if (library !== 'ioredis 6') return CLIENTS[library].open({ kind: 'cluster', port: cluster.port })
-  // Opened by itself it tries again when the cluster has not told its slots in time.
+  // An ioredis cluster that connects on its own retries if loading the slot map times out.
   const raw = new Cluster([{ host: '127.0.0.1', port: cluster.port }])
   raw.on('error', () => undefined)
   const destroy = (): void => {
@@ -31,7 +31,7 @@ function open(library: (typeof LIBRARIES)[number]): Promise<OpenClient> {
 }
 
 test.each(LIBRARIES)(
-  'over %s locks are had, and neither they nor the doctor ask without a channel',
+  'with %s, neither locks nor the doctor send PUBSUB SHARDNUMSUB without a channel',
   async (library) => {
     const client = await open(library)
     const holdfast = new Holdfast(client.raw)
@@ -40,9 +40,9 @@ test.each(LIBRARIES)(
       expect(await lease.release()).toBe('released')
       await holdfast.doctor()
       const [node] = cluster.nodes
-      const asked = node === undefined ? [] : cluster.proxyOf(node).requests
-      expect(asked.filter(isUnanswered)).toEqual([])
-      expect(asked.some(({ argv }) => argv[1]?.toUpperCase() === 'SHARDNUMSUB')).toBe(true)
+      const requests = node === undefined ? [] : cluster.proxyOf(node).requests
+      expect(requests.filter(isUnanswered)).toEqual([])
+      expect(requests.some(({ argv }) => argv[1]?.toUpperCase() === 'SHARDNUMSUB')).toBe(true)
     } finally {
       await holdfast.close({ drain: 0 })
       client.destroy()

@@ -18,15 +18,15 @@ async function start(options?: ReplicasOptions): Promise<Replicas> {
   return servers
 }
 
-describe('a primary with replicas', () => {
-  it('is followed by as many as asked for', async () => {
+describe('the test primary with replicas', () => {
+  it('replicates to two read-only replicas by default', async () => {
     const { primary, replicas } = await start()
     await writeThrough(primary, 2, 'SET', 'a', 1)
     expect(await Promise.all(replicas.map((replica) => replica.send('GET', 'a')))).toEqual(['1', '1'])
     await expect(replicas[0]?.send('SET', 'a', 2)).rejects.toThrow(/^READONLY/)
   })
 
-  it('changes places with a replica, and the others follow', async () => {
+  it('becomes a replica when another server is promoted', async () => {
     const servers = await start()
     const before = servers.primary
     const after = await servers.promote()
@@ -36,7 +36,7 @@ describe('a primary with replicas', () => {
     await expect(before.send('SET', 'a', 1)).rejects.toThrow(/^READONLY/)
   })
 
-  it('loses what no replica heard of, and nothing else', async () => {
+  it('loses only the unreplicated writes in `loseWritesInFailover`', async () => {
     const servers = await start()
     const before = servers.primary
     await writeThrough(before, 2, 'SET', 'kept', 1)
@@ -46,7 +46,7 @@ describe('a primary with replicas', () => {
     expect(await servers.primary.send('MGET', 'kept', 'lost')).toEqual(['1', null])
   })
 
-  it('is reached through proxies, if asked for, by its replicas too', async () => {
+  it('is reached by its replicas through a proxy with `proxied`', async () => {
     const servers = await start({ proxied: true, replicas: 1 })
     const proxy = servers.proxyOf(servers.primary)
     expect(servers.portOf(servers.primary)).toBe(proxy.port)
@@ -56,8 +56,8 @@ describe('a primary with replicas', () => {
   })
 })
 
-describe('independent servers', () => {
-  it('are five, and know nothing of each other', async () => {
+describe('`startMasters`', () => {
+  it('starts five independent primaries by default', async () => {
     const masters = await startMasters()
     clean.push(masters)
     const infos = await Promise.all(masters.servers.map((server) => server.send('INFO')))

@@ -23,7 +23,7 @@ afterAll(async () => {
   await slots[Symbol.asyncDispose]()
 })
 
-describe.each(LIBRARIES)('over %s', (library) => {
+describe.each(LIBRARIES)('a restricted server with %s', (library) => {
   test('the error names the command that a script lacks', async () => {
     await using crowd = new HoldfastGroup()
     const holdfast = await crowd.open(library, { kind: 'server', port: lacking.port })
@@ -31,15 +31,18 @@ describe.each(LIBRARIES)('over %s', (library) => {
     await expect(holdfast.fencedLock(`fenced ${library}`).acquire()).rejects.toThrow(/needs INCR\b/)
   })
 
-  test.each(['a}b', 'a{b', '{}x'])('the error explains the braces in %s', async (name) => {
-    await using crowd = new HoldfastGroup()
-    const holdfast = await crowd.open(library, { kind: 'server', port: slots.port })
-    const objects = [holdfast.lock(name), holdfast.mutex(name), holdfast.semaphore(name, { permits: 1 })]
-    for (const object of objects)
-      await expect(object.acquire()).rejects.toThrow(
-        `enforces hash slots, so the name '${name}' cannot be used`,
-      )
-  })
+  test.each(['a}b', 'a{b', '{}x'])(
+    'the error explains why the braces in %s conflict with hash slots',
+    async (name) => {
+      await using crowd = new HoldfastGroup()
+      const holdfast = await crowd.open(library, { kind: 'server', port: slots.port })
+      const objects = [holdfast.lock(name), holdfast.mutex(name), holdfast.semaphore(name, { permits: 1 })]
+      for (const object of objects)
+        await expect(object.acquire()).rejects.toThrow(
+          `enforces hash slots, so the name '${name}' cannot be used`,
+        )
+    },
+  )
 
   test('a multiLock across slots works as the first call, and is listed', async () => {
     await using crowd = new HoldfastGroup()

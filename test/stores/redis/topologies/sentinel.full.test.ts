@@ -2,24 +2,24 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { writeThrough } from '../../../support/replicas.js'
 import { startSentinelGroup, type SentinelGroup } from '../../../support/sentinel.js'
 
-const LONG = 120_000
+const TIMEOUT_MS = 120_000
 
-// The tests of a group go on where the last one ended.
-describe('servers under Sentinels', () => {
+// Each test in a group continues from the state that the previous one left.
+describe('the Sentinel test group', () => {
   let servers: SentinelGroup
   beforeAll(async () => {
     servers = await startSentinelGroup()
-  }, LONG)
+  }, TIMEOUT_MS)
   afterAll(() => servers[Symbol.asyncDispose]())
 
-  it('are a primary with two replicas', async () => {
+  it('has a primary with two replicas', async () => {
     const primary = await servers.primary()
     expect(primary).toBe(servers.data[0])
     await writeThrough(primary, 2, 'SET', 'kept', 1)
   })
 
   it(
-    'change places on demand',
+    'fails over on demand',
     async () => {
       const before = await servers.primary()
       const after = await servers.failover()
@@ -27,11 +27,11 @@ describe('servers under Sentinels', () => {
       expect(await after.send('GET', 'kept')).toBe('1')
       await expect(before.send('SET', 'a', 1)).rejects.toThrow(/^READONLY/)
     },
-    LONG,
+    TIMEOUT_MS,
   )
 
   it(
-    'lose what no replica heard of, when the primary dies; and take it in again as a replica',
+    'loses unreplicated writes when the primary dies, and readmits it as a replica',
     async () => {
       const before = await servers.primary()
       await servers.loseWritesInFailover(() => before.send('SET', 'lost', 1))
@@ -41,37 +41,40 @@ describe('servers under Sentinels', () => {
       await servers.waitForDemotion(before)
       expect(await before.send('MGET', 'kept', 'lost')).toEqual(['1', null])
     },
-    LONG,
+    TIMEOUT_MS,
   )
 })
 
-describe('servers under Sentinels, each behind a proxy', () => {
+describe('the Sentinel test group with a proxy in front of each server', () => {
   it(
-    'are known by the addresses of the proxies',
+    'announces the addresses of the proxies',
     async () => {
       await using servers = await startSentinelGroup({ proxied: true })
       const ports = (reply: unknown): number[] =>
         (reply as string[][]).map((words) => Number(words[words.indexOf('port') + 1])).sort()
-      const faces = (list: SentinelGroup['data']): number[] => list.map((one) => servers.portOf(one)).sort()
+      const proxyPorts = (list: SentinelGroup['data']): number[] =>
+        list.map((one) => servers.portOf(one)).sort()
       const [first, ...others] = servers.sentinels
-      expect(ports(await first?.send('SENTINEL', 'REPLICAS', 'orders'))).toEqual(faces(servers.data.slice(1)))
-      expect(ports(await first?.send('SENTINEL', 'SENTINELS', 'orders'))).toEqual(faces(others))
+      expect(ports(await first?.send('SENTINEL', 'REPLICAS', 'orders'))).toEqual(
+        proxyPorts(servers.data.slice(1)),
+      )
+      expect(ports(await first?.send('SENTINEL', 'SENTINELS', 'orders'))).toEqual(proxyPorts(others))
       expect(await servers.primary()).toBe(servers.data[0])
     },
-    LONG,
+    TIMEOUT_MS,
   )
 
   it(
-    'replace a primary that nobody reaches any more, and which lives on',
+    'replaces a primary that is partitioned but still running',
     async () => {
       await using servers = await startSentinelGroup({ proxied: true })
       const before = await servers.primary()
       servers.proxyOf(before).blackHole()
       const after = await servers.waitForNewPrimary(before)
       expect(after).not.toBe(before)
-      // Two primaries: what a client gets that is on its side of the cut.
+      // Split brain: the old primary still accepts writes from its side of the partition.
       expect(await before.send('SET', 'a', 1)).toBe('OK')
     },
-    LONG,
+    TIMEOUT_MS,
   )
 })

@@ -1,4 +1,4 @@
-/** Every object behind a real twemproxy with two shards. */
+/** Tests every kind of object behind a real twemproxy with two shards. */
 import { Redis as Redis6 } from 'ioredis'
 import { Redis as Redis5 } from 'ioredis5'
 import { createClient as createClient6 } from 'redis'
@@ -81,9 +81,9 @@ async function freeAmong(holdfast: Holdfast, lockOf = (name: string): ExclusiveL
   return free
 }
 
-describe.each(Object.keys(LIBRARIES) as Library[])('over %s', (library) => {
+describe.each(Object.keys(LIBRARIES) as Library[])('behind twemproxy with %s', (library) => {
   test.each(Object.entries(LOCKS))(
-    'a %s taken in the same turn as others has one holder',
+    'each %s acquired in the same tick as others has only one holder',
     async (_, lockOf) => {
       const [{ holdfast }, { holdfast: other }] = [await join(library), await join(library)]
       const leases = await Promise.all(NAMES.map((name) => lockOf(holdfast, name).acquire()))
@@ -110,7 +110,7 @@ describe.each(Object.keys(LIBRARIES) as Library[])('over %s', (library) => {
     expect(await client.get('mine')).toBeNull()
     // Holdfast's subscriber may still send requests over its own connections.
     expect(counter.requests.filter(({ name }) => name === 'GET').at(-1)).toMatchObject({ connection: 1 })
-    // Each is tried and then confirmed, on separate connections.
+    // Each probe is tried once and confirmed once, on separate connections.
     expect([counter.count('INFO'), counter.count('TIME')]).toEqual([2, 2])
   })
 })
@@ -203,7 +203,7 @@ describe('connecting by address', () => {
 })
 
 test.each([{}, { replication: { acks: 0 } }])(
-  'a multiLock as the first call takes all or none, with %j',
+  'behind twemproxy, a multiLock as the first call takes all members or none, with %j',
   async (options) => {
     const multiLock = async () => {
       const { holdfast } = await join('ioredis 6', options)
@@ -242,7 +242,7 @@ test('renewals reach the shard of each lock and permit', async () => {
   expect(lost).toEqual([])
 })
 
-test('scripts that use only side keys reach the shard of their name', async () => {
+test('scripts that use only auxiliary keys reach the shard of their lock name', async () => {
   const { holdfast } = await join('ioredis 6')
   for (const name of NAMES) {
     const lock = holdfast.fencedLock(name)
@@ -252,7 +252,7 @@ test('scripts that use only side keys reach the shard of their name', async () =
   }
 })
 
-test('semaphores and latches keep their counts', async () => {
+test('semaphores and latches keep their counts behind twemproxy', async () => {
   const [{ holdfast }, { holdfast: other }] = [await join('ioredis 6'), await join('node-redis 6')]
   await Promise.all(NAMES.map((name) => holdfast.semaphore(name, { permits: 1 }).acquire()))
   await Promise.all(NAMES.map((name) => holdfast.countDownLatch(`latch:${name}`).trySetCount(2)))
@@ -308,7 +308,10 @@ test.each([
   const send = (raw: Record<string, (words: string[]) => Promise<unknown>>) =>
     raw['customCommand']?.(['PING']) ?? raw['sendCommand']?.(['PING'])
   await eventually(() => address.connections > 0, 'the client reconnects')
-  await eventually(async () => (await send(opened.raw as never)?.catch(String)) === 'PONG', 'it is ready')
+  await eventually(
+    async () => (await send(opened.raw as never)?.catch(String)) === 'PONG',
+    'the client is ready',
+  )
   await eventually(async () => /state:ok/.test(String(await node.send('CLUSTER', 'INFO'))), 'the node is up')
   await clock.advance(client.idleMs)
   await Promise.all(NAMES.map((name) => holdfast.lock(name).using(() => undefined)))
@@ -376,7 +379,7 @@ test.each([
   { batching: 'on', info: '-info', batches: true },
   { batching: 'off', info: '+info', batches: false },
 ] as const)(
-  'on one server, batching: $batching with $info batches: $batches',
+  'on a single server, `batching: $batching` with the ACL rule $info enables batching: $batches',
   async ({ batching, info, batches }) => {
     await using fixture = await openFixture()
     await fixture.command('ACL', 'SETUSER', 'app', 'on', '>secret', '~*', '&*', '+@all', info)
