@@ -57,7 +57,7 @@ describe.each(VARIANTS)('with $name', (variant) => {
   test('fault 112: locks work with RESP2, RESP3 and custom reply types', async () => {
     await using fixture = await openFixture()
     for (const resp of [2, 3] as const) {
-      const client = await open(variant, fixture.port, { resp, oddReplies: true })
+      const client = await open(variant, fixture.port, { resp, unusualReplyTypes: true })
       fixture.defer(() => client.destroy())
       const renewed = fixture.record('holdfast:renew:ok')
       const holdfast = fixture.holdfast({ lockWatchdogTimeout: 900 }, client.raw as object)

@@ -304,7 +304,7 @@ describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2]
   test('fault I16: acquire, renewal and release work when the client returns integers as other types', async () => {
     await using fixture = await openFixture()
     for (const resp of [2, 3] as const) {
-      const client = await open(variant, fixture.port, { resp, oddReplies: true })
+      const client = await open(variant, fixture.port, { resp, unusualReplyTypes: true })
       fixture.defer(() => client.destroy())
       const holdfast = fixture.holdfast({ lockWatchdogTimeout: 300 }, client.raw as object)
       const renewed = fixture.record('holdfast:renew:ok')

@@ -15,7 +15,7 @@ import { describeReadiness } from './clients/readiness.suite.js'
 import { describeRefusals } from './clients/refusals.suite.js'
 import { describeScripts } from './clients/scripts.suite.js'
 import { IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2 } from './clients/variants.js'
-import { movingSlot } from './cluster/moving-slot.suite.js'
+import { describeSlotMigration } from './cluster/moving-slot.suite.js'
 
 const CLIENTS = {
   ioredis5: { name: 'ioredis 5', library: 'ioredis5', variants: IOREDIS_5 },
@@ -39,7 +39,7 @@ export const BINDERS: Binders<'redis'> = {
     if (client === 'ioredis6') describeIoredis(name, Redis6)
     if (client === 'glide') describeGlide(variants)
   },
-  'moving-slot': (client) => movingSlot([CLIENTS[client].name]),
+  'moving-slot': (client) => describeSlotMigration([CLIENTS[client].name]),
   'no-connection': (client) => describeNoConnection([CLIENTS[client].library]),
   // The suite connects by URL, and Holdfast.connect() prefers ioredis.
   starvation: (_client, run) => {

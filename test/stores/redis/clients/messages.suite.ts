@@ -96,7 +96,7 @@ export function describeMessages(variant: Variant): void {
       expect(createAdapter(client.raw).readiness).toBe('ready')
     })
 
-    const SETTINGS: readonly Settings[] = [{}, { resp: 2 }, { resp: 3 }, { oddReplies: true }]
+    const SETTINGS: readonly Settings[] = [{}, { resp: 2 }, { resp: 3 }, { unusualReplyTypes: true }]
     it.each(SETTINGS)('delivers the messages of its channels, with %o', async (settings) => {
       await start(settings)
       await subscriber.subscribe('a')
@@ -454,7 +454,7 @@ export function describeMessages(variant: Variant): void {
       expect(log.lines).toEqual(['down'])
     })
 
-    if (variant.lendsMessages) {
+    if (variant.usableAsSubscriber) {
       describe('on a user-supplied client', () => {
         let userClient: OpenClient
         beforeEach(async () => {
@@ -543,7 +543,7 @@ export function describeMessages(variant: Variant): void {
         await new Promise((resolve) => setTimeout(resolve, 300))
         if (refusals !== 2) console.log('refusals', refusals)
         client.destroy()
-        if (!variant.tellsLinks) nobody.destroy()
+        if (!variant.emitsConnectionEvents) nobody.destroy()
         // The subscribers are still open, but the process must exit.
         process.on('exit', () => console.log('left by itself'))
       `

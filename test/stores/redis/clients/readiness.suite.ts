@@ -58,7 +58,7 @@ export function describeReadiness(variant: Variant): void {
       expect(listeners()).toBe(listening)
     })
 
-    if (variant.tellsLinks) {
+    if (variant.emitsConnectionEvents) {
       it('is `waiting` while disconnected, and `ready` after reconnecting', async () => {
         proxy.refuse()
         proxy.cutAll()
@@ -85,7 +85,7 @@ export function describeReadiness(variant: Variant): void {
       expect(adapter.readiness).toBe('closed')
     })
 
-    if (variant.tellsLinks) {
+    if (variant.emitsConnectionEvents) {
       it('becomes `closed` and calls pending callbacks if the client is closed while disconnected', async () => {
         proxy.refuse()
         proxy.cutAll()
@@ -105,7 +105,7 @@ export function describeReadiness(variant: Variant): void {
       await eventually(() => adapter.readiness === 'closed', 'closed')
     })
 
-    if (variant.tellsLinks) {
+    if (variant.emitsConnectionEvents) {
       it('is `closed` when the client stops reconnecting', async () => {
         const noReconnect = await open(variant, proxy.port, { noReconnect: true })
         const noReconnectAdapter = createAdapter(noReconnect.raw)
@@ -168,8 +168,8 @@ export function describeReadiness(variant: Variant): void {
     it('runs commands on a subscribed client if the protocol allows it', async (context) => {
       context.skip(!variant.subscribes, 'this release cannot subscribe after connecting')
       await client.subscribe('channel')
-      expect(adapter.readiness).toBe(variant.mixesMessages ? 'ready' : 'subscriber')
-      if (variant.mixesMessages) expect(await run(adapter, INCR, [variant.name])).toBe(1)
+      expect(adapter.readiness).toBe(variant.runsCommandsWhileSubscribed ? 'ready' : 'subscriber')
+      if (variant.runsCommandsWhileSubscribed) expect(await run(adapter, INCR, [variant.name])).toBe(1)
     })
 
     it('reports the readiness of a client that has never connected', async () => {

@@ -111,8 +111,8 @@ export function describeScripts(variant: Variant): void {
       ['default settings', {}],
       ['RESP2', { resp: 2 }],
       ['RESP3', { resp: 3 }],
-      ['unusual reply types over RESP2', { oddReplies: true, resp: 2 }],
-      ['unusual reply types over RESP3', { oddReplies: true, resp: 3 }],
+      ['unusual reply types over RESP2', { unusualReplyTypes: true, resp: 2 }],
+      ['unusual reply types over RESP3', { unusualReplyTypes: true, resp: 3 }],
     ]
     it.each(SETTINGS)('normalises script replies, with %s', async (_name, settings) => {
       const other = await adapterWith(settings)
@@ -253,7 +253,7 @@ export function describeScripts(variant: Variant): void {
       const result = adapter.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(late))
       const count = await result.catch(() => undefined)
       // valkey-glide has no connection events, but it never resends, so a reply proves a single send.
-      expect(late.atMostOnce).toBe(!variant.tellsLinks && count === 2)
+      expect(late.atMostOnce).toBe(!variant.emitsConnectionEvents && count === 2)
     })
 
     it('reports an unknown outcome if the client is closed during a call', async () => {

@@ -1,3 +1,3 @@
-import { describeUnreachable, OTHERS } from './unreachable.suite.js'
+import { describeUnreachable, OTHER_CLIENTS } from './unreachable.suite.js'
 
-describeUnreachable(OTHERS)
+describeUnreachable(OTHER_CLIENTS)

@@ -24,20 +24,20 @@ interface ConnectingClient {
 }
 
 /** Creates a client and starts connecting it. */
-export type Start = (
+export type StartClient = (
   port: number,
   password: string | undefined,
 ) => ConnectingClient | Promise<ConnectingClient>
 
 /** ioredis clients without an `error` listener. */
-export const IOREDIS: Readonly<Record<string, Start>> = {
+export const IOREDIS: Readonly<Record<string, StartClient>> = {
   ioredis: (port, password) => wrapIoredis(new Redis6({ host: HOST, port, ...passwordOption(password) })),
   'ioredis in a cluster': (port, password) =>
     wrapIoredis(new Cluster6([{ host: HOST, port }], { redisOptions: passwordOption(password) })),
 }
 
 /** All other clients. node-redis needs an `error` listener, or it crashes the process. */
-export const OTHERS: Readonly<Record<string, Start>> = {
+export const OTHER_CLIENTS: Readonly<Record<string, StartClient>> = {
   'ioredis with Sentinel': (port, password) =>
     wrapIoredis(new Redis6({ sentinels: [{ host: HOST, port }], name: 'main', ...passwordOption(password) })),
   'ioredis with a key prefix': (port, password) =>
@@ -67,7 +67,7 @@ export const OTHERS: Readonly<Record<string, Start>> = {
 }
 
 /** Declares the tests for each of the clients. */
-export function describeUnreachable(clients: Readonly<Record<string, Start>>): void {
+export function describeUnreachable(clients: Readonly<Record<string, StartClient>>): void {
   describe.each(Object.entries(clients))('an acquire with an unreachable server and %s', (_name, start) => {
     let server: RedisServer
     beforeAll(async () => {

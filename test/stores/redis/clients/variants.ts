@@ -16,7 +16,7 @@ export interface Settings {
   /** The client does not reconnect. */
   readonly noReconnect?: boolean
   /** Use the most unusual reply types that the client's options allow. */
-  readonly oddReplies?: boolean
+  readonly unusualReplyTypes?: boolean
 }
 
 /** A library-independent wrapper around a client. */
@@ -44,13 +44,13 @@ export interface Variant {
   /** Can subscribe after it has connected. */
   readonly subscribes: boolean
   /** Accepts commands while subscribed, with its default options. */
-  readonly mixesMessages: boolean
+  readonly runsCommandsWhileSubscribed: boolean
   /** Emits connection events and counts its connections. */
-  readonly tellsLinks: boolean
+  readonly emitsConnectionEvents: boolean
   /** Preserves the order of commands that are sent in one tick. */
   readonly keepsOrder: boolean
   /** Can be passed as the `subscriber` option. */
-  readonly lendsMessages: boolean
+  readonly usableAsSubscriber: boolean
   create(port: number, settings?: Settings): OpenClient
   /** Creates a client that has not tried to connect yet. */
   idle(port: number): Promise<OpenClient>
@@ -63,11 +63,16 @@ export async function open(variant: Variant, port: number, settings: Settings = 
   return client
 }
 
-const COMMON_TRAITS = { subscribes: true, tellsLinks: true, keepsOrder: true, lendsMessages: true } as const
+const COMMON_TRAITS = {
+  subscribes: true,
+  emitsConnectionEvents: true,
+  keepsOrder: true,
+  usableAsSubscriber: true,
+} as const
 
 function ioredis(name: 'ioredis 5' | 'ioredis 6', module: string, Redis: typeof Redis6): Variant {
   const create = (port: number, settings: Settings = {}): OpenClient => {
-    const { username, password, database, resp, keyPrefix, noReconnect, oddReplies } = settings
+    const { username, password, database, resp, keyPrefix, noReconnect, unusualReplyTypes } = settings
     const client = new Redis({
       port,
       host: '127.0.0.1',
@@ -77,7 +82,7 @@ function ioredis(name: 'ioredis 5' | 'ioredis 6', module: string, Redis: typeof 
       ...(resp !== undefined && { protocol: resp }),
       ...(keyPrefix !== undefined && { keyPrefix }),
       ...(noReconnect === true && { retryStrategy: null }),
-      ...(oddReplies === true && { stringNumbers: true, enableAutoPipelining: true }),
+      ...(unusualReplyTypes === true && { stringNumbers: true, enableAutoPipelining: true }),
     })
     client.on('error', () => undefined)
     return {
@@ -98,7 +103,7 @@ function ioredis(name: 'ioredis 5' | 'ioredis 6', module: string, Redis: typeof 
     library: 'ioredis',
     module,
     resends: true,
-    mixesMessages: name === 'ioredis 6',
+    runsCommandsWhileSubscribed: name === 'ioredis 6',
     ...COMMON_TRAITS,
     create,
     idle: (port) => Promise.resolve(create(port)),
@@ -111,14 +116,16 @@ function nodeRedis(
   createClient: typeof createClient6,
 ): Variant {
   const create = (port: number, settings: Settings = {}): OpenClient => {
-    const { username, password, database, resp, keyPrefix, noReconnect, oddReplies } = settings
+    const { username, password, database, resp, keyPrefix, noReconnect, unusualReplyTypes } = settings
     const client = createClient({
       socket: { port, host: '127.0.0.1', ...(noReconnect === true && { reconnectStrategy: false }) },
       ...(username !== undefined && { username, password: password ?? '' }),
       ...(database !== undefined && { database }),
       ...(resp !== undefined && { RESP: resp }),
       ...(keyPrefix !== undefined && { keyPrefix }),
-      ...(oddReplies === true && { commandOptions: { typeMapping: { 36: Buffer, 58: String, 43: Buffer } } }),
+      ...(unusualReplyTypes === true && {
+        commandOptions: { typeMapping: { 36: Buffer, 58: String, 43: Buffer } },
+      }),
     })
     client.on('error', () => undefined)
     return {
@@ -139,7 +146,7 @@ function nodeRedis(
     library: 'node-redis',
     module,
     resends: false,
-    mixesMessages: name === 'node-redis 6',
+    runsCommandsWhileSubscribed: name === 'node-redis 6',
     ...COMMON_TRAITS,
     create,
     idle: (port) => Promise.resolve(create(port)),
@@ -155,10 +162,10 @@ function glide(): Variant {
     resends: false,
     // The oldest releases accept channels only at creation.
     subscribes: Reflect.has(GlideClient.prototype, 'subscribe'),
-    mixesMessages: true,
-    tellsLinks: false,
+    runsCommandsWhileSubscribed: true,
+    emitsConnectionEvents: false,
     keepsOrder: false,
-    lendsMessages: false,
+    usableAsSubscriber: false,
     create,
     idle: async (port) => {
       const client = glideClient(port, {}, true)
@@ -169,7 +176,7 @@ function glide(): Variant {
 }
 
 function glideClient(port: number, settings: Settings, lazyConnect = false): OpenClient {
-  const { username, password, database, resp, oddReplies } = settings
+  const { username, password, database, resp, unusualReplyTypes } = settings
   let client: GlideClient | undefined
   const opened = (): GlideClient => {
     if (client === undefined) throw new Error('the client is not connected')
@@ -193,7 +200,7 @@ function glideClient(port: number, settings: Settings, lazyConnect = false): Ope
         ...(password !== undefined && { credentials: { username: username ?? '', password } }),
         ...(database !== undefined && { databaseId: database }),
         ...(resp !== undefined && { protocol: resp === 2 ? ProtocolVersion.RESP2 : ProtocolVersion.RESP3 }),
-        ...(oddReplies === true && { defaultDecoder: Decoder.Bytes }),
+        ...(unusualReplyTypes === true && { defaultDecoder: Decoder.Bytes }),
       })
     },
     listeners: () => 0,

@@ -55,12 +55,16 @@ async function nodeRedis(createCluster: typeof createCluster6, port: number): Pr
 }
 
 /** A Holdfast instance with its own client. */
-export interface Member extends AsyncDisposable {
+export interface ClusterInstance extends AsyncDisposable {
   readonly holdfast: Holdfast
 }
 
 /** Connects a new instance with the named client library. */
-export async function member(name: string, port: number, options?: HoldfastOptions): Promise<Member> {
+export async function connectToCluster(
+  name: string,
+  port: number,
+  options?: HoldfastOptions,
+): Promise<ClusterInstance> {
   const client = await (CLUSTER_CLIENTS[name] as (at: number) => Promise<ClusterClient>)(port)
   const holdfast = new Holdfast(client.raw, options)
   const dispose = async (): Promise<void> => {

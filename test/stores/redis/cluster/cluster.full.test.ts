@@ -4,10 +4,10 @@ import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
 import { slotOf } from '../../../../src/stores/redis/clients/slot.js'
 import { IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2 } from '../clients/variants.js'
 import { openInstance as memberOfOne } from '../doctor/fixture.js'
-import { countOf } from '../replication/stage.js'
+import { commandCount } from '../replication/fixture.js'
 import { startCluster, type TestCluster } from '../../../support/cluster.js'
 import { eventually } from '../../../support/eventually.js'
-import { CLUSTER_CLIENTS, member, type Member } from './clients.js'
+import { CLUSTER_CLIENTS, connectToCluster, type ClusterInstance } from './clients.js'
 
 /** The poll interval of waiters. An earlier hand-over must have been triggered by a message. */
 const POLL_INTERVAL_MS = 25_000
@@ -15,7 +15,7 @@ const SLOW_POLLING = { waitTime: 60_000, pollInterval: POLL_INTERVAL_MS } as con
 const NAMES = Object.keys(CLUSTER_CLIENTS)
 
 let cluster: TestCluster
-const members: Member[] = []
+const members: ClusterInstance[] = []
 
 beforeAll(async () => {
   cluster = await startCluster()
@@ -26,7 +26,7 @@ afterEach(async () => {
 afterAll(() => cluster[Symbol.asyncDispose]())
 
 async function start(client: string, options?: HoldfastOptions): Promise<Holdfast> {
-  const made = await member(client, cluster.port, options)
+  const made = await connectToCluster(client, cluster.port, options)
   members.push(made)
   return made.holdfast
 }
@@ -77,9 +77,9 @@ describe.each(NAMES)('Redis Cluster with %s', (client) => {
   it("waits for the slot's replica before granting a lock", async () => {
     const holdfast = await start(client)
     const primary = await cluster.primaryOf(slotOf('waited'))
-    const before = await countOf(primary, 'wait')
+    const before = await commandCount(primary, 'wait')
     await holdfast.lock('waited').using(() => undefined)
-    expect(await countOf(primary, 'wait')).toBeGreaterThan(before)
+    expect(await commandCount(primary, 'wait')).toBeGreaterThan(before)
   })
 
   it("wakes waiters by ordinary pub/sub with `shardedPubSub: 'off'`", async () => {

@@ -74,7 +74,7 @@ const OWNER = '9b1deb4d-3b7d-4bad-9bdd-2b0d7b3dcb6d:1'
 const PERMIT = '0123456789abcdef0123456789abcdef'
 
 /** Declares the tests for each of the named clients. */
-export function movingSlot(clients: readonly string[]): void {
+export function describeSlotMigration(clients: readonly string[]): void {
   let cluster: TestCluster
   const atEnd: (() => unknown)[] = []
   beforeAll(async () => {

@@ -58,7 +58,7 @@ describe.each(VARIANTS)('doctor() over $name', (variant) => {
   })
 
   test('gives the same findings with custom reply types and with RESP3', async () => {
-    await using one = await openInstance(variant, good.port, { client: { oddReplies: true } })
+    await using one = await openInstance(variant, good.port, { client: { unusualReplyTypes: true } })
     const report = await one.holdfast.doctor()
     expect(codesIn(report).filter((code) => !code.startsWith('client-'))).toEqual(['no-replica'])
     await using resp = await openInstance(variant, good.port, { client: { resp: 3 } })

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { Redis } from 'ioredis'
 import { createSentinel } from 'redis'
-import { member as clusterMember, CLUSTER_CLIENTS } from '../cluster/clients.js'
+import { connectToCluster as clusterMember, CLUSTER_CLIENTS } from '../cluster/clients.js'
 import { IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2 } from '../clients/variants.js'
 import { createAdapter } from '../../../../src/stores/redis/clients/detect.js'
 import { slotOf } from '../../../../src/stores/redis/clients/slot.js'

@@ -2,7 +2,7 @@
 import type { LockInUse } from 'holdfast'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { slotOf } from '../../../../src/stores/redis/clients/slot.js'
-import { CLUSTER_CLIENTS, member } from '../cluster/clients.js'
+import { CLUSTER_CLIENTS, connectToCluster } from '../cluster/clients.js'
 import { startCluster, type TestCluster } from '../../../support/cluster.js'
 
 let cluster: TestCluster
@@ -25,8 +25,8 @@ async function oneNamePerPrimary(): Promise<readonly string[]> {
 it.each(Object.keys(CLUSTER_CLIENTS))(
   'locks() over %s lists the locks on all cluster primaries, with their holders',
   async (client) => {
-    await using one = await member(client, cluster.port, { identity: { name: 'billing' } })
-    await using other = await member(client, cluster.port, { identity: { name: 'reports' } })
+    await using one = await connectToCluster(client, cluster.port, { identity: { name: 'billing' } })
+    await using other = await connectToCluster(client, cluster.port, { identity: { name: 'reports' } })
     const names = await oneNamePerPrimary()
     const leases = await Promise.all(names.map((name) => one.holdfast.lock(name).acquire()))
     const found: LockInUse[] = []

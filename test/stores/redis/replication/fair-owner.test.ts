@@ -2,14 +2,14 @@ import type { HoldfastOptions, Lease } from 'holdfast'
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
 import { IOREDIS_6, NODE_REDIS_6, type Variant } from '../clients/variants.js'
 import { eventually } from '../../../support/eventually.js'
-import { actor, startReplicated, type Actor, type Replicated } from './stage.js'
+import { connectInstance, startReplicated, type ConnectedInstance, type Replicated } from './fixture.js'
 
 const NAME = 'line'
 const QUEUE = `redisson_lock_queue:{${NAME}}`
 
 describe.each([IOREDIS_6, NODE_REDIS_6])('a fair lock over $name, with replicas', (variant: Variant) => {
   let servers: Replicated
-  const open: Actor[] = []
+  const open: ConnectedInstance[] = []
 
   beforeAll(async () => {
     servers = await startReplicated()
@@ -20,8 +20,8 @@ describe.each([IOREDIS_6, NODE_REDIS_6])('a fair lock over $name, with replicas'
   })
   afterAll(() => servers[Symbol.asyncDispose]())
 
-  async function start(options: HoldfastOptions): Promise<Actor> {
-    const made = await actor(variant, servers, options)
+  async function start(options: HoldfastOptions): Promise<ConnectedInstance> {
+    const made = await connectInstance(variant, servers, options)
     open.push(made)
     return made
   }

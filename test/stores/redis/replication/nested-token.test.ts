@@ -1,36 +1,36 @@
 /** A token that no replica has received would be issued again after a failover. */
 import { expect, test } from 'vitest'
 import { IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2 } from '../clients/variants.js'
-import { actor, countOf, startReplicated } from './stage.js'
+import { connectInstance, commandCount, startReplicated } from './fixture.js'
 
 test.each([IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2])(
   'with $name, a nested acquire waits for replicas only if it gets a token',
   async (variant) => {
     await using servers = await startReplicated()
-    await using one = await actor(variant, servers, {
+    await using one = await connectInstance(variant, servers, {
       commandTimeout: 25_000,
       replication: { acks: 2, timeout: 20_000 },
     })
     const [plain, fenced] = [one.holdfast.lock('plain'), one.holdfast.fencedLock('fenced')]
     const [outerPlain, outerFenced] = [await plain.acquire(), await fenced.acquire()]
     const { token } = outerFenced
-    const waits = await countOf(servers.primary, 'wait')
+    const waits = await commandCount(servers.primary, 'wait')
     await plain.acquire({ within: outerPlain })
-    expect(await countOf(servers.primary, 'wait')).toBe(waits)
+    expect(await commandCount(servers.primary, 'wait')).toBe(waits)
     expect((await fenced.acquire({ within: outerFenced })).token).toBeGreaterThan(token)
-    expect(await countOf(servers.primary, 'wait')).toBeGreaterThan(waits)
+    expect(await commandCount(servers.primary, 'wait')).toBeGreaterThan(waits)
   },
 )
 
 test('an unreplicated nested acquire keeps its token, so that the holder after a failover gets a higher one', async () => {
   await using servers = await startReplicated()
-  await using one = await actor(IOREDIS_6, servers, { replication: { acks: 2 } })
+  await using one = await connectInstance(IOREDIS_6, servers, { replication: { acks: 2 } })
   const lock = one.holdfast.fencedLock('orders')
   const outer = await lock.acquire({ waitTime: 20_000 })
   for (const replica of servers.replicas) await replica.send('REPLICAOF', 'NO', 'ONE')
   const nested = await lock.acquire({ within: outer })
 
-  await using other = await actor(IOREDIS_6, { ...servers, primary: servers.replicas[0] })
+  await using other = await connectInstance(IOREDIS_6, { ...servers, primary: servers.replicas[0] })
   const next = other.holdfast.fencedLock('orders')
   await next.forceRelease()
   expect((await next.acquire()).token).toBeGreaterThan(nested.token)

@@ -8,7 +8,7 @@ import { startProxy, type Proxy } from '../../../support/proxy.js'
 import type { Request } from '../../../support/proxy-rules.js'
 import { waitForReplicas, startReplicas } from '../../../support/replicas.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
-import { countOf } from './stage.js'
+import { commandCount } from './fixture.js'
 
 /** Long enough for a busy machine to demote the primary while WAIT is pending. */
 const LONG_TIMEOUT = { commandTimeout: 25_000 } as const
@@ -109,7 +109,7 @@ test('does not reuse the replica count of a demoted primary for its successor', 
   proxy.retarget(next.port)
   proxy.cutAll()
   await acquiring
-  expect(await countOf(next, 'wait')).toBeGreaterThan(0)
+  expect(await commandCount(next, 'wait')).toBeGreaterThan(0)
 }, 90_000)
 
 /** Returns the number of READONLY errors that a server has sent. */

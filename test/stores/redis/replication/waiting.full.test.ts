@@ -12,7 +12,13 @@ import {
 import { eventually } from '../../../support/eventually.js'
 import { startProxy, type Request } from '../../../support/proxy.js'
 import { startRedis } from '../../../support/server.js'
-import { actor, countOf, startReplicated, type Actor, type Replicated } from './stage.js'
+import {
+  connectInstance,
+  commandCount,
+  startReplicated,
+  type ConnectedInstance,
+  type Replicated,
+} from './fixture.js'
 
 type Take = (holdfast: Holdfast, name: string) => Promise<{ release(): Promise<unknown> } | null>
 
@@ -35,7 +41,7 @@ describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2]
   'replication over $name',
   (variant: Variant) => {
     let servers: Replicated
-    const open: Actor[] = []
+    const open: ConnectedInstance[] = []
 
     beforeAll(async () => {
       servers = await startReplicated()
@@ -47,8 +53,8 @@ describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2]
     })
     afterAll(() => servers[Symbol.asyncDispose]())
 
-    async function start(options: HoldfastOptions): Promise<Actor> {
-      const made = await actor(variant, servers, options)
+    async function start(options: HoldfastOptions): Promise<ConnectedInstance> {
+      const made = await connectInstance(variant, servers, options)
       open.push(made)
       return made
     }
@@ -61,14 +67,14 @@ describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2]
           replication: { acks: 'all', timeout: 10_000 },
         })
         const take = OBJECTS[kind] as Take
-        const before = await countOf(servers.primary, 'wait')
+        const before = await commandCount(servers.primary, 'wait')
         const lease = await take(holdfast, 'orders')
         const keys = async (server: { send(...command: string[]): Promise<unknown> }): Promise<unknown> =>
           ((await server.send('KEYS', '*')) as string[]).sort()
         const held = await keys(servers.primary)
         for (const replica of servers.replicas) expect(await keys(replica)).toEqual(held)
         expect(held).not.toEqual([])
-        expect(await countOf(servers.primary, 'wait')).toBeGreaterThan(before)
+        expect(await commandCount(servers.primary, 'wait')).toBeGreaterThan(before)
         await lease?.release()
       },
     )
@@ -127,9 +133,9 @@ describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2]
     it('sends no WAIT with `acks: 0`', async () => {
       const { holdfast } = await start({ replication: { acks: 0 } })
       for (const replica of servers.replicas) replica.pause()
-      const before = await countOf(servers.primary, 'wait')
+      const before = await commandCount(servers.primary, 'wait')
       expect(await holdfast.lock('a').tryAcquire()).not.toBeNull()
-      expect(await countOf(servers.primary, 'wait')).toBe(before)
+      expect(await commandCount(servers.primary, 'wait')).toBe(before)
     })
 
     it('a waiter retries under new owner ids, and acquires once a replica is back', async () => {
@@ -158,7 +164,7 @@ describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2]
       const held = await holdfast.lock('held').acquire()
       for (const replica of servers.replicas) replica.pause()
       const names = Array.from({ length: 12 }, (_, index) => `busy:${String(index)}`)
-      const before = await countOf(servers.primary, 'wait')
+      const before = await commandCount(servers.primary, 'wait')
       let settled = 0
       const takers = names.map((name) =>
         holdfast
@@ -180,7 +186,7 @@ describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2]
       // Without a renewal, the key would have expired by now.
       expect(held.held).toBe(true)
       // The callers share WAIT commands.
-      expect((await countOf(servers.primary, 'wait')) - before).toBeLessThan(names.length)
+      expect((await commandCount(servers.primary, 'wait')) - before).toBeLessThan(names.length)
       await held.release()
     })
   },

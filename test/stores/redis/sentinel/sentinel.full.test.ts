@@ -5,7 +5,7 @@ import { createSentinel as createSentinel6 } from 'redis'
 import { createSentinel as createSentinel5 } from 'redis5'
 import { Holdfast, type HoldfastOptions } from 'holdfast'
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
-import { countOf, inStep } from '../replication/stage.js'
+import { commandCount, waitForBothReplicas } from '../replication/fixture.js'
 import { eventually } from '../../../support/eventually.js'
 import { PRIMARY_NAME, startSentinelGroup, type SentinelGroup } from '../../../support/sentinel.js'
 
@@ -68,10 +68,10 @@ describe.each(Object.keys(CLIENTS))('Redis Sentinel with %s', (name) => {
   it('waits for a replica before granting, and wakes the waiter by pub/sub', async () => {
     const [one, other] = [await start(name), await start(name)]
     const primary = await servers.primary()
-    await inStep(primary)
-    const before = await countOf(primary, 'wait')
+    await waitForBothReplicas(primary)
+    const before = await commandCount(primary, 'wait')
     const lease = await one.lock('a').acquire()
-    expect(await countOf(primary, 'wait')).toBeGreaterThan(before)
+    expect(await commandCount(primary, 'wait')).toBeGreaterThan(before)
     const waiting = other.lock('a').acquire({ waitTime: 60_000, pollInterval: POLL_INTERVAL_MS })
     const channel = 'redisson_lock__channel:{a}'
     await eventually(

@@ -6,7 +6,7 @@ import { expect, it } from 'vitest'
 import { ensureRedisServer } from '../../../../tools/servers/redis-server.mjs'
 import { eventually } from '../../../support/eventually.js'
 
-const PROGRAM = fileURLToPath(new URL('ends.program.ts', import.meta.url))
+const PROGRAM = fileURLToPath(new URL('server-cleanup.program.ts', import.meta.url))
 
 function isAlive(pid: number): boolean {
   try {

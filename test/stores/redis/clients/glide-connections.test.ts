@@ -6,7 +6,7 @@ import { Holdfast } from '../../../../src/index.js'
 import { createAdapter } from '../../../../src/stores/redis/clients/detect.js'
 import type { GlideConfig } from '../../../../src/stores/redis/clients/glide/client.js'
 import type { SubscriberAdapter } from '../../../../src/stores/redis/clients/adapter.js'
-import { countOf, startReplicated, type Replicated } from '../replication/stage.js'
+import { commandCount, startReplicated, type Replicated } from '../replication/fixture.js'
 import { makeCertificates, type Certificates } from '../../../support/access.js'
 import { GlideClient, NodeDiscoveryMode } from '../../../support/glide.js'
 import { startProxy } from '../../../support/proxy.js'
@@ -104,9 +104,9 @@ describe('a connection built from a valkey-glide config', () => {
     const adapter = createAdapter(reader)
     expect(await adapter.query(['CONFIG', 'GET', 'port'])).toEqual(['port', String(primary.port)])
     const holdfast = new Holdfast(reader)
-    const before = await countOf(primary, 'wait')
+    const before = await commandCount(primary, 'wait')
     expect(await holdfast.lock('a').using(() => 'done')).toBe('done')
-    expect(await countOf(primary, 'wait')).toBeGreaterThan(before)
+    expect(await commandCount(primary, 'wait')).toBeGreaterThan(before)
     await holdfast.close()
   })
 

@@ -17,7 +17,7 @@ export async function startReplicated(): Promise<Replicated> {
   const primary = await startRedis({ args: ['--repl-diskless-sync-delay', '0'] })
   const follow = ['--replicaof', `127.0.0.1 ${String(primary.port)}`]
   const replicas = [await startRedis({ args: follow }), await startRedis({ args: follow })] as const
-  await inStep(primary)
+  await waitForBothReplicas(primary)
   const stop = async (): Promise<void> => {
     await Promise.all([...replicas, primary].map((server) => server.stop()))
   }
@@ -25,7 +25,7 @@ export async function startReplicated(): Promise<Replicated> {
 }
 
 /** Resolves once both replicas are online. */
-export async function inStep(primary: RedisServer): Promise<void> {
+export async function waitForBothReplicas(primary: RedisServer): Promise<void> {
   await eventually(async () => {
     const info = String(await primary.send('INFO', 'replication'))
     return info.match(/state=online/g)?.length === 2
@@ -33,17 +33,17 @@ export async function inStep(primary: RedisServer): Promise<void> {
 }
 
 /** A Holdfast instance and its client. */
-export interface Actor extends AsyncDisposable {
+export interface ConnectedInstance extends AsyncDisposable {
   readonly holdfast: Holdfast
   readonly client: OpenClient
 }
 
 /** Connects a new instance to the primary. */
-export async function actor(
+export async function connectInstance(
   variant: Variant,
   { primary }: Replicated,
   options?: HoldfastOptions,
-): Promise<Actor> {
+): Promise<ConnectedInstance> {
   const client = await open(variant, primary.port)
   const holdfast = new Holdfast(client.raw as object, options)
   const dispose = async (): Promise<void> => {
@@ -54,7 +54,7 @@ export async function actor(
 }
 
 /** Returns how many times a server has run a command. */
-export async function countOf(server: RedisServer, command: string): Promise<number> {
+export async function commandCount(server: RedisServer, command: string): Promise<number> {
   const stats = String(await server.send('INFO', 'commandstats'))
   return Number(new RegExp(`^cmdstat_${command}:calls=(\\d+)`, 'm').exec(stats)?.[1] ?? 0)
 }

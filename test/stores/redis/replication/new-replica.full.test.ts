@@ -8,7 +8,7 @@ import { eventually } from '../../../support/eventually.js'
 import { startProxy } from '../../../support/proxy.js'
 import { waitForReplicas } from '../../../support/replicas.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
-import { countOf } from './stage.js'
+import { commandCount } from './fixture.js'
 
 const TIMEOUT_MS = 60_000
 /** The replica count is cached for one second. */
@@ -54,13 +54,13 @@ test.each([IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2])(
     // Each instance now has a cached count of zero replicas.
     for (const { holdfast } of members) await holdfast.lock('before').using(() => undefined)
     await using replica = await addReplica(primary)
-    const waits = await countOf(primary, 'wait')
+    const waits = await commandCount(primary, 'wait')
     expect(waits).toBe(0)
     let waited = 0
     for (const [i, [name, take]] of Object.entries(OBJECTS).entries()) {
       const holdfast = members[i]?.holdfast
       expect([name, holdfast && (await take(holdfast, name))]).toEqual([name, 1])
-      const now = await countOf(primary, 'wait')
+      const now = await commandCount(primary, 'wait')
       expect([name, now > waited]).toEqual([name, true])
       waited = now
     }
@@ -100,7 +100,7 @@ test(
     // The grant's reply arrives before the reply to INFO.
     proxy.dropReply(({ request }) => request?.name === 'INFO' && request.argv[1] === 'replication', 1)
     const lease = await lock.acquire({ waitTime: 20_000 })
-    expect(await countOf(primary, 'wait')).toBeGreaterThan(0)
+    expect(await commandCount(primary, 'wait')).toBeGreaterThan(0)
     expect([await lease.release(), replica.running]).toEqual(['released', true])
     proxy.close()
   },
