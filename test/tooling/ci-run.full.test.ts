@@ -24,7 +24,7 @@ function runCi(scripts: Record<string, string>) {
   return { status, lines: stdout.trimEnd().split('\n') }
 }
 
-test('adds up all steps, and counts unsteady tests separately', () => {
+test('.ci/run adds up all steps, and counts unsteady tests separately', () => {
   const { status, lines } = runCi({
     test: reports('1 unsteady', '100 passed, 0 failed, 1 skipped'),
     check: branchOn('--except', reports('8 passed, 0 failed'), reports('2 passed, 0 failed')),
@@ -50,7 +50,7 @@ test('.ci/run counts a failed check, a non-zero exit code and a missing summary 
   expect(status).toBe(1)
 })
 
-test('starts the safety runs only after the background checks have ended', () => {
+test('.ci/run starts the safety runs only after the background checks have ended', () => {
   const passed = reports('1 passed, 0 failed')
   const { lines } = runCi({
     test: passed,

@@ -50,7 +50,7 @@ function check(value: unknown, shape: string, seen: Set<string>): void {
   }
 }
 
-test('every command prints its documented shape, and every documented field occurs', async () => {
+test('with --json, every command prints its documented shape, and every documented field occurs', async () => {
   await using server = await startRedis()
   await using holder = await Holdfast.connect(server.url, { identity: { name: 'billing', version: '1.2' } })
   await using waiter = await Holdfast.connect(server.url)
@@ -60,8 +60,8 @@ test('every command prints its documented shape, and every documented field occu
   waiting.catch(() => undefined)
   await server.send('HSET', 'java', '9b1deb4d-3b7d-4bad-9bdd-2b0d7b3dcb6d:1', '1')
   await eventually(async () => {
-    const cards = (await server.send('KEYS', 'holdfast_process:*')) as string[]
-    const published = String(await server.send('MGET', 'none', ...cards))
+    const presenceKeys = (await server.send('KEYS', 'holdfast_process:*')) as string[]
+    const published = String(await server.send('MGET', 'none', ...presenceKeys))
     return published.includes('"holding":[{') && published.includes('"waiting":[{')
   }, 'the holds and the wait are published')
 

@@ -61,10 +61,10 @@ export class JavaPeer implements AsyncDisposable {
   private constructor(peer: RedissonPeer, port: number, { watchdogMs }: PeerOptions) {
     this.version = peer.version
     const settings = [`-Dport=${port}`, `-Dwatchdog=${watchdogMs}`]
-    const words = [peer.java, ...settings, ...peer.args]
+    const argv = [peer.java, ...settings, ...peer.args]
     // setpriv makes the kernel kill Java when this process dies, even by SIGKILL.
     const [command = '', ...args] =
-      SETPRIV === undefined ? words : [SETPRIV, '--pdeathsig', 'KILL', '--', ...words]
+      SETPRIV === undefined ? argv : [SETPRIV, '--pdeathsig', 'KILL', '--', ...argv]
     this.#child = spawn(command, args, { stdio: ['pipe', 'pipe', 'pipe'] })
     this.#child.stdin.on('error', () => undefined)
     this.#child.stderr.on('data', (chunk: Buffer) => {
@@ -91,7 +91,7 @@ export class JavaPeer implements AsyncDisposable {
 
   /** Returns the Java thread with this name. The thread starts with its first command. */
   thread(name: string): JavaThread {
-    return new JavaThread((command, ...words) => this.#send(name, command, words))
+    return new JavaThread((command, ...fields) => this.#send(name, command, fields))
   }
 
   /** Connects a new client to another server. Resolves to the client's index, for use with `onServer`. */
@@ -116,21 +116,21 @@ export class JavaPeer implements AsyncDisposable {
     return this.kill()
   }
 
-  #send(thread: string, command: string, words: readonly string[]): Promise<JavaResult> {
+  #send(thread: string, command: string, fields: readonly string[]): Promise<JavaResult> {
     this.#lastId += 1
     const id = String(this.#lastId)
     return new Promise((resolve, reject) => {
       this.#pending.set(id, { resolve, reject })
-      this.#child.stdin.write(`${[id, encodeURIComponent(thread), command, ...words].join(' ')}\n`)
+      this.#child.stdin.write(`${[id, encodeURIComponent(thread), command, ...fields].join(' ')}\n`)
     })
   }
 
   #receive(line: string): void {
-    const [id = '', ...words] = line.split(' ')
-    if (id === 'ready') this.#clientId = words[0] ?? ''
+    const [id = '', ...fields] = line.split(' ')
+    if (id === 'ready') this.#clientId = fields[0] ?? ''
     const call = this.#pending.get(id)
     this.#pending.delete(id)
-    const [outcome, first = '', second = ''] = id === 'ready' ? ['ok', '-'] : words
+    const [outcome, first = '', second = ''] = id === 'ready' ? ['ok', '-'] : fields
     if (outcome === 'ok') call?.resolve(decode(first))
     else if (outcome === 'lacks')
       call?.reject(new UnsupportedByRedissonError(`Redisson ${this.version} lacks ${text(first)}`))
@@ -146,9 +146,9 @@ export class JavaPeer implements AsyncDisposable {
 
 /** A Java thread, which runs its calls in order and is a single lock owner. */
 export class JavaThread {
-  readonly #send: (command: string, ...words: readonly string[]) => Promise<JavaResult>
+  readonly #send: (command: string, ...fields: readonly string[]) => Promise<JavaResult>
 
-  constructor(send: (command: string, ...words: readonly string[]) => Promise<JavaResult>) {
+  constructor(send: (command: string, ...fields: readonly string[]) => Promise<JavaResult>) {
     this.#send = send
   }
 
