@@ -43,28 +43,31 @@ function seededRandom(seed) {
 
 /** Simulates one node. Returns its utilisation and the p99 of its queueing delay in microseconds. */
 function simulate({ pairs, renewals, waiters }, cost, random) {
-  const kinds = [
+  const commandKinds = [
     { perSecond: pairs * 2, micros: cost.pair / 2 },
     { perSecond: renewals / cost.batch, micros: cost.renewal * cost.batch },
     { perSecond: waiters / POLL_INTERVAL_SECONDS, micros: cost.waiter * POLL_INTERVAL_SECONDS },
   ]
-  const arrivals = kinds.flatMap(({ perSecond, micros }) =>
+  const arrivals = commandKinds.flatMap(({ perSecond, micros }) =>
     Array.from({ length: Math.round(perSecond * SIMULATED_SECONDS) }, () => ({
       at: random() * SIMULATED_SECONDS * 1e6,
       micros,
     })),
   )
-  arrivals.sort((one, other) => one.at - other.at)
+  arrivals.sort((a, b) => a.at - b.at)
   let freeAt = 0
-  let work = 0
+  let busyMicros = 0
   const delays = arrivals.map(({ at, micros }) => {
-    const begins = Math.max(at, freeAt)
-    freeAt = begins + micros
-    work += micros
-    return begins - at
+    const startsAt = Math.max(at, freeAt)
+    freeAt = startsAt + micros
+    busyMicros += micros
+    return startsAt - at
   })
-  delays.sort((one, other) => one - other)
-  return { utilisation: work / (SIMULATED_SECONDS * 1e6), p99: delays[Math.floor(delays.length * 0.99)] ?? 0 }
+  delays.sort((a, b) => a - b)
+  return {
+    utilisation: busyMicros / (SIMULATED_SECONDS * 1e6),
+    p99: delays[Math.floor(delays.length * 0.99)] ?? 0,
+  }
 }
 
 /**
@@ -75,13 +78,13 @@ function largestShare(nodes, names, random) {
   // Approximates the binomial distribution of names per node by a normal distribution.
   const standardDeviation = Math.sqrt(mean * (1 - 1 / nodes))
   const nodeShares = Array.from({ length: nodes }, () => {
-    const normal = Math.sqrt(-2 * Math.log(1 - random())) * Math.cos(2 * Math.PI * random())
-    return Math.max(0, mean + normal * standardDeviation) / names
+    const normalSample = Math.sqrt(-2 * Math.log(1 - random())) * Math.cos(2 * Math.PI * random())
+    return Math.max(0, mean + normalSample * standardDeviation) / names
   })
   return Math.max(...nodeShares)
 }
 
-function forecast(nodes, { locks, pairs, waiters, renewals }, cost) {
+function forecastLoad(nodes, { locks, pairs, waiters, renewals }, cost) {
   const random = seededRandom(nodes)
   const share = nodes === 1 ? 1 : largestShare(nodes, Math.max(locks, 1), random)
   const load = { pairs: pairs * share, renewals: renewals * share, waiters: waiters * share }
@@ -94,7 +97,7 @@ function forecast(nodes, { locks, pairs, waiters, renewals }, cost) {
 }
 
 /** Returns the cluster's capacity for each activity alone, at 50 % utilisation. */
-function capacity(nodes, { watchdog }, cost) {
+function computeCapacity(nodes, { watchdog }, cost) {
   const maxRate = (micros) => Math.round((nodes * CPU_BUDGET_MICROS) / micros)
   return {
     nodes,
@@ -105,7 +108,7 @@ function capacity(nodes, { watchdog }, cost) {
   }
 }
 
-function costRow(server, { pair, renewal, batch, waiter }) {
+function buildCostRow(server, { pair, renewal, batch, waiter }) {
   return {
     server,
     'acquire + release': pair.toFixed(1),
@@ -127,16 +130,16 @@ function main() {
     Number(values[name]),
   )
   const load = { locks, pairs, waiters, watchdog, renewals: locks / (watchdog / 3_000) }
-  const all = values.nodes.split(',').map((text) => {
+  const clusterSizes = values.nodes.split(',').map((text) => {
     const nodes = Number(text)
     return { nodes, cost: nodes === 1 ? standalone : cluster }
   })
   console.log(`Server CPU time in microseconds, measured on ${runInfo.date}:`)
-  console.table([costRow('standalone', standalone), costRow('in a cluster', cluster)])
+  console.table([buildCostRow('standalone', standalone), buildCostRow('in a cluster', cluster)])
   console.log('Forecast for the requested load:')
-  console.table(all.map(({ nodes, cost }) => forecast(nodes, load, cost)))
+  console.table(clusterSizes.map(({ nodes, cost }) => forecastLoad(nodes, load, cost)))
   console.log('Capacity for each activity alone, at 50 % utilisation:')
-  console.table(all.map(({ nodes, cost }) => capacity(nodes, load, cost)))
+  console.table(clusterSizes.map(({ nodes, cost }) => computeCapacity(nodes, load, cost)))
 }
 
 if (values.help) console.log(USAGE)

@@ -44,15 +44,15 @@ const CASES: readonly Case[] = [
   commandLine,
 ]
 
-const FULL = { rounds: 5, sliceMs: 500 }
-const QUICK = { rounds: 2, sliceMs: 200 }
+const FULL_RUN = { rounds: 5, sliceMs: 500 }
+const QUICK_RUN = { rounds: 2, sliceMs: 200 }
 
 const USAGE = `usage: npm run bench -- [case …] [options]
 
 ${CASES.map(({ name, title }) => `  ${name.padEnd(14)}${title}`).join('\n')}
 
-  --rounds N      number of rounds; each contender runs once per round (${FULL.rounds})
-  --slice MS      how long a contender runs in each round (${FULL.sliceMs})
+  --rounds N      number of rounds; each contender runs once per round (${FULL_RUN.rounds})
+  --slice MS      how long a contender runs in each round (${FULL_RUN.sliceMs})
   --only TEXT     run only contenders whose label contains TEXT; can be repeated
   --quick         a rough run: fewer and shorter rounds, smaller counts, no pipelining
   --report        do not measure; update bench/*.md and docs/benchmarks.md from bench/results/
@@ -73,8 +73,8 @@ const { values, positionals } = parseArgs({
 })
 
 function selectedCases(): readonly Case[] {
-  const unknown = positionals.filter((word) => CASES.every(({ name }) => name !== word))
-  if (unknown.length > 0) throw new Error(`unknown case: ${unknown.join(', ')}\n\n${USAGE}`)
+  const unknownNames = positionals.filter((argument) => CASES.every(({ name }) => name !== argument))
+  if (unknownNames.length > 0) throw new Error(`unknown case: ${unknownNames.join(', ')}\n\n${USAGE}`)
   return CASES.filter(({ name }) => positionals.length === 0 || positionals.includes(name))
 }
 
@@ -95,7 +95,7 @@ async function main(): Promise<void> {
   const hasPeers = ensureDependencies(fileURLToPath(new URL('.', import.meta.url)))
   if (values.report) return report(CASES)
   if (!hasPeers) console.error('holdfast: the peer libraries could not be installed, so they are skipped')
-  const { rounds, sliceMs } = values.quick ? QUICK : FULL
+  const { rounds, sliceMs } = values.quick ? QUICK_RUN : FULL_RUN
   const bench = {
     rounds: Number(values.rounds ?? rounds),
     sliceMs: Number(values.slice ?? sliceMs),
@@ -104,7 +104,7 @@ async function main(): Promise<void> {
   }
   await using server = await startRedis()
   const command = ['npm run bench --', ...process.argv.slice(2)].join(' ').replace(/ --$/, '')
-  let missed = 0
+  let missedAimCount = 0
   for (const { name, title, run } of cases) {
     deleteResult(name)
     try {
@@ -116,15 +116,17 @@ async function main(): Promise<void> {
       showProgress('')
       printFindings(title, findings)
       saveResult(name, findings, command)
-      missed += findings.aims.filter(({ verdict }) => verdict === 'missed').length
+      missedAimCount += findings.aims.filter(({ verdict }) => verdict === 'missed').length
     } catch (error) {
       // Continue with the remaining cases.
       console.error(`\n${title}: could not be measured\n`, error)
       process.exitCode = 2
     }
   }
-  if (missed === 0) return
-  console.log(`\n${missed} aims were missed. If the machine was busy, run the case again while it is idle.`)
+  if (missedAimCount === 0) return
+  console.log(
+    `\n${missedAimCount} aims were missed. If the machine was busy, run the case again while it is idle.`,
+  )
   process.exitCode ??= 1
 }
 

@@ -11,8 +11,8 @@ import { median } from './support/statistics.js'
 
 const ROUNDS = 7
 const SLICE_MS = 500
-const HELD_LOCKS = 10_000
-const WAITERS = 1_000
+const HELD_LOCK_COUNT = 10_000
+const WAITER_COUNT = 1_000
 const WATCHDOG_MS = 3_000
 const HOLD_MS = 9_000
 const SECOND_MS = 1_000
@@ -59,36 +59,45 @@ interface SetupOptions {
 }
 
 async function startSetups(): Promise<readonly Setup[]> {
-  const aof = async (fsync: string): Promise<Setup> => {
+  const startAofSetup = async (fsync: string): Promise<Setup> => {
     const server = await startRedis({ args: ['--appendonly', 'yes', '--appendfsync', fsync] })
-    const found = String(await server.send('CONFIG', 'GET', 'appendfsync'))
-    verify(found.endsWith(fsync), `appendfsync should be ${fsync}, but is ${found}`)
+    const configReply = String(await server.send('CONFIG', 'GET', 'appendfsync'))
+    verify(configReply.endsWith(fsync), `appendfsync should be ${fsync}, but is ${configReply}`)
     return createSetup(`\`appendonly yes\`, \`appendfsync ${fsync}\``, server, {
       infoPatterns: [/^aof_enabled:1/m],
     })
   }
   const access = { tls: await makeCertificates() }
-  const [one, two] = [await startReplicas({ replicas: 1 }), await startReplicas({ replicas: 2 })]
-  const replicated = (acks: 'any' | 'all', replicas: number): SetupOptions => ({
+  const [withOneReplica, withTwoReplicas] = [
+    await startReplicas({ replicas: 1 }),
+    await startReplicas({ replicas: 2 }),
+  ]
+  const replicationOptions = (acks: 'any' | 'all', replicas: number): SetupOptions => ({
     options: { replication: { acks } },
     infoPatterns: [new RegExp(`^connected_slaves:${replicas}`, 'm'), /^cmdstat_wait:/m],
   })
   return [
     createSetup('one server, no persistence', await startRedis(), { infoPatterns: [/^aof_enabled:0/m] }),
-    await aof('everysec'),
-    await aof('always'),
+    await startAofSetup('everysec'),
+    await startAofSetup('always'),
     // This server accepts only TLS connections.
     createSetup('TLS', await startRedis({ access }), { tls: access.tls }),
-    createSetup("one replica, `acks: 'any'`", one.primary, { ...replicated('any', 1), resource: one }),
-    createSetup("two replicas, `acks: 'all'`", two.primary, { ...replicated('all', 2), resource: two }),
+    createSetup("one replica, `acks: 'any'`", withOneReplica.primary, {
+      ...replicationOptions('any', 1),
+      resource: withOneReplica,
+    }),
+    createSetup("two replicas, `acks: 'all'`", withTwoReplicas.primary, {
+      ...replicationOptions('all', 2),
+      resource: withTwoReplicas,
+    }),
   ]
 }
 
-type Use = (holdfast: Holdfast, name: string) => Promise<unknown>
+type UseObject = (holdfast: Holdfast, name: string) => Promise<unknown>
 
-const useLock: Use = async (holdfast, name) => (await holdfast.lock(name).acquire()).release()
+const useLock: UseObject = async (holdfast, name) => (await holdfast.lock(name).acquire()).release()
 
-const OBJECTS: Readonly<Record<string, Use>> = {
+const USE_BY_OBJECT: Readonly<Record<string, UseObject>> = {
   lock: useLock,
   semaphore: async (holdfast, name) => (await holdfast.semaphore(name, { permits: 4 }).acquire()).release(),
   permitSemaphore: async (holdfast, name) =>
@@ -100,9 +109,13 @@ const OBJECTS: Readonly<Record<string, Use>> = {
 }
 
 /** Measures `use` with concurrent callers, each on its own name. */
-async function measureRate({ server, holdfast }: Setup, callers: number, use: Use = useLock): Promise<Rate> {
+async function measureRate(
+  { server, holdfast }: Setup,
+  callers: number,
+  use: UseObject = useLock,
+): Promise<Rate> {
   let count = 0
-  const before = await cpuTimeMicros(server)
+  const cpuMicrosBefore = await cpuTimeMicros(server)
   const endAt = performance.now() + SLICE_MS
   const runCaller = async (index: number): Promise<void> => {
     while (performance.now() < endAt) {
@@ -113,29 +126,33 @@ async function measureRate({ server, holdfast }: Setup, callers: number, use: Us
   const startedAt = performance.now()
   await Promise.all(Array.from({ length: callers }, (_, index) => runCaller(index)))
   const seconds = (performance.now() - startedAt) / SECOND_MS
-  return { perSecond: count / seconds, serverMicros: ((await cpuTimeMicros(server)) - before) / count }
+  return {
+    perSecond: count / seconds,
+    serverMicros: ((await cpuTimeMicros(server)) - cpuMicrosBefore) / count,
+  }
 }
 
-async function printSettings(): Promise<void> {
-  const all = await startSetups()
+async function printSettingCosts(): Promise<void> {
+  const setups = await startSetups()
   const rates = new Map<string, { readonly single: Rate[]; readonly concurrent: Rate[] }>(
-    all.map(({ name }) => [name, { single: [], concurrent: [] }]),
+    setups.map(({ name }) => [name, { single: [], concurrent: [] }]),
   )
   for (let round = -1; round < ROUNDS; round++)
-    for (const one of all) {
-      const [single, concurrent] = [await measureRate(one, 1), await measureRate(one, 64)]
+    for (const setup of setups) {
+      const [single, concurrent] = [await measureRate(setup, 1), await measureRate(setup, 64)]
       // The first round warms up.
       if (round < 0) continue
-      rates.get(one.name)?.single.push(single)
-      rates.get(one.name)?.concurrent.push(concurrent)
+      rates.get(setup.name)?.single.push(single)
+      rates.get(setup.name)?.concurrent.push(concurrent)
     }
-  for (const one of all) {
-    const info = String(await one.server.send('INFO', 'all'))
-    for (const pattern of one.infoPatterns)
-      verify(pattern.test(info), `${one.name}: INFO should match ${pattern.source}`)
-    await one[Symbol.asyncDispose]()
+  for (const setup of setups) {
+    const info = String(await setup.server.send('INFO', 'all'))
+    for (const pattern of setup.infoPatterns)
+      verify(pattern.test(info), `${setup.name}: INFO should match ${pattern.source}`)
+    await setup[Symbol.asyncDispose]()
   }
-  const medianOf = (list: readonly Rate[], what: keyof Rate): number => median(list.map((rate) => rate[what]))
+  const medianOf = (samples: readonly Rate[], field: keyof Rate): number =>
+    median(samples.map((rate) => rate[field]))
   const [base] = rates.values()
   if (base === undefined) return
   console.log(
@@ -143,39 +160,45 @@ async function printSettings(): Promise<void> {
   )
   console.log('| --- | --: | --: | --: | --: |')
   for (const [name, { single, concurrent }] of rates) {
-    const ratio = (mine: readonly Rate[], plain: readonly Rate[]): string =>
-      (medianOf(mine, 'perSecond') / medianOf(plain, 'perSecond')).toFixed(2)
+    const ratio = (setupRates: readonly Rate[], baselineRates: readonly Rate[]): string =>
+      (medianOf(setupRates, 'perSecond') / medianOf(baselineRates, 'perSecond')).toFixed(2)
     const cells = [name, ratio(single, base.single), ratio(concurrent, base.concurrent)]
-    const costs = [single, concurrent].map((list) => medianOf(list, 'serverMicros').toFixed(1))
+    const costs = [single, concurrent].map((samples) => medianOf(samples, 'serverMicros').toFixed(1))
     console.log(`| ${[...cells, ...costs].join(' | ')} |`)
   }
 }
 
 /** Prints the server CPU time of each object type. Uses one caller, so that no commands are batched. */
-async function printObjects(): Promise<void> {
-  await using one = createSetup('objects', await startRedis())
-  const all = Object.entries(OBJECTS).map(([name, use]) => ({ name, use, micros: [] as number[] }))
+async function printObjectCosts(): Promise<void> {
+  await using setup = createSetup('objects', await startRedis())
+  const measurements = Object.entries(USE_BY_OBJECT).map(([name, use]) => ({
+    name,
+    use,
+    micros: [] as number[],
+  }))
   for (let round = 0; round < ROUNDS; round++)
-    for (const { use, micros } of all) micros.push((await measureRate(one, 1, use)).serverMicros)
+    for (const { use, micros } of measurements) micros.push((await measureRate(setup, 1, use)).serverMicros)
   console.log('| one caller | server µs per use |\n| --- | --: |')
-  for (const { name, micros } of all) console.log(`| ${name} | ${median(micros).toFixed(1)} |`)
+  for (const { name, micros } of measurements) console.log(`| ${name} | ${median(micros).toFixed(1)} |`)
 }
 
-async function printHeld(): Promise<void> {
-  await using one = createSetup('held', await startRedis(), { options: { lockWatchdogTimeout: WATCHDOG_MS } })
-  const { server, holdfast } = one
-  const before = await usedMemory(server)
-  const names = Array.from({ length: HELD_LOCKS }, (_, i) => `held:${String(i)}`)
+async function printHeldLockCosts(): Promise<void> {
+  await using setup = createSetup('held', await startRedis(), {
+    options: { lockWatchdogTimeout: WATCHDOG_MS },
+  })
+  const { server, holdfast } = setup
+  const memoryBefore = await usedMemory(server)
+  const names = Array.from({ length: HELD_LOCK_COUNT }, (_, i) => `held:${String(i)}`)
   await Promise.all(names.map((name) => holdfast.lock(name).acquire()))
   await verifyTtl((...command) => server.send(...command), 'held:0', WATCHDOG_MS)
-  const bytes = ((await usedMemory(server)) - before) / HELD_LOCKS
+  const bytes = ((await usedMemory(server)) - memoryBefore) / HELD_LOCK_COUNT
   const [startMicros, startCommands, startCpu] = [
     await cpuTimeMicros(server),
     await commandsExecuted(server),
     process.cpuUsage(),
   ]
   await sleep(HOLD_MS)
-  const renewals = (HELD_LOCKS * HOLD_MS) / (WATCHDOG_MS / 3)
+  const renewals = (HELD_LOCK_COUNT * HOLD_MS) / (WATCHDOG_MS / 3)
   const micros = ((await cpuTimeMicros(server)) - startMicros) / renewals
   const commandsPerRenewal = ((await commandsExecuted(server)) - startCommands) / renewals
   const { user, system } = process.cpuUsage(startCpu)
@@ -186,39 +209,39 @@ async function printHeld(): Promise<void> {
   console.log(`| commands per renewal, including those in scripts | ${commandsPerRenewal.toFixed(2)} |`)
 }
 
-async function printWaiters(): Promise<void> {
-  await using one = createSetup('waiters', await startRedis())
-  const other = new Holdfast(new Redis(one.server.port, '127.0.0.1'))
-  const names = Array.from({ length: WAITERS }, (_, i) => `waited:${String(i)}`)
-  await Promise.all(names.map((name) => one.holdfast.lock(name).acquire()))
-  const before = await usedMemory(one.server)
+async function printWaiterCosts(): Promise<void> {
+  await using setup = createSetup('waiters', await startRedis())
+  const waiterHoldfast = new Holdfast(new Redis(setup.server.port, '127.0.0.1'))
+  const names = Array.from({ length: WAITER_COUNT }, (_, i) => `waited:${String(i)}`)
+  await Promise.all(names.map((name) => setup.holdfast.lock(name).acquire()))
+  const memoryBefore = await usedMemory(setup.server)
   const controller = new AbortController()
-  const waiting = names.map((name) =>
-    other
+  const pendingAcquisitions = names.map((name) =>
+    waiterHoldfast
       .lock(name)
       .acquire({ signal: controller.signal })
       .catch(() => undefined),
   )
   await sleep(2_000)
-  const bytes = ((await usedMemory(one.server)) - before) / WAITERS
-  const startMicros = await cpuTimeMicros(one.server)
+  const bytes = ((await usedMemory(setup.server)) - memoryBefore) / WAITER_COUNT
+  const startMicros = await cpuTimeMicros(setup.server)
   await sleep(HOLD_MS)
-  const micros = ((await cpuTimeMicros(one.server)) - startMicros) / (WAITERS * (HOLD_MS / SECOND_MS))
-  const waiters = other.stats().waiting
-  verify(waiters === WAITERS, `${WAITERS} callers should wait, but ${waiters} do`)
+  const micros = ((await cpuTimeMicros(setup.server)) - startMicros) / (WAITER_COUNT * (HOLD_MS / SECOND_MS))
+  const waitingCount = waiterHoldfast.stats().waiting
+  verify(waitingCount === WAITER_COUNT, `${WAITER_COUNT} callers should wait, but ${waitingCount} do`)
   controller.abort()
-  await Promise.all(waiting)
-  await other.close()
+  await Promise.all(pendingAcquisitions)
+  await waiterHoldfast.close()
   console.log('| a waiter on its own lock | |\n| --- | --: |')
   console.log(`| server memory | ${bytes.toFixed(0)} bytes |`)
   console.log(`| server CPU per second, including the holder's renewals | ${micros.toFixed(1)} µs |`)
 }
 
-await printSettings()
+await printSettingCosts()
 console.log('')
-await printObjects()
+await printObjectCosts()
 console.log('')
-await printHeld()
+await printHeldLockCosts()
 console.log('')
-await printWaiters()
+await printWaiterCosts()
 process.exit(0)

@@ -43,10 +43,12 @@ export function readArguments(args: readonly string[], env: NodeJS.ProcessEnv): 
   const { values, positionals } = asUsageError(() =>
     parseArgs({ args: [...args], options: OPTIONS, allowPositionals: true }),
   )
-  const [first, second] = positionals
-  const unknown = first === 'story' || first === 'help' ? second : first
-  if (unknown !== undefined) throw new UsageError(`unknown argument '${unknown}'`)
-  const command = values.help || first === 'help' ? 'help' : first === 'story' ? 'story' : 'demo'
+  const [firstArgument, secondArgument] = positionals
+  const unknownArgument =
+    firstArgument === 'story' || firstArgument === 'help' ? secondArgument : firstArgument
+  if (unknownArgument !== undefined) throw new UsageError(`unknown argument '${unknownArgument}'`)
+  const command =
+    values.help || firstArgument === 'help' ? 'help' : firstArgument === 'story' ? 'story' : 'demo'
 
   if (values.memory && values.url !== undefined)
     throw new UsageError('use either --memory or --url, not both')

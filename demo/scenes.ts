@@ -37,9 +37,9 @@ export async function showCounter(workers: readonly Worker[], increments: number
     console.log(useLock ? '\n  with the lock' : '  without the lock')
     await Promise.all(workers.map((worker) => worker.run({ type: 'count', file, increments, useLock })))
     const actual = Number(await readFile(file, 'utf8'))
-    const lost = expected - actual
-    const outcome = lost === 0 ? 'none lost' : `${lost} updates lost`
-    return printVerdict(lost === 0, `expected ${expected}, got ${actual}: ${outcome}`)
+    const lostUpdates = expected - actual
+    const outcome = lostUpdates === 0 ? 'none lost' : `${lostUpdates} updates lost`
+    return printVerdict(lostUpdates === 0, `expected ${expected}, got ${actual}: ${outcome}`)
   }
 
   try {

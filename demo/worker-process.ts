@@ -14,14 +14,14 @@ export interface WorkerReply {
   readonly error?: string
 }
 
-const disconnected = new AbortController()
+const disconnectController = new AbortController()
 let context: WorkerContext | undefined
 let currentRequest: Promise<unknown> = Promise.resolve()
 
 async function handle(request: WorkerRequest): Promise<WorkerReply> {
   if (request.type === 'connect') {
     const holdfast = await Holdfast.connect(request.store.url, request.store.options)
-    context = { name: request.name, holdfast, signal: disconnected.signal }
+    context = { name: request.name, holdfast, signal: disconnectController.signal }
     return {}
   }
   if (context === undefined) throw new Error('the worker is not connected')
@@ -29,7 +29,7 @@ async function handle(request: WorkerRequest): Promise<WorkerReply> {
 }
 
 async function shutDown(): Promise<void> {
-  disconnected.abort()
+  disconnectController.abort()
   await currentRequest
   await context?.holdfast.close()
   process.exit()

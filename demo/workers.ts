@@ -24,12 +24,12 @@ export function createWorkers(store: StoreConfig, signal: AbortSignal): readonly
 
 function inProcessWorker(name: string, store: StoreConfig, signal: AbortSignal): Worker {
   // A bare `memory:` address would give each worker a store of its own.
-  const connected = Holdfast.connect('memory:demo', store.options)
+  const holdfastPromise = Holdfast.connect('memory:demo', store.options)
   return {
     name,
-    connect: () => connected,
-    run: async (job) => runJob(job, { name, holdfast: await connected, signal }),
-    stop: async () => (await connected).close({ drain: 0 }),
+    connect: () => holdfastPromise,
+    run: async (job) => runJob(job, { name, holdfast: await holdfastPromise, signal }),
+    stop: async () => (await holdfastPromise).close({ drain: 0 }),
   }
 }
 

@@ -27,13 +27,13 @@ async function handleRequests(requests: number): Promise<number> {
         if (versions.size !== 1)
           throw new Error(`Read prices from different versions: ${[...versions].join(', ')}`)
       })
-      served += 1
+      servedCount += 1
       await sleep(1)
     }
   }
-  let served = 0
+  let servedCount = 0
   await Promise.all(Array.from({ length: requests }, handle))
-  return served
+  return servedCount
 }
 
 async function rebuildPrices(versions: number): Promise<void> {
@@ -46,8 +46,8 @@ async function rebuildPrices(versions: number): Promise<void> {
       // Downgrade: take the read lock, then release the write lock. No writer can get in between.
       await read.using(async () => {
         await writeLease.release()
-        const written = await redis.get('price:0')
-        console.log(`rebuilt and read back: ${String(written)}`)
+        const storedPrice = await redis.get('price:0')
+        console.log(`rebuilt and read back: ${String(storedPrice)}`)
       })
     })
     await sleep(50)
@@ -56,8 +56,8 @@ async function rebuildPrices(versions: number): Promise<void> {
 }
 
 try {
-  const [served] = await Promise.all([handleRequests(8), rebuildPrices(5)])
-  console.log(`${String(served)} requests served, up to ${String(maxReaders)} at once`)
+  const [servedCount] = await Promise.all([handleRequests(8), rebuildPrices(5)])
+  console.log(`${String(servedCount)} requests served, up to ${String(maxReaders)} at once`)
 } finally {
   await holdfast.close()
   redis.disconnect()

@@ -10,7 +10,7 @@ const DEFAULTS = { requestsPerSecond: 10 }
 const log: string[] = []
 
 /** Starts one instance of the service. */
-async function service(name: string) {
+async function startService(name: string) {
   const redis = new Redis(url)
   const holdfast = new Holdfast(redis)
   let config = DEFAULTS
@@ -33,13 +33,13 @@ async function service(name: string) {
   await watch.ready
   await reload()
 
-  const audit = holdfast.watch(KEY, {
+  const auditWatch = holdfast.watch(KEY, {
     interval: 100,
     under: holdfast.lock('config:limits:audit'),
     onChange: async ({ key }) => void log.push(`${key} = ${String(await redis.get(key))}`),
     onExpire: ({ key }) => log.push(`${key} has expired`),
   })
-  await audit.ready
+  await auditWatch.ready
 
   return {
     limit: () => config.requestsPerSecond,
@@ -50,12 +50,12 @@ async function service(name: string) {
   }
 }
 
-const instances = [await service('instance 1'), await service('instance 2')]
+const instances = [await startService('instance 1'), await startService('instance 2')]
 const admin = new Redis(url)
 
-async function waitForLimit(limit: number, logged: number): Promise<void> {
+async function waitForLimit(limit: number, logEntryCount: number): Promise<void> {
   for (let i = 0; i < 500; i += 1) {
-    if (instances.every((instance) => instance.limit() === limit) && log.length === logged) return
+    if (instances.every((instance) => instance.limit() === limit) && log.length === logEntryCount) return
     await sleep(20)
   }
   throw new Error(

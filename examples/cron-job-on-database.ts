@@ -3,14 +3,14 @@
 import { Holdfast } from 'holdfast'
 
 const url = process.env['DATABASE_URL'] ?? 'postgres://postgres@127.0.0.1:5432/postgres'
-let runs = 0
+let runCount = 0
 
-async function host(name: string): Promise<void> {
+async function runHost(name: string): Promise<void> {
   const holdfast = await Holdfast.connect(url)
   try {
     // `minHold` keeps the lock after the work ends, so a host with a late clock does not run the job again.
     const result = await holdfast.lock('cron:nightly-report').tryUsing({ minHold: 2_000 }, async () => {
-      runs += 1
+      runCount += 1
     })
     console.log(`${name}: ${result.acquired ? 'ran the job' : 'skipped the job'}`)
   } finally {
@@ -18,5 +18,5 @@ async function host(name: string): Promise<void> {
   }
 }
 
-await Promise.all([host('host A'), host('host B')])
-if (runs !== 1) throw new Error(`The job ran ${String(runs)} times`)
+await Promise.all([runHost('host A'), runHost('host B')])
+if (runCount !== 1) throw new Error(`The job ran ${String(runCount)} times`)

@@ -7,15 +7,15 @@ import { Redis } from 'ioredis'
 import { Holdfast } from 'holdfast'
 
 const url = process.env['REDIS_URL'] ?? 'redis://127.0.0.1:6379'
-let runs = 0
+let runCount = 0
 
-async function host(name: string, clockSkewMs: number): Promise<void> {
+async function runHost(name: string, clockSkewMs: number): Promise<void> {
   const redis = new Redis(url)
   const holdfast = new Holdfast(redis)
   try {
     await sleep(clockSkewMs)
     const result = await holdfast.lock('cron:nightly-report').tryUsing({ minHold: 2_000 }, async () => {
-      runs += 1
+      runCount += 1
       await sleep(10)
     })
     console.log(`${name}: ${result.acquired ? 'ran the job' : 'skipped the job'}`)
@@ -25,5 +25,5 @@ async function host(name: string, clockSkewMs: number): Promise<void> {
   }
 }
 
-await Promise.all([host('host A', 0), host('host B', 200)])
-if (runs !== 1) throw new Error(`The job ran ${String(runs)} times`)
+await Promise.all([runHost('host A', 0), runHost('host B', 200)])
+if (runCount !== 1) throw new Error(`The job ran ${String(runCount)} times`)

@@ -10,16 +10,16 @@ try {
   // Simulate a server that is also used as a cache.
   await redis.config('SET', 'maxmemory', '100mb')
   await redis.config('SET', 'maxmemory-policy', 'allkeys-lru')
-  const before = await holdfast.doctor({ objects: ['lock', 'mutex'] })
-  console.log(before.text())
+  const reportBeforeFix = await holdfast.doctor({ objects: ['lock', 'mutex'] })
+  console.log(reportBeforeFix.text())
 
   // Apply the fix that the report recommends.
   await redis.config('SET', 'maxmemory-policy', 'noeviction')
-  const after = await holdfast.doctor({ objects: ['lock', 'mutex'] })
-  const errors = after.findings.filter(({ severity }) => severity === 'error')
-  console.log(`after the fix: ${errors.length === 0 ? 'no error' : after.text()}`)
-  for (const { code, subject } of after.findings) console.log(JSON.stringify({ code, subject }))
-  if (before.findings[0]?.code !== 'eviction' || errors.length > 0)
+  const reportAfterFix = await holdfast.doctor({ objects: ['lock', 'mutex'] })
+  const errors = reportAfterFix.findings.filter(({ severity }) => severity === 'error')
+  console.log(`after the fix: ${errors.length === 0 ? 'no error' : reportAfterFix.text()}`)
+  for (const { code, subject } of reportAfterFix.findings) console.log(JSON.stringify({ code, subject }))
+  if (reportBeforeFix.findings[0]?.code !== 'eviction' || errors.length > 0)
     throw new Error('Expected an eviction error before the fix, and no error after it')
 } finally {
   await holdfast.close()

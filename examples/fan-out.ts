@@ -11,7 +11,7 @@ const REPORT = `report:${randomUUID()}`
 const HOUR_MS = 3_600_000
 const PARTS = ['sales', 'costs', 'stock', 'staff', 'forecast']
 
-async function worker(): Promise<void> {
+async function runWorker(): Promise<void> {
   const redis = new Redis(url)
   const holdfast = new Holdfast(redis)
   const latch = holdfast.countDownLatch(`${REPORT}:open-parts`)
@@ -42,7 +42,7 @@ try {
     throw new Error('This report has already been started')
   try {
     await redis.rpush(`${REPORT}:todo`, ...PARTS)
-    const workers = Promise.all([worker(), worker(), worker()])
+    const workers = Promise.all([runWorker(), runWorker(), runWorker()])
     await Promise.all([latch.wait({ waitTime: 20_000 }), workers])
     const parts = await redis.hgetall(`${REPORT}:parts`)
     if (Object.keys(parts).length !== PARTS.length) throw new Error('A part is missing')

@@ -11,7 +11,7 @@ const guard = new RedisGuard(redis)
 const account = guard.value('account:42')
 
 /** Adds to the balance while holding the lock, and stalls for `stallMs` between the read and the write. */
-async function add(worker: string, amount: number, stallMs: number): Promise<boolean> {
+async function addToBalance(worker: string, amount: number, stallMs: number): Promise<boolean> {
   const holdfast = new Holdfast(redis)
   // A fixed `leaseTime` is not renewed, which simulates a stalled process missing its renewals.
   const lease = await holdfast.fencedLock('lock:account:42').acquire({ leaseTime: 500 })
@@ -35,13 +35,13 @@ async function add(worker: string, amount: number, stallMs: number): Promise<boo
 
 const reader = new Holdfast(redis)
 try {
-  const stalled = add('worker A', 10, 1_500)
+  const stalledUpdate = addToBalance('worker A', 10, 1_500)
   await sleep(100)
-  const [a, b] = await Promise.all([stalled, add('worker B', 5, 0)])
-  if (a || !b) throw new Error('Worker A should have been refused, and worker B accepted')
+  const [acceptedA, acceptedB] = await Promise.all([stalledUpdate, addToBalance('worker B', 5, 0)])
+  if (acceptedA || !acceptedB) throw new Error('Worker A should have been refused, and worker B accepted')
 
   // Worker A retries with a new lease.
-  await add('worker A', 10, 0)
+  await addToBalance('worker A', 10, 0)
   const finalBalance = await reader.fencedLock('lock:account:42').using((lease) => account.read(lease.token))
   console.log(`final balance: ${String(finalBalance)}`)
   if (finalBalance !== '15') throw new Error('An update was lost')

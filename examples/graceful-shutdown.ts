@@ -14,9 +14,10 @@ process.on('SIGTERM', () => {
 })
 
 // For this example, the program sends itself SIGTERM twice once the job and the leader have both started.
-let started = 0
+let startedCount = 0
 function markStarted(): void {
-  if (++started === 2) for (const ms of [100, 150]) setTimeout(() => process.kill(process.pid, 'SIGTERM'), ms)
+  if (++startedCount === 2)
+    for (const ms of [100, 150]) setTimeout(() => process.kill(process.pid, 'SIGTERM'), ms)
 }
 
 const work = holdfast.lock('shutdown:job').using(async (lease) => {

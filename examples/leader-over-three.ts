@@ -5,13 +5,13 @@ import { Holdfast } from 'holdfast'
 const urls = process.env['REDIS_URLS']?.split(',') ?? ['memory:a', 'memory:b', 'memory:c']
 
 /** Runs one scheduler. In production, each would be a separate process. */
-async function scheduler(name: string, ticks: string[]): Promise<void> {
+async function runScheduler(name: string, ticks: string[]): Promise<void> {
   const members = await Promise.all(urls.map((url) => Holdfast.connect(url)))
-  const [first] = members
-  if (first === undefined) throw new Error('REDIS_URLS contains no address')
+  const [firstMember] = members
+  if (firstMember === undefined) throw new Error('REDIS_URLS contains no address')
   try {
-    const leaderLock = first.redLock('scheduler:leader', members)
-    const led = await leaderLock.tryUsing({ waitTime: 2_000 }, async (lease) => {
+    const leaderLock = firstMember.redLock('scheduler:leader', members)
+    const result = await leaderLock.tryUsing({ waitTime: 2_000 }, async (lease) => {
       for (let tick = 0; tick < 3; tick++) {
         // Throws if this scheduler is no longer the leader.
         lease.assertHeld()
@@ -19,14 +19,14 @@ async function scheduler(name: string, ticks: string[]): Promise<void> {
         await new Promise((resolve) => setTimeout(resolve, 20))
       }
     })
-    console.log(`${name} ${led.acquired ? 'was the leader' : 'was not elected'}`)
+    console.log(`${name} ${result.acquired ? 'was the leader' : 'was not elected'}`)
   } finally {
     await Promise.all(members.map((member) => member.close()))
   }
 }
 
 const ticks: string[] = []
-await Promise.all(['north', 'south', 'west'].map((name) => scheduler(name, ticks)))
-const terms = ticks.filter((name, i) => name !== ticks[i - 1]).length
-console.log(`${String(ticks.length)} ticks in ${String(terms)} terms: ${ticks.join(' ')}`)
-if (terms !== new Set(ticks).size) throw new Error('Two schedulers led at the same time')
+await Promise.all(['north', 'south', 'west'].map((name) => runScheduler(name, ticks)))
+const termCount = ticks.filter((name, i) => name !== ticks[i - 1]).length
+console.log(`${String(ticks.length)} ticks in ${String(termCount)} terms: ${ticks.join(' ')}`)
+if (termCount !== new Set(ticks).size) throw new Error('Two schedulers led at the same time')

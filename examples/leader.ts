@@ -8,7 +8,7 @@ const redis = new Redis(process.env['REDIS_URL'] ?? 'redis://127.0.0.1:6379')
 const terms: { readonly name: string; readonly token: number }[] = []
 
 /** Runs one scheduler. In production, each would be a separate process. */
-async function scheduler(name: string): Promise<void> {
+async function runScheduler(name: string): Promise<void> {
   const holdfast = new Holdfast(redis, { identity: { name } })
   try {
     await holdfast.leader('schedule').run(async ({ token, signal }) => {
@@ -22,7 +22,7 @@ async function scheduler(name: string): Promise<void> {
   }
 }
 
-async function watcher(): Promise<void> {
+async function watchLeaders(): Promise<void> {
   await using holdfast = new Holdfast(redis)
   for await (const leader of holdfast.leader('schedule').observe()) {
     if (leader !== undefined)
@@ -32,7 +32,7 @@ async function watcher(): Promise<void> {
 }
 
 try {
-  await Promise.all([watcher(), ...['north', 'south', 'west'].map(scheduler)])
+  await Promise.all([watchLeaders(), ...['north', 'south', 'west'].map(runScheduler)])
 } finally {
   redis.disconnect()
 }

@@ -7,17 +7,17 @@ import { Holdfast, LeaseLostError, type Lease } from 'holdfast'
 const redis = new Redis(process.env['REDIS_URL'] ?? 'redis://127.0.0.1:6379')
 const holdfast = new Holdfast(redis, { lockWatchdogTimeout: 900 })
 const lock = holdfast.lock('migration:orders')
-let steps = 0
+let stepCount = 0
 
 async function migrate(lease: Lease): Promise<number> {
   const stop = AbortSignal.any([lease.signal, holdfast.closing])
-  while (steps < 100 && !stop.aborted) {
+  while (stepCount < 100 && !stop.aborted) {
     // Check right before each step that must not run twice: the signal may abort an event loop tick later.
     lease.assertHeld()
-    steps += 1
+    stepCount += 1
     await sleep(50, undefined, { signal: stop }).catch(() => undefined)
   }
-  return steps
+  return stepCount
 }
 
 setTimeout(() => void lock.forceRelease(), 300)

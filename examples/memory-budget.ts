@@ -10,19 +10,19 @@ const files = Array.from({ length: 24 }, (_, i) => ({
   name: `film-${String(i)}.mov`,
   gigabytes: (i % 4) + 1,
 }))
-let inUse = 0
-let peakInUse = 0
-let converted = 0
+let gigabytesInUse = 0
+let peakGigabytes = 0
+let convertedCount = 0
 
 async function convert(gigabytes: number): Promise<void> {
-  inUse += gigabytes
-  peakInUse = Math.max(peakInUse, inUse)
+  gigabytesInUse += gigabytes
+  peakGigabytes = Math.max(peakGigabytes, gigabytesInUse)
   await sleep(10 * gigabytes)
-  inUse -= gigabytes
-  converted += 1
+  gigabytesInUse -= gigabytes
+  convertedCount += 1
 }
 
-async function worker(): Promise<void> {
+async function runWorker(): Promise<void> {
   const redis = new Redis(url)
   const holdfast = new Holdfast(redis)
   const memory = holdfast.semaphore('converter:memory', { permits: GIGABYTES })
@@ -37,18 +37,18 @@ async function worker(): Promise<void> {
   }
 }
 
-await Promise.all(Array.from({ length: 6 }, () => worker()))
+await Promise.all(Array.from({ length: 6 }, () => runWorker()))
 
 // An operator adds permits after installing more memory, or to replace those of a crashed worker.
 const redis = new Redis(url)
 const holdfast = new Holdfast(redis)
 try {
   await holdfast.semaphore('converter:memory').add(4)
-  console.log(`${String(converted)} films, at most ${String(peakInUse)} GB at once`)
+  console.log(`${String(convertedCount)} films, at most ${String(peakGigabytes)} GB at once`)
   console.log(`now ${String(await holdfast.semaphore('converter:memory').available())} GB are free`)
 } finally {
   await holdfast.close()
   redis.disconnect()
 }
-if (converted !== 24 || peakInUse > GIGABYTES)
+if (convertedCount !== 24 || peakGigabytes > GIGABYTES)
   throw new Error('A conversion is missing, or the memory budget was exceeded')

@@ -46,14 +46,14 @@ class LockInterceptor {
 
 const holdfast = holdfastProvider.useFactory()
 const interceptor = new LockInterceptor(holdfast)
-let running = 0
+let runningCount = 0
 let maxRunning = 0
 const handler: CallHandler<string> = {
   handle: () =>
     defer(async () => {
-      maxRunning = Math.max(maxRunning, ++running)
+      maxRunning = Math.max(maxRunning, ++runningCount)
       await new Promise((resolve) => setTimeout(resolve, 20))
-      running -= 1
+      runningCount -= 1
       return 'done'
     }),
 }

@@ -9,29 +9,29 @@ import { Holdfast } from 'holdfast'
 
 const LIMIT = 3
 const url = process.env['REDIS_URL'] ?? 'redis://127.0.0.1:6379'
-let running = 0
+let runningCount = 0
 let maxRunning = 0
 
 // The partner's server responds slowly, and with 429 above the limit.
 const partner = createServer((_request, response) => {
-  running += 1
-  maxRunning = Math.max(maxRunning, running)
-  response.statusCode = running > LIMIT ? 429 : 200
+  runningCount += 1
+  maxRunning = Math.max(maxRunning, runningCount)
+  response.statusCode = runningCount > LIMIT ? 429 : 200
   setTimeout(() => {
-    running -= 1
+    runningCount -= 1
     response.end('a file')
   }, 30)
 }).listen(0, '127.0.0.1')
 await new Promise((resolve) => partner.once('listening', resolve))
 const { port } = partner.address() as AddressInfo
 
-async function downloader(files: number): Promise<number> {
+async function downloadFiles(fileCount: number): Promise<number> {
   const redis = new Redis(url)
   const holdfast = new Holdfast(redis)
   const downloads = holdfast.permitSemaphore('partner:downloads', { permits: LIMIT })
   try {
     const statuses = await Promise.all(
-      Array.from({ length: files }, (_, i) =>
+      Array.from({ length: fileCount }, (_, i) =>
         // The signal aborts the download if the permit is lost, so that the limit still holds.
         downloads.using({ waitTime: 20_000 }, async ({ signal }) => {
           const response = await fetch(`http://127.0.0.1:${String(port)}/${String(i)}`, { signal })
@@ -58,9 +58,11 @@ async function crash(): Promise<void> {
 }
 
 await crash()
-const done = await Promise.all([downloader(8), downloader(8), downloader(8)]).finally(() => partner.close())
+const downloadCounts = await Promise.all([downloadFiles(8), downloadFiles(8), downloadFiles(8)]).finally(() =>
+  partner.close(),
+)
 console.log(
-  `${String(done.reduce((sum, files) => sum + files, 0))} files, at most ${String(maxRunning)} at a time`,
+  `${String(downloadCounts.reduce((sum, files) => sum + files, 0))} files, at most ${String(maxRunning)} at a time`,
 )
 if (maxRunning > LIMIT) throw new Error('The download limit was exceeded')
 

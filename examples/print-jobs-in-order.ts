@@ -51,19 +51,19 @@ const jobs: Job[] = [
   { desk: 1, title: 'poster', pages: 2 },
 ]
 // To make the order predictable, submit each job only after the previous one holds the lock or is queued.
-let arrived = 0
+let arrivedCount = 0
 for (const channel of ['holdfast:acquire:granted', 'holdfast:acquire:wait'])
-  subscribe(channel, () => (arrived += 1))
+  subscribe(channel, () => (arrivedCount += 1))
 try {
-  const printing: Promise<string>[] = []
+  const printResults: Promise<string>[] = []
   for (const job of jobs) {
-    printing.push(print(job))
-    while (arrived < printing.length) await sleep(1)
+    printResults.push(print(job))
+    while (arrivedCount < printResults.length) await sleep(1)
   }
   cancellation.abort('the customer left')
-  for (const line of await Promise.all(printing)) console.log(line)
+  for (const line of await Promise.all(printResults)) console.log(line)
 
-  const printed = (await readFile(paper, 'utf8')).trim().split('\n')
+  const printedLines = (await readFile(paper, 'utf8')).trim().split('\n')
   const expected = [
     'report 1/3',
     'report 2/3',
@@ -73,7 +73,7 @@ try {
     'poster 1/2',
     'poster 2/2',
   ]
-  if (printed.join() !== expected.join()) throw new Error(`Out of order: ${printed.join(', ')}`)
+  if (printedLines.join() !== expected.join()) throw new Error(`Out of order: ${printedLines.join(', ')}`)
 } finally {
   await Promise.all(desks.map(({ holdfast }) => holdfast.close()))
   for (const { client } of desks) client.disconnect()

@@ -10,11 +10,11 @@ await store.set('tickets', STOCK).finally(() => {
   store.disconnect()
 })
 
-async function service(): Promise<number> {
+async function sellTickets(): Promise<number> {
   const redis = new Redis(url)
   const holdfast = new Holdfast(redis)
   const lock = holdfast.spinLock('lock:tickets', { backoff: exponentialBackoff({ max: 20 }) })
-  let sold = 0
+  let soldCount = 0
   try {
     for (let remaining = STOCK; remaining > 0;) {
       remaining = await lock.using({ leaseTime: 2_000 }, async () => {
@@ -22,18 +22,18 @@ async function service(): Promise<number> {
         const inStock = Number(await redis.get('tickets'))
         if (inStock === 0) return 0
         await redis.set('tickets', inStock - 1)
-        sold += 1
+        soldCount += 1
         return inStock - 1
       })
     }
-    return sold
+    return soldCount
   } finally {
     await holdfast.close()
     redis.disconnect()
   }
 }
 
-const sold = await Promise.all([service(), service(), service(), service()])
-console.log(`sold by each service: ${sold.join(', ')}`)
-const total = sold.reduce((sum, count) => sum + count, 0)
+const soldByService = await Promise.all([sellTickets(), sellTickets(), sellTickets(), sellTickets()])
+console.log(`sold by each service: ${soldByService.join(', ')}`)
+const total = soldByService.reduce((sum, count) => sum + count, 0)
 if (total !== STOCK) throw new Error(`${String(total)} tickets were sold, but the stock was ${String(STOCK)}`)

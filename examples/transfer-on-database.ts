@@ -14,14 +14,14 @@ async function transfer(amount: number, pauseMs: number): Promise<'done' | 'refu
   try {
     await holdfast.lock('accounts').using({ leaseTime: 1_000 }, async (lease) => {
       const { rows } = await client.query<{ name: string; balance: number }>('SELECT * FROM example_accounts')
-      const [anna = 0, bert = 0] = ['anna', 'bert'].map(
+      const [annaBalance = 0, bertBalance = 0] = ['anna', 'bert'].map(
         (account) => rows.find(({ name }) => name === account)?.balance,
       )
       await new Promise((resolve) => setTimeout(resolve, pauseMs))
       await client.query('BEGIN')
-      const write = 'UPDATE example_accounts SET balance = $1 WHERE name = $2'
-      await client.query(write, [anna - amount, 'anna'])
-      await client.query(write, [bert + amount, 'bert'])
+      const updateSql = 'UPDATE example_accounts SET balance = $1 WHERE name = $2'
+      await client.query(updateSql, [annaBalance - amount, 'anna'])
+      await client.query(updateSql, [bertBalance + amount, 'bert'])
       await lease.confirm((text) => client.query(text))
       await client.query('COMMIT')
     })
@@ -38,9 +38,9 @@ async function transfer(amount: number, pauseMs: number): Promise<'done' | 'refu
 try {
   await pool.query('CREATE TABLE example_accounts (name text PRIMARY KEY, balance int)')
   await pool.query("INSERT INTO example_accounts VALUES ('anna', 100), ('bert', 100)")
-  const paused = transfer(30, 2_000)
-  const next = transfer(5, 0)
-  console.log(`paused: ${await paused}, next: ${await next}`)
+  const pausedTransfer = transfer(30, 2_000)
+  const nextTransfer = transfer(5, 0)
+  console.log(`paused: ${await pausedTransfer}, next: ${await nextTransfer}`)
   const { rows } = await pool.query<{ balance: number }>('SELECT balance FROM example_accounts ORDER BY name')
   console.log(`balances: ${rows.map(({ balance }) => balance).join(' and ')}`)
   if (rows[0]?.balance !== 95 || rows[1]?.balance !== 105) throw new Error('a transfer was lost')

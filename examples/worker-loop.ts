@@ -14,26 +14,26 @@ client.connect().catch(() => undefined)
 const holdfast = new Holdfast(client, { nesting: 'within' })
 
 const jobs = Array.from({ length: 12 }, (_, i) => ({ id: i + 1, customer: `customer-${String(i % 3)}` }))
-const busy = new Set<string>()
-let done = 0
+const busyCustomers = new Set<string>()
+let finishedCount = 0
 
-async function worker(): Promise<void> {
+async function runWorker(): Promise<void> {
   for (let job = jobs.shift(); job !== undefined; job = jobs.shift()) {
     const { customer } = job
     await holdfast.lock(`jobs:${customer}`).using(async () => {
-      if (busy.has(customer)) throw new Error(`Two jobs of ${customer} at once`)
-      busy.add(customer)
+      if (busyCustomers.has(customer)) throw new Error(`Two jobs of ${customer} at once`)
+      busyCustomers.add(customer)
       await sleep(20)
-      busy.delete(customer)
-      done += 1
+      busyCustomers.delete(customer)
+      finishedCount += 1
     })
   }
 }
 
 try {
-  await Promise.all([worker(), worker(), worker(), worker()])
-  console.log(`${String(done)} jobs done, never two of one customer at once`)
-  if (done !== 12) throw new Error('Not every job was done')
+  await Promise.all([runWorker(), runWorker(), runWorker(), runWorker()])
+  console.log(`${String(finishedCount)} jobs done, never two of one customer at once`)
+  if (finishedCount !== 12) throw new Error('Not every job was done')
 } finally {
   await holdfast.close()
   client.destroy()

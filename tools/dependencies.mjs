@@ -18,10 +18,10 @@ export function ensureDependencies(folder = root) {
   console.error(`holdfast: ${name} does not match the lock file; running npm ci …`)
   // Dependencies need no install scripts, and our own would start a build that not every command needs.
   const args = ['ci', '--ignore-scripts', '--include=dev', '--no-audit', '--no-fund', '--no-update-notifier']
-  return npm(args, folder) && isInstalled(folder)
+  return runNpm(args, folder) && isInstalled(folder)
 }
 
-function npm(args, cwd) {
+function runNpm(args, cwd) {
   const cli = process.env.npm_execpath ?? ''
   const [command, ...leadingArgs] = /\.c?js$/.test(cli) ? [process.execPath, cli] : ['npm']
   const { status, stderr, error } = spawnSync(command, [...leadingArgs, ...args], {
@@ -36,15 +36,15 @@ function npm(args, cwd) {
 }
 
 function isInstalled(folder) {
-  const locked = packagesOf(join(folder, 'package-lock.json'))
+  const lockedPackages = packagesOf(join(folder, 'package-lock.json'))
   // npm records the installed packages in this file.
-  const installed = packagesOf(join(folder, 'node_modules', '.package-lock.json'))
-  return Object.entries(locked).every(([path, entry]) => {
+  const installedPackages = packagesOf(join(folder, 'node_modules', '.package-lock.json'))
+  return Object.entries(lockedPackages).every(([path, entry]) => {
     if (path === '') return true
-    const found = installed[path]
+    const installedEntry = installedPackages[path]
     // An optional package may be missing because it is for another platform.
-    if (found === undefined) return entry.optional === true
-    return found.version === entry.version && existsSync(join(folder, path, 'package.json'))
+    if (installedEntry === undefined) return entry.optional === true
+    return installedEntry.version === entry.version && existsSync(join(folder, path, 'package.json'))
   })
 }
 

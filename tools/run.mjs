@@ -11,7 +11,7 @@ const commands = {
   demo: {
     run: ['demo/main.ts'],
     needsServer: (args) => !needsNoLocalRedis(args),
-    withoutServer: demoInMemory,
+    withoutServer: fallBackToMemoryDemo,
   },
   bench: { run: ['bench/run.ts'], needsServer: (args) => !asksForHelp(args), needsBuild: true },
   sizing: { run: ['bench/sizing.ts'], needsServer: () => true },
@@ -20,7 +20,7 @@ const commands = {
   interop: { run: ['tools/test/test.mjs', '--interop'], needsServer: () => true },
   matrix: { run: ['tools/test/test.mjs', '--matrix'], needsServer: () => false },
   clients: { run: ['tools/test/clients.mjs'], needsServer: () => true },
-  test: { run: ['tools/test/test.mjs'], needsServer: () => true, withoutServer: testsWithoutRedis },
+  test: { run: ['tools/test/test.mjs'], needsServer: () => true, withoutServer: fallBackToServerlessTests },
 }
 
 function asksForHelp(args) {
@@ -34,13 +34,13 @@ function needsNoLocalRedis(args) {
 
 // Each of these prepares a run without Redis and returns its additional arguments, or undefined if it needs Redis.
 
-function demoInMemory(args) {
+function fallBackToMemoryDemo(args) {
   if (args.includes('story')) return undefined
   console.error('holdfast: running the demo on memory: instead')
   return ['--memory']
 }
 
-function testsWithoutRedis(args) {
+function fallBackToServerlessTests(args) {
   if (args.includes('--full') || args.includes('--coverage')) return undefined
   console.error('holdfast: running only the tests that need no server')
   process.env.HOLDFAST_MISSING = 'redis-server'
@@ -60,13 +60,13 @@ async function provideServer({ withoutServer }, args) {
 }
 
 /** Runs a TypeScript or JavaScript program of this repository, and resolves with its exit code. */
-function start(args) {
+function runProgram(args) {
   const child = spawn(process.execPath, ['--import', 'tsx', ...args], { cwd: root, stdio: 'inherit' })
   // The terminal also sends these signals to the child. Ignore them here, and wait for the child to exit.
   for (const signal of ['SIGINT', 'SIGHUP']) process.on(signal, () => undefined)
   process.on('SIGTERM', () => child.kill('SIGTERM'))
-  return new Promise((done) => {
-    child.once('exit', (code, signal) => done(code ?? (signal === 'SIGINT' ? 130 : 1)))
+  return new Promise((resolve) => {
+    child.once('exit', (code, signal) => resolve(code ?? (signal === 'SIGINT' ? 130 : 1)))
   })
 }
 
@@ -82,10 +82,10 @@ async function main([name = '', ...args]) {
   if (
     command.needsBuild &&
     !asksForHelp(args) &&
-    (await start(['tools/build/build.mjs', '--if-stale'])) !== 0
+    (await runProgram(['tools/build/build.mjs', '--if-stale'])) !== 0
   )
     return 1
-  return start([...command.run, ...args, ...extraArgs])
+  return runProgram([...command.run, ...args, ...extraArgs])
 }
 
 try {

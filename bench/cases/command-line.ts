@@ -18,14 +18,14 @@ import {
 import { atMost } from '../support/aims.js'
 import { estimate, ratios, shuffled } from '../support/statistics.js'
 
-const PROGRAM = fileURLToPath(new URL('../../cli/dist/holdfast.js', import.meta.url))
-const ROUNDS_FACTOR = 4
-const MAX_RATIO = 3
+const CLI_PATH = fileURLToPath(new URL('../../cli/dist/holdfast.js', import.meta.url))
+const ROUND_MULTIPLIER = 4
+const MAX_RATIO_TO_BARE_NODE = 3
 const KIB = 1_024
 
 /** The baseline: a minimal command wrapper that uses only ioredis. */
-const MINIMAL = `
-  const { Redis } = require(${JSON.stringify(createRequire(PROGRAM).resolve('ioredis'))})
+const MINIMAL_WRAPPER_SOURCE = `
+  const { Redis } = require(${JSON.stringify(createRequire(CLI_PATH).resolve('ioredis'))})
   const redis = new Redis(process.env.HOLDFAST_URL)
   redis.set('bench:minimal', 1, 'NX').then(async () => {
     require('node:child_process').spawnSync('true')
@@ -35,13 +35,13 @@ const MINIMAL = `
 
 const CONTENDERS = {
   node: { title: '`node -e 0`', args: ['-e', '0'] },
-  minimal: { title: 'only ioredis: `SET NX`, `true`, `DEL`', args: ['-e', MINIMAL] },
-  run: { title: '`holdfast run x -- true`', args: [PROGRAM, 'run', 'bench:cli', '--', 'true'] },
+  minimal: { title: 'only ioredis: `SET NX`, `true`, `DEL`', args: ['-e', MINIMAL_WRAPPER_SOURCE] },
+  run: { title: '`holdfast run x -- true`', args: [CLI_PATH, 'run', 'bench:cli', '--', 'true'] },
 } as const
-const NAMES = ['node', 'minimal', 'run'] as const
+const CONTENDER_NAMES = ['node', 'minimal', 'run'] as const
 
 /** Prints the memory of the guardian, which is the parent of the command's shell, and of its parent. Linux only. */
-const MEMORY = `read -r _ _ _ guardian _ </proc/$PPID/stat; read -r _ _ _ supervisor _ </proc/$guardian/stat
+const PRINT_MEMORY_SCRIPT = `read -r _ _ _ guardian _ </proc/$PPID/stat; read -r _ _ _ supervisor _ </proc/$guardian/stat
   cat /proc/$guardian/status /proc/$supervisor/status`
 
 /** Runs Node as cron would, without a terminal, and returns its output. */
@@ -56,16 +56,16 @@ async function measureStartUp({ rounds }: BenchContext, env: NodeJS.ProcessEnv):
   const condition = `${'NODE_EXTRA_CA_CERTS' in env ? 'with' : 'without'} \`NODE_EXTRA_CA_CERTS\``
   const times = { node: [] as number[], minimal: [] as number[], run: [] as number[] }
   // Fills the caches of the file system, the server and Node.
-  for (const name of NAMES) await runNode(CONTENDERS[name].args, env)
-  for (let round = 0; round < rounds * ROUNDS_FACTOR; round++)
-    for (const name of shuffled(NAMES, round)) {
+  for (const name of CONTENDER_NAMES) await runNode(CONTENDERS[name].args, env)
+  for (let round = 0; round < rounds * ROUND_MULTIPLIER; round++)
+    for (const name of shuffled(CONTENDER_NAMES, round)) {
       const startedAt = performance.now()
       await runNode(CONTENDERS[name].args, env)
       times[name].push(performance.now() - startedAt)
     }
   const ratio = (name: keyof typeof times) => estimate(ratios(times[name], times.node))
-  const aim = `${CONTENDERS.run.title} ≤ ${MAX_RATIO} × ${CONTENDERS.node.title}, ${condition}`
-  const rows = NAMES.map(
+  const aim = `${CONTENDERS.run.title} ≤ ${MAX_RATIO_TO_BARE_NODE} × ${CONTENDERS.node.title}, ${condition}`
+  const rows = CONTENDER_NAMES.map(
     (name) =>
       [
         CONTENDERS[name].title,
@@ -74,7 +74,7 @@ async function measureStartUp({ rounds }: BenchContext, env: NodeJS.ProcessEnv):
       ] as const,
   )
   return {
-    aims: [atMost(aim, ratio('run'), MAX_RATIO)],
+    aims: [atMost(aim, ratio('run'), MAX_RATIO_TO_BARE_NODE)],
     tables: [{ title: `Start-up ${condition}`, columns: ['ms', '× `node -e 0`'], rows }],
     charts: [],
     raw: { condition, times },
@@ -84,18 +84,18 @@ async function measureStartUp({ rounds }: BenchContext, env: NodeJS.ProcessEnv):
 async function measureMemory({ rounds }: BenchContext, env: NodeJS.ProcessEnv): Promise<Findings> {
   const statuses: string[] = []
   for (let round = 0; round < rounds; round++)
-    statuses.push(await runNode([PROGRAM, 'run', 'bench:cli', '-c', MEMORY], env))
-  const totals = (field: string): number[] => statuses.map((status) => sumField(status, field))
-  const [resident, anonymous] = [totals('VmRSS'), totals('RssAnon')]
+    statuses.push(await runNode([CLI_PATH, 'run', 'bench:cli', '-c', PRINT_MEMORY_SCRIPT], env))
+  const totalsOf = (field: string): number[] => statuses.map((status) => sumField(status, field))
+  const [residentMib, anonymousMib] = [totalsOf('VmRSS'), totalsOf('RssAnon')]
   const rows = [
-    ['resident', formatEstimate(estimate(resident), 0)],
-    ['not shared with other processes', formatEstimate(estimate(anonymous), 0)],
+    ['resident', formatEstimate(estimate(residentMib), 0)],
+    ['not shared with other processes', formatEstimate(estimate(anonymousMib), 0)],
   ] as const
   return {
     aims: [],
     tables: [{ title: 'Memory of `holdfast` and its guardian', columns: ['MiB'], rows }],
     charts: [],
-    raw: { resident, anonymous },
+    raw: { resident: residentMib, anonymous: anonymousMib },
   }
 }
 

@@ -19,43 +19,52 @@ import { participantsOf, REDISSON, startRedisson } from '../support/redisson.js'
 import { waitingContenders, best, measureBest, withPipelining, type Metric } from '../support/settings.js'
 import { median } from '../support/statistics.js'
 
-const PROCESSES = [2, 4]
-const CALLERS = 16
+const PROCESS_COUNTS = [2, 4]
+const CALLERS_PER_PROCESS = 16
 const MIN_RATIO_TO_BEST_PEER = 10
 const MAX_COMMANDS_PER_GRANT = 1
 const MAX_GRANT_IMBALANCE = 1.5
 const MAX_LONGEST_TO_MEDIAN_WAIT = 10
 /** Shorter than the watchdog's 30 s, so that the TTL on the server shows which of the two is in use. */
 const LEASE_MS = 20_000
-const LEASED: Contender = { ...LOCK, name: 'Lock, with a leaseTime', setting: 'leased', leaseMs: LEASE_MS }
+const FIXED_LEASE_LOCK: Contender = {
+  ...LOCK,
+  name: 'Lock, with a leaseTime',
+  setting: 'leased',
+  leaseMs: LEASE_MS,
+}
 const MIN_LEASED_TO_RENEWED_RATE = 0.8
 
 type Series = Measured<ContentionResult>
 
-const RATE: Metric<ContentionResult> = {
+const RATE_METRIC: Metric<ContentionResult> = {
   name: 'to another caller/s',
   of: ({ toOtherCaller }) => toOtherCaller,
 }
-const P99: Metric<ContentionResult> = { name: 'p99 ms', of: ({ waits }) => waits.p99, lowerIsBetter: true }
+const P99_METRIC: Metric<ContentionResult> = {
+  name: 'p99 ms',
+  of: ({ waits }) => waits.p99,
+  lowerIsBetter: true,
+}
 
 function selectContenders({ quick, isSelected }: BenchContext): readonly Contender[] {
-  return [LEASED, ...waitingContenders()]
+  return [FIXED_LEASE_LOCK, ...waitingContenders()]
     .flatMap((contender) => (quick ? contender : withPipelining(contender)))
     .filter(isSelected)
 }
 
-function medianOf(series: Series, of: (result: ContentionResult) => number): number {
-  return median(series.rounds.map(of))
+function medianOf(series: Series, getValue: (result: ContentionResult) => number): number {
+  return median(series.rounds.map(getValue))
 }
 
-function total(series: Series, of: (result: ContentionResult) => number): number {
-  return series.rounds.reduce((sum, result) => sum + of(result), 0)
+function sumOverRounds(series: Series, getValue: (result: ContentionResult) => number): number {
+  return series.rounds.reduce((sum, result) => sum + getValue(result), 0)
 }
 
 /** Returns the highest grant count divided by the lowest, summed over all rounds. */
-function imbalance(series: Series, of: (result: ContentionResult) => readonly number[]): number {
-  const sums = (series.rounds[0] === undefined ? [] : of(series.rounds[0])).map((_, i) =>
-    total(series, (result) => of(result)[i] ?? 0),
+function grantImbalance(series: Series, getValue: (result: ContentionResult) => readonly number[]): number {
+  const sums = (series.rounds[0] === undefined ? [] : getValue(series.rounds[0])).map((_, i) =>
+    sumOverRounds(series, (result) => getValue(result)[i] ?? 0),
   )
   return Math.max(...sums) / Math.min(...sums)
 }
@@ -67,13 +76,14 @@ function longestWaitMs(series: Series): number {
 /** Returns the percentage of grants that went to another process. */
 function crossProcessPercent(series: Series): number {
   return (
-    (100 * total(series, ({ toOtherProcess }) => toOtherProcess)) / total(series, ({ granted }) => granted)
+    (100 * sumOverRounds(series, ({ toOtherProcess }) => toOtherProcess)) /
+    sumOverRounds(series, ({ granted }) => granted)
   )
 }
 
-function table(processes: number, all: readonly Series[]): Table {
+function buildTable(processes: number, allSeries: readonly Series[]): Table {
   const columns: Record<string, (series: Series) => string> = {
-    [RATE.name]: (series) => formatNumber(medianOf(series, RATE.of)),
+    [RATE_METRIC.name]: (series) => formatNumber(medianOf(series, RATE_METRIC.of)),
     'to another process/s': (series) =>
       formatNumber(medianOf(series, ({ toOtherProcess }) => toOtherProcess)),
     'grants/s': (series) => formatNumber(medianOf(series, ({ granted }) => granted)),
@@ -88,88 +98,93 @@ function table(processes: number, all: readonly Series[]): Table {
         medianOf(series, ({ waits }) => waits.p50),
         1,
       ),
-    [P99.name]: (series) => formatNumber(medianOf(series, P99.of), 1),
+    [P99_METRIC.name]: (series) => formatNumber(medianOf(series, P99_METRIC.of), 1),
     'longest ms': (series) => formatNumber(longestWaitMs(series), 1),
     'callers, most/least': (series) =>
       formatNumber(
-        imbalance(series, ({ perCaller }) => perCaller),
+        grantImbalance(series, ({ perCaller }) => perCaller),
         1,
       ),
     'processes, most/least': (series) =>
       formatNumber(
-        imbalance(series, ({ perProcess }) => perProcess),
+        grantImbalance(series, ({ perProcess }) => perProcess),
         1,
       ),
   }
-  const rows = all.map((series): Table['rows'][number] => [
-    labelOf(series.contender) + (total(series, ({ stuck }) => stuck) > 0 ? ', callers stuck' : ''),
-    ...Object.values(columns).map((cell) => cell(series)),
+  const rows = allSeries.map((series): Table['rows'][number] => [
+    labelOf(series.contender) + (sumOverRounds(series, ({ stuck }) => stuck) > 0 ? ', callers stuck' : ''),
+    ...Object.values(columns).map((formatCell) => formatCell(series)),
   ])
   return {
-    title: `${processes} processes × ${CALLERS} callers, one lock, holds of 0 ms`,
+    title: `${processes} processes × ${CALLERS_PER_PROCESS} callers, one lock, holds of 0 ms`,
     columns: Object.keys(columns),
     rows,
   }
 }
 
 /** Picks the series that the aims compare. */
-function comparedSeries(all: readonly Series[]) {
+function pickComparedSeries(allSeries: readonly Series[]) {
   const find = (target: Contender): Series | undefined =>
-    all.find(({ contender }) => labelOf(contender) === labelOf(target))
-  const peers = all.filter(({ contender }) => contender.kind === 'peer')
+    allSeries.find(({ contender }) => labelOf(contender) === labelOf(target))
+  const peers = allSeries.filter(({ contender }) => contender.kind === 'peer')
   return {
     lock: find(LOCK),
-    leased: find(LEASED),
+    leased: find(FIXED_LEASE_LOCK),
     queue: best(
-      all.filter(({ contender }) => contender.file === 'blpop-queue'),
-      RATE,
+      allSeries.filter(({ contender }) => contender.file === 'blpop-queue'),
+      RATE_METRIC,
     ),
-    fastest: best(peers, RATE),
-    lowestP99: best(peers, P99),
+    fastest: best(peers, RATE_METRIC),
+    lowestP99: best(peers, P99_METRIC),
   }
 }
 
-function rateAim(one: Series | undefined, other: Series | undefined, factor: number): AimResult | undefined {
-  if (one === undefined || other === undefined) return undefined
-  const aim = `${one.contender.name} ≥ ${factor} × ${labelOf(other.contender)}`
-  return atLeast(aim, ratio(one, other, RATE.of), factor)
+function evaluateRateAim(
+  series: Series | undefined,
+  reference: Series | undefined,
+  factor: number,
+): AimResult | undefined {
+  if (series === undefined || reference === undefined) return undefined
+  const aim = `${series.contender.name} ≥ ${factor} × ${labelOf(reference.contender)}`
+  return atLeast(aim, ratio(series, reference, RATE_METRIC.of), factor)
 }
 
-function evaluateAims(processes: number, all: readonly Series[]): readonly AimResult[] {
-  const { lock, leased, queue, fastest, lowestP99 } = comparedSeries(all)
+function evaluateAims(processes: number, allSeries: readonly Series[]): readonly AimResult[] {
+  const { lock, leased, queue, fastest, lowestP99 } = pickComparedSeries(allSeries)
   if (lock === undefined) return []
-  const limitAim = (what: string, value: number, limit: number): AimResult =>
-    atMost(`${what} ≤ ${limit}`, value, limit)
-  const found = [
-    rateAim(lock, fastest, MIN_RATIO_TO_BEST_PEER),
-    rateAim(lock, queue, 1),
-    rateAim(leased, fastest, MIN_RATIO_TO_BEST_PEER),
-    rateAim(leased, queue, 1),
-    rateAim(leased, lock, MIN_LEASED_TO_RENEWED_RATE),
-    limitAim(
+  const evaluateLimitAim = (description: string, value: number, limit: number): AimResult =>
+    atMost(`${description} ≤ ${limit}`, value, limit)
+  const results = [
+    evaluateRateAim(lock, fastest, MIN_RATIO_TO_BEST_PEER),
+    evaluateRateAim(lock, queue, 1),
+    evaluateRateAim(leased, fastest, MIN_RATIO_TO_BEST_PEER),
+    evaluateRateAim(leased, queue, 1),
+    evaluateRateAim(leased, lock, MIN_LEASED_TO_RENEWED_RATE),
+    evaluateLimitAim(
       'commands per grant',
       medianOf(lock, ({ sent }) => sent),
       MAX_COMMANDS_PER_GRANT,
     ),
-    limitAim(
+    evaluateLimitAim(
       'grants of the most served caller ÷ the least served',
-      imbalance(lock, ({ perCaller }) => perCaller),
+      grantImbalance(lock, ({ perCaller }) => perCaller),
       MAX_GRANT_IMBALANCE,
     ),
-    limitAim(
+    evaluateLimitAim(
       'longest wait ÷ median wait',
       longestWaitMs(lock) / medianOf(lock, ({ waits }) => waits.p50),
       MAX_LONGEST_TO_MEDIAN_WAIT,
     ),
-    lowestP99 && atMost(`p99 wait ≤ 1 × ${labelOf(lowestP99.contender)}`, ratio(lock, lowestP99, P99.of), 1),
+    lowestP99 &&
+      atMost(`p99 wait ≤ 1 × ${labelOf(lowestP99.contender)}`, ratio(lock, lowestP99, P99_METRIC.of), 1),
   ]
-  return found
+  return results
     .filter((result) => result !== undefined)
     .map((result) => ({ ...result, aim: `${processes} processes: ${result.aim}` }))
 }
 
-function remark(processes: number, all: readonly Series[]): string {
-  const { lock, leased, queue, fastest } = comparedSeries(all)
+function buildRemark(processes: number, allSeries: readonly Series[]): string {
+  const { lock, leased, queue, fastest } = pickComparedSeries(allSeries)
   const shares = [lock, leased, fastest, queue]
     .filter((series) => series !== undefined)
     .map((series) => {
@@ -179,13 +194,15 @@ function remark(processes: number, all: readonly Series[]): string {
   return `Share of grants that move to another process, with ${processes} processes. ${shares.join('; ')}.`
 }
 
-function chart(processes: number, all: readonly Series[]): Chart {
+function buildChart(processes: number, allSeries: readonly Series[]): Chart {
   return {
     file: `contention-${processes}`,
-    title: `One lock, ${processes} processes × ${CALLERS} callers`,
+    title: `One lock, ${processes} processes × ${CALLERS_PER_PROCESS} callers`,
     value: 'grants to another caller, per second',
     logarithmic: true,
-    points: bestPoints(all, { value: (series) => medianOf(series, ({ toOtherCaller }) => toOtherCaller) }),
+    points: bestPoints(allSeries, {
+      value: (series) => medianOf(series, ({ toOtherCaller }) => toOtherCaller),
+    }),
   }
 }
 
@@ -196,27 +213,31 @@ export const contention: Case = {
     'In each of 2 or 4 processes, 16 callers acquire and release one lock as fast as they can. Only grants to a different caller count, because a caller that re-acquires its own lock keeps all others waiting. `Lock` passes most grants between callers of one process without a command. With a `leaseTime`, which is the kind of lease that most peers use, each grant needs a command.',
   async run(bench): Promise<Findings> {
     const { server, sliceMs, isSelected } = bench
-    const maxProcesses = Math.max(...PROCESSES)
+    const maxProcesses = Math.max(...PROCESS_COUNTS)
     await using workers = new Workers(maxProcesses)
     await using redisson = isSelected(REDISSON) ? await startRedisson(server, maxProcesses) : undefined
     const contenders = [...selectContenders(bench), ...(redisson === undefined ? [] : [REDISSON])]
-    const parts: Findings[] = []
+    const partialFindings: Findings[] = []
     // The most processes first, so that one warm-up serves all.
-    for (const processes of [...PROCESSES].reverse()) {
-      const options = { processes, callers: CALLERS, locks: 1, sliceMs, holdMs: 0, pauseMs: 0 }
+    for (const processes of [...PROCESS_COUNTS].reverse()) {
+      const options = { processes, callers: CALLERS_PER_PROCESS, locks: 1, sliceMs, holdMs: 0, pauseMs: 0 }
       const run = (contender: Contender): Promise<ContentionResult> => {
         const participants = participantsOf(contender, { workers, redisson })
         return runContention({ server, participants }, contender, options)
       }
-      const { all, trials } = await measureBest(bench, { contenders, metrics: [RATE, P99], run })
-      parts.unshift({
+      const { all, trials } = await measureBest(bench, {
+        contenders,
+        metrics: [RATE_METRIC, P99_METRIC],
+        run,
+      })
+      partialFindings.unshift({
         aims: evaluateAims(processes, all),
-        remarks: [remark(processes, all)],
-        tables: [table(processes, all), trials],
-        charts: [chart(processes, all)],
+        remarks: [buildRemark(processes, all)],
+        tables: [buildTable(processes, all), trials],
+        charts: [buildChart(processes, all)],
         raw: all,
       })
     }
-    return mergeFindings(parts)
+    return mergeFindings(partialFindings)
   },
 }

@@ -63,12 +63,12 @@ async function runRound(
   const options = { processes: 2, callers: 1, locks: 1, sliceMs, holdMs: HOLD_MS, pauseMs: 0 }
   verifyExclusion(analyzeRound(timelines, { ...options, from: beginAt, to: endAt, commands: 0, micros: 0 }))
   const { requestedAt, acquiredAt, waitingSince } = timelines[1]
-  const granted = Array.from(acquiredAt, (at, i) => at - (requestedAt[i] ?? NaN))
-  verify(Math.min(...granted) >= ROUND_TRIP_MS * 0.9, 'every distant grant should take a round trip')
-  const waits = Array.from(acquiredAt, (at, i) => Math.min(at, endAt) - (requestedAt[i] ?? NaN))
+  const grantedWaitsMs = Array.from(acquiredAt, (timeMs, i) => timeMs - (requestedAt[i] ?? NaN))
+  verify(Math.min(...grantedWaitsMs) >= ROUND_TRIP_MS * 0.9, 'every distant grant should take a round trip')
+  const waits = Array.from(acquiredAt, (timeMs, i) => Math.min(timeMs, endAt) - (requestedAt[i] ?? NaN))
   return {
-    waits: [...waits, ...waitingSince.map((since) => endAt - since)],
-    grants: acquiredAt.filter((at) => at < endAt).length,
+    waits: [...waits, ...waitingSince.map((requestedAtMs) => endAt - requestedAtMs)],
+    grants: acquiredAt.filter((timeMs) => timeMs < endAt).length,
   }
 }
 
@@ -76,7 +76,7 @@ function longestWaitMs({ rounds }: Series): number {
   return Math.max(...rounds.flatMap(({ waits }) => waits))
 }
 
-function row(series: Series): readonly [string, ...string[]] {
+function buildRow(series: Series): readonly [string, ...string[]] {
   const { contender, rounds } = series
   const figures = [
     longestWaitMs(series),
@@ -86,7 +86,7 @@ function row(series: Series): readonly [string, ...string[]] {
   return [labelOf(contender), ...figures.map((figure) => formatNumber(figure))]
 }
 
-function waitAim(series: Series): AimResult {
+function evaluateWaitAim(series: Series): AimResult {
   const aim = `${labelOf(series.contender)}: longest wait ≤ ${formatNumber(MAX_WAIT_MS)} ms`
   return atMost(aim, longestWaitMs(series), MAX_WAIT_MS, 0)
 }
@@ -109,25 +109,35 @@ export const distant: Case = {
     using proxy = await startProxy({ port: bench.server.port })
     proxy.delayRequests(ROUND_TRIP_MS / 2)
     proxy.delayReplies(ROUND_TRIP_MS / 2)
-    await using near = new Worker()
-    await using far = new Worker()
-    const contenders = waitingContenders().filter((one) => isIncluded(one) && bench.isSelected(one))
-    const processes = { near, far, farUrl: proxy.url }
-    const all = await interleave(contenders, bench, (contender) => runRound(bench, processes, contender))
+    await using nearWorker = new Worker()
+    await using farWorker = new Worker()
+    const contenders = waitingContenders().filter(
+      (contender) => isIncluded(contender) && bench.isSelected(contender),
+    )
+    const processes = { near: nearWorker, far: farWorker, farUrl: proxy.url }
+    const allSeries = await interleave(contenders, bench, (contender) =>
+      runRound(bench, processes, contender),
+    )
     const heading = `Wait times of a distant process, in rounds of ${formatNumber(bench.sliceMs * SLICES_PER_ROUND)} ms`
     return {
-      aims: all.filter(({ contender }) => contender.kind === 'ours').map(waitAim),
-      tables: [{ title: heading, columns: ['longest ms', 'p50 ms', 'grants per round'], rows: all.map(row) }],
+      aims: allSeries.filter(({ contender }) => contender.kind === 'ours').map(evaluateWaitAim),
+      tables: [
+        {
+          title: heading,
+          columns: ['longest ms', 'p50 ms', 'grants per round'],
+          rows: allSeries.map(buildRow),
+        },
+      ],
       charts: [
         {
           file: 'distant',
           title: heading,
           value: 'longest wait, ms',
           lowerIsBetter: true,
-          points: bestPoints(all, { value: longestWaitMs, lowerIsBetter: true }),
+          points: bestPoints(allSeries, { value: longestWaitMs, lowerIsBetter: true }),
         },
       ],
-      raw: all,
+      raw: allSeries,
     }
   },
 }

@@ -25,7 +25,7 @@ const MAX_COST_RATIO = 1.25
 const MIN_TTL_FRACTION = 0.5
 
 /** Server CPU time per operation in microseconds: the input of `npm run bench:growth`. */
-interface Costs {
+interface OperationCosts {
   readonly pair: number
   readonly renewal: number
   /** How many locks a command renews. */
@@ -34,80 +34,92 @@ interface Costs {
   readonly waiter: number
 }
 
-function micros(costs: readonly PairCost[]): readonly number[] {
+function cpuMicrosOf(costs: readonly PairCost[]): readonly number[] {
   return costs.map((cost) => cost.micros)
 }
 
-function medianOf(costs: readonly PairCost[], of: keyof PairCost = 'micros'): number {
-  return median(costs.map((cost) => cost[of]))
+function medianOf(costs: readonly PairCost[], field: keyof PairCost = 'micros'): number {
+  return median(costs.map((cost) => cost[field]))
 }
 
-function constantCostAim(aim: string, many: readonly number[], few: readonly number[]): AimResult {
-  const found = estimate(ratios(many, few))
-  return atMost(aim, many.length > 1 ? found : found.value, MAX_COST_RATIO)
+function evaluateConstantCostAim(
+  aim: string,
+  largeScaleCosts: readonly number[],
+  smallScaleCosts: readonly number[],
+): AimResult {
+  const costRatio = estimate(ratios(largeScaleCosts, smallScaleCosts))
+  return atMost(aim, largeScaleCosts.length > 1 ? costRatio : costRatio.value, MAX_COST_RATIO)
 }
 
 /** Returns the series with the lowest and the highest count. */
 function firstAndLast<Series extends { readonly count: number }>(
-  all: readonly Series[],
+  allSeries: readonly Series[],
 ): readonly [Series, Series] {
-  const [few, many] = [all[0], all.at(-1)]
-  if (few === undefined || many === undefined) throw new Error('nothing was measured')
-  return [few, many]
+  const [smallest, largest] = [allSeries[0], allSeries.at(-1)]
+  if (smallest === undefined || largest === undefined) throw new Error('nothing was measured')
+  return [smallest, largest]
 }
 
-function pairAims({ held, processes, nodes }: Growth): readonly AimResult[] {
+function evaluatePairAims({ held, processes, nodes }: Growth): readonly AimResult[] {
   const compare = (
-    all: readonly PairSeries[],
-    describe: (few: string, many: string) => string,
+    allSeries: readonly PairSeries[],
+    describe: (lowCount: string, highCount: string) => string,
   ): AimResult => {
-    const [few, many] = firstAndLast(all)
-    return constantCostAim(
-      describe(formatNumber(few.count), formatNumber(many.count)),
-      micros(many.rounds),
-      micros(few.rounds),
+    const [smallest, largest] = firstAndLast(allSeries)
+    return evaluateConstantCostAim(
+      describe(formatNumber(smallest.count), formatNumber(largest.count)),
+      cpuMicrosOf(largest.rounds),
+      cpuMicrosOf(smallest.rounds),
     )
   }
-  const bound = `≤ ${MAX_COST_RATIO} × the cost with`
+  const limitText = `≤ ${MAX_COST_RATIO} × the cost with`
   return [
-    compare(held, (_, many) => `server CPU per pair: ${many} held locks ${bound} none`),
-    compare(processes, (few, many) => `server CPU per pair: ${many} processes ${bound} ${few}`),
-    compare(nodes, (few, many) => `server CPU per pair: ${many} nodes ${bound} ${few}`),
+    compare(held, (_, largest) => `server CPU per pair: ${largest} held locks ${limitText} none`),
+    compare(
+      processes,
+      (smallest, largest) => `server CPU per pair: ${largest} processes ${limitText} ${smallest}`,
+    ),
+    compare(nodes, (smallest, largest) => `server CPU per pair: ${largest} nodes ${limitText} ${smallest}`),
   ]
 }
 
-function renewalAndWaiterAims({ renewals, nodes, waiters }: Growth): readonly AimResult[] {
-  const [few, many] = firstAndLast(renewals)
-  const [one, all] = firstAndLast(nodes)
-  const [, last] = firstAndLast(waiters)
-  const before = waiters.at(-2) ?? last
-  const [renewalCost] = many.rounds
-  const costs = ({ rounds }: typeof few): readonly number[] => rounds.map((round) => round.micros)
-  const label = ({ count, rounds }: typeof few): string =>
+function evaluateRenewalAndWaiterAims({ renewals, nodes, waiters }: Growth): readonly AimResult[] {
+  const [fewestLocks, mostLocks] = firstAndLast(renewals)
+  const [smallestCluster, largestCluster] = firstAndLast(nodes)
+  const [, mostWaiters] = firstAndLast(waiters)
+  const fewerWaiters = waiters.at(-2) ?? mostWaiters
+  const [renewalCost] = mostLocks.rounds
+  const cpuCostsOf = ({ rounds }: typeof fewestLocks): readonly number[] =>
+    rounds.map((round) => round.micros)
+  const label = ({ count, rounds }: typeof fewestLocks): string =>
     `${formatNumber(count)} locks (TTL ${(rounds[0]?.ttlMs ?? NaN) / 1_000} s)`
-  const bound = `≤ ${MAX_COST_RATIO} × the cost with`
+  const limitText = `≤ ${MAX_COST_RATIO} × the cost with`
   return [
-    constantCostAim(`server CPU per renewal: ${label(many)} ${bound} ${label(few)}`, costs(many), costs(few)),
+    evaluateConstantCostAim(
+      `server CPU per renewal: ${label(mostLocks)} ${limitText} ${label(fewestLocks)}`,
+      cpuCostsOf(mostLocks),
+      cpuCostsOf(fewestLocks),
+    ),
     check(
-      `of ${formatNumber(many.count)} locks none is lost, and each has ≥ ${MIN_TTL_FRACTION} of its TTL left, sampled for ${(2 * RENEWAL_SAMPLE_MS) / 1_000} s`,
+      `of ${formatNumber(mostLocks.count)} locks none is lost, and each has ≥ ${MIN_TTL_FRACTION} of its TTL left, sampled for ${(2 * RENEWAL_SAMPLE_MS) / 1_000} s`,
       `${formatNumber(renewalCost?.lost ?? NaN)} lost, ${formatNumber(renewalCost?.minTtlFraction ?? NaN, 2)}`,
       renewalCost !== undefined && renewalCost.lost === 0 && renewalCost.minTtlFraction >= MIN_TTL_FRACTION,
     ),
-    constantCostAim(
-      `server CPU per renewal: ${all.count} nodes ${bound} ${one.count}`,
-      [all.renewals.micros],
-      [one.renewals.micros],
+    evaluateConstantCostAim(
+      `server CPU per renewal: ${largestCluster.count} nodes ${limitText} ${smallestCluster.count}`,
+      [largestCluster.renewals.micros],
+      [smallestCluster.renewals.micros],
     ),
-    constantCostAim(
-      `server CPU per waiter: ${formatNumber(last.count)} waiters ${bound} ${formatNumber(before.count)}`,
-      last.rounds,
-      before.rounds,
+    evaluateConstantCostAim(
+      `server CPU per waiter: ${formatNumber(mostWaiters.count)} waiters ${limitText} ${formatNumber(fewerWaiters.count)}`,
+      mostWaiters.rounds,
+      fewerWaiters.rounds,
     ),
   ]
 }
 
-function tables({ held, processes, unbatched, renewals, waiters, nodes }: Growth): readonly Table[] {
-  const pair = (name: string, { rounds }: PairSeries): Table['rows'][number] => [
+function buildTables({ held, processes, unbatched, renewals, waiters, nodes }: Growth): readonly Table[] {
+  const buildPairRow = (name: string, { rounds }: PairSeries): Table['rows'][number] => [
     name,
     formatNumber(medianOf(rounds), 1),
     formatNumber(medianOf(rounds, 'perSecond')),
@@ -118,22 +130,26 @@ function tables({ held, processes, unbatched, renewals, waiters, nodes }: Growth
       title: `Acquire and release, ${CALLERS} callers per process unless noted`,
       columns: ['server, µs per pair', 'pairs/s', 'commands per pair'],
       rows: [
-        ...held.map((one) => pair(`with ${formatNumber(one.count)} held locks`, one)),
-        ...processes.map((one) => pair(`processes: ${one.count}`, one)),
-        ...unbatched.map((one) => pair(`processes: ${one.count}, one caller each`, one)),
+        ...held.map((measurement) =>
+          buildPairRow(`with ${formatNumber(measurement.count)} held locks`, measurement),
+        ),
+        ...processes.map((measurement) => buildPairRow(`processes: ${measurement.count}`, measurement)),
+        ...unbatched.map((measurement) =>
+          buildPairRow(`processes: ${measurement.count}, one caller each`, measurement),
+        ),
       ],
     },
     {
       title: 'Renewals',
       columns: ['TTL, ms', 'server, µs per renewal', 'commands/s', 'min remaining share of TTL', 'lost'],
       rows: renewals.flatMap(({ count, rounds }) =>
-        rounds.map((one): Table['rows'][number] => [
+        rounds.map((measurement): Table['rows'][number] => [
           `${formatNumber(count)} locks`,
-          formatNumber(one.ttlMs),
-          formatNumber(one.micros, 1),
-          formatNumber(one.commands),
-          formatNumber(one.minTtlFraction, 2),
-          formatNumber(one.lost),
+          formatNumber(measurement.ttlMs),
+          formatNumber(measurement.micros, 1),
+          formatNumber(measurement.commands),
+          formatNumber(measurement.minTtlFraction, 2),
+          formatNumber(measurement.lost),
         ]),
       ),
     },
@@ -145,11 +161,11 @@ function tables({ held, processes, unbatched, renewals, waiters, nodes }: Growth
         formatNumber(median(rounds), 1),
       ]),
     },
-    clusterTable(nodes),
+    buildClusterTable(nodes),
   ]
 }
 
-function clusterTable(nodes: readonly ClusterSeries[]): Table {
+function buildClusterTable(nodes: readonly ClusterSeries[]): Table {
   return {
     title: `Clusters, ${CALLERS_PER_NODE} callers per node, ${formatNumber(HELD_IN_CLUSTER)} renewed locks: totals over all nodes`,
     columns: [
@@ -172,7 +188,7 @@ function clusterTable(nodes: readonly ClusterSeries[]): Table {
   }
 }
 
-function chart({ nodes }: Growth): Chart {
+function buildChart({ nodes }: Growth): Chart {
   const points = nodes.flatMap(({ count, rounds, renewals }) => [
     { name: 'acquire + release', kind: 'ours' as const, x: count, value: medianOf(rounds) },
     { name: 'renewal', kind: 'ours' as const, x: count, value: renewals.micros },
@@ -185,26 +201,29 @@ function chart({ nodes }: Growth): Chart {
  * Returns the highest costs measured with default settings, batched or not, so that the forecast is
  * conservative.
  */
-function costs({ processes, unbatched, renewals, waiters, nodes }: Growth): {
-  readonly standalone: Costs
-  readonly cluster: Costs
+function findHighestCosts({ processes, unbatched, renewals, waiters, nodes }: Growth): {
+  readonly standalone: OperationCosts
+  readonly cluster: OperationCosts
 } {
-  const pair = (all: readonly (readonly PairCost[])[]): number => Math.max(...all.map((one) => medianOf(one)))
-  const renewal = (all: readonly RenewalCost[]): Pick<Costs, 'renewal' | 'batch'> => {
-    const [highest] = [...all].sort((a, b) => b.micros - a.micros)
-    return { renewal: highest?.micros ?? NaN, batch: highest?.batch ?? NaN }
+  const highestPairCost = (roundsBySeries: readonly (readonly PairCost[])[]): number =>
+    Math.max(...roundsBySeries.map((rounds) => medianOf(rounds)))
+  const highestRenewalCost = (
+    renewalCosts: readonly RenewalCost[],
+  ): Pick<OperationCosts, 'renewal' | 'batch'> => {
+    const [highestCost] = [...renewalCosts].sort((a, b) => b.micros - a.micros)
+    return { renewal: highestCost?.micros ?? NaN, batch: highestCost?.batch ?? NaN }
   }
   // Skip the smallest count, whose cost is lost in the noise of the idle server.
   const waiter = Math.max(...waiters.slice(1).flatMap(({ rounds }) => rounds))
   return {
     standalone: {
-      pair: pair([...processes, ...unbatched].map(({ rounds }) => rounds)),
-      ...renewal(renewals.flatMap(({ rounds }) => rounds)),
+      pair: highestPairCost([...processes, ...unbatched].map(({ rounds }) => rounds)),
+      ...highestRenewalCost(renewals.flatMap(({ rounds }) => rounds)),
       waiter,
     },
     cluster: {
-      pair: pair(nodes.flatMap((one) => [one.rounds, one.unbatched])),
-      ...renewal(nodes.map((one) => one.renewals)),
+      pair: highestPairCost(nodes.flatMap((rounds) => [rounds.rounds, rounds.unbatched])),
+      ...highestRenewalCost(nodes.map((series) => series.renewals)),
       waiter,
     },
   }
@@ -216,12 +235,12 @@ export const growth: Case = {
   description:
     "Measures the servers' CPU time per operation with few and many held locks, processes and waiters, and in clusters without replicas. The nodes share the cores of one machine, so throughput cannot show the benefit of more nodes. If the total CPU time per lock stays constant, capacity grows linearly with the nodes. Clients use their default settings, without pipelining.",
   async run(bench): Promise<Findings> {
-    const found = await measureGrowth(bench)
+    const measurements = await measureGrowth(bench)
     return {
-      aims: [...pairAims(found), ...renewalAndWaiterAims(found)],
-      tables: tables(found),
-      charts: [chart(found)],
-      raw: { costs: costs(found), ...found },
+      aims: [...evaluatePairAims(measurements), ...evaluateRenewalAndWaiterAims(measurements)],
+      tables: buildTables(measurements),
+      charts: [buildChart(measurements)],
+      raw: { costs: findHighestCosts(measurements), ...measurements },
     }
   },
 }

@@ -37,7 +37,7 @@ const SCENARIOS: readonly Scenario[] = [
 const MAX_RETRY_MS = 5
 const MAX_RATIO_TO_BASELINE = 1.2
 
-const MESSAGE: Contender = {
+const MESSAGE_BASELINE: Contender = {
   name: 'a message and one script',
   kind: 'baseline',
   file: 'publish-baseline',
@@ -49,7 +49,11 @@ const MESSAGE: Contender = {
 type Latencies = readonly number[]
 type Series = Measured<Latencies>
 
-const P99: Metric<Latencies> = { name: 'p99 ms', of: (all) => quantile(all, 0.99), lowerIsBetter: true }
+const P99_METRIC: Metric<Latencies> = {
+  name: 'p99 ms',
+  of: (latencies) => quantile(latencies, 0.99),
+  lowerIsBetter: true,
+}
 
 async function measureBaseline(
   { server, sliceMs }: BenchContext,
@@ -58,9 +62,12 @@ async function measureBaseline(
 ): Promise<Latencies> {
   const pids = await workers.call(processes, 'publish-baseline', 'open', { url: server.url })
   const endAt = Number(process.hrtime.bigint()) / 1e6 + sliceMs * SLICES_PER_ROUND
-  const all = (await workers.call(processes, 'publish-baseline', 'run', { pids, endAt })) as number[][]
+  const latenciesByProcess = (await workers.call(processes, 'publish-baseline', 'run', {
+    pids,
+    endAt,
+  })) as number[][]
   await workers.call(processes, 'publish-baseline', 'close')
-  return all.flat()
+  return latenciesByProcess.flat()
 }
 
 async function measureHandOvers(
@@ -71,34 +78,37 @@ async function measureHandOvers(
   const { processes, locks } = scenario
   const sliceMs = bench.sliceMs * SLICES_PER_ROUND
   const options = { processes, callers: 1, locks, sliceMs, holdMs: HOLD_MS, pauseMs: HOLD_MS / 2 }
-  const found = await runContention({ server: bench.server, participants }, contender, options)
-  verifyWaiting(found, sliceMs)
-  return found.handOvers
+  const result = await runContention({ server: bench.server, participants }, contender, options)
+  verifyWaiting(result, sliceMs)
+  return result.handOvers
 }
 
 function latencyQuantile({ rounds }: Series, fraction: number): number {
   return quantile(rounds.flat(), fraction)
 }
 
-function row(series: Series): readonly [string, ...string[]] {
-  const parts = [0.5, 0.99, 1].map((at) => formatNumber(latencyQuantile(series, at), 2))
-  return [labelOf(series.contender), ...parts, formatNumber(series.rounds.flat().length)]
+function buildRow(series: Series): readonly [string, ...string[]] {
+  const quantileCells = [0.5, 0.99, 1].map((fraction) => formatNumber(latencyQuantile(series, fraction), 2))
+  return [labelOf(series.contender), ...quantileCells, formatNumber(series.rounds.flat().length)]
 }
 
-function evaluateAims(all: readonly Series[], { processes }: Scenario): readonly AimResult[] {
-  const [ours, message] = [LOCK, MESSAGE].map((one) =>
-    all.find(({ contender }) => labelOf(contender) === labelOf(one)),
+function evaluateAims(allSeries: readonly Series[], { processes }: Scenario): readonly AimResult[] {
+  const [lockSeries, baselineSeries] = [LOCK, MESSAGE_BASELINE].map((target) =>
+    allSeries.find(({ contender }) => labelOf(contender) === labelOf(target)),
   )
-  if (ours === undefined || message === undefined) return []
-  const aim = `${processes} processes: p50 ≤ ${MAX_RATIO_TO_BASELINE} × ${MESSAGE.name}`
-  const p50 = atMost(aim, ratio(ours, message, median), MAX_RATIO_TO_BASELINE)
-  const peers = all.filter(({ contender }) => contender.kind === 'peer')
+  if (lockSeries === undefined || baselineSeries === undefined) return []
+  const aim = `${processes} processes: p50 ≤ ${MAX_RATIO_TO_BASELINE} × ${MESSAGE_BASELINE.name}`
+  const p50 = atMost(aim, ratio(lockSeries, baselineSeries, median), MAX_RATIO_TO_BASELINE)
+  const peers = allSeries.filter(({ contender }) => contender.kind === 'peer')
   const [peer] = peers.sort((a, b) => latencyQuantile(a, 0.99) - latencyQuantile(b, 0.99))
   if (peer === undefined) return [p50]
   // One round has too few hand-overs for a p99, so the rounds are pooled.
-  const pooled = ({ rounds }: Series, picked: readonly number[]): number =>
-    P99.of(picked.flatMap((round) => rounds[round] ?? []))
-  const p99 = bootstrap([...ours.rounds.keys()], (picked) => pooled(ours, picked) / pooled(peer, picked))
+  const pooledP99 = ({ rounds }: Series, roundIndexes: readonly number[]): number =>
+    P99_METRIC.of(roundIndexes.flatMap((round) => rounds[round] ?? []))
+  const p99 = bootstrap(
+    [...lockSeries.rounds.keys()],
+    (roundIndexes) => pooledP99(lockSeries, roundIndexes) / pooledP99(peer, roundIndexes),
+  )
   return [p50, atMost(`${processes} processes: p99 ≤ 1 × ${labelOf(peer.contender)}, the best peer`, p99, 1)]
 }
 
@@ -113,33 +123,35 @@ export const handOver: Case = {
     await using workers = new Workers(processes)
     await using redisson = isSelected(REDISSON) ? await startRedisson(server, processes) : undefined
     const contenders = [
-      MESSAGE,
-      ...waitingContenders().filter((one) => (one.retryMs ?? 0) <= MAX_RETRY_MS && isSelected(one)),
+      MESSAGE_BASELINE,
+      ...waitingContenders().filter(
+        (contender) => (contender.retryMs ?? 0) <= MAX_RETRY_MS && isSelected(contender),
+      ),
       ...(redisson === undefined ? [] : [REDISSON]),
     ]
-    const parts: Findings[] = []
+    const partialFindings: Findings[] = []
     // The most processes first, so that one warm-up serves all.
     for (const scenario of [...SCENARIOS].reverse()) {
       const run = (contender: Contender): Promise<Latencies> =>
-        contender === MESSAGE
+        contender === MESSAGE_BASELINE
           ? measureBaseline(bench, workers, scenario)
           : measureHandOvers(bench, participantsOf(contender, { workers, redisson }), { contender, scenario })
-      const { all, trials } = await measureBest(bench, { contenders, metrics: [P99], run })
-      parts.unshift(toFindings(all, trials, scenario))
+      const { all, trials } = await measureBest(bench, { contenders, metrics: [P99_METRIC], run })
+      partialFindings.unshift(toFindings(all, trials, scenario))
     }
-    return mergeFindings(parts)
+    return mergeFindings(partialFindings)
   },
 }
 
-function toFindings(all: readonly Series[], trials: Table, scenario: Scenario): Findings {
+function toFindings(allSeries: readonly Series[], trials: Table, scenario: Scenario): Findings {
   const { processes, file } = scenario
   return {
-    aims: evaluateAims(all, scenario),
+    aims: evaluateAims(allSeries, scenario),
     tables: [
       {
         title: `${processes} processes, holds of ${HOLD_MS} ms: hand-over latency`,
         columns: ['p50 ms', 'p99 ms', 'longest ms', 'hand-overs'],
-        rows: all.map(row),
+        rows: allSeries.map(buildRow),
       },
       trials,
     ],
@@ -150,9 +162,12 @@ function toFindings(all: readonly Series[], trials: Table, scenario: Scenario): 
         value: 'median, ms',
         logarithmic: true,
         lowerIsBetter: true,
-        points: bestPoints(all, { value: (series) => latencyQuantile(series, 0.5), lowerIsBetter: true }),
+        points: bestPoints(allSeries, {
+          value: (series) => latencyQuantile(series, 0.5),
+          lowerIsBetter: true,
+        }),
       },
     ],
-    raw: all,
+    raw: allSeries,
   }
 }

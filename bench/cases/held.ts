@@ -15,7 +15,7 @@ import { Worker } from '../support/processes.js'
 import { best, withPipelining } from '../support/settings.js'
 import { median } from '../support/statistics.js'
 
-const LOCKS = 10_000
+const LOCK_COUNT = 10_000
 const TTL_MS = 3_000
 const SAMPLE_MS = 3_000
 const SAMPLE_INTERVAL_MS = 100
@@ -48,15 +48,15 @@ interface RenewalCost {
 type Series = Measured<RenewalCost>
 
 async function sampleMinTtlFraction({ server }: BenchContext, prefix: string): Promise<number> {
-  return Number(await server.send('EVAL', MIN_TTL_SCRIPT, 0, prefix, LOCKS)) / TTL_MS
+  return Number(await server.send('EVAL', MIN_TTL_SCRIPT, 0, prefix, LOCK_COUNT)) / TTL_MS
 }
 
 async function measureRenewals(bench: BenchContext, contender: Contender): Promise<RenewalCost> {
   // Each lost lease would print a warning.
   await using worker = new Worker(['--no-warnings'])
-  const names = Array.from({ length: LOCKS }, (_, i) => `held:${i}`)
+  const names = Array.from({ length: LOCK_COUNT }, (_, i) => `held:${i}`)
   await worker.call('held', 'hold', { contender, url: bench.server.url, ttlMs: TTL_MS, names })
-  const measuring = worker.call('held', 'measureRenewals', { ms: SAMPLE_MS }) as Promise<
+  const pendingCost = worker.call('held', 'measureRenewals', { ms: SAMPLE_MS }) as Promise<
     Omit<RenewalCost, 'minTtlFraction' | 'lost'>
   >
   const samples: number[] = []
@@ -67,25 +67,25 @@ async function measureRenewals(bench: BenchContext, contender: Contender): Promi
     )
     await new Promise((resolve) => setTimeout(resolve, SAMPLE_INTERVAL_MS))
   }
-  const found = await measuring
+  const renewalCost = await pendingCost
   const lost = (await worker.call('held', 'releaseAll')) as number
   await bench.server.send('FLUSHALL')
-  return { ...found, minTtlFraction: Math.min(...samples), lost }
+  return { ...renewalCost, minTtlFraction: Math.min(...samples), lost }
 }
 
-function evaluateAims(all: readonly Series[]): readonly AimResult[] {
-  const ours = all.find(({ contender }) => contender === LOCK)
-  if (ours === undefined) return []
-  const peers = all.filter((series) => series !== ours)
+function evaluateAims(allSeries: readonly Series[]): readonly AimResult[] {
+  const lockSeries = allSeries.find(({ contender }) => contender === LOCK)
+  if (lockSeries === undefined) return []
+  const peers = allSeries.filter((series) => series !== lockSeries)
   const costAims = (['commands', 'cpu'] as const).flatMap((field) => {
     const name = field === 'cpu' ? 'CPU time' : 'commands'
-    const of = (cost: RenewalCost): number => cost[field]
-    const peer = best(peers, { name, of, lowerIsBetter: true })
+    const getCost = (cost: RenewalCost): number => cost[field]
+    const peer = best(peers, { name, of: getCost, lowerIsBetter: true })
     if (peer === undefined) return []
     const aim = `${labelOf(peer.contender)} needs ≥ ${MIN_PEER_COST_RATIO} × the ${name} of Lock`
-    return atLeast(aim, ratio(peer, ours, of), MIN_PEER_COST_RATIO, 1)
+    return atLeast(aim, ratio(peer, lockSeries, getCost), MIN_PEER_COST_RATIO, 1)
   })
-  const minTtlFraction = Math.min(...ours.rounds.map((one) => one.minTtlFraction))
+  const minTtlFraction = Math.min(...lockSeries.rounds.map((round) => round.minTtlFraction))
   return [
     ...costAims,
     atLeast(
@@ -99,17 +99,17 @@ function evaluateAims(all: readonly Series[]): readonly AimResult[] {
 export const held: Case = {
   name: 'held',
   title: 'Many held locks',
-  description: `One process holds ${formatNumber(LOCKS)} locks with a TTL of ${TTL_MS / 1_000} s and renews each after a third of the TTL. The peer sends one command per renewal. The TTLs are sampled on the server every ${SAMPLE_INTERVAL_MS} ms, for ${(3 * SAMPLE_MS) / 1_000} s per round.`,
+  description: `One process holds ${formatNumber(LOCK_COUNT)} locks with a TTL of ${TTL_MS / 1_000} s and renews each after a third of the TTL. The peer sends one command per renewal. The TTLs are sampled on the server every ${SAMPLE_INTERVAL_MS} ms, for ${(3 * SAMPLE_MS) / 1_000} s per round.`,
   async run(bench): Promise<Findings> {
     const peers = onRedis.filter(({ file }) => file === 'redis-semaphore').flatMap(withPipelining)
     const contenders = [LOCK, ...peers].filter(bench.isSelected)
     const rounds = Math.min(bench.rounds, MAX_ROUNDS)
-    const all = await interleave(contenders, { ...bench, rounds }, (contender) =>
+    const allSeries = await interleave(contenders, { ...bench, rounds }, (contender) =>
       measureRenewals(bench, contender),
     )
-    const medianOf = ({ rounds }: Series, of: keyof RenewalCost): number =>
-      median(rounds.map((one) => one[of]))
-    const rows = all.map((series): readonly [string, ...string[]] => [
+    const medianOf = ({ rounds }: Series, field: keyof RenewalCost): number =>
+      median(rounds.map((round) => round[field]))
+    const rows = allSeries.map((series): readonly [string, ...string[]] => [
       labelOf(series.contender),
       formatNumber(medianOf(series, 'commands')),
       formatNumber(medianOf(series, 'cpu') * 100, 1),
@@ -124,7 +124,7 @@ export const held: Case = {
       'min remaining share of TTL',
       'lost',
     ]
-    const tables = [{ title: `${formatNumber(LOCKS)} held locks, TTL of ${TTL_MS} ms`, columns, rows }]
-    return { aims: evaluateAims(all), tables, charts: [], raw: all }
+    const tables = [{ title: `${formatNumber(LOCK_COUNT)} held locks, TTL of ${TTL_MS} ms`, columns, rows }]
+    return { aims: evaluateAims(allSeries), tables, charts: [], raw: allSeries }
   },
 }

@@ -4,25 +4,34 @@ import type { Findings } from '../support/case.js'
 import { check } from '../support/aims.js'
 import { Worker } from '../support/processes.js'
 
-const HELD = 10_000
-const NAMES = 100_000
+const HELD_LOCK_COUNT = 10_000
+const NAME_COUNT = 100_000
 const MAX_BYTES_PER_NAME = 5
 
 export const memory: Case = {
   name: 'memory',
   title: 'Memory',
-  description: `One process holds ${formatNumber(HELD)} locks, and then uses ${formatNumber(NAMES)} different names once each. The figures are heap sizes.`,
+  description: `One process holds ${formatNumber(HELD_LOCK_COUNT)} locks, and then uses ${formatNumber(NAME_COUNT)} different names once each. The figures are heap sizes.`,
   async run({ server }): Promise<Findings> {
     await using worker = new Worker(['--expose-gc'])
-    const input = { url: server.url, held: HELD, names: NAMES }
-    const found = (await worker.call('memory', 'run', input)) as { perHeldLock: number; perName: number }
+    const input = { url: server.url, held: HELD_LOCK_COUNT, names: NAME_COUNT }
+    const heapBytes = (await worker.call('memory', 'run', input)) as { perHeldLock: number; perName: number }
     await server.send('FLUSHALL')
     const rows: readonly (readonly [string, string])[] = [
-      ['a held lock', formatNumber(found.perHeldLock)],
-      ['a used name', formatNumber(found.perName, 1)],
+      ['a held lock', formatNumber(heapBytes.perHeldLock)],
+      ['a used name', formatNumber(heapBytes.perName, 1)],
     ]
     const aim = `a used name retains no memory (≤ ${MAX_BYTES_PER_NAME} bytes of noise)`
-    const result = check(aim, `${formatNumber(found.perName, 1)} bytes`, found.perName <= MAX_BYTES_PER_NAME)
-    return { aims: [result], tables: [{ title: 'Heap', columns: ['bytes'], rows }], charts: [], raw: found }
+    const result = check(
+      aim,
+      `${formatNumber(heapBytes.perName, 1)} bytes`,
+      heapBytes.perName <= MAX_BYTES_PER_NAME,
+    )
+    return {
+      aims: [result],
+      tables: [{ title: 'Heap', columns: ['bytes'], rows }],
+      charts: [],
+      raw: heapBytes,
+    }
   },
 }

@@ -12,7 +12,7 @@ import { atLeast } from '../support/aims.js'
 import { Worker } from '../support/processes.js'
 import { estimate, median, ratios } from '../support/statistics.js'
 
-interface Slice {
+interface SliceResult {
   readonly perSecond: number
   readonly cpuMicros: number
 }
@@ -20,50 +20,50 @@ interface Slice {
 const WITH_METRICS: Contender = { ...WITHOUT_METRICS, name: 'Lock, with metrics', setting: 'metered' }
 const MIN_RATE_RATIO = 0.98
 /** Speed varies between processes, so each variant runs in several. */
-const PROCESSES = 4
+const PROCESSES_PER_VARIANT = 4
 const WARM_UP_MS = 700
 
 /** A metrics subscriber affects all locks in its process, so each variant gets its own process. */
-async function measure(bench: BenchContext): Promise<readonly (readonly Slice[])[]> {
-  await using off = new Worker()
-  await using on = new Worker()
+async function measureBothVariants(bench: BenchContext): Promise<readonly (readonly SliceResult[])[]> {
+  await using workerWithoutMetrics = new Worker()
+  await using workerWithMetrics = new Worker()
   const workers = new Map([
-    [WITHOUT_METRICS, off],
-    [WITH_METRICS, on],
+    [WITHOUT_METRICS, workerWithoutMetrics],
+    [WITH_METRICS, workerWithMetrics],
   ])
-  const run = async (contender: Contender, callers: number, sliceMs: number): Promise<Slice> =>
-    (await workers.get(contender)?.call('pairs', 'slice', { index: 0, callers, sliceMs })) as Slice
+  const run = async (contender: Contender, callers: number, sliceMs: number): Promise<SliceResult> =>
+    (await workers.get(contender)?.call('pairs', 'slice', { index: 0, callers, sliceMs })) as SliceResult
   for (const [contender, worker] of workers) {
     await worker.call('pairs', 'prepare', { contenders: [contender], url: bench.server.url })
     await run(contender, 64, WARM_UP_MS)
   }
-  const all = await interleave([WITHOUT_METRICS, WITH_METRICS], bench, (contender) =>
+  const allSeries = await interleave([WITHOUT_METRICS, WITH_METRICS], bench, (contender) =>
     run(contender, 1, bench.sliceMs / 2),
   )
   for (const worker of workers.values()) await worker.call('pairs', 'close', undefined)
-  return all.map(({ rounds }) => rounds)
+  return allSeries.map(({ rounds }) => rounds)
 }
 
 async function run(bench: BenchContext): Promise<Findings> {
-  const [off, on]: [Slice[], Slice[]] = [[], []]
-  for (let i = 0; i < PROCESSES; i++) {
-    const [offSlices = [], onSlices = []] = await measure(bench)
-    off.push(...offSlices)
-    on.push(...onSlices)
+  const [slicesWithoutMetrics, slicesWithMetrics]: [SliceResult[], SliceResult[]] = [[], []]
+  for (let i = 0; i < PROCESSES_PER_VARIANT; i++) {
+    const [offSlices = [], onSlices = []] = await measureBothVariants(bench)
+    slicesWithoutMetrics.push(...offSlices)
+    slicesWithMetrics.push(...onSlices)
   }
-  const rates = (slices: readonly Slice[]): number[] => slices.map(({ perSecond }) => perSecond)
-  const found = estimate(ratios(rates(on), rates(off)))
-  const rowOf = (contender: Contender, slices: readonly Slice[]) =>
+  const ratesOf = (slices: readonly SliceResult[]): number[] => slices.map(({ perSecond }) => perSecond)
+  const rateRatio = estimate(ratios(ratesOf(slicesWithMetrics), ratesOf(slicesWithoutMetrics)))
+  const buildRow = (contender: Contender, slices: readonly SliceResult[]) =>
     [
       labelOf(contender),
-      formatNumber(median(rates(slices))),
+      formatNumber(median(ratesOf(slices))),
       formatNumber(median(slices.map(({ cpuMicros }) => cpuMicros)), 1),
     ] as const
   return {
     aims: [
       atLeast(
         `${labelOf(WITH_METRICS)} ≥ ${MIN_RATE_RATIO} × ${WITHOUT_METRICS.name}`,
-        found,
+        rateRatio,
         MIN_RATE_RATIO,
         3,
       ),
@@ -72,11 +72,11 @@ async function run(bench: BenchContext): Promise<Findings> {
       {
         title: 'one caller',
         columns: ['pairs/s', 'client CPU, µs per pair'],
-        rows: [rowOf(WITHOUT_METRICS, off), rowOf(WITH_METRICS, on)],
+        rows: [buildRow(WITHOUT_METRICS, slicesWithoutMetrics), buildRow(WITH_METRICS, slicesWithMetrics)],
       },
     ],
     charts: [],
-    raw: { off, on },
+    raw: { off: slicesWithoutMetrics, on: slicesWithMetrics },
   }
 }
 

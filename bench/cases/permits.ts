@@ -10,8 +10,8 @@ import { verify } from '../support/verify.mjs'
 import { best, measureBest, withPipelining, withRetryDelays, type Metric } from '../support/settings.js'
 import { median } from '../support/statistics.js'
 
-const RATE: Metric<ContentionResult> = { name: 'grants/s', of: ({ granted }) => granted }
-const P99: Metric<ContentionResult> = {
+const RATE_METRIC: Metric<ContentionResult> = { name: 'grants/s', of: ({ granted }) => granted }
+const P99_METRIC: Metric<ContentionResult> = {
   name: 'p99 wait, ms',
   of: ({ waits }) => waits.p99,
   lowerIsBetter: true,
@@ -24,45 +24,45 @@ interface Load {
   readonly holdMs: number
 }
 
-const CONTENDED: Load = { name: '2 processes × 16 callers', processes: 2, callers: 16, holdMs: 5 }
-const FREE: Load = { name: 'one caller', processes: 1, callers: 1, holdMs: 0 }
+const CONTENDED_LOAD: Load = { name: '2 processes × 16 callers', processes: 2, callers: 16, holdMs: 5 }
+const UNCONTENDED_LOAD: Load = { name: 'one caller', processes: 1, callers: 1, holdMs: 0 }
 
-async function measure(bench: BenchContext, workers: Workers, load: Load): Promise<Findings> {
+async function measureLoad(bench: BenchContext, workers: Workers, load: Load): Promise<Findings> {
   const { server, sliceMs, isSelected } = bench
-  const isFree = load === FREE
-  const settings = isFree ? semaphores : semaphores.flatMap(withRetryDelays)
+  const isUncontended = load === UNCONTENDED_LOAD
+  const settings = isUncontended ? semaphores : semaphores.flatMap(withRetryDelays)
   const contenders = settings.flatMap(withPipelining).filter(isSelected)
-  const metrics = isFree ? [RATE] : [RATE, P99]
+  const metrics = isUncontended ? [RATE_METRIC] : [RATE_METRIC, P99_METRIC]
   const run = async (contender: Contender): Promise<ContentionResult> => {
     const options = { ...load, locks: 1, sliceMs, pauseMs: 0 }
-    const found = await runContention({ server, participants: workers }, contender, options)
-    const expectedHolders = isFree ? 1 : PERMITS
+    const result = await runContention({ server, participants: workers }, contender, options)
+    const expectedHolders = isUncontended ? 1 : PERMITS
     verify(
-      found.maxHolders === expectedHolders,
-      `expected a peak of ${expectedHolders} simultaneous holders, but found ${found.maxHolders}`,
+      result.maxHolders === expectedHolders,
+      `expected a peak of ${expectedHolders} simultaneous holders, but found ${result.maxHolders}`,
     )
-    return found
+    return result
   }
   const { all, trials } = await measureBest(bench, { contenders, metrics, run })
-  const ours = all.find(({ contender }) => contender.kind === 'ours')
-  const peers = all.filter((series) => series !== ours)
+  const holdfastSeries = all.find(({ contender }) => contender.kind === 'ours')
+  const peers = all.filter((series) => series !== holdfastSeries)
   const aims = metrics.flatMap((metric) => {
     const peer = best(peers, metric)
-    if (ours === undefined || peer === undefined) return []
-    const [compare, relation] = metric === RATE ? [atLeast, 'grants ≥'] : [atMost, 'p99 wait ≤']
+    if (holdfastSeries === undefined || peer === undefined) return []
+    const [compare, relation] = metric === RATE_METRIC ? [atLeast, 'grants ≥'] : [atMost, 'p99 wait ≤']
     return compare(
       `${load.name}: ${relation} 1 × ${labelOf(peer.contender)}`,
-      ratio(ours, peer, metric.of),
+      ratio(holdfastSeries, peer, metric.of),
       1,
     )
   })
   const rows = all.map(({ contender, rounds }): Table['rows'][number] => [
     labelOf(contender),
-    formatNumber(median(rounds.map(RATE.of))),
-    formatNumber(median(rounds.map(P99.of)), 1),
+    formatNumber(median(rounds.map(RATE_METRIC.of))),
+    formatNumber(median(rounds.map(P99_METRIC.of)), 1),
     formatNumber(median(rounds.map(({ sent }) => sent)), 2),
   ])
-  const columns = [RATE.name, P99.name, 'commands per grant']
+  const columns = [RATE_METRIC.name, P99_METRIC.name, 'commands per grant']
   const table = { title: `${load.name}, holds of ${load.holdMs} ms`, columns, rows }
   return { aims, tables: [table, trials], charts: [], raw: all }
 }
@@ -70,10 +70,10 @@ async function measure(bench: BenchContext, workers: Workers, load: Load): Promi
 export const permits: Case = {
   name: 'permits',
   title: 'Permits',
-  description: `Compares \`permitSemaphore\` with the \`Semaphore\` of redis-semaphore, with ${PERMITS} permits. First one caller acquires a permit and releases it at once. Then ${CONTENDED.name} hold permits for ${CONTENDED.holdMs} ms. Every grant counts, even if a caller re-acquires the permit that it just released.`,
+  description: `Compares \`permitSemaphore\` with the \`Semaphore\` of redis-semaphore, with ${PERMITS} permits. First one caller acquires a permit and releases it at once. Then ${CONTENDED_LOAD.name} hold permits for ${CONTENDED_LOAD.holdMs} ms. Every grant counts, even if a caller re-acquires the permit that it just released.`,
   async run(bench): Promise<Findings> {
-    await using workers = new Workers(CONTENDED.processes)
-    const contended = await measure(bench, workers, CONTENDED)
-    return mergeFindings([await measure(bench, workers, FREE), contended])
+    await using workers = new Workers(CONTENDED_LOAD.processes)
+    const contendedFindings = await measureLoad(bench, workers, CONTENDED_LOAD)
+    return mergeFindings([await measureLoad(bench, workers, UNCONTENDED_LOAD), contendedFindings])
   },
 }

@@ -25,13 +25,13 @@ export const sharedHolders: Case = {
   async run({ server, rounds, sliceMs }): Promise<Findings> {
     await using worker = new Worker()
     const input = { url: server.url, rounds, sliceMs }
-    const found = (await worker.call('shared-holders', 'run', input)) as Comparisons
+    const comparisons = (await worker.call('shared-holders', 'run', input)) as Comparisons
     await server.send('FLUSHALL')
-    const aims = Object.entries(found).map(([label, { base, compared }]): AimResult => {
+    const aims = Object.entries(comparisons).map(([label, { base, compared }]): AimResult => {
       const ratio = estimate(ratios(compared, base))
       const minRatio = MIN_RATIOS[label] ?? 0
       return atLeast(`${label}: rate ratio ≥ ${minRatio}`, ratio, minRatio)
     })
-    return { aims, tables: [], charts: [], raw: found }
+    return { aims, tables: [], charts: [], raw: comparisons }
   },
 }

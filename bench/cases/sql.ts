@@ -37,10 +37,10 @@ const DATABASES: readonly Database[] = [
 ]
 
 const MAX_CALLERS = 64
-const CALLERS = [1, 16, MAX_CALLERS]
+const CALLER_COUNTS = [1, 16, MAX_CALLERS]
 /** The aims on PostgreSQL, by the number of callers: `Lock` as a multiple of the bare statements. */
 const MIN_RATIO_TO_BARE: Readonly<Record<number, number>> = { 1: 0.8, [MAX_CALLERS]: 4 }
-const ROUNDS_FACTOR = 3
+const ROUND_MULTIPLIER = 3
 const WARM_UP_MS = 700
 const MAX_STATEMENTS_PER_PAIR = 2
 const MAX_RATIO_TO_NOTIFY = 2
@@ -57,21 +57,21 @@ const NOTIFY_BASELINE: Contender = {
 
 /** Verifies that each commit waits for the disk, which is the default. */
 async function verifyDurability({ name, client }: Database, url: string): Promise<void> {
-  let found: unknown
+  let isDurable: unknown
   if (client === 'pg') {
     const connection = new pg.Client(url)
     await connection.connect()
     const sql =
       "SELECT current_setting('fsync') = 'on' AND current_setting('synchronous_commit') = 'on' AS durable"
-    found = (await connection.query<{ durable: boolean }>(sql)).rows[0]?.durable
+    isDurable = (await connection.query<{ durable: boolean }>(sql)).rows[0]?.durable
     await connection.end()
   } else {
     const connection = await mysql.createConnection(url.replace(/^mariadb/, 'mysql'))
     const [rows] = await connection.query<RowDataPacket[]>('SELECT @@innodb_flush_log_at_trx_commit AS flush')
-    found = rows[0]?.['flush'] === 1
+    isDurable = rows[0]?.['flush'] === 1
     await connection.end()
   }
-  verify(found === true, `${name} should wait for the disk at each commit`)
+  verify(isDurable === true, `${name} should wait for the disk at each commit`)
 }
 
 async function ensureAndStart(
@@ -82,7 +82,7 @@ async function ensureAndStart(
   return start()
 }
 
-interface Slice {
+interface SliceResult {
   readonly perSecond: number
   /** Statements per pair. */
   readonly sent: number
@@ -90,11 +90,11 @@ interface Slice {
   readonly connections: number
 }
 
-const RATE = { name: 'pairs/s', of: ({ perSecond }: Slice): number => perSecond }
+const RATE_METRIC = { name: 'pairs/s', of: ({ perSecond }: SliceResult): number => perSecond }
 
-type Series = Measured<Slice>
+type Series = Measured<SliceResult>
 
-interface Target {
+interface DatabaseTarget {
   readonly database: Database
   /** The server's URL. MariaDB's uses the `mysql:` scheme, which mysql2 expects. */
   readonly url: string
@@ -102,52 +102,60 @@ interface Target {
 
 async function measurePairs(
   bench: BenchContext,
-  { database, url }: Target,
+  { database, url }: DatabaseTarget,
   callers: number,
 ): Promise<readonly Series[]> {
-  const list = onDatabases
+  const contenders = onDatabases
     .filter(({ client }) => client === database.client)
     // The other contenders need a connection per caller, and their pools have only 16.
-    .filter((contender) => callers < MAX_CALLERS || isBare(contender) || isDefault(contender))
+    .filter((contender) => callers < MAX_CALLERS || usesBareStatements(contender) || isDefaultLock(contender))
     .filter(bench.isSelected)
   await using worker = new Worker()
-  await worker.call('pairs', 'prepare', { contenders: list, url })
-  const run = async (contender: Contender, sliceMs: number): Promise<Slice> =>
-    (await worker.call('pairs', 'slice', { index: list.indexOf(contender), callers, sliceMs })) as Slice
-  for (const contender of list) {
+  await worker.call('pairs', 'prepare', { contenders: contenders, url })
+  const run = async (contender: Contender, sliceMs: number): Promise<SliceResult> =>
+    (await worker.call('pairs', 'slice', {
+      index: contenders.indexOf(contender),
+      callers,
+      sliceMs,
+    })) as SliceResult
+  for (const contender of contenders) {
     // A pool opens its connections one by one, which can take more than one warm-up.
-    const needed = contender.kind === 'peer' ? callers : 1
-    const isWarm = await becomesTrue(async () => (await run(contender, WARM_UP_MS)).connections >= needed)
-    verify(isWarm, `${labelOf(contender)} should use ${needed} connections`)
+    const requiredConnections = contender.kind === 'peer' ? callers : 1
+    const isWarm = await becomesTrue(
+      async () => (await run(contender, WARM_UP_MS)).connections >= requiredConnections,
+    )
+    verify(isWarm, `${labelOf(contender)} should use ${requiredConnections} connections`)
   }
-  const rounds = bench.rounds * ROUNDS_FACTOR
-  const showProgress = (what: string): void =>
-    bench.showProgress(`${database.name}, callers: ${callers}, ${what}`)
-  return await interleave(list, { rounds, showProgress }, (contender) => run(contender, bench.sliceMs))
+  const rounds = bench.rounds * ROUND_MULTIPLIER
+  const showProgress = (message: string): void =>
+    bench.showProgress(`${database.name}, callers: ${callers}, ${message}`)
+  return await interleave(contenders, { rounds, showProgress }, (contender) => run(contender, bench.sliceMs))
 }
 
-function isDefault({ kind, setting }: Contender): boolean {
+function isDefaultLock({ kind, setting }: Contender): boolean {
   return kind === 'ours' && setting === 'default'
 }
 
-function isBare({ file }: Contender): boolean {
+function usesBareStatements({ file }: Contender): boolean {
   return file === 'bare-statements'
 }
 
-function ours(all: readonly Series[]): Series | undefined {
-  return all.find(({ contender }) => isDefault(contender))
+function findLockSeries(allSeries: readonly Series[]): Series | undefined {
+  return allSeries.find(({ contender }) => isDefaultLock(contender))
 }
 
-function bare(all: readonly Series[]): Series | undefined {
-  return all.find(({ contender }) => isBare(contender))
+function findBareStatementSeries(allSeries: readonly Series[]): Series | undefined {
+  return allSeries.find(({ contender }) => usesBareStatements(contender))
 }
 
-function table(name: string, callers: number, all: readonly Series[]): Table {
-  const references = [ours(all), bare(all)]
-  const rows = all.map((series): Table['rows'][number] => [
+function buildTable(name: string, callers: number, allSeries: readonly Series[]): Table {
+  const references = [findLockSeries(allSeries), findBareStatementSeries(allSeries)]
+  const rows = allSeries.map((series): Table['rows'][number] => [
     labelOf(series.contender),
     formatNumber(median(series.rounds.map(({ perSecond }) => perSecond))),
-    ...references.map((other) => (other === undefined ? '' : formatEstimate(ratio(series, other, RATE.of)))),
+    ...references.map((reference) =>
+      reference === undefined ? '' : formatEstimate(ratio(series, reference, RATE_METRIC.of)),
+    ),
     formatNumber(median(series.rounds.map(({ sent }) => sent)), 2),
   ])
   const callerLabel = callers === 1 ? 'one caller' : `${callers} callers, each on its own lock`
@@ -158,47 +166,51 @@ function table(name: string, callers: number, all: readonly Series[]): Table {
   }
 }
 
-function evaluateAims(name: string, callers: number, all: readonly Series[]): readonly AimResult[] {
-  const where = callers === 1 ? `${name}, 1 caller` : `${name}, ${callers} callers`
+function evaluateAims(name: string, callers: number, allSeries: readonly Series[]): readonly AimResult[] {
+  const aimPrefix = callers === 1 ? `${name}, 1 caller` : `${name}, ${callers} callers`
   const factor = name === 'PostgreSQL' ? MIN_RATIO_TO_BARE[callers] : undefined
-  const [lock, baseline] = [ours(all), bare(all)]
+  const [lock, baseline] = [findLockSeries(allSeries), findBareStatementSeries(allSeries)]
   const baselineAims =
     factor === undefined || lock === undefined || baseline === undefined
       ? []
       : [
           atLeast(
-            `${where}: Lock ≥ ${factor} × ${baseline.contender.name}`,
-            ratio(lock, baseline, RATE.of),
+            `${aimPrefix}: Lock ≥ ${factor} × ${baseline.contender.name}`,
+            ratio(lock, baseline, RATE_METRIC.of),
             factor,
           ),
         ]
-  return [...(callers === 1 ? statementAims(name, all) : []), ...baselineAims, ...peerAims(where, all)]
+  return [
+    ...(callers === 1 ? evaluateStatementAims(name, allSeries) : []),
+    ...baselineAims,
+    ...evaluatePeerAims(aimPrefix, allSeries),
+  ]
 }
 
-function statementAims(name: string, all: readonly Series[]): readonly AimResult[] {
-  const lock = ours(all)
+function evaluateStatementAims(name: string, allSeries: readonly Series[]): readonly AimResult[] {
+  const lock = findLockSeries(allSeries)
   if (lock === undefined) return []
   const sent = median(lock.rounds.map((slice) => slice.sent))
-  const met = Math.round(sent * 10) <= MAX_STATEMENTS_PER_PAIR * 10
+  const isMet = Math.round(sent * 10) <= MAX_STATEMENTS_PER_PAIR * 10
   return [
     check(
       `${name}: an uncontended pair takes ${MAX_STATEMENTS_PER_PAIR} statements`,
       formatNumber(sent, 2),
-      met,
+      isMet,
     ),
   ]
 }
 
-function peerAims(where: string, all: readonly Series[]): readonly AimResult[] {
+function evaluatePeerAims(aimPrefix: string, allSeries: readonly Series[]): readonly AimResult[] {
   const [lock, peer] = ['ours', 'peer'].map((kind) =>
     best(
-      all.filter(({ contender }) => contender.kind === kind),
-      RATE,
+      allSeries.filter(({ contender }) => contender.kind === kind),
+      RATE_METRIC,
     ),
   )
   if (lock === undefined || peer === undefined) return []
-  const aim = `${where}: ${labelOf(lock.contender)} ahead of ${peer.contender.name}`
-  return [atLeast(aim, ratio(lock, peer, RATE.of), 1)]
+  const aim = `${aimPrefix}: ${labelOf(lock.contender)} ahead of ${peer.contender.name}`
+  return [atLeast(aim, ratio(lock, peer, RATE_METRIC.of), 1)]
 }
 
 /** Latencies in ms, from the release in one process to the acquisition in the other. */
@@ -210,17 +222,17 @@ function now(): number {
 
 async function measureNotifyBaseline(workers: Workers, url: string, sliceMs: number): Promise<Latencies> {
   const pids = await workers.call(2, 'notify-baseline', 'open', { url })
-  const all = (await workers.call(2, 'notify-baseline', 'run', {
+  const latenciesByProcess = (await workers.call(2, 'notify-baseline', 'run', {
     pids,
     endAt: now() + sliceMs,
   })) as number[][]
   await workers.call(2, 'notify-baseline', 'close')
-  return all.flat()
+  return latenciesByProcess.flat()
 }
 
-async function measureHandOvers(bench: BenchContext, { database, url }: Target): Promise<Findings> {
+async function measureHandOvers(bench: BenchContext, { database, url }: DatabaseTarget): Promise<Findings> {
   const locks = onDatabases.filter(
-    (contender) => contender.client === database.client && isDefault(contender),
+    (contender) => contender.client === database.client && isDefaultLock(contender),
   )
   const contenders = [
     ...(database.client === 'pg' ? [NOTIFY_BASELINE] : []),
@@ -228,27 +240,33 @@ async function measureHandOvers(bench: BenchContext, { database, url }: Target):
   ]
   await using workers = new Workers(2)
   const sliceMs = bench.sliceMs * SLICES_PER_ROUND
-  const turns = { url, processes: 2, holdMs: HOLD_MS, sliceMs }
+  const turnsOptions = { url, processes: 2, holdMs: HOLD_MS, sliceMs }
   const run = async (contender: Contender): Promise<Latencies> =>
     contender === NOTIFY_BASELINE
       ? measureNotifyBaseline(workers, url, sliceMs)
-      : (await takeTurns(workers, contender, turns)).handOvers
+      : (await takeTurns(workers, contender, turnsOptions)).handOvers
   for (const contender of contenders) await run(contender)
-  const showProgress = (what: string): void => bench.showProgress(`${database.name}, hand-overs, ${what}`)
-  const all = await interleave(contenders, { rounds: bench.rounds, showProgress }, run)
-  const rows = all.map(({ contender, rounds }): Table['rows'][number] => {
+  const showProgress = (message: string): void =>
+    bench.showProgress(`${database.name}, hand-overs, ${message}`)
+  const allSeries = await interleave(contenders, { rounds: bench.rounds, showProgress }, run)
+  const rows = allSeries.map(({ contender, rounds }): Table['rows'][number] => {
     const latencies = rounds.flat()
-    const parts = [0.5, 0.99, 1].map((part) => formatNumber(quantile(latencies, part), 1))
-    return [labelOf(contender), ...parts, formatNumber(latencies.length)]
+    const quantileCells = [0.5, 0.99, 1].map((fraction) => formatNumber(quantile(latencies, fraction), 1))
+    return [labelOf(contender), ...quantileCells, formatNumber(latencies.length)]
   })
   const heading = `${database.name}, 2 processes, holds of ${HOLD_MS} ms: hand-over latency`
   const columns = ['p50 ms', 'p99 ms', 'longest ms', 'hand-overs']
-  return { aims: handOverAims(all), tables: [{ title: heading, columns, rows }], charts: [], raw: all }
+  return {
+    aims: evaluateHandOverAims(allSeries),
+    tables: [{ title: heading, columns, rows }],
+    charts: [],
+    raw: allSeries,
+  }
 }
 
-function handOverAims(all: readonly Measured<Latencies>[]): readonly AimResult[] {
+function evaluateHandOverAims(allSeries: readonly Measured<Latencies>[]): readonly AimResult[] {
   const [baseline, lock] = [NOTIFY_BASELINE.kind, 'ours'].map((kind) =>
-    all.find(({ contender }) => contender.kind === kind),
+    allSeries.find(({ contender }) => contender.kind === kind),
   )
   if (baseline === undefined || lock === undefined) return []
   const aim = `PostgreSQL, 2 processes: a hand-over ≤ ${MAX_RATIO_TO_NOTIFY} × ${NOTIFY_BASELINE.name}`
@@ -259,16 +277,16 @@ async function measureDatabase(database: Database, bench: BenchContext): Promise
   await using server = await database.start()
   await verifyDurability(database, server.url)
   const target = { database, url: server.url.replace(/^mariadb/, 'mysql') }
-  const parts: Findings[] = []
-  for (const callers of CALLERS) {
-    const all = await measurePairs(bench, target, callers)
-    const part = {
-      aims: evaluateAims(database.name, callers, all),
-      tables: [table(database.name, callers, all)],
+  const partialFindings: Findings[] = []
+  for (const callers of CALLER_COUNTS) {
+    const allSeries = await measurePairs(bench, target, callers)
+    const aimsAndTables = {
+      aims: evaluateAims(database.name, callers, allSeries),
+      tables: [buildTable(database.name, callers, allSeries)],
     }
-    parts.push({ ...part, charts: [], raw: all })
+    partialFindings.push({ ...aimsAndTables, charts: [], raw: allSeries })
   }
-  return mergeFindings([...parts, await measureHandOvers(bench, target)])
+  return mergeFindings([...partialFindings, await measureHandOvers(bench, target)])
 }
 
 export const sql: Case = {
@@ -277,8 +295,8 @@ export const sql: Case = {
   description:
     "Compares `Lock` on PostgreSQL and MariaDB, at their default durability, with the databases' own locks, which occupy a connection and end with it. A `Lock` is a row, and each grant waits for the disk. On PostgreSQL its release does not wait (`synchronous_commit = off`), while that of `@verrou/core` does. On MariaDB both libraries wait for both commits. The bare statements are one plain UPDATE to acquire and one to release, with the durability and the three connections of `Lock`. Hand-overs are measured as on Redis, with one lock.",
   async run(bench): Promise<Findings> {
-    const found: Findings[] = []
-    for (const database of DATABASES) found.push(await measureDatabase(database, bench))
-    return mergeFindings(found)
+    const findingsByDatabase: Findings[] = []
+    for (const database of DATABASES) findingsByDatabase.push(await measureDatabase(database, bench))
+    return mergeFindings(findingsByDatabase)
   },
 }

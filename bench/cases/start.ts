@@ -8,7 +8,7 @@ import { atMost } from '../support/aims.js'
 import { Worker } from '../support/processes.js'
 import { estimate } from '../support/statistics.js'
 
-const ROUNDS_FACTOR = 4
+const ROUND_MULTIPLIER = 4
 const KIB = 1_024
 
 interface StartUpCost {
@@ -19,7 +19,7 @@ interface StartUpCost {
   readonly oursHeap: number
 }
 
-async function inFreshProcess(
+async function measureInFreshProcess(
   { server }: BenchContext,
   name: 'client' | 'ours',
 ): Promise<Partial<StartUpCost>> {
@@ -29,8 +29,8 @@ async function inFreshProcess(
 
 async function measureStartUp(bench: BenchContext): Promise<StartUpCost> {
   return {
-    ...(await inFreshProcess(bench, 'client')),
-    ...(await inFreshProcess(bench, 'ours')),
+    ...(await measureInFreshProcess(bench, 'client')),
+    ...(await measureInFreshProcess(bench, 'ours')),
   } as StartUpCost
 }
 
@@ -40,13 +40,13 @@ interface PackageSize {
 }
 
 /** Returns the size of the package that npm would publish. */
-async function packageSize(): Promise<PackageSize> {
+async function measurePackageSize(): Promise<PackageSize> {
   const cwd = fileURLToPath(new URL('../..', import.meta.url))
   const args = ['pack', '--dry-run', '--json', '--ignore-scripts', '--no-update-notifier']
   const { stdout } = await promisify(execFile)('npm', args, { cwd, maxBuffer: 2 ** 26 })
-  const [found] = Object.values(JSON.parse(stdout) as Record<string, PackageSize>)
-  if (found === undefined) throw new Error('npm pack reported no package')
-  return found
+  const [packageInfo] = Object.values(JSON.parse(stdout) as Record<string, PackageSize>)
+  if (packageInfo === undefined) throw new Error('npm pack reported no package')
+  return packageInfo
 }
 
 export const startUp: Case = {
@@ -56,12 +56,12 @@ export const startUp: Case = {
     'One fresh process imports ioredis. Another imports Holdfast first and later calls `new Holdfast(client)`. The figure is the ratio of their elapsed times.',
   async run(bench): Promise<Findings> {
     const starts: StartUpCost[] = []
-    for (let round = 0; round < bench.rounds * ROUNDS_FACTOR; round++)
+    for (let round = 0; round < bench.rounds * ROUND_MULTIPLIER; round++)
       starts.push(await measureStartUp(bench))
     const formatField = (field: keyof StartUpCost, unit = 1, decimals = 1): string => {
-      return formatEstimate(estimate(starts.map((one) => one[field] / unit)), decimals)
+      return formatEstimate(estimate(starts.map((cost) => cost[field] / unit)), decimals)
     }
-    const { size, unpackedSize } = await packageSize()
+    const { size, unpackedSize } = await measurePackageSize()
     const rows: readonly (readonly [string, string])[] = [
       ['import of ioredis, ms', formatField('clientMs')],
       ['import of Holdfast and `new Holdfast(client)`, ms', formatField('oursMs')],
@@ -71,9 +71,9 @@ export const startUp: Case = {
       ['package, KiB', formatNumber(size / KIB)],
       ['package when unpacked, with source maps, KiB', formatNumber(unpackedSize / KIB)],
     ]
-    const found = estimate(starts.map(({ oursMs, clientMs }) => oursMs / clientMs))
+    const loadTimeRatio = estimate(starts.map(({ oursMs, clientMs }) => oursMs / clientMs))
     return {
-      aims: [atMost('`import` plus `new Holdfast(client)` ≤ 1 × importing ioredis', found, 1)],
+      aims: [atMost('`import` plus `new Holdfast(client)` ≤ 1 × importing ioredis', loadTimeRatio, 1)],
       tables: [{ title: 'A fresh process', columns: ['median (95 % CI)'], rows }],
       charts: [],
       raw: { starts, size, unpackedSize },

@@ -6,7 +6,7 @@ import { atMost } from '../support/aims.js'
 import { Worker } from '../support/processes.js'
 import { estimate, median, ratios } from '../support/statistics.js'
 
-const COUNTS = [1_000, 5_000, 10_000]
+const WAITER_COUNTS = [1_000, 5_000, 10_000]
 const MAX_ROUNDS = 3
 const MAX_TIME_RATIO = 1.5
 
@@ -34,13 +34,13 @@ async function measureWaiters(
   const names = Array.from({ length: workload.locks }, (_, i) => `waited:${i}`)
   await holder.call('held', 'hold', { contender, url, names })
   const idleCost = await waiter.call('waiters', 'wait', { contender, url, names, count: workload.count })
-  const freed = holder.call('held', 'releaseAll')
-  const drained = await waiter.call('waiters', 'drain')
-  await freed
+  const releasing = holder.call('held', 'releaseAll')
+  const drainCost = await waiter.call('waiters', 'drain')
+  await releasing
   await server.send('FLUSHALL')
   return {
     ...(idleCost as Pick<WaiterCost, 'bytes' | 'commands'>),
-    ...(drained as Pick<WaiterCost, 'ms' | 'sent'>),
+    ...(drainCost as Pick<WaiterCost, 'ms' | 'sent'>),
   }
 }
 
@@ -49,16 +49,16 @@ interface Workload {
   readonly locks: number
 }
 
-function medianOf({ rounds }: Series, of: keyof WaiterCost): number {
-  return median(rounds.map((round) => round[of]))
+function medianOf({ rounds }: Series, field: keyof WaiterCost): number {
+  return median(rounds.map((round) => round[field]))
 }
 
 /** The aim is linear scaling: the time per waiter may grow only slightly with the number of waiters. */
-function scalingAim(scenario: string, all: readonly Series[]): AimResult {
-  const [first, last] = [all[0], all.at(-1)]
+function evaluateScalingAim(scenario: string, allSeries: readonly Series[]): AimResult {
+  const [first, last] = [allSeries[0], allSeries.at(-1)]
   const msPerWaiter = (series: Series | undefined): number[] =>
     series?.rounds.map(({ ms }) => ms / series.count) ?? []
-  const aim = `${scenario}: time per grant with ${formatNumber(COUNTS.at(-1) ?? 0)} waiters ≤ ${MAX_TIME_RATIO} × with ${formatNumber(COUNTS[0] ?? 0)}`
+  const aim = `${scenario}: time per grant with ${formatNumber(WAITER_COUNTS.at(-1) ?? 0)} waiters ≤ ${MAX_TIME_RATIO} × with ${formatNumber(WAITER_COUNTS[0] ?? 0)}`
   return atMost(aim, estimate(ratios(msPerWaiter(last), msPerWaiter(first))), MAX_TIME_RATIO)
 }
 
@@ -69,9 +69,9 @@ export const waiters: Case = {
     'Callers in one process wait for locks that another process holds: all for one lock, or each for its own. Then the locks are released, and each waiter acquires and releases once.',
   async run(bench): Promise<Findings> {
     if (!bench.isSelected(LOCK)) return { aims: [], tables: [], charts: [], raw: [] }
-    const series: Series[] = []
+    const allSeries: Series[] = []
     for (const scenario of ['one lock', 'a lock each'])
-      for (const count of COUNTS) {
+      for (const count of WAITER_COUNTS) {
         const rounds: WaiterCost[] = []
         for (let round = 0; round < Math.min(bench.rounds, MAX_ROUNDS); round++) {
           bench.showProgress(`${scenario}, ${count}, round ${round + 1}`)
@@ -79,18 +79,18 @@ export const waiters: Case = {
             await measureWaiters(bench, LOCK, { count, locks: scenario === 'one lock' ? 1 : count }),
           )
         }
-        series.push({ scenario, count, rounds })
+        allSeries.push({ scenario, count, rounds })
       }
-    const rows = series.map((one): readonly [string, ...string[]] => [
-      `${formatNumber(one.count)}, ${one.scenario}`,
-      formatNumber(medianOf(one, 'bytes')),
-      formatNumber(medianOf(one, 'commands')),
-      formatNumber(medianOf(one, 'ms')),
-      formatNumber(medianOf(one, 'sent'), 2),
+    const rows = allSeries.map((series): readonly [string, ...string[]] => [
+      `${formatNumber(series.count)}, ${series.scenario}`,
+      formatNumber(medianOf(series, 'bytes')),
+      formatNumber(medianOf(series, 'commands')),
+      formatNumber(medianOf(series, 'ms')),
+      formatNumber(medianOf(series, 'sent'), 2),
     ])
     const columns = ['heap, bytes each', 'commands/s while waiting', 'all served, ms', 'commands per grant']
-    const points = series.map((one): Point => {
-      return { name: one.scenario, kind: 'ours', x: one.count, value: medianOf(one, 'ms') }
+    const points = allSeries.map((series): Point => {
+      return { name: series.scenario, kind: 'ours', x: series.count, value: medianOf(series, 'ms') }
     })
     const chart = {
       file: 'waiters',
@@ -100,14 +100,14 @@ export const waiters: Case = {
     }
     return {
       aims: ['one lock', 'a lock each'].map((scenario) =>
-        scalingAim(
+        evaluateScalingAim(
           scenario,
-          series.filter((one) => one.scenario === scenario),
+          allSeries.filter((series) => series.scenario === scenario),
         ),
       ),
       tables: [{ title: 'Waiters of one process', columns, rows }],
       charts: [{ ...chart, points }],
-      raw: series,
+      raw: allSeries,
     }
   },
 }

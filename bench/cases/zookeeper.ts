@@ -26,8 +26,8 @@ import { ZooKeeperStatsReader } from '../support/zookeeper-stats.js'
 
 const HOLD_MS = 50
 const SLICES_PER_ROUND = 4
-const WAITERS = 1_000
-const NAME = 'waited'
+const WAITER_COUNT = 1_000
+const LOCK_NAME = 'waited'
 
 type Series = Measured<ContentionResult>
 
@@ -40,8 +40,12 @@ interface Environment {
 }
 
 /** Measures an uncontended lock with one process, or hand-overs with two. */
-function measure(bench: BenchContext, { url, port, workers, curator }: Environment, processes: 1 | 2) {
-  const counter = new ZooKeeperStatsReader(port)
+function measureContenders(
+  bench: BenchContext,
+  { url, port, workers, curator }: Environment,
+  processes: 1 | 2,
+) {
+  const statsReader = new ZooKeeperStatsReader(port)
   const isUncontended = processes === 1
   const options = {
     ...{
@@ -50,35 +54,40 @@ function measure(bench: BenchContext, { url, port, workers, curator }: Environme
       holdMs: isUncontended ? 0 : HOLD_MS,
       sliceMs: bench.sliceMs * (isUncontended ? 1 : SLICES_PER_ROUND),
     },
-    commands: async () => (await counter.read()).requests,
+    commands: async () => (await statsReader.read()).requests,
   }
   const contenders = [...onZooKeeper, CURATOR]
     .filter(({ holders }) => isUncontended || holders === undefined)
     .filter(bench.isSelected)
-  const showProgress = (what: string): void => bench.showProgress(`${processes} processes, ${what}`)
+  const showProgress = (message: string): void => bench.showProgress(`${processes} processes, ${message}`)
   return interleave(contenders, { rounds: bench.rounds, showProgress }, (contender) =>
     takeTurns(contender === CURATOR ? curator : workers, contender, options),
   )
 }
 
-function requestsCell({ rounds }: Series): string {
+function formatRequestCount({ rounds }: Series): string {
   return formatNumber(median(rounds.map(({ executed }) => executed)), 1)
 }
 
-function freeTable(all: readonly Series[]): Table {
-  const rows = all.map((series): Table['rows'][number] => [
+function buildUncontendedTable(allSeries: readonly Series[]): Table {
+  const rows = allSeries.map((series): Table['rows'][number] => [
     labelOf(series.contender),
-    requestsCell(series),
+    formatRequestCount(series),
     formatNumber(median(series.rounds.map(({ granted }) => granted))),
   ])
   return { title: 'No contention, one caller', columns: ['requests per pair', 'pairs/s'], rows }
 }
 
-function handOverTable(all: readonly Series[]): Table {
-  const rows = all.map((series): Table['rows'][number] => {
+function buildHandOverTable(allSeries: readonly Series[]): Table {
+  const rows = allSeries.map((series): Table['rows'][number] => {
     const latencies = series.rounds.flatMap(({ handOvers }) => handOvers)
-    const parts = [0.5, 0.99, 1].map((part) => formatNumber(quantile(latencies, part), 1))
-    return [labelOf(series.contender), requestsCell(series), ...parts, formatNumber(latencies.length)]
+    const quantileCells = [0.5, 0.99, 1].map((fraction) => formatNumber(quantile(latencies, fraction), 1))
+    return [
+      labelOf(series.contender),
+      formatRequestCount(series),
+      ...quantileCells,
+      formatNumber(latencies.length),
+    ]
   })
   const heading = `2 processes, holds of ${HOLD_MS} ms: hand-over latency`
   return {
@@ -88,13 +97,13 @@ function handOverTable(all: readonly Series[]): Table {
   }
 }
 
-function curatorAims(all: readonly Series[]): readonly AimResult[] {
+function evaluateCuratorAims(allSeries: readonly Series[]): readonly AimResult[] {
   const [lock, curator] = ['lock', CURATOR.name].map((name) =>
-    all.find(({ contender }) => contender.name === name),
+    allSeries.find(({ contender }) => contender.name === name),
   )
   if (lock === undefined || curator === undefined) return []
-  const found = ratio(lock, curator, ({ handOvers }) => median(handOvers))
-  return [atMost(`2 processes: a hand-over of \`lock\` ≤ 1 × Curator's`, found, 1)]
+  const latencyRatio = ratio(lock, curator, ({ handOvers }) => median(handOvers))
+  return [atMost(`2 processes: a hand-over of \`lock\` ≤ 1 × Curator's`, latencyRatio, 1)]
 }
 
 /**
@@ -104,36 +113,36 @@ async function measureQueue(contender: Contender): Promise<Findings> {
   await using server = await startZookeeper()
   await using holder = new Worker()
   await using waiter = new Worker(['--expose-gc'])
-  const counter = new ZooKeeperStatsReader(server.port)
+  const statsReader = new ZooKeeperStatsReader(server.port)
   const { url } = server
-  await holder.call('held', 'hold', { contender, url, names: [NAME] })
-  await waiter.call('waiters', 'wait', { contender, url, names: [NAME], count: WAITERS })
-  const before = await counter.read()
-  const freed = holder.call('held', 'releaseAll')
+  await holder.call('held', 'hold', { contender, url, names: [LOCK_NAME] })
+  await waiter.call('waiters', 'wait', { contender, url, names: [LOCK_NAME], count: WAITER_COUNT })
+  const statsBefore = await statsReader.read()
+  const releasing = holder.call('held', 'releaseAll')
   const { ms } = (await waiter.call('waiters', 'drain')) as { readonly ms: number }
-  await freed
-  const after = await counter.read()
-  const wakeUps = after.wakeUps - before.wakeUps
-  const requestsPerGrant = (after.requests - before.requests) / WAITERS
-  const heading = `${formatNumber(WAITERS)} waiters in one queue, from the first release until all are served`
+  await releasing
+  const statsAfter = await statsReader.read()
+  const wakeUps = statsAfter.wakeUps - statsBefore.wakeUps
+  const requestsPerGrant = (statsAfter.requests - statsBefore.requests) / WAITER_COUNT
+  const heading = `${formatNumber(WAITER_COUNT)} waiters in one queue, from the first release until all are served`
   const columns = ['wake-ups', 'max per release', 'requests per grant', 'ms']
   const cells = [
     formatNumber(wakeUps),
-    formatNumber(after.maxWakeUps),
+    formatNumber(statsAfter.maxWakeUps),
     formatNumber(requestsPerGrant, 1),
     formatNumber(ms),
   ]
   return {
     aims: [
       check(
-        `${formatNumber(WAITERS)} waiters of a \`fairLock\`: each release wakes one`,
-        `${formatNumber(wakeUps)} wake-ups, at most ${formatNumber(after.maxWakeUps)} at once`,
-        wakeUps === WAITERS && after.maxWakeUps === 1,
+        `${formatNumber(WAITER_COUNT)} waiters of a \`fairLock\`: each release wakes one`,
+        `${formatNumber(wakeUps)} wake-ups, at most ${formatNumber(statsAfter.maxWakeUps)} at once`,
+        wakeUps === WAITER_COUNT && statsAfter.maxWakeUps === 1,
       ),
     ],
     tables: [{ title: heading, columns, rows: [[labelOf(contender), ...cells]] }],
     charts: [],
-    raw: { before, after, ms },
+    raw: { before: statsBefore, after: statsAfter, ms },
   }
 }
 
@@ -142,9 +151,17 @@ async function measureLocks(bench: BenchContext): Promise<Findings> {
   await using workers = new Workers(2)
   await using curator = await startCurator(server.port, 2)
   const environment = { url: server.url, port: server.port, workers, curator }
-  const [free, contended] = [await measure(bench, environment, 1), await measure(bench, environment, 2)]
-  const tables = [freeTable(free), handOverTable(contended)]
-  return { aims: curatorAims(contended), tables, charts: [], raw: [free, contended] }
+  const [uncontendedSeries, contendedSeries] = [
+    await measureContenders(bench, environment, 1),
+    await measureContenders(bench, environment, 2),
+  ]
+  const tables = [buildUncontendedTable(uncontendedSeries), buildHandOverTable(contendedSeries)]
+  return {
+    aims: evaluateCuratorAims(contendedSeries),
+    tables,
+    charts: [],
+    raw: [uncontendedSeries, contendedSeries],
+  }
 }
 
 export const zookeeper: Case = {
@@ -154,9 +171,10 @@ export const zookeeper: Case = {
     "Compares Holdfast's locks with Apache Curator's on one ZooKeeper server with default durability. The server counts requests and notifications. Hand-overs are measured as on Redis, with one lock.",
   async run(bench): Promise<Findings> {
     await ensureZookeeper()
-    const found = [await measureLocks(bench)]
-    const fair = onZooKeeper.find(({ setting }) => setting === 'fair')
-    if (fair !== undefined && bench.isSelected(fair)) found.push(await measureQueue(fair))
-    return mergeFindings(found)
+    const partialFindings = [await measureLocks(bench)]
+    const fairLock = onZooKeeper.find(({ setting }) => setting === 'fair')
+    if (fairLock !== undefined && bench.isSelected(fairLock))
+      partialFindings.push(await measureQueue(fairLock))
+    return mergeFindings(partialFindings)
   },
 }

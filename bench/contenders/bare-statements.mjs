@@ -5,23 +5,24 @@ import pg from 'pg'
 /** As many connections as Holdfast opens by default. */
 export const settings = { default: { connections: 3 } }
 
-const TABLE = `CREATE TABLE IF NOT EXISTS bench_leases
+const CREATE_TABLE_SQL = `CREATE TABLE IF NOT EXISTS bench_leases
   (name VARCHAR(200) PRIMARY KEY, owner VARCHAR(50) NOT NULL, until_ms BIGINT NOT NULL)`
 const PG_NOW = "floor(date_part('epoch', clock_timestamp()) * 1000)::bigint"
 const MYSQL_NOW = "(TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6)) DIV 1000)"
 
-const open = {
+const openByClient = {
   pg(url, { connections }) {
     const pool = new pg.Pool({ connectionString: url, max: connections })
-    const prepared = (name, text) => async (values) => (await pool.query({ name, text, values })).rowCount
+    const prepareStatement = (name, text) => async (values) =>
+      (await pool.query({ name, text, values })).rowCount
     return {
-      create: () => pool.query(`${TABLE} WITH (fillfactor = 50)`),
-      add: prepared('add', "INSERT INTO bench_leases VALUES ($1, '', 0) ON CONFLICT DO NOTHING"),
-      take: prepared(
+      create: () => pool.query(`${CREATE_TABLE_SQL} WITH (fillfactor = 50)`),
+      add: prepareStatement('add', "INSERT INTO bench_leases VALUES ($1, '', 0) ON CONFLICT DO NOTHING"),
+      take: prepareStatement(
         'take',
         `UPDATE bench_leases SET owner = $1, until_ms = ${PG_NOW} + $2 WHERE name = $3 AND until_ms <= ${PG_NOW}`,
       ),
-      release: prepared(
+      release: prepareStatement(
         'release',
         `UPDATE bench_leases SET until_ms = 0 WHERE name = $1 AND owner = $2 AND until_ms > ${PG_NOW}
           RETURNING set_config('synchronous_commit', 'off', true)`,
@@ -33,7 +34,7 @@ const open = {
     const pool = mysql.createPool({ uri: url, connectionLimit: connections })
     const statement = (text) => async (values) => (await pool.query(text, values))[0].affectedRows
     return {
-      create: () => pool.query(TABLE),
+      create: () => pool.query(CREATE_TABLE_SQL),
       add: statement("INSERT IGNORE INTO bench_leases VALUES (?, '', 0)"),
       take: statement(
         `UPDATE bench_leases SET owner = ?, until_ms = ${MYSQL_NOW} + ? WHERE name = ? AND until_ms <= ${MYSQL_NOW}`,
@@ -47,15 +48,15 @@ const open = {
 }
 
 export async function createLocks({ client, url, setting, ttlMs = 30_000 }) {
-  const { create, add, take, release, close } = open[client](url, setting)
-  const added = new Set()
-  let owners = 0
+  const { create, add, take, release, close } = openByClient[client](url, setting)
+  const insertedNames = new Set()
+  let ownerCount = 0
   await create()
   return {
     async acquire(name) {
-      if (!added.has(name)) await add([name])
-      added.add(name)
-      const owner = `${process.pid}:${++owners}`
+      if (!insertedNames.has(name)) await add([name])
+      insertedNames.add(name)
+      const owner = `${process.pid}:${++ownerCount}`
       if ((await take([owner, ttlMs, name])) !== 1) throw new Error(`${name} was not free`)
       return async () => {
         if ((await release([name, owner])) !== 1) throw new Error(`${name} was not held`)

@@ -3,33 +3,33 @@
 export const settings = { default: {} }
 
 export function createLocks({ redis }) {
-  const idle = []
-  const all = []
-  const initialised = new Set()
+  const idleConnections = []
+  const allConnections = []
+  const initialisedNames = new Set()
 
   function borrowConnection() {
-    const found = idle.pop()
-    if (found !== undefined) return found
-    const created = redis.duplicate()
-    all.push(created)
-    return created
+    const idleConnection = idleConnections.pop()
+    if (idleConnection !== undefined) return idleConnection
+    const newConnection = redis.duplicate()
+    allConnections.push(newConnection)
+    return newConnection
   }
 
   return {
     async acquire(name) {
-      if (!initialised.has(name)) {
-        initialised.add(name)
+      if (!initialisedNames.has(name)) {
+        initialisedNames.add(name)
         if (await redis.setnx(`${name}:begun`, 1)) await redis.rpush(name, 1)
       }
       const connection = borrowConnection()
       await connection.blpop(name, 0)
       return async () => {
         await redis.rpush(name, 1)
-        idle.push(connection)
+        idleConnections.push(connection)
       }
     },
     async close() {
-      for (const connection of all) connection.disconnect()
+      for (const connection of allConnections) connection.disconnect()
     },
   }
 }

@@ -6,7 +6,7 @@ export const settings = { default: {} }
 
 const CLIENT_ID = randomUUID()
 
-const commands = {
+const commandsByClient = {
   ioredis: (redis) => ({
     load: (source) => redis.script('LOAD', source),
     run: (sha, keys, args) => redis.evalsha(sha, keys.length, ...keys, ...args),
@@ -18,18 +18,18 @@ const commands = {
 }
 
 export async function createLocks({ redis, client }) {
-  const { load, run } = commands[client](redis)
-  const [acquire, release] = await Promise.all([load(ACQUIRE), load(RELEASE)])
+  const { load, run } = commandsByClient[client](redis)
+  const [acquireSha, releaseSha] = await Promise.all([load(ACQUIRE), load(RELEASE)])
   let ownerCount = 0
   return {
     async acquire(name) {
       const owner = `${CLIENT_ID}:${String(++ownerCount)}`
       const keys = [name, `redisson_unlock_latch:{${name}}:${owner}`]
-      if ((await run(acquire, keys, [owner, '1', '30000'])) !== 1) throw new Error(`${name} is not free`)
+      if ((await run(acquireSha, keys, [owner, '1', '30000'])) !== 1) throw new Error(`${name} is not free`)
       const channel = `redisson_lock__channel:{${name}}`
       return async () => {
-        const released = await run(release, keys, [owner, channel, 'PUBLISH', '0', '0'])
-        if (released !== 1) throw new Error(`${name} was lost`)
+        const releaseStatus = await run(releaseSha, keys, [owner, channel, 'PUBLISH', '0', '0'])
+        if (releaseStatus !== 1) throw new Error(`${name} was lost`)
       }
     },
   }

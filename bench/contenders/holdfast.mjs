@@ -22,19 +22,21 @@ export const settings = {
 
 /** Checks on the server that the held key belongs to the object of this setting. */
 async function verifyKey(send, name, { setting }, object) {
-  const expected = ['mutex', 'semaphore', 'permits'].includes(setting) ? 'string' : 'hash'
+  const expectedType = ['mutex', 'semaphore', 'permits'].includes(setting) ? 'string' : 'hash'
   const type = await send('TYPE', name)
-  verify(type === expected, `the key of ${setting} should be a ${expected}, but is a ${type}`)
+  verify(type === expectedType, `the key of ${setting} should be a ${expectedType}, but is a ${type}`)
   if (setting === 'lock' || setting === 'silent') await verifyIdentity(send, name, setting === 'lock')
   if (setting === 'read' || setting === 'write')
     verify((await send('HGET', name, 'mode')) === setting, `${name} should be in ${setting} mode`)
   if (setting === 'fair') {
-    const waiter = new globalThis.AbortController()
-    const ended = object.acquire({ signal: waiter.signal }).catch(() => undefined)
-    const queued = await becomesTrue(async () => (await send('LLEN', `redisson_lock_queue:{${name}}`)) === 1)
-    waiter.abort()
-    await ended
-    verify(queued, 'the waiter of a fair lock should be queued on the server')
+    const waiterController = new globalThis.AbortController()
+    const waiterSettled = object.acquire({ signal: waiterController.signal }).catch(() => undefined)
+    const isQueued = await becomesTrue(
+      async () => (await send('LLEN', `redisson_lock_queue:{${name}}`)) === 1,
+    )
+    waiterController.abort()
+    await waiterSettled
+    verify(isQueued, 'the waiter of a fair lock should be queued on the server')
   }
 }
 
@@ -64,7 +66,7 @@ export async function createLocks({ redis, send, url, label, setting, ttlMs }) {
       const lease = await object.acquire(acquireOptions)
       if (send !== undefined) await verifyKey(send, name, label, object)
       if (label.setting === 'fair') {
-        const type = holdfast.held().find((one) => one.name === name)?.type
+        const type = holdfast.held().find((heldLock) => heldLock.name === name)?.type
         verify(type === 'fairLock', `${name} should be held as a fairLock, but is a ${type}`)
       }
       if (label.setting === 'fenced') verify(lease.token !== undefined, 'a fenced lock should have a token')

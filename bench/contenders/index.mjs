@@ -22,11 +22,11 @@ export const LOCK = { name: 'Lock', kind: 'ours', file: 'holdfast', client: 'ior
 /**
  * @param {string} name
  * @param {string} file
- * @param {Partial<Contender>} [rest]
+ * @param {Partial<Contender>} [overrides]
  * @returns {Contender}
  */
-function defineContender(name, file, rest) {
-  return { name, kind: 'peer', file, client: 'ioredis', setting: 'default', ...rest }
+function defineContender(name, file, overrides) {
+  return { name, kind: 'peer', file, client: 'ioredis', setting: 'default', ...overrides }
 }
 
 /** @type {readonly Contender[]} */

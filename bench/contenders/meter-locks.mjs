@@ -19,8 +19,8 @@ export function meterLocks() {
   return async () => {
     const { resourceMetrics } = await reader.collect()
     await provider.shutdown()
-    const found = resourceMetrics.scopeMetrics.flatMap(({ metrics }) => metrics)
-    if (!found.some(({ descriptor }) => descriptor.name === 'holdfast.lock.acquisitions'))
+    const recordedMetrics = resourceMetrics.scopeMetrics.flatMap(({ metrics }) => metrics)
+    if (!recordedMetrics.some(({ descriptor }) => descriptor.name === 'holdfast.lock.acquisitions'))
       throw new Error('the metrics recorded no lock acquisition')
   }
 }

@@ -24,63 +24,68 @@ import { verify, verifyRetryDelay, verifyTtl } from '../support/verify.mjs'
  * @property {() => unknown} [close]
  */
 
-const CLUSTER = /^redis\+cluster:/
+const CLUSTER_SCHEME = /^redis\+cluster:/
 
-const sent = { ioredis: 0, 'node-redis': 0, pg: 0, mysql2: 0 }
-const connections = new Set()
-let pipelines = 0
-let verifications = 0
+const commandCountByClient = { ioredis: 0, 'node-redis': 0, pg: 0, mysql2: 0 }
+const usedConnections = new Set()
+let pipelineCount = 0
+let verificationCount = 0
 
 /** Returns the number of commands that all clients in this process have sent. */
 export function commandsSent() {
-  return sent.ioredis + sent['node-redis'] + sent.pg + sent.mysql2
+  return (
+    commandCountByClient.ioredis +
+    commandCountByClient['node-redis'] +
+    commandCountByClient.pg +
+    commandCountByClient.mysql2
+  )
 }
 
 /** Returns the number of connections that have sent an SQL statement since the last call. */
 export function connectionsUsed() {
-  const { size } = connections
-  connections.clear()
+  const { size } = usedConnections
+  usedConnections.clear()
   return size
 }
 
-onCall(Redis.prototype, 'sendCommand', () => (sent.ioredis += 1))
-onCall(createClient(), 'sendCommand', () => (sent['node-redis'] += 1))
-for (const { prototype } of [Redis, Cluster]) onCall(prototype, 'pipeline', () => (pipelines += 1))
+onCall(Redis.prototype, 'sendCommand', () => (commandCountByClient.ioredis += 1))
+onCall(createClient(), 'sendCommand', () => (commandCountByClient['node-redis'] += 1))
+for (const { prototype } of [Redis, Cluster]) onCall(prototype, 'pipeline', () => (pipelineCount += 1))
 
 function onCall(client, method, listener) {
   let prototype = client
   while (!Object.hasOwn(prototype, method)) prototype = Object.getPrototypeOf(prototype)
-  const original = prototype[method]
+  const originalMethod = prototype[method]
   prototype[method] = function (...args) {
     listener(this)
-    return original.apply(this, args)
+    return originalMethod.apply(this, args)
   }
 }
 
 /** Loads the connection prototype of each database driver. Database contenders open their own connections. */
-const DATABASES = {
+const PROTOTYPE_LOADERS = {
   pg: async () => (await import('pg')).default.Client.prototype,
   mysql2: async () => (await import('mysql2')).default.Connection.prototype,
 }
-const instrumented = {}
+const instrumentationByClient = {}
 
 async function connect(client, { url, pipelining }) {
-  if (Object.hasOwn(DATABASES, client)) {
-    instrumented[client] ??= DATABASES[client]().then((prototype) =>
+  if (Object.hasOwn(PROTOTYPE_LOADERS, client)) {
+    instrumentationByClient[client] ??= PROTOTYPE_LOADERS[client]().then((prototype) =>
       onCall(prototype, 'query', (connection) => {
-        sent[client] += 1
-        connections.add(connection)
+        commandCountByClient[client] += 1
+        usedConnections.add(connection)
       }),
     )
-    await instrumented[client]
+    await instrumentationByClient[client]
     return { end: () => undefined }
   }
   // The built-in ZooKeeper client cannot be instrumented, so the server counts its requests.
   if (client === 'ZooKeeper') return { end: () => undefined }
   if (client === 'ioredis') {
     const options = { enableAutoPipelining: pipelining }
-    const redis = CLUSTER.test(url)
-      ? new Cluster([url.replace(CLUSTER, 'redis:')], options)
+    const redis = CLUSTER_SCHEME.test(url)
+      ? new Cluster([url.replace(CLUSTER_SCHEME, 'redis:')], options)
       : new Redis(url, options)
     await redis.ping()
     return { redis, send: (...command) => redis.call(...command), end: () => redis.disconnect() }
@@ -98,12 +103,16 @@ async function connect(client, { url, pipelining }) {
  */
 async function verifyLabel(locks, { label, send, ttlMs }) {
   const { client, pipelining = false, retryMs, leaseMs = ttlMs } = label
-  const name = `bench:verify:${process.pid}:${++verifications}`
-  const [sentBefore, pipelinesBefore] = [sent[client], pipelines]
+  const name = `bench:verify:${process.pid}:${++verificationCount}`
+  const [sentBefore, pipelinesBefore] = [commandCountByClient[client], pipelineCount]
   const release = await locks.acquire(name)
-  const [commands, pipelined] = [sent[client] - sentBefore, pipelines > pipelinesBefore]
-  if (client !== 'ZooKeeper') verify(commands > 0, `${label.name} should send its commands through ${client}`)
-  verify(pipelined === pipelining, `${label.name} should ${pipelining ? '' : 'not '}use pipelines`)
+  const [commandCount, usedPipeline] = [
+    commandCountByClient[client] - sentBefore,
+    pipelineCount > pipelinesBefore,
+  ]
+  if (client !== 'ZooKeeper')
+    verify(commandCount > 0, `${label.name} should send its commands through ${client}`)
+  verify(usedPipeline === pipelining, `${label.name} should ${pipelining ? '' : 'not '}use pipelines`)
   if (send !== undefined && leaseMs !== undefined) await verifyTtl(send, locks.key?.(name) ?? name, leaseMs)
   await release()
   if (retryMs !== undefined) await verifyRetryDelay(() => locks.acquire(name), label)

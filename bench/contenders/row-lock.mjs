@@ -4,9 +4,9 @@ import pg from 'pg'
 
 export const settings = { default: { connections: 16 } }
 
-const TABLE = 'CREATE TABLE IF NOT EXISTS bench_rows (name VARCHAR(200) PRIMARY KEY)'
+const CREATE_TABLE_SQL = 'CREATE TABLE IF NOT EXISTS bench_rows (name VARCHAR(200) PRIMARY KEY)'
 
-const open = {
+const openByClient = {
   async pg(url, { connections }) {
     const pool = new pg.Pool({ connectionString: url, max: connections })
     return {
@@ -28,16 +28,16 @@ const open = {
 }
 
 export async function createLocks({ client, url, setting }) {
-  const { borrow, add, take, close } = await open[client](url, setting)
-  const inserted = new Set()
+  const { borrow, add, take, close } = await openByClient[client](url, setting)
+  const insertedNames = new Set()
   const setupConnection = await borrow()
-  await setupConnection.query(TABLE)
+  await setupConnection.query(CREATE_TABLE_SQL)
   setupConnection.release()
   return {
     async acquire(name) {
       const connection = await borrow()
-      if (!inserted.has(name)) await connection.query(add, [name])
-      inserted.add(name)
+      if (!insertedNames.has(name)) await connection.query(add, [name])
+      insertedNames.add(name)
       await connection.query('BEGIN')
       await connection.query(take, [name])
       return async () => {

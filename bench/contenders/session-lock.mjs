@@ -4,19 +4,19 @@ import pg from 'pg'
 
 export const settings = { default: {} }
 
-const open = {
+const openByClient = {
   async pg(url) {
     const client = new pg.Client({ connectionString: url })
     await client.connect()
-    let last
+    let lastQuery
     // pg expects one query at a time on a connection.
-    const select = async (call, name) => {
-      const before = last
-      last = (async () => {
-        await before
-        return await client.query(`SELECT ${call}(hashtextextended($1, 0)) AS done`, [name])
+    const select = async (sqlFunction, name) => {
+      const previousQuery = lastQuery
+      lastQuery = (async () => {
+        await previousQuery
+        return await client.query(`SELECT ${sqlFunction}(hashtextextended($1, 0)) AS done`, [name])
       })()
-      const { rows } = await last
+      const { rows } = await lastQuery
       return rows[0].done !== false
     }
     return {
@@ -27,8 +27,8 @@ const open = {
   },
   async mysql2(url) {
     const connection = await mysql.createConnection(url)
-    const select = async (call, values) => {
-      const [rows] = await connection.query(`SELECT ${call} AS done`, values)
+    const select = async (sqlFunction, values) => {
+      const [rows] = await connection.query(`SELECT ${sqlFunction} AS done`, values)
       return rows[0].done === 1
     }
     return {
@@ -40,7 +40,7 @@ const open = {
 }
 
 export async function createLocks({ client, url }) {
-  const { take, free, close } = await open[client](url)
+  const { take, free, close } = await openByClient[client](url)
   return {
     async acquire(name) {
       if (!(await take(name))) throw new Error(`${name} could not be acquired`)

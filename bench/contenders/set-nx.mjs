@@ -3,25 +3,26 @@ import { createHash, randomUUID } from 'node:crypto'
 
 export const settings = { default: {} }
 
-const RELEASE = "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) end return 0"
-const SHA = createHash('sha1').update(RELEASE).digest('hex')
+const RELEASE_SCRIPT =
+  "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) end return 0"
+const RELEASE_SHA = createHash('sha1').update(RELEASE_SCRIPT).digest('hex')
 const ONLY_IF_FREE = { condition: 'NX', expiration: { type: 'PX', value: 30_000 } }
 
-const commands = {
+const commandsByClient = {
   ioredis: (redis) => ({
-    load: () => redis.script('LOAD', RELEASE),
+    load: () => redis.script('LOAD', RELEASE_SCRIPT),
     take: (name, token) => redis.set(name, token, 'PX', 30_000, 'NX'),
-    free: (name, token) => redis.evalsha(SHA, 1, name, token),
+    free: (name, token) => redis.evalsha(RELEASE_SHA, 1, name, token),
   }),
   'node-redis': (redis) => ({
-    load: () => redis.scriptLoad(RELEASE),
+    load: () => redis.scriptLoad(RELEASE_SCRIPT),
     take: (name, token) => redis.set(name, token, ONLY_IF_FREE),
-    free: (name, token) => redis.evalSha(SHA, { keys: [name], arguments: [token] }),
+    free: (name, token) => redis.evalSha(RELEASE_SHA, { keys: [name], arguments: [token] }),
   }),
 }
 
 export async function createLocks({ redis, client }) {
-  const { load, take, free } = commands[client](redis)
+  const { load, take, free } = commandsByClient[client](redis)
   await load()
   return {
     async acquire(name) {

@@ -6,7 +6,7 @@ import { commandsSent, openContender } from '../contenders/open.mjs'
 const JITTER = 0.3
 
 let contender
-let opened = 0
+let openCount = 0
 
 /** Returns the time in ms on the monotonic clock that all processes share. */
 function now() {
@@ -16,7 +16,7 @@ function now() {
 export async function open({ contender: label, url }) {
   contender = await openContender(label, url)
   // Use a new name, because the previous contender may have left a key of another type.
-  const name = `bench:warm-up:${process.pid}:${++opened}`
+  const name = `bench:warm-up:${process.pid}:${++openCount}`
   // Trigger lazy initialisation before the measurement: scripts, subscriptions and JIT compilation.
   for (let i = 0; i < 20; i++) {
     const release = await contender.acquire(name)
@@ -38,7 +38,7 @@ export async function run({ names, callers, beginAt, endAt, holdMs, pauseMs, dra
   const waitingSince = new Map()
   const [sentBefore, cpuBefore] = [commandsSent(), process.cpuUsage()]
 
-  async function caller(name, index, delayMs) {
+  async function runCaller(name, index, delayMs) {
     if (delayMs > 0) await sleep(delayMs)
     while (now() < endAt) {
       const requestedAt = now()
@@ -57,15 +57,15 @@ export async function run({ names, callers, beginAt, endAt, holdMs, pauseMs, dra
   }
 
   await sleep(Math.max(0, beginAt - now()))
-  const running = names.flatMap((name, i) =>
-    Array.from({ length: callers }, (_, j) => caller(name, i * callers + j, (i * holdMs) / names.length)),
+  const callerRuns = names.flatMap((name, i) =>
+    Array.from({ length: callers }, (_, j) => runCaller(name, i * callers + j, (i * holdMs) / names.length)),
   )
-  const all = Promise.all(running)
-  all.catch(() => undefined)
-  await Promise.race([all, sleep(endAt + drainMs - now())])
+  const allCallersDone = Promise.all(callerRuns)
+  allCallersDone.catch(() => undefined)
+  await Promise.race([allCallersDone, sleep(endAt + drainMs - now())])
   const { user, system } = process.cpuUsage(cpuBefore)
   return {
-    ...Object.fromEntries(Object.entries(grants).map(([key, list]) => [key, Float64Array.from(list)])),
+    ...Object.fromEntries(Object.entries(grants).map(([key, values]) => [key, Float64Array.from(values)])),
     waitingSince: [...waitingSince.values()],
     sent: commandsSent() - sentBefore,
     cpuMs: (user + system) / 1_000,

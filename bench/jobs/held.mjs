@@ -11,9 +11,11 @@ let releases = []
 export async function hold({ contender: label, url, ttlMs, names }) {
   contender = await openContender(label, url, ttlMs)
   releases = []
-  for (let first = 0; first < names.length; first += BATCH_SIZE) {
-    const acquiring = names.slice(first, first + BATCH_SIZE).map((name) => contender.acquire(name))
-    releases.push(...(await Promise.all(acquiring)))
+  for (let batchStart = 0; batchStart < names.length; batchStart += BATCH_SIZE) {
+    const acquisitions = names
+      .slice(batchStart, batchStart + BATCH_SIZE)
+      .map((name) => contender.acquire(name))
+    releases.push(...(await Promise.all(acquisitions)))
   }
 }
 
@@ -22,28 +24,31 @@ export async function hold({ contender: label, url, ttlMs, names }) {
  */
 export async function measureRenewals({ ms }) {
   await sleep(ms)
-  const [sent, cpu, startedAt] = [commandsSent(), process.cpuUsage(), performance.now()]
+  const [sentBefore, cpuBefore, startedAt] = [commandsSent(), process.cpuUsage(), performance.now()]
   await sleep(ms)
   const seconds = (performance.now() - startedAt) / 1_000
-  const { user, system } = process.cpuUsage(cpu)
-  const found = { commands: (commandsSent() - sent) / seconds, cpu: (user + system) / 1e6 / seconds }
+  const { user, system } = process.cpuUsage(cpuBefore)
+  const renewalCost = {
+    commands: (commandsSent() - sentBefore) / seconds,
+    cpu: (user + system) / 1e6 / seconds,
+  }
   // The monitor wakes up every millisecond, which costs more CPU than the renewals, so it runs separately.
-  const delay = monitorEventLoopDelay({ resolution: 1 })
-  delay.enable()
+  const delayMonitor = monitorEventLoopDelay({ resolution: 1 })
+  delayMonitor.enable()
   await sleep(ms)
-  delay.disable()
-  return { ...found, delayMs: delay.percentile(99) / 1e6 - 1 }
+  delayMonitor.disable()
+  return { ...renewalCost, delayMs: delayMonitor.percentile(99) / 1e6 - 1 }
 }
 
 /** Releases all locks, and resolves with the number that had been lost. */
 export async function releaseAll() {
-  let lost = 0
-  for (let first = 0; first < releases.length; first += BATCH_SIZE) {
+  let lostCount = 0
+  for (let batchStart = 0; batchStart < releases.length; batchStart += BATCH_SIZE) {
     const outcomes = await Promise.allSettled(
-      releases.slice(first, first + BATCH_SIZE).map((release) => release()),
+      releases.slice(batchStart, batchStart + BATCH_SIZE).map((release) => release()),
     )
-    lost += outcomes.filter(({ status }) => status === 'rejected').length
+    lostCount += outcomes.filter(({ status }) => status === 'rejected').length
   }
   await contender.close()
-  return lost
+  return lostCount
 }

@@ -4,8 +4,8 @@ import { Holdfast } from '../holdfast.mjs'
 import { verify } from '../support/verify.mjs'
 
 let holdfast
-let waits = []
-let opened = 0
+let pendingWaits = []
+let openedCount = 0
 
 /** @param {{ url: string }} input */
 export function open({ url }) {
@@ -19,15 +19,15 @@ export async function set({ names }) {
 
 /** @param {{ names: string[] }} input */
 export function wait({ names }) {
-  opened = 0
-  waits = names.map(async (name) => {
+  openedCount = 0
+  pendingWaits = names.map(async (name) => {
     await holdfast.countDownLatch(name).wait()
-    opened += 1
+    openedCount += 1
   })
 }
 
 export function verifyWaiting() {
-  verify(opened === 0, `all callers should wait for their latches, but ${opened} returned early`)
+  verify(openedCount === 0, `all callers should wait for their latches, but ${openedCount} returned early`)
 }
 
 /** @param {{ names: string[] }} input */
@@ -36,5 +36,5 @@ export async function countDown({ names }) {
 }
 
 export async function finish() {
-  await Promise.all(waits)
+  await Promise.all(pendingWaits)
 }

@@ -15,8 +15,8 @@ async function heapUsedAfterGc() {
 }
 
 async function useNames(holdfast, from, to) {
-  for (let first = from; first < to; first += BATCH_SIZE) {
-    const names = Array.from({ length: BATCH_SIZE }, (_, i) => `bench:name:${first + i}`)
+  for (let batchStart = from; batchStart < to; batchStart += BATCH_SIZE) {
+    const names = Array.from({ length: BATCH_SIZE }, (_, i) => `bench:name:${batchStart + i}`)
     await Promise.all(names.map((name) => holdfast.lock(name).using(() => undefined)))
   }
 }
@@ -25,16 +25,16 @@ export async function run({ url, held, names }) {
   const redis = new Redis(url)
   const holdfast = new Holdfast(redis)
   await useNames(holdfast, 0, WARM_UP_NAMES)
-  const idle = await heapUsedAfterGc()
-  const acquiring = Array.from({ length: held }, (_, i) => holdfast.lock(`bench:held:${i}`).acquire())
-  const leases = await Promise.all(acquiring)
-  const perHeldLock = ((await heapUsedAfterGc()) - idle) / held
+  const idleHeapBytes = await heapUsedAfterGc()
+  const acquisitions = Array.from({ length: held }, (_, i) => holdfast.lock(`bench:held:${i}`).acquire())
+  const leases = await Promise.all(acquisitions)
+  const perHeldLock = ((await heapUsedAfterGc()) - idleHeapBytes) / held
   await Promise.all(leases.map((lease) => lease.release()))
   leases.length = 0
-  acquiring.length = 0
-  const before = await heapUsedAfterGc()
+  acquisitions.length = 0
+  const heapBytesBefore = await heapUsedAfterGc()
   await useNames(holdfast, WARM_UP_NAMES, WARM_UP_NAMES + names)
-  const perName = ((await heapUsedAfterGc()) - before) / names
+  const perName = ((await heapUsedAfterGc()) - heapBytesBefore) / names
   await holdfast.close()
   redis.disconnect()
   return { perHeldLock, perName }

@@ -46,10 +46,10 @@ export async function open({ url }) {
  * Notifies the next process in the ring. Resolves with the latencies of the messages that this one received.
  */
 export async function run({ pids, endAt }) {
-  const next = pids[(pids.indexOf(process.pid) + 1) % pids.length]
+  const nextPid = pids[(pids.indexOf(process.pid) + 1) % pids.length]
   while (now() < endAt) {
     await sleep(INTERVAL_MS)
-    await connections[0].query('SELECT pg_notify($1, $2)', [`bench_${next}`, String(now())])
+    await connections[0].query('SELECT pg_notify($1, $2)', [`bench_${nextPid}`, String(now())])
   }
   await sleep(INTERVAL_MS)
   return latenciesMs

@@ -33,10 +33,10 @@ export async function open({ url }) {
  * received.
  */
 export async function run({ pids, endAt }) {
-  const next = pids[(pids.indexOf(process.pid) + 1) % pids.length]
+  const nextPid = pids[(pids.indexOf(process.pid) + 1) % pids.length]
   while (now() < endAt) {
     await sleep(INTERVAL_MS)
-    await connections[0].publish(`bench:to:${next}`, String(now()))
+    await connections[0].publish(`bench:to:${nextPid}`, String(now()))
   }
   await sleep(INTERVAL_MS)
   return latenciesMs

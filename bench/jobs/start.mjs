@@ -1,34 +1,34 @@
 // Measures start-up time and heap. Run each function in a fresh process, because the first import also loads
 // Node.js built-in modules.
-async function timed(work) {
+async function measureTimeAndHeap(work) {
   globalThis.gc()
-  const heap = process.memoryUsage().heapUsed
+  const heapBefore = process.memoryUsage().heapUsed
   const startedAt = performance.now()
   const result = await work()
   const ms = performance.now() - startedAt
   globalThis.gc()
-  return { result, ms, heap: process.memoryUsage().heapUsed - heap }
+  return { result, ms, heap: process.memoryUsage().heapUsed - heapBefore }
 }
 
 export async function client() {
-  const { ms, heap } = await timed(() => import('ioredis'))
+  const { ms, heap } = await measureTimeAndHeap(() => import('ioredis'))
   return { clientMs: ms, clientHeap: heap }
 }
 
 export async function ours({ url }) {
-  const imported = await timed(() => import('../holdfast.mjs'))
+  const importResult = await measureTimeAndHeap(() => import('../holdfast.mjs'))
   const { Redis } = await import('ioredis')
   const redis = new Redis(url)
   await redis.ping()
   // Construction counts, so that code which is loaded only then is timed, too.
-  const constructed = await timed(() => new imported.result.Holdfast(redis))
-  const first = await timed(() => constructed.result.lock('bench:start').acquire())
-  await first.result.release()
-  await constructed.result.close()
+  const constructResult = await measureTimeAndHeap(() => new importResult.result.Holdfast(redis))
+  const firstLockResult = await measureTimeAndHeap(() => constructResult.result.lock('bench:start').acquire())
+  await firstLockResult.result.release()
+  await constructResult.result.close()
   redis.disconnect()
   return {
-    oursMs: imported.ms + constructed.ms,
-    lockMs: first.ms,
-    oursHeap: imported.heap + constructed.heap,
+    oursMs: importResult.ms + constructResult.ms,
+    lockMs: firstLockResult.ms,
+    oursHeap: importResult.heap + constructResult.heap,
   }
 }

@@ -2,7 +2,7 @@
 import { commandsSent, openContender } from '../contenders/open.mjs'
 
 let contender
-let acquired = 0
+let acquiredCount = 0
 
 export async function open({ contender: label, url }) {
   contender = await openContender(label, url)
@@ -13,13 +13,13 @@ export async function open({ contender: label, url }) {
  */
 export async function run({ callers, ms }) {
   const endAt = performance.now() + ms
-  const [acquiredBefore, sentBefore] = [acquired, commandsSent()]
-  const caller = async () => {
+  const [acquiredBefore, sentBefore] = [acquiredCount, commandsSent()]
+  const runCaller = async () => {
     while (performance.now() < endAt) {
-      const release = await contender.acquire(`unique:${process.pid}:${acquired++}`)
+      const release = await contender.acquire(`unique:${process.pid}:${acquiredCount++}`)
       await release()
     }
   }
-  await Promise.all(Array.from({ length: callers }, caller))
-  return { pairs: acquired - acquiredBefore, sent: commandsSent() - sentBefore }
+  await Promise.all(Array.from({ length: callers }, runCaller))
+  return { pairs: acquiredCount - acquiredBefore, sent: commandsSent() - sentBefore }
 }

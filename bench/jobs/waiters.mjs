@@ -9,7 +9,7 @@ const SAMPLE_MS = 1_000
 
 let contender
 let waiters
-let acquired = 0
+let acquiredCount = 0
 
 async function heapUsedAfterGc() {
   for (let i = 0; i < 4; i++) {
@@ -20,13 +20,13 @@ async function heapUsedAfterGc() {
 }
 
 /** Waits until the callers have subscribed and stopped sending commands, or until the timeout. */
-async function settle() {
+async function waitUntilQuiet() {
   const endAt = performance.now() + SETTLE_TIMEOUT_MS
-  let before
+  let sentBefore
   do {
-    before = commandsSent()
+    sentBefore = commandsSent()
     await sleep(QUIET_MS)
-  } while (commandsSent() > before && performance.now() < endAt)
+  } while (commandsSent() > sentBefore && performance.now() < endAt)
 }
 
 /**
@@ -37,27 +37,27 @@ export async function wait({ contender: label, url, names, count }) {
   contender = await openContender(label, url)
   const release = await contender.acquire('bench:warm-up')
   await release()
-  const before = await heapUsedAfterGc()
+  const heapBytesBefore = await heapUsedAfterGc()
   waiters = Array.from({ length: count }, async (_, i) => {
     const release = await contender.acquire(names[i % names.length])
-    acquired += 1
+    acquiredCount += 1
     await release()
   })
-  await settle()
-  const bytes = ((await heapUsedAfterGc()) - before) / count
-  const sent = commandsSent()
+  await waitUntilQuiet()
+  const bytes = ((await heapUsedAfterGc()) - heapBytesBefore) / count
+  const sentBefore = commandsSent()
   await sleep(SAMPLE_MS)
-  verify(acquired === 0, `all ${count} callers should wait, but ${acquired} acquired a lock`)
-  return { bytes, commands: ((commandsSent() - sent) * 1_000) / SAMPLE_MS }
+  verify(acquiredCount === 0, `all ${count} callers should wait, but ${acquiredCount} acquired a lock`)
+  return { bytes, commands: ((commandsSent() - sentBefore) * 1_000) / SAMPLE_MS }
 }
 
 /** Resolves when every waiter has acquired and released its lock. */
 export async function drain() {
-  const [sent, count] = [commandsSent(), waiters.length]
+  const [sentBefore, count] = [commandsSent(), waiters.length]
   const startedAt = performance.now()
   await Promise.all(waiters)
   const ms = performance.now() - startedAt
   waiters = undefined
   await contender.close()
-  return { ms, sent: (commandsSent() - sent) / count }
+  return { ms, sent: (commandsSent() - sentBefore) / count }
 }

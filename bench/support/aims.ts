@@ -3,13 +3,13 @@ import { formatNumber, formatEstimate, type AimResult } from './case.js'
 import type { Estimate } from './statistics.js'
 
 /** Evaluates an aim that requires at least `limit`. */
-export function atLeast(aim: string, found: Estimate | number, limit: number, decimals = 2): AimResult {
-  return compare(aim, found, { limit, decimals, passes: (value) => value >= limit })
+export function atLeast(aim: string, measurement: Estimate | number, limit: number, decimals = 2): AimResult {
+  return compare(aim, measurement, { limit, decimals, passes: (value) => value >= limit })
 }
 
 /** Evaluates an aim that allows at most `limit`. */
-export function atMost(aim: string, found: Estimate | number, limit: number, decimals = 2): AimResult {
-  return compare(aim, found, { limit, decimals, passes: (value) => value <= limit })
+export function atMost(aim: string, measurement: Estimate | number, limit: number, decimals = 2): AimResult {
+  return compare(aim, measurement, { limit, decimals, passes: (value) => value <= limit })
 }
 
 /** Records an aim that is either met or missed, without a confidence interval. */
@@ -27,10 +27,11 @@ interface Limit {
  * An aim is met only if the whole interval meets it. An interval that includes the limit is a tie if the median
  * meets the aim, or if the limit is 1, where neither side is ahead. Everything else is a miss.
  */
-function compare(aim: string, found: Estimate | number, { limit, decimals, passes }: Limit): AimResult {
-  if (typeof found === 'number') return check(aim, formatNumber(found, decimals), passes(found))
-  const { value, low, high } = found
-  const figure = formatEstimate(found, decimals)
+function compare(aim: string, measurement: Estimate | number, { limit, decimals, passes }: Limit): AimResult {
+  if (typeof measurement === 'number')
+    return check(aim, formatNumber(measurement, decimals), passes(measurement))
+  const { value, low, high } = measurement
+  const figure = formatEstimate(measurement, decimals)
   const isTie = low <= limit && limit <= high && (limit === 1 || passes(value))
   return isTie ? { aim, figure, verdict: 'tie' } : check(aim, figure, passes(low) && passes(high))
 }

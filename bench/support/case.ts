@@ -82,18 +82,18 @@ export async function interleave<Result>(
   { rounds, showProgress }: Pick<BenchContext, 'rounds' | 'showProgress'>,
   run: (contender: Contender) => Promise<Result>,
 ): Promise<readonly Measured<Result>[]> {
-  const measured = contenders.map((contender) => ({ contender, rounds: [] as Result[] }))
+  const allSeries = contenders.map((contender) => ({ contender, rounds: [] as Result[] }))
   for (let round = 0; round < rounds; round++) {
     showProgress(`round ${round + 1} of ${rounds}`)
-    for (const one of shuffled(measured, round)) {
+    for (const series of shuffled(allSeries, round)) {
       try {
-        one.rounds.push(await run(one.contender))
+        series.rounds.push(await run(series.contender))
       } catch (cause) {
-        throw new Error(`${labelOf(one.contender)} failed in round ${round + 1}`, { cause })
+        throw new Error(`${labelOf(series.contender)} failed in round ${round + 1}`, { cause })
       }
     }
   }
-  return measured
+  return allSeries
 }
 
 export interface Measured<Result> {
@@ -103,11 +103,11 @@ export interface Measured<Result> {
 
 /** Estimates the median of the per-round ratios between two contenders. */
 export function ratio<Result>(
-  one: Measured<Result>,
-  other: Measured<Result>,
-  of: (result: Result) => number,
+  numerator: Measured<Result>,
+  denominator: Measured<Result>,
+  getValue: (result: Result) => number,
 ): Estimate {
-  return estimate(ratios(one.rounds.map(of), other.rounds.map(of)))
+  return estimate(ratios(numerator.rounds.map(getValue), denominator.rounds.map(getValue)))
 }
 
 /** Returns a contender's label in tables: its name, client and settings. */
@@ -133,20 +133,21 @@ export function formatEstimate({ value, low, high }: Estimate, decimals = 2): st
 
 /** Returns one chart point per library and client, using its best setting. */
 export function bestPoints<Result>(
-  all: readonly Measured<Result>[],
+  allSeries: readonly Measured<Result>[],
   {
     value,
     lowerIsBetter = false,
-  }: { readonly value: (one: Measured<Result>) => number; readonly lowerIsBetter?: boolean },
+  }: { readonly value: (series: Measured<Result>) => number; readonly lowerIsBetter?: boolean },
 ): readonly Point[] {
-  const best = new Map<string, Point>()
-  for (const one of all) {
-    const { name, kind, client } = one.contender
-    const point = { name: `${name} (${client})`, kind, value: value(one) }
-    const known = best.get(point.name)
+  const bestPointByName = new Map<string, Point>()
+  for (const series of allSeries) {
+    const { name, kind, client } = series.contender
+    const point = { name: `${name} (${client})`, kind, value: value(series) }
+    const bestSoFar = bestPointByName.get(point.name)
     const isBetter =
-      known === undefined || (lowerIsBetter ? point.value < known.value : point.value > known.value)
-    if (isBetter && point.value > 0) best.set(point.name, point)
+      bestSoFar === undefined ||
+      (lowerIsBetter ? point.value < bestSoFar.value : point.value > bestSoFar.value)
+    if (isBetter && point.value > 0) bestPointByName.set(point.name, point)
   }
-  return [...best.values()]
+  return [...bestPointByName.values()]
 }

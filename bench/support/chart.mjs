@@ -25,11 +25,11 @@ const config = {
 }
 
 /** Returns the Vega-Lite specification of a bar chart, with the best result first. */
-function bars({ value, logarithmic, lowerIsBetter, points }) {
+function buildBarChartSpec({ value, logarithmic, lowerIsBetter, points }) {
   const scale = logarithmic ? { type: 'log' } : {}
   const kinds = Object.keys(LEGEND_LABELS).filter((kind) => points.some((point) => point.kind === kind))
-  const sorted = points.toSorted((a, b) => (lowerIsBetter ? a.value - b.value : b.value - a.value))
-  const y = { field: 'name', type: 'nominal', title: null, sort: sorted.map(({ name }) => name) }
+  const sortedPoints = points.toSorted((a, b) => (lowerIsBetter ? a.value - b.value : b.value - a.value))
+  const y = { field: 'name', type: 'nominal', title: null, sort: sortedPoints.map(({ name }) => name) }
   const colour = {
     field: 'group',
     type: 'nominal',
@@ -40,7 +40,7 @@ function bars({ value, logarithmic, lowerIsBetter, points }) {
     values: points.map((point) => ({
       ...point,
       group: LEGEND_LABELS[point.kind],
-      label: label(point.value),
+      label: formatValue(point.value),
     })),
   }
   const text = {
@@ -58,7 +58,7 @@ function bars({ value, logarithmic, lowerIsBetter, points }) {
 }
 
 /** Returns the Vega-Lite specification of a line chart, with one line per name. */
-function lines({ value, xLabel, logarithmic, points }) {
+function buildLineChartSpec({ value, xLabel, logarithmic, points }) {
   const axis = (field, title) => ({
     field,
     type: 'quantitative',
@@ -74,13 +74,17 @@ function lines({ value, xLabel, logarithmic, points }) {
   }
 }
 
-function label(value) {
+function formatValue(value) {
   const decimals = value >= 100 ? 0 : value >= 10 ? 1 : 2
   return value.toLocaleString('en', { maximumFractionDigits: decimals })
 }
 
 export async function draw(chart) {
-  const spec = { ...(chart.xLabel === undefined ? bars(chart) : lines(chart)), title: chart.title, config }
-  const { spec: compiled } = compile(spec)
-  return new View(parse(compiled), { renderer: 'none' }).toSVG()
+  const spec = {
+    ...(chart.xLabel === undefined ? buildBarChartSpec(chart) : buildLineChartSpec(chart)),
+    title: chart.title,
+    config,
+  }
+  const { spec: vegaSpec } = compile(spec)
+  return new View(parse(vegaSpec), { renderer: 'none' }).toSVG()
 }

@@ -41,9 +41,9 @@ function now(): number {
 /** Measures the server's CPU time between two timestamps, in microseconds. */
 async function cpuMicrosBetween(server: RedisServer, from: number, to: number): Promise<number> {
   await sleep(from - now())
-  const before = await cpuTimeMicros(server)
+  const cpuMicrosBefore = await cpuTimeMicros(server)
   await sleep(to - now())
-  return (await cpuTimeMicros(server)) - before
+  return (await cpuTimeMicros(server)) - cpuMicrosBefore
 }
 
 interface Environment {
@@ -52,7 +52,7 @@ interface Environment {
 }
 
 /** For each library and setting, the number of processes that are warmed up. */
-const warmedUp = new WeakMap<Participants, Map<string, number>>()
+const warmProcessCounts = new WeakMap<Participants, Map<string, number>>()
 
 /**
  * Runs a library at full speed before its first measurement in these processes, because JIT compilation makes
@@ -63,11 +63,11 @@ async function warmUpJit(
   contender: Contender,
   { processes, callers }: ContentionOptions,
 ): Promise<void> {
-  const done = warmedUp.get(participants) ?? new Map<string, number>()
-  warmedUp.set(participants, done)
+  const warmCountByLibrary = warmProcessCounts.get(participants) ?? new Map<string, number>()
+  warmProcessCounts.set(participants, warmCountByLibrary)
   const key = [contender.file, contender.client, contender.setting].join()
-  if ((done.get(key) ?? 0) >= processes) return
-  done.set(key, processes)
+  if ((warmCountByLibrary.get(key) ?? 0) >= processes) return
+  warmCountByLibrary.set(key, processes)
   await participants.open(processes, { contender, url: server.url })
   const beginAt = now() + START_DELAY_MS
   const times = { beginAt, endAt: beginAt + JIT_WARM_UP_MS, holdMs: 0, pauseMs: 0, drainMs: DRAIN_MS }
@@ -90,7 +90,7 @@ export async function runContention(
   const round = ++roundCount
   const names = Array.from({ length: locks }, (_, i) => `bench:${round}:${i}`)
   await participants.open(processes, { contender, url: server.url })
-  const before = await commandsExecuted(server)
+  const commandCountBefore = await commandsExecuted(server)
   const beginAt = now() + START_DELAY_MS
   const from = beginAt + warmUpMs
   const endAt = from + sliceMs
@@ -98,10 +98,10 @@ export async function runContention(
   const cpuMeasurement = cpuMicrosBetween(server, from, endAt)
   const timelines = await participants.run(processes, { names, callers, ...times })
   const micros = await cpuMeasurement
-  const commands = (await commandsExecuted(server)) - before
+  const commands = (await commandsExecuted(server)) - commandCountBefore
   await participants.close(processes)
   await server.send('FLUSHALL')
-  const found = analyzeRound(timelines, { ...options, from, to: endAt, commands, micros })
-  verifyExclusion(found, contender.holders)
-  return found
+  const result = analyzeRound(timelines, { ...options, from, to: endAt, commands, micros })
+  verifyExclusion(result, contender.holders)
+  return result
 }

@@ -48,32 +48,33 @@ export class Deployment implements AsyncDisposable {
   async measureIdle(ms: number): Promise<void> {
     this.#idleMicrosPerSecond = []
     const { micros, seconds } = await this.observe(() => sleep(ms))
-    this.#idleMicrosPerSecond = micros.map((used) => used / seconds)
+    this.#idleMicrosPerSecond = micros.map((usedMicros) => usedMicros / seconds)
   }
 
   async observe<Result>(run: () => Promise<Result>): Promise<Observed<Result>> {
-    const executed = await this.#commands()
+    const commandCountBefore = await this.#readCommandCount()
     const startedAt = performance.now()
-    const before = await this.#micros()
+    const cpuMicrosBefore = await this.#readCpuMicros()
     const result = await run()
-    const after = await this.#micros()
+    const cpuMicrosAfter = await this.#readCpuMicros()
     const seconds = (performance.now() - startedAt) / 1_000
-    const micros = after.map(
-      (used, i) => used - (before[i] ?? NaN) - (this.#idleMicrosPerSecond[i] ?? 0) * seconds,
+    const micros = cpuMicrosAfter.map(
+      (usedMicros, i) =>
+        usedMicros - (cpuMicrosBefore[i] ?? NaN) - (this.#idleMicrosPerSecond[i] ?? 0) * seconds,
     )
-    return { result, micros, commands: (await this.#commands()) - executed, seconds }
+    return { result, micros, commands: (await this.#readCommandCount()) - commandCountBefore, seconds }
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#resource[Symbol.asyncDispose]()
   }
 
-  async #commands(): Promise<number> {
+  async #readCommandCount(): Promise<number> {
     const counts = await Promise.all(this.nodes.map(commandsExecuted))
     return counts.reduce((total, count) => total + count, 0)
   }
 
-  #micros(): Promise<readonly number[]> {
+  #readCpuMicros(): Promise<readonly number[]> {
     return Promise.all(this.nodes.map(cpuTimeMicros))
   }
 }

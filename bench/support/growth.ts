@@ -32,7 +32,7 @@ interface Scale {
   readonly nodes: readonly number[]
 }
 
-const FULL: Scale = {
+const FULL_SCALE: Scale = {
   held: [0, 10_000, 100_000],
   processes: [1, 2, 4, 8],
   unbatched: [1, 8],
@@ -40,7 +40,7 @@ const FULL: Scale = {
   waiters: [100, 1_000, 10_000],
   nodes: [1, 3, 6],
 }
-const QUICK: Scale = {
+const QUICK_SCALE: Scale = {
   held: [0, 10_000],
   processes: [1, 2],
   unbatched: [1, 2],
@@ -79,35 +79,40 @@ export interface ClusterSeries extends PairSeries {
 }
 
 /** Calls each of `runs` once per round. The first round is a warm-up and is discarded. */
-async function interleaved(
+async function runInterleaved(
   { rounds, showProgress }: BenchContext,
   label: string,
   runs: readonly (() => Promise<PairCost>)[],
 ): Promise<readonly (readonly PairCost[])[]> {
-  const all = runs.map((run) => ({ run, costs: [] as PairCost[] }))
+  const measurements = runs.map((run) => ({ run, costs: [] as PairCost[] }))
   for (let round = 0; round <= Math.min(rounds, MAX_ROUNDS); round++) {
     showProgress(`${label}, round ${round}`)
-    for (const { run, costs } of all) {
+    for (const { run, costs } of measurements) {
       const cost = await run()
       if (round > 0) costs.push(cost)
     }
   }
-  return all.map(({ costs }) => costs)
+  return measurements.map(({ costs }) => costs)
 }
 
-async function byHeldLocks(bench: BenchContext, counts: readonly number[]): Promise<readonly PairSeries[]> {
+async function measureByHeldLocks(
+  bench: BenchContext,
+  counts: readonly number[],
+): Promise<readonly PairSeries[]> {
   await using deployments = new DisposableGroup(await Promise.all(counts.map(() => Deployment.standalone())))
   for (const [i, deployment] of deployments.members.entries()) await leaveLocks(deployment, counts[i] ?? 0)
   await Promise.all(deployments.members.map((deployment) => deployment.measureIdle(IDLE_SAMPLE_MS)))
   await using generators = new DisposableGroup(
     await Promise.all(deployments.members.map((deployment) => LoadGenerator.open(deployment))),
   )
-  const runs = generators.members.map((one) => () => one.run({ callers: CALLERS, ms: bench.sliceMs }))
-  const costs = await interleaved(bench, 'held locks', runs)
+  const runs = generators.members.map(
+    (generator) => () => generator.run({ callers: CALLERS, ms: bench.sliceMs }),
+  )
+  const costs = await runInterleaved(bench, 'held locks', runs)
   return counts.map((count, i) => ({ count, rounds: costs[i] ?? [] }))
 }
 
-async function byProcesses(
+async function measureByProcesses(
   bench: BenchContext,
   counts: readonly number[],
   callers: number,
@@ -116,28 +121,31 @@ async function byProcesses(
   await deployment.measureIdle(IDLE_SAMPLE_MS)
   await using generators = await LoadGenerator.open(deployment, { processes: Math.max(...counts) })
   const runs = counts.map((processes) => () => generators.run({ processes, callers, ms: bench.sliceMs }))
-  const costs = await interleaved(bench, 'processes', runs)
+  const costs = await runInterleaved(bench, 'processes', runs)
   return counts.map((count, i) => ({ count, rounds: costs[i] ?? [] }))
 }
 
-async function byRenewedLocks(
+async function measureByRenewedLocks(
   bench: BenchContext,
   counts: readonly number[],
 ): Promise<readonly Series<RenewalCost>[]> {
-  const all: Series<RenewalCost>[] = []
+  const allSeries: Series<RenewalCost>[] = []
   for (const count of counts) {
     bench.showProgress(`${count} renewed locks`)
     await using deployment = await Deployment.standalone()
     await deployment.measureIdle(IDLE_SAMPLE_MS)
-    all.push({ count, rounds: [await measureRenewals(deployment, { count, ms: RENEWAL_SAMPLE_MS })] })
+    allSeries.push({ count, rounds: [await measureRenewals(deployment, { count, ms: RENEWAL_SAMPLE_MS })] })
   }
-  return all
+  return allSeries
 }
 
 /**
  * Measures all counts concurrently, each on its own server. Waiters use too little CPU to disturb each other.
  */
-async function byWaiters(bench: BenchContext, counts: readonly number[]): Promise<readonly Series<number>[]> {
+async function measureByWaiters(
+  bench: BenchContext,
+  counts: readonly number[],
+): Promise<readonly Series<number>[]> {
   bench.showProgress('waiters')
   const measure = async (count: number): Promise<Series<number>> => {
     await using deployment = await Deployment.standalone()
@@ -146,7 +154,10 @@ async function byWaiters(bench: BenchContext, counts: readonly number[]): Promis
   return Promise.all(counts.map(measure))
 }
 
-async function byNodes(bench: BenchContext, counts: readonly number[]): Promise<readonly ClusterSeries[]> {
+async function measureByNodes(
+  bench: BenchContext,
+  counts: readonly number[],
+): Promise<readonly ClusterSeries[]> {
   bench.showProgress('clusters')
   await using deployments = new DisposableGroup(
     await Promise.all(counts.map((count) => Deployment.cluster(count))),
@@ -156,14 +167,14 @@ async function byNodes(bench: BenchContext, counts: readonly number[]): Promise<
     Promise.all(deployments.members.map((deployment) => LoadGenerator.open(deployment, { pipelining })))
   await using generators = new DisposableGroup([...(await open(false)), ...(await open(true))])
   // Keep the number of callers per node constant.
-  const runs = generators.members.map((one, i) => () => {
-    return one.run({ callers: CALLERS_PER_NODE * (counts[i % counts.length] ?? 0), ms: bench.sliceMs })
+  const runs = generators.members.map((generator, i) => () => {
+    return generator.run({ callers: CALLERS_PER_NODE * (counts[i % counts.length] ?? 0), ms: bench.sliceMs })
   })
-  const single = generators.members
+  const singleCallerRuns = generators.members
     .slice(0, counts.length)
-    .map((one) => () => one.run({ callers: 1, ms: bench.sliceMs }))
-  const costs = await interleaved(bench, 'clusters', [...runs, ...single])
-  const all: ClusterSeries[] = []
+    .map((generator) => () => generator.run({ callers: 1, ms: bench.sliceMs }))
+  const costs = await runInterleaved(bench, 'clusters', [...runs, ...singleCallerRuns])
+  const allSeries: ClusterSeries[] = []
   for (const [i, deployment] of deployments.members.entries()) {
     const renewals = await measureRenewals(deployment, { count: HELD_IN_CLUSTER, ms: RENEWAL_SAMPLE_MS })
     // Lost locks are not renewed, which would make renewals look cheap.
@@ -171,19 +182,19 @@ async function byNodes(bench: BenchContext, counts: readonly number[]): Promise<
     const [rounds = [], pipelined = [], unbatched = []] = [0, 1, 2].map(
       (run) => costs[run * counts.length + i],
     )
-    all.push({ count: counts[i] ?? 0, rounds, pipelined, unbatched, renewals })
+    allSeries.push({ count: counts[i] ?? 0, rounds, pipelined, unbatched, renewals })
   }
-  return all
+  return allSeries
 }
 
 export async function measureGrowth(bench: BenchContext): Promise<Growth> {
-  const scale = bench.quick ? QUICK : FULL
+  const scale = bench.quick ? QUICK_SCALE : FULL_SCALE
   return {
-    held: await byHeldLocks(bench, scale.held),
-    processes: await byProcesses(bench, scale.processes, CALLERS),
-    unbatched: await byProcesses(bench, scale.unbatched, 1),
-    renewals: await byRenewedLocks(bench, scale.renewals),
-    waiters: await byWaiters(bench, scale.waiters),
-    nodes: await byNodes(bench, scale.nodes),
+    held: await measureByHeldLocks(bench, scale.held),
+    processes: await measureByProcesses(bench, scale.processes, CALLERS),
+    unbatched: await measureByProcesses(bench, scale.unbatched, 1),
+    renewals: await measureByRenewedLocks(bench, scale.renewals),
+    waiters: await measureByWaiters(bench, scale.waiters),
+    nodes: await measureByNodes(bench, scale.nodes),
   }
 }

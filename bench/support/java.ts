@@ -17,7 +17,7 @@ export interface JavaProcess {
   /**
    * Runs `plan` on a lock. `thread` names the peer thread that handles the request, one request at a time.
    */
-  takeTurns(name: string, plan: TurnsPlan, thread: string): Promise<readonly Turn[]>
+  takeTurns(name: string, planFor: TurnsPlan, thread: string): Promise<readonly Turn[]>
   kill(): Promise<void>
 }
 
@@ -60,41 +60,42 @@ export class JavaProcesses implements Participants, AsyncDisposable {
   }
 
   run(count: number, input: RunInput): Promise<readonly Timeline[]> {
-    return Promise.all(this.#processes.slice(0, count).map((one) => runWorkload(one, input)))
+    return Promise.all(this.#processes.slice(0, count).map((jvm) => runWorkload(jvm, input)))
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await Promise.all(this.#processes.map((one) => one.kill()))
+    await Promise.all(this.#processes.map((jvm) => jvm.kill()))
   }
 
   async #warmUp(): Promise<void> {
     const beginAt = Number(process.hrtime.bigint()) / 1e6
     const times = { beginAt, endAt: beginAt + WARM_UP_MS, holdMs: 0, pauseMs: 0, drainMs: 0 }
-    const each = this.#processes.map((one, i) =>
-      runWorkload(one, { names: [`bench:warm-up:${i}`], callers: 1, ...times }),
+    const warmUps = this.#processes.map((jvm, i) =>
+      runWorkload(jvm, { names: [`bench:warm-up:${i}`], callers: 1, ...times }),
     )
-    await Promise.all(each)
+    await Promise.all(warmUps)
   }
 }
 
-async function runWorkload(one: JavaProcess, input: RunInput): Promise<Timeline> {
+async function runWorkload(jvm: JavaProcess, input: RunInput): Promise<Timeline> {
   const { names, callers, beginAt, endAt, holdMs, pauseMs } = input
-  const plan = (i: number): TurnsPlan => ({
+  const planFor = (i: number): TurnsPlan => ({
     ...{ threads: callers, holdMs, restMs: pauseMs },
-    beginAt: nanoseconds(beginAt + (i * holdMs) / names.length),
-    endAt: nanoseconds(endAt),
+    beginAt: toNanoseconds(beginAt + (i * holdMs) / names.length),
+    endAt: toNanoseconds(endAt),
   })
-  const turnsByLock = await Promise.all(names.map((name, i) => one.takeTurns(name, plan(i), `turns-${i}`)))
-  const turns = turnsByLock.flatMap((list, lock) =>
-    list.map(([thread, ...rest]): Turn => [lock * callers + thread, ...rest]),
+  const turnsByLock = await Promise.all(names.map((name, i) => jvm.takeTurns(name, planFor(i), `turns-${i}`)))
+  const turns = turnsByLock.flatMap((lockTurns, lock) =>
+    lockTurns.map(([thread, ...rest]): Turn => [lock * callers + thread, ...rest]),
   )
-  const column = (at: 1 | 2 | 3): Float64Array => Float64Array.from(turns, (turn) => turn[at] / 1e6)
+  const column = (fieldIndex: 1 | 2 | 3): Float64Array =>
+    Float64Array.from(turns, (turn) => turn[fieldIndex] / 1e6)
   const timeline = { requestedAt: column(1), acquiredAt: column(2), releasedAt: column(3) }
   const caller = Float64Array.from(turns, ([index]) => index)
   // Commands and CPU time are not measured for Java.
   return { caller, ...timeline, waitingSince: [], sent: NaN, cpuMs: NaN }
 }
 
-function nanoseconds(ms: number): bigint {
+function toNanoseconds(ms: number): bigint {
   return BigInt(Math.round(ms * 1e6))
 }

@@ -15,18 +15,18 @@ export interface SavedResult {
   readonly findings: Findings
 }
 
-const GENERATED = /(?<=<!-- figures -->\n)[^]*(?=<!-- end of figures -->)/
-const AIM_COUNTS = /^Of \d+ aims, \d+ are met, \d+ tied and \d+ missed/m
+const GENERATED_PART = /(?<=<!-- figures -->\n)[^]*(?=<!-- end of figures -->)/
+const AIM_COUNTS_SENTENCE = /^Of \d+ aims, \d+ are met, \d+ tied and \d+ missed/m
 const VERDICT_CELLS = { met: 'yes', tie: 'tie', missed: '**no**' }
 
 /** Replaces the generated part of a page, which lies between two marker comments. */
 export function replaceGenerated(page: string, sections: readonly string[]): string {
-  return page.replace(GENERATED, () => `\n${sections.join('\n\n')}\n\n`)
+  return page.replace(GENERATED_PART, () => `\n${sections.join('\n\n')}\n\n`)
 }
 
 /** Returns the generated section of a page that has this heading. */
 export function findSection(page: string, heading: string): string | undefined {
-  const sections = GENERATED.exec(page)?.[0].split(/^(?=## )/m) ?? []
+  const sections = GENERATED_PART.exec(page)?.[0].split(/^(?=## )/m) ?? []
   return sections.find((text) => text.startsWith(`## ${heading}\n`))?.trim()
 }
 
@@ -34,26 +34,26 @@ export function findSection(page: string, heading: string): string | undefined {
 export function updatePage(
   page: string,
   cases: readonly Case[],
-  sectionOf: (one: Case) => string | undefined,
+  sectionOf: (benchCase: Case) => string | undefined,
 ): string {
-  const next = replaceGenerated(
+  const updatedPage = replaceGenerated(
     page,
-    cases.flatMap((one) => sectionOf(one) ?? findSection(page, one.title) ?? []),
+    cases.flatMap((benchCase) => sectionOf(benchCase) ?? findSection(page, benchCase.title) ?? []),
   )
-  const cells = next.match(/(?<= \| )(?:yes|tie|\*\*no\*\*)(?= *\|$)/gm) ?? []
+  const cells = updatedPage.match(/(?<= \| )(?:yes|tie|\*\*no\*\*)(?= *\|$)/gm) ?? []
   const count = (verdict: AimResult['verdict']): number =>
     cells.filter((cell) => cell === VERDICT_CELLS[verdict]).length
   const counts = `${count('met')} are met, ${count('tie')} tied and ${count('missed')} missed`
-  return next.replace(AIM_COUNTS, `Of ${cells.length} aims, ${counts}`)
+  return updatedPage.replace(AIM_COUNTS_SENTENCE, `Of ${cells.length} aims, ${counts}`)
 }
 
 /** Formats a case's section of bench/aims.md: what it measures, and the verdict on each aim. */
 export function aimsSection({ title, description }: Case, { aims, remarks = [] }: Findings): string {
-  const table = ['| aim | found | met |', '| --- | --- | --- |', ...aims.map(aimRow)].join('\n')
+  const table = ['| aim | found | met |', '| --- | --- | --- |', ...aims.map(formatAimRow)].join('\n')
   return [`## ${title}`, description, ...remarks, ...(aims.length > 0 ? [table] : [])].join('\n\n')
 }
 
-function aimRow({ aim, figure, verdict }: AimResult): string {
+function formatAimRow({ aim, figure, verdict }: AimResult): string {
   return `| ${aim} | ${figure} | ${VERDICT_CELLS[verdict]} |`
 }
 
@@ -70,7 +70,7 @@ export function figuresSection({ title }: Case, { runInfo, findings }: SavedResu
 
 /** Formats a table, without its title. */
 export function markdownTable({ columns, rows }: Omit<Table, 'title'>): string {
-  const line = (cells: readonly string[]): string => `| ${cells.join(' | ')} |`
-  const rule = line(['---', ...columns.map(() => '--:')])
-  return [line(['', ...columns]), rule, ...rows.map(line)].join('\n')
+  const formatRow = (cells: readonly string[]): string => `| ${cells.join(' | ')} |`
+  const separatorRow = formatRow(['---', ...columns.map(() => '--:')])
+  return [formatRow(['', ...columns]), separatorRow, ...rows.map(formatRow)].join('\n')
 }

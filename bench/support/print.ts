@@ -18,9 +18,9 @@ function printTable({ title, columns, rows }: Table): void {
   const widths = lines[0]?.map((_, i) => Math.max(...lines.map((cells) => cells[i]?.length ?? 0))) ?? []
   console.log(`\n  ${title}`)
   for (const cells of lines) {
-    const padded = cells.map((cell, i) =>
+    const paddedCells = cells.map((cell, i) =>
       i === 0 ? cell.padEnd(widths[i] ?? 0) : cell.padStart(widths[i] ?? 0),
     )
-    console.log(`  ${padded.join('  ')}`)
+    console.log(`  ${paddedCells.join('  ')}`)
   }
 }

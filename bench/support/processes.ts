@@ -11,27 +11,27 @@ interface Reply {
   readonly error?: string
 }
 
-interface Pending {
+interface PendingCall {
   readonly resolve: (output: unknown) => void
   readonly reject: (error: Error) => void
 }
 
-const PROGRAM = fileURLToPath(new URL('../worker.mjs', import.meta.url))
+const WORKER_SCRIPT = fileURLToPath(new URL('../worker.mjs', import.meta.url))
 
 /** A child process. `call` runs a function from `jobs/` in it. */
 export class Worker implements AsyncDisposable {
   readonly #child: ChildProcess
-  readonly #pending = new Map<number, Pending>()
+  readonly #pendingCalls = new Map<number, PendingCall>()
   #lastId = 0
 
   constructor(nodeArguments: readonly string[] = []) {
     // Do not inherit the runner's Node.js options, such as the TypeScript loader.
-    this.#child = fork(PROGRAM, { execArgv: [...nodeArguments], serialization: 'advanced' })
+    this.#child = fork(WORKER_SCRIPT, { execArgv: [...nodeArguments], serialization: 'advanced' })
     this.#child.on('message', (reply) => {
       this.#settle(reply as Reply)
     })
     this.#child.once('exit', (code, signal) => {
-      for (const { reject } of this.#pending.values())
+      for (const { reject } of this.#pendingCalls.values())
         reject(new Error(`a benchmark worker exited during a call (${String(code ?? signal)})`))
     })
   }
@@ -39,7 +39,7 @@ export class Worker implements AsyncDisposable {
   call(job: string, name: string, input?: unknown): Promise<unknown> {
     const id = ++this.#lastId
     return new Promise((resolve, reject) => {
-      this.#pending.set(id, { resolve, reject })
+      this.#pendingCalls.set(id, { resolve, reject })
       this.#child.send({ id, job, name, input })
     })
   }
@@ -52,10 +52,10 @@ export class Worker implements AsyncDisposable {
   }
 
   #settle({ id, output, error }: Reply): void {
-    const pending = this.#pending.get(id)
-    this.#pending.delete(id)
-    if (error === undefined) pending?.resolve(output)
-    else pending?.reject(new Error(error))
+    const pendingCall = this.#pendingCalls.get(id)
+    this.#pendingCalls.delete(id)
+    if (error === undefined) pendingCall?.resolve(output)
+    else pendingCall?.reject(new Error(error))
   }
 }
 

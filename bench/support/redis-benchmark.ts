@@ -7,7 +7,7 @@ import { findRedisServer } from '../../tools/servers/redis-server.mjs'
 import { lockAcquire } from '../../src/stores/redis/scripts.js'
 import type { RedisServer } from '../../test/support/server.js'
 
-const REQUESTS = 50_000
+const REQUEST_COUNT = 50_000
 const TTL_MS = '1000'
 
 function findRedisBenchmark(): { readonly program: string; readonly libraries: string } | undefined {
@@ -26,16 +26,16 @@ export async function measureServerLimit(
   server: RedisServer,
   connections: number,
 ): Promise<number | undefined> {
-  const found = findRedisBenchmark()
-  if (found === undefined) return undefined
+  const benchmarkTool = findRedisBenchmark()
+  if (benchmarkTool === undefined) return undefined
   const { sha, source } = lockAcquire.script
   await server.send('SCRIPT', 'LOAD', source)
   const names = ['limit:__rand_int__', 'limit:tombstone:__rand_int__', 'limit:reservation:__rand_int__']
   const command = ['EVALSHA', sha, '3', ...names, 'owner:1', '1', TTL_MS, '0']
-  const count = connections === 1 ? REQUESTS / 5 : REQUESTS
+  const count = connections === 1 ? REQUEST_COUNT / 5 : REQUEST_COUNT
   const options = ['-p', server.port, '-c', connections, '-n', count, '-r', 1e9, '--csv'].map(String)
-  const env = { ...process.env, LD_LIBRARY_PATH: found.libraries }
-  const { stdout } = await promisify(execFile)(found.program, [...options, ...command], { env })
+  const env = { ...process.env, LD_LIBRARY_PATH: benchmarkTool.libraries }
+  const { stdout } = await promisify(execFile)(benchmarkTool.program, [...options, ...command], { env })
   await server.send('FLUSHALL')
   const [, perSecond] = /","([\d.]+)"/.exec(stdout) ?? []
   return perSecond === undefined ? undefined : Number(perSecond) / 2

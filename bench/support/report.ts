@@ -9,11 +9,11 @@ import { aimsSection, figuresSection, updatePage, type RunInfo, type SavedResult
 import { updateSummary } from './summary.js'
 
 const ROOT = new URL('../../', import.meta.url)
-const RESULTS = new URL('bench/results/', ROOT)
-const SUMMARY = new URL('docs/benchmarks.md', ROOT)
-const AIMS = new URL('bench/aims.md', ROOT)
-const FIGURES = new URL('bench/figures.md', ROOT)
-const CHARTS = new URL('bench/charts/', ROOT)
+const RESULTS_FOLDER = new URL('bench/results/', ROOT)
+const SUMMARY_PAGE = new URL('docs/benchmarks.md', ROOT)
+const AIMS_PAGE = new URL('bench/aims.md', ROOT)
+const FIGURES_PAGE = new URL('bench/figures.md', ROOT)
+const CHARTS_FOLDER = new URL('bench/charts/', ROOT)
 
 function versionOf(file: string): string {
   return (JSON.parse(readFileSync(new URL(file, ROOT), 'utf8')) as { version: string }).version.replace(
@@ -49,18 +49,18 @@ function describeRun(command: string): RunInfo {
 
 /** Saves a case's findings in bench/results/. */
 export function saveResult(name: string, findings: Findings, command: string): void {
-  mkdirSync(RESULTS, { recursive: true })
+  mkdirSync(RESULTS_FOLDER, { recursive: true })
   const result: SavedResult = { runInfo: describeRun(command), findings }
-  writeFileSync(new URL(`${name}.json`, RESULTS), JSON.stringify(result, null, 1))
+  writeFileSync(new URL(`${name}.json`, RESULTS_FOLDER), JSON.stringify(result, null, 1))
 }
 
 /** Deletes a case's saved result, so that a failed run does not leave an outdated one for the report. */
 export function deleteResult(name: string): void {
-  rmSync(new URL(`${name}.json`, RESULTS), { force: true })
+  rmSync(new URL(`${name}.json`, RESULTS_FOLDER), { force: true })
 }
 
 function loadResult(name: string): SavedResult | undefined {
-  const file = new URL(`${name}.json`, RESULTS)
+  const file = new URL(`${name}.json`, RESULTS_FOLDER)
   return existsSync(file) ? (JSON.parse(readFileSync(file, 'utf8')) as SavedResult) : undefined
 }
 
@@ -69,25 +69,30 @@ export async function formatPage(file: URL, text: string): Promise<string> {
   return format(text, { ...(await resolveConfig(file)), parser: 'markdown', proseWrap: 'always' })
 }
 
-async function rewrite(file: URL, update: (page: string) => string): Promise<void> {
+async function rewritePage(file: URL, update: (page: string) => string): Promise<void> {
   writeFileSync(file, await formatPage(file, update(readFileSync(file, 'utf8'))))
 }
 
 /** Updates the pages and charts from the saved results. A case without a saved result keeps its figures. */
 export async function report(cases: readonly Case[]): Promise<void> {
   const { draw } = await import('./chart.mjs')
-  const results = new Map(cases.map((one) => [one, loadResult(one.name)]))
-  mkdirSync(CHARTS, { recursive: true })
+  const results = new Map(cases.map((benchCase) => [benchCase, loadResult(benchCase.name)]))
+  mkdirSync(CHARTS_FOLDER, { recursive: true })
   for (const result of results.values())
     for (const chart of result?.findings.charts ?? [])
-      writeFileSync(new URL(`${chart.file}.svg`, CHARTS), `${await draw(chart)}\n`)
-  const updateSections = (page: string, sectionOf: (one: Case, result: SavedResult) => string): string =>
-    updatePage(page, cases, (one) => {
-      const result = results.get(one)
-      return result && sectionOf(one, result)
+      writeFileSync(new URL(`${chart.file}.svg`, CHARTS_FOLDER), `${await draw(chart)}\n`)
+  const updateSections = (
+    page: string,
+    sectionOf: (benchCase: Case, result: SavedResult) => string,
+  ): string =>
+    updatePage(page, cases, (benchCase) => {
+      const result = results.get(benchCase)
+      return result && sectionOf(benchCase, result)
     })
-  await rewrite(AIMS, (page) => updateSections(page, (one, { findings }) => aimsSection(one, findings)))
-  await rewrite(FIGURES, (page) => updateSections(page, figuresSection))
-  await rewrite(SUMMARY, (page) => updateSummary(page, readFileSync(FIGURES, 'utf8')))
+  await rewritePage(AIMS_PAGE, (page) =>
+    updateSections(page, (benchCase, { findings }) => aimsSection(benchCase, findings)),
+  )
+  await rewritePage(FIGURES_PAGE, (page) => updateSections(page, figuresSection))
+  await rewritePage(SUMMARY_PAGE, (page) => updateSummary(page, readFileSync(FIGURES_PAGE, 'utf8')))
   console.log('Updated bench/aims.md, bench/figures.md, bench/charts/ and docs/benchmarks.md')
 }

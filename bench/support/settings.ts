@@ -25,8 +25,8 @@ export function withRetryDelays(contender: Contender): readonly Contender[] {
  * variant, because it bypasses pipelining on a single server unless the application has commands queued.
  */
 export function withPipelining(contender: Contender): readonly Contender[] {
-  const applies = contender.client === 'ioredis' && contender.kind !== 'ours'
-  return applies ? [contender, { ...contender, pipelining: true }] : [contender]
+  const supportsPipelining = contender.client === 'ioredis' && contender.kind !== 'ours'
+  return supportsPipelining ? [contender, { ...contender, pipelining: true }] : [contender]
 }
 
 /** Returns the Redis contenders that can wait for a lock, with each retry delay. */
@@ -35,25 +35,31 @@ export function waitingContenders(): readonly Contender[] {
 }
 
 /** Returns a sort key for which lower is better. A series without a figure sorts last. */
-function cost<Result>({ rounds }: Measured<Result>, { of, lowerIsBetter = false }: Metric<Result>): number {
+function sortKeyOf<Result>(
+  { rounds }: Measured<Result>,
+  { of, lowerIsBetter = false }: Metric<Result>,
+): number {
   const value = median(rounds.map(of))
   if (Number.isNaN(value)) return Infinity
   return lowerIsBetter ? value : 1 / value
 }
 
-function ranked<Result>(all: readonly Measured<Result>[], metric: Metric<Result>): Measured<Result>[] {
-  return [...all].sort((a, b) => cost(a, metric) - cost(b, metric))
+function rankSeries<Result>(
+  allSeries: readonly Measured<Result>[],
+  metric: Metric<Result>,
+): Measured<Result>[] {
+  return [...allSeries].sort((a, b) => sortKeyOf(a, metric) - sortKeyOf(b, metric))
 }
 
 /** Returns the series with the best median. */
 export function best<Result>(
-  all: readonly Measured<Result>[],
+  allSeries: readonly Measured<Result>[],
   metric: Metric<Result>,
 ): Measured<Result> | undefined {
-  return ranked(all, metric)[0]
+  return rankSeries(allSeries, metric)[0]
 }
 
-function library({ name, client }: Contender): string {
+function libraryOf({ name, client }: Contender): string {
   return `${name} (${client})`
 }
 
@@ -62,16 +68,16 @@ export function shortlist<Result>(
   trials: readonly Measured<Result>[],
   metrics: readonly Metric<Result>[],
 ): readonly Contender[] {
-  const rankings = metrics.map((metric) => ranked(trials, metric).map(({ contender }) => contender))
+  const rankings = metrics.map((metric) => rankSeries(trials, metric).map(({ contender }) => contender))
   const leaders = rankings.flatMap((ranking) => ranking.slice(0, SHORTLIST_SIZE))
-  const isBestOfLibrary = (one: Contender): boolean =>
-    rankings[0]?.find((other) => library(other) === library(one)) === one
+  const isBestOfLibrary = (contender: Contender): boolean =>
+    rankings[0]?.find((otherContender) => libraryOf(otherContender) === libraryOf(contender)) === contender
   return trials
     .map(({ contender }) => contender)
-    .filter((one) => leaders.includes(one) || isBestOfLibrary(one))
+    .filter((contender) => leaders.includes(contender) || isBestOfLibrary(contender))
 }
 
-interface Plan<Result> {
+interface MeasurementPlan<Result> {
   readonly contenders: readonly Contender[]
   readonly metrics: readonly Metric<Result>[]
   readonly run: (contender: Contender) => Promise<Result>
@@ -80,21 +86,27 @@ interface Plan<Result> {
 /** Gives each setting of a peer one trial, then measures the shortlist and all other contenders in rounds. */
 export async function measureBest<Result>(
   bench: BenchContext,
-  { contenders, metrics, run }: Plan<Result>,
+  { contenders, metrics, run }: MeasurementPlan<Result>,
 ): Promise<{ readonly all: readonly Measured<Result>[]; readonly trials: Table }> {
   const candidates = contenders.filter(
-    (one) =>
-      one.kind === 'peer' && contenders.some((other) => other !== one && library(other) === library(one)),
+    (contender) =>
+      contender.kind === 'peer' &&
+      contenders.some(
+        (otherContender) =>
+          otherContender !== contender && libraryOf(otherContender) === libraryOf(contender),
+      ),
   )
   const trials = await interleave(candidates, { ...bench, rounds: 1 }, run)
-  const chosen = shortlist(trials, metrics)
-  const entrants = contenders.filter((one) => !candidates.includes(one) || chosen.includes(one))
+  const shortlistedContenders = shortlist(trials, metrics)
+  const contendersToMeasure = contenders.filter(
+    (contender) => !candidates.includes(contender) || shortlistedContenders.includes(contender),
+  )
   const rows = trials.map(({ contender, rounds }): Table['rows'][number] => [
     labelOf(contender),
     ...metrics.map(({ of, lowerIsBetter }) => formatNumber(median(rounds.map(of)), lowerIsBetter ? 1 : 0)),
   ])
   return {
-    all: await interleave(entrants, bench, run),
+    all: await interleave(contendersToMeasure, bench, run),
     trials: { title: 'Trial round for each setting', columns: metrics.map(({ name }) => name), rows },
   }
 }

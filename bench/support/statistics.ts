@@ -4,10 +4,10 @@ export function median(values: readonly number[]): number {
 
 /** Returns the quantile at `fraction`, with linear interpolation. Returns NaN for an empty list. */
 export function quantile(values: readonly number[], fraction: number): number {
-  const sorted = Float64Array.from(values).sort()
-  const at = fraction * (sorted.length - 1)
-  const [low, high] = [sorted[Math.floor(at)] ?? NaN, sorted[Math.ceil(at)] ?? NaN]
-  return low === high ? low : low + (high - low) * (at - Math.floor(at))
+  const sortedValues = Float64Array.from(values).sort()
+  const position = fraction * (sortedValues.length - 1)
+  const [low, high] = [sortedValues[Math.floor(position)] ?? NaN, sortedValues[Math.ceil(position)] ?? NaN]
+  return low === high ? low : low + (high - low) * (position - Math.floor(position))
 }
 
 /** A figure with its 95 % confidence interval. */
@@ -17,7 +17,7 @@ export interface Estimate {
   readonly high: number
 }
 
-const RESAMPLES = 2_000
+const RESAMPLE_COUNT = 2_000
 
 /** Estimates the median and its confidence interval. */
 export function estimate(values: readonly number[]): Estimate {
@@ -31,9 +31,9 @@ export function bootstrap<Round>(
   rounds: readonly Round[],
   statistic: (rounds: readonly Round[]) => number,
 ): Estimate {
-  const random = randomNumbers(rounds.length)
-  const draw = (round: Round): Round => rounds[Math.floor(random() * rounds.length)] ?? round
-  const values = Array.from({ length: RESAMPLES }, () => statistic(rounds.map(draw)))
+  const random = createRandomGenerator(rounds.length)
+  const pickRandomRound = (round: Round): Round => rounds[Math.floor(random() * rounds.length)] ?? round
+  const values = Array.from({ length: RESAMPLE_COUNT }, () => statistic(rounds.map(pickRandomRound)))
   return { value: statistic(rounds), low: quantile(values, 0.025), high: quantile(values, 0.975) }
 }
 
@@ -44,13 +44,13 @@ export function ratios(values: readonly number[], base: readonly number[]): read
 
 /** Returns the items in a random order that depends only on the seed. */
 export function shuffled<Item>(items: readonly Item[], seed: number): readonly Item[] {
-  const random = randomNumbers(seed)
-  const keyed = items.map((item) => ({ item, key: random() }))
-  return keyed.sort((a, b) => a.key - b.key).map(({ item }) => item)
+  const random = createRandomGenerator(seed)
+  const itemsWithKeys = items.map((item) => ({ item, key: random() }))
+  return itemsWithKeys.sort((a, b) => a.key - b.key).map(({ item }) => item)
 }
 
 /** Returns a seeded linear congruential generator, so that the same figures always give the same interval. */
-function randomNumbers(seed: number): () => number {
+function createRandomGenerator(seed: number): () => number {
   let state = seed + 1
   return () => {
     state = (Math.imul(state, 1_664_525) + 1_013_904_223) >>> 0

@@ -45,19 +45,22 @@ const PEER_NAMES = new Set(
   ].map(({ name }) => name),
 )
 
-const RATE: Column = { heading: 'ops/s', source: 'pairs/s' }
+const RATE_COLUMN: Column = { heading: 'ops/s', source: 'pairs/s' }
 
-function latency(source: string, heading = source): Column {
+function latencyColumn(source: string, heading = source): Column {
   return { heading, source, lowerIsBetter: true }
 }
 
 /** Each caller starts its next operation at once, so the mean latency is callers ÷ rate (Little's law). */
-function meanLatency(callers: number): Column {
-  return { ...latency(RATE.source, 'mean ms'), derive: (rate) => formatNumber((callers * 1_000) / rate, 2) }
+function meanLatencyColumn(callers: number): Column {
+  return {
+    ...latencyColumn(RATE_COLUMN.source, 'mean ms'),
+    derive: (rate) => formatNumber((callers * 1_000) / rate, 2),
+  }
 }
 
-function handOverLatency(table: string): Column {
-  return { ...latency('p50 ms', 'hand-over p50 ms'), table }
+function handOverLatencyColumn(table: string): Column {
+  return { ...latencyColumn('p50 ms', 'hand-over p50 ms'), table }
 }
 
 function handOverGroup(processes: number): RowGroup {
@@ -65,7 +68,7 @@ function handOverGroup(processes: number): RowGroup {
     table: `${processes} processes`,
     labelPrefix: `${processes} processes: `,
     holdfast: ['Lock (ioredis)'],
-    columns: [latency('p50 ms'), latency('p99 ms')],
+    columns: [latencyColumn('p50 ms'), latencyColumn('p99 ms')],
   }
 }
 
@@ -74,28 +77,32 @@ function databaseGroup(database: string, client: string): RowGroup {
     table: `${database}, one caller`,
     holdfast: [`Lock (${client})`],
     columns: [
-      RATE,
-      meanLatency(1),
-      { ...RATE, heading: 'ops/s, 16 callers', table: `${database}, 16 callers` },
-      handOverLatency(`${database}, 2 processes`),
+      RATE_COLUMN,
+      meanLatencyColumn(1),
+      { ...RATE_COLUMN, heading: 'ops/s, 16 callers', table: `${database}, 16 callers` },
+      handOverLatencyColumn(`${database}, 2 processes`),
     ],
   }
 }
 
-const LOCKS = ['Lock (ioredis)', 'Lock (node-redis)']
+const HOLDFAST_LABELS = ['Lock (ioredis)', 'Lock (node-redis)']
 
 const SECTIONS: readonly Section[] = [
   {
     heading: 'One caller',
     source: 'One caller, no contention',
     description: 'One caller uses an uncontended lock on Redis.',
-    groups: [{ table: 'one caller', holdfast: LOCKS, columns: [RATE, meanLatency(1)] }],
+    groups: [
+      { table: 'one caller', holdfast: HOLDFAST_LABELS, columns: [RATE_COLUMN, meanLatencyColumn(1)] },
+    ],
   },
   {
     heading: '64 callers',
     source: 'Many callers, no contention',
     description: 'Each caller in one process uses its own lock. Holdfast batches their commands.',
-    groups: [{ table: '64 callers', holdfast: LOCKS, columns: [RATE, meanLatency(64)] }],
+    groups: [
+      { table: '64 callers', holdfast: HOLDFAST_LABELS, columns: [RATE_COLUMN, meanLatencyColumn(64)] },
+    ],
   },
   {
     heading: 'Contention',
@@ -109,8 +116,8 @@ const SECTIONS: readonly Section[] = [
         columns: [
           { heading: 'ops/s', source: 'to another caller/s' },
           { heading: 'cross-process ops/s', source: 'to another process/s' },
-          latency('p50 ms'),
-          latency('p99 ms'),
+          latencyColumn('p50 ms'),
+          latencyColumn('p99 ms'),
         ],
       },
     ],
@@ -136,7 +143,7 @@ const SECTIONS: readonly Section[] = [
       {
         table: 'No contention',
         holdfast: ['lock (ZooKeeper)'],
-        columns: [RATE, meanLatency(1), handOverLatency('2 processes')],
+        columns: [RATE_COLUMN, meanLatencyColumn(1), handOverLatencyColumn('2 processes')],
       },
     ],
   },
@@ -155,7 +162,7 @@ function parseTable(section: string, title: string): { labels: readonly string[]
   )
   const read: ReadCell = (label, column) => {
     if (!columns.includes(column)) throw new Error(`bench/figures.md has no column "${column}" in "${title}"`)
-    return rows.find(([first]) => first === label)?.[columns.indexOf(column)]
+    return rows.find(([rowLabel]) => rowLabel === label)?.[columns.indexOf(column)]
   }
   return { labels: rows.map(([label = '']) => label), read }
 }
@@ -174,24 +181,28 @@ function isPeer(label: string): boolean {
 /** Returns Holdfast's rows and those of the best peers, each peer with its best setting. */
 function groupRows(section: string, { table, holdfast, columns, labelPrefix = '' }: RowGroup): Table['rows'] {
   const toNumber = (text: string): number => Number(text.replaceAll(',', ''))
-  const cell = (label: string, column: Column): string => {
+  const readCell = (label: string, column: Column): string => {
     const text = parseTable(section, column.table ?? table).read(label, column.source)
     return text === undefined ? '–' : (column.derive?.(toNumber(text)) ?? text)
   }
   const cost = (label: string, column: Column): number =>
-    toNumber(cell(label, column)) * (column.lowerIsBetter ? 1 : -1)
+    toNumber(readCell(label, column)) * (column.lowerIsBetter ? 1 : -1)
 
   const peers = parseTable(section, table)
     .labels.filter(isPeer)
     .sort((a, b) => cost(a, columns[0]) - cost(b, columns[0]))
-    .filter((label, i, all) => all.findIndex((one) => parseLabel(one).name === parseLabel(label).name) === i)
+    .filter(
+      (label, i, labels) =>
+        labels.findIndex((otherLabel) => parseLabel(otherLabel).name === parseLabel(label).name) === i,
+    )
     .slice(0, PEERS_SHOWN)
 
   return [...holdfast, ...peers].map((label) => {
-    const rival = holdfast.find((one) => parseLabel(one).client === parseLabel(label).client) ?? holdfast[0]
+    const holdfastLabel =
+      holdfast.find((otherLabel) => parseLabel(otherLabel).client === parseLabel(label).client) ?? holdfast[0]
     const cells = columns.map((column) => {
-      const isAhead = isPeer(label) && cost(label, column) < cost(rival ?? '', column)
-      return isAhead ? `**${cell(label, column)}**` : cell(label, column)
+      const isAhead = isPeer(label) && cost(label, column) < cost(holdfastLabel ?? '', column)
+      return isAhead ? `**${readCell(label, column)}**` : readCell(label, column)
     })
     return [labelPrefix + (isPeer(label) ? label : `Holdfast ${label}`), ...cells]
   })
@@ -201,8 +212,9 @@ function groupRows(section: string, { table, holdfast, columns, labelPrefix = ''
 function describeRuns(sections: readonly string[]): string {
   const pattern = /` on (\d{4}-\d\d-\d\d), (.+?): (Node [^,]+), (Redis [^,]+)/
   const runs = sections.map((section) => pattern.exec(section.replaceAll('\n', ' ')) ?? [])
-  const distinct = (group: number): string => [...new Set(runs.map((run) => run[group]))].sort().join(' and ')
-  return `Measured on ${distinct(1)}, on ${distinct(2)}, with ${distinct(3)} and ${distinct(4)}.`
+  const joinDistinctValues = (group: number): string =>
+    [...new Set(runs.map((run) => run[group]))].sort().join(' and ')
+  return `Measured on ${joinDistinctValues(1)}, on ${joinDistinctValues(2)}, with ${joinDistinctValues(3)} and ${joinDistinctValues(4)}.`
 }
 
 /** Returns the text of docs/benchmarks.md with its tables regenerated from the text of bench/figures.md. */

@@ -94,39 +94,39 @@ export function verifyWaiting({ toOtherProcess, handOvers }: ContentionResult, s
 /** Computes throughput, latency and fairness from the timelines of all processes. */
 export function analyzeRound(timelines: readonly Timeline[], round: RoundInfo): ContentionResult {
   const { from, to, commands, micros, callers, locks, sliceMs } = round
-  const all = timelines.flatMap(grantsOf)
+  const allGrants = timelines.flatMap(grantsOf)
   const lockStats = Array.from({ length: locks }, (_, lock) => {
-    const lockGrants = all.filter(({ caller }) => lockOf(caller, callers) === lock)
+    const lockGrants = allGrants.filter(({ caller }) => lockOf(caller, callers) === lock)
     return analyzeLock(
       lockGrants.sort((a, b) => a.acquiredAt - b.acquiredAt),
       round,
     )
   })
-  const counted = all.filter(({ acquiredAt }) => acquiredAt >= from && acquiredAt < to)
+  const measuredGrants = allGrants.filter(({ acquiredAt }) => acquiredAt >= from && acquiredAt < to)
   // A wait that outlasts the round counts up to the end of the round.
   const waits = [
-    ...counted.map(({ requestedAt, acquiredAt }) => acquiredAt - requestedAt),
-    ...all
+    ...measuredGrants.map(({ requestedAt, acquiredAt }) => acquiredAt - requestedAt),
+    ...allGrants
       .filter(({ requestedAt, acquiredAt }) => requestedAt < to && acquiredAt >= to)
       .map(({ requestedAt }) => to - requestedAt),
-    ...timelines.flatMap(({ waitingSince }) => waitingSince.map((since) => to - since)),
+    ...timelines.flatMap(({ waitingSince }) => waitingSince.map((requestedAt) => to - requestedAt)),
   ]
   const perSecond = 1_000 / sliceMs
-  const sum = (of: (stats: LockStats) => number): number =>
-    lockStats.reduce((total, stats) => total + of(stats), 0)
+  const sum = (getValue: (stats: LockStats) => number): number =>
+    lockStats.reduce((total, stats) => total + getValue(stats), 0)
   return {
-    granted: counted.length * perSecond,
+    granted: measuredGrants.length * perSecond,
     toOtherCaller: sum(({ toOtherCaller }) => toOtherCaller) * perSecond,
     toOtherProcess: sum(({ toOtherProcess }) => toOtherProcess) * perSecond,
     waits: { p50: quantile(waits, 0.5), p99: quantile(waits, 0.99), max: quantile(waits, 1) },
-    ...countGrants(counted, round),
-    sent: timelines.reduce((total, { sent }) => total + sent, 0) / all.length,
-    executed: commands / all.length,
+    ...countGrants(measuredGrants, round),
+    sent: timelines.reduce((total, { sent }) => total + sent, 0) / allGrants.length,
+    executed: commands / allGrants.length,
     handOvers: lockStats.flatMap(({ handOvers }) => handOvers),
     maxHolders: Math.max(...lockStats.map(({ maxHolders }) => maxHolders)),
     stuck: timelines.reduce((total, { waitingSince }) => total + waitingSince.length, 0),
-    cpuMs: timelines.reduce((total, { cpuMs }) => total + cpuMs, 0) / all.length,
-    serverMicros: micros / counted.length,
+    cpuMs: timelines.reduce((total, { cpuMs }) => total + cpuMs, 0) / allGrants.length,
+    serverMicros: micros / measuredGrants.length,
   }
 }
 
@@ -157,15 +157,15 @@ function analyzeLock(grants: readonly Grant[], { from, to, holdMs }: RoundInfo):
   const handOvers: number[] = []
   let holders: readonly Grant[] = []
   for (const grant of grants) {
-    const last = holders.at(-1)
+    const previousGrant = holders.at(-1)
     holders = [...holders.filter(({ releasedAt }) => releasedAt > grant.acquiredAt), grant]
     maxHolders = Math.max(maxHolders, holders.length)
-    if (last === undefined || grant.acquiredAt < from || grant.acquiredAt >= to) continue
-    if (grant.caller !== last.caller) toOtherCaller += 1
-    if (grant.process === last.process) continue
+    if (previousGrant === undefined || grant.acquiredAt < from || grant.acquiredAt >= to) continue
+    if (grant.caller !== previousGrant.caller) toOtherCaller += 1
+    if (grant.process === previousGrant.process) continue
     toOtherProcess += 1
-    if (grant.requestedAt < last.releasedAt - holdMs * MIN_WAIT_FRACTION)
-      handOvers.push(grant.acquiredAt - last.releasedAt)
+    if (grant.requestedAt < previousGrant.releasedAt - holdMs * MIN_WAIT_FRACTION)
+      handOvers.push(grant.acquiredAt - previousGrant.releasedAt)
   }
   return { toOtherCaller, toOtherProcess, maxHolders, handOvers }
 }
@@ -182,6 +182,6 @@ function countGrants(
   )
   return {
     perCaller: perProcess.flat(),
-    perProcess: perProcess.map((list) => list.reduce((total, count) => total + count, 0)),
+    perProcess: perProcess.map((callerCounts) => callerCounts.reduce((total, count) => total + count, 0)),
   }
 }

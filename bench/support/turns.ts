@@ -28,20 +28,28 @@ export async function takeTurns(
   { url, processes, holdMs, sliceMs, commands = () => Promise.resolve(0) }: TurnsOptions,
 ): Promise<ContentionResult> {
   await participants.open(processes, { contender, url })
-  const before = await commands()
+  const commandCountBefore = await commands()
   const beginAt = Number(process.hrtime.bigint()) / 1e6 + START_DELAY_MS
   const [from, to] = [beginAt + holdMs, beginAt + holdMs + sliceMs]
-  const common = { callers: 1, holdMs, pauseMs: holdMs / 2 }
+  const workload = { callers: 1, holdMs, pauseMs: holdMs / 2 }
   const times = { beginAt, endAt: to, drainMs: DRAIN_MS }
   const timelines = await participants.run(processes, {
-    ...common,
+    ...workload,
     ...times,
     names: [`bench:turns:${++lockCount}`],
   })
-  const sent = { commands: (await commands()) - before, micros: 0 }
+  const serverUsage = { commands: (await commands()) - commandCountBefore, micros: 0 }
   await participants.close(processes)
-  const found = analyzeRound(timelines, { ...common, ...sent, processes, locks: 1, sliceMs, from, to })
-  verifyExclusion(found)
-  if (processes > 1) verifyWaiting(found, sliceMs)
-  return found
+  const result = analyzeRound(timelines, {
+    ...workload,
+    ...serverUsage,
+    processes,
+    locks: 1,
+    sliceMs,
+    from,
+    to,
+  })
+  verifyExclusion(result)
+  if (processes > 1) verifyWaiting(result, sliceMs)
+  return result
 }

@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 
 const POLL_MS = 2
 const TIMEOUT_MS = 5_000
-const RETRIES = 3
+const MIN_RETRIES = 3
 
 /**
  * @param {boolean} condition
@@ -38,8 +38,11 @@ export async function becomesTrue(condition, timeoutMs = TIMEOUT_MS) {
  * @returns {Promise<void>}
  */
 export async function verifyTtl(send, key, ttlMs) {
-  const found = Number(await send('PTTL', key))
-  verify(found > ttlMs / 2 && found <= ttlMs, `${key} should have a TTL of ${ttlMs} ms, but has ${found}`)
+  const actualTtlMs = Number(await send('PTTL', key))
+  verify(
+    actualTtlMs > ttlMs / 2 && actualTtlMs <= ttlMs,
+    `${key} should have a TTL of ${ttlMs} ms, but has ${actualTtlMs}`,
+  )
 }
 
 /**
@@ -53,22 +56,22 @@ export async function verifyRetryDelay(acquire, { retryMs, holders = 1 }) {
   const releases = await Promise.all(Array.from({ length: holders }, acquire))
   /** @type {number[]} */
   const delays = []
-  const original = globalThis.setTimeout
-  globalThis.setTimeout = new Proxy(original, {
+  const originalSetTimeout = globalThis.setTimeout
+  globalThis.setTimeout = new Proxy(originalSetTimeout, {
     apply(target, self, args) {
       delays.push(args[1])
       return Reflect.apply(target, self, args)
     },
   })
   const waiter = acquire()
-  const retries = () => delays.filter((ms) => Math.abs(ms - retryMs) < retryMs / 2).length
-  await becomesTrue(() => retries() >= RETRIES || delays.length >= RETRIES * 3)
-  globalThis.setTimeout = original
+  const countRetries = () => delays.filter((ms) => Math.abs(ms - retryMs) < retryMs / 2).length
+  await becomesTrue(() => countRetries() >= MIN_RETRIES || delays.length >= MIN_RETRIES * 3)
+  globalThis.setTimeout = originalSetTimeout
   for (const release of releases) await release()
   const release = await waiter
   await release()
   verify(
-    retries() >= RETRIES,
+    countRetries() >= MIN_RETRIES,
     `a waiter should retry every ${retryMs} ms, but slept for [${delays.join(', ')}]`,
   )
 }
@@ -82,11 +85,11 @@ export async function verifyRetryDelay(acquire, { retryMs, holders = 1 }) {
 export async function verifyHolders(tryAcquire, { attempts, holders }) {
   const leases = []
   for (let i = 0; i < attempts; i++) leases.push(await tryAcquire())
-  const granted = leases.filter((lease) => lease !== null)
-  for (const lease of granted) await lease.release()
+  const grantedLeases = leases.filter((lease) => lease !== null)
+  for (const lease of grantedLeases) await lease.release()
   verify(
-    granted.length === holders,
-    `${holders} of ${attempts} callers should acquire, but ${granted.length} did`,
+    grantedLeases.length === holders,
+    `${holders} of ${attempts} callers should acquire, but ${grantedLeases.length} did`,
   )
 }
 
@@ -99,11 +102,11 @@ export async function verifyHolders(tryAcquire, { attempts, holders }) {
  */
 export async function verifyIdentity(send, key, expected) {
   const [owner = ''] = /** @type {string[]} */ (await send('HKEYS', key))
-  const record = `holdfast_process:${owner.split(':')[0]}`
+  const presenceKey = `holdfast_process:${owner.split(':')[0]}`
   // The presence record is written within a tick of the first command.
-  const found = await becomesTrue(
-    async () => (await send('EXISTS', record)) === 1,
+  const recordExists = await becomesTrue(
+    async () => (await send('EXISTS', presenceKey)) === 1,
     expected ? TIMEOUT_MS : 100,
   )
-  verify(found === expected, `${record} should ${expected ? '' : 'not '}exist`)
+  verify(recordExists === expected, `${presenceKey} should ${expected ? '' : 'not '}exist`)
 }

@@ -23,7 +23,7 @@ for i = ARGV[1], ARGV[2] - 1 do
 end
 return shortest`
 
-function names(count: number): readonly string[] {
+function lockNames(count: number): readonly string[] {
   return Array.from({ length: count }, (_, i) => `loads:${i}`)
 }
 
@@ -67,13 +67,13 @@ export class LoadGenerator implements AsyncDisposable {
       this.#workers.call(processes, 'unique-locks', 'run', { callers, ms })
     const { result, micros, commands, seconds } = await this.#deployment.observe(run)
     const counts = result as readonly { readonly pairs: number; readonly sent: number }[]
-    const pairs = sum(counts.map((one) => one.pairs))
-    const sent = sum(counts.map((one) => one.sent)) / pairs
+    const pairs = sum(counts.map((workerCounts) => workerCounts.pairs))
+    const sent = sum(counts.map((workerCounts) => workerCounts.sent)) / pairs
     if (callers === 1) verify(sent >= 2, `a single caller should send 2 commands per pair, but sent ${sent}`)
-    const all = sum(micros)
+    const totalMicros = sum(micros)
     return {
-      micros: all / pairs,
-      busiestShare: Math.max(...micros) / all,
+      micros: totalMicros / pairs,
+      busiestShare: Math.max(...micros) / totalMicros,
       commands: commands / pairs,
       sent,
       perSecond: pairs / seconds,
@@ -95,10 +95,12 @@ interface Traffic {
 /** Leaves `count` locks on the servers, with a TTL long enough to need no renewal. */
 export async function leaveLocks(deployment: Deployment, count: number): Promise<void> {
   await using holder = new Worker()
-  const input = { contender: LOCK, url: deployment.url, ttlMs: HOUR_MS, names: names(count) }
+  const input = { contender: LOCK, url: deployment.url, ttlMs: HOUR_MS, names: lockNames(count) }
   await holder.call('held', 'hold', input)
-  const keys = sum(await Promise.all(deployment.nodes.map(async (node) => Number(await node.send('DBSIZE')))))
-  verify(keys >= count, `${count} locks should be held, but the server has ${keys} keys`)
+  const keyCount = sum(
+    await Promise.all(deployment.nodes.map(async (node) => Number(await node.send('DBSIZE')))),
+  )
+  verify(keyCount >= count, `${count} locks should be held, but the server has ${keyCount} keys`)
 }
 
 /** The cost of renewing held locks. */
@@ -120,7 +122,7 @@ export async function measureRenewals(deployment: Deployment, { count, ms }: Wor
   // Each lost lease would print a warning.
   await using holder = new Worker(['--no-warnings'])
   const ttlMs = count > LONG_TTL_THRESHOLD ? LONG_TTL_MS : USUAL_TTL_MS
-  const input = { contender: LOCK, url: deployment.url, ttlMs, names: names(count) }
+  const input = { contender: LOCK, url: deployment.url, ttlMs, names: lockNames(count) }
   await holder.call('held', 'hold', input)
   const clientCost = holder.call('held', 'measureRenewals', { ms }) as Promise<Pick<RenewalCost, 'commands'>>
   const { micros, seconds } = await deployment.observe(() => sleep(ms))
@@ -141,22 +143,22 @@ interface Workload {
 }
 
 async function minRemainingTtlMs({ nodes: [server] }: Deployment, { count, ms }: Workload): Promise<number> {
-  let minimum = Infinity
+  let minTtlMs = Infinity
   const endAt = performance.now() + ms
   while (performance.now() < endAt) {
     for (let from = 0; from < count; from += KEYS_PER_SAMPLE) {
-      const found = await server?.send(
+      const batchMinTtlMs = await server?.send(
         'EVAL',
         MIN_TTL_SCRIPT,
         0,
         from,
         Math.min(count, from + KEYS_PER_SAMPLE),
       )
-      minimum = Math.min(minimum, Number(found))
+      minTtlMs = Math.min(minTtlMs, Number(batchMinTtlMs))
     }
     await sleep(SAMPLE_INTERVAL_MS)
   }
-  return minimum
+  return minTtlMs
 }
 
 /**
@@ -167,7 +169,12 @@ export async function measureWaiters(deployment: Deployment, { count, ms }: Work
   await leaveLocks(deployment, count)
   await deployment.measureIdle(ms / 2)
   await using waiter = new Worker(['--expose-gc'])
-  await waiter.call('waiters', 'wait', { contender: LOCK, url: deployment.url, names: names(count), count })
+  await waiter.call('waiters', 'wait', {
+    contender: LOCK,
+    url: deployment.url,
+    names: lockNames(count),
+    count,
+  })
   const { micros, seconds } = await deployment.observe(() => sleep(ms))
   return sum(micros) / seconds / count
 }

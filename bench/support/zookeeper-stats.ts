@@ -13,7 +13,7 @@ export interface ZooKeeperStats {
 export class ZooKeeperStatsReader {
   readonly #port: number
   /** The server counts each `mntr` query as a request, so these are subtracted. */
-  #queries = 0
+  #mntrQueryCount = 0
 
   constructor(port: number) {
     this.#port = port
@@ -21,13 +21,13 @@ export class ZooKeeperStatsReader {
 
   async read(): Promise<ZooKeeperStats> {
     const answer = await fourLetterCommand(this.#port, 'mntr')
-    this.#queries += 1
-    const counter = (name: string): number =>
+    this.#mntrQueryCount += 1
+    const readCounter = (name: string): number =>
       Number(new RegExp(`^zk_${name}\\t(\\S+)$`, 'm').exec(answer)?.[1] ?? NaN)
     return {
-      requests: counter('packets_received') - this.#queries,
-      wakeUps: counter('sum_node_deleted_watch_count'),
-      maxWakeUps: counter('max_node_deleted_watch_count'),
+      requests: readCounter('packets_received') - this.#mntrQueryCount,
+      wakeUps: readCounter('sum_node_deleted_watch_count'),
+      maxWakeUps: readCounter('max_node_deleted_watch_count'),
     }
   }
 }

@@ -13,7 +13,7 @@ import { rollUp } from './declarations.mjs'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 const stampFile = join(root, '.cache', 'built-from')
-const INPUTS = [
+const INPUT_FILES = [
   'tsconfig.json',
   'tsconfig.build.json',
   'tools/build/build.mjs',
@@ -23,26 +23,27 @@ const INPUTS = [
   'cli/package.json',
 ]
 
-const SOURCES = ['src', 'cli/src']
-const OUTPUTS = [
+const SOURCE_FOLDERS = ['src', 'cli/src']
+const OUTPUT_FILES = [
   ...['index.cjs', 'holdfast.cjs', 'index.d.cts', 'otel.cjs', 'otel.d.cts'].map((file) => join('dist', file)),
   ...['holdfast.js', 'guardian.js'].map((file) => join('cli/dist', file)),
 ]
 
 /** Hashes every file that the build depends on. */
 function hashInputs() {
-  const files = SOURCES.flatMap((folder) =>
+  const files = SOURCE_FOLDERS.flatMap((folder) =>
     readdirSync(join(root, folder), { recursive: true })
       .filter((name) => name.endsWith('.ts'))
       .map((name) => join(folder, name)),
   )
   const hash = createHash('sha256')
-  for (const file of [...files.sort(), ...INPUTS]) hash.update(file).update(readFileSync(join(root, file)))
+  for (const file of [...files.sort(), ...INPUT_FILES])
+    hash.update(file).update(readFileSync(join(root, file)))
   return hash.digest('hex')
 }
 
 function isFresh(inputHash) {
-  if (!OUTPUTS.every((file) => existsSync(join(root, file)))) return false
+  if (!OUTPUT_FILES.every((file) => existsSync(join(root, file)))) return false
   return existsSync(stampFile) && readFileSync(stampFile, 'utf8') === inputHash
 }
 
@@ -51,7 +52,7 @@ function emitDeclarations(folder) {
   const tsc = createRequire(import.meta.url).resolve('typescript/bin/tsc')
   const args = [tsc, '-p', 'tsconfig.build.json', '--outDir', folder]
   const child = spawn(process.execPath, args, { cwd: root, stdio: 'inherit' })
-  return new Promise((done) => child.once('exit', (code) => done(code === 0)))
+  return new Promise((resolve) => child.once('exit', (code) => resolve(code === 0)))
 }
 
 /**

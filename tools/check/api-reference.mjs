@@ -11,18 +11,19 @@ function pagesIn(folder) {
   return new Map(pages.map((name) => [name, readFileSync(join(folder, name), 'utf8')]))
 }
 
-const out = mkdtempSync(join(tmpdir(), 'holdfast-api-'))
+const outputFolder = mkdtempSync(join(tmpdir(), 'holdfast-api-'))
 try {
-  const app = await Application.bootstrapWithPlugins({ out })
+  const app = await Application.bootstrapWithPlugins({ out: outputFolder })
   const project = await app.convert()
   if (project === undefined) throw new Error('TypeDoc could not read the sources')
   app.validate(project)
   await app.generateOutputs(project)
-  const [fresh, committed] = [pagesIn(out), pagesIn('docs/api')]
-  const names = new Set([...fresh.keys(), ...committed.keys()])
-  const stale = [...names].filter((name) => fresh.get(name) !== committed.get(name))
-  if (stale.length > 0) console.log(`docs/api is stale (${stale.slice(0, 5).join(', ')}): run npm run docs`)
-  if (stale.length > 0 || app.logger.hasErrors() || app.logger.hasWarnings()) process.exitCode = 1
+  const [generatedPages, committedPages] = [pagesIn(outputFolder), pagesIn('docs/api')]
+  const names = new Set([...generatedPages.keys(), ...committedPages.keys()])
+  const stalePages = [...names].filter((name) => generatedPages.get(name) !== committedPages.get(name))
+  if (stalePages.length > 0)
+    console.log(`docs/api is stale (${stalePages.slice(0, 5).join(', ')}): run npm run docs`)
+  if (stalePages.length > 0 || app.logger.hasErrors() || app.logger.hasWarnings()) process.exitCode = 1
 } finally {
-  rmSync(out, { recursive: true, force: true })
+  rmSync(outputFolder, { recursive: true, force: true })
 }

@@ -12,42 +12,42 @@ const root = fileURLToPath(new URL('../..', import.meta.url))
 const require = createRequire(import.meta.url)
 
 /** Returns the path of a development tool's executable, bypassing npm's wrapper scripts. */
-function bin(name, program = name) {
+function executablePathOf(name, program = name) {
   const folder = packageFolder(name)
   const { bin: programs } = require(join(folder, 'package.json'))
   return join(folder, typeof programs === 'string' ? programs : programs[program])
 }
 
 function packageFolder(name) {
-  const folder = require.resolve.paths(name).map((path) => join(path, name))
-  const found = folder.find((path) => existsSync(join(path, 'package.json')))
-  if (found === undefined) throw new Error(`${name} is not installed`)
-  return found
+  const candidates = require.resolve.paths(name).map((path) => join(path, name))
+  const installedFolder = candidates.find((path) => existsSync(join(path, 'package.json')))
+  if (installedFolder === undefined) throw new Error(`${name} is not installed`)
+  return installedFolder
 }
 
 const checks = {
   build: () => ['tools/build/build.mjs', '--if-stale'],
   weight: () => ['tools/check/weight.mjs'],
-  lint: () => [bin('eslint'), '--max-warnings', '0'],
-  types: () => [bin('typescript', 'tsc'), '-p', 'tsconfig.json', '--noEmit'],
-  format: () => [bin('prettier'), '--check', '--log-level', 'warn', '.'],
+  lint: () => [executablePathOf('eslint'), '--max-warnings', '0'],
+  types: () => [executablePathOf('typescript', 'tsc'), '-p', 'tsconfig.json', '--noEmit'],
+  format: () => [executablePathOf('prettier'), '--check', '--log-level', 'warn', '.'],
   generated: () => ['tools/build/build-lua.mjs', '--check'],
   docs: () => ['tools/check/api-reference.mjs'],
   manual: () => ['tools/check/manual.mjs'],
-  unused: () => [bin('knip')],
-  package: () => [bin('publint'), '--strict'],
-  'package types': () => [bin('@arethetypeswrong/cli', 'attw'), '--pack', '.'],
+  unused: () => [executablePathOf('knip')],
+  package: () => [executablePathOf('publint'), '--strict'],
+  'package types': () => [executablePathOf('@arethetypeswrong/cli', 'attw'), '--pack', '.'],
 }
 
 /** These run first and alone: other checks read the build, and `weight` measures time. */
-const SERIAL = ['build', 'weight']
+const SERIAL_CHECKS = ['build', 'weight']
 
 function run(args) {
   const env = { ...process.env, NO_COLOR: '1', FORCE_COLOR: '0' }
   const child = spawn(process.execPath, args, { cwd: root, env })
   let output = ''
   for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => (output += chunk))
-  return new Promise((done) => child.once('close', (code) => done({ ok: code === 0, output })))
+  return new Promise((resolve) => child.once('close', (code) => resolve({ ok: code === 0, output })))
 }
 
 async function check(name) {
@@ -60,23 +60,25 @@ async function check(name) {
 }
 
 /** Runs checks from a queue that other workers may share. */
-async function drain(queue) {
+async function runQueuedChecks(queue) {
   while (queue.length > 0) await check(queue.shift())
 }
 
 // `npm run check -- NAME…` runs only these checks, and `npm run check -- --except NAME…` all others.
 const isExcept = process.argv[2] === '--except'
-const requested = process.argv.slice(isExcept ? 3 : 2)
-const unknown = requested.find((name) => !Object.hasOwn(checks, name))
-if (unknown !== undefined) {
-  console.error(`Unknown check '${unknown}'. Choose from: ${Object.keys(checks).join(', ')}`)
+const requestedNames = process.argv.slice(isExcept ? 3 : 2)
+const unknownName = requestedNames.find((name) => !Object.hasOwn(checks, name))
+if (unknownName !== undefined) {
+  console.error(`Unknown check '${unknownName}'. Choose from: ${Object.keys(checks).join(', ')}`)
   process.exit(2)
 }
 if (!ensureDependencies()) process.exit(1)
 const tally = new Tally()
-const names = Object.keys(checks).filter((name) => requested.length === 0 || requested.includes(name) !== isExcept)
-await drain(names.filter((name) => SERIAL.includes(name)))
-const queue = names.filter((name) => !SERIAL.includes(name))
-await Promise.all([drain(queue), drain(queue)])
+const names = Object.keys(checks).filter(
+  (name) => requestedNames.length === 0 || requestedNames.includes(name) !== isExcept,
+)
+await runQueuedChecks(names.filter((name) => SERIAL_CHECKS.includes(name)))
+const queue = names.filter((name) => !SERIAL_CHECKS.includes(name))
+await Promise.all([runQueuedChecks(queue), runQueuedChecks(queue)])
 printSummary(tally.summary())
 process.exitCode = tally.isGreen ? 0 : 1

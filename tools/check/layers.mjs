@@ -16,7 +16,7 @@ const leaseFolders = [
 const leaseLayers = leaseFolders.map((name) => `lease/${name}`)
 
 /** The layers that each layer may import from. Those after `types:` allow only type imports. */
-const allowed = {
+const allowedImports = {
   ...Object.fromEntries(
     leaseLayers.map((name, i) => [name, `${leaseLayers.slice(0, i + 1).join(' ')} contract base`]),
   ),
@@ -51,7 +51,7 @@ const allowed = {
  */
 export function layerOf(file) {
   const layer = layerNameOf(file)
-  return Object.hasOwn(allowed, layer) ? layer : undefined
+  return Object.hasOwn(allowedImports, layer) ? layer : undefined
 }
 
 function layerNameOf(file) {
@@ -81,7 +81,7 @@ function storeLayer(store, folder) {
  * @returns {boolean}
  */
 export function mayImport(from, to, typeOnly) {
-  const [always = '', asTypes = ''] = (allowed[layerOf(from)] ?? '').split('types:')
+  const [valueLayers = '', typeOnlyLayers = ''] = (allowedImports[layerOf(from)] ?? '').split('types:')
   const layer = layerOf(to)
-  return always.split(' ').includes(layer) || (typeOnly && asTypes.split(' ').includes(layer))
+  return valueLayers.split(' ').includes(layer) || (typeOnly && typeOnlyLayers.split(' ').includes(layer))
 }

@@ -22,25 +22,27 @@ function pagesUnder(folder) {
   })
 }
 
-function lengthProblems(docs) {
-  const lines = read('README.md').trimEnd().split('\n').length
-  const words = docs.reduce((sum, page) => sum + read(page).split(/\s+/).filter(Boolean).length, 0)
+function findLengthProblems(docs) {
+  const lineCount = read('README.md').trimEnd().split('\n').length
+  const wordCount = docs.reduce((sum, page) => sum + read(page).split(/\s+/).filter(Boolean).length, 0)
   return [
-    ...(lines > MAX_README_LINES ? [`README.md has ${lines} lines; the limit is ${MAX_README_LINES}`] : []),
-    ...(words > MAX_WORDS ? [`docs/ has ${words} words; the limit is ${MAX_WORDS}`] : []),
+    ...(lineCount > MAX_README_LINES
+      ? [`README.md has ${lineCount} lines; the limit is ${MAX_README_LINES}`]
+      : []),
+    ...(wordCount > MAX_WORDS ? [`docs/ has ${wordCount} words; the limit is ${MAX_WORDS}`] : []),
   ]
 }
 
 /** Reports table cells that are too long to read. Such text belongs in a list. */
-function wideCells(page) {
+function findWideCells(page) {
   return read(page)
     .split('\n')
     .flatMap((line, i) => {
       const cells = line.startsWith('|') ? line.split(/(?<!\\)\|/) : []
       // Link targets are not displayed, so they do not count.
       const texts = cells.map((cell) => cell.trim().replace(/\]\([^)]*\)/g, ']'))
-      const wide = texts.filter((text) => text.length > MAX_CELL_CHARACTERS && !/^:?-+:?$/.test(text))
-      return wide.map(
+      const wideTexts = texts.filter((text) => text.length > MAX_CELL_CHARACTERS && !/^:?-+:?$/.test(text))
+      return wideTexts.map(
         (text) =>
           `${page}:${i + 1}: a table cell has ${text.length} characters; the limit is ${MAX_CELL_CHARACTERS}: “${text.slice(0, 40)}…”`,
       )
@@ -59,15 +61,15 @@ function anchorsOf(page) {
       .replace(/[^\p{L}\p{N}_ -]/gu, '')
       .replaceAll(' ', '-'),
   )
-  const explicit = [...read(page).matchAll(/<a id="([^"]+)">/g)].map(([, id]) => id)
+  const explicitAnchors = [...read(page).matchAll(/<a id="([^"]+)">/g)].map(([, id]) => id)
   const fromHeadings = headings.map((heading, i) => {
-    const before = headings.slice(0, i).filter((other) => other === heading).length
-    return before === 0 ? heading : `${heading}-${before}`
+    const duplicateCount = headings.slice(0, i).filter((earlierHeading) => earlierHeading === heading).length
+    return duplicateCount === 0 ? heading : `${heading}-${duplicateCount}`
   })
-  return [...fromHeadings, ...explicit]
+  return [...fromHeadings, ...explicitAnchors]
 }
 
-function deadLinks(page) {
+function findDeadLinks(page) {
   const text = proseOf(page).replace(/`[^`]*`/g, '')
   return [...text.matchAll(/\]\((?!https?:|mailto:)([^)#\s]*)#?([^)\s]*)\)/g)].flatMap(([, path, anchor]) => {
     const target = path === '' ? page : join(dirname(page), path)
@@ -80,9 +82,9 @@ function deadLinks(page) {
 const pages = pagesUnder('.')
 const docs = pages.filter((page) => dirname(page) === 'docs')
 const problems = [
-  ...lengthProblems(docs),
-  ...['README.md', ...docs].flatMap(wideCells),
-  ...pages.flatMap(deadLinks),
+  ...findLengthProblems(docs),
+  ...['README.md', ...docs].flatMap(findWideCells),
+  ...pages.flatMap(findDeadLinks),
 ]
 for (const problem of problems) console.log(problem)
 process.exitCode = problems.length === 0 ? 0 : 1

@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 const MAX_BYTES = 2_000_000
-const MAX_RATIO = 1
+const MAX_LOAD_TIME_RATIO = 1
 /** Odd, so that the median is one of the rounds. */
 const ROUNDS = 11
 
@@ -17,10 +17,10 @@ const LOADERS = [
 /**
  * Reads CPU time in ms. Unlike elapsed time, CPU time does not grow while other programs use the processor.
  */
-const CLOCK = `const now = () => { const { user, system } = process.cpuUsage(); return (user + system) / 1000 }`
+const CPU_CLOCK_SOURCE = `const now = () => { const { user, system } = process.cpuUsage(); return (user + system) / 1000 }`
 
 /** @param {string} load */
-const ioredisProgram = (load) => `${CLOCK}
+const ioredisProgram = (load) => `${CPU_CLOCK_SOURCE}
   const start = now()
   ${load}('ioredis')
   console.log(now() - start)`
@@ -29,7 +29,7 @@ const ioredisProgram = (load) => `${CLOCK}
  * Holdfast is loaded first, so that it pays for Node's own modules as ioredis does in the other program.
  * @param {string} load
  */
-const holdfastProgram = (load) => `${CLOCK}
+const holdfastProgram = (load) => `${CPU_CLOCK_SOURCE}
   const start = now()
   const { Holdfast } = ${load}('holdfast')
   const loadMs = now() - start
@@ -44,7 +44,7 @@ const holdfastProgram = (load) => `${CLOCK}
  * @param {string} command
  * @param {string[]} args
  */
-function resultOf(command, args) {
+function runAndParseJson(command, args) {
   return JSON.parse(execFileSync(command, args, { cwd: root, encoding: 'utf8' }))
 }
 
@@ -54,13 +54,13 @@ function median(values) {
 }
 
 /** @returns {{ line: string, met: boolean }} */
-function installedSize() {
-  const [{ files }] = resultOf('npm', ['pack', '--dry-run', '--json', '--ignore-scripts'])
+function checkInstalledSize() {
+  const [{ files }] = runAndParseJson('npm', ['pack', '--dry-run', '--json', '--ignore-scripts'])
   const sum = (list) => list.reduce((bytes, { size }) => bytes + size, 0)
-  const mb = (bytes) => `${(bytes / 1_000_000).toFixed(2)} MB`
+  const formatMegabytes = (bytes) => `${(bytes / 1_000_000).toFixed(2)} MB`
   const bytes = sum(files.filter(({ path }) => !path.endsWith('.map')))
   return {
-    line: `installed: ${mb(bytes)} without source maps (at most ${mb(MAX_BYTES)}), ${mb(sum(files))} with them`,
+    line: `installed: ${formatMegabytes(bytes)} without source maps (at most ${formatMegabytes(MAX_BYTES)}), ${formatMegabytes(sum(files))} with them`,
     met: bytes <= MAX_BYTES,
   }
 }
@@ -70,20 +70,20 @@ function installedSize() {
  * @param {(typeof LOADERS)[number]} loader
  * @returns {{ line: string, met: boolean }}
  */
-function loadTime({ name, type, load }) {
-  const time = (program) => resultOf(process.execPath, [`--input-type=${type}`, '-e', program(load)])
+function checkLoadTime({ name, type, load }) {
+  const time = (program) => runAndParseJson(process.execPath, [`--input-type=${type}`, '-e', program(load)])
   const rounds = Array.from({ length: ROUNDS }, () => [time(holdfastProgram), time(ioredisProgram)])
   const ratio = median(rounds.map(([holdfast, ioredis]) => holdfast / ioredis))
   const [holdfast, ioredis] = [0, 1].map((i) => median(rounds.map((round) => round[i])).toFixed(0))
   return {
     line:
       `${name} and new Holdfast(client): ${ratio.toFixed(2)} of the time to ${name} ioredis ` +
-      `(at most ${MAX_RATIO}); ${holdfast} and ${ioredis} ms of CPU time`,
-    met: ratio <= MAX_RATIO,
+      `(at most ${MAX_LOAD_TIME_RATIO}); ${holdfast} and ${ioredis} ms of CPU time`,
+    met: ratio <= MAX_LOAD_TIME_RATIO,
   }
 }
 
-for (const { line, met } of [installedSize(), ...LOADERS.map(loadTime)]) {
+for (const { line, met } of [checkInstalledSize(), ...LOADERS.map(checkLoadTime)]) {
   console.log(met ? line : `OVER THE LIMIT: ${line}`)
   if (!met) process.exitCode = 1
 }

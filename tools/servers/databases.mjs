@@ -8,7 +8,7 @@ import { downloadPackages, cached, checkRuns, isExecutable, pathFolders, wrapInP
 import { ensurePostgres, findPostgres } from './postgres.mjs'
 
 /** `defaultVersion` is downloaded if no version is requested and none is installed. */
-const KINDS = {
+const DATABASE_KINDS = {
   postgres: { programs: ['postgres', 'initdb'], find: findPostgres, ensure: ensurePostgres },
   mariadb: { programs: ['mariadbd'], variable: 'HOLDFAST_MARIADB', defaultVersion: 'mariadb-10.11' },
   mysql: { programs: ['mysqld'], variable: 'HOLDFAST_MYSQL', defaultVersion: 'mysql-9' },
@@ -19,18 +19,21 @@ const KINDS = {
  * For each version: a pattern for its `--version` output, and its download sources in order of preference.
  */
 const VERSIONS = {
-  'postgres-15': { versionPattern: /\) 15\./, sources: [debianPostgres(15, 'bookworm')] },
-  'postgres-17': { versionPattern: /\) 17\./, sources: [debianPostgres(17, 'trixie')] },
-  'postgres-18': { versionPattern: /\) 18\./, sources: [debianPostgres(18, 'forky')] },
-  'mariadb-10.11': { versionPattern: /Ver 10\.11\./, sources: [debian('mariadb-server-core', 'bookworm')] },
-  'mariadb-11.8': { versionPattern: /Ver 11\.8\./, sources: [debian('mariadb-server-core', 'trixie')] },
-  'mysql-8.0': { versionPattern: /Ver 8\.0\./, sources: [conda('mysql-server=8.0')] },
-  'mysql-8.4': { versionPattern: /Ver 8\.4\./, sources: [conda('mysql-server=8.4')] },
+  'postgres-15': { versionPattern: /\) 15\./, sources: [debianPostgresSource(15, 'bookworm')] },
+  'postgres-17': { versionPattern: /\) 17\./, sources: [debianPostgresSource(17, 'trixie')] },
+  'postgres-18': { versionPattern: /\) 18\./, sources: [debianPostgresSource(18, 'forky')] },
+  'mariadb-10.11': {
+    versionPattern: /Ver 10\.11\./,
+    sources: [debianSource('mariadb-server-core', 'bookworm')],
+  },
+  'mariadb-11.8': { versionPattern: /Ver 11\.8\./, sources: [debianSource('mariadb-server-core', 'trixie')] },
+  'mysql-8.0': { versionPattern: /Ver 8\.0\./, sources: [condaSource('mysql-server=8.0')] },
+  'mysql-8.4': { versionPattern: /Ver 8\.4\./, sources: [condaSource('mysql-server=8.4')] },
   'mysql-9': {
     versionPattern: /Ver 9\./,
-    sources: [debian('mysql-server-core', 'sid'), conda('mysql-server=9')],
+    sources: [debianSource('mysql-server-core', 'sid'), condaSource('mysql-server=9')],
   },
-  'pgbouncer-1': { versionPattern: /PgBouncer 1\./, sources: [debian('pgbouncer', 'trixie')] },
+  'pgbouncer-1': { versionPattern: /PgBouncer 1\./, sources: [debianSource('pgbouncer', 'trixie')] },
 }
 
 /**
@@ -39,16 +42,16 @@ const VERSIONS = {
  */
 export const DATABASE_NAMES = Object.keys(VERSIONS)
 
-function debian(name, suite, folder = 'usr/sbin') {
-  return { suites: [suite], packages: [name], folder: `root/${folder}`, download: fromDebian }
+function debianSource(name, suite, folder = 'usr/sbin') {
+  return { suites: [suite], packages: [name], folder: `root/${folder}`, download: downloadFromDebian }
 }
 
-function debianPostgres(version, suite) {
-  return debian(`postgresql-${version}`, suite, `usr/lib/postgresql/${version}/bin`)
+function debianPostgresSource(version, suite) {
+  return debianSource(`postgresql-${version}`, suite, `usr/lib/postgresql/${version}/bin`)
 }
 
-function conda(spec) {
-  return { spec, folder: 'bin', download: fromConda }
+function condaSource(spec) {
+  return { spec, folder: 'bin', download: downloadFromConda }
 }
 
 /**
@@ -61,8 +64,8 @@ function conda(spec) {
  * @returns {string | undefined}
  */
 export function findDatabase(name, env = process.env) {
-  if (!Object.hasOwn(KINDS, name)) return findVersion(name, env)
-  const { find, programs, variable, defaultVersion } = KINDS[name]
+  if (!Object.hasOwn(DATABASE_KINDS, name)) return findVersion(name, env)
+  const { find, programs, variable, defaultVersion } = DATABASE_KINDS[name]
   if (find !== undefined) return find(env)
   if (env[variable]) return resolve(env[variable])
   // /usr/sbin is rarely on the PATH of users other than root.
@@ -77,14 +80,14 @@ export function findDatabase(name, env = process.env) {
  * @returns {Promise<string>}
  */
 export async function ensureDatabase(name, env = process.env) {
-  if (!Object.hasOwn(KINDS, name)) return ensureVersion(name, env)
-  const { ensure, programs, variable, defaultVersion } = KINDS[name]
+  if (!Object.hasOwn(DATABASE_KINDS, name)) return ensureVersion(name, env)
+  const { ensure, programs, variable, defaultVersion } = DATABASE_KINDS[name]
   if (ensure !== undefined) return ensure(env)
-  const found = findDatabase(name, env)
-  if (found === undefined) return ensureVersion(defaultVersion, env)
-  if (hasPrograms(found, programs)) return found
+  const programFolder = findDatabase(name, env)
+  if (programFolder === undefined) return ensureVersion(defaultVersion, env)
+  if (hasPrograms(programFolder, programs)) return programFolder
   throw new Error(
-    `${variable}=${found} has no ${programs.join(' and ')}; set it to the folder that contains the server`,
+    `${variable}=${programFolder} has no ${programs.join(' and ')}; set it to the folder that contains the server`,
   )
 }
 
@@ -102,8 +105,8 @@ function findVersion(name, env) {
 }
 
 async function ensureVersion(name, env) {
-  const found = findVersion(name, env)
-  if (found !== undefined) return found
+  const programFolder = findVersion(name, env)
+  if (programFolder !== undefined) return programFolder
   const request = downloadRequest(name, env)
   const reasons = []
   for (const source of request.sources) {
@@ -122,19 +125,19 @@ function downloadRequest(name, env) {
   if (!Object.hasOwn(VERSIONS, name))
     throw new Error(`unknown database ${name}; choose from ${DATABASE_NAMES.join(', ')}`)
   const [kind] = name.split('-')
-  const { programs, variable = 'HOLDFAST_POSTGRES' } = KINDS[kind]
+  const { programs, variable = 'HOLDFAST_POSTGRES' } = DATABASE_KINDS[kind]
   const advice = `set ${variable}=folder of ${programs.join(' and ')}`
   return { ...VERSIONS[name], programs, displayName: name, advice, target: cached(name, env), env }
 }
 
-async function fromDebian(
+async function downloadFromDebian(
   { packages, suites, folder },
   { programs, versionPattern, target, displayName, advice },
 ) {
-  const finish = (ready) => {
-    deleteUnusedFiles(join(ready, 'root'))
-    for (const program of programs) wrapInPlace(ready, join(folder, program).slice('root/'.length))
-    checkRuns(join(ready, folder, programs[0]), { displayName, advice, pattern: versionPattern })
+  const finish = (stagingFolder) => {
+    deleteUnusedFiles(join(stagingFolder, 'root'))
+    for (const program of programs) wrapInPlace(stagingFolder, join(folder, program).slice('root/'.length))
+    checkRuns(join(stagingFolder, folder, programs[0]), { displayName, advice, pattern: versionPattern })
   }
   const isComplete = () => hasPrograms(join(target, folder), programs)
   await downloadPackages({ displayName, advice, packages, suites, target, finish, isComplete })
@@ -142,49 +145,56 @@ async function fromDebian(
 
 /** Deletes files that the server does not need: the JIT compiler, documentation and install-time tools. */
 function deleteUnusedFiles(root) {
-  const unused = /(^|\/)(libLLVM[^/]*|perl[^/]*|systemd|share\/(doc|man|locale|i18n))$/
+  const unusedPathPattern = /(^|\/)(libLLVM[^/]*|perl[^/]*|systemd|share\/(doc|man|locale|i18n))$/
   for (const entry of readdirSync(root, { recursive: true })) {
-    if (unused.test(entry)) rmSync(join(root, entry), { recursive: true, force: true })
+    if (unusedPathPattern.test(entry)) rmSync(join(root, entry), { recursive: true, force: true })
   }
 }
 
 /** Downloads a package from conda-forge. Needs micromamba on the PATH. */
-async function fromConda({ spec, folder }, { programs, versionPattern, target, displayName, advice, env }) {
+async function downloadFromConda(
+  { spec, folder },
+  { programs, versionPattern, target, displayName, advice, env },
+) {
   const micromamba = pathFolders(env).map((path) => join(path, 'micromamba'))
   const command = micromamba.find(isExecutable)
   if (command === undefined)
     throw new Error(`no ${displayName} found, and no micromamba to download it: ${advice}`)
   mkdirSync(dirname(target), { recursive: true })
-  const work = mkdtempSync(join(dirname(target), '.unpack-'))
+  const workFolder = mkdtempSync(join(dirname(target), '.unpack-'))
   try {
-    const ready = join(work, 'ready')
-    const prefixes = ['--root-prefix', join(work, 'mamba'), '--prefix', ready]
-    const from = ['--override-channels', '--channel', 'conda-forge', spec]
-    const { status, stderr } = spawnSync(command, ['create', '--yes', '--quiet', ...prefixes, ...from], {
-      encoding: 'utf8',
-    })
+    const stagingFolder = join(workFolder, 'ready')
+    const prefixes = ['--root-prefix', join(workFolder, 'mamba'), '--prefix', stagingFolder]
+    const channelArgs = ['--override-channels', '--channel', 'conda-forge', spec]
+    const { status, stderr } = spawnSync(
+      command,
+      ['create', '--yes', '--quiet', ...prefixes, ...channelArgs],
+      {
+        encoding: 'utf8',
+      },
+    )
     const cause = String(stderr).trim().split('\n')[0]
     if (status !== 0) throw new Error(`no ${displayName} found, and micromamba failed (${cause}): ${advice}`)
-    checkRuns(join(ready, folder, programs[0]), { displayName, advice, pattern: versionPattern })
+    checkRuns(join(stagingFolder, folder, programs[0]), { displayName, advice, pattern: versionPattern })
     rmSync(target, { recursive: true, force: true })
-    renameSync(ready, target)
+    renameSync(stagingFolder, target)
   } finally {
-    rmSync(work, { recursive: true, force: true })
+    rmSync(workFolder, { recursive: true, force: true })
   }
 }
 
 async function main(names) {
-  const missing = []
+  const missingNames = []
   for (const name of names.length === 0 ? DATABASE_NAMES : names) {
     try {
       console.log(`${name.padEnd(13)} ${await ensureDatabase(name)}`)
     } catch (error) {
-      missing.push(name)
+      missingNames.push(name)
       console.log(`${name.padEnd(13)} MISSING ${error.message}`)
     }
   }
-  if (missing.length === 0) return
-  console.error(`\ncould not be downloaded: ${missing.join(', ')}`)
+  if (missingNames.length === 0) return
+  console.error(`\ncould not be downloaded: ${missingNames.join(', ')}`)
   process.exitCode = 1
 }
 

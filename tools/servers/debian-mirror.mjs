@@ -27,10 +27,10 @@ export function mirrorOf(targets) {
       const [address, file] = [uri.replace(/\/$/, ''), entry.replace(/:\d+$/, '')]
       return { origin, isFull: label === 'Debian' && !codename.includes('-'), address, file }
     })
-  const found = lists.find(
+  const mirror = lists.find(
     ({ origin, isFull, address }) => origin === 'Debian' && isFull && !address.startsWith('cdrom:'),
   )
-  if (found !== undefined) return { address: found.address, file: found.file }
+  if (mirror !== undefined) return { address: mirror.address, file: mirror.file }
   if (lists.length === 0) throw new Error('apt has no package lists and could not download any')
   const origins = [...new Set(lists.map(({ origin }) => origin || 'an unnamed origin'))].join(', ')
   throw new Error(
@@ -48,14 +48,18 @@ export function mirrorOf(targets) {
  */
 export function sourceFor(suites, address, text) {
   const entries = /^types\s*:/im.test(text) ? parseSourcesFile(text) : parseListFile(text)
-  const known = entries.find(({ addresses }) => addresses.some((one) => one.replace(/\/$/, '') === address))
-  const kept = (known?.fields ?? []).filter(([name]) => !SELECTION_FIELDS.test(name.toLowerCase()))
+  const existingEntry = entries.find(({ addresses }) =>
+    addresses.some((entryAddress) => entryAddress.replace(/\/$/, '') === address),
+  )
+  const inheritedFields = (existingEntry?.fields ?? []).filter(
+    ([name]) => !SELECTION_FIELDS.test(name.toLowerCase()),
+  )
   const fields = [
     ['Types', 'deb'],
     ['URIs', address],
     ['Suites', suites.join(' ')],
     ['Components', 'main'],
-    ...kept,
+    ...inheritedFields,
   ]
   return fields.map(([name, value]) => `${name}: ${value}\n`).join('')
 }

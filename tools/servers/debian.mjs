@@ -55,21 +55,23 @@ export async function downloadPackages({
     throw new Error(`no ${displayName} found, and no apt-get to download it: ${advice}`)
   }
   const messages = { displayName, advice }
-  const work = workFolder(dirname(target), messages)
+  const workFolder = createWorkFolder(dirname(target), messages)
   try {
-    const apt = join(work, 'apt')
+    const apt = join(workFolder, 'apt')
     const settings =
-      suites === undefined ? toAptOptions(privateState(apt)) : await optionsForSuites(apt, suites, messages)
-    await download(join(work, 'archives'), { ...messages, packages, settings })
-    unpack(join(work, 'archives'), join(work, 'ready', 'root'), advice)
-    finish(join(work, 'ready'))
-    publish(join(work, 'ready'), target, isComplete)
+      suites === undefined
+        ? toAptOptions(preparePrivateState(apt))
+        : await optionsForSuites(apt, suites, messages)
+    await download(join(workFolder, 'archives'), { ...messages, packages, settings })
+    unpack(join(workFolder, 'archives'), join(workFolder, 'ready', 'root'), advice)
+    finish(join(workFolder, 'ready'))
+    moveIntoPlace(join(workFolder, 'ready'), target, isComplete)
   } finally {
-    rmSync(work, { recursive: true, force: true })
+    rmSync(workFolder, { recursive: true, force: true })
   }
 }
 
-function workFolder(cache, { displayName, advice }) {
+function createWorkFolder(cache, { displayName, advice }) {
   try {
     mkdirSync(cache, { recursive: true })
     return mkdtempSync(join(cache, '.unpack-'))
@@ -82,7 +84,7 @@ function workFolder(cache, { displayName, advice }) {
 }
 
 /** Makes apt keep its lists and cache in `folder`, where any user can write. */
-function privateState(folder) {
+function preparePrivateState(folder) {
   for (const part of ['lists/partial', 'cache']) mkdirSync(join(folder, part), { recursive: true })
   return {
     'Dir::State::lists': join(folder, 'lists'),
@@ -99,7 +101,7 @@ function privateState(folder) {
  */
 async function optionsForSuites(folder, suites, messages) {
   const state = {
-    ...privateState(folder),
+    ...preparePrivateState(folder),
     'Dir::State': folder,
     'Dir::State::status': join(folder, 'status'),
   }
@@ -124,28 +126,28 @@ function toAptOptions(settings) {
  * Returns the apt source for these suites: HOLDFAST_DEBIAN_MIRROR if it is set, or else the system's mirror.
  */
 async function sourceOf(suites, { settings, ...messages }) {
-  const named = process.env.HOLDFAST_DEBIAN_MIRROR?.replace(/\/$/, '')
-  if (named) {
+  const configuredMirror = process.env.HOLDFAST_DEBIAN_MIRROR?.replace(/\/$/, '')
+  if (configuredMirror) {
     if (!existsSync(KEYRING)) throw new Error(`${KEYRING} is missing: install debian-archive-keyring`)
-    return sourceFor(suites, named, `deb [signed-by=${KEYRING}] ${named}`)
+    return sourceFor(suites, configuredMirror, `deb [signed-by=${KEYRING}] ${configuredMirror}`)
   }
-  let known = await indexTargets([])
+  let targetList = await listIndexTargets([])
   // apt learns the origin of a source from `apt-get update`, which may never have run on this system.
-  if (known === '') {
-    await aptRunner({ ...messages, settings })(['update'])
-    known = await indexTargets(settings)
+  if (targetList === '') {
+    await createAptRunner({ ...messages, settings })(['update'])
+    targetList = await listIndexTargets(settings)
   }
-  const { address, file } = mirrorOf(known)
+  const { address, file } = mirrorOf(targetList)
   return sourceFor(suites, address, readFileSync(file, 'utf8'))
 }
 
-async function indexTargets(settings) {
+async function listIndexTargets(settings) {
   const filter = ['--format', TARGETS, 'Created-By: Packages']
   return (await run('apt-get', [...settings, 'indextargets', ...filter])).stdout
 }
 
 async function download(archives, { displayName, advice, packages, settings }) {
-  const apt = aptRunner({ displayName, advice, settings })
+  const apt = createAptRunner({ displayName, advice, settings })
   mkdirSync(join(archives, 'partial'), { recursive: true })
   // One broken source, or a hook that needs root, fails the update although the other lists have arrived.
   const updateError = await apt(['update']).then(
@@ -153,13 +155,15 @@ async function download(archives, { displayName, advice, packages, settings }) {
     (error) => error,
   )
   // Downloads the packages, even if they are installed, and the libraries that this system lacks.
-  const how = ['--yes', '--download-only', '--reinstall', '--no-install-recommends']
-  await apt(['install', ...how, '-o', `Dir::Cache::archives=${archives}`, ...packages]).catch((error) => {
-    throw updateError ?? error
-  })
+  const installFlags = ['--yes', '--download-only', '--reinstall', '--no-install-recommends']
+  await apt(['install', ...installFlags, '-o', `Dir::Cache::archives=${archives}`, ...packages]).catch(
+    (error) => {
+      throw updateError ?? error
+    },
+  )
 }
 
-function aptRunner({ displayName, advice, settings }) {
+function createAptRunner({ displayName, advice, settings }) {
   return async (args) => {
     const { error, output } = await run('apt-get', [
       '-qq',
@@ -240,11 +244,11 @@ function loaderScript(folder, { program, from }) {
 
 /** Lists the folders in `root` that contain a shared library. */
 function libraryFolders(root) {
-  const found = new Set()
+  const folders = new Set()
   for (const entry of readdirSync(root, { recursive: true })) {
-    if (/\.so(\.\d+)*$/.test(entry)) found.add(dirname(entry))
+    if (/\.so(\.\d+)*$/.test(entry)) folders.add(dirname(entry))
   }
-  return [...found].sort()
+  return [...folders].sort()
 }
 
 /** Throws unless `program --version` succeeds and its output matches `pattern`. */
@@ -258,14 +262,14 @@ export function checkRuns(program, { displayName, advice, pattern }) {
   throw new Error(`the downloaded ${displayName} ${problem} (${cause}): ${advice}`)
 }
 
-function publish(ready, target, isComplete) {
+function moveIntoPlace(stagingFolder, target, isComplete) {
   try {
-    renameSync(ready, target)
+    renameSync(stagingFolder, target)
   } catch (error) {
     // Another process may have created the target first. Keep it if it is complete, and replace it otherwise.
     if (!existsSync(target)) throw error
     if (isComplete()) return
     rmSync(target, { recursive: true, force: true })
-    renameSync(ready, target)
+    renameSync(stagingFolder, target)
   }
 }

@@ -15,10 +15,11 @@ const MODULES = ['kazoo', 'six.py']
 export async function ensureKazoo(env = process.env) {
   const target = cached('kazoo', env)
   const isComplete = () => existsSync(join(target, 'lib', 'kazoo'))
-  const finish = (ready) => {
-    const from = join(ready, 'root', 'usr', 'lib', 'python3', 'dist-packages')
-    for (const name of MODULES) cpSync(join(from, name), join(ready, 'lib', name), { recursive: true })
-    rmSync(join(ready, 'root'), { recursive: true })
+  const finish = (stagingFolder) => {
+    const sourceFolder = join(stagingFolder, 'root', 'usr', 'lib', 'python3', 'dist-packages')
+    for (const name of MODULES)
+      cpSync(join(sourceFolder, name), join(stagingFolder, 'lib', name), { recursive: true })
+    rmSync(join(stagingFolder, 'root'), { recursive: true })
   }
   const advice = `run: pip install --target ${join(target, 'lib')} kazoo`
   if (!isComplete())

@@ -11,18 +11,18 @@ const MAVEN_TIMEOUT_MS = 300_000
  */
 export function jarsFromMaven(jars, target, displayName) {
   mkdirSync(dirname(target), { recursive: true })
-  const work = mkdtempSync(join(dirname(target), '.maven-'))
+  const workFolder = mkdtempSync(join(dirname(target), '.maven-'))
   try {
-    writeFileSync(join(work, 'pom.xml'), pomFor(jars))
-    const goal = ['dependency:copy-dependencies', `-DoutputDirectory=${join(work, 'ready', 'lib')}`]
-    const args = ['-B', '-q', '-Dstyle.color=never', '-f', join(work, 'pom.xml'), ...goal]
+    writeFileSync(join(workFolder, 'pom.xml'), pomFor(jars))
+    const goal = ['dependency:copy-dependencies', `-DoutputDirectory=${join(workFolder, 'ready', 'lib')}`]
+    const args = ['-B', '-q', '-Dstyle.color=never', '-f', join(workFolder, 'pom.xml'), ...goal]
     const { status, stdout, error } = spawnSync('mvn', args, { encoding: 'utf8', timeout: MAVEN_TIMEOUT_MS })
     const cause = error?.message ?? stdout.split('\n').find((line) => line.includes('ERROR'))
     if (status !== 0) throw new Error(`no ${displayName} found, and Maven failed (${cause})`)
     rmSync(target, { recursive: true, force: true })
-    renameSync(join(work, 'ready'), target)
+    renameSync(join(workFolder, 'ready'), target)
   } finally {
-    rmSync(work, { recursive: true, force: true })
+    rmSync(workFolder, { recursive: true, force: true })
   }
 }
 

@@ -29,10 +29,12 @@ export function findPostgres(env = process.env) {
  * @returns {Promise<string>}
  */
 export async function ensurePostgres(env = process.env) {
-  const found = findPostgres(env)
-  if (found === undefined) return downloadPostgres(cached('postgres', env))
-  if (isComplete(found)) return found
-  throw new Error(`HOLDFAST_POSTGRES=${found} does not contain initdb and postgres; ${MESSAGES.advice}`)
+  const programFolder = findPostgres(env)
+  if (programFolder === undefined) return downloadPostgres(cached('postgres', env))
+  if (isComplete(programFolder)) return programFolder
+  throw new Error(
+    `HOLDFAST_POSTGRES=${programFolder} does not contain initdb and postgres; ${MESSAGES.advice}`,
+  )
 }
 
 function isComplete(folder) {

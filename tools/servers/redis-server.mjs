@@ -9,7 +9,7 @@ import { downloadPackages, cached, checkRuns, isExecutable, pathFolders, writeWr
 const PACKAGES = ['redis-server', 'redis-tools']
 const USUAL_FOLDERS = ['/usr/local/bin', '/usr/bin']
 /** Matches the `--version` output of Redis 7.0 or newer, and of Valkey. */
-const SUPPORTED = /v=([7-9]|\d\d+)\./
+const SUPPORTED_VERSION = /v=([7-9]|\d\d+)\./
 
 /** Advice for a user without a server, worded to follow a colon or a comma. */
 export const HOW_TO_INSTALL =
@@ -35,9 +35,9 @@ export async function ensureRedisServer(env = process.env) {
   if (env.HOLDFAST_MISSING === 'redis-server') throw new Error(`no redis-server here: ${HOW_TO_INSTALL}`)
   if (!env.HOLDFAST_REDIS_SERVER)
     return installedServers(env).find(isSupported) ?? download(cachedServer(env))
-  const named = resolve(env.HOLDFAST_REDIS_SERVER)
-  if (isExecutable(named)) return named
-  throw new Error(`HOLDFAST_REDIS_SERVER=${named} is not an executable file; ${HOW_TO_INSTALL}`)
+  const configuredPath = resolve(env.HOLDFAST_REDIS_SERVER)
+  if (isExecutable(configuredPath)) return configuredPath
+  throw new Error(`HOLDFAST_REDIS_SERVER=${configuredPath} is not an executable file; ${HOW_TO_INSTALL}`)
 }
 
 function installedServers(env) {
@@ -46,7 +46,7 @@ function installedServers(env) {
 }
 
 function isSupported(server) {
-  return SUPPORTED.test(spawnSync(server, ['--version'], { encoding: 'utf8' }).stdout ?? '')
+  return SUPPORTED_VERSION.test(spawnSync(server, ['--version'], { encoding: 'utf8' }).stdout ?? '')
 }
 
 function cachedServer(env) {
@@ -56,7 +56,7 @@ function cachedServer(env) {
 async function download(server) {
   const finish = (folder) => {
     writeWrapper(folder, 'usr/bin/redis-server')
-    checkRuns(join(folder, 'redis-server'), { ...MESSAGES, pattern: SUPPORTED })
+    checkRuns(join(folder, 'redis-server'), { ...MESSAGES, pattern: SUPPORTED_VERSION })
   }
   const isComplete = () => isSupported(server)
   await downloadPackages({ ...MESSAGES, packages: PACKAGES, target: dirname(server), finish, isComplete })

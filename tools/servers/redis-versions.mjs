@@ -48,8 +48,9 @@ export async function ensureServer(name, env = process.env) {
     writeLoaderWrapper(folder, `usr/bin/${program}`)
     const server = join(folder, program)
     checkRuns(server, { ...messages, pattern: /v=\d/ })
-    const found = versionOf(server)
-    if (!version.test(found)) throw new Error(`Debian ${suites[0]} provides ${program} ${found}, not ${name}`)
+    const actualVersion = versionOf(server)
+    if (!version.test(actualVersion))
+      throw new Error(`Debian ${suites[0]} provides ${program} ${actualVersion}, not ${name}`)
   }
   const isComplete = () => isExecutable(path)
   await downloadPackages({ ...messages, packages, suites, target: dirname(path), finish, isComplete })
@@ -73,18 +74,18 @@ function pathOf(name, env) {
 }
 
 async function main(names) {
-  const missing = []
+  const missingNames = []
   for (const name of names.length === 0 ? SERVER_NAMES : names) {
     try {
       const path = await ensureServer(name)
       console.log(`${name.padEnd(11)} ${versionOf(path).padEnd(7)} ${path}`)
     } catch (error) {
-      missing.push(name)
+      missingNames.push(name)
       console.log(`${name.padEnd(11)} MISSING ${error.message}`)
     }
   }
-  if (missing.length === 0) return
-  console.error(`\ncould not be downloaded: ${missing.join(', ')}`)
+  if (missingNames.length === 0) return
+  console.error(`\ncould not be downloaded: ${missingNames.join(', ')}`)
   process.exitCode = 1
 }
 

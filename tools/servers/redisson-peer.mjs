@@ -20,7 +20,7 @@ import { stripVTControlCharacters } from 'node:util'
 /** The tested versions: the newest 4.x, the newest 3.x and an old one. */
 export const REDISSON_VERSIONS = /** @type {const} */ (['4.7.0', '3.52.0', '3.18.0'])
 
-const project = fileURLToPath(new URL('../../interop', import.meta.url))
+const projectFolder = fileURLToPath(new URL('../../interop', import.meta.url))
 const MIN_JAVA_VERSION = 17
 // JVM flags for a fast start. Full JIT optimisation does not pay off in a program that runs for seconds.
 const FAST_START_FLAGS = ['-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1']
@@ -41,7 +41,7 @@ export class PeerMissing extends Error {}
  */
 export function ensureRedissonPeer(version, env = process.env) {
   const java = findJava(env)
-  const folder = join(cacheFolder(env), `redisson-peer-${version}-${fingerprint()}`)
+  const folder = join(cacheFolder(env), `redisson-peer-${version}-${hashSources()}`)
   if (!existsSync(folder)) build(version, folder, { env, maven: findMaven() })
   const classPath = [join(folder, 'classes'), join(folder, 'lib', '*')].join(delimiter)
   const flags = ['-Xmx256m', ...FAST_START_FLAGS, '-XX:-UsePerfData']
@@ -68,31 +68,41 @@ function findMaven() {
 }
 
 /** Hashes the peer's sources, so that a change invalidates the cached build. */
-function fingerprint() {
-  const files = readdirSync(project, { recursive: true }).filter((name) => /\.java$|^pom\.xml$/.test(name))
+function hashSources() {
+  const files = readdirSync(projectFolder, { recursive: true }).filter((name) =>
+    /\.java$|^pom\.xml$/.test(name),
+  )
   const hash = createHash('sha256')
-  for (const name of files.sort()) hash.update(name).update(readFileSync(join(project, name)))
+  for (const name of files.sort()) hash.update(name).update(readFileSync(join(projectFolder, name)))
   return hash.digest('hex').slice(0, 12)
 }
 
 function build(version, folder, { env, maven }) {
   mkdirSync(cacheFolder(env), { recursive: true })
-  const work = mkdtempSync(join(cacheFolder(env), '.build-'))
+  const workFolder = mkdtempSync(join(cacheFolder(env), '.build-'))
   try {
-    const settings = [`-Dredisson.version=${version}`, `-Dpeer.folder=${work}`]
-    const args = ['-B', '-q', '-Dstyle.color=never', '-f', join(project, 'pom.xml'), ...settings, 'compile']
+    const settings = [`-Dredisson.version=${version}`, `-Dpeer.folder=${workFolder}`]
+    const args = [
+      '-B',
+      '-q',
+      '-Dstyle.color=never',
+      '-f',
+      join(projectFolder, 'pom.xml'),
+      ...settings,
+      'compile',
+    ]
     const mavenEnv = { ...env, MAVEN_OPTS: [...FAST_START_FLAGS, env.MAVEN_OPTS ?? ''].join(' ') }
     const options = { encoding: 'utf8', timeout: BUILD_TIMEOUT_MS, env: mavenEnv }
     const { status, stdout, stderr, error } = spawnSync(maven, args, options)
     if (status !== 0) throw buildError(version, error?.message ?? `${stdout}\n${stderr}`)
-    publish(work, folder)
+    moveIntoPlace(workFolder, folder)
   } finally {
-    rmSync(work, { recursive: true, force: true })
+    rmSync(workFolder, { recursive: true, force: true })
   }
 }
 
-function buildError(version, printed) {
-  const output = stripVTControlCharacters(printed)
+function buildError(version, rawOutput) {
+  const output = stripVTControlCharacters(rawOutput)
   const lines = output.split('\n').filter((line) => line.includes('ERROR'))
   const cause = (lines[0] ?? output).replace(/\[ERROR\]/, '').trim()
   if (DOWNLOAD_FAILED.test(output) || /ETIMEDOUT/.test(output))
@@ -100,9 +110,9 @@ function buildError(version, printed) {
   return new Error(`the Redisson peer does not build: ${lines.join('\n') || output}`)
 }
 
-function publish(work, folder) {
+function moveIntoPlace(workFolder, folder) {
   try {
-    renameSync(work, folder)
+    renameSync(workFolder, folder)
   } catch (error) {
     // Another process built the same peer first.
     if (!existsSync(folder)) throw error
@@ -115,8 +125,8 @@ function publish(work, folder) {
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
-  const named = process.argv.slice(2)
-  for (const version of named.length > 0 ? named : REDISSON_VERSIONS) {
+  const requestedVersions = process.argv.slice(2)
+  for (const version of requestedVersions.length > 0 ? requestedVersions : REDISSON_VERSIONS) {
     console.log(`Redisson ${version}: ${ensureRedissonPeer(version).args[5]}`)
   }
 }

@@ -11,9 +11,9 @@ const MESSAGES = { displayName: 'nutcracker', advice: 'install twemproxy (sudo a
  */
 export async function ensureTwemproxy(env = process.env) {
   const program = join(cached('nutcracker', env), 'nutcracker')
-  const installed = [...pathFolders(env), '/usr/sbin'].map((folder) => join(folder, 'nutcracker'))
-  const found = [...installed, program].find(isExecutable)
-  if (found !== undefined) return found
+  const systemPaths = [...pathFolders(env), '/usr/sbin'].map((folder) => join(folder, 'nutcracker'))
+  const executable = [...systemPaths, program].find(isExecutable)
+  if (executable !== undefined) return executable
   await downloadPackages({
     ...MESSAGES,
     packages: ['nutcracker'],

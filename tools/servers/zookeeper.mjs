@@ -7,14 +7,14 @@ import { downloadPackages, cached } from './debian.mjs'
 import { jarsFromMaven } from './maven.mjs'
 
 /** The function that downloads each version. */
-const VERSIONS = { 3.8: fromDebian, 3.9: fromMaven }
+const DOWNLOAD_BY_VERSION = { 3.8: downloadFromDebian, 3.9: downloadFromMaven }
 const DEFAULT_VERSION = '3.8'
 const ADVICE = 'set HOLDFAST_ZOOKEEPER=folder of an unpacked release'
 
 /** The jars of Debian's package that a server needs. Debian's file names have no version. */
 const JARS = ['zookeeper', 'zookeeper-jute', 'slf4j-api', 'slf4j-simple', 'metrics-core', 'snappy-java']
-const NETTY = ['common', 'buffer', 'handler', 'transport', 'codec', 'resolver']
-const DEBIAN_JARS = [...JARS, 'commons-io', ...NETTY.map((part) => `netty-${part}`)]
+const NETTY_MODULES = ['common', 'buffer', 'handler', 'transport', 'codec', 'resolver']
+const DEBIAN_JARS = [...JARS, 'commons-io', ...NETTY_MODULES.map((part) => `netty-${part}`)]
 
 /** The Maven artifacts that a server needs. Maven adds their dependencies. */
 const MAVEN_JARS = [
@@ -25,7 +25,7 @@ const MAVEN_JARS = [
 ]
 
 /** @type {readonly string[]} */
-export const ZOOKEEPER_VERSIONS = Object.keys(VERSIONS)
+export const ZOOKEEPER_VERSIONS = Object.keys(DOWNLOAD_BY_VERSION)
 
 /**
  * Returns the folder of a server's jars, or undefined if they are not on this machine. Without `version`,
@@ -36,8 +36,10 @@ export const ZOOKEEPER_VERSIONS = Object.keys(VERSIONS)
  * @returns {string | undefined}
  */
 export function findZookeeper(version, env = process.env) {
-  const named = version === undefined ? env.HOLDFAST_ZOOKEEPER : undefined
-  const folder = named ? resolve(named) : cached(`zookeeper-${validateVersion(version)}`, env)
+  const configuredFolder = version === undefined ? env.HOLDFAST_ZOOKEEPER : undefined
+  const folder = configuredFolder
+    ? resolve(configuredFolder)
+    : cached(`zookeeper-${validateVersion(version)}`, env)
   return [folder, join(folder, 'lib')].find(isComplete)
 }
 
@@ -48,20 +50,20 @@ export function findZookeeper(version, env = process.env) {
  * @returns {Promise<string>}
  */
 export async function ensureZookeeper(version, env = process.env) {
-  const found = findZookeeper(version, env)
-  if (found !== undefined) return found
+  const jarFolder = findZookeeper(version, env)
+  if (jarFolder !== undefined) return jarFolder
   if (version === undefined && env.HOLDFAST_ZOOKEEPER)
     throw new Error(
       `HOLDFAST_ZOOKEEPER=${env.HOLDFAST_ZOOKEEPER} contains no zookeeper.jar, directly or in lib/`,
     )
   const validVersion = validateVersion(version)
   const target = cached(`zookeeper-${validVersion}`, env)
-  await VERSIONS[validVersion](target, `ZooKeeper ${validVersion}`)
+  await DOWNLOAD_BY_VERSION[validVersion](target, `ZooKeeper ${validVersion}`)
   return join(target, 'lib')
 }
 
 function validateVersion(version = DEFAULT_VERSION) {
-  if (Object.hasOwn(VERSIONS, version)) return version
+  if (Object.hasOwn(DOWNLOAD_BY_VERSION, version)) return version
   throw new Error(`unknown ZooKeeper version ${version}; choose from ${ZOOKEEPER_VERSIONS.join(', ')}`)
 }
 
@@ -73,12 +75,13 @@ function isComplete(folder) {
  * Keeps only the jars that a server needs, because Debian's package also depends on web servers and a
  * compiler.
  */
-async function fromDebian(target, displayName) {
-  const finish = (ready) => {
-    mkdirSync(join(ready, 'lib'))
-    const from = join(ready, 'root', 'usr', 'share', 'java')
-    for (const name of DEBIAN_JARS) copyFileSync(join(from, `${name}.jar`), join(ready, 'lib', `${name}.jar`))
-    rmSync(join(ready, 'root'), { recursive: true })
+async function downloadFromDebian(target, displayName) {
+  const finish = (stagingFolder) => {
+    mkdirSync(join(stagingFolder, 'lib'))
+    const sourceFolder = join(stagingFolder, 'root', 'usr', 'share', 'java')
+    for (const name of DEBIAN_JARS)
+      copyFileSync(join(sourceFolder, `${name}.jar`), join(stagingFolder, 'lib', `${name}.jar`))
+    rmSync(join(stagingFolder, 'root'), { recursive: true })
   }
   const isTargetComplete = () => isComplete(join(target, 'lib'))
   const packages = ['libzookeeper-java']
@@ -93,7 +96,7 @@ async function fromDebian(target, displayName) {
   })
 }
 
-function fromMaven(target, displayName) {
+function downloadFromMaven(target, displayName) {
   try {
     jarsFromMaven(MAVEN_JARS, target, displayName)
   } catch (error) {
@@ -102,17 +105,17 @@ function fromMaven(target, displayName) {
 }
 
 async function main(names) {
-  const missing = []
+  const missingVersions = []
   for (const name of names.length === 0 ? ZOOKEEPER_VERSIONS : names) {
     try {
       console.log(`${name}  ${await ensureZookeeper(name)}`)
     } catch (error) {
-      missing.push(name)
+      missingVersions.push(name)
       console.log(`${name}  MISSING ${error.message}`)
     }
   }
-  if (missing.length === 0) return
-  console.error(`\ncould not be downloaded: ${missing.join(', ')}`)
+  if (missingVersions.length === 0) return
+  console.error(`\ncould not be downloaded: ${missingVersions.join(', ')}`)
   process.exitCode = 1
 }
 

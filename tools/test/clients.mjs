@@ -14,16 +14,16 @@ const { peerDependencies, devDependencies } = JSON.parse(readFileSync(join(root,
 /** Targets in test/contract/bindings.ts. */
 const CLIENTS = ['ioredis5', 'ioredis6', 'node-redis5', 'node-redis6', 'glide']
 const bindingsOf = (suite) => CLIENTS.map((client) => `test/stores/redis/${client}/${suite}.`)
-const COMMON = [...bindingsOf('contract'), ...bindingsOf('adapter'), 'test/contract/related-clients.']
+const COMMON_FILES = [...bindingsOf('contract'), ...bindingsOf('adapter'), 'test/contract/related-clients.']
 /** The oldest releases skip most client tests, which use or hide members that those releases lack. */
-const FILES = {
-  oldest: [...COMMON, 'test/stores/redis/clients/connecting.'],
-  newest: [...COMMON, ...bindingsOf('no-connection'), 'test/stores/redis/clients/'],
+const FILES_BY_AGE = {
+  oldest: [...COMMON_FILES, 'test/stores/redis/clients/connecting.'],
+  newest: [...COMMON_FILES, ...bindingsOf('no-connection'), 'test/stores/redis/clients/'],
 }
-const AGES = Object.keys(FILES)
+const AGES = Object.keys(FILES_BY_AGE)
 const GLIDE = '@valkey/valkey-glide'
 
-function npm(args, cwd = root) {
+function runNpm(args, cwd = root) {
   return execFileSync('npm', args, { cwd, encoding: 'utf8', stdio: ['ignore', 'pipe', 'inherit'] })
 }
 
@@ -33,18 +33,20 @@ function majorOf(version) {
 
 /** Returns the stable releases within the peer dependency range, sorted and grouped by major version. */
 function releasesOf(name) {
-  const found = JSON.parse(npm(['view', `${name}@${peerDependencies[name]}`, 'version', '--json']))
-  const byMajor = new Map()
-  const releases = [found].flat().filter((version) => !version.includes('-'))
+  const publishedVersions = JSON.parse(
+    runNpm(['view', `${name}@${peerDependencies[name]}`, 'version', '--json']),
+  )
+  const versionsByMajor = new Map()
+  const releases = [publishedVersions].flat().filter((version) => !version.includes('-'))
   for (const version of releases.sort((a, b) => a.localeCompare(b, 'en', { numeric: true }))) {
     const major = majorOf(version)
-    byMajor.set(major, [...(byMajor.get(major) ?? []), version])
+    versionsByMajor.set(major, [...(versionsByMajor.get(major) ?? []), version])
   }
-  return byMajor
+  return versionsByMajor
 }
 
 /** Returns the name by which tests import a major version: the package name, or an alias such as `ioredis5`. */
-function importedAs(name, major) {
+function importNameOf(name, major) {
   return majorOf(devDependencies[name]) === major ? name : `${name}${String(major)}`
 }
 
@@ -57,7 +59,7 @@ function install(name, version) {
   const tempFolder = mkdtempSync(join(dirname(target), '.install-'))
   try {
     writeFileSync(join(tempFolder, 'package.json'), '{ "private": true }\n')
-    npm(['install', `${name}@${version}`, '--no-audit', '--no-fund', '--loglevel=error'], tempFolder)
+    runNpm(['install', `${name}@${version}`, '--no-audit', '--no-fund', '--loglevel=error'], tempFolder)
     rmSync(target, { recursive: true, force: true })
     renameSync(tempFolder, target)
   } finally {
@@ -72,7 +74,7 @@ function installClients(age) {
   for (const name of Object.keys(peerDependencies)) {
     for (const [major, versions] of releasesOf(name)) {
       const version = age === 'oldest' ? versions[0] : versions.at(-1)
-      folders[importedAs(name, major)] = install(name, version)
+      folders[importNameOf(name, major)] = install(name, version)
       console.log(`${name} ${version}`)
     }
   }
@@ -83,22 +85,22 @@ function installClients(age) {
  * Returns vitest arguments that skip the `secure` topology on old releases of valkey-glide. They accept no custom CA
  * certificate, and always send INFO, which the restricted user may not run.
  */
-function withoutSecureGlide(folder) {
+function argsToSkipSecureGlide(folder) {
   if (createRequire(import.meta.url)(folder).NodeDiscoveryMode !== undefined) return []
   tally.leaveOut('valkey-glide with TLS and a restricted user', 'its oldest release supports neither')
   return ['-t', '^(?!secure, over valkey-glide)']
 }
 
-const [only] = process.argv.slice(2)
-if (only !== undefined && !AGES.includes(only)) {
+const [requestedAge] = process.argv.slice(2)
+if (requestedAge !== undefined && !AGES.includes(requestedAge)) {
   console.error(`usage: npm run test:clients -- [${AGES.join(' | ')}]`)
   process.exit(2)
 }
 const tally = new Tally()
-for (const age of only === undefined ? AGES : [only]) {
+for (const age of requestedAge === undefined ? AGES : [requestedAge]) {
   console.log(`\n== the ${age} releases`)
   const folders = installClients(age)
-  const args = ['--project', 'holdfast', ...FILES[age], ...withoutSecureGlide(folders[GLIDE])]
+  const args = ['--project', 'holdfast', ...FILES_BY_AGE[age], ...argsToSkipSecureGlide(folders[GLIDE])]
   tally.add(await runVitest(args, { HOLDFAST_CLIENTS: JSON.stringify(folders) }))
 }
 console.log(`\n${tally.summary().join('\n')}`)

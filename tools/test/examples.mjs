@@ -8,7 +8,7 @@ import { startRedis } from '../../test/support/server.ts'
 import { ensureDatabase } from '../servers/databases.mjs'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
-const FOLDER = join(root, 'examples')
+const EXAMPLES_FOLDER = join(root, 'examples')
 const TIMEOUT_MS = 60_000
 
 /**
@@ -22,7 +22,7 @@ export function examplesIn(folder) {
     .sort()
 }
 
-export const EXAMPLES = examplesIn(FOLDER)
+export const EXAMPLES = examplesIn(EXAMPLES_FOLDER)
 
 /**
  * Whether an example runs on a database instead of Redis, which is the case if it reads DATABASE_URL.
@@ -30,7 +30,7 @@ export const EXAMPLES = examplesIn(FOLDER)
  * @param {string} [folder]
  * @returns {boolean}
  */
-export function needsDatabase(file, folder = FOLDER) {
+export function needsDatabase(file, folder = EXAMPLES_FOLDER) {
   return readFileSync(join(folder, file), 'utf8').includes('DATABASE_URL')
 }
 
@@ -45,7 +45,7 @@ async function startDatabase() {
  * @param {string} [folder]
  * @returns {Promise<{ readonly code: number | null, readonly output: string }>}
  */
-export async function runExample(file, folder = FOLDER) {
+export async function runExample(file, folder = EXAMPLES_FOLDER) {
   const onDatabase = needsDatabase(file, folder)
   const server = await (onDatabase ? startDatabase() : startRedis())
   try {
@@ -64,10 +64,10 @@ function run(file, urlEnv) {
     output += `killed: still running after ${TIMEOUT_MS / 1_000} s\n`
     child.kill('SIGKILL')
   }, TIMEOUT_MS)
-  return new Promise((done) => {
+  return new Promise((resolve) => {
     child.once('close', (code) => {
       clearTimeout(timer)
-      done({ code, output })
+      resolve({ code, output })
     })
   })
 }

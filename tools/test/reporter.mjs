@@ -7,9 +7,9 @@ import { recordOf } from './test-record.mjs'
 const PROGRESS_INTERVAL_MS = 10_000
 
 export default class Reporter extends DefaultReporter {
-  #files = { done: 0, all: 0 }
-  #tests = 0
-  #printedAt = 0
+  #fileCounts = { done: 0, all: 0 }
+  #testCount = 0
+  #progressPrintedAt = 0
 
   constructor() {
     super({ summary: false })
@@ -17,25 +17,26 @@ export default class Reporter extends DefaultReporter {
 
   onTestRunStart(specifications) {
     super.onTestRunStart(specifications)
-    this.#files.all = specifications.length
-    this.#printedAt = this.start
+    this.#fileCounts.all = specifications.length
+    this.#progressPrintedAt = this.start
   }
 
   onTestModuleEnd(module) {
     if (module.state() === 'failed' && shouldPrint(module)) super.onTestModuleEnd(module)
-    this.#files.done += 1
-    this.#tests += [...module.children.allTests()].length
+    this.#fileCounts.done += 1
+    this.#testCount += [...module.children.allTests()].length
     const now = performance.now()
-    if (now - this.#printedAt < PROGRESS_INTERVAL_MS) return
-    this.#printedAt = now
-    const { done, all } = this.#files
-    this.log(` ${formatTime(now - this.start)}  ${done} of ${all} files, ${this.#tests} tests`)
+    if (now - this.#progressPrintedAt < PROGRESS_INTERVAL_MS) return
+    this.#progressPrintedAt = now
+    const { done, all } = this.#fileCounts
+    this.log(` ${formatTime(now - this.start)}  ${done} of ${all} files, ${this.#testCount} tests`)
   }
 
   onTestRunEnd(modules, unhandledErrors, reason) {
-    const printed = modules.filter(shouldPrint)
+    const modulesToPrint = modules.filter(shouldPrint)
     // With no modules, vitest would report that it found no test files.
-    if (printed.length > 0 || modules.length === 0) super.onTestRunEnd(printed, unhandledErrors, reason)
+    if (modulesToPrint.length > 0 || modules.length === 0)
+      super.onTestRunEnd(modulesToPrint, unhandledErrors, reason)
     const path = process.env.HOLDFAST_TEST_RECORD
     if (path !== undefined) writeFileSync(path, JSON.stringify(recordOf(modules, unhandledErrors)))
   }

@@ -10,22 +10,23 @@ const MAX_TESTS = 24
 
 /**
  * Returns the failed tests that timed out and then pass alone every time.
- * @param {readonly Failure[]} failed
+ * @param {readonly Failure[]} failedTests
  * @param {(tests: readonly Failure[]) => Promise<readonly Failure[]>} rerun runs tests of one file; returns those that passed
- * @param {readonly Failure[]} earlier the unsteady tests of this run so far
+ * @param {readonly Failure[]} earlierUnsteadyTests the unsteady tests of this run so far
  * @returns {Promise<Failure[]>}
  */
-export async function findUnsteady(failed, rerun, earlier) {
-  const timedOut = failed.filter((test) => test.timedOut)
-  const all = [...earlier, ...timedOut]
-  if (all.length > MAX_TESTS || filesOf(all).size > MAX_FILES) return []
-  const unsteady = []
-  for (const file of filesOf(timedOut)) {
-    let passing = timedOut.filter((test) => fileKeyOf(test) === file)
-    for (let i = 0; i < REQUIRED_PASSES && passing.length > 0; i++) passing = [...(await rerun(passing))]
-    unsteady.push(...passing)
+export async function findUnsteady(failedTests, rerun, earlierUnsteadyTests) {
+  const timedOutTests = failedTests.filter((test) => test.timedOut)
+  const candidates = [...earlierUnsteadyTests, ...timedOutTests]
+  if (candidates.length > MAX_TESTS || filesOf(candidates).size > MAX_FILES) return []
+  const unsteadyTests = []
+  for (const file of filesOf(timedOutTests)) {
+    let passingTests = timedOutTests.filter((test) => fileKeyOf(test) === file)
+    for (let i = 0; i < REQUIRED_PASSES && passingTests.length > 0; i++)
+      passingTests = [...(await rerun(passingTests))]
+    unsteadyTests.push(...passingTests)
   }
-  return unsteady
+  return unsteadyTests
 }
 
 /** @param {readonly Failure[]} tests */

@@ -9,7 +9,7 @@ import { fileURLToPath } from 'node:url'
 const root = fileURLToPath(new URL('../..', import.meta.url))
 const DEFAULT_RUNS = 10
 const RUNS_UNDER_LOAD = 3
-const logs = mkdtempSync(join(tmpdir(), 'holdfast-steady-'))
+const logFolder = mkdtempSync(join(tmpdir(), 'holdfast-steady-'))
 
 /** Runs `npm cit` with its output in the log file, and resolves with whether it passed. */
 function runOnce(log) {
@@ -17,7 +17,7 @@ function runOnce(log) {
   const file = openSync(log, 'w')
   const child = spawn('npm', ['cit'], { cwd: root, env, stdio: ['ignore', file, file] })
   closeSync(file)
-  return new Promise((done) => child.once('close', (code) => done(code === 0)))
+  return new Promise((resolve) => child.once('close', (code) => resolve(code === 0)))
 }
 
 /** Starts a process that occupies one core until it is killed or its parent exits. */
@@ -27,27 +27,28 @@ function startBusyLoop() {
 }
 
 /** Runs `npm cit` once and prints the result in one line. */
-async function runAndReport(number, underLoad) {
+async function runAndReport(runNumber, underLoad) {
   const startedAt = performance.now()
-  const log = join(logs, `${number}.log`)
+  const log = join(logFolder, `${runNumber}.log`)
   const busyLoop = underLoad ? startBusyLoop() : undefined
   try {
     const passed = await runOnce(log)
     const minutes = ((performance.now() - startedAt) / 60_000).toFixed(1)
     const suffix = underLoad ? ', with one core busy' : ''
-    console.log(`run ${number}: ${passed ? 'passed' : `FAILED, see ${log}`}, ${minutes} min${suffix}`)
+    console.log(`run ${runNumber}: ${passed ? 'passed' : `FAILED, see ${log}`}, ${minutes} min${suffix}`)
     return passed
   } finally {
     busyLoop?.kill('SIGKILL')
   }
 }
 
-const runs = Number(process.argv[2] ?? DEFAULT_RUNS)
-if (!Number.isInteger(runs) || runs < 1) {
+const runCount = Number(process.argv[2] ?? DEFAULT_RUNS)
+if (!Number.isInteger(runCount) || runCount < 1) {
   console.error(`usage: npm run steady [-- RUNS]: RUNS must be a positive integer, but is ${process.argv[2]}`)
   process.exit(2)
 }
-let passes = 0
-for (let i = 0; i < runs; i++) if (await runAndReport(i + 1, i >= runs - RUNS_UNDER_LOAD)) passes += 1
-console.log(`${passes} of ${runs} runs passed`)
-if (passes < runs) process.exitCode = 1
+let passCount = 0
+for (let i = 0; i < runCount; i++)
+  if (await runAndReport(i + 1, i >= runCount - RUNS_UNDER_LOAD)) passCount += 1
+console.log(`${passCount} of ${runCount} runs passed`)
+if (passCount < runCount) process.exitCode = 1

@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs'
 
 // Commands that tests start must not write to the same file.
-const file = process.env['HOLDFAST_SUMMARY']
+const summaryFile = process.env['HOLDFAST_SUMMARY']
 delete process.env['HOLDFAST_SUMMARY']
 
 /**
@@ -13,5 +13,5 @@ delete process.env['HOLDFAST_SUMMARY']
 export function printSummary(lines) {
   const text = `${lines.join('\n')}\n`
   console.log(`\n${text.trimEnd()}`)
-  if (file) writeFileSync(file, text)
+  if (summaryFile) writeFileSync(summaryFile, text)
 }

@@ -6,14 +6,14 @@ import { isAllowedAbsence, isAllowedSkip } from './absences.mjs'
 
 export class Tally {
   #strict
-  #passed = 0
-  #skipped = 0
+  #passedCount = 0
+  #skippedCount = 0
   /** @type {string[]} */
   #failures = []
   /** @type {Failure[]} */
-  #unsteady = []
+  #unsteadyTests = []
   /** @type {string[]} */
-  #leftOut = []
+  #leftOutSuites = []
 
   /** @param {{ strict?: boolean }} [options] with `strict`, a skipped test or missing suite is a failure unless absences.mjs allows it */
   constructor({ strict = false } = {}) {
@@ -26,14 +26,19 @@ export class Tally {
    * @param {readonly Failure[]} [unsteady]
    */
   add({ passed, skipped, failed, otherErrors }, unsteady = []) {
-    this.#passed += passed
-    this.#unsteady.push(...unsteady)
-    this.#failures.push(...otherErrors, ...failed.filter((test) => !unsteady.includes(test)).map(describe))
+    this.#passedCount += passed
+    this.#unsteadyTests.push(...unsteady)
+    this.#failures.push(
+      ...otherErrors,
+      ...failed.filter((test) => !unsteady.includes(test)).map(describeFailure),
+    )
     // A failed hook skips the tests after it, and is reported already.
     const disallowedSkips =
       this.#strict && otherErrors.length === 0 ? skipped.filter((test) => !isAllowedSkip(test)) : []
-    this.#skipped += skipped.length - disallowedSkips.length
-    this.#failures.push(...disallowedSkips.map((test) => describe({ ...test, message: 'was skipped' })))
+    this.#skippedCount += skipped.length - disallowedSkips.length
+    this.#failures.push(
+      ...disallowedSkips.map((test) => describeFailure({ ...test, message: 'was skipped' })),
+    )
   }
 
   /**
@@ -42,7 +47,7 @@ export class Tally {
    * @param {boolean} passed
    */
   addStep(title, passed) {
-    if (passed) this.#passed += 1
+    if (passed) this.#passedCount += 1
     else this.#failures.push(title)
   }
 
@@ -50,20 +55,20 @@ export class Tally {
    * Records a suite that did not run.
    * @param {string} suite
    * @param {string} reason
-   * @param {number} [tests] how many tests it has, if that is known
+   * @param {number} [testCount] how many tests it has, if that is known
    */
-  leaveOut(suite, reason, tests = 0) {
+  leaveOut(suite, reason, testCount = 0) {
     if (this.#strict && !isAllowedAbsence(suite)) {
       this.#failures.push(`${suite} could not run\n    ${reason}`)
       return
     }
-    this.#leftOut.push(`${suite}: ${reason}`)
-    this.#skipped += tests
+    this.#leftOutSuites.push(`${suite}: ${reason}`)
+    this.#skippedCount += testCount
   }
 
   /** @returns {readonly Failure[]} */
   get unsteady() {
-    return this.#unsteady
+    return this.#unsteadyTests
   }
 
   /** @returns {boolean} */
@@ -76,19 +81,19 @@ export class Tally {
    * @returns {string[]}
    */
   summary() {
-    const totals = `${this.#passed} passed, ${this.#failures.length} failed`
+    const totals = `${this.#passedCount} passed, ${this.#failures.length} failed`
     return [
-      ...paragraph('left out: ', this.#leftOut),
-      ...paragraph('UNSTEADY: ', this.#unsteady.map(describe)),
-      ...paragraph('FAILED: ', this.#failures),
-      ...(this.#unsteady.length === 0 ? [] : [`${this.#unsteady.length} unsteady`]),
-      this.#skipped === 0 ? totals : `${totals}, ${this.#skipped} skipped`,
+      ...formatParagraph('left out: ', this.#leftOutSuites),
+      ...formatParagraph('UNSTEADY: ', this.#unsteadyTests.map(describeFailure)),
+      ...formatParagraph('FAILED: ', this.#failures),
+      ...(this.#unsteadyTests.length === 0 ? [] : [`${this.#unsteadyTests.length} unsteady`]),
+      this.#skippedCount === 0 ? totals : `${totals}, ${this.#skippedCount} skipped`,
     ]
   }
 }
 
 /** @param {{ file: string, name: string, message: string }} test */
-function describe({ file, name, message }) {
+function describeFailure({ file, name, message }) {
   return `${file}: ${name}\n    ${message}`
 }
 
@@ -96,6 +101,6 @@ function describe({ file, name, message }) {
  * @param {string} label
  * @param {readonly string[]} items
  */
-function paragraph(label, items) {
+function formatParagraph(label, items) {
   return items.length === 0 ? [] : ['', ...items.map((item) => `${label}${item}`), '']
 }

@@ -16,7 +16,7 @@
  * @property {{ file: string, tests: number }[]} withoutServer tests that need the server that HOLDFAST_MISSING names
  */
 
-const TIMEOUT = /^(Test|Hook) timed out in \d+ms\./
+const TIMEOUT_MESSAGE = /^(Test|Hook) timed out in \d+ms\./
 
 /**
  * @param {readonly TestModule[]} modules
@@ -25,11 +25,11 @@ const TIMEOUT = /^(Test|Hook) timed out in \d+ms\./
  */
 export function recordOf(modules, unhandledErrors) {
   const tests = modules.flatMap(testsOf).filter((test) => !lacksServer(test))
-  const inState = (/** @type {string} */ state) => tests.filter((test) => test.result().state === state)
+  const testsInState = (/** @type {string} */ state) => tests.filter((test) => test.result().state === state)
   return {
-    passed: inState('passed').length,
-    failed: inState('failed').map(failureOf),
-    skipped: inState('skipped').map((test) => ({ ...idOf(test), note: test.result().note })),
+    passed: testsInState('passed').length,
+    failed: testsInState('failed').map(failureOf),
+    skipped: testsInState('skipped').map((test) => ({ ...idOf(test), note: test.result().note })),
     otherErrors: [
       ...modules.flatMap((module) =>
         errorsOutsideTests(module).map((message) => `${module.moduleId}: ${message}`),
@@ -54,11 +54,11 @@ function testsOf(module) {
  * @returns {boolean}
  */
 function lacksServer(task) {
-  const missing = process.env['HOLDFAST_MISSING']
-  if (!missing) return false
+  const missingServer = process.env['HOLDFAST_MISSING']
+  if (!missingServer) return false
   if (task.type === 'test' && task.result().state === 'passed') return false
-  const [first] = (task.type === 'test' ? task.result().errors : task.errors()) ?? []
-  if (first?.message.includes(`no ${missing} here:`)) return true
+  const [firstError] = (task.type === 'test' ? task.result().errors : task.errors()) ?? []
+  if (firstError?.message.includes(`no ${missingServer} here:`)) return true
   return task.type !== 'module' && lacksServer(task.parent)
 }
 
@@ -68,9 +68,11 @@ function lacksServer(task) {
  */
 function failureOf(test) {
   const errors = test.result().errors ?? []
-  const other = errors.find(({ name, message }) => name !== 'Error' || !TIMEOUT.test(message))
-  const timedOut = errors.length > 0 && other === undefined
-  return { ...idOf(test), message: messageOf(other ?? errors[0]), timedOut }
+  const nonTimeoutError = errors.find(
+    ({ name, message }) => name !== 'Error' || !TIMEOUT_MESSAGE.test(message),
+  )
+  const timedOut = errors.length > 0 && nonTimeoutError === undefined
+  return { ...idOf(test), message: messageOf(nonTimeoutError ?? errors[0]), timedOut }
 }
 
 /**

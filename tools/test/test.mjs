@@ -21,7 +21,7 @@ import { Tally } from './tally.mjs'
 import { rerunTests, runNode, runVitest } from './vitest.mjs'
 
 /** A vitest filter for the files that only the full run includes. */
-const FULL_ONLY = '.full.test.'
+const FULL_ONLY_FILTER = '.full.test.'
 const MAIN_PROJECTS = ['holdfast', 'cli', 'package']
 /** Valkey 9 has DELIFEQ, and Redis 8.6 has DELEX. */
 const NATIVE_SERVERS = ['valkey-9', 'redis-8.6']
@@ -58,7 +58,7 @@ function projectFlags(projects) {
 }
 
 /** Runs the short form of the safety run, which counts as one test. */
-async function safetyStep(title, args = []) {
+async function runSafetyStep(title, args = []) {
   console.log(`\n== ${title}`)
   const code = await times.time(title, () =>
     runNode(['--import', 'tsx', 'safety/run.ts', '--short', ...args]),
@@ -66,7 +66,7 @@ async function safetyStep(title, args = []) {
   tally.addStep(title, code === 0)
 }
 
-async function vitestStep(title, args, env = {}) {
+async function runVitestStep(title, args, env = {}) {
   console.log(`\n== ${title}`)
   const record = await times.time(title, () => runVitest(args, env))
   const rerun = (tests) => rerunTests(tests, env)
@@ -78,9 +78,9 @@ async function vitestStep(title, args, env = {}) {
 function leaveOutFiles(files, { HOLDFAST_MISSING: server }) {
   const tests = files.reduce((sum, file) => sum + file.tests, 0)
   const folders = new Set(files.map(({ file }) => topFolderOf(file)))
-  const where = `${tests} tests in ${files.length} files under ${[...folders].sort().join(', ')}`
+  const description = `${tests} tests in ${files.length} files under ${[...folders].sort().join(', ')}`
   const advice = server === 'redis-server' ? `\n    To run them, ${HOW_TO_INSTALL}` : ''
-  tally.leaveOut(`tests that need ${server}`, `${where}${advice}`, tests)
+  tally.leaveOut(`tests that need ${server}`, `${description}${advice}`, tests)
 }
 
 /** Returns `test/stores`, for example, also for a file that was generated from the table of bindings. */
@@ -134,7 +134,7 @@ async function provideNativeServers(names) {
 }
 
 /** Returns the vitest arguments and environment that select the projects of these stores and of the native commands. */
-async function serverProjects(stores, hasReleases) {
+async function selectServerProjects(stores, hasReleases) {
   const nativeServers = await provideNativeServers(NATIVE_SERVERS)
   const env = { HOLDFAST_NATIVE_SERVERS: JSON.stringify(nativeServers) }
   // Without ZooKeeper 3.9, the tests on 3.8 still run.
@@ -156,7 +156,7 @@ async function provideReleases() {
 }
 
 /** Runs the tests against these versions of Java's Redisson. */
-async function interop(versions) {
+async function runInteropTests(versions) {
   const files = versions.map((version) => INTEROP_FILES[REDISSON_VERSIONS.indexOf(version)])
   const title = `interop with Redisson ${versions.join(', ')}`
   const isBuilt = await tryProvide("the tests against Java's Redisson", () => {
@@ -170,11 +170,11 @@ async function interop(versions) {
     }
     return true
   })
-  if (isBuilt) await vitestStep(title, ['--project', 'interop', ...files])
+  if (isBuilt) await runVitestStep(title, ['--project', 'interop', ...files])
 }
 
 /** Runs every object, client and topology on each of these servers in turn. */
-async function matrix(names) {
+async function runMatrixTests(names) {
   process.env.HOLDFAST_MATRIX = 'full'
   process.env.HOLDFAST_SEED ??= 'random'
   for (const name of names) {
@@ -182,68 +182,70 @@ async function matrix(names) {
     if (server === undefined) continue
     const env = { HOLDFAST_REDIS_SERVER: server }
     if (NATIVE_SERVERS.includes(name))
-      await vitestStep(`native commands of ${name}`, ['--project', 'native'], env)
-    await vitestStep(`${name} (${versionOf(server)})`, ['--project', 'holdfast', ...MATRIX_FOLDERS], env)
+      await runVitestStep(`native commands of ${name}`, ['--project', 'native'], env)
+    await runVitestStep(`${name} (${versionOf(server)})`, ['--project', 'holdfast', ...MATRIX_FOLDERS], env)
   }
 }
 
-async function quick() {
-  await vitestStep('quick run', projectFlags(MAIN_PROJECTS), { HOLDFAST_TESTS: 'quick' })
+async function runQuickTests() {
+  await runVitestStep('quick run', projectFlags(MAIN_PROJECTS), { HOLDFAST_TESTS: 'quick' })
   if (!isCi) tally.leaveOut('the slower tests', 'npm run test:full')
 }
 
-async function fullTests(stores) {
-  await vitestStep('full run', [...projectFlags(MAIN_PROJECTS), FULL_ONLY])
+async function runFullTests(stores) {
+  await runVitestStep('full run', [...projectFlags(MAIN_PROJECTS), FULL_ONLY_FILTER])
   const hasReleases = await provideReleases()
-  const { args, env } = await serverProjects(stores, hasReleases)
+  const { args, env } = await selectServerProjects(stores, hasReleases)
   if (hasReleases) args.push('--project', 'releases')
   // One run for all of them: each project has a few long files, which would leave the other workers idle.
-  if (args.length > 0) await vitestStep('other stores, native commands and releases', args, env)
-  await interop(REDISSON_VERSIONS.slice(0, 1))
+  if (args.length > 0) await runVitestStep('other stores, native commands and releases', args, env)
+  await runInteropTests(REDISSON_VERSIONS.slice(0, 1))
   for (const [suite, command] of Object.entries(RUN_SEPARATELY)) tally.leaveOut(suite, command)
 }
 
 /** The safety runs depend on timing, so they run one at a time. */
-async function fullSafety(stores) {
+async function runSafetySteps(stores) {
   for (const shape of stores.flatMap(({ shapes }) => shapes))
-    await safetyStep(`safety run on ${shape}, short form`, ['--shape', shape])
-  await safetyStep('safety run on Redis, short form')
+    await runSafetyStep(`safety run on ${shape}, short form`, ['--shape', shape])
+  await runSafetyStep('safety run on Redis, short form')
 }
 
 /** Without a selection, runs every project that loads src/ in the test process; V8 does not measure child processes. */
-async function coverage(selection) {
-  if (selection.length > 0) return vitestStep('coverage', ['--coverage.enabled', ...selection])
-  const { args, env } = await serverProjects(await provideStores(), await provideReleases())
-  return vitestStep('coverage', ['--coverage.enabled', '--project', 'holdfast', ...args], env)
+async function runCoverage(selection) {
+  if (selection.length > 0) return runVitestStep('coverage', ['--coverage.enabled', ...selection])
+  const { args, env } = await selectServerProjects(await provideStores(), await provideReleases())
+  return runVitestStep('coverage', ['--coverage.enabled', '--project', 'holdfast', ...args], env)
 }
 
-const unexpected = rest.filter((arg) => mode !== '--full' || !['--no-safety', '--only-safety'].includes(arg))
-if ((mode === '--full' || mode === '--interop') && unexpected.length > 0) {
-  console.error(`${mode} takes no test filter. To select tests, run: npm test -- ${unexpected.join(' ')}`)
+const unexpectedArgs = rest.filter(
+  (arg) => mode !== '--full' || !['--no-safety', '--only-safety'].includes(arg),
+)
+if ((mode === '--full' || mode === '--interop') && unexpectedArgs.length > 0) {
+  console.error(`${mode} takes no test filter. To select tests, run: npm test -- ${unexpectedArgs.join(' ')}`)
   process.exit(2)
 }
 switch (mode) {
   case undefined:
-    await quick()
+    await runQuickTests()
     break
   case '--full': {
     const stores = await provideStores()
-    if (!rest.includes('--only-safety')) await fullTests(stores)
-    if (!rest.includes('--no-safety')) await fullSafety(stores)
+    if (!rest.includes('--only-safety')) await runFullTests(stores)
+    if (!rest.includes('--no-safety')) await runSafetySteps(stores)
     break
   }
   case '--coverage':
-    await coverage(rest)
+    await runCoverage(rest)
     break
   case '--interop':
     process.env.HOLDFAST_INTEROP = 'full'
-    await interop(REDISSON_VERSIONS)
+    await runInteropTests(REDISSON_VERSIONS)
     break
   case '--matrix':
-    await matrix(rest.length === 0 ? SERVER_NAMES : rest)
+    await runMatrixTests(rest.length === 0 ? SERVER_NAMES : rest)
     break
   default:
-    await vitestStep('selected tests', [mode, ...rest])
+    await runVitestStep('selected tests', [mode, ...rest])
 }
 printSummary([...times.summary(), ...stalls.summary(), ...tally.summary()])
 if (!tally.isGreen) process.exitCode = 1

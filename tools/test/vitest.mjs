@@ -19,10 +19,10 @@ export function runNode(args, env = {}) {
   // A terminal sends its signals to the child too, but SIGTERM reaches only this process.
   const forwardSigterm = () => child.kill('SIGTERM')
   process.on('SIGTERM', forwardSigterm)
-  return new Promise((done) => {
+  return new Promise((resolve) => {
     child.once('exit', (code) => {
       process.off('SIGTERM', forwardSigterm)
-      done(code ?? 1)
+      resolve(code ?? 1)
     })
   })
 }
@@ -61,7 +61,7 @@ export async function rerunTests(tests, env) {
     env,
   )
   if (otherErrors.length > 0 || passed + failed.length !== tests.length) return []
-  return tests.filter(({ name }) => !failed.some((other) => other.name === name))
+  return tests.filter(({ name }) => !failed.some((failure) => failure.name === name))
 }
 
 function emptyRecord() {

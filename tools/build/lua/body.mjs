@@ -1,7 +1,7 @@
 // Checks a script's Lua code against its header, and strips it for embedding.
 import luaparse from 'luaparse'
 
-const GLOBALS = new Set(
+const ALLOWED_GLOBALS = new Set(
   (
     'KEYS ARGV redis assert error ipairs math next pairs pcall select string table tonumber tostring ' +
     'type unpack xpcall'
@@ -29,12 +29,12 @@ function* nodesOf(node, shouldEnter = () => true) {
 
 function checkGlobals(chunk, report) {
   for (const { name, loc } of chunk.globals) {
-    if (!GLOBALS.has(name)) report(`the global ${name} is not allowed`, loc?.start.line)
+    if (!ALLOWED_GLOBALS.has(name)) report(`the global ${name} is not allowed`, loc?.start.line)
   }
   for (const node of nodesOf(chunk)) {
     const targets = node.type === 'AssignmentStatement' ? node.variables : []
-    const named = node.type === 'FunctionDeclaration' && node.identifier ? [node.identifier] : []
-    for (const target of [...targets, ...named]) {
+    const functionNames = node.type === 'FunctionDeclaration' && node.identifier ? [node.identifier] : []
+    for (const target of [...targets, ...functionNames]) {
       if (target.type !== 'Identifier' || target.isLocal) continue
       report(`assigns to the global ${target.name}`, target.loc.start.line)
     }
@@ -43,27 +43,29 @@ function checkGlobals(chunk, report) {
 
 /** Checks that the script uses every declared index of KEYS or ARGV, and no undeclared one. */
 function checkIndices(chunk, table, fields, report) {
-  const fixed = fields.filter(({ variadic }) => !variadic).length
-  const seen = new Set()
-  const indexed = new Set()
+  const fixedFieldCount = fields.filter(({ variadic }) => !variadic).length
+  const usedIndices = new Set()
+  const literalIndexBases = new Set()
   for (const node of nodesOf(chunk)) {
     if (node.type !== 'IndexExpression' || node.base.name !== table) continue
     if (node.index.type !== 'NumericLiteral') continue
-    indexed.add(node.base)
-    seen.add(node.index.value)
-    if (node.index.value < 1 || node.index.value > fixed) {
+    literalIndexBases.add(node.base)
+    usedIndices.add(node.index.value)
+    if (node.index.value < 1 || node.index.value > fixedFieldCount) {
       report(`${table}[${node.index.raw}] is not declared in the header`, node.loc.start.line)
     }
   }
-  const computed = [...nodesOf(chunk)].find((node) => node.name === table && !indexed.has(node))
+  const computedAccess = [...nodesOf(chunk)].find(
+    (node) => node.name === table && !literalIndexBases.has(node),
+  )
   for (const [index, { name, variadic }] of fields.entries()) {
-    if (!variadic && !seen.has(index + 1)) report(`${table}[${index + 1}] (${name}) is never used`)
-    if (variadic && !computed) report(`the variadic ${name} is never used`)
+    if (!variadic && !usedIndices.has(index + 1)) report(`${table}[${index + 1}] (${name}) is never used`)
+    if (variadic && !computedAccess) report(`the variadic ${name} is never used`)
   }
-  if (computed && fields.length === fixed) {
+  if (computedAccess && fields.length === fixedFieldCount) {
     report(
       `${table} is used by a computed index, but the header declares nothing variadic`,
-      computed.loc.start.line,
+      computedAccess.loc.start.line,
     )
   }
 }
@@ -106,18 +108,21 @@ function checkReturns(chunk, header, report) {
   for (const reply of replies.filter((reply) => reply !== undefined)) checkReply(reply, header, report)
   if (replies.includes(undefined)) return
   for (const { status } of header.outcomes.filter(
-    (o) => !replies.some((reply) => reply.status === o.status),
+    (outcome) => !replies.some((reply) => reply.status === outcome.status),
   )) {
     report(`the status ${status} is declared, but never returned`)
   }
 }
 
 function checkReply({ status, length, line }, header, report) {
-  const declared = header.outcomes.find((outcome) => outcome.status === status)
-  if (!declared) return report(`the status ${status} is not declared in the header`, line)
-  const variadic = declared.fields.some((field) => field.variadic)
-  if (length === undefined || variadic || length === declared.fields.length + 1) return
-  report(`the status ${status} is returned with ${length - 1} fields, not ${declared.fields.length}`, line)
+  const declaredOutcome = header.outcomes.find((outcome) => outcome.status === status)
+  if (!declaredOutcome) return report(`the status ${status} is not declared in the header`, line)
+  const variadic = declaredOutcome.fields.some((field) => field.variadic)
+  if (length === undefined || variadic || length === declaredOutcome.fields.length + 1) return
+  report(
+    `the status ${status} is returned with ${length - 1} fields, not ${declaredOutcome.fields.length}`,
+    line,
+  )
 }
 
 /** Returns the source without comments, blank lines and indentation. */

@@ -62,8 +62,8 @@ function readFields(parts, impliedType, report) {
   const texts = parts.map((part) => part.trim()).filter((part) => part !== '')
   const fields = texts.map((text) => {
     const variadic = text.endsWith('...')
-    const [name, type = impliedType, ...more] = (variadic ? text.slice(0, -3) : text).split(':')
-    if (!IDENTIFIER.test(name) || name === 'outcome' || more.length > 0) report(`not a field: ${text}`)
+    const [name, type = impliedType, ...extraParts] = (variadic ? text.slice(0, -3) : text).split(':')
+    if (!IDENTIFIER.test(name) || name === 'outcome' || extraParts.length > 0) report(`not a field: ${text}`)
     if (impliedType ? type !== impliedType : type !== 'string' && type !== 'integer') {
       report(`${text} must be ${impliedType ? 'a bare name' : 'name:string or name:integer'}`)
     }
@@ -90,8 +90,8 @@ function readBatch(text, report) {
   return Number(text)
 }
 
-function checkUnique(values, what, report) {
+function checkUnique(values, label, report) {
   for (const value of new Set(values.filter((value, index) => values.indexOf(value) !== index))) {
-    report(`${what} ${value} is used twice`)
+    report(`${label} ${value} is used twice`)
   }
 }
