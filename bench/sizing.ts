@@ -108,7 +108,10 @@ const USE_BY_OBJECT: Readonly<Record<string, UseObject>> = {
   },
 }
 
-/** Measures `use` with concurrent callers, each on its own name. */
+/**
+ * Measures the rate and server CPU time of `use` with concurrent callers. Each caller uses a different object
+ * name.
+ */
 async function measureRate(
   { server, holdfast }: Setup,
   callers: number,

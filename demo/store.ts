@@ -67,7 +67,7 @@ async function openExistingStore(url: string): Promise<DemoStore> {
       store === 'memory'
         ? 'in memory, with all workers in this process'
         : `on ${display}, ${isSql ? `table ${name}` : `prefix ${name}:`}`,
-    // On the other stores, releasing a lock deletes it.
+    // Only SQL stores need cleaning up. The other stores delete a lock when it is released.
     [Symbol.asyncDispose]: () => (isSql ? dropTable(url, name) : Promise.resolve()),
   }
 }

@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 
-// After the error itself, npm prints its whole usage text.
+// How many lines of an npm error to show. The remaining lines are npm's usage text.
 const MAX_ERROR_LINES = 6
 
 /**

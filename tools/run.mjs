@@ -32,7 +32,8 @@ function needsNoLocalRedis(args) {
   return asksForHelp(args) || args.some((arg) => /^--(memory|url)(=|$)/.test(arg))
 }
 
-// Each of these prepares a run without Redis and returns its additional arguments, or undefined if it needs Redis.
+// The next two functions prepare a run without Redis. Each returns extra arguments for the command, or
+// undefined if the run needs Redis.
 
 function fallBackToMemoryDemo(args) {
   if (args.includes('story')) return undefined
@@ -54,7 +55,7 @@ async function provideServer({ withoutServer }, args) {
     return []
   } catch (error) {
     console.error(`holdfast: ${error.message}`)
-    // A server that the user named is never replaced.
+    // If the user set HOLDFAST_REDIS_SERVER, fail instead of running without that server.
     return process.env.HOLDFAST_REDIS_SERVER ? undefined : withoutServer?.(args)
   }
 }

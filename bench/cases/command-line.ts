@@ -40,7 +40,9 @@ const CONTENDERS = {
 } as const
 const CONTENDER_NAMES = ['node', 'minimal', 'run'] as const
 
-/** Prints the memory of the guardian, which is the parent of the command's shell, and of its parent. Linux only. */
+/**
+ * A shell script that prints the memory use of the guardian process and of its parent, the CLI. Linux only.
+ */
 const PRINT_MEMORY_SCRIPT = `read -r _ _ _ guardian _ </proc/$PPID/stat; read -r _ _ _ supervisor _ </proc/$guardian/stat
   cat /proc/$guardian/status /proc/$supervisor/status`
 

@@ -25,7 +25,9 @@ const MIN_RATIO_TO_BEST_PEER = 10
 const MAX_COMMANDS_PER_GRANT = 1
 const MAX_GRANT_IMBALANCE = 1.5
 const MAX_LONGEST_TO_MEDIAN_WAIT = 10
-/** Shorter than the watchdog's 30 s, so that the TTL on the server shows which of the two is in use. */
+/**
+ * The fixed lease time. It differs from the watchdog's 30 s, so a key's TTL shows which of the two applies.
+ */
 const LEASE_MS = 20_000
 const FIXED_LEASE_LOCK: Contender = {
   ...LOCK,
@@ -218,7 +220,7 @@ export const contention: Case = {
     await using redisson = isSelected(REDISSON) ? await startRedisson(server, maxProcesses) : undefined
     const contenders = [...selectContenders(bench), ...(redisson === undefined ? [] : [REDISSON])]
     const partialFindings: Findings[] = []
-    // The most processes first, so that one warm-up serves all.
+    // Start with the highest process count, so that a single warm-up covers every process.
     for (const processes of [...PROCESS_COUNTS].reverse()) {
       const options = { processes, callers: CALLERS_PER_PROCESS, locks: 1, sliceMs, holdMs: 0, pauseMs: 0 }
       const run = (contender: Contender): Promise<ContentionResult> => {

@@ -22,13 +22,13 @@ const ROUND_TRIP_MS = 20
 const HOLD_MS = 20
 /** The distant caller pauses this long after each release, so that the near process gets the lock back. */
 const PAUSE_MS = 100
-/** A round lasts this many slices. A caller that starves waits for the whole round. */
+/** The length of a round, in time slices. It is also the longest wait that can be measured. */
 const SLICES_PER_ROUND = 10
 const MAX_WAIT_MS = 1_500
 const START_DELAY_MS = 50
 const DRAIN_MS = 3_000
 
-/** The distant caller's waits in one round, in ms. The end of the round cuts the last one short. */
+/** The distant caller's wait times in one round, in ms. A wait is counted only up to the end of the round. */
 interface Round {
   readonly waits: readonly number[]
   readonly grants: number

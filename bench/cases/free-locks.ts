@@ -26,7 +26,7 @@ interface SliceResult {
 
 type Series = Measured<SliceResult>
 
-/** Many short slices spread any disturbance of the machine evenly over the contenders. */
+/** Divides each time slice into shorter ones, so that background load affects all contenders equally. */
 const SLICE_DIVISOR = 6
 const ROUND_MULTIPLIER = 5
 
@@ -35,12 +35,14 @@ interface Workload {
   readonly sliceMs: number
 }
 
-/** JIT optimisation takes tens of thousands of pairs, which many callers reach sooner than one. */
+/**
+ * The warm-up uses many callers, to quickly reach the tens of thousands of calls that JIT optimisation needs.
+ */
 const WARM_UP_WORKLOAD: Workload = { callers: 64, sliceMs: 700 }
 
 /**
- * Contenders with the same client run in one process, so that differences between processes affect them
- * equally.
+ * The Redis clients to measure. All contenders of one client share a process, because speed varies between
+ * processes.
  */
 const CLIENTS = ['ioredis', 'node-redis'] as const
 
@@ -126,7 +128,7 @@ function buildTable({ callers, all, serverLimit }: Measurement): Table {
   }
 }
 
-/** Evaluates the aim that `one` reaches at least `factor` times the rate of `other`. */
+/** Evaluates the aim that `series` reaches at least `factor` times the rate of `reference`. */
 function evaluateRateAim(
   series: Series | undefined,
   reference: Series | undefined,

@@ -30,7 +30,7 @@ interface OperationCosts {
   readonly renewal: number
   /** How many locks a command renews. */
   readonly batch: number
-  /** CPU time per waiter and second. */
+  /** The CPU time that one waiter costs the server each second. */
   readonly waiter: number
 }
 

@@ -27,13 +27,13 @@ interface Scenario {
 }
 
 const HOLD_MS = 50
-/** A hold is long, so a round lasts this many slices. */
+/** The length of a round, in time slices. One slice would contain too few holds. */
 const SLICES_PER_ROUND = 2
 const SCENARIOS: readonly Scenario[] = [
   { processes: 2, locks: 4, file: 'hand-over' },
   { processes: 4, locks: 8, file: 'hand-over-4' },
 ]
-/** A longer delay between attempts only leaves the lock idle for longer. */
+/** The longest retry delay to measure. A longer delay would only leave the lock idle. */
 const MAX_RETRY_MS = 5
 const MAX_RATIO_TO_BASELINE = 1.2
 
@@ -130,7 +130,7 @@ export const handOver: Case = {
       ...(redisson === undefined ? [] : [REDISSON]),
     ]
     const partialFindings: Findings[] = []
-    // The most processes first, so that one warm-up serves all.
+    // Start with the highest process count, so that a single warm-up covers every process.
     for (const scenario of [...SCENARIOS].reverse()) {
       const run = (contender: Contender): Promise<Latencies> =>
         contender === MESSAGE_BASELINE

@@ -20,8 +20,8 @@ const TTL_MS = 3_000
 const SAMPLE_MS = 3_000
 const SAMPLE_INTERVAL_MS = 100
 /**
- * The aim for the peer's cost divided by Holdfast's. For CPU time it is out of reach: merely writing the
- * owners and names to a socket takes about 1/25 of the peer's time.
+ * The target ratio of the peer library's renewal cost to Holdfast's. CPU time cannot meet this target: merely
+ * writing the owners and names to a socket takes about 1/25 of the peer's time.
  */
 const MIN_PEER_COST_RATIO = 50
 const MIN_TTL_FRACTION = 0.5

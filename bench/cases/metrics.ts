@@ -19,11 +19,14 @@ interface SliceResult {
 
 const WITH_METRICS: Contender = { ...WITHOUT_METRICS, name: 'Lock, with metrics', setting: 'metered' }
 const MIN_RATE_RATIO = 0.98
-/** Speed varies between processes, so each variant runs in several. */
+/** How many processes measure each variant. The speed varies from one process to the next. */
 const PROCESSES_PER_VARIANT = 4
 const WARM_UP_MS = 700
 
-/** A metrics subscriber affects all locks in its process, so each variant gets its own process. */
+/**
+ * Measures locks with and without metrics. Each variant has its own process, because metrics apply to a whole
+ * process.
+ */
 async function measureBothVariants(bench: BenchContext): Promise<readonly (readonly SliceResult[])[]> {
   await using workerWithoutMetrics = new Worker()
   await using workerWithMetrics = new Worker()

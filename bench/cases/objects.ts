@@ -13,7 +13,10 @@ const MAX_COST_RATIO = 1.5
 const MAX_ROUNDS = 3
 const LATCH_COUNT = 200
 
-/** The counts for each dimension. Callers are split between two processes; processes have one caller each. */
+/**
+ * The caller and process counts to measure. Callers are split between two processes; when the process count
+ * varies, each process has one caller.
+ */
 const COUNTS_BY_DIMENSION = { callers: [10, 100, 1_000], processes: [2, 8] }
 
 interface Sweep {
@@ -25,7 +28,8 @@ function defineSweep(name: string, dimension: Sweep['dimension'], overrides: Par
   return { contender: { ...LOCK, name, ...overrides }, dimension }
 }
 
-// The callers of one process share the commands of a lock or latch, so only more processes raise its cost.
+// For locks and latches, vary the number of processes: callers within one process share their commands, so
+// adding callers would not add server load.
 const SWEEPS: readonly Sweep[] = [
   defineSweep('lock', 'processes', { setting: 'lock' }),
   defineSweep('latch', 'processes', { setting: 'latch' }),
@@ -66,7 +70,8 @@ async function measureGrantCost(
 let latchRoundCount = 0
 
 /**
- * Each process waits for the same latches, which are then opened one by one. Each completed wait is a grant.
+ * Measures the server's CPU time per completed latch wait. All processes wait for the same latches, which are
+ * then opened one by one.
  */
 async function measureLatchCost(
   { server }: BenchContext,
@@ -111,7 +116,7 @@ async function measureSweeps(bench: BenchContext, sweeps: readonly Sweep[]): Pro
   const allSeries = sweeps.flatMap((sweep) =>
     COUNTS_BY_DIMENSION[sweep.dimension].map((count): Series => ({ ...sweep, count, rounds: [] })),
   )
-  // `runContention` warms up the other objects.
+  // Warm up the latches here. `runContention` warms up the other object types.
   for (const series of allSeries)
     if (series.contender.setting === 'latch') await measureLatchCost(bench, workers, series)
   for (let round = 0; round < Math.min(bench.rounds, MAX_ROUNDS); round++)

@@ -38,7 +38,7 @@ const DATABASES: readonly Database[] = [
 
 const MAX_CALLERS = 64
 const CALLER_COUNTS = [1, 16, MAX_CALLERS]
-/** The aims on PostgreSQL, by the number of callers: `Lock` as a multiple of the bare statements. */
+/** The minimum throughput of `Lock` on PostgreSQL relative to plain SQL statements, by number of callers. */
 const MIN_RATIO_TO_BARE: Readonly<Record<number, number>> = { 1: 0.8, [MAX_CALLERS]: 4 }
 const ROUND_MULTIPLIER = 3
 const WARM_UP_MS = 700
@@ -84,7 +84,7 @@ async function ensureAndStart(
 
 interface SliceResult {
   readonly perSecond: number
-  /** Statements per pair. */
+  /** The number of statements sent per acquire/release pair. */
   readonly sent: number
   /** The number of connections that sent statements. */
   readonly connections: number

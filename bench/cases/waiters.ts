@@ -1,4 +1,7 @@
-/** Measures many waiters in one process, on one lock or each on its own. */
+/**
+ * Measures the cost of many waiters in one process. They wait either for one shared lock or for one lock
+ * each.
+ */
 import { LOCK, type Contender } from '../contenders/index.mjs'
 import { formatNumber, type BenchContext, type Case, type AimResult, type Point } from '../support/case.js'
 import type { Findings } from '../support/case.js'
@@ -53,7 +56,7 @@ function medianOf({ rounds }: Series, field: keyof WaiterCost): number {
   return median(rounds.map((round) => round[field]))
 }
 
-/** The aim is linear scaling: the time per waiter may grow only slightly with the number of waiters. */
+/** Checks that scaling is linear: the time per waiter may grow only slightly with the number of waiters. */
 function evaluateScalingAim(scenario: string, allSeries: readonly Series[]): AimResult {
   const [first, last] = [allSeries[0], allSeries.at(-1)]
   const msPerWaiter = (series: Series | undefined): number[] =>

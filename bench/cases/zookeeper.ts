@@ -107,7 +107,8 @@ function evaluateCuratorAims(allSeries: readonly Series[]): readonly AimResult[]
 }
 
 /**
- * Measures the wake-ups of a long queue. Each caller of a fair lock has its own queue node, like a process.
+ * Counts the wake-ups in a long queue. A fair lock gives each caller its own queue node, so one process can
+ * simulate many.
  */
 async function measureQueue(contender: Contender): Promise<Findings> {
   await using server = await startZookeeper()

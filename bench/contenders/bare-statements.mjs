@@ -1,8 +1,9 @@
-// The baseline for a leased row: one plain UPDATE to acquire and one to release, as durable as `Lock`.
+// The baseline for SQL locks: one plain UPDATE to acquire and one to release, with the same durability as
+// `Lock`.
 import mysql from 'mysql2/promise'
 import pg from 'pg'
 
-/** As many connections as Holdfast opens by default. */
+/** The pool has as many connections as Holdfast opens by default. */
 export const settings = { default: { connections: 3 } }
 
 const CREATE_TABLE_SQL = `CREATE TABLE IF NOT EXISTS bench_leases

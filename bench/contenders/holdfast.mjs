@@ -5,11 +5,11 @@ import { meterLocks } from './meter-locks.mjs'
 /** Creates the measured object for each setting. */
 export const settings = {
   lock: (holdfast, name) => holdfast.lock(name),
-  /** With `identity: false`. */
+  /** A lock of a Holdfast instance that has `identity: false`. */
   silent: (holdfast, name) => holdfast.lock(name),
-  /** In a process that records metrics of all its locks. */
+  /** A lock in a process that records OpenTelemetry metrics. */
   metered: (holdfast, name) => holdfast.lock(name),
-  /** With a fixed `leaseTime`, as in code migrated from redlock. */
+  /** A lock that is acquired with a fixed `leaseTime`, as in code migrated from redlock. */
   leased: (holdfast, name) => holdfast.lock(name),
   mutex: (holdfast, name) => holdfast.mutex(name),
   fair: (holdfast, name) => holdfast.fairLock(name),
@@ -20,7 +20,7 @@ export const settings = {
   permits: (holdfast, name, permits) => holdfast.permitSemaphore(name, { permits }),
 }
 
-/** Checks on the server that the held key belongs to the object of this setting. */
+/** Checks that the Redis key of the held object has the type and contents that `setting` implies. */
 async function verifyKey(send, name, { setting }, object) {
   const expectedType = ['mutex', 'semaphore', 'permits'].includes(setting) ? 'string' : 'hash'
   const type = await send('TYPE', name)

@@ -14,8 +14,8 @@ export function createLocks({ redis, send, label, setting }) {
   const redisson = new Redisson({ redis: { options }, eventAdapter: setting })
   const executor = redisson.commandExecutor
   executor.eventEmitter.setMaxListeners(0)
-  // Each wait sets a timer for the lock's TTL of 30 s and never clears it. No round lasts that long, so the timers
-  // would only fire on a closed connection, in another contender's round.
+  // Drop the timeout argument. node-redisson would set a 30 s timer for each wait and never clear it, so the
+  // timers would fire on a closed connection during another contender's round.
   const wait = executor.waitSubscribeOnce.bind(executor)
   executor.waitSubscribeOnce = (channel) => wait(channel)
 
@@ -34,7 +34,8 @@ export function createLocks({ redis, send, label, setting }) {
       verify((await send('EXISTS', 'redisson:events')) === 1, 'a release should be written to a stream')
     },
     async close() {
-      // This is the only way to end its blocking XREAD without an unhandled rejection.
+      // Disable the listener and publish a dummy message. Any other way to end the blocking XREAD causes an
+      // unhandled rejection.
       executor.listenForMessage = () => undefined
       await executor.publish('bench:close', '0')
       await redisson.quit()

@@ -1,4 +1,5 @@
-// Opens a contender on its own connection in this process, and verifies that its label is true.
+// Opens a benchmarked library on its own connection, and verifies that it runs with the settings in its
+// label.
 import { Cluster, Redis } from 'ioredis'
 import { createClient } from 'redis'
 import { verify, verifyRetryDelay, verifyTtl } from '../support/verify.mjs'
@@ -97,7 +98,8 @@ async function connect(client, { url, pipelining }) {
 }
 
 /**
- * Verifies a contender's label through the same `acquire` function that is measured.
+ * Verifies that a contender runs with the settings in its label, using the same `acquire` function as the
+ * measurement.
  * @param {Locks} locks
  * @param {Context} context
  */

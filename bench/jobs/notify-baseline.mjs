@@ -43,7 +43,8 @@ export async function open({ url }) {
 }
 
 /**
- * Notifies the next process in the ring. Resolves with the latencies of the messages that this one received.
+ * Repeatedly notifies the next process in `pids`. Resolves with the latencies of the notifications that this
+ * process received.
  */
 export async function run({ pids, endAt }) {
   const nextPid = pids[(pids.indexOf(process.pid) + 1) % pids.length]

@@ -29,8 +29,8 @@ export async function open({ url }) {
 }
 
 /**
- * Publishes to the next process in the ring. Resolves with the latencies of the messages that this one
- * received.
+ * Repeatedly publishes to the next process in `pids`. Resolves with the latencies of the messages that this
+ * process received.
  */
 export async function run({ pids, endAt }) {
   const nextPid = pids[(pids.indexOf(process.pid) + 1) % pids.length]

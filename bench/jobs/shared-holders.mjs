@@ -61,7 +61,7 @@ async function compareByReaders(holdfast, redis, timing) {
     { callers: 1, run: () => acquireAndRelease(lockWithManyReaders.acquire()) },
   ]
   const rates = await compare(contenders, timing)
-  // The hash also has the field `mode`.
+  // Subtract the `mode` field, which is not a reader.
   const readerCount = (await redis.hlen('bench:many')) - 1
   verify(readerCount === 500, `500 readers should hold the lock, but ${readerCount} do`)
   return rates

@@ -20,7 +20,7 @@ export async function ours({ url }) {
   const { Redis } = await import('ioredis')
   const redis = new Redis(url)
   await redis.ping()
-  // Construction counts, so that code which is loaded only then is timed, too.
+  // Time the constructor too, because it may load more code.
   const constructResult = await measureTimeAndHeap(() => new importResult.result.Holdfast(redis))
   const firstLockResult = await measureTimeAndHeap(() => constructResult.result.lock('bench:start').acquire())
   await firstLockResult.result.release()

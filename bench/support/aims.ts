@@ -1,4 +1,4 @@
-/** Compares what was measured with an aim. */
+/** Compares measurements with performance targets, which the benchmarks call aims. */
 import { formatNumber, formatEstimate, type AimResult } from './case.js'
 import type { Estimate } from './statistics.js'
 
@@ -24,8 +24,9 @@ interface Limit {
 }
 
 /**
- * An aim is met only if the whole interval meets it. An interval that includes the limit is a tie if the median
- * meets the aim, or if the limit is 1, where neither side is ahead. Everything else is a miss.
+ * Compares a measurement with a limit. The aim is met only if the whole confidence interval passes. If the
+ * interval includes the limit, the verdict is a tie, provided that the median passes or the limit is a ratio
+ * of 1. Otherwise the aim is missed.
  */
 function compare(aim: string, measurement: Estimate | number, { limit, decimals, passes }: Limit): AimResult {
   if (typeof measurement === 'number')

@@ -8,7 +8,7 @@ export interface BenchContext {
   readonly rounds: number
   /** How long each contender runs in each round. */
   readonly sliceMs: number
-  /** A rough run: smaller counts, and no pipelining. */
+  /** Whether to do a quick, less precise run, with smaller counts and no pipelining. */
   readonly quick: boolean
   /** Whether the command line selects this contender. */
   readonly isSelected: (contender: Contender) => boolean

@@ -55,8 +55,8 @@ interface Environment {
 const warmProcessCounts = new WeakMap<Participants, Map<string, number>>()
 
 /**
- * Runs a library at full speed before its first measurement in these processes, because JIT compilation makes
- * code several times faster during its first seconds.
+ * Warms up a library before its first measurement in these processes. JIT compilation makes code several
+ * times faster during the first seconds.
  */
 async function warmUpJit(
   { server, participants }: Environment,

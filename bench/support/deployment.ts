@@ -4,7 +4,10 @@ import { startCluster } from '../../test/support/cluster.js'
 import { startRedis, type RedisServer } from '../../test/support/server.js'
 import { commandsExecuted, cpuTimeMicros } from './server-stats.js'
 
-/** The nodes share a few cores and can respond late, which must not count as a failure. */
+/**
+ * Raises the cluster's node timeout. The nodes share a few cores, and a slow node must not be marked as
+ * failed.
+ */
 const LONG_NODE_TIMEOUT = ['--cluster-node-timeout', '30000']
 
 /** The result of an observed function, and each node's CPU time during it in microseconds. */

@@ -1,5 +1,5 @@
-// The re-entrant lock's scripts from the first release. They are a fixed baseline, so that growth of the
-// current scripts shows up as a cost.
+// The re-entrant lock's Lua scripts from the first release. Comparing against this fixed baseline shows
+// whether the current scripts have become slower.
 export const ACQUIRE = `local function isOwner(field)
 local rest = string.match(field, '^%x+%-%x+%-%x+%-%x+%-%x+:%d+(.*)$')
 return rest and (rest == '' or rest == ':write' or string.find(rest, '^:%x+$'))

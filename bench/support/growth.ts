@@ -18,7 +18,7 @@ export const CALLERS_PER_NODE = 256
 const MAX_ROUNDS = 3
 const IDLE_SAMPLE_MS = 1_000
 export const RENEWAL_SAMPLE_MS = 3_000
-/** Covers two polls, because a waiter polls every 5 s. */
+/** How long waiters are measured. A waiter polls every 5 s, so this period covers two polls. */
 const WAIT_SAMPLE_MS = 10_000
 export const HELD_IN_CLUSTER = 10_000
 
@@ -49,13 +49,13 @@ const QUICK_SCALE: Scale = {
   nodes: [1, 3],
 }
 
-/** The results of each round at one count. */
+/** The per-round results for one number of locks, processes, waiters or nodes. */
 export interface Series<Cost> {
   readonly count: number
   readonly rounds: readonly Cost[]
 }
 
-/** The cost of acquire/release pairs at one count. */
+/** The cost of acquire/release pairs for one number of locks, processes or nodes. */
 export type PairSeries = Series<PairCost>
 
 /** The results for all dimensions. */
@@ -140,7 +140,8 @@ async function measureByRenewedLocks(
 }
 
 /**
- * Measures all counts concurrently, each on its own server. Waiters use too little CPU to disturb each other.
+ * Measures every waiter count concurrently, each on its own server. Waiters use so little CPU that the
+ * measurements do not interfere.
  */
 async function measureByWaiters(
   bench: BenchContext,

@@ -5,7 +5,9 @@ import { median } from './statistics.js'
 
 /** The delays between attempts that each polling library is tried with. */
 const RETRY_DELAYS_MS = [1, 5, 10, 20]
-/** One trial is noisy, so this many of the leading settings are measured, whatever their library. */
+/**
+ * How many of the best settings overall get a full measurement. A single trial is too noisy to pick just one.
+ */
 const SHORTLIST_SIZE = 3
 
 /** A figure that is computed from each round's result. */
@@ -83,7 +85,10 @@ interface MeasurementPlan<Result> {
   readonly run: (contender: Contender) => Promise<Result>
 }
 
-/** Gives each setting of a peer one trial, then measures the shortlist and all other contenders in rounds. */
+/**
+ * Measures each library at its best settings. One trial round selects the best settings of the peer
+ * libraries; those and all other contenders then run the full rounds.
+ */
 export async function measureBest<Result>(
   bench: BenchContext,
   { contenders, metrics, run }: MeasurementPlan<Result>,

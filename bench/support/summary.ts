@@ -17,11 +17,17 @@ interface Column {
   readonly derive?: (value: number) => string
 }
 
-/** Rows that are compared with each other: some of Holdfast's, and the best peers by the first column. */
+/**
+ * A group of table rows to compare: Holdfast's rows, and the peer libraries that rank best in the first
+ * column.
+ */
 interface RowGroup {
   /** The start of a table's title in figures.md. */
   readonly table: string
-  /** Labels of Holdfast's rows. Peers are compared with the first one that uses their client, or else the first. */
+  /**
+   * The labels of Holdfast's rows. A peer is compared with the first row that uses the same client, or else
+   * with the first row.
+   */
   readonly holdfast: readonly string[]
   readonly labelPrefix?: string
   readonly columns: readonly [Column, ...Column[]]
@@ -37,7 +43,10 @@ interface Section {
 
 const PEERS_SHOWN = 3
 
-/** Other libraries, and the databases' own locks. Baselines that are not usable locks are left out. */
+/**
+ * The names of the peers to show: other libraries and the databases' built-in locks. Baselines that are not
+ * usable locks are left out.
+ */
 const PEER_NAMES = new Set(
   [
     ...onRedis.filter(({ kind }) => kind === 'peer'),
@@ -51,7 +60,10 @@ function latencyColumn(source: string, heading = source): Column {
   return { heading, source, lowerIsBetter: true }
 }
 
-/** Each caller starts its next operation at once, so the mean latency is callers ÷ rate (Little's law). */
+/**
+ * Returns a column of mean latencies. Callers never pause, so the mean latency is callers ÷ rate (Little's
+ * law).
+ */
 function meanLatencyColumn(callers: number): Column {
   return {
     ...latencyColumn(RATE_COLUMN.source, 'mean ms'),

@@ -74,7 +74,10 @@ export interface RoundInfo extends ContentionOptions {
 
 /** A caller counts as a waiter if its request preceded the release by this fraction of the hold time. */
 const MIN_WAIT_FRACTION = 0.2
-/** The share of cross-process grants that must go to waiters. It is below 1 because a process can stall. */
+/**
+ * The minimum share of cross-process grants that go to a caller that was already waiting. It is below 1
+ * because a process can stall.
+ */
 const MIN_WAITING_SHARE = 0.8
 
 /** Throws if the object had more simultaneous holders than it allows. */

@@ -1,4 +1,4 @@
-/** Processes that take turns on one lock, with a caller each, on any store. */
+/** Runs processes that take turns holding one lock, with one caller per process. Works on any store. */
 import type { Contender } from '../contenders/index.mjs'
 import type { Participants } from './contention.js'
 import { analyzeRound, verifyExclusion, verifyWaiting, type ContentionResult } from './timeline.js'

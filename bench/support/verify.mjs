@@ -1,4 +1,5 @@
-// Checks that a contender runs with the setting its label names. Each throws if not, which fails the run.
+// Checks that a contender really runs with the settings in its label. A failed check throws, which fails the
+// benchmark.
 import { setTimeout as sleep } from 'node:timers/promises'
 
 /** @typedef {(...command: string[]) => Promise<unknown>} Send Sends one command to Redis. */

@@ -7,7 +7,8 @@ import type { Deployment } from './deployment.js'
 
 const HOUR_MS = 3_600_000
 /**
- * Each lock is renewed every second. Very many locks get a longer TTL, because the holder has only one core.
+ * The TTL of held locks, which gives one renewal per second. Above `LONG_TTL_THRESHOLD` locks, `LONG_TTL_MS`
+ * applies, because the holder's single core could not keep up.
  */
 const USUAL_TTL_MS = 3_000
 const LONG_TTL_MS = 9_000
@@ -162,8 +163,8 @@ async function minRemainingTtlMs({ nodes: [server] }: Deployment, { count, ms }:
 }
 
 /**
- * Measures the server CPU time per waiter and second, in µs. Each waits for its own lock, which is not
- * renewed.
+ * Measures the server CPU time that one waiter costs each second, in µs. Each waiter waits for a different
+ * lock, and those locks are not renewed.
  */
 export async function measureWaiters(deployment: Deployment, { count, ms }: Workload): Promise<number> {
   await leaveLocks(deployment, count)

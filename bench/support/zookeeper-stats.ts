@@ -12,7 +12,9 @@ export interface ZooKeeperStats {
 
 export class ZooKeeperStatsReader {
   readonly #port: number
-  /** The server counts each `mntr` query as a request, so these are subtracted. */
+  /**
+   * The number of `mntr` queries sent so far. The server counts them as requests, so `read` subtracts them.
+   */
   #mntrQueryCount = 0
 
   constructor(port: number) {

@@ -39,7 +39,10 @@ const checks = {
   'package types': () => [executablePathOf('@arethetypeswrong/cli', 'attw'), '--pack', '.'],
 }
 
-/** These run first and alone: other checks read the build, and `weight` measures time. */
+/**
+ * The checks that run first, one at a time: other checks need the output of `build`, and `weight` measures
+ * time.
+ */
 const SERIAL_CHECKS = ['build', 'weight']
 
 function run(args) {

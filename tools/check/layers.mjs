@@ -58,7 +58,8 @@ function layerNameOf(file) {
   if (file === 'index.ts' || file === 'holdfast.ts') return file.slice(0, -3)
   const [top, second, third] = file.split('/')
   if (second === undefined || top === 'options' || top === 'util') return 'base'
-  // This file imports nothing, and client adapters and guards need it without the rest of the contract.
+  // delivery.ts counts as base: it imports nothing, and client adapters and guards need it without the rest
+  // of the engine contract.
   if (file === 'engine/delivery.ts') return 'base'
   if (file === 'engine/model-handlers.ts') return 'model-handlers'
   if (top === 'lease') return `lease/${second.replace('.ts', '')}`

@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 const MAX_README_LINES = 180
-/** Counted like `wc -w docs/*.md`. Code and generated text count too, because a reader scrolls past them. */
+/** The word limit of docs/, counted like `wc -w docs/*.md`. Code and generated text are included. */
 const MAX_WORDS = 35_000
 const MAX_CELL_CHARACTERS = 150
 /** Folders whose Markdown files are not checked. */

@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url'
 const root = fileURLToPath(new URL('../..', import.meta.url))
 const MAX_BYTES = 2_000_000
 const MAX_LOAD_TIME_RATIO = 1
-/** Odd, so that the median is one of the rounds. */
+/** The number of measurements. It is odd, so that the median is a measured value. */
 const ROUNDS = 11
 
 /** How each kind of module loads a package. */
@@ -15,7 +15,8 @@ const LOADERS = [
 ]
 
 /**
- * Reads CPU time in ms. Unlike elapsed time, CPU time does not grow while other programs use the processor.
+ * Source code that defines `now()`, the CPU time in ms. Unlike elapsed time, CPU time does not grow while
+ * other programs use the processor.
  */
 const CPU_CLOCK_SOURCE = `const now = () => { const { user, system } = process.cpuUsage(); return (user + system) / 1000 }`
 
@@ -26,7 +27,8 @@ const ioredisProgram = (load) => `${CPU_CLOCK_SOURCE}
   console.log(now() - start)`
 
 /**
- * Holdfast is loaded first, so that it pays for Node's own modules as ioredis does in the other program.
+ * Returns a program that prints the time to load and construct Holdfast. It loads Holdfast before ioredis, so
+ * that the time includes loading Node.js built-in modules, as in `ioredisProgram`.
  * @param {string} load
  */
 const holdfastProgram = (load) => `${CPU_CLOCK_SOURCE}
@@ -66,7 +68,8 @@ function checkInstalledSize() {
 }
 
 /**
- * Each round runs both programs in fresh processes and gives one ratio, since a machine's speed drifts.
+ * Compares the load time of Holdfast with that of ioredis. The ratio is computed per round, because a
+ * machine's speed drifts.
  * @param {(typeof LOADERS)[number]} loader
  * @returns {{ line: string, met: boolean }}
  */

@@ -7,7 +7,10 @@ import { fileURLToPath } from 'node:url'
 import { downloadPackages, cached, checkRuns, isExecutable, pathFolders, wrapInPlace } from './debian.mjs'
 import { ensurePostgres, findPostgres } from './postgres.mjs'
 
-/** `defaultVersion` is downloaded if no version is requested and none is installed. */
+/**
+ * How to find each kind of database. `defaultVersion` is downloaded if no version is requested and none is
+ * installed.
+ */
 const DATABASE_KINDS = {
   postgres: { programs: ['postgres', 'initdb'], find: findPostgres, ensure: ensurePostgres },
   mariadb: { programs: ['mariadbd'], variable: 'HOLDFAST_MARIADB', defaultVersion: 'mariadb-10.11' },

@@ -149,7 +149,8 @@ async function listIndexTargets(settings) {
 async function download(archives, { displayName, advice, packages, settings }) {
   const apt = createAptRunner({ displayName, advice, settings })
   mkdirSync(join(archives, 'partial'), { recursive: true })
-  // One broken source, or a hook that needs root, fails the update although the other lists have arrived.
+  // Continue if the update fails: one broken source, or a hook that needs root, causes an error even though
+  // the other package lists were downloaded.
   const updateError = await apt(['update']).then(
     () => undefined,
     (error) => error,

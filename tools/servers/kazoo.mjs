@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { downloadPackages, cached } from './debian.mjs'
 
 const PACKAGES = ['python3-kazoo', 'python3-six']
-/** Both are pure Python. The package's other dependencies serve features that the tests do not use. */
+/** The Python modules to keep; both are pure Python. The tests do not need kazoo's other dependencies. */
 const MODULES = ['kazoo', 'six.py']
 
 /**

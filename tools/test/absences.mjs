@@ -21,8 +21,8 @@ export function isAllowedAbsence(suite) {
 }
 
 /**
- * Allows skips in the files that run a release's own tests, where test/compat/releases/exceptions.ts lists each one, and
- * the subscriber test on clients that cannot subscribe.
+ * Whether CI accepts this skipped test. It accepts skips among a release's own tests (listed in
+ * test/compat/releases/exceptions.ts), and the subscriber test on clients that cannot subscribe.
  * @param {import('./test-record.mjs').Skip} test
  * @returns {boolean}
  */

@@ -11,11 +11,14 @@ import { runVitest } from './vitest.mjs'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 const { peerDependencies, devDependencies } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
-/** Targets in test/contract/bindings.ts. */
+/** The client names, as used in test/contract/bindings.ts. */
 const CLIENTS = ['ioredis5', 'ioredis6', 'node-redis5', 'node-redis6', 'glide']
 const bindingsOf = (suite) => CLIENTS.map((client) => `test/stores/redis/${client}/${suite}.`)
 const COMMON_FILES = [...bindingsOf('contract'), ...bindingsOf('adapter'), 'test/contract/related-clients.']
-/** The oldest releases skip most client tests, which use or hide members that those releases lack. */
+/**
+ * The test files to run. Most client tests are omitted for the oldest releases, which lack methods that those
+ * tests rely on.
+ */
 const FILES_BY_AGE = {
   oldest: [...COMMON_FILES, 'test/stores/redis/clients/connecting.'],
   newest: [...COMMON_FILES, ...bindingsOf('no-connection'), 'test/stores/redis/clients/'],

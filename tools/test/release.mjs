@@ -16,7 +16,7 @@ export const RELEASE = RELEASES[0]
 export const RELEASE_FOLDER = folderOf(RELEASE)
 
 /**
- * Unpacks every release that is not unpacked yet, and returns the folder of one. Throws in a shallow clone.
+ * Unpacks any release that is missing, and returns the folder of `commit`. Throws in a shallow clone.
  * @param {string} [commit] defaults to the first release
  * @returns {string}
  */
@@ -27,7 +27,8 @@ export function ensureRelease(commit = RELEASE) {
 }
 
 /**
- * The folder is inside the project, so that a release finds the installed packages.
+ * Returns the folder of an unpacked release. It is inside the project, so that the release finds the
+ * installed packages.
  * @param {string} commit
  */
 function folderOf(commit) {

@@ -1,10 +1,14 @@
-// Decides which failed tests count as unsteady instead of failed. A busy machine can make any test time out, so such a
-// test is run again alone. A failed assertion is never retried: races are exactly the failures that pass alone.
+// Decides which failed tests count as unsteady (flaky) instead of failed. A busy machine can make any test
+// time out, so a test that timed out is rerun alone. A failed assertion is never retried, because a retry
+// would hide race conditions.
 
 /** @typedef {import('./test-record.mjs').Failure} Failure */
 
 const REQUIRED_PASSES = 3
-/** More timeouts than this point to a real problem. One stall can hit many tests of a file, since they run concurrently. */
+/**
+ * Nothing is retried if more files or tests than this time out. The test limit is higher because one stall
+ * can hit all concurrent tests of a file.
+ */
 const MAX_FILES = 6
 const MAX_TESTS = 24
 
@@ -35,7 +39,8 @@ function filesOf(tests) {
 }
 
 /**
- * Includes the project, because several projects can run the same file.
+ * Returns a key for a test's file. The key includes the project, because several projects can run the same
+ * file.
  * @param {Failure} test
  */
 function fileKeyOf({ project, file }) {

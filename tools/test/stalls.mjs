@@ -4,7 +4,7 @@ import { setInterval } from 'node:timers'
 import { isMainThread, parentPort, Worker } from 'node:worker_threads'
 
 const TICK_MS = 50
-/** Shorter stalls do not affect any test. */
+/** The shortest stall to report. Shorter stalls do not affect any test. */
 const MIN_STALL_MS = 500
 
 export class StallMonitor {

@@ -1,6 +1,6 @@
 // Measures each step of a test run and compares it with its time budget on two cores.
 
-/** Keyed by the first word of a step's title. */
+/** The time budget of each step, keyed by the first word of the step's title. */
 const BUDGET_MINUTES = { quick: 4, full: 12, other: 12, interop: 3, safety: 4 }
 
 export class StepTimes {

@@ -1,13 +1,13 @@
 // Prints the closing lines of a command that `.ci/run` calls.
 import { writeFileSync } from 'node:fs'
 
-// Commands that tests start must not write to the same file.
+// Remove the variable, so that commands started by tests do not overwrite the summary file.
 const summaryFile = process.env['HOLDFAST_SUMMARY']
 delete process.env['HOLDFAST_SUMMARY']
 
 /**
- * Prints the lines, and saves them for `.ci/run`. That script reads the file, not the log, where the totals of a nested run
- * could be mistaken for those of a command that crashed.
+ * Prints the summary and saves it to a file for `.ci/run`. Parsing the log would be unreliable: after a
+ * crash, its last totals could come from a nested test run.
  * @param {readonly string[]} lines the last one is `N passed, N failed`
  */
 export function printSummary(lines) {

@@ -32,7 +32,7 @@ export class Tally {
       ...otherErrors,
       ...failed.filter((test) => !unsteady.includes(test)).map(describeFailure),
     )
-    // A failed hook skips the tests after it, and is reported already.
+    // After a hook has failed, ignore the skipped tests: the hook's error is already reported.
     const disallowedSkips =
       this.#strict && otherErrors.length === 0 ? skipped.filter((test) => !isAllowedSkip(test)) : []
     this.#skippedCount += skipped.length - disallowedSkips.length

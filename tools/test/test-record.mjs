@@ -93,7 +93,8 @@ function nameOf({ parent, name }) {
 }
 
 /**
- * A load error belongs to the module and a hook's error to its suite; the tests after either never run.
+ * Returns the errors that occurred while loading a test file or in a suite's hook. No test reports them,
+ * because the affected tests never run.
  * @param {TestModule} module
  * @returns {string[]}
  */

@@ -23,9 +23,12 @@ import { rerunTests, runNode, runVitest } from './vitest.mjs'
 /** A vitest filter for the files that only the full run includes. */
 const FULL_ONLY_FILTER = '.full.test.'
 const MAIN_PROJECTS = ['holdfast', 'cli', 'package']
-/** Valkey 9 has DELIFEQ, and Redis 8.6 has DELEX. */
+/** Servers with a native compare-and-delete command: DELIFEQ in Valkey 9, and DELEX in Redis 8.6. */
 const NATIVE_SERVERS = ['valkey-9', 'redis-8.6']
-/** `needs` lists the programs to install, and `shapes` the deployments of the short safety run. */
+/**
+ * The SQL servers to test. `needs` lists the programs to install, and `shapes` lists the deployments for the
+ * short safety run.
+ */
 const SQL_SERVERS = [
   { title: 'PostgreSQL', project: 'postgres', needs: ['postgres'], shapes: ['postgres', 'postgres-standby'] },
   { title: 'PgBouncer', project: 'pgbouncer', needs: ['postgres', 'pgbouncer'], shapes: [] },
@@ -41,7 +44,7 @@ const MATRIX_FOLDERS = [
   ),
   '.cache/test/stores/redis/',
 ]
-/** In the order of `REDISSON_VERSIONS`. */
+/** The test file for each Redisson version, in the order of `REDISSON_VERSIONS`. */
 const INTEROP_FILES = ['redisson-4', 'redisson-3', 'redisson-3-18'].map(
   (name) => `test/compat/redisson/${name}.test.ts`,
 )
@@ -83,7 +86,10 @@ function leaveOutFiles(files, { HOLDFAST_MISSING: server }) {
   tally.leaveOut(`tests that need ${server}`, `${description}${advice}`, tests)
 }
 
-/** Returns `test/stores`, for example, also for a file that was generated from the table of bindings. */
+/**
+ * Returns the first two folders of a test file's path, such as `test/stores`. Ignores the `.cache` prefix of
+ * generated files.
+ */
 function topFolderOf(file) {
   const segments = relative('.', file).split(/[\\/]/)
   return segments
@@ -197,20 +203,24 @@ async function runFullTests(stores) {
   const hasReleases = await provideReleases()
   const { args, env } = await selectServerProjects(stores, hasReleases)
   if (hasReleases) args.push('--project', 'releases')
-  // One run for all of them: each project has a few long files, which would leave the other workers idle.
+  // Use one vitest run for all projects. Separate runs would leave workers idle while a project's few long
+  // files finish.
   if (args.length > 0) await runVitestStep('other stores, native commands and releases', args, env)
   await runInteropTests(REDISSON_VERSIONS.slice(0, 1))
   for (const [suite, command] of Object.entries(RUN_SEPARATELY)) tally.leaveOut(suite, command)
 }
 
-/** The safety runs depend on timing, so they run one at a time. */
+/** Runs the short safety run on each store. The runs depend on timing, so only one runs at a time. */
 async function runSafetySteps(stores) {
   for (const shape of stores.flatMap(({ shapes }) => shapes))
     await runSafetyStep(`safety run on ${shape}, short form`, ['--shape', shape])
   await runSafetyStep('safety run on Redis, short form')
 }
 
-/** Without a selection, runs every project that loads src/ in the test process; V8 does not measure child processes. */
+/**
+ * Measures coverage. By default, runs only the projects that load src/ in the test process, because V8 does
+ * not measure child processes.
+ */
 async function runCoverage(selection) {
   if (selection.length > 0) return runVitestStep('coverage', ['--coverage.enabled', ...selection])
   const { args, env } = await selectServerProjects(await provideStores(), await provideReleases())
