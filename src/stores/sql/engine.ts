@@ -70,15 +70,15 @@ export class SqlEngine implements Engine {
   readonly #listeners: Listeners
   readonly #heartbeat: Heartbeat
   readonly #sweeper: Sweeper
-  readonly #requests = new AnsweredRequests()
+  readonly #answeredRequests = new AnsweredRequests()
   readonly #clock: Clock
   readonly #factsDependencies: FactsDependencies
   #closed = false
 
   constructor(driver: SqlDriver, options: SqlEngineOptions) {
     const { clock, createTable, timeoutMs, listener } = options
-    const postgres = driver.dialect === 'postgres'
-    this.name = `${postgres ? 'postgresql' : 'mysql'} (${driver.name})`
+    const isPostgres = driver.dialect === 'postgres'
+    this.name = `${isPostgres ? 'postgresql' : 'mysql'} (${driver.name})`
     this.#clock = clock
     this.#connections = new Connections(driver, {
       maxConnections: options.connections,
@@ -87,10 +87,10 @@ export class SqlEngine implements Engine {
     })
     this.#table = new Table(this.#connections, driver, options)
     const { notifications } = this.#table
-    const shared = { clock, table: this.#table }
+    const sharedDeps = { clock, table: this.#table }
     this.#rows = new Rows({
-      ...shared,
-      answered: this.#requests,
+      ...sharedDeps,
+      answered: this.#answeredRequests,
       connections: options.connections,
       timeoutMs,
       onWakeUp: (wakeUp) => {
@@ -104,7 +104,7 @@ export class SqlEngine implements Engine {
       notifications === undefined || listener === undefined
         ? new LocalListeners()
         : new PostgresListeners({
-            ...shared,
+            ...sharedDeps,
             driver: listener,
             notifications,
             onNotification,
@@ -113,7 +113,7 @@ export class SqlEngine implements Engine {
     this.#heartbeat = new Heartbeat(clock, this.#table)
     this.#sweeper = new Sweeper(clock, this.#table)
     const connections = this.#connections
-    this.#factsDependencies = { driver, connections, ...shared, createTable, listener }
+    this.#factsDependencies = { driver, connections, ...sharedDeps, createTable, listener }
   }
 
   get connected(): boolean {
@@ -143,10 +143,11 @@ export class SqlEngine implements Engine {
   async execute<O extends Operation>(operation: O, delivery: Delivery): Promise<ReplyOf<O>> {
     const isFirstAttempt = delivery.sends === 0
     this.#sweeper.sweepIfDue()
-    const onAnswered = 'request' in operation ? this.#requests.begin(operation, this.#clock.now()) : undefined
+    const onAnswered =
+      'request' in operation ? this.#answeredRequests.begin(operation, this.#clock.now()) : undefined
     const reply = await this.#execute(operation, delivery)
     if (!delivery.abandoned) onAnswered?.()
-    // No driver resends a statement that may have run, so the reply to a first attempt is not that of a duplicate.
+    // No driver resends a statement that may have run, so a first attempt was executed exactly once.
     recordReply(delivery, isFirstAttempt)
     return reply as ReplyOf<O>
   }
@@ -158,9 +159,9 @@ export class SqlEngine implements Engine {
   subscribe(topic: Topic, listener: (hint: WakeHint) => void): Subscription {
     const subscription = this.#listeners.add(topic, listener)
     if (topic.owner === undefined) return subscription
-    const stop = this.#heartbeat.keepAlive(topic.owner)
+    const stopHeartbeat = this.#heartbeat.keepAlive(topic.owner)
     const close = (): void => {
-      stop()
+      stopHeartbeat()
       subscription.close()
     }
     return { ...subscription, close }
@@ -172,13 +173,13 @@ export class SqlEngine implements Engine {
 
   async *scanNames(pattern: string): AsyncGenerator<readonly string[], void, undefined> {
     const matches = globMatcher(pattern)
-    for (let after = ZERO_ID; ;) {
-      const page = await this.#table.listNames(after)
-      const last = page.at(-1)
-      if (last === undefined) return
+    for (let afterId = ZERO_ID; ;) {
+      const page = await this.#table.listNames(afterId)
+      const lastRow = page.at(-1)
+      if (lastRow === undefined) return
       const names = page.flatMap(({ name }) => (name === undefined ? [] : (unescapeName(name) ?? [])))
       yield names.filter((name) => matches(name))
-      after = last.id
+      afterId = lastRow.id
     }
   }
 
@@ -247,13 +248,16 @@ export class SqlEngine implements Engine {
     }
   }
 
-  /** Bypasses the row's queue, because the operation only reads. */
+  /** Describes one lock for a listing. Bypasses the row's queue, because the operation only reads. */
   async #describeLock(operation: ListLocksOperation): Promise<DescribeLockReply> {
     const { name } = operation
     return objectHandlers[operation.op](operation, storeOf(name, await this.#table.readRow(rowIdOf(name))))
   }
 
-  /** A fair waiter writes its process's heartbeat before it joins the queue, and is skipped only if that has expired. */
+  /**
+   * Returns the heartbeat step that precedes a fair-lock operation. A waiter writes its process's heartbeat before it
+   * joins the queue, and is skipped only if that heartbeat has expired.
+   */
   #preparationOf(operation: ObjectOperation): Prepare | undefined {
     if (operation.op === 'fair.skip') return () => this.#heartbeat.isAlive(operation.owner)
     if (operation.op !== 'fair.acquire' || !operation.join) return undefined

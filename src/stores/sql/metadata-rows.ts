@@ -6,7 +6,7 @@ import type { RowId } from './dialects/dialect.js'
 import { newVersion, rowIdOf, escapeName } from './dialects/names.js'
 import type { Table } from './table.js'
 
-/** The same prefix as that of the presence keys on Redis. */
+/** The name prefix of presence rows. Presence keys on Redis use the same prefix. */
 const PRESENCE_PREFIX = 'holdfast_process:'
 /** The row that stores the table's random id. No name is known to hash to this value. */
 const IDENTITY_ROW_ID: RowId = '0'.repeat(64)
@@ -43,8 +43,10 @@ export class MetadataRows {
    */
   async identify(delivery: Delivery): Promise<ServerIdentifyReply> {
     for (;;) {
-      const found = (await this.#table.readRows([IDENTITY_ROW_ID], { delivery })).rows.get(IDENTITY_ROW_ID)
-      if (found !== undefined) return { runId: found.doc, dataId: found.doc }
+      const identityRow = (await this.#table.readRows([IDENTITY_ROW_ID], { delivery })).rows.get(
+        IDENTITY_ROW_ID,
+      )
+      if (identityRow !== undefined) return { runId: identityRow.doc, dataId: identityRow.doc }
       const noExpiry = { untilMs: 0, goneMs: Number.MAX_SAFE_INTEGER }
       const row = {
         id: IDENTITY_ROW_ID,

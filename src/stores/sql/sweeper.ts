@@ -6,7 +6,7 @@ import type { Table } from './table.js'
 /** The minimum time between two sweeps by one process. */
 const SWEEP_INTERVAL_MS = 900_000
 
-/** Deletes rows that have been empty for an hour. Operations trigger it, so it needs no timer. */
+/** Deletes rows that have been empty for an hour. Sweeps are triggered by operations, so no timer is needed. */
 export class Sweeper {
   readonly #clock: Clock
   readonly #table: Table
@@ -33,13 +33,13 @@ export class Sweeper {
 
   /** Scans the table once in id order, and deletes the stale rows a page at a time. */
   async sweep(): Promise<void> {
-    for (let after = ''; ;) {
-      const rows = await this.#table.runRead((dialect) => dialect.listStale(after))
-      const last = rows.at(-1)
-      if (last === undefined) return
+    for (let afterId = ''; ;) {
+      const rows = await this.#table.runRead((dialect) => dialect.listStale(afterId))
+      const lastRow = rows.at(-1)
+      if (lastRow === undefined) return
       await this.#remove(rows)
       if (rows.length < PAGE_SIZE) return
-      after = last.id
+      afterId = lastRow.id
     }
   }
 

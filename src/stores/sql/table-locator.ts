@@ -38,7 +38,7 @@ const DIALECTS = {
   mysql: { quote: '`', dialectFor: mysqlDialect, locate: locateOnMysql },
 }
 const INSUFFICIENT_PRIVILEGE = '42501'
-const MAX_LISTED = 3
+const MAX_LISTED_TABLES = 3
 
 /**
  * Resolves the schema of the lock table and pins it, so that neither a pooler's nor a transaction's search path can
@@ -47,15 +47,15 @@ const MAX_LISTED = 3
 export class TableLocator {
   readonly #connections: Connections
   readonly #driver: LocatorDriver
-  readonly #configured: TableName
-  readonly #warned = new Set<string>()
+  readonly #configuredName: TableName
+  readonly #warnedCodes = new Set<string>()
   #location: TableLocation | undefined
-  #resolving: Promise<TableLocation> | undefined
+  #pendingResolve: Promise<TableLocation> | undefined
 
   constructor(connections: Connections, driver: LocatorDriver, table: TableName) {
     this.#connections = connections
     this.#driver = driver
-    this.#configured = table
+    this.#configuredName = table
     if (table.schema !== undefined && driver.dialect === 'mysql') this.#location = this.#locationOf(table)
   }
 
@@ -66,41 +66,44 @@ export class TableLocator {
 
   /** Locates the table for all further statements, and warns if other programs may use another one. @throws EngineError */
   resolve(): Promise<TableLocation> {
-    this.#resolving ??= this.inspect()
+    this.#pendingResolve ??= this.inspect()
       .then((location) => {
         this.#location = location
         this.#warnAbout(location)
         return location
       })
       .finally(() => {
-        this.#resolving = undefined
+        this.#pendingResolve = undefined
       })
-    return this.#resolving
+    return this.#pendingResolve
   }
 
-  /** Locates the table without side effects. A schema that is in use is kept while it has the table. @throws EngineError */
+  /**
+   * Locates the table without side effects. Keeps the current schema as long as the table exists there. @throws
+   * EngineError
+   */
   async inspect(): Promise<TableLocation> {
-    if (this.#configured.schema !== undefined) return this.#location ?? this.#qualified()
-    const { name } = this.#configured
+    if (this.#configuredName.schema !== undefined) return this.#location ?? this.#locateQualifiedTable()
+    const { name } = this.#configuredName
     const {
-      schema: first,
+      schema: defaultSchema,
       candidates,
       database,
     } = await this.#query(DIALECTS[this.#driver.dialect].locate(name))
-    const schema = candidates.find((candidate) => candidate === this.#location?.table.schema) ?? first
-    const others = candidates.filter((candidate) => candidate !== schema)
+    const schema = candidates.find((candidate) => candidate === this.#location?.table.schema) ?? defaultSchema
+    const otherSchemas = candidates.filter((candidate) => candidate !== schema)
     return {
       ...this.#locationOf({ schema, name }),
       database,
-      listed: others.length < candidates.length,
-      sameNameTables: others.map((other) => formatTableName({ schema: other, name })),
+      listed: otherSchemas.length < candidates.length,
+      sameNameTables: otherSchemas.map((otherSchema) => formatTableName({ schema: otherSchema, name })),
       skippedHooks: this.#driver.skippedHooks?.() ?? [],
     }
   }
 
-  async #qualified(): Promise<TableLocation> {
+  async #locateQualifiedTable(): Promise<TableLocation> {
     const { database } = await this.#query(POSTGRES_DATABASE)
-    return { ...this.#locationOf(this.#configured), database }
+    return { ...this.#locationOf(this.#configuredName), database }
   }
 
   async #query({ text, values, parse }: Query<SchemaResolution>): Promise<SchemaResolution> {
@@ -154,16 +157,18 @@ export class TableLocator {
   }
 
   #warnOnce(code: string, message: string): void {
-    if (addIfNew(this.#warned, code)) warn(code, message)
+    if (addIfNew(this.#warnedCodes, code)) warn(code, message)
   }
 }
 
-function ambiguousTableMessage(tableName: string, others: readonly string[]): string {
-  const more = others.length - MAX_LISTED
-  const listed = others.slice(0, MAX_LISTED).join(', ') + (more > 0 ? ` and ${String(more)} more` : '')
+function ambiguousTableMessage(tableName: string, otherTables: readonly string[]): string {
+  const omittedCount = otherTables.length - MAX_LISTED_TABLES
+  const tableList =
+    otherTables.slice(0, MAX_LISTED_TABLES).join(', ') +
+    (omittedCount > 0 ? ` and ${String(omittedCount)} more` : '')
   return (
-    `This program uses the lock table ${tableName}, but the database also has ${listed}. Programs with different tables do not exclude each other. ` +
-    `To share one table, stop the programs that must move, grant them access, and give all the same qualified name, such as table: '${others[0] ?? tableName}'. ` +
+    `This program uses the lock table ${tableName}, but the database also has ${tableList}. Programs with different tables do not exclude each other. ` +
+    `To share one table, stop the programs that must move, grant them access, and give all the same qualified name, such as table: '${otherTables[0] ?? tableName}'. ` +
     `To keep the tables apart, set table: '${tableName}' here.`
   )
 }

@@ -37,7 +37,7 @@ export class Table {
   readonly #locator: TableLocator
   readonly #createTable: boolean
   readonly #coalescer = new ReadCoalescer((ids) => this.readRows(ids))
-  #recovering: Promise<TableLocation> | undefined
+  #pendingRecovery: Promise<TableLocation> | undefined
 
   constructor(connections: Connections, driver: LocatorDriver, { table, createTable }: TableOptions) {
     this.notifications = driver.dialect === 'postgres' ? POSTGRES_NOTIFICATIONS : undefined
@@ -90,7 +90,7 @@ export class Table {
     options: StatementOptions = {},
     cached?: ReadonlyMap<RowId, CachedDoc>,
   ): Promise<RowsSnapshot> {
-    return this.#readOr(
+    return this.#readWithFallback(
       (dialect) => dialect.read(ids, cached),
       (dialect) => this.#send(dialect.readTime(), options),
       options,
@@ -99,7 +99,7 @@ export class Table {
 
   /** Lists one page of the rows whose ids follow `after`. With `createTable: false`, a missing table has none. */
   listNames(after: RowId): Promise<readonly NamedRow[]> {
-    return this.#readOr(
+    return this.#readWithFallback(
       (dialect) => dialect.listNames(after),
       () => Promise.resolve([]),
       {},
@@ -144,7 +144,7 @@ export class Table {
     return parse(await this.#connections.run({ ...options, text, values }))
   }
 
-  #readOr<R>(statement: Statement<R>, ifMissing: Work<R>, options: StatementOptions): Promise<R> {
+  #readWithFallback<R>(statement: Statement<R>, ifMissing: Work<R>, options: StatementOptions): Promise<R> {
     const work: Work<R> = (dialect) => this.#send(statement(dialect), options)
     return retryRead(() => this.#withTable(work, this.#createTable ? undefined : ifMissing))
   }
@@ -159,16 +159,16 @@ export class Table {
     } catch (error) {
       if (!isTableMissing(error)) throw error
     }
-    this.#recovering ??= this.#recover().finally(() => {
-      this.#recovering = undefined
+    this.#pendingRecovery ??= this.#recover().finally(() => {
+      this.#pendingRecovery = undefined
     })
-    const { dialect: current } = await this.#recovering
+    const { dialect: recoveredDialect } = await this.#pendingRecovery
     try {
-      return await work(current)
+      return await work(recoveredDialect)
     } catch (error) {
       if (!isTableMissing(error)) throw error
-      if (ifMissing === undefined) throw missingTableError(current, error)
-      return ifMissing(current)
+      if (ifMissing === undefined) throw missingTableError(recoveredDialect, error)
+      return ifMissing(recoveredDialect)
     }
   }
 
@@ -195,13 +195,13 @@ export class Table {
 }
 
 /**
- * Combines the single-row reads of one event loop tick into one statement. Listing locks reads a page of rows at
- * once.
+ * Combines the single-row reads of one event loop tick into one statement. This lets a lock listing read a whole page
+ * of rows at once.
  */
 class ReadCoalescer {
   readonly #readRows: (ids: readonly RowId[]) => Promise<RowsSnapshot>
   readonly #ids = new Set<RowId>()
-  #next: Promise<RowsSnapshot> | undefined
+  #nextSnapshot: Promise<RowsSnapshot> | undefined
 
   constructor(readRows: (ids: readonly RowId[]) => Promise<RowsSnapshot>) {
     this.#readRows = readRows
@@ -209,8 +209,8 @@ class ReadCoalescer {
 
   async read(id: RowId): Promise<RowSnapshot> {
     this.#ids.add(id)
-    this.#next ??= this.#flush()
-    const { nowMs, rows } = await this.#next
+    this.#nextSnapshot ??= this.#flush()
+    const { nowMs, rows } = await this.#nextSnapshot
     return { nowMs, row: rows.get(id) }
   }
 
@@ -220,7 +220,7 @@ class ReadCoalescer {
     })
     const ids = [...this.#ids]
     this.#ids.clear()
-    this.#next = undefined
+    this.#nextSnapshot = undefined
     return this.#readRows(ids)
   }
 }

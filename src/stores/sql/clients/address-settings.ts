@@ -64,9 +64,11 @@ export function mariadbSettings(address: MysqlAddress): UnknownObject {
 }
 
 function mysqlSettings({ host, port, user, password, database, parameters }: MysqlAddress): UnknownObject {
-  const others = Object.fromEntries(parameters.map(({ name, value }) => [name, parseJsonOrKeep(value)]))
+  const extraSettings = Object.fromEntries(
+    parameters.map(({ name, value }) => [name, parseJsonOrKeep(value)]),
+  )
   const target = host?.startsWith('/') ? { socketPath: host } : { host, port }
-  return { ...others, ...target, user, password, database }
+  return { ...extraSettings, ...target, user, password, database }
 }
 
 /** Parses the value of a URL parameter as mysql2 does: as JSON if possible, otherwise as a string. */

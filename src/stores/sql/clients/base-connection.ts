@@ -8,10 +8,10 @@ export interface RawConnection {
   quit(): Promise<unknown>
   /** Asks the server to cancel the running statement, which would otherwise outlive the connection. */
   cancel?(): Promise<unknown>
-  /** Destroys the connection, even during its handshake, and that of a cancel request. */
+  /** Destroys the connection, even during its handshake. Also destroys any connection opened for a cancel request. */
   destroy(): void
   /** Sets whether the connection keeps the event loop alive. */
-  keepAlive(on: boolean): void
+  keepAlive(enabled: boolean): void
 }
 
 /** How long a graceful close or a cancel request may take. */
@@ -40,12 +40,14 @@ export interface ConnectOptions {
  */
 export class BaseConnection implements SqlConnection {
   readonly #raw: RawConnection
-  readonly #pending = new Set<(error: unknown) => void>()
-  readonly #listeners: (() => void)[] = []
+  readonly #pendingRejecters = new Set<(error: unknown) => void>()
+  readonly #closeListeners: (() => void)[] = []
   #closed = false
   #cancelling = false
-  /** The last statement sent. Results arrive in order, so all statements have finished when it settles. */
-  #last: Promise<unknown> = Promise.resolve()
+  /**
+   * The result of the last statement sent. Results arrive in order, so all statements have finished when it settles.
+   */
+  #lastResult: Promise<unknown> = Promise.resolve()
 
   constructor(raw: RawConnection) {
     this.#raw = raw
@@ -54,23 +56,23 @@ export class BaseConnection implements SqlConnection {
   run(text: string, values: readonly SqlValue[]): Promise<StatementResult> {
     if (this.#closed) return Promise.reject(new Error('The connection is closed'))
     const result = new Promise<StatementResult>((resolve, reject) => {
-      this.#pending.add(reject)
+      this.#pendingRejecters.add(reject)
       this.#raw.keepAlive(true)
       this.#raw
         .send(text, values)
         .finally(() => {
-          this.#pending.delete(reject)
-          if (this.#pending.size === 0) this.#raw.keepAlive(false)
+          this.#pendingRejecters.delete(reject)
+          if (this.#pendingRejecters.size === 0) this.#raw.keepAlive(false)
         })
         .then(resolve, reject)
     })
-    this.#last = result
+    this.#lastResult = result
     return result
   }
 
   onClosed(listener: () => void): void {
     if (this.#closed) listener()
-    else this.#listeners.push(listener)
+    else this.#closeListeners.push(listener)
   }
 
   /**
@@ -80,30 +82,30 @@ export class BaseConnection implements SqlConnection {
   markClosed(error: unknown = new Error('The connection was closed')): void {
     if (this.#closed) return
     this.#closed = true
-    for (const reject of this.#pending) reject(error)
-    for (const listener of this.#listeners) listener()
+    for (const reject of this.#pendingRejecters) reject(error)
+    for (const listener of this.#closeListeners) listener()
   }
 
   async end(): Promise<void> {
-    await this.#last.catch(() => undefined)
+    await this.#lastResult.catch(() => undefined)
     // Keep the event loop alive until the connection has closed.
     if (!this.#closed) await withTimeout(CLOSE_TIMEOUT_MS, this.#raw.quit(), true).catch(() => undefined)
     this.destroy()
   }
 
   destroy(): void {
-    // A second call must not cut the cancel request short.
+    // A second `destroy()` call must not cut the cancel request short.
     if (this.#cancelling) return
-    const cancelled = this.#pending.size > 0 && !this.#closed ? this.#raw.cancel?.() : undefined
-    this.#cancelling = cancelled !== undefined
+    const cancelRequest = this.#pendingRejecters.size > 0 && !this.#closed ? this.#raw.cancel?.() : undefined
+    this.#cancelling = cancelRequest !== undefined
     this.markClosed()
-    if (cancelled === undefined) this.#raw.destroy()
-    else void this.#destroyAfter(cancelled)
+    if (cancelRequest === undefined) this.#raw.destroy()
+    else void this.#destroyAfter(cancelRequest)
   }
 
   /** Waits for the cancel request first, because a pooler can route it only while the original connection is open. */
-  async #destroyAfter(cancelled: Promise<unknown>): Promise<void> {
-    await withTimeout(CLOSE_TIMEOUT_MS, cancelled, false).catch(() => undefined)
+  async #destroyAfter(cancelRequest: Promise<unknown>): Promise<void> {
+    await withTimeout(CLOSE_TIMEOUT_MS, cancelRequest, false).catch(() => undefined)
     this.#raw.destroy()
   }
 
@@ -117,7 +119,7 @@ export class BaseConnection implements SqlConnection {
     signal?.addEventListener('abort', abort)
     try {
       await withTimeout(timeoutMs, Promise.race([handshake, aborted]), false)
-      if (this.#pending.size === 0) this.#raw.keepAlive(false)
+      if (this.#pendingRejecters.size === 0) this.#raw.keepAlive(false)
       return this
     } catch (error) {
       this.destroy()

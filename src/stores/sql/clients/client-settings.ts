@@ -14,7 +14,7 @@ export function settingToString(value: unknown): string | undefined {
   return typeof value === 'number' || (typeof value === 'string' && value !== '') ? String(value) : undefined
 }
 
-/** Converts a pool's setting in seconds; undefined unless it is positive, since pools take 0 for no limit. */
+/** Converts a pool's time limit from seconds to ms. Returns undefined unless it is positive, since 0 means no limit. */
 export function secondsToLimitMs(seconds: unknown): number | undefined {
   const ms = Number(seconds) * 1_000
   return ms > 0 ? ms : undefined

@@ -21,8 +21,8 @@ interface Library<Address> {
   readonly open: (library: never, address: Address) => SqlDriver
 }
 
-/** In the order of preference. */
-const POSTGRES: readonly Library<PostgresAddress>[] = [
+/** The supported PostgreSQL client libraries, in order of preference. */
+const POSTGRES_LIBRARIES: readonly Library<PostgresAddress>[] = [
   {
     name: 'pg',
     open: ({ Client }: PgModule, address) =>
@@ -42,8 +42,8 @@ const POSTGRES: readonly Library<PostgresAddress>[] = [
   },
 ]
 
-/** In the order of preference. */
-const MYSQL: readonly Library<MysqlAddress>[] = [
+/** The supported MySQL and MariaDB client libraries, in order of preference. */
+const MYSQL_LIBRARIES: readonly Library<MysqlAddress>[] = [
   {
     name: 'mysql2',
     open: (library: Mysql2Module, address) =>
@@ -69,8 +69,8 @@ export async function openSql(
   const address = parseAddressOf(url, 'postgres', 'mysql')
   checkCertificates(address.tls)
   const driver = await (address.store === 'postgres'
-    ? driverFor(POSTGRES, address, load)
-    : driverFor(MYSQL, address, load))
+    ? loadDriver(POSTGRES_LIBRARIES, address, load)
+    : loadDriver(MYSQL_LIBRARIES, address, load))
   const connections = new Connections(driver, { maxConnections: 1, timeoutMs, clock: systemClock })
   // Keep the event loop alive between connection attempts.
   const keepAlive = systemClock.setTimer(() => undefined, 2 * timeoutMs, true)
@@ -83,7 +83,7 @@ export async function openSql(
   }
 }
 
-async function driverFor<Address>(
+async function loadDriver<Address>(
   libraries: readonly Library<Address>[],
   address: Address,
   load: LoadPackage,

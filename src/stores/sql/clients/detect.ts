@@ -16,24 +16,25 @@ export function sqlDriverOf(client: unknown): SqlDriver | undefined {
   if (!isObject(client)) return undefined
   refuseMariadb(client)
   const driver = pgDriverOf(client) ?? mysql2DriverOf(client) ?? postgresDriverOf(client)
-  return driver && { ...driver, skippedHooks: () => poolHooks(client, driver.name) }
+  return driver && { ...driver, skippedHooks: () => listPoolHooks(client, driver.name) }
 }
 
 /**
  * Lists the hooks with which a pool prepares its connections, as in `SET search_path` or `USE`. Holdfast does not run
- * them, because that would move the locks of programs that are already deployed. postgres.js has no such hook.
+ * them, because programs that are already deployed would then switch to a different lock table. postgres.js has no such
+ * hook.
  */
-function poolHooks(client: UnknownObject, library: SqlDriver['name']): readonly string[] {
+function listPoolHooks(client: UnknownObject, library: SqlDriver['name']): readonly string[] {
   // The promise wrapper of mysql2 forwards its listeners to the pool that it wraps.
-  if (library === 'mysql2') return listeners(client['pool'] ?? client, ['connection', 'acquire'])
+  if (library === 'mysql2') return describeListeners(client['pool'] ?? client, ['connection', 'acquire'])
   if (library !== 'pg' || client['options'] === undefined) return []
   const options = ['onConnect', 'verify'].filter(
     (name) => typeof fieldOf(client['options'], name) === 'function',
   )
-  return [...options, ...listeners(client, ['connect', 'acquire'])]
+  return [...options, ...describeListeners(client, ['connect', 'acquire'])]
 }
 
-function listeners(pool: unknown, events: readonly string[]): readonly string[] {
+function describeListeners(pool: unknown, events: readonly string[]): readonly string[] {
   if (!(pool instanceof EventEmitter)) return []
   return events.filter((event) => pool.listenerCount(event) > 0).map((event) => `on('${event}')`)
 }

@@ -51,14 +51,14 @@ export function mariadbDriver(
  * and unref.
  */
 function overridesFor(socket: Socket, timeoutMs: number): object {
-  const statements = {
+  const statementOptions = {
     rowsAsArray: true,
     nestTables: false,
     namedPlaceholders: false,
     multipleStatements: false,
   }
   return {
-    ...statements,
+    ...statementOptions,
     socketPath: undefined,
     stream: () => socket,
     connectTimeout: timeoutMs,
@@ -79,7 +79,7 @@ async function open(
     ),
     quit: async () => (await connecting).end(),
     destroy: () => socket.destroy(),
-    keepAlive: (on) => (on ? socket.ref() : socket.unref()),
+    keepAlive: (enabled) => (enabled ? socket.ref() : socket.unref()),
   })
   const ready = connecting.then((client) => {
     for (const event of ['error', 'end'] as const) client.on(event, (error) => connection.markClosed(error))

@@ -4,52 +4,58 @@ import type { SqlConnection } from '../connections/driver.js'
 import { SERVER_MARGIN_MS, serverTimeoutMs, type RawConnection } from './base-connection.js'
 
 /**
- * Overrides the global variables and whatever `init_connect` has set. A read-only default is left alone, because
- * operators use it to fence a demoted primary.
+ * Session variables that override the server's global variables and whatever `init_connect` has set. A read-only
+ * default is left alone, because operators use it to fence a demoted primary.
  */
-const VARIABLES = [
+const SESSION_VARIABLES = [
   // With CHAIN, the statements after a COMMIT would stay uncommitted in spite of autocommit.
   "autocommit = 1, completion_type = 'NO_CHAIN'",
-  // Other modes change the grammar (ORACLE), literals (EMPTY_STRING_IS_NULL) or the table's engine.
+  // Pin `sql_mode`: other modes change the grammar (ORACLE), literals (EMPTY_STRING_IS_NULL) or the storage engine.
   "sql_mode = 'STRICT_ALL_TABLES,NO_ENGINE_SUBSTITUTION', unique_checks = 1",
-  // Otherwise the server may drop rows from a result, or refuse a statement for its plan.
+  // Without these settings, the server may truncate a result, or reject a statement because of its query plan.
   'sql_select_limit = 18446744073709551615, sql_safe_updates = 0, sql_big_selects = 1',
-  // A thread that waits for a row, a table or a backup does not notice that its client has gone.
+  // Keep lock waits short: a server thread that waits for a row, table or backup lock does not notice that its client
+  // has disconnected.
   'innodb_lock_wait_timeout = 1, lock_wait_timeout = 1',
-  // Frees the rows of a transaction whose connection has died. The pool closes or pings idle connections sooner.
+  // A short idle timeout releases the row locks of a dead connection. Our pool closes or pings its idle connections
+  // before it expires.
   'wait_timeout = 15',
 ].join(', ')
 
 /** Makes a new session independent of the server's defaults. `timeoutMs` is how long the client waits for a reply. */
 export async function configureSession(connection: SqlConnection, timeoutMs: number): Promise<void> {
-  const ms = serverTimeoutMs(timeoutMs)
-  // Each server executes one of these comments and skips the other.
-  const mysql = `/*!50708 , max_execution_time = ${String(ms)} */`
-  const mariadb = `/*M! , max_statement_time = ${String(ms / 1_000)}, idle_transaction_timeout = 0,
+  const limitMs = serverTimeoutMs(timeoutMs)
+  // These are conditional SQL comments: MySQL executes only the first, and MariaDB only the second.
+  const mysqlTimeout = `/*!50708 , max_execution_time = ${String(limitMs)} */`
+  const mariadbTimeouts = `/*M! , max_statement_time = ${String(limitMs / 1_000)}, idle_transaction_timeout = 0,
     idle_readonly_transaction_timeout = 0, idle_write_transaction_timeout = 0 */`
-  await connection.run(`SET NAMES utf8mb4, SESSION ${VARIABLES} ${mysql} ${mariadb}`, [])
+  await connection.run(
+    `SET NAMES utf8mb4, SESSION ${SESSION_VARIABLES} ${mysqlTimeout} ${mariadbTimeouts}`,
+    [],
+  )
   // READ UNCOMMITTED shows grants that may be rolled back, and READ COMMITTED cannot write to a statement-based binary log.
   await connection.run('SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ', [])
   // Autocommit does not apply inside a transaction that `init_connect` has begun.
   await connection.run('ROLLBACK', [])
-  // A fixed timestamp would stop the session's clock. If the server forbids this SET, `init_connect` cannot have set
-  // one either.
+  // Reset `timestamp`, because a fixed value would freeze the session's clock. If the server forbids this SET,
+  // `init_connect` cannot have fixed the value either.
   await connection.run('SET SESSION timestamp = DEFAULT', []).catch((error: unknown) => {
     if (categoryOf(error, 'mysql') === undefined) throw error
   })
 }
 
 /**
- * Rejects replies that may have come after the server's time limit, which a stalled process can read before its own
- * timer fires. If MariaDB interrupts a wait for a semi-synchronous replica, it reports success without a warning.
- * For the same reason, a statement that we gave up is never ended with KILL.
+ * Wraps `send` to reject replies that may have been sent after the server's statement timeout. A stalled process can
+ * read such a late reply before its own timer fires. The reply cannot be trusted: when MariaDB interrupts a wait for a
+ * semi-synchronous replica, it reports success without a warning. For the same reason, we never KILL an abandoned
+ * statement.
  */
 export function rejectingLateReplies(send: RawConnection['send'], timeoutMs: number): RawConnection['send'] {
-  const trustedMs = serverTimeoutMs(timeoutMs) - SERVER_MARGIN_MS / 2
+  const maxReplyDelayMs = serverTimeoutMs(timeoutMs) - SERVER_MARGIN_MS / 2
   return async (text, values) => {
     const sentAtMs = systemClock.now()
     const result = await send(text, values)
-    if (systemClock.now() - sentAtMs < trustedMs) return result
+    if (systemClock.now() - sentAtMs < maxReplyDelayMs) return result
     throw new Error(`The database has not answered within ${String(timeoutMs)} ms`)
   }
 }

@@ -26,8 +26,8 @@ export interface Mysql2Module {
 }
 
 /**
- * The user's settings for the endpoint and authentication. The others could change how statements and results are
- * interpreted.
+ * The settings copied from the user's pool: only the endpoint and authentication. Other settings could change how
+ * statements and results are interpreted.
  */
 const COPIED_SETTINGS = [
   ...[
@@ -100,13 +100,13 @@ function open(
 ): Promise<SqlConnection> {
   const { timeoutMs } = options
   const names = COPIED_SETTINGS.filter((name) => settings[name] !== undefined)
-  const copied: UnknownObject = Object.fromEntries(names.map((name) => [name, settings[name]]))
-  const client = library.createConnection({ ...copied, trace: false })
+  const copiedSettings: UnknownObject = Object.fromEntries(names.map((name) => [name, settings[name]]))
+  const client = library.createConnection({ ...copiedSettings, trace: false })
   const connection = new BaseConnection({
     send: rejectingLateReplies((text, values) => send(client, text, values), timeoutMs),
     quit: () => new Promise<void>((resolve) => client.end(resolve)),
     destroy: () => client.stream.destroy(),
-    keepAlive: (on) => (on ? client.stream.ref() : client.stream.unref()),
+    keepAlive: (enabled) => (enabled ? client.stream.ref() : client.stream.unref()),
   })
   for (const event of ['error', 'end'] as const) client.on(event, (error) => connection.markClosed(error))
   const ready = new Promise<void>((resolve, reject) =>
@@ -122,7 +122,7 @@ function open(
 function send(client: Mysql2Connection, sql: string, values: readonly SqlValue[]): Promise<StatementResult> {
   const settings = { rowsAsArray: true, nestTables: false, namedPlaceholders: false, typeCast: true }
   return new Promise((resolve, reject) => {
-    client.query({ ...settings, sql, values: values.map(literal) }, (error, result) => {
+    client.query({ ...settings, sql, values: values.map(toSqlLiteral) }, (error, result) => {
       if (error) reject(error)
       else if (Array.isArray(result)) resolve({ rows: result, count: result.length })
       else resolve({ rows: [], count: (result as { affectedRows: number }).affectedRows })
@@ -131,7 +131,7 @@ function send(client: Mysql2Connection, sql: string, values: readonly SqlValue[]
 }
 
 /** Encodes a string as a hex literal, whose meaning does not depend on server settings such as NO_BACKSLASH_ESCAPES. */
-function literal(value: SqlValue): unknown {
+function toSqlLiteral(value: SqlValue): unknown {
   if (typeof value !== 'string') return value
   const text = `_utf8mb4 X'${Buffer.from(value).toString('hex')}'`
   return { toSqlString: () => text }

@@ -1,6 +1,9 @@
 import { isMissing, undefinedIfMissing, undefinedIfStub } from '../../../util/client-library.js'
 
-/** Loads each client library, or resolves to undefined. `client-library.ts` says why each is written out like this. */
+/**
+ * A loader for each client library, which resolves to undefined if the library is not installed. See
+ * `client-library.ts` for why the loaders share no code.
+ */
 export const PACKAGES = {
   pg: async (): Promise<unknown> => {
     try {

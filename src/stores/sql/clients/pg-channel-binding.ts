@@ -12,21 +12,21 @@ const BINDING_NOT_USED =
   'channel_binding=require, but the server does not authenticate with SCRAM-SHA-256-PLUS'
 
 /**
- * Returns a client class that enforces `channel_binding=require`. pg's `enableChannelBinding` only prefers it, so an
- * impostor could ask for the password, or accept the login without one.
+ * Returns a client class that enforces `channel_binding=require`. pg's `enableChannelBinding` only prefers channel
+ * binding, so an impostor server could ask for the password, or accept the login without one.
  */
 export function requiringChannelBinding(Client: PgModule['Client']): PgModule['Client'] {
   return class extends Client {
     constructor(settings: object) {
       super(settings)
       if (Reflect.get(this, 'enableChannelBinding') !== true) throw new TypeError(PG_TOO_OLD)
-      enforce(this.connection as unknown as PgProtocolConnection)
+      enforceChannelBinding(this.connection as unknown as PgProtocolConnection)
     }
   }
 }
 
-/** These listeners run before pg's own, which it adds when it connects. */
-function enforce(connection: PgProtocolConnection): void {
+/** Rejects any login without channel binding. The listeners added here run before those that pg adds on connect. */
+function enforceChannelBinding(connection: PgProtocolConnection): void {
   let isBound = false
   const refuse = (): void => {
     connection.stream.destroy()

@@ -2,7 +2,8 @@ import { createHash } from 'node:crypto'
 import { isError } from '../../../util/errors.js'
 
 /**
- * Names the prepared statements for one server, until it turns out that they do not persist, as behind some poolers.
+ * Assigns names to the prepared statements for one server. Preparing is disabled once the server loses a statement, as
+ * happens behind some poolers.
  */
 export class PreparedStatements {
   readonly #names = new Map<string, string>()
@@ -14,8 +15,8 @@ export class PreparedStatements {
    */
   nameOf(text: string): string | undefined {
     if (!this.#enabled) return undefined
-    const known = this.#names.get(text)
-    if (known !== undefined) return known
+    const cachedName = this.#names.get(text)
+    if (cachedName !== undefined) return cachedName
     const name = `holdfast_${createHash('sha256').update(text).digest('hex').slice(0, 32)}`
     this.#names.set(text, name)
     return name

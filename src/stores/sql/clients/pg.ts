@@ -68,15 +68,15 @@ export function pgDriverOf(client: UnknownObject): SqlDriver | undefined {
   }
   if (!isObject(connectionParameters)) return undefined
   const Constructor = constructor as ClientClass
-  // A subclass may supply the stream itself, and then does so for our connections too.
+  // A custom stream is fine if a Client subclass creates it, because our own connections then get one too.
   if (hasCustomStream(client) && !hasCustomStream(new Constructor(connectionParameters)))
     throw new TypeError(UNSUPPORTED_STREAM)
   return pgDriver(Constructor, connectionParameters)
 }
 
 /**
- * A client does not keep its `stream` option, so the stream itself is the only evidence. pg calls its `connect(port, host)`,
- * so a stream that leads elsewhere must replace that method.
+ * Whether a pg client was created with a custom `stream`. The client does not keep that option, so we inspect the
+ * stream: pg calls its `connect(port, host)`, and a stream with another destination must override that method.
  */
 function hasCustomStream(client: unknown): boolean {
   const stream = fieldOf(fieldOf(client, 'connection'), 'stream')
@@ -95,7 +95,7 @@ export function pgDriver(Client: ClientClass, settings: UnknownObject): SqlDrive
     address: addressOf(settings),
     poolLifetimeMs: () => secondsToLimitMs(settings['maxLifetimeSeconds']),
     connect: (timeoutMs = CONNECT_TIMEOUT_MS, signal) => {
-      // A pool hides its password from the spread operator.
+      // Copy `password` explicitly: a pool makes it non-enumerable, so the spread omits it.
       const createClient = (): Client =>
         new Client({ ...settings, password: settings['password'], ...OVERRIDES })
       return new PgConnection(createClient, statements).open({ timeoutMs, signal })
@@ -104,8 +104,8 @@ export function pgDriver(Client: ClientClass, settings: UnknownObject): SqlDrive
 }
 
 /**
- * Cancels the running statement. One that waits for a row lock or a standby keeps its backend even after its client
- * has gone.
+ * Cancels the running statement. Otherwise a statement that waits for a row lock or a standby would occupy its server
+ * process even after the client has disconnected.
  */
 function cancel({ processID, secretKey }: Client, cancelClient: Client): Promise<void> {
   const query = {}
@@ -123,16 +123,16 @@ class PgConnection extends BaseConnection {
   constructor(createClient: () => Client, statements: PreparedStatements) {
     const client = createClient()
     if (!isObject(client.connection)) throw new TypeError(UNSUPPORTED_NATIVE)
-    const session = new PostgresSession(wireOf(client, statements))
+    const session = new PostgresSession(createWire(client, statements))
     let cancelClient: Client | undefined
     super({
       send: session.send,
       quit: () => client.end(),
       cancel: () => cancel(client, (cancelClient = createClient())),
       destroy: () => {
-        for (const each of [client, cancelClient]) each?.connection.stream.destroy()
+        for (const pgClient of [client, cancelClient]) pgClient?.connection.stream.destroy()
       },
-      keepAlive: (on) => (on ? client.ref() : client.unref()),
+      keepAlive: (enabled) => (enabled ? client.ref() : client.unref()),
     })
     this.#client = client
     this.#session = session
@@ -150,8 +150,11 @@ class PgConnection extends BaseConnection {
   }
 }
 
-/** Prepares statements where it can, because planning takes the server longer than executing them. */
-function wireOf(client: Client, statements: PreparedStatements): PostgresWire {
+/**
+ * Adapts a pg client to `PostgresWire`. Uses prepared statements where possible, because the server takes longer to
+ * plan our statements than to execute them.
+ */
+function createWire(client: Client, statements: PreparedStatements): PostgresWire {
   const send = async (text: string, values: readonly SqlValue[], name?: string): Promise<StatementResult> => {
     const { rows, rowCount } = await client.query({
       ...{ name, text, values, rowMode: 'array', queryMode: 'extended' },
@@ -161,7 +164,7 @@ function wireOf(client: Client, statements: PreparedStatements): PostgresWire {
   }
   return {
     send: async (text, values, inTransaction) => {
-      // A prepared statement that the server lacks would abort the whole transaction.
+      // Do not prepare inside a transaction: if the server had lost the statement, the whole transaction would abort.
       const name = inTransaction || values.length === 0 ? undefined : statements.nameOf(text)
       try {
         return await send(text, values, name)

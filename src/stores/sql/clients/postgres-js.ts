@@ -18,7 +18,7 @@ type PostgresJsRows = readonly unknown[][] & { readonly count: number | null }
 interface PostgresJsQuery {
   values(): Promise<PostgresJsRows>
   cancel(): Promise<unknown>
-  /** The backend's key data, once the query is sent. */
+  /** Holds the server's process id once the query has been sent. */
   readonly state?: { readonly pid: number } | null
   /** Set once the query is sent. The library does not unref a reserved connection, so we do. */
   readonly connection?: { unref?(): void }
@@ -43,7 +43,7 @@ export interface PostgresModule {
 /** Creates a postgres.js instance with the user's settings and the given overrides. */
 type CreateInstance = (overrides: object) => Sql
 
-/** The user's settings for the endpoint and authentication. */
+/** The settings copied from the user's instance: only the endpoint and authentication. */
 const COPIED_SETTINGS = [
   ...['host', 'port', 'path', 'database', 'user', 'pass', 'ssl', 'sslnegotiation', 'socket', 'connection'],
   ...['target_session_attrs', 'channel_binding', 'require_auth', 'keep_alive'],
@@ -71,7 +71,9 @@ export function postgresDriverOf(client: UnknownObject): SqlDriver | undefined {
   const { options } = client
   if (!isObject(options) || !hasMethods(client, ['unsafe', 'reserve', 'listen'])) return undefined
   if (!('scheduler' in options)) throw new TypeError(VERSION_TOO_OLD)
-  const copied: UnknownObject = Object.fromEntries(COPIED_SETTINGS.map((name) => [name, options[name]]))
+  const copiedSettings: UnknownObject = Object.fromEntries(
+    COPIED_SETTINGS.map((name) => [name, options[name]]),
+  )
   const { path, host, port, database } = options
   const endpoint = {
     host: firstSetting(path) ?? firstSetting(host),
@@ -80,7 +82,7 @@ export function postgresDriverOf(client: UnknownObject): SqlDriver | undefined {
   }
   const driver = postgresDriver(endpoint, async () => {
     const library = await loadPostgres()
-    return (overrides) => library.default({ ...copied, ...overrides })
+    return (overrides) => library.default({ ...copiedSettings, ...overrides })
   })
   const lifetime = options['max_lifetime']
   const poolLifetimeMs = (): number | undefined =>
@@ -118,19 +120,19 @@ class PostgresJsConnection extends BaseConnection {
   readonly #listeners: ((channel: string, payload: string) => void)[] = []
 
   constructor(create: CreateInstance) {
-    let last: PostgresJsQuery | undefined
+    let lastQuery: PostgresJsQuery | undefined
     const query = async (
       text: string,
       values: readonly SqlValue[],
       simple: boolean,
     ): Promise<PostgresJsRows> => {
-      last = (await reserved).unsafe(text, values, { simple })
-      return last.values()
+      lastQuery = (await reservedConnection).unsafe(text, values, { simple })
+      return lastQuery.values()
     }
     const session = new PostgresSession({
       send: async (text, values) => toResult(await query(text, values, false)),
       sendScript: (text) => query(text, [], true),
-      processId: () => last?.state?.pid,
+      processId: () => lastQuery?.state?.pid,
     })
     const sql = create({
       ...OVERRIDES,
@@ -140,14 +142,14 @@ class PostgresJsConnection extends BaseConnection {
         for (const listener of this.#listeners) listener(channel, payload)
       },
     })
-    const reserved = sql.reserve()
+    const reservedConnection = sql.reserve()
     const end = (): Promise<void> => sql.end({ timeout: 0 })
     super({
       send: session.send,
       quit: end,
-      cancel: () => last?.cancel() ?? end(),
+      cancel: () => lastQuery?.cancel() ?? end(),
       destroy: () => void end(),
-      keepAlive: (on) => on || last?.connection?.unref?.(),
+      keepAlive: (enabled) => enabled || lastQuery?.connection?.unref?.(),
     })
     this.#session = session
   }

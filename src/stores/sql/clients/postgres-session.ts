@@ -7,7 +7,7 @@ export interface PostgresWire {
   send(text: string, values: readonly SqlValue[], inTransaction: boolean): Promise<StatementResult>
   /** Sends several statements in one round trip. */
   sendScript(text: string): Promise<unknown>
-  /** The backend process id from the handshake. A pooler reports a fake one, which is how it is detected. */
+  /** The backend process id from the handshake. A pooler reports a fake id, which lets us detect the pooler. */
   processId(): number | undefined
 }
 
@@ -24,13 +24,19 @@ interface SessionParameter {
   readonly value: string
   /** Matches the values that must be overridden, as `current_setting` shows them. */
   readonly unsuitable: RegExp
-  /** Not set behind a pooler: it concerns the time between transactions, or is not worth two more round trips. */
+  /**
+   * If true, the parameter is set only on direct connections. Behind a pooler it would either have no effect, because
+   * it applies between transactions, or not be worth two extra round trips.
+   */
   readonly directOnly?: true
 }
 
 const BELOW_A_SECOND = /^\d{1,3}ms$/
 
-/** `default_transaction_read_only` is left alone, because operators use it to fence a demoted primary. */
+/**
+ * The parameters to check and override. `default_transaction_read_only` is left alone, because operators use it to
+ * fence a demoted primary.
+ */
 const PARAMETERS: readonly SessionParameter[] = [
   { name: 'synchronous_commit', value: 'on', unsuitable: /^(off|local)$/ },
   // A warning is the only sign that a commit has stopped waiting for its standby.
@@ -48,13 +54,13 @@ const PARAMETERS: readonly SessionParameter[] = [
   { name: 'transaction_timeout', value: '0', unsuitable: BELOW_A_SECOND },
   { name: 'idle_in_transaction_session_timeout', value: '0', unsuitable: BELOW_A_SECOND },
   { name: 'idle_session_timeout', value: '0', unsuitable: /^(?!0$)/, directOnly: true },
-  // A plan that was prepared for a small table would keep scanning it, until the next automatic ANALYZE.
+  // A plan prepared while the table was small would keep using sequential scans until the next automatic ANALYZE.
   { name: 'enable_seqscan', value: 'off', unsuitable: /^on$/, directOnly: true },
-  // An unavoidable scan then has an estimated cost that would trigger JIT compilation.
+  // With `enable_seqscan` off, an unavoidable scan gets an estimated cost high enough to trigger JIT compilation.
   { name: 'jit', value: 'off', unsuitable: /^on$/, directOnly: true },
 ]
 
-/** A parameter that the server's version lacks is NULL. */
+/** Reads the backend process id and each parameter. A parameter that the server does not know is returned as NULL. */
 const READ_PARAMETERS = `SELECT pg_backend_pid(), ${PARAMETERS.map(({ name }) => `current_setting('${name}', true)`).join(', ')}`
 
 const EMPTY_RESULT: StatementResult = { rows: [], count: 0 }
@@ -62,13 +68,14 @@ const EMPTY_RESULT: StatementResult = { rows: [], count: 0 }
 /**
  * Runs statements independently of the server's defaults, and rejects those that raise a warning.
  *
- * A direct connection sets its parameters once. Behind a pooler they would reach other clients and miss our own later
- * statements, so there each statement gets a transaction with `SET LOCAL`, but only if a default is unsuitable.
+ * A direct connection sets its parameters once. Behind a pooler, session parameters would leak to other clients and
+ * might not apply to our later statements. There, if a default is unsuitable, each statement is wrapped in a
+ * transaction that uses `SET LOCAL`.
  */
 export class PostgresSession {
   readonly #wire: PostgresWire
-  /** Begins a transaction with our parameters; undefined if the session has them already. */
-  #begin: string | undefined
+  /** The SQL that begins a transaction and sets our parameters. Undefined if the session's parameters are suitable. */
+  #beginSql: string | undefined
   #inTransaction = false
   #warning: Notice | undefined
 
@@ -82,29 +89,31 @@ export class PostgresSession {
    */
   async configure(timeoutMs: number): Promise<void> {
     const { rows } = await this.#wire.send(READ_PARAMETERS, [], false)
-    const [processId, ...current] = rows[0] ?? []
+    const [processId, ...currentValues] = rows[0] ?? []
     const parameters = PARAMETERS.flatMap(({ name, value, unsuitable, directOnly }, i) => {
-      const found = current[i]
-      if (typeof found !== 'string') return []
-      const isUnsuitable = unsuitable.test(found)
-      return [{ assignment: `${name} = '${isUnsuitable ? value : found}'`, isUnsuitable, directOnly }]
+      const currentValue = currentValues[i]
+      if (typeof currentValue !== 'string') return []
+      const isUnsuitable = unsuitable.test(currentValue)
+      return [{ assignment: `${name} = '${isUnsuitable ? value : currentValue}'`, isUnsuitable, directOnly }]
     })
     // Ends a timed-out statement on the server if our cancel request is lost.
     const timeout = `statement_timeout = ${String(serverTimeoutMs(timeoutMs))}`
     if (Number(processId) === this.#wire.processId()) {
       // Suitable values are set too, so that a reload of the server's configuration cannot change them.
-      await this.#wire.sendScript(script('SET', [...parameters.map(({ assignment }) => assignment), timeout]))
+      await this.#wire.sendScript(
+        buildScript('SET', [...parameters.map(({ assignment }) => assignment), timeout]),
+      )
       return
     }
     const overrides = parameters.flatMap(({ assignment, isUnsuitable, directOnly }) =>
       isUnsuitable && !directOnly ? assignment : [],
     )
-    const idle = `idle_in_transaction_session_timeout = ${String(IDLE_IN_TRANSACTION_MS)}`
+    const idleTimeout = `idle_in_transaction_session_timeout = ${String(IDLE_IN_TRANSACTION_MS)}`
     if (overrides.length > 0)
-      this.#begin = `BEGIN ISOLATION LEVEL READ COMMITTED; ${script('SET LOCAL', [...overrides, timeout, idle])}`
+      this.#beginSql = `BEGIN ISOLATION LEVEL READ COMMITTED; ${buildScript('SET LOCAL', [...overrides, timeout, idleTimeout])}`
   }
 
-  /** The adapter passes every notice of the server here. */
+  /** Records server warnings. The adapter calls this for every notice that it receives. */
   readonly onNotice = (notice: Notice): void => {
     // Class 01 identifies a warning in any language.
     if (notice.severity === 'WARNING' || notice.code?.startsWith('01') === true) this.#warning = notice
@@ -130,28 +139,32 @@ export class PostgresSession {
   }
 
   #send(text: string, values: readonly SqlValue[]): Promise<StatementResult> {
-    const [begin, wasInTransaction] = [this.#begin, this.#inTransaction]
+    const [beginSql, wasInTransaction] = [this.#beginSql, this.#inTransaction]
     this.#inTransaction = text === 'BEGIN' || (wasInTransaction && text !== 'COMMIT' && text !== 'ROLLBACK')
-    if (begin === undefined || wasInTransaction) return this.#wire.send(text, values, wasInTransaction)
+    if (beginSql === undefined || wasInTransaction) return this.#wire.send(text, values, wasInTransaction)
     return text === 'BEGIN'
-      ? this.#wire.sendScript(begin).then(() => EMPTY_RESULT)
-      : this.#wrap(begin, text, values)
+      ? this.#wire.sendScript(beginSql).then(() => EMPTY_RESULT)
+      : this.#sendInTransaction(beginSql, text, values)
   }
 
-  async #wrap(begin: string, text: string, values: readonly SqlValue[]): Promise<StatementResult> {
+  async #sendInTransaction(
+    beginSql: string,
+    text: string,
+    values: readonly SqlValue[],
+  ): Promise<StatementResult> {
     try {
-      await this.#wire.sendScript(begin)
+      await this.#wire.sendScript(beginSql)
       const result = await this.#wire.send(text, values, true)
       await this.#wire.send('COMMIT', [], true)
       return result
     } catch (error) {
-      // This fails only on a broken connection, which the first error describes better.
+      // ROLLBACK fails only on a broken connection, and the original error is then more informative.
       await this.#wire.send('ROLLBACK', [], true).catch(() => undefined)
       throw error
     }
   }
 }
 
-function script(command: string, assignments: readonly string[]): string {
+function buildScript(command: string, assignments: readonly string[]): string {
   return assignments.map((assignment) => `${command} ${assignment}`).join('; ')
 }

@@ -25,8 +25,8 @@ const ROW_INVISIBLE =
   "confirm cannot see the lock's row in this transaction. At REPEATABLE READ or SERIALIZABLE, acquire the lock before BEGIN; under row-level security, give the transaction's role access to all rows of the lock table"
 
 /**
- * Locks the row of a hold in the caller's transaction, and resolves to whether the hold exists. Uses none of the
- * engine's connections, which may be waiting for that transaction or for its server connection in a pooler.
+ * Locks the row of a hold in the caller's transaction, and resolves to whether the hold exists. Does not use the
+ * engine's connections: they may be blocked by that transaction, or queued behind it in a pooler.
  * @throws TypeError if no transaction is open, it is on another database, or the row may be hidden from it. Errors
  * from `query` are passed on.
  */
@@ -37,17 +37,17 @@ export async function confirm(
 ): Promise<boolean> {
   const [hold] = renewal.holds
   if (hold === undefined) return false
-  // The grant has located the table, so this sends nothing.
+  // Acquiring the lock has already located the table, so this call sends no query.
   const { table: name } = await table.dialect()
-  const locked = await LOCK_ROW[dialect](query, name, rowIdOf(hold.name))
-  if (locked === undefined) throw new TypeError(NO_TRANSACTION)
+  const lockedRow = await LOCK_ROW[dialect](query, name, rowIdOf(hold.name))
+  if (lockedRow === undefined) throw new TypeError(NO_TRANSACTION)
   const { database } = table
-  if (database !== undefined && locked.database !== database)
+  if (database !== undefined && lockedRow.database !== database)
     throw new TypeError(
-      `confirm needs a transaction on the database that has the locks, ${JSON.stringify(database)}, but this one is on ${JSON.stringify(locked.database)}`,
+      `confirm needs a transaction on the database that has the locks, ${JSON.stringify(database)}, but this one is on ${JSON.stringify(lockedRow.database)}`,
     )
-  if (locked.row === undefined && locked.filtered === true) throw new TypeError(ROW_INVISIBLE)
-  return isHeld(renewal, hold.name, locked)
+  if (lockedRow.row === undefined && lockedRow.filtered === true) throw new TypeError(ROW_INVISIBLE)
+  return isHeld(renewal, hold.name, lockedRow)
 }
 
 /** Whether the model would renew the hold in this row. */

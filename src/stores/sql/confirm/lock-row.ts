@@ -15,10 +15,10 @@ export interface LockedRow extends RowSnapshot {
   readonly filtered?: boolean
 }
 
-/** Resolves to undefined, without locking or waiting for the row, if no transaction is open. */
+/** Locks and reads a row. Resolves to undefined, without locking or waiting for the row, if no transaction is open. */
 type LockRow = (query: SqlQuery, table: string, id: RowId) => Promise<LockedRow | undefined>
 
-/** The implementation for each kind of database. */
+/** The function that locks a row, for each SQL dialect. */
 export const LOCK_ROW: Readonly<Record<SqlDriver['dialect'], LockRow>> = {
   postgres: lockOnPostgres,
   mysql: lockOnMysql,
@@ -27,10 +27,13 @@ export const LOCK_ROW: Readonly<Record<SqlDriver['dialect'], LockRow>> = {
 /** The name of the result column. Its value starts with the same word, which identifies it as our result. */
 const MARKER = 'holdfast'
 
-/** Both statements have the same transaction id only if one transaction spans them, whatever pool or pooler is in between. */
+/**
+ * Locks the row on PostgreSQL. To detect an open transaction, it compares the transaction ids of two statements. They
+ * match only inside one transaction, whatever pool or pooler is in between.
+ */
 async function lockOnPostgres(query: SqlQuery, table: string, id: RowId): Promise<LockedRow | undefined> {
-  const [transaction] = await select(query, ['txid_current()'])
-  const [current, database = '', filtered, ...row] = await select(query, [
+  const [firstTransactionId] = await select(query, ['txid_current()'])
+  const [secondTransactionId, database = '', filtered, ...row] = await select(query, [
     'coalesce(txid_current_if_assigned(), 0)',
     "encode(convert_to(current_database(), 'UTF8'), 'hex')",
     `current_setting('transaction_isolation') IN ('repeatable read', 'serializable')
@@ -39,7 +42,7 @@ async function lockOnPostgres(query: SqlQuery, table: string, id: RowId): Promis
     `(SELECT concat_ws(' ', until_ms, encode(convert_to(doc, 'UTF8'), 'hex')) FROM ${table}
       WHERE id = decode('${id}', 'hex') AND txid_current_if_assigned() IS NOT NULL FOR UPDATE)`,
   ])
-  if (current !== transaction) return undefined
+  if (secondTransactionId !== firstTransactionId) return undefined
   return { ...parseRow(row), database: fromHex(database), filtered: filtered === 't' }
 }
 
@@ -58,9 +61,9 @@ async function select(query: SqlQuery, expressions: readonly string[]): Promise<
   const text = `SELECT concat_ws(' ', '${MARKER}', ${expressions.join(', ')}) AS ${MARKER}`
   const value = singleValue(await query(text, []), MARKER)
   if (typeof value === 'string' && value.startsWith(`${MARKER} `)) return value.split(' ').slice(1)
-  const returned = value === undefined ? 'no row' : describeValue(value)
+  const resultDescription = value === undefined ? 'no row' : describeValue(value)
   throw new TypeError(
-    `confirm needs a function that runs its statement on the database that has the locks and returns the rows, but it returned ${returned}`,
+    `confirm needs a function that runs its statement on the database that has the locks and returns the rows, but it returned ${resultDescription}`,
   )
 }
 

@@ -21,25 +21,25 @@ export interface PoolOptions {
 type Ping = (connection: SqlConnection) => Promise<unknown>
 
 /**
- * Opens connections on demand, and closes them when they are idle or expired. The last one is closed only after its
- * replacement is open, unless it is idle and no lease is being renewed: a server at its connection limit might not
- * accept another.
+ * Opens connections on demand, and closes them when they are idle or expired. The last connection is closed only after
+ * its replacement is open, because a server at its connection limit might not accept another. That rule does not apply
+ * if the connection is idle and no lease is being renewed.
  */
 export class ConnectionPool {
   readonly #driver: SqlDriver
   readonly #options: PoolOptions
   readonly #ping: Ping
   /** All open connections, each with the timer that ends its lifetime. */
-  readonly #open = new Map<SqlConnection, Timer>()
-  readonly #expired = new Set<SqlConnection>()
+  readonly #openConnections = new Map<SqlConnection, Timer>()
+  readonly #expiredConnections = new Set<SqlConnection>()
   /**
    * The idle connections with their idle timers. The most recently used is reused first, so that the others can time
    * out.
    */
-  readonly #idle = new Map<SqlConnection, Timer>()
+  readonly #idleConnections = new Map<SqlConnection, Timer>()
   readonly #queue: ConnectionQueue
-  readonly #listeners = new Set<() => void>()
-  readonly #opening = new Set<AbortController>()
+  readonly #reconnectListeners = new Set<() => void>()
+  readonly #connectAttempts = new Set<AbortController>()
   #isNeeded = (): boolean => false
   #reconnectedAtMs = -Infinity
   #failedAttempts = 0
@@ -82,8 +82,8 @@ export class ConnectionPool {
   }
 
   onReconnect(listener: () => void): () => void {
-    this.#listeners.add(listener)
-    return () => this.#listeners.delete(listener)
+    this.#reconnectListeners.add(listener)
+    return () => this.#reconnectListeners.delete(listener)
   }
 
   /** Runs `work` on a connection: synchronously if one is idle, and otherwise as soon as one is available. */
@@ -102,7 +102,7 @@ export class ConnectionPool {
 
   /** Destroys all connections. Statements in flight reject, and later ones open new connections. */
   reopen(): void {
-    for (const connection of this.#open.keys()) connection.destroy()
+    for (const connection of this.#openConnections.keys()) connection.destroy()
   }
 
   /** Closes the pool permanently. Resolves when statements in flight have finished and all connections are closed. */
@@ -116,13 +116,13 @@ export class ConnectionPool {
   /** Closes all connections. A later caller still gets one, which is closed right after use. */
   async drain(): Promise<void> {
     this.#draining = true
-    // A handshake with an unresponsive server would keep the process alive.
-    if (this.#queue.size === 0) for (const attempt of this.#opening) attempt.abort()
-    const closures = [...this.#open.keys()].map(
-      (open) => new Promise<void>((resolve) => open.onClosed(resolve)),
+    // Abort pending handshakes: with an unresponsive server they would keep the process alive.
+    if (this.#queue.size === 0) for (const attempt of this.#connectAttempts) attempt.abort()
+    const closePromises = [...this.#openConnections.keys()].map(
+      (openConnection) => new Promise<void>((resolve) => openConnection.onClosed(resolve)),
     )
-    for (const connection of this.#idle.keys()) this.#retire(connection)
-    await Promise.all(closures)
+    for (const connection of this.#idleConnections.keys()) this.#retire(connection)
+    await Promise.all(closePromises)
   }
 
   #dispatch(): void {
@@ -137,9 +137,9 @@ export class ConnectionPool {
   }
 
   #takeIdle(): SqlConnection | undefined {
-    const [connection, timer] = [...this.#idle].at(-1) ?? []
+    const [connection, timer] = [...this.#idleConnections].at(-1) ?? []
     timer?.cancel()
-    if (connection !== undefined) this.#idle.delete(connection)
+    if (connection !== undefined) this.#idleConnections.delete(connection)
     return connection
   }
 
@@ -149,28 +149,32 @@ export class ConnectionPool {
   #grow(): void {
     if (this.#backoffTimer !== undefined) return
     const demand = this.#failedAttempts > 0 ? 1 : this.#queue.size
-    const maxOpening = Math.min(demand, this.#options.maxConnections - this.#open.size)
-    // Count attempts here instead of testing `#opening.size`, because a driver may reject its settings synchronously.
-    for (let count = this.#opening.size; count < maxOpening; count++) void this.#openOne()
+    const maxOpening = Math.min(demand, this.#options.maxConnections - this.#openConnections.size)
+    // Count attempts here instead of testing `#connectAttempts.size`, because a driver may reject its settings
+    // synchronously.
+    for (let count = this.#connectAttempts.size; count < maxOpening; count++) void this.#openOne()
   }
 
   async #openOne(): Promise<void> {
     const attempt = new AbortController()
-    this.#opening.add(attempt)
+    this.#connectAttempts.add(attempt)
     try {
       const connection = await this.#driver.connect(this.#options.timeoutMs, attempt.signal)
-      this.#opening.delete(attempt)
+      this.#connectAttempts.delete(attempt)
       this.#onOpened(connection)
     } catch (error) {
-      this.#opening.delete(attempt)
+      this.#connectAttempts.delete(attempt)
       if (attempt.signal.aborted) this.#dispatch()
       else this.#onConnectFailed(error)
     }
   }
 
-  /** Opens a connection that no caller waits for. Until the expired ones are closed, it may exceed the limit. */
+  /**
+   * Opens a replacement for an expired or lost connection. The pool may exceed its limit until the expired connections
+   * are closed.
+   */
   #openReplacement(): void {
-    if (this.#opening.size === 0 && !this.#draining) void this.#openOne()
+    if (this.#connectAttempts.size === 0 && !this.#draining) void this.#openOne()
   }
 
   #onOpened(connection: SqlConnection): void {
@@ -183,10 +187,11 @@ export class ConnectionPool {
     this.#lastError = undefined
     this.#failedAttempts = 0
     this.#expireIn(connectionLifetimeMs(this.#driver), connection)
-    for (const expired of this.#expired) if (this.#idle.has(expired)) this.#retire(expired)
+    for (const expired of this.#expiredConnections)
+      if (this.#idleConnections.has(expired)) this.#retire(expired)
     connection.onClosed(() => this.#onClosed(connection))
     this.#release(connection)
-    if (isReconnect) for (const listener of [...this.#listeners]) listener()
+    if (isReconnect) for (const listener of [...this.#reconnectListeners]) listener()
   }
 
   #release(connection: SqlConnection): void {
@@ -194,38 +199,39 @@ export class ConnectionPool {
       void connection.end()
       return
     }
-    if (this.#expired.has(connection) && this.#open.size > 1) this.#retire(connection)
-    if (this.#open.has(connection)) {
+    if (this.#expiredConnections.has(connection) && this.#openConnections.size > 1) this.#retire(connection)
+    if (this.#openConnections.has(connection)) {
       const timer = this.#options.clock.setTimer(() => this.#onIdle(connection), IDLE_TIMEOUT_MS, false)
-      this.#idle.set(connection, timer)
+      this.#idleConnections.set(connection, timer)
     }
     this.#dispatch()
-    if (this.#draining) for (const idle of this.#idle.keys()) this.#retire(idle)
+    if (this.#draining)
+      for (const idleConnection of this.#idleConnections.keys()) this.#retire(idleConnection)
   }
 
   /** Whether there is only one open connection, and it must stay open. */
-  get #keepsLast(): boolean {
-    return this.#open.size === 1 && this.#isNeeded()
+  get #mustKeepLastConnection(): boolean {
+    return this.#openConnections.size === 1 && this.#isNeeded()
   }
 
   #onIdle(connection: SqlConnection): void {
-    if (this.#keepsLast) this.use({}, this.#ping).catch(() => undefined)
+    if (this.#mustKeepLastConnection) this.use({}, this.#ping).catch(() => undefined)
     else this.#retire(connection)
   }
 
   #expireIn(ms: number, connection: SqlConnection): void {
     const timer = this.#options.clock.setTimer(() => this.#onExpired(connection), ms, false)
-    this.#open.set(connection, timer)
+    this.#openConnections.set(connection, timer)
   }
 
   #onExpired(connection: SqlConnection): void {
-    if (this.#idle.has(connection) && !this.#keepsLast) {
+    if (this.#idleConnections.has(connection) && !this.#mustKeepLastConnection) {
       this.#retire(connection)
       return
     }
-    this.#expired.add(connection)
+    this.#expiredConnections.add(connection)
     this.#expireIn(REPLACE_RETRY_MS, connection)
-    if (this.#expired.size === this.#open.size) this.#openReplacement()
+    if (this.#expiredConnections.size === this.#openConnections.size) this.#openReplacement()
   }
 
   #retire(connection: SqlConnection): void {
@@ -234,20 +240,21 @@ export class ConnectionPool {
   }
 
   #drop(connection: SqlConnection): void {
-    this.#idle.get(connection)?.cancel()
-    this.#idle.delete(connection)
-    this.#open.get(connection)?.cancel()
-    this.#open.delete(connection)
-    this.#expired.delete(connection)
+    this.#idleConnections.get(connection)?.cancel()
+    this.#idleConnections.delete(connection)
+    this.#openConnections.get(connection)?.cancel()
+    this.#openConnections.delete(connection)
+    this.#expiredConnections.delete(connection)
   }
 
   /** Handles a connection that the pool did not retire: the server closed it, or it was destroyed after an error. */
   #onClosed(connection: SqlConnection): void {
-    if (!this.#open.has(connection)) return
+    if (!this.#openConnections.has(connection)) return
     this.#drop(connection)
-    if (this.#open.size > 0 || this.#state !== 'connected') return
+    if (this.#openConnections.size > 0 || this.#state !== 'connected') return
     this.#state = 'lost'
-    // Rate-limited, because a server may close every connection at once. The next renewal connects in any case.
+    // Limit the reconnect rate, because a server may close each new connection immediately. The next renewal connects
+    // in any case.
     const nowMs = this.#options.clock.now()
     if (nowMs - this.#reconnectedAtMs < MAX_BACKOFF_MS || !this.#isNeeded()) return
     this.#reconnectedAtMs = nowMs
@@ -257,7 +264,7 @@ export class ConnectionPool {
   #onConnectFailed(error: unknown): void {
     if (this.#state === 'closed') return
     this.#lastError = toReadableError(error)
-    if (this.#open.size === 0) {
+    if (this.#openConnections.size === 0) {
       this.#state = 'lost'
       const refusal = loginRefusal(error, this.#driver.dialect)
       if (refusal !== undefined) {
@@ -275,8 +282,10 @@ export class ConnectionPool {
   }
 
   #acquireTimeoutError(): EngineError {
-    const silent = "the server does not respond, or does not speak this database's protocol"
-    const reason = this.#lastError?.message ?? (this.#open.size === 0 ? silent : 'all connections were busy')
+    const noResponseReason = "the server does not respond, or does not speak this database's protocol"
+    const reason =
+      this.#lastError?.message ??
+      (this.#openConnections.size === 0 ? noResponseReason : 'all connections were busy')
     return new EngineError(
       `No connection to the database within ${String(this.#options.timeoutMs)} ms: ${reason}`,
       {

@@ -3,7 +3,7 @@ import { setAbandonListener, type Delivery } from '../../../engine/delivery.js'
 import { abandonedError } from '../../../engine/engine.js'
 import type { SqlConnection } from './driver.js'
 
-/** A request for a connection, with its priority and the delivery that can abandon it. */
+/** A request for a connection. `urgent` requests are served first, and abandoning `delivery` cancels the request. */
 export interface ConnectionRequest {
   readonly delivery?: Delivery | undefined
   readonly urgent?: boolean | undefined
@@ -25,25 +25,25 @@ export interface QueueOptions {
 /** The requests that wait for a connection, urgent ones first. A request leaves when it times out or is abandoned. */
 export class ConnectionQueue {
   readonly #options: QueueOptions
-  readonly #urgent = new Set<ConnectionWaiter>()
-  readonly #others = new Set<ConnectionWaiter>()
+  readonly #urgentWaiters = new Set<ConnectionWaiter>()
+  readonly #normalWaiters = new Set<ConnectionWaiter>()
 
   constructor(options: QueueOptions) {
     this.#options = options
   }
 
   get size(): number {
-    return this.#urgent.size + this.#others.size
+    return this.#urgentWaiters.size + this.#normalWaiters.size
   }
 
   /** The first waiter. Calling its `take` or `reject` removes it from the queue. */
   get next(): ConnectionWaiter | undefined {
-    const [next] = this.#urgent.size > 0 ? this.#urgent : this.#others
+    const [next] = this.#urgentWaiters.size > 0 ? this.#urgentWaiters : this.#normalWaiters
     return next
   }
 
   add({ delivery, urgent }: ConnectionRequest, { take, reject }: ConnectionWaiter): void {
-    const queue = urgent ? this.#urgent : this.#others
+    const queue = urgent ? this.#urgentWaiters : this.#normalWaiters
     const leave = (): void => {
       queue.delete(waiter)
       timer.cancel()
@@ -67,6 +67,6 @@ export class ConnectionQueue {
   }
 
   rejectAll(error: Error): void {
-    for (const waiter of [...this.#urgent, ...this.#others]) waiter.reject(error)
+    for (const waiter of [...this.#urgentWaiters, ...this.#normalWaiters]) waiter.reject(error)
   }
 }

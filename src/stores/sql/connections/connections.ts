@@ -24,7 +24,10 @@ export interface StatementRequest {
 /** Runs a statement within a transaction. */
 export type RunInTransaction = (text: string, values: readonly SqlValue[]) => Promise<StatementResult>
 
-/** Set per transaction, because a pooler would pass a session's setting on to other clients. MySQL has `wait_timeout`. */
+/**
+ * Sets PostgreSQL's idle timeout for one transaction only, because a pooler would pass a session's setting on to other
+ * clients. MySQL has `wait_timeout`.
+ */
 const SET_IDLE_TIMEOUT = `SET LOCAL idle_in_transaction_session_timeout = ${String(IDLE_IN_TRANSACTION_MS)}`
 
 interface OutgoingStatement {

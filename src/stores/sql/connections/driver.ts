@@ -47,7 +47,7 @@ export interface SqlDriver {
   /** The lifetime that the user's pool gives a new connection; undefined if it has no limit. */
   readonly poolLifetimeMs?: () => number | undefined
   /**
-   * Opens and configures a connection. `timeoutMs` (default 10 s) is how long the caller waits for it, and later for
+   * Opens and configures a connection. `timeoutMs` (default 10 s) limits the wait for the connection, and later for
    * each result. On an error, a timeout or an abort, rejects and leaves nothing open.
    */
   connect(timeoutMs?: number, signal?: AbortSignal): Promise<SqlConnection>

@@ -10,7 +10,9 @@ export type ConflictReason =
   /** The lock table does not exist. */
   | 'no-table'
 
-/** A statement certainly had no effect, and the engine can recover by retrying or by creating the table. */
+/**
+ * The error for a statement that certainly had no effect. The engine can recover by retrying or by creating the table.
+ */
 export class SqlConflict extends Error {
   override readonly name: string = 'SqlConflict'
   readonly reason: ConflictReason
@@ -43,11 +45,11 @@ export type ErrorCategory =
   /** A permanent failure: a retry would fail too. */
   | 'refused'
 
-/** Keyed by SQLSTATE or a prefix of one. https://www.postgresql.org/docs/current/errcodes-appendix.html */
-const POSTGRES: Readonly<Record<string, ErrorCategory>> = {
+/** Error categories by SQLSTATE or SQLSTATE prefix. https://www.postgresql.org/docs/current/errcodes-appendix.html */
+const POSTGRES_ERROR_CATEGORIES: Readonly<Record<string, ErrorCategory>> = {
   '40001': 'write-conflict', // serialization_failure
   '40P01': 'write-conflict', // deadlock_detected
-  // Concurrent CREATE TABLE statements can fail with these, in spite of IF NOT EXISTS.
+  // Concurrent CREATE TABLE statements can fail with the next three codes, in spite of IF NOT EXISTS.
   '23505': 'write-conflict', // unique_violation
   '42P07': 'write-conflict', // duplicate_table
   '42710': 'write-conflict', // duplicate_object
@@ -58,20 +60,20 @@ const POSTGRES: Readonly<Record<string, ErrorCategory>> = {
   '55P03': 'unavailable', // lock_not_available
   '53': 'unavailable', // too many connections, out of memory
   '25P03': 'reconnect', // idle_in_transaction_session_timeout
-  // These can also interrupt a commit, or follow it.
+  // The following errors can occur during or after a commit, so the outcome is unknown.
   '57P01': 'unknown', // admin_shutdown
   '57P02': 'unknown', // crash_shutdown
   '25P04': 'unknown', // transaction_timeout
   '53100': 'unknown', // disk_full
   '58': 'unknown', // system_error
   '40003': 'unknown', // statement_completion_unknown
-  // Poolers report a server that was lost before its reply with these.
+  // Poolers use the following codes if they lose the server before it replies.
   '08': 'unknown', // connection_exception
   XX000: 'unknown', // internal_error
 }
 
 /** https://dev.mysql.com/doc/mysql-errors/8.4/en/server-error-reference.html, https://mariadb.com/kb/en/mariadb-error-code-reference/ */
-const MYSQL: Readonly<Record<string, ErrorCategory>> = {
+const MYSQL_ERROR_CATEGORIES: Readonly<Record<string, ErrorCategory>> = {
   1213: 'write-conflict', // ER_LOCK_DEADLOCK; also Galera's conflict at commit
   1062: 'write-conflict', // ER_DUP_ENTRY
   1020: 'write-conflict', // ER_CHECKREAD: MariaDB, for a row that was changed since the transaction began
@@ -89,7 +91,7 @@ const MYSQL: Readonly<Record<string, ErrorCategory>> = {
   3024: 'unavailable', // ER_QUERY_TIMEOUT
   1969: 'unavailable', // ER_STATEMENT_TIMEOUT: MariaDB
   1041: 'unavailable', // ER_OUT_OF_RESOURCES
-  // These can also interrupt a commit, or follow it.
+  // The following errors can occur during or after a commit, so the outcome is unknown.
   1053: 'unknown', // ER_SERVER_SHUTDOWN
   1317: 'unknown', // ER_QUERY_INTERRUPTED
   1927: 'unknown', // ER_CONNECTION_KILLED
@@ -97,18 +99,21 @@ const MYSQL: Readonly<Record<string, ErrorCategory>> = {
   1180: 'unknown', // ER_ERROR_DURING_COMMIT
   1598: 'unknown', // ER_BINLOG_LOGGING_IMPOSSIBLE
   3100: 'unknown', // ER_RUN_HOOK_ERROR: a replication plugin has failed
-  // A proxy reports problems with its backend server with these.
+  // Proxies use the following codes for problems with their backend server.
   2006: 'unknown', // CR_SERVER_GONE_ERROR
   2013: 'unknown', // CR_SERVER_LOST
   9001: 'unavailable', // ProxySQL: no connection in time
 }
 
-/** A lock wait failed or timed out: PostgreSQL's code, then those of NOWAIT and of statement timeouts on MySQL and MariaDB. */
-const ROW_LOCKED: ReadonlySet<string> = new Set(['55P03', '1205', '3572', '3024', '1969'])
+/**
+ * The error codes for a lock wait that failed or timed out. The first is PostgreSQL's; the rest are the NOWAIT and
+ * timeout codes of MySQL and MariaDB.
+ */
+const ROW_LOCKED_CODES: ReadonlySet<string> = new Set(['55P03', '1205', '3572', '3024', '1969'])
 
 /**
- * The range of error numbers that servers and proxies use. Others come from the client library or the operating
- * system.
+ * The range of error numbers that servers and proxies use. Numbers outside it come from the client library or the
+ * operating system.
  */
 const MIN_SERVER_ERRNO = 1_000
 const MAX_SERVER_ERRNO = 9_999
@@ -121,11 +126,16 @@ export function categoryOf(error: unknown, dialect: SqlDriver['dialect']): Error
   const { code, severity, errno } = error as { code?: unknown; severity?: unknown; errno?: unknown }
   if (dialect === 'mysql') {
     const isFromServer = typeof errno === 'number' && errno >= MIN_SERVER_ERRNO && errno <= MAX_SERVER_ERRNO
-    return isFromServer ? (MYSQL[errno] ?? 'refused') : undefined
+    return isFromServer ? (MYSQL_ERROR_CATEGORIES[errno] ?? 'refused') : undefined
   }
   // Without a severity, the code may be that of a system error, such as EPIPE.
   if (typeof code !== 'string' || severity === undefined) return undefined
-  return POSTGRES[code] ?? POSTGRES[code.slice(0, 3)] ?? POSTGRES[code.slice(0, 2)] ?? 'refused'
+  return (
+    POSTGRES_ERROR_CATEGORIES[code] ??
+    POSTGRES_ERROR_CATEGORIES[code.slice(0, 3)] ??
+    POSTGRES_ERROR_CATEGORIES[code.slice(0, 2)] ??
+    'refused'
+  )
 }
 
 /** The error of a failed statement, and the context needed to classify it. */
@@ -153,7 +163,9 @@ export function toEngineError({ error, dialect, uncommitted }: StatementFailure)
 /** Whether a statement had no effect because another transaction has written or locked one of its rows. */
 export function isContended(error: unknown): boolean {
   if (error instanceof SqlConflict) return error.reason === 'write-conflict'
-  return error instanceof EngineError && error.outcome === 'not-applied' && ROW_LOCKED.has(codeOf(error))
+  return (
+    error instanceof EngineError && error.outcome === 'not-applied' && ROW_LOCKED_CODES.has(codeOf(error))
+  )
 }
 
 /** Returns the error for a failed connection attempt if a retry would fail too, as with a wrong password. */
@@ -183,7 +195,7 @@ export function isUsableAfter(error: unknown, dialect: SqlDriver['dialect']): bo
   return category !== undefined && category !== 'reconnect' && category !== 'unknown'
 }
 
-/** A TypeError means that the client library rejected its input, so a retry would fail too. */
+/** Decides whether an error is permanent. A TypeError is permanent, because the client library rejected its input. */
 function kindOf(category: ErrorCategory | undefined, error: unknown): EngineErrorKind {
   return category === 'refused' || error instanceof TypeError ? 'refused' : 'unavailable'
 }

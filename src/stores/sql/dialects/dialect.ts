@@ -109,7 +109,10 @@ export interface Dialect {
   read(ids: readonly RowId[], cached?: ReadonlyMap<RowId, CachedDoc>): Query<RowsSnapshot>
   /** Reads only the time, which needs no table. */
   readTime(): Query<RowsSnapshot>
-  /** Reads rows and locks them, in the order of their ids, until the transaction ends. Fails after waiting `waitMs` for one. */
+  /**
+   * Reads rows and locks them, in the order of their ids, until the transaction ends. Fails if a row lock is not
+   * granted within `waitMs`.
+   */
   lock(ids: readonly RowId[], waitMs: number): Query<RowsSnapshot>
   /** Adds rows that do not exist. */
   readonly insert: Write<NewRow>
@@ -163,16 +166,16 @@ export function parseSnapshot(
   { rows }: StatementResult,
   cached?: ReadonlyMap<RowId, CachedDoc>,
 ): RowsSnapshot {
-  const found = new Map<RowId, Row>()
+  const rowsById = new Map<RowId, Row>()
   let nowMs = Infinity
-  for (const [time, hex, version, untilMs, docCell] of rows) {
+  for (const [time, hexId, version, untilMs, docCell] of rows) {
     nowMs = Math.min(nowMs, Number(time))
-    if (hex === null) continue
-    const id = cellToString(hex)
+    if (hexId === null) continue
+    const id = cellToString(hexId)
     const doc = (docCell === null ? cached?.get(id)?.doc : undefined) ?? cellToString(docCell)
-    found.set(id, { version: Number(version), untilMs: Number(untilMs), doc })
+    rowsById.set(id, { version: Number(version), untilMs: Number(untilMs), doc })
   }
-  return { nowMs, rows: found }
+  return { nowMs, rows: rowsById }
 }
 
 /** Parses the columns id and name. */
@@ -183,7 +186,7 @@ export function parseNames({ rows }: StatementResult): readonly NamedRow[] {
   }))
 }
 
-/** Drivers return a column as text or as UTF-8 bytes. */
+/** Converts a column value to a string. Drivers return either text or UTF-8 bytes. */
 function cellToString(cell: unknown): string {
   return Buffer.isBuffer(cell) ? cell.toString() : String(cell)
 }

@@ -19,7 +19,10 @@ import { reservationIdOf } from './names.js'
  * daylight saving time ends.
  */
 const NOW = `(TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6)) DIV 1000)`
-/** Servers that are too old for NOWAIT skip both comments, and wait for `innodb_lock_wait_timeout`. */
+/**
+ * A locking clause that fails at once if a row is locked. Servers without NOWAIT ignore both conditional comments, and
+ * wait for `innodb_lock_wait_timeout`.
+ */
 const NOWAIT = 'FOR UPDATE /*!80001 NOWAIT */ /*M!100300 NOWAIT */'
 
 /**
@@ -62,16 +65,17 @@ class MysqlDialect implements Dialect {
     parse: parseSnapshot,
   })
 
-  // `innodb_lock_wait_timeout` counts whole seconds, so the wait is limited as a statement timeout, which each server
-  // spells in its own way. MySQL cannot raise the former for one statement, and so waits for a second at most.
+  // `innodb_lock_wait_timeout` counts whole seconds, so we limit the wait with a statement timeout, whose syntax
+  // differs by server. MySQL cannot raise `innodb_lock_wait_timeout` for one statement, so it waits for a second at
+  // most.
   readonly lock: Dialect['lock'] = (ids, waitMs) => {
     const { text, values } = this.#select(ids, 'doc')
     if (waitMs === 0) return { text: `${text} ${NOWAIT}`, values, parse: parseSnapshot }
     const seconds = waitMs / 1_000
-    const limited = `/*M!100102 SET STATEMENT max_statement_time = ${String(seconds)},
+    const selectWithTimeout = `/*M!100102 SET STATEMENT max_statement_time = ${String(seconds)},
           innodb_lock_wait_timeout = ${String(Math.ceil(seconds))} FOR */
         SELECT /*+ MAX_EXECUTION_TIME(${String(waitMs)}) */`
-    return { text: `${text.replace('SELECT', limited)} FOR UPDATE`, values, parse: parseSnapshot }
+    return { text: `${text.replace('SELECT', selectWithTimeout)} FOR UPDATE`, values, parse: parseSnapshot }
   }
 
   readonly insert: Dialect['insert'] = (rows) => {
@@ -79,7 +83,7 @@ class MysqlDialect implements Dialect {
       ({ id, name, version, untilMs, goneMs, doc }) =>
         sql`(${[idBytes(id), Buffer.from(name), version, untilMs, goneMs, Buffer.from(doc)]})`,
     )
-    return allOrNone(
+    return expectAllOrNone(
       rows,
       sql`INSERT INTO ${this.table} (id, name, version, until_ms, gone_ms, doc) VALUES ${tuples}`,
     )
@@ -87,32 +91,32 @@ class MysqlDialect implements Dialect {
 
   readonly update: Dialect['update'] = (rows) =>
     this.#updateAll(rows, {
-      set: sql`until_ms = ${byId(rows, (row) => row.untilMs)}, gone_ms = ${byId(rows, (row) => row.goneMs)},
-          doc = ${docs(rows)}`,
-      where: unchanged(rows),
+      set: sql`until_ms = ${valueByRowId(rows, (row) => row.untilMs)}, gone_ms = ${valueByRowId(rows, (row) => row.goneMs)},
+          doc = ${docExpression(rows)}`,
+      where: versionsMatch(rows),
     })
 
   // Only updates existing rows. A lock that has no row yet is granted by `insert`.
   readonly take: Dialect['take'] = (rows) => {
     const reservations = rows.map(({ id }) => idBytes(reservationIdOf(id)))
     return this.#updateAll(rows, {
-      set: sql`until_ms = ${leaseEnds(rows)}, gone_ms = ${leaseEnds(rows)}, doc = ${docs(rows)}`,
+      set: sql`until_ms = ${leaseEndExpression(rows)}, gone_ms = ${leaseEndExpression(rows)}, doc = ${docExpression(rows)}`,
       where: sql`id IN (${idsOf(rows)}) AND gone_ms <= ${NOW}`,
       unless: sql`id IN (${reservations}) AND gone_ms > ${NOW}`,
     })
   }
 
-  // InnoDB has no setting for the durability of a single transaction.
+  // `durable` is ignored, because InnoDB cannot relax durability for a single transaction.
   readonly release: Dialect['release'] = (rows) =>
     this.#updateAll(rows, {
-      set: sql`until_ms = 0, gone_ms = GREATEST(${byId(rows, (row) => row.goneMs)}, ${NOW}), doc = ${docs(rows)}`,
-      where: sql`${unchanged(rows)} AND until_ms > ${NOW}`,
+      set: sql`until_ms = 0, gone_ms = GREATEST(${valueByRowId(rows, (row) => row.goneMs)}, ${NOW}), doc = ${docExpression(rows)}`,
+      where: sql`${versionsMatch(rows)} AND until_ms > ${NOW}`,
     })
 
   readonly renew: Dialect['renew'] = (rows) =>
     this.#updateAll(rows, {
-      set: sql`until_ms = GREATEST(until_ms, ${leaseEnds(rows)}), gone_ms = GREATEST(gone_ms, ${leaseEnds(rows)})`,
-      where: sql`${unchanged(rows)} AND until_ms > ${NOW}`,
+      set: sql`until_ms = GREATEST(until_ms, ${leaseEndExpression(rows)}), gone_ms = GREATEST(gone_ms, ${leaseEndExpression(rows)})`,
+      where: sql`${versionsMatch(rows)} AND until_ms > ${NOW}`,
     })
 
   readonly upsert: Dialect['upsert'] = ({ id, name, version, doc }, ttlMs) => ({
@@ -151,15 +155,15 @@ class MysqlDialect implements Dialect {
   }
 
   /**
-   * An UPDATE returns only a count, and another program may overwrite a row before we could read it back. So the
-   * statement first locks and counts the matching rows, and writes all of them or none.
+   * Builds an all-or-nothing UPDATE. MySQL returns only a count, and another program may overwrite a row before we
+   * could read it back. So the statement first locks and counts the matching rows, and writes all of them or none.
    */
   #updateAll(rows: readonly RowVersion[], { set, where, unless }: UpdateClauses): Query<ReadonlySet<RowId>> {
-    const veto = unless === undefined ? '' : sql`AND ${this.#lockedCount(unless)} = 0`
-    return allOrNone(
+    const unlessClause = unless === undefined ? '' : sql`AND ${this.#lockedCount(unless)} = 0`
+    return expectAllOrNone(
       rows,
-      sql`UPDATE ${this.table} FORCE INDEX (PRIMARY) SET ${set}, version = ${byId(rows, (row) => row.version)}
-          WHERE ${this.#lockedCount(where)} = ${[rows.length]} ${veto} AND ${where}`,
+      sql`UPDATE ${this.table} FORCE INDEX (PRIMARY) SET ${set}, version = ${valueByRowId(rows, (row) => row.version)}
+          WHERE ${this.#lockedCount(where)} = ${[rows.length]} ${unlessClause} AND ${where}`,
     )
   }
 
@@ -204,7 +208,7 @@ function sql(
   return { text: String.raw({ raw: literals }, ...texts), values }
 }
 
-function allOrNone(rows: readonly RowVersion[], statement: Fragment): Query<ReadonlySet<RowId>> {
+function expectAllOrNone(rows: readonly RowVersion[], statement: Fragment): Query<ReadonlySet<RowId>> {
   return {
     ...statement,
     parse: ({ count }) => {
@@ -219,30 +223,33 @@ function allOrNone(rows: readonly RowVersion[], statement: Fragment): Query<Read
 /**
  * Builds an expression that evaluates to each row's own value: a CASE on the id, or one placeholder if all are equal.
  */
-function byId<R extends RowVersion>(rows: readonly R[], valueOf: (row: R) => number | string): Fragment {
-  const cell = (row: R): SqlValue => {
+function valueByRowId<R extends RowVersion>(
+  rows: readonly R[],
+  valueOf: (row: R) => number | string,
+): Fragment {
+  const toSqlValue = (row: R): SqlValue => {
     const value = valueOf(row)
     return typeof value === 'string' ? Buffer.from(value) : value
   }
   const [first] = rows
   if (first !== undefined && rows.every((row) => valueOf(row) === valueOf(first)))
-    return { text: '?', values: [cell(first)] }
+    return { text: '?', values: [toSqlValue(first)] }
   return {
     text: `CASE id ${'WHEN ? THEN ? '.repeat(rows.length)}END`,
-    values: rows.flatMap((row) => [idBytes(row.id), cell(row)]),
+    values: rows.flatMap((row) => [idBytes(row.id), toSqlValue(row)]),
   }
 }
 
-function unchanged(rows: readonly CompareAndSet[]): Fragment {
-  return sql`id IN (${idsOf(rows)}) AND version = ${byId(rows, (row) => row.expected)}`
+function versionsMatch(rows: readonly CompareAndSet[]): Fragment {
+  return sql`id IN (${idsOf(rows)}) AND version = ${valueByRowId(rows, (row) => row.expected)}`
 }
 
-function leaseEnds(rows: readonly (RowVersion & { readonly leaseMs: number })[]): Fragment {
-  return sql`LEAST(${NOW} + ${byId(rows, (row) => row.leaseMs)}, ${String(MAX_EXPIRY_MS)})`
+function leaseEndExpression(rows: readonly (RowVersion & { readonly leaseMs: number })[]): Fragment {
+  return sql`LEAST(${NOW} + ${valueByRowId(rows, (row) => row.leaseMs)}, ${String(MAX_EXPIRY_MS)})`
 }
 
-function docs(rows: readonly (RowVersion & { readonly doc: string })[]): Fragment {
-  return byId(rows, (row) => row.doc)
+function docExpression(rows: readonly (RowVersion & { readonly doc: string })[]): Fragment {
+  return valueByRowId(rows, (row) => row.doc)
 }
 
 function idsOf(rows: readonly RowVersion[]): readonly Buffer[] {

@@ -21,10 +21,12 @@ import {
 } from './dialect.js'
 import { reservationIdOf } from './names.js'
 
-/** The current time, not that of the transaction's start. Rounded down, so that nothing expires early. */
+/**
+ * SQL for the current time in epoch ms, not the transaction's start time. Rounded down, so that nothing expires early.
+ */
 const NOW = "floor(date_part('epoch', clock_timestamp()) * 1000)::bigint"
-/** Values are sent as text and cast here, so that no driver has to know their types. */
-const ID = "decode($1::text, 'hex')"
+/** SQL for the row id parameter. Values are sent as text and cast in SQL, so that no driver has to know their types. */
+const ID_PARAMETER = "decode($1::text, 'hex')"
 const ROW_ID = "decode(v.id, 'hex')"
 const LEASE_END = `least(${NOW} + v.lease_ms, ${String(MAX_EXPIRY_MS)})`
 /** Lets the commit return before it is on disk. Applies to this statement's transaction only. */
@@ -37,8 +39,8 @@ const SYNC_COMMIT = `CASE WHEN current_setting('synchronous_commit') IN ('off', 
     THEN set_config('synchronous_commit', 'on', true) END,
   CASE WHEN current_setting('client_min_messages') = 'error' THEN set_config('client_min_messages', 'warning', true) END`
 /**
- * Sends the notifications if the row is marked as awaited. Each is a channel name followed by a one-character
- * payload.
+ * Sends the notifications if the row is marked as awaited. Each notification is encoded as a channel name followed by a
+ * one-character payload.
  */
 const NOTIFY = `CASE WHEN t.wait_ms > ${NOW} THEN
   (SELECT count(pg_notify(left(m, -1), right(m, 1))) FROM unnest(string_to_array(v.messages, ' ')) AS m) END`
@@ -54,54 +56,77 @@ type Template<R> = (rows: readonly R[]) => Pick<Query<unknown>, 'text' | 'values
  * sent as one array, so that one prepared statement serves any number of rows. A single row is sent as plain values,
  * which is cheaper.
  *
- * The LIMIT removes nothing. It makes the generic plan expect one row, and so use the primary key even if the table
+ * The LIMIT never drops a row. It makes the generic plan expect one row, and so use the primary key even if the table
  * was still small when the statement was prepared.
  */
-function template<R>(columns: Columns<R>, textFor: (v: string) => string): Template<R> {
+function buildTemplate<R>(columns: Columns<R>, textFor: (inputRows: string) => string): Template<R> {
   const entries = Object.values(columns)
   const alias = `v (${Object.keys(columns).join(', ')})`
   const scalars = entries.map(([type], index) => `$${String(index + 1)}::${type}`).join(', ')
   const arrays = entries.map(([type], index) => `$${String(index + 1)}::text::${type}[]`).join(', ')
-  const one = textFor(`(SELECT ${scalars}) AS ${alias}`)
-  const many = textFor(
+  const singleRowText = textFor(`(SELECT ${scalars}) AS ${alias}`)
+  const multiRowText = textFor(
     `(SELECT * FROM unnest(${arrays}) LIMIT $${String(entries.length + 1)}::bigint) AS ${alias}`,
   )
   return (rows) => {
     const [row] = rows
     if (row !== undefined && rows.length === 1)
-      return { text: one, values: entries.map(([, valueOf]) => valueOf(row)) }
-    return { text: many, values: [...entries.map(([, valueOf]) => arrayOf(rows.map(valueOf))), rows.length] }
+      return { text: singleRowText, values: entries.map(([, valueOf]) => valueOf(row)) }
+    return {
+      text: multiRowText,
+      values: [...entries.map(([, valueOf]) => toArrayLiteral(rows.map(valueOf))), rows.length],
+    }
   }
 }
 
-const KEY = {
+const KEY_COLUMNS = {
   id: ['text', ({ id }: { readonly id: RowId }) => id],
   version: ['bigint', ({ version }: { readonly version: number }) => version],
 } as const
-const COMPARE_AND_SET = { ...KEY, expected: ['bigint', ({ expected }: CompareAndSet) => expected] } as const
-const NAME = ['text', ({ name }: { readonly name: string }) => name] as const
-const DOC = ['text', ({ doc }: { readonly doc: string }) => doc] as const
-const UNTIL = ['bigint', ({ untilMs }: { readonly untilMs: number }) => untilMs] as const
-const GONE = ['bigint', ({ goneMs }: { readonly goneMs: number }) => goneMs] as const
-const LEASE = ['bigint', ({ leaseMs }: { readonly leaseMs: number }) => leaseMs] as const
-const NOTIFICATIONS = [
+const COMPARE_AND_SET = {
+  ...KEY_COLUMNS,
+  expected: ['bigint', ({ expected }: CompareAndSet) => expected],
+} as const
+const NAME_COLUMN = ['text', ({ name }: { readonly name: string }) => name] as const
+const DOC_COLUMN = ['text', ({ doc }: { readonly doc: string }) => doc] as const
+const UNTIL_MS_COLUMN = ['bigint', ({ untilMs }: { readonly untilMs: number }) => untilMs] as const
+const GONE_MS_COLUMN = ['bigint', ({ goneMs }: { readonly goneMs: number }) => goneMs] as const
+const LEASE_MS_COLUMN = ['bigint', ({ leaseMs }: { readonly leaseMs: number }) => leaseMs] as const
+const NOTIFICATIONS_COLUMN = [
   'text',
   ({ notifications }: Pick<Update, 'notifications'>) =>
     notifications.map(({ channel, payload }) => channel + payload).join(' '),
 ] as const
-const RESERVATION = ['text', ({ id }: { readonly id: RowId }) => reservationIdOf(id)] as const
+const RESERVATION_COLUMN = ['text', ({ id }: { readonly id: RowId }) => reservationIdOf(id)] as const
 
-const INSERTS: Columns<NewRow> = { ...KEY, name: NAME, until_ms: UNTIL, gone_ms: GONE, doc: DOC }
-const UPDATES: Columns<Update> = {
-  ...COMPARE_AND_SET,
-  until_ms: UNTIL,
-  gone_ms: GONE,
-  doc: DOC,
-  messages: NOTIFICATIONS,
+const INSERT_COLUMNS: Columns<NewRow> = {
+  ...KEY_COLUMNS,
+  name: NAME_COLUMN,
+  until_ms: UNTIL_MS_COLUMN,
+  gone_ms: GONE_MS_COLUMN,
+  doc: DOC_COLUMN,
 }
-const GRANTS: Columns<Grant> = { ...KEY, name: NAME, lease_ms: LEASE, doc: DOC, reservation: RESERVATION }
-const RELEASES: Columns<Release> = { ...COMPARE_AND_SET, gone_ms: GONE, doc: DOC, messages: NOTIFICATIONS }
-const RENEWALS: Columns<Renewal> = { ...COMPARE_AND_SET, lease_ms: LEASE }
+const UPDATE_COLUMNS: Columns<Update> = {
+  ...COMPARE_AND_SET,
+  until_ms: UNTIL_MS_COLUMN,
+  gone_ms: GONE_MS_COLUMN,
+  doc: DOC_COLUMN,
+  messages: NOTIFICATIONS_COLUMN,
+}
+const GRANT_COLUMNS: Columns<Grant> = {
+  ...KEY_COLUMNS,
+  name: NAME_COLUMN,
+  lease_ms: LEASE_MS_COLUMN,
+  doc: DOC_COLUMN,
+  reservation: RESERVATION_COLUMN,
+}
+const RELEASE_COLUMNS: Columns<Release> = {
+  ...COMPARE_AND_SET,
+  gone_ms: GONE_MS_COLUMN,
+  doc: DOC_COLUMN,
+  messages: NOTIFICATIONS_COLUMN,
+}
+const RENEWAL_COLUMNS: Columns<Renewal> = { ...COMPARE_AND_SET, lease_ms: LEASE_MS_COLUMN }
 
 /** Returns the statement builder for PostgreSQL. */
 export function postgresDialect(table: string): Dialect {
@@ -120,15 +145,30 @@ class PostgresDialect implements Dialect {
 
   constructor(table: string) {
     this.table = table
-    this.insert = writeStatement(INSERTS, (v) => `${insertText(table, v)}, ${SYNC_COMMIT}`)
-    this.update = writeStatement(UPDATES, (v) => `${updateText(table, v)}, ${SYNC_COMMIT}`)
-    this.take = writeStatement(GRANTS, (v) => `${takeText(table, v)}, ${SYNC_COMMIT}`)
-    this.renew = writeStatement(RENEWALS, (v) => `${renewText(table, v)}, ${SYNC_COMMIT}`)
-    const durably = writeStatement(RELEASES, (v) => `${releaseText(table, v)}, ${SYNC_COMMIT}`)
-    const lazily = writeStatement(RELEASES, (v) => `${releaseText(table, v)}, ${ASYNC_COMMIT}`)
-    this.release = (rows) => (rows.some(({ durable }) => durable) ? durably(rows) : lazily(rows))
-    this.#read = template<RowVersion>(KEY, (v) => readText(table, v))
-    this.#remove = template<RowVersion>(KEY, (v) => removeText(table, v))
+    this.insert = writeStatement(
+      INSERT_COLUMNS,
+      (inputRows) => `${insertText(table, inputRows)}, ${SYNC_COMMIT}`,
+    )
+    this.update = writeStatement(
+      UPDATE_COLUMNS,
+      (inputRows) => `${updateText(table, inputRows)}, ${SYNC_COMMIT}`,
+    )
+    this.take = writeStatement(GRANT_COLUMNS, (inputRows) => `${takeText(table, inputRows)}, ${SYNC_COMMIT}`)
+    this.renew = writeStatement(
+      RENEWAL_COLUMNS,
+      (inputRows) => `${renewText(table, inputRows)}, ${SYNC_COMMIT}`,
+    )
+    const durableRelease = writeStatement(
+      RELEASE_COLUMNS,
+      (inputRows) => `${releaseText(table, inputRows)}, ${SYNC_COMMIT}`,
+    )
+    const asyncRelease = writeStatement(
+      RELEASE_COLUMNS,
+      (inputRows) => `${releaseText(table, inputRows)}, ${ASYNC_COMMIT}`,
+    )
+    this.release = (rows) => (rows.some(({ durable }) => durable) ? durableRelease(rows) : asyncRelease(rows))
+    this.#read = buildTemplate<RowVersion>(KEY_COLUMNS, (inputRows) => readText(table, inputRows))
+    this.#remove = buildTemplate<RowVersion>(KEY_COLUMNS, (inputRows) => removeText(table, inputRows))
   }
 
   get create(): string {
@@ -160,13 +200,13 @@ class PostgresDialect implements Dialect {
         FROM set_config('lock_timeout', $2::text, true) AS timeout LEFT JOIN LATERAL (
           SELECT * FROM ${this.table} WHERE timeout IS NOT NULL
             AND id = ANY (ARRAY(SELECT decode(unnest($1::text::text[]), 'hex'))) ORDER BY id FOR UPDATE) AS t ON true`,
-    values: [arrayOf(ids), String(Math.max(1, waitMs))],
+    values: [toArrayLiteral(ids), String(Math.max(1, waitMs))],
     parse: parseSnapshot,
   })
 
   readonly upsert: Dialect['upsert'] = ({ id, name, version, doc }, ttlMs) => ({
     text: `INSERT INTO ${this.table} AS t (id, name, version, until_ms, gone_ms, doc)
-        VALUES (${ID}, $2::text, $3::bigint, ${NOW} + $4::bigint, ${NOW} + $4::bigint, $5::text)
+        VALUES (${ID_PARAMETER}, $2::text, $3::bigint, ${NOW} + $4::bigint, ${NOW} + $4::bigint, $5::text)
         ON CONFLICT (id) DO UPDATE SET version = excluded.version,
           until_ms = excluded.until_ms, gone_ms = excluded.gone_ms, doc = excluded.doc`,
     values: [id, name, version, ttlMs, doc],
@@ -175,14 +215,14 @@ class PostgresDialect implements Dialect {
 
   readonly listNames: Dialect['listNames'] = (after) => ({
     text: `SELECT encode(id, 'hex'), CASE WHEN until_ms > ${NOW} THEN name END FROM ${this.table}
-        WHERE id > ${ID} ORDER BY id LIMIT ${String(PAGE_SIZE)}`,
+        WHERE id > ${ID_PARAMETER} ORDER BY id LIMIT ${String(PAGE_SIZE)}`,
     values: [after],
     parse: parseNames,
   })
 
   readonly listStale: Dialect['listStale'] = (after) => ({
     text: `SELECT encode(id, 'hex'), version FROM ${this.table}
-        WHERE id > ${ID} AND gone_ms < ${NOW} - ${String(EMPTY_ROW_RETENTION_MS)} AND wait_ms < ${NOW} ORDER BY id LIMIT ${String(PAGE_SIZE)}`,
+        WHERE id > ${ID_PARAMETER} AND gone_ms < ${NOW} - ${String(EMPTY_ROW_RETENTION_MS)} AND wait_ms < ${NOW} ORDER BY id LIMIT ${String(PAGE_SIZE)}`,
     values: [after],
     parse: ({ rows }) => rows.map(([id, version]) => ({ id: String(id), version: Number(version) })),
   })
@@ -190,47 +230,47 @@ class PostgresDialect implements Dialect {
   readonly remove: Dialect['remove'] = (rows) => ({ ...this.#remove(rows), parse: () => undefined })
 }
 
-function readText(table: string, v: string): string {
+function readText(table: string, inputRows: string): string {
   return `SELECT ${NOW}, v.id, t.version, t.until_ms, CASE WHEN t.version = v.version THEN NULL ELSE t.doc END
-      FROM (SELECT 1) AS one LEFT JOIN (${v} JOIN ${table} AS t ON t.id = ${ROW_ID}) ON true`
+      FROM (SELECT 1) AS one LEFT JOIN (${inputRows} JOIN ${table} AS t ON t.id = ${ROW_ID}) ON true`
 }
 
-function removeText(table: string, v: string): string {
-  return `DELETE FROM ${table} AS t USING ${v}, ${lockedIf(table, `version = v.version AND wait_ms < ${NOW}`)}
+function removeText(table: string, inputRows: string): string {
+  return `DELETE FROM ${table} AS t USING ${inputRows}, ${lockedIf(table, `version = v.version AND wait_ms < ${NOW}`)}
       WHERE t.id = locked.id`
 }
 
 /**
- * Locks the row of `v` if it meets the condition. A row that another transaction has locked is skipped, not waited
- * for.
+ * Builds a subquery that locks the table row for each input row `v`, if it meets the condition. A row that another
+ * transaction has locked is skipped, not waited for.
  */
 function lockedIf(table: string, condition: string): string {
   return `LATERAL (SELECT id FROM ${table} WHERE id = ${ROW_ID} AND ${condition} FOR UPDATE SKIP LOCKED) AS locked`
 }
 
 /**
- * Returns `wait_ms`, as `take` does, so that a table without that column fails here instead of granting a lock that
- * cannot be released.
+ * Builds the INSERT. Like `take`, it returns `wait_ms`, so that it fails on a table without that column instead of
+ * granting a lock that cannot be released.
  */
-function insertText(table: string, v: string): string {
+function insertText(table: string, inputRows: string): string {
   return `INSERT INTO ${table} (id, name, version, until_ms, gone_ms, doc)
-      SELECT ${ROW_ID}, v.name, v.version, v.until_ms, v.gone_ms, v.doc FROM ${v}
+      SELECT ${ROW_ID}, v.name, v.version, v.until_ms, v.gone_ms, v.doc FROM ${inputRows}
       ON CONFLICT (id) DO NOTHING RETURNING encode(id, 'hex'), wait_ms`
 }
 
-function updateText(table: string, v: string): string {
+function updateText(table: string, inputRows: string): string {
   return `UPDATE ${table} AS t SET version = v.version, until_ms = v.until_ms, gone_ms = v.gone_ms, doc = v.doc
-      FROM ${v}, ${lockedIf(table, 'version = v.expected')}
+      FROM ${inputRows}, ${lockedIf(table, 'version = v.expected')}
       WHERE t.id = locked.id RETURNING v.id, ${NOTIFY}`
 }
 
 /**
- * ON CONFLICT would wait for a locked row, so the WHERE clause admits only rows that are missing or that this
- * statement has locked.
+ * Builds the statement that grants free locks. ON CONFLICT would wait for a locked row, so the WHERE clause admits only
+ * rows that are missing or that this statement has locked.
  */
-function takeText(table: string, v: string): string {
+function takeText(table: string, inputRows: string): string {
   return `INSERT INTO ${table} AS t (id, name, version, until_ms, gone_ms, doc)
-      SELECT ${ROW_ID}, v.name, v.version, ${LEASE_END}, ${LEASE_END}, v.doc FROM ${v}
+      SELECT ${ROW_ID}, v.name, v.version, ${LEASE_END}, ${LEASE_END}, v.doc FROM ${inputRows}
       WHERE CASE
         WHEN (SELECT gone_ms > ${NOW} FROM ${table} WHERE id = decode(v.reservation, 'hex')) THEN false
         WHEN (SELECT true FROM ${table} WHERE id = ${ROW_ID} AND gone_ms <= ${NOW} FOR UPDATE SKIP LOCKED) THEN true
@@ -240,21 +280,21 @@ function takeText(table: string, v: string): string {
       RETURNING encode(id, 'hex'), wait_ms`
 }
 
-function releaseText(table: string, v: string): string {
+function releaseText(table: string, inputRows: string): string {
   return `UPDATE ${table} AS t SET version = v.version, until_ms = 0, gone_ms = greatest(v.gone_ms, ${NOW}), doc = v.doc
-      FROM ${v}, ${lockedIf(table, `version = v.expected AND until_ms > ${NOW}`)}
+      FROM ${inputRows}, ${lockedIf(table, `version = v.expected AND until_ms > ${NOW}`)}
       WHERE t.id = locked.id RETURNING v.id, ${NOTIFY}`
 }
 
-function renewText(table: string, v: string): string {
+function renewText(table: string, inputRows: string): string {
   return `UPDATE ${table} AS t SET version = v.version,
         until_ms = greatest(t.until_ms, ${LEASE_END}), gone_ms = greatest(t.gone_ms, ${LEASE_END})
-      FROM ${v}, ${lockedIf(table, `version = v.expected AND until_ms > ${NOW}`)}
+      FROM ${inputRows}, ${lockedIf(table, `version = v.expected AND until_ms > ${NOW}`)}
       WHERE t.id = locked.id RETURNING v.id`
 }
 
-function writeStatement<R>(columns: Columns<R>, textFor: (v: string) => string): Write<R> {
-  const build = template(columns, textFor)
+function writeStatement<R>(columns: Columns<R>, textFor: (inputRows: string) => string): Write<R> {
+  const build = buildTemplate(columns, textFor)
   return (rows) => {
     const { text, values } = build(rows)
     return { text, values, parse: parseIds }
@@ -267,16 +307,16 @@ function parseIds({ rows }: StatementResult): ReadonlySet<RowId> {
 
 /** The statements for LISTEN and NOTIFY. Channels do not depend on the table. */
 export const POSTGRES_NOTIFICATIONS: NotificationStatements = {
-  // The mark need not be durable: a listener sets it again after each reconnect.
+  // The `wait_ms` mark need not be durable: a listener sets it again after each reconnect.
   markAwaited:
     ({ id, name, version }) =>
     ({ table }) => ({
-      text: `WITH seen AS (SELECT wait_ms > ${NOW} + ${String(AWAITED_MARK_MS / 2)} AS fresh FROM ${table} WHERE id = ${ID}),
+      text: `WITH seen AS (SELECT wait_ms > ${NOW} + ${String(AWAITED_MARK_MS / 2)} AS fresh FROM ${table} WHERE id = ${ID_PARAMETER}),
           marked AS (
             INSERT INTO ${table} (id, name, version, until_ms, gone_ms, wait_ms, doc)
-            SELECT ${ID}, $2::text, $3::bigint, 0, 0, ${NOW} + ${String(AWAITED_MARK_MS)}, ''
+            SELECT ${ID_PARAMETER}, $2::text, $3::bigint, 0, 0, ${NOW} + ${String(AWAITED_MARK_MS)}, ''
             WHERE CASE (SELECT fresh FROM seen) WHEN true THEN false
-              WHEN false THEN EXISTS (SELECT 1 FROM ${table} WHERE id = ${ID} FOR UPDATE SKIP LOCKED) ELSE true END
+              WHEN false THEN EXISTS (SELECT 1 FROM ${table} WHERE id = ${ID_PARAMETER} FOR UPDATE SKIP LOCKED) ELSE true END
             ON CONFLICT (id) DO UPDATE SET wait_ms = excluded.wait_ms RETURNING ${ASYNC_COMMIT})
           SELECT 1 FROM seen WHERE fresh UNION ALL SELECT 1 FROM marked`,
       values: [id, name, version],
@@ -290,9 +330,9 @@ export const POSTGRES_NOTIFICATIONS: NotificationStatements = {
 }
 
 /**
- * Formats a PostgreSQL array literal. JSON quotes a string as PostgreSQL does unless it has control characters, and
- * these have none: names and docs are already JSON-escaped.
+ * Formats a PostgreSQL array literal. JSON quotes a string as PostgreSQL does unless it has control characters. Our
+ * values have none, because names and docs are already JSON-escaped.
  */
-function arrayOf(values: readonly (string | number)[]): string {
+function toArrayLiteral(values: readonly (string | number)[]): string {
   return `{${JSON.stringify(values).slice(1, -1)}}`
 }

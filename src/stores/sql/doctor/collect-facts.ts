@@ -32,7 +32,7 @@ export async function collectFacts(deps: FactsDependencies, timeoutMs: number): 
   const query = queryRunner(connections)
   try {
     const serverInfo = await queries.serverInfo(query)
-    const reading = await toProbeResult(readClock(connections, clock, queries.time))
+    const clockReading = await toProbeResult(readClock(connections, clock, queries.time))
     const settings = await toProbeResult(queries.settings(query))
     const knownSettings = 'value' in settings ? settings.value : new Map<string, string>()
     const [identity, replicaOf, replicas, table, oldestTransactionMs, notificationReceived] =
@@ -56,7 +56,7 @@ export async function collectFacts(deps: FactsDependencies, timeoutMs: number): 
       notificationReceived,
       separateSubscriber,
     }
-    return { database: { address, dialect, ...serverInfo, clock: reading, settings, ...facts } }
+    return { database: { address, dialect, ...serverInfo, clock: clockReading, settings, ...facts } }
   } catch (error) {
     return { database: { address, down: errorMessageOf(error) } }
   }
@@ -66,8 +66,8 @@ async function collectTableFacts(
   { table, createTable, driver, probesCreate }: FactsDependencies & { readonly probesCreate: boolean },
   query: RunQuery,
 ): Promise<TableFacts> {
-  const { table: located, dialect, sameNameTables, skippedHooks } = await table.inspect()
-  const { schema = '', name } = located
+  const { table: tableName, dialect, sameNameTables, skippedHooks } = await table.inspect()
+  const { schema = '', name } = tableName
   const access = await probeAccess(query, { dialect, createTable, probesCreate })
   const storage =
     access.state === 'exists'
@@ -76,7 +76,7 @@ async function collectTableFacts(
         )
       : undefined
   return {
-    name: formatTableName(located),
+    name: formatTableName(tableName),
     createStatement: dialect.create,
     ...access,
     storage,

@@ -33,8 +33,8 @@ export const MYSQL_FACT_QUERIES: FactQueries = {
     const [version = '', database = '', user = ''] = firstRow(
       await query('SELECT VERSION(), DATABASE(), CURRENT_USER()'),
     )
-    const [number, ...isMariadb] = version.split(/-mariadb/i)
-    const product = isMariadb.length > 0 ? `MariaDB ${number ?? ''}` : `MySQL ${version}`
+    const [versionNumber, ...mariadbSuffixes] = version.split(/-mariadb/i)
+    const product = mariadbSuffixes.length > 0 ? `MariaDB ${versionNumber ?? ''}` : `MySQL ${version}`
     return { product, database, user }
   },
 
@@ -65,8 +65,9 @@ export const MYSQL_FACT_QUERIES: FactQueries = {
   },
 
   replicas: async (query, settings) => {
-    const connected = settings.get('slaves_connected')
-    const count = connected ?? (await queryWithFallback(query, 'SHOW REPLICAS', 'SHOW SLAVE HOSTS')).length
+    const connectedReplicaCount = settings.get('slaves_connected')
+    const count =
+      connectedReplicaCount ?? (await queryWithFallback(query, 'SHOW REPLICAS', 'SHOW SLAVE HOSTS')).length
     const semiSyncClients =
       settings.get('rpl_semi_sync_source_clients') ?? settings.get('rpl_semi_sync_master_clients')
     return { count: Number(count), synchronous: Number(semiSyncClients ?? 0) }
@@ -80,9 +81,9 @@ export const MYSQL_FACT_QUERIES: FactQueries = {
         [schema, name],
       ),
     )
-    const required = await query(REQUIRED_COLUMNS, [schema, name, schema, name])
+    const requiredColumnRows = await query(REQUIRED_COLUMNS, [schema, name, schema, name])
     // Column names are case-insensitive.
-    const requiredColumns = required.flat().map((column) => column.toLowerCase())
+    const requiredColumns = requiredColumnRows.flat().map((column) => column.toLowerCase())
     return { kind, bytes: Number(bytes), rows: Number(rows), requiredColumns, rowSecurity: false }
   },
 

@@ -5,12 +5,15 @@ const SETTINGS = ['fsync', 'synchronous_standby_names', 'default_transaction_rea
 /** The policies of table `c` for the current user. Role 0 is PUBLIC. */
 const POLICIES = `SELECT FROM pg_policy AS p WHERE p.polrelid = c.oid AND EXISTS (
   SELECT FROM unnest(p.polroles) AS r (id) WHERE CASE r.id WHEN 0 THEN true ELSE pg_has_role(r.id, 'USAGE') END)`
-const UNCONDITIONAL = `concat(pg_get_expr(p.polqual, c.oid), pg_get_expr(p.polwithcheck, c.oid)) IN ('true', 'truetrue')`
-/** Row-level security is harmless if each command has a policy that admits all rows, and no policy restricts them. */
+const POLICY_IS_UNCONDITIONAL = `concat(pg_get_expr(p.polqual, c.oid), pg_get_expr(p.polwithcheck, c.oid)) IN ('true', 'truetrue')`
+/**
+ * SQL that tests whether row-level security can hide rows. It cannot if each command has a policy that admits all rows,
+ * and no policy restricts them.
+ */
 const ROW_SECURITY = `row_security_active(c.oid) AND (
-  EXISTS (${POLICIES} AND NOT p.polpermissive AND NOT ${UNCONDITIONAL})
+  EXISTS (${POLICIES} AND NOT p.polpermissive AND NOT ${POLICY_IS_UNCONDITIONAL})
   OR EXISTS (SELECT FROM unnest(ARRAY['r', 'a', 'w', 'd']) AS command WHERE NOT EXISTS (
-    ${POLICIES} AND p.polpermissive AND p.polcmd::text IN ('*', command) AND ${UNCONDITIONAL}
+    ${POLICIES} AND p.polpermissive AND p.polcmd::text IN ('*', command) AND ${POLICY_IS_UNCONDITIONAL}
       AND (p.polqual IS NOT NULL OR command = 'a'))))`
 /** Lists the columns that an INSERT must supply. The low three bits of `tgtype` mean BEFORE INSERT FOR EACH ROW. */
 const REQUIRED_COLUMNS = `SELECT a.attname::text FROM pg_attribute AS a JOIN pg_type AS t ON t.oid = a.atttypid
@@ -81,13 +84,13 @@ export const POSTGRES_FACT_QUERIES: FactQueries = {
   },
 
   oldestTransactionMs: async (query) => {
-    const [seconds, seesAll] = firstRow(
+    const [seconds, canSeeAllTransactions] = firstRow(
       await query(`SELECT max(extract(epoch FROM clock_timestamp() - since)), pg_has_role('pg_read_all_stats', 'USAGE')::text
         FROM (
           SELECT xact_start FROM pg_stat_activity WHERE backend_xid IS NOT NULL OR backend_xmin IS NOT NULL
           UNION ALL SELECT prepared FROM pg_prepared_xacts) AS open (since)`),
     )
-    if (seesAll !== 'true')
+    if (canSeeAllTransactions !== 'true')
       throw new Error('only members of pg_read_all_stats can see the transactions of other users')
     return Number(seconds) * 1_000
   },

@@ -11,7 +11,7 @@ import {
   type SendProbe,
 } from '../notifications/listen-connection.js'
 
-const CLOCK_READINGS = 3
+const CLOCK_READING_COUNT = 3
 
 /**
  * Measures the offset of the database's clock from ours, and returns the reading with the shortest round trip.
@@ -23,8 +23,8 @@ export async function readClock(
   statement: string,
 ): Promise<ClockReading> {
   const readings: ClockReading[] = []
-  while (readings.length < CLOCK_READINGS) readings.push(await readOnce(connections, clock, statement))
-  return readings.reduce((best, one) => (one.uncertaintyMs < best.uncertaintyMs ? one : best))
+  while (readings.length < CLOCK_READING_COUNT) readings.push(await readOnce(connections, clock, statement))
+  return readings.reduce((best, reading) => (reading.uncertaintyMs < best.uncertaintyMs ? reading : best))
 }
 
 async function readOnce(connections: Connections, clock: Clock, text: string): Promise<ClockReading> {
@@ -70,7 +70,7 @@ export async function probeNotifications({
     if (LISTEN_ERRORS.isRefusal(error)) return false
     throw error
   } finally {
-    // A pooler would hand the server connection, with its subscriptions, to other clients.
+    // Unsubscribe before closing. Otherwise a pooler would pass the subscription on to other clients.
     await withTimeout(timeoutMs, connection.unsubscribe(channel), true).catch(ignore)
     connection.close()
   }

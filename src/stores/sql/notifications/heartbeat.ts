@@ -16,10 +16,10 @@ export class Heartbeat {
   readonly #clock: Clock
   readonly #table: Table
   #writtenAtMs = -Infinity
-  #writing: Promise<void> | undefined
+  #pendingWrite: Promise<void> | undefined
   /** The number of this process's waiters in fair queues. */
-  #waiters = 0
-  /** Created for the first waiter. */
+  #waiterCount = 0
+  /** Refreshes the heartbeat periodically. Created when the first waiter arrives. */
   #refresher: PeriodicCheck | undefined
 
   constructor(clock: Clock, table: Table) {
@@ -36,22 +36,22 @@ export class Heartbeat {
     if (nowMs - this.#writtenAtMs < HEARTBEAT_INTERVAL_MS) return
     const name = heartbeatName(owner)
     const row = { id: rowIdOf(name), name, version: newVersion(), doc: '{}' }
-    this.#writing ??= this.#table.upsert(row, HEARTBEAT_TTL_MS).finally(() => {
-      this.#writing = undefined
+    this.#pendingWrite ??= this.#table.upsert(row, HEARTBEAT_TTL_MS).finally(() => {
+      this.#pendingWrite = undefined
     })
-    await this.#writing
+    await this.#pendingWrite
     this.#writtenAtMs = nowMs
   }
 
   /** Refreshes the heartbeat periodically until the returned function is called. */
   keepAlive(owner: string): () => void {
-    this.#waiters += 1
+    this.#waiterCount += 1
     this.#refresher ??= new PeriodicCheck(this.#clock, HEARTBEAT_INTERVAL_MS, () => this.#refresh(owner))
     this.#refresher.start()
-    let open = true
+    let isActive = true
     return () => {
-      if (open) this.#waiters -= 1
-      open = false
+      if (isActive) this.#waiterCount -= 1
+      isActive = false
     }
   }
 
@@ -66,7 +66,7 @@ export class Heartbeat {
 
   /** Returns whether the heartbeat is still needed. */
   #refresh(owner: string): boolean {
-    if (this.#waiters === 0) return false
+    if (this.#waiterCount === 0) return false
     this.write(owner).catch(() => undefined)
     return true
   }

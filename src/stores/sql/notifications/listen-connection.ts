@@ -52,10 +52,10 @@ export class ListenConnection implements SubscriberConnection {
   readonly #channels = new Set<string>()
   /** The current connection, and during a replacement its successor or predecessor. */
   readonly #connections = new Set<SqlConnection>()
-  readonly #closing = new AbortController()
+  readonly #closeController = new AbortController()
   #connection: SqlConnection | undefined
-  #expiry: Timer | undefined
-  /** pg expects one statement at a time. */
+  #expiryTimer: Timer | undefined
+  /** Serialises statements, because pg expects one at a time. */
   readonly #statements = new SerialQueue()
   #onProbe: (() => void) | undefined
   #probeResult: Promise<boolean> | undefined
@@ -87,13 +87,13 @@ export class ListenConnection implements SubscriberConnection {
   }
 
   close(): void {
-    this.#closing.abort()
-    this.#expiry?.cancel()
+    this.#closeController.abort()
+    this.#expiryTimer?.cancel()
     for (const connection of this.#connections) connection.destroy()
   }
 
   async #open(): Promise<SqlConnection> {
-    const { signal } = this.#closing
+    const { signal } = this.#closeController
     const connection = await this.#driver.connect(undefined, signal)
     this.#connections.add(connection)
     if (signal.aborted) connection.destroy()
@@ -115,24 +115,24 @@ export class ListenConnection implements SubscriberConnection {
   }
 
   #replaceIn(ms: number): void {
-    if (!this.#closing.signal.aborted)
-      this.#expiry = systemClock.setTimer(() => void this.#replace(), ms, false)
+    if (!this.#closeController.signal.aborted)
+      this.#expiryTimer = systemClock.setTimer(() => void this.#replace(), ms, false)
   }
 
-  /** If the successor fails, as on a full server, the current connection stays. */
+  /** Replaces the connection. If the new one fails, for example at the server's connection limit, the old one stays. */
   async #replace(): Promise<void> {
-    const previous = this.#connection
-    let next: SqlConnection | undefined
+    const oldConnection = this.#connection
+    let newConnection: SqlConnection | undefined
     try {
-      next = await this.#open()
+      newConnection = await this.#open()
       // The iteration also visits channels that are added meanwhile.
       for (const channel of this.#channels)
-        await withTimeout(LISTEN_TIMEOUT_MS, next.run(`LISTEN ${channel}`, []), false)
-      this.#adopt(next)
-      // Notifications from before the successor's LISTEN may still be on their way.
-      systemClock.setTimer(() => void previous?.end(), PROBE_TIMEOUT_MS, false)
+        await withTimeout(LISTEN_TIMEOUT_MS, newConnection.run(`LISTEN ${channel}`, []), false)
+      this.#adopt(newConnection)
+      // Close the old connection after a delay: notifications sent before the new LISTEN may still be in transit.
+      systemClock.setTimer(() => void oldConnection?.end(), PROBE_TIMEOUT_MS, false)
     } catch {
-      next?.destroy()
+      newConnection?.destroy()
       this.#replaceIn(REPLACE_RETRY_MS)
     }
   }
@@ -143,14 +143,14 @@ export class ListenConnection implements SubscriberConnection {
   }
 
   async #probeDelivery(): Promise<boolean> {
-    const received = new Promise<void>((resolve) => {
+    const probeReceived = new Promise<void>((resolve) => {
       this.#onProbe = resolve
     })
     await this.#listen(this.#probeChannel)
-    // Sent over another connection: on this one, a pooler might pick the same server process, and the test would pass
-    // falsely.
+    // Send the probe over another connection. On this one, a pooler might pick the same server process, and the probe
+    // would succeed by accident.
     await this.#sendProbe(this.#probeChannel)
-    return withTimeout(PROBE_TIMEOUT_MS, received, false).then(
+    return withTimeout(PROBE_TIMEOUT_MS, probeReceived, false).then(
       () => true,
       () => false,
     )

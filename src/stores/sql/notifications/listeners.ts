@@ -12,8 +12,9 @@ export interface Listeners {
 }
 
 /**
- * Used when there are no database notifications. Waiters poll, but this engine's own operations wake them at once.
- * Each wake-up is followed by `down`, so that they keep polling.
+ * Wakes the waiters in this process when the database has no notifications. Operations of this engine wake them at
+ * once; other changes are found by polling. Each wake-up is followed by a `down` hint, so that the waiters keep
+ * polling.
  */
 export class LocalListeners implements Listeners {
   readonly #channels = new SetMap<string, (hint: WakeHint) => void>()

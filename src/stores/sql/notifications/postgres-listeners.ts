@@ -32,9 +32,9 @@ export class PostgresListeners implements Listeners {
   readonly #deps: PostgresListenersDependencies
   readonly #subscriptions: Subscriptions
   /** The number of subscriptions for each name. */
-  readonly #awaited = new Map<string, number>()
-  readonly #marking = new Map<string, Promise<boolean>>()
-  #timer: Timer | undefined
+  readonly #subscriptionCounts = new Map<string, number>()
+  readonly #pendingMarks = new Map<string, Promise<boolean>>()
+  #refreshTimer: Timer | undefined
 
   constructor(deps: PostgresListenersDependencies) {
     const { driver, clock, table, notifications } = deps
@@ -54,13 +54,13 @@ export class PostgresListeners implements Listeners {
 
   add(topic: Topic, listener: (hint: WakeHint) => void): Subscription {
     const { family, name, owner } = topic
-    let open = true
+    let isOpen = true
     let connected = true
-    // The mark may be missing: the connection was down from the start, or for longer than the mark lasts.
+    // Mark the row as awaited again after a reconnect. The mark may have expired, or may never have been set.
     const resync = async (): Promise<void> => {
-      const marked = await this.#markAwaited(name)
-      if (open && connected) listener('resync')
-      if (open && !marked) listener('down')
+      const isMarked = await this.#markAwaited(name)
+      if (isOpen && connected) listener('resync')
+      if (isOpen && !isMarked) listener('down')
     }
     const onHint = (hint: WakeHint, message?: object): void => {
       if (message !== undefined) this.#deps.onNotification(name)
@@ -68,17 +68,17 @@ export class PostgresListeners implements Listeners {
       if (hint === 'resync') void resync()
       else listener(hint)
     }
-    const shared = channelOf({ family, name })
+    const sharedChannel = channelOf({ family, name })
     const subscription =
       owner === undefined
-        ? this.#subscriptions.add(shared, onHint)
-        : this.#subscriptions.addWithShared(channelOf(topic), shared, onHint)
-    this.#awaited.set(name, (this.#awaited.get(name) ?? 0) + 1)
+        ? this.#subscriptions.add(sharedChannel, onHint)
+        : this.#subscriptions.addWithShared(channelOf(topic), sharedChannel, onHint)
+    this.#subscriptionCounts.set(name, (this.#subscriptionCounts.get(name) ?? 0) + 1)
     this.#scheduleRefresh()
-    const live = subscription.live.then((listens) => listens && this.#markAwaited(name))
+    const live = subscription.live.then((isListening) => isListening && this.#markAwaited(name))
     const close = (): void => {
-      if (open) this.#leave(name)
-      open = false
+      if (isOpen) this.#leave(name)
+      isOpen = false
       subscription.close()
     }
     return { ...subscription, live, close }
@@ -89,43 +89,44 @@ export class PostgresListeners implements Listeners {
   }
 
   async close(): Promise<void> {
-    this.#timer?.cancel()
-    this.#awaited.clear()
+    this.#refreshTimer?.cancel()
+    this.#subscriptionCounts.clear()
     await this.#subscriptions.close()
   }
 
   #leave(name: string): void {
-    const others = (this.#awaited.get(name) ?? 1) - 1
-    if (others > 0) this.#awaited.set(name, others)
-    else this.#awaited.delete(name)
+    const remainingCount = (this.#subscriptionCounts.get(name) ?? 1) - 1
+    if (remainingCount > 0) this.#subscriptionCounts.set(name, remainingCount)
+    else this.#subscriptionCounts.delete(name)
   }
 
   /** Marks the row as awaited, and resolves to whether that worked. Waiters for one name share the statement. */
   #markAwaited(name: string): Promise<boolean> {
-    const marking =
-      this.#marking.get(name) ?? this.#markWithRetries(name).finally(() => this.#marking.delete(name))
-    this.#marking.set(name, marking)
-    return marking
+    const pendingMark =
+      this.#pendingMarks.get(name) ??
+      this.#markWithRetries(name).finally(() => this.#pendingMarks.delete(name))
+    this.#pendingMarks.set(name, pendingMark)
+    return pendingMark
   }
 
-  /** Retries on a timer while another transaction has locked the row. A new waiter polls until then. */
+  /** Marks the row as awaited, retrying while another transaction has it locked. A new waiter polls in the meantime. */
   async #markWithRetries(name: string): Promise<boolean> {
     const { table, notifications, clock } = this.#deps
     const row = { id: rowIdOf(name), name: escapeName(name), version: newVersion() }
-    for (let pauses = 0; ; pauses++) {
-      const marked = await table.run(notifications.markAwaited(row)).catch(() => undefined)
-      if (marked !== false) return marked === true
-      await pause(clock, backoffMs(pauses, MIN_BACKOFF_MS, MAX_BACKOFF_MS), false)
-      if (!this.#awaited.has(name)) return false
+    for (let retryCount = 0; ; retryCount++) {
+      const isMarked = await table.run(notifications.markAwaited(row)).catch(() => undefined)
+      if (isMarked !== false) return isMarked === true
+      await pause(clock, backoffMs(retryCount, MIN_BACKOFF_MS, MAX_BACKOFF_MS), false)
+      if (!this.#subscriptionCounts.has(name)) return false
     }
   }
 
   #scheduleRefresh(): void {
-    this.#timer ??= this.#deps.clock.setTimer(
+    this.#refreshTimer ??= this.#deps.clock.setTimer(
       () => {
-        this.#timer = undefined
-        for (const name of this.#awaited.keys()) void this.#markAwaited(name)
-        if (this.#awaited.size > 0) this.#scheduleRefresh()
+        this.#refreshTimer = undefined
+        for (const name of this.#subscriptionCounts.keys()) void this.#markAwaited(name)
+        if (this.#subscriptionCounts.size > 0) this.#scheduleRefresh()
       },
       AWAITED_MARK_MS / 3,
       false,

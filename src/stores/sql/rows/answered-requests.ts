@@ -18,37 +18,37 @@ const MAX_NAMES = 1_000
  */
 export class AnsweredRequests {
   /** The ids of the answered requests, by object name. */
-  readonly #answered = new Map<string, Set<string>>()
+  readonly #answeredIdsByName = new Map<string, Set<string>>()
   /** When each unanswered request was last sent. Such a request may be retried, or still be in flight. */
-  readonly #unanswered = new Map<string, number>()
+  readonly #unansweredSendTimes = new Map<string, number>()
 
   /** Registers a request that is about to be sent. Returns the function to call when its reply arrives. */
   begin({ name, request }: IdempotentRequest, nowMs: number): () => void {
-    const isRetry = this.#unanswered.has(request)
-    for (const [other, atMs] of this.#unanswered) {
-      if (atMs > nowMs - UNANSWERED_RETENTION_MS) break
-      this.#unanswered.delete(other)
+    const isRetry = this.#unansweredSendTimes.has(request)
+    for (const [requestId, sentAtMs] of this.#unansweredSendTimes) {
+      if (sentAtMs > nowMs - UNANSWERED_RETENTION_MS) break
+      this.#unansweredSendTimes.delete(requestId)
     }
-    this.#unanswered.set(request, nowMs)
+    this.#unansweredSendTimes.set(request, nowMs)
     // Bounds the memory used for names that are never written again. Their records expire anyway.
-    if (this.#answered.size > MAX_NAMES) this.#answered.clear()
+    if (this.#answeredIdsByName.size > MAX_NAMES) this.#answeredIdsByName.clear()
     // An operation that undoes a request reuses its id and writes a new record, which must not be pruned yet.
-    this.#answered.get(name)?.delete(request)
+    this.#answeredIdsByName.get(name)?.delete(request)
     return () => {
       if (isRetry) return
-      this.#unanswered.delete(request)
-      this.#answered.set(name, (this.#answered.get(name) ?? new Set()).add(request))
+      this.#unansweredSendTimes.delete(request)
+      this.#answeredIdsByName.set(name, (this.#answeredIdsByName.get(name) ?? new Set()).add(request))
     }
   }
 
   /** Returns the state without the idempotency records of answered requests. */
   prune(name: string, state: KeyState): KeyState {
-    const answered = this.#answered.get(name)
-    if (answered === undefined || state.requests === undefined) return state
-    const remaining = [...state.requests].filter(([request]) => !answered.has(request))
+    const answeredIds = this.#answeredIdsByName.get(name)
+    if (answeredIds === undefined || state.requests === undefined) return state
+    const remainingRecords = [...state.requests].filter(([request]) => !answeredIds.has(request))
     return {
       ...state,
-      requests: remaining.reduce(
+      requests: remainingRecords.reduce(
         (records, [request, record]) => records.with(request, record),
         new RequestRecords(),
       ),
@@ -57,6 +57,6 @@ export class AnsweredRequests {
 
   /** Forgets the answered requests of a name after its pruned state has been written. */
   forget(name: string): void {
-    this.#answered.delete(name)
+    this.#answeredIdsByName.delete(name)
   }
 }

@@ -28,9 +28,11 @@ interface Batch {
 }
 
 const MAX_ITEMS = 100
-/** While connections are spare, a batch of this size is sent at once, so the database works while the next one fills. */
+/**
+ * If a connection is free, a batch of this size is sent at once, so that the database works while the next batch fills.
+ */
 const EARLY_DISPATCH_ITEMS = 32
-/** A single larger item gets a statement of its own. */
+/** The maximum size of a batch. An item that exceeds it is sent in a statement of its own. */
 const MAX_BYTES = 128 * 1_024
 
 /**
@@ -38,9 +40,9 @@ const MAX_BYTES = 128 * 1_024
  * statements. There is no timer: a lone item is sent in the next turn.
  */
 export class Batcher {
-  readonly #waiting: Batch[] = []
+  readonly #waitingBatches: Batch[] = []
   /** The waiting batches that accept more items. */
-  readonly #open = new Map<object, Batch>()
+  readonly #openBatches = new Map<object, Batch>()
   #freeSlots: number
   #scheduled = false
 
@@ -66,18 +68,18 @@ export class Batcher {
   }
 
   #batchFor(statement: Batch['statement'], bytes: number): Batch {
-    let batch = this.#open.get(statement)
+    let batch = this.#openBatches.get(statement)
     if (batch === undefined || batch.jobs.length === MAX_ITEMS || batch.bytes + bytes > MAX_BYTES) {
       batch = { statement, jobs: [], bytes: 0, urgent: false }
-      this.#open.set(statement, batch)
-      this.#waiting.push(batch)
+      this.#openBatches.set(statement, batch)
+      this.#waitingBatches.push(batch)
     }
     batch.bytes += bytes
     return batch
   }
 
   #schedule(): void {
-    if (this.#scheduled || this.#freeSlots === 0 || this.#waiting.length === 0) return
+    if (this.#scheduled || this.#freeSlots === 0 || this.#waitingBatches.length === 0) return
     this.#scheduled = true
     void afterTurns(1).then(() => {
       this.#scheduled = false
@@ -87,10 +89,10 @@ export class Batcher {
 
   #dispatch(): void {
     while (this.#freeSlots > 0) {
-      const urgent = this.#waiting.findIndex((batch) => batch.urgent)
-      const [batch] = this.#waiting.splice(Math.max(0, urgent), 1)
+      const urgentIndex = this.#waitingBatches.findIndex((batch) => batch.urgent)
+      const [batch] = this.#waitingBatches.splice(Math.max(0, urgentIndex), 1)
       if (batch === undefined) return
-      if (this.#open.get(batch.statement) === batch) this.#open.delete(batch.statement)
+      if (this.#openBatches.get(batch.statement) === batch) this.#openBatches.delete(batch.statement)
       void this.#send(batch)
     }
   }
@@ -99,7 +101,7 @@ export class Batcher {
     const jobs = withoutAbandoned(batch.jobs)
     if (jobs.length === 0) return
     const onSend = (): void => {
-      // The statement was built before it waited for a connection.
+      // An item may have been abandoned while the already built statement waited for a connection.
       if (jobs.some(({ tracker }) => tracker.abandoned)) throw abandonedError()
       for (const { tracker } of jobs) tracker.recordSend()
     }
@@ -117,14 +119,14 @@ export class Batcher {
 
   #recover(batch: Batch, error: unknown): void {
     const { jobs, statement } = batch
-    const contended = isContended(error)
+    const hasContention = isContended(error)
     const kind = error instanceof EngineError && error.outcome === 'not-applied' ? error.kind : undefined
-    if (contended || kind !== undefined) for (const { tracker } of jobs) tracker.recordNoWrite()
+    if (hasContention || kind !== undefined) for (const { tracker } of jobs) tracker.recordNoWrite()
     // A refusal may be caused by one item, such as a name that the database's encoding cannot store.
-    const splits = jobs.length > 1 && (contended ? statement.splitsOnContention : kind === 'refused')
-    if (kind === 'abandoned') this.#waiting.unshift(batch)
-    else if (splits) this.#waiting.unshift(...halvesOf(batch))
-    else if (contended) for (const { resolve } of jobs) resolve(undefined)
+    const shouldSplit = jobs.length > 1 && (hasContention ? statement.splitsOnContention : kind === 'refused')
+    if (kind === 'abandoned') this.#waitingBatches.unshift(batch)
+    else if (shouldSplit) this.#waitingBatches.unshift(...splitInHalves(batch))
+    else if (hasContention) for (const { resolve } of jobs) resolve(undefined)
     else for (const { reject } of jobs) reject(error)
   }
 }
@@ -137,7 +139,7 @@ function withoutAbandoned(jobs: readonly Job[]): Job[] {
   })
 }
 
-function halvesOf(batch: Batch): readonly Batch[] {
+function splitInHalves(batch: Batch): readonly Batch[] {
   const middle = Math.ceil(batch.jobs.length / 2)
   return [batch.jobs.slice(0, middle), batch.jobs.slice(middle)].map((jobs) => ({ ...batch, jobs }))
 }

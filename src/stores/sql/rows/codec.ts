@@ -11,8 +11,8 @@ import { FOREVER_MS, MAX_EXPIRY_MS, type RowColumns } from '../dialects/dialect.
 type Pairs<T> = readonly (readonly [string, T])[]
 
 /**
- * The JSON in the `doc` column. Keys are short because every grant writes them. A later format would have to start
- * with its version number, so that this one does not parse it as an object.
+ * The JSON in the `doc` column. Keys are short because every grant writes them. A future format must start with its
+ * version number, so that this code does not parse it as an object.
  */
 interface Doc {
   /** Reentrant lock: the hold count of each owner. */
@@ -83,8 +83,8 @@ export function decode({ untilMs, doc: text }: Omit<RowColumns, 'goneMs'>): KeyS
 }
 
 /**
- * Whether the value has no expiry. Release c80bc81 also writes `FOREVER_MS` for the longest possible lease. A read
- * hold that ends that late reveals this case, in which other readers must not shorten the lease.
+ * Whether the value has no expiry. `FOREVER_MS` is ambiguous, because release c80bc81 also writes it for the longest
+ * possible lease. A read hold that ends at `FOREVER_MS` identifies such a lease, which other readers must not shorten.
  */
 function neverExpires(untilMs: number, { h: holds = [] }: Doc): boolean {
   return untilMs === FOREVER_MS && holds.every(([, endMs]) => endMs < FOREVER_MS)

@@ -12,14 +12,14 @@ const MAX_BACKOFF_MS = 100
  * - The version is the same: another transaction has locked the row. The group retries with backoff.
  */
 export class Contention {
-  #versions: string | undefined
-  #conflicts = 0
-  #pauses = 0
+  #lastVersions: string | undefined
+  #conflictCount = 0
+  #pauseCount = 0
   #lockedSinceMs = Infinity
 
-  /** How many different versions of the rows the group has failed to replace. */
+  /** The number of write conflicts. Repeated failures on the same row versions count once. */
   get conflicts(): number {
-    return this.#conflicts
+    return this.#conflictCount
   }
 
   /** The monotonic time since which the rows have been locked; `Infinity` if they do not seem to be. */
@@ -30,13 +30,13 @@ export class Contention {
   /** Records a failed write. Returns how long to pause before the next attempt. */
   recordFailure({ outcomes }: Decision, nowMs: number): number {
     const versions = outcomes.map(({ row }) => row?.version).join()
-    if (versions === this.#versions) {
+    if (versions === this.#lastVersions) {
       this.#lockedSinceMs = Math.min(this.#lockedSinceMs, nowMs)
-      return backoffMs(this.#pauses++, MIN_BACKOFF_MS, MAX_BACKOFF_MS)
+      return backoffMs(this.#pauseCount++, MIN_BACKOFF_MS, MAX_BACKOFF_MS)
     }
-    this.#versions = versions
-    this.#conflicts++
-    this.#pauses = 0
+    this.#lastVersions = versions
+    this.#conflictCount++
+    this.#pauseCount = 0
     this.#lockedSinceMs = Infinity
     return 0
   }

@@ -50,7 +50,7 @@ export function decide(
   const before = new Map(keys.map(({ name, id }) => [name, withoutExpired(stateOf(rows, id), nowMs)]))
   const states = new Map(keys.map((key) => [key.name, withReservation(before, key, { nowMs, rows })]))
   const results: RequestResult[] = []
-  let forced = false
+  let isWriteForced = false
   for (const request of requests) {
     try {
       const store = new SnapshotStore(nowMs, states, request.waiterAlive)
@@ -59,26 +59,26 @@ export function decide(
       if (isGrant(request.operation)) changes.forEach(checkEntryLimit)
       for (const { name, after } of changes) states.set(name, after)
       const mustWrite = request.mustWrite(reply)
-      forced ||= mustWrite
+      isWriteForced ||= mustWrite
       const wakeUps = changes.flatMap((change) => change.wakeUp ?? [])
       results.push({ request, reply, wakeUps, writes: mustWrite || changes.some(mayDiffer) })
     } catch (error) {
       request.reject(error)
     }
   }
-  const touched = results.some(({ writes }) => writes)
+  const hasWrites = results.some(({ writes }) => writes)
   const outcomes = keys.map((key) => {
     const state = states.get(key.name) ?? FREE
     const after = key.isReservation ? state : { ...state, reservation: undefined }
     const outcome = { key, row: rows.get(key.id), before: before.get(key.name) ?? FREE, after }
-    return { ...outcome, isWritten: touched && needsWrite(outcome, forced) }
+    return { ...outcome, isWritten: hasWrites && needsWrite(outcome, isWriteForced) }
   })
   return { nowMs, results, outcomes }
 }
 
 /**
- * Whether a row is shared by several holders or waiters, who keep writing it. A write conflict on any other row means
- * that the lock was taken or released, so the next read ends the retries.
+ * Whether a row is shared by several holders or waiters, who keep writing it. Only shared rows can conflict repeatedly:
+ * on other rows, a conflict means that the lock was taken or released, and the next read settles the request.
  */
 export function isShared({ before, after }: RowOutcome): boolean {
   return [before, after].some(
@@ -93,8 +93,8 @@ function stateOf(rows: ReadonlyMap<RowId, Row>, id: RowId): KeyState {
 }
 
 /**
- * Adds the reservation to the object's state, where the model expects it. It is stored in a companion row, which
- * grants read but never write.
+ * Adds the reservation to the object's state, where the model expects it. The reservation is stored in a companion row,
+ * which acquire operations read but never write.
  */
 function withReservation(
   states: ReadonlyMap<string, KeyState>,
@@ -107,23 +107,26 @@ function withReservation(
   return reservation === undefined ? state : { ...state, reservation }
 }
 
-/** A cheap test: states are immutable, so identical parts are unchanged. */
+/** Whether the state may have changed. States are immutable, so comparing their fields by reference is enough. */
 function mayDiffer({ before, after }: StateChange): boolean {
   if (before === after) return false
   const parts = Object.keys({ ...before, ...after }) as (keyof KeyState)[]
   return parts.some((part) => before[part] !== after[part])
 }
 
-function needsWrite({ before, after }: Pick<RowOutcome, 'before' | 'after'>, forced: boolean): boolean {
+function needsWrite(
+  { before, after }: Pick<RowOutcome, 'before' | 'after'>,
+  isWriteForced: boolean,
+): boolean {
   if (before.value?.kind === 'foreign') return false
-  if (forced) return true
-  const [old, next] = [encode(before), encode(after)]
-  return old.doc !== next.doc || old.untilMs !== next.untilMs
+  if (isWriteForced) return true
+  const [oldColumns, newColumns] = [encode(before), encode(after)]
+  return oldColumns.doc !== newColumns.doc || oldColumns.untilMs !== newColumns.untilMs
 }
 
 function checkEntryLimit({ before, after }: StateChange): void {
-  const entries = countEntries(after)
-  if (entries <= MAX_ENTRIES || entries <= countEntries(before)) return
+  const entryCount = countEntries(after)
+  if (entryCount <= MAX_ENTRIES || entryCount <= countEntries(before)) return
   throw new EngineError(
     `On a database, one name can have at most ${String(MAX_ENTRIES)} readers, permits in use or fair waiters. Spread them over several names`,
     { kind: 'refused', outcome: 'not-applied' },

@@ -36,7 +36,10 @@ interface DryRun {
   readonly wakeUp: WakeUp | undefined
 }
 
-/** A release need not wait for the disk if a crash that undoes it would block the lock for at most this long. */
+/**
+ * A release is committed asynchronously if the lease has at most this long left. If a crash undoes the release, the
+ * lock is blocked only for that time.
+ */
 const MAX_ASYNC_RELEASE_MS = 30_000
 
 /** Tries to serve a request with a single statement. */
@@ -52,20 +55,21 @@ export class FastPaths {
     const { cache, clock } = this.#deps
     const row = cache.get(key.id, clock.now())
     if (row === undefined) {
-      const run = dryRun(request, key, FREE)
-      return run !== undefined && isPlainGrant(run) ? this.#take(run) : undefined
+      const dryRunResult = dryRun(request, key, FREE)
+      return dryRunResult !== undefined && isPlainGrant(dryRunResult) ? this.#take(dryRunResult) : undefined
     }
     if (row.state.value === undefined || row.expiresAtMs === Infinity) return undefined
-    // The statement checks that the lease has not expired, so any end after time 0 stands for the real one.
-    const run = dryRun(request, key, { ...row.state, expiresAtMs: Number.MIN_VALUE })
-    if (run === undefined) return undefined
-    if (run.columns.untilMs === 0) return this.#release(run, row)
-    const isRenewed = request.isRenewal && request.mustWrite(run.reply) && run.columns.doc === row.doc
-    return isRenewed ? this.#renew(run, row) : undefined
+    // The SQL statement checks that the lease has not expired, so the dry run can use any expiry after time 0.
+    const dryRunResult = dryRun(request, key, { ...row.state, expiresAtMs: Number.MIN_VALUE })
+    if (dryRunResult === undefined) return undefined
+    if (dryRunResult.columns.untilMs === 0) return this.#release(dryRunResult, row)
+    const isRenewed =
+      request.isRenewal && request.mustWrite(dryRunResult.reply) && dryRunResult.columns.doc === row.doc
+    return isRenewed ? this.#renew(dryRunResult, row) : undefined
   }
 
-  async #take(run: DryRun): Promise<void> {
-    const { request, key, columns } = run
+  async #take(dryRunResult: DryRun): Promise<void> {
+    const { request, key, columns } = dryRunResult
     const version = newVersion()
     const row = {
       id: key.id,
@@ -75,27 +79,30 @@ export class FastPaths {
       doc: columns.doc,
     }
     if (await this.#deps.statements.write('take', row, new StatementTracker([request], 'both')))
-      this.#finishLease(run, version)
+      this.#finishLease(dryRunResult, version)
   }
 
-  async #renew(run: DryRun, before: CachedRow): Promise<void> {
-    const { request, key, columns } = run
-    const row = { id: key.id, expected: before.version, version: newVersion(), leaseMs: columns.untilMs }
+  async #renew(dryRunResult: DryRun, cachedRow: CachedRow): Promise<void> {
+    const { request, key, columns } = dryRunResult
+    const row = { id: key.id, expected: cachedRow.version, version: newVersion(), leaseMs: columns.untilMs }
     if (await this.#deps.statements.write('renew', row, new StatementTracker([request], 'both')))
-      this.#finishLease(run, row.version, before.expiresAtMs)
+      this.#finishLease(dryRunResult, row.version, cachedRow.expiresAtMs)
   }
 
-  async #release({ request, key: { id }, reply, columns, wakeUp }: DryRun, before: CachedRow): Promise<void> {
+  async #release(
+    { request, key: { id }, reply, columns, wakeUp }: DryRun,
+    cachedRow: CachedRow,
+  ): Promise<void> {
     const { statements, cache, clock, onWakeUp } = this.#deps
     cache.delete(id)
     const row = {
       id,
-      expected: before.version,
+      expected: cachedRow.version,
       version: newVersion(),
       goneMs: columns.goneMs,
       doc: columns.doc,
       notifications: wakeUp !== undefined && statements.notifies ? notificationsFor([wakeUp]) : [],
-      durable: before.expiresAtMs > clock.now() + MAX_ASYNC_RELEASE_MS,
+      durable: cachedRow.expiresAtMs > clock.now() + MAX_ASYNC_RELEASE_MS,
     }
     if (!(await statements.write('release', row, new StatementTracker([request], 'both')))) return
     if (wakeUp !== undefined) onWakeUp(wakeUp)
@@ -115,9 +122,9 @@ export class FastPaths {
   }
 }
 
-function dryRun(request: RowRequest, key: RowKey, presumed: KeyState): DryRun | undefined {
-  if (!hasNoTimestamps(presumed)) return undefined
-  const store = new SnapshotStore(0, new Map([[key.name, presumed]]))
+function dryRun(request: RowRequest, key: RowKey, presumedState: KeyState): DryRun | undefined {
+  if (!hasNoTimestamps(presumedState)) return undefined
+  const store = new SnapshotStore(0, new Map([[key.name, presumedState]]))
   const reply = request.run(store)
   const [change] = store.changes
   if (change === undefined || !hasNoTimestamps(change.after)) return undefined
@@ -138,6 +145,6 @@ function hasNoTimestamps({
   permits,
   reservation,
 }: KeyState): boolean {
-  const entries = tombstones.size + (holds?.size ?? 0) + (permits?.size ?? 0)
-  return entries === 0 && (fair ?? round ?? reservation) === undefined && requests?.empty !== false
+  const entryCount = tombstones.size + (holds?.size ?? 0) + (permits?.size ?? 0)
+  return entryCount === 0 && (fair ?? round ?? reservation) === undefined && requests?.empty !== false
 }

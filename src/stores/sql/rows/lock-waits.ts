@@ -10,10 +10,16 @@ export interface WaitCandidate {
 }
 
 const MAX_WAIT_MS = 5_000
-/** With a single connection, a wait delays everything else. So it is short, and a long cooldown follows a failure. */
+/**
+ * The longest row-lock wait if there is only one connection. The wait delays all other statements, so it is short, and
+ * a long cooldown follows a failure.
+ */
 const SINGLE_CONNECTION_WAIT_MS = 200
 const SINGLE_CONNECTION_COOLDOWN_MS = 2_000
-/** How long a refused candidate keeps its priority. This covers the pause before its operation is retried. */
+/**
+ * How long a request group that was not allowed to wait keeps its priority. This covers the pause before its operation
+ * is retried.
+ */
 const PRIORITY_MS = 1_500
 /** How long a row counts as stalled after a wait for it has failed. */
 const STALLED_MS = 60_000
@@ -30,9 +36,9 @@ export class LockWaits {
   readonly #clock: Clock
   readonly #cooldownMs: number
   /** When each stalled row may be waited for again. */
-  readonly #stalled = new Map<RowId, number>()
-  #current: RowId | undefined
-  #freeFromMs = -Infinity
+  readonly #stalledUntilMs = new Map<RowId, number>()
+  #currentRowId: RowId | undefined
+  #cooldownEndMs = -Infinity
   #priority = { rank: 0, untilMs: -Infinity }
 
   constructor({ clock, connections, timeoutMs }: { clock: Clock; connections: number; timeoutMs: number }) {
@@ -44,7 +50,7 @@ export class LockWaits {
   }
 
   isWaitingFor(id: RowId): boolean {
-    return this.#current === id
+    return this.#currentRowId === id
   }
 
   /**
@@ -56,31 +62,32 @@ export class LockWaits {
     wait: () => Promise<T | undefined>,
   ): Promise<T | undefined> | undefined {
     const nowMs = this.#clock.now()
-    for (const [id, fromMs] of this.#stalled) if (fromMs + STALLED_MS < nowMs) this.#stalled.delete(id)
+    for (const [id, retryAtMs] of this.#stalledUntilMs)
+      if (retryAtMs + STALLED_MS < nowMs) this.#stalledUntilMs.delete(id)
     const { id, isRenewal, isShared } = candidate
-    const fromMs = this.#stalled.get(id)
-    if (fromMs !== undefined && nowMs < fromMs) return undefined
-    const rank = (fromMs === undefined ? 4 : 0) + (isShared ? 2 : 0) + (isRenewal ? 1 : 0)
+    const retryAtMs = this.#stalledUntilMs.get(id)
+    if (retryAtMs !== undefined && nowMs < retryAtMs) return undefined
+    const rank = (retryAtMs === undefined ? 4 : 0) + (isShared ? 2 : 0) + (isRenewal ? 1 : 0)
     if (rank < this.#priority.rank && nowMs < this.#priority.untilMs) return undefined
-    const isFree = this.#current === undefined && nowMs >= this.#freeFromMs
+    const isFree = this.#currentRowId === undefined && nowMs >= this.#cooldownEndMs
     this.#priority = { rank, untilMs: isFree ? -Infinity : nowMs + PRIORITY_MS }
     return isFree ? this.#run(id, wait) : undefined
   }
 
   async #run<T>(id: RowId, wait: () => Promise<T | undefined>): Promise<T | undefined> {
     const startedAtMs = this.#clock.now()
-    this.#current = id
+    this.#currentRowId = id
     let result: T | undefined
     try {
       result = await wait()
       return result
     } finally {
       const nowMs = this.#clock.now()
-      this.#current = undefined
+      this.#currentRowId = undefined
       if (result === undefined) {
-        this.#stalled.set(id, nowMs + (nowMs - startedAtMs))
-        this.#freeFromMs = nowMs + this.#cooldownMs
-      } else this.#stalled.delete(id)
+        this.#stalledUntilMs.set(id, nowMs + (nowMs - startedAtMs))
+        this.#cooldownEndMs = nowMs + this.#cooldownMs
+      } else this.#stalledUntilMs.delete(id)
     }
   }
 }

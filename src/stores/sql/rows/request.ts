@@ -12,8 +12,8 @@ export interface RowKey {
 }
 
 /**
- * Runs when the request reaches the front of its row's queue. Resolves to false if the fair waiter that the operation
- * names has no live heartbeat.
+ * A step that runs when the request reaches the front of its row's queue. Resolves to false if the fair waiter that the
+ * operation names has no live heartbeat.
  */
 export type Prepare = () => Promise<boolean>
 
@@ -88,8 +88,8 @@ export class RowRequest {
   }
 
   /**
-   * Whether a reply may be given only after a write, even if the state is unchanged. The state may come from an earlier
-   * attempt that committed on the primary but never reached the standby. A new write waits for the standby.
+   * Whether the row must be written before replying, even if its state is unchanged. That state may come from an
+   * earlier attempt that committed on the primary but never reached the standby. Writing again waits for the standby.
    */
   mustWrite(reply: object): boolean {
     const { op } = this.operation
@@ -98,7 +98,8 @@ export class RowRequest {
       'results' in reply && Array.isArray(reply.results)
         ? reply.results
         : ['outcome' in reply && reply.outcome]
-    // A first release changes the state anyway. A retry that finds nothing counts as a success, so it must write too.
+    // The first attempt of a release changes the state anyway. A retry that finds the lock already released reports
+    // success, so it must write too.
     if (op.endsWith('.release')) return this.tracker.isRepeat && !outcomes.includes('taken')
     return !outcomes.every((outcome) => REFUSALS.has(outcome))
   }

@@ -11,7 +11,7 @@ export interface CachedRow extends CachedDoc {
 }
 
 const MIN_PRUNE_SIZE = 1_000
-/** From this length on, a read compares versions on the server instead of transferring `doc` again. */
+/** For a `doc` of at least this length, a read compares versions on the server instead of transferring `doc` again. */
 const LARGE_DOC_LENGTH = 1_000
 /** How long a row with a large `doc` stays cached. */
 export const LARGE_DOC_TTL_MS = 10_000
@@ -22,7 +22,7 @@ export function isLarge({ doc }: Pick<RowColumns, 'doc'>): boolean {
 }
 
 /**
- * Returns until when a row is worth caching, by the database's clock. Parts that never expire, such as a fencing
+ * Returns until when a row is worth caching, by the database's clock. Values that never expire, such as a fencing
  * token, are ignored: they would keep an entry for every name that was ever used.
  */
 export function cacheExpiryMs({ untilMs, goneMs }: Pick<RowColumns, 'untilMs' | 'goneMs'>): number {
@@ -44,7 +44,8 @@ export class RowCache {
     if (row.cachedUntilMs > nowMs) this.#rows.set(id, row)
     else this.#rows.delete(id)
     if (this.#rows.size < this.#pruneAtSize) return
-    for (const [other, { cachedUntilMs }] of this.#rows) if (cachedUntilMs <= nowMs) this.#rows.delete(other)
+    for (const [cachedId, { cachedUntilMs }] of this.#rows)
+      if (cachedUntilMs <= nowMs) this.#rows.delete(cachedId)
     this.#pruneAtSize = Math.max(MIN_PRUNE_SIZE, 2 * this.#rows.size)
   }
 

@@ -4,7 +4,10 @@ import type { RowId } from '../dialects/dialect.js'
 import { Contention } from './contention.js'
 import type { RowRequest, RowKey } from './request.js'
 
-/** The models take time in proportion to a row's size, so this bounds how long one group blocks the event loop. */
+/**
+ * The maximum number of requests in a group. Each takes time in proportion to the row's size, so this limit bounds how
+ * long a group blocks the event loop.
+ */
 const MAX_GROUP_SIZE = 1_000
 
 /** Requests for the same rows, which are decided on one read and applied in one write. */
@@ -36,9 +39,9 @@ export class RequestGroup {
   }
 
   /** Prepends the requests of a paused group, and takes over its contention state. */
-  resume(earlier: RequestGroup): void {
-    this.#requests = [...earlier.#requests, ...this.#requests]
-    this.#contention = earlier.#contention
+  resume(pausedGroup: RequestGroup): void {
+    this.#requests = [...pausedGroup.#requests, ...this.#requests]
+    this.#contention = pausedGroup.#contention
   }
 
   /** Rejects the requests that were abandoned, and returns those that still need a reply. */
@@ -60,15 +63,18 @@ export type ServeGroup = (group: RequestGroup) => Promise<number | undefined>
  * A FIFO queue for each row. Only one group works on a row at a time, because statements on different connections would
  * overtake each other. Requests that arrive meanwhile form the next group. A request for several rows is its own group.
  *
- * A group whose row is locked leaves the queue while it pauses, so that nothing that shares a row with it is held up.
+ * A group whose row is locked leaves the queue while it pauses, so that it does not block other groups that need one of
+ * its rows.
  */
 export class RowQueues {
   readonly #clock: Clock
   readonly #serve: ServeGroup
   readonly #queues = new Map<RowId, RequestGroup[]>()
-  readonly #running = new Set<RequestGroup>()
-  /** Paused groups of one row. The row's next group takes over their requests, which keeps the order. */
-  readonly #paused = new Map<RowId, { readonly group: RequestGroup; readonly timer: Timer }>()
+  readonly #runningGroups = new Set<RequestGroup>()
+  /**
+   * The paused single-row groups, by row. The row's next group takes over their requests, which preserves their order.
+   */
+  readonly #pausedGroups = new Map<RowId, { readonly group: RequestGroup; readonly timer: Timer }>()
 
   constructor(clock: Clock, serve: ServeGroup) {
     this.#clock = clock
@@ -77,8 +83,13 @@ export class RowQueues {
 
   add(request: RowRequest): void {
     const id = onlyRowOf(request)
-    const last = id === undefined ? undefined : this.#queues.get(id)?.at(-1)
-    if (last?.rows.length === 1 && last.size < MAX_GROUP_SIZE && !this.#running.has(last)) last.add(request)
+    const lastGroup = id === undefined ? undefined : this.#queues.get(id)?.at(-1)
+    if (
+      lastGroup?.rows.length === 1 &&
+      lastGroup.size < MAX_GROUP_SIZE &&
+      !this.#runningGroups.has(lastGroup)
+    )
+      lastGroup.add(request)
     else this.#enqueue(new RequestGroup(request.rows, [request]))
   }
 
@@ -92,13 +103,14 @@ export class RowQueues {
   }
 
   #startIfFirst(group: RequestGroup): void {
-    if (this.#running.has(group) || group.rows.some(({ id }) => this.#queues.get(id)?.[0] !== group)) return
-    this.#running.add(group)
+    if (this.#runningGroups.has(group) || group.rows.some(({ id }) => this.#queues.get(id)?.[0] !== group))
+      return
+    this.#runningGroups.add(group)
     const id = onlyRowOf(group)
-    const paused = id === undefined ? undefined : this.#paused.get(id)
+    const paused = id === undefined ? undefined : this.#pausedGroups.get(id)
     if (id !== undefined && paused !== undefined) {
       paused.timer.cancel()
-      this.#paused.delete(id)
+      this.#pausedGroups.delete(id)
       group.resume(paused.group)
     }
     void this.#serve(group).then((pauseMs) => {
@@ -108,13 +120,13 @@ export class RowQueues {
   }
 
   #leave(group: RequestGroup): void {
-    this.#running.delete(group)
+    this.#runningGroups.delete(group)
     for (const { id } of group.rows) {
       const queue = this.#queues.get(id)
       queue?.shift()
-      const next = queue?.[0]
-      if (next === undefined) this.#queues.delete(id)
-      else this.#startIfFirst(next)
+      const nextGroup = queue?.[0]
+      if (nextGroup === undefined) this.#queues.delete(id)
+      else this.#startIfFirst(nextGroup)
     }
   }
 
@@ -124,7 +136,7 @@ export class RowQueues {
       this.#enqueue(id === undefined ? group : new RequestGroup(group.rows, []))
     }
     const timer = this.#clock.setTimer(retry, pauseMs, false)
-    if (id !== undefined) this.#paused.set(id, { group, timer })
+    if (id !== undefined) this.#pausedGroups.set(id, { group, timer })
   }
 }
 

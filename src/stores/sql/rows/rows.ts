@@ -44,10 +44,12 @@ export interface RowsDependencies {
 
 /** How long a request retries a locked row before it fails. */
 const MAX_LOCKED_MS = 1_000
-/** The reply for one hold of a batch whose row is locked. The others must not wait for it. */
+/**
+ * The reply for a hold in a renewal batch whose row is locked. Deferring that hold lets the others be renewed at once.
+ */
 const DEFERRED: RenewReply = { results: ['deferred'] }
-const TABLE_LOCKED = 'Another session keeps the whole lock table locked'
-const ROW_LOCKED =
+const TABLE_LOCKED_MESSAGE = 'Another session keeps the whole lock table locked'
+const ROW_LOCKED_MESSAGE =
   'Another transaction keeps the row in the lock table locked, as one does from confirm() until its COMMIT'
 
 /** Queues, decides and writes the operations on the lock table's rows. */
@@ -112,8 +114,9 @@ export class Rows {
 
   async #serve(group: RequestGroup): Promise<number | undefined> {
     try {
-      const unprepared = group.pending().filter(({ needsPreparation }) => needsPreparation)
-      if (unprepared.length > 0) await Promise.all(unprepared.map((request) => request.prepare()))
+      const unpreparedRequests = group.pending().filter(({ needsPreparation }) => needsPreparation)
+      if (unpreparedRequests.length > 0)
+        await Promise.all(unpreparedRequests.map((request) => request.prepare()))
       if (group.isRetry && group.contention.lockedSinceMs < Infinity)
         for (const request of group.pending()) if (request.tracker.isBatch) request.resolve(DEFERRED)
       await this.#tryFastPath(group)
@@ -128,37 +131,38 @@ export class Rows {
   }
 
   #tryFastPath(group: RequestGroup): Promise<void> | undefined {
-    const [request, another] = group.pending()
-    const [key, anotherKey] = group.rows
-    if (request === undefined || key === undefined || (another ?? anotherKey) !== undefined) return undefined
+    const [request, secondRequest] = group.pending()
+    const [key, secondKey] = group.rows
+    if (request === undefined || key === undefined || (secondRequest ?? secondKey) !== undefined)
+      return undefined
     return group.isRetry || !request.waiterAlive ? undefined : this.#fastPaths.try(request, key)
   }
 
   /** Reads, decides and writes once. Resolves to the pause before the next attempt. */
   async #attempt(group: RequestGroup): Promise<number> {
-    const read = await this.#statements.read(
+    const snapshot = await this.#statements.read(
       this.#readsOf(group),
       new StatementTracker(group.pending(), 'read'),
     )
-    // A read never waits for a row lock, so contention means a table lock. If it was abandoned, no request gets this
-    // error.
-    if (read === undefined) throw lockedError(TABLE_LOCKED)
-    // Renewals go last, so that one that waits for a row locked by confirm() does not delay read-only requests.
+    // A read never waits for a row lock, so contention means that the table is locked. An abandoned read also ends
+    // here, but its requests are rejected as abandoned instead.
+    if (snapshot === undefined) throw lockedError(TABLE_LOCKED_MESSAGE)
+    // Sort renewals last: a renewal may wait for a row locked by confirm(), and must not delay read-only requests.
     const requests = [...group.pending()].sort(
-      (one, other) => Number(one.isRenewal) - Number(other.isRenewal),
+      (left, right) => Number(left.isRenewal) - Number(right.isRenewal),
     )
-    const decision = decide(group.rows, requests, read)
+    const decision = decide(group.rows, requests, snapshot)
     if (!decision.outcomes.some(({ isWritten }) => isWritten)) {
       await this.#finish({ decision, rows: [] })
       return 0
     }
-    // These replies depend on no change, so they need not wait for the write.
-    const first = decision.results.findIndex(({ writes, wakeUps }) => writes || wakeUps.length > 0)
-    for (const { request, reply } of decision.results.slice(0, first)) request.resolve(reply)
-    const commit = await this.#write(group, decision, read)
+    // Requests before the first change do not depend on the write, so reply to them now.
+    const firstWriteIndex = decision.results.findIndex(({ writes, wakeUps }) => writes || wakeUps.length > 0)
+    for (const { request, reply } of decision.results.slice(0, firstWriteIndex)) request.resolve(reply)
+    const commit = await this.#write(group, decision, snapshot)
     if (commit !== undefined) await this.#finish(commit)
-    const abandoned = decision.results.some(({ request, writes }) => writes && request.tracker.abandoned)
-    return commit !== undefined || abandoned ? 0 : this.#backOff(group, decision)
+    const isAbandoned = decision.results.some(({ request, writes }) => writes && request.tracker.abandoned)
+    return commit !== undefined || isAbandoned ? 0 : this.#backOff(group, decision)
   }
 
   #readsOf({ rows }: RequestGroup): readonly RowRead[] {
@@ -170,9 +174,9 @@ export class Rows {
     })
   }
 
-  async #write(group: RequestGroup, decision: Decision, read: RowsSnapshot): Promise<Commit | undefined> {
+  async #write(group: RequestGroup, decision: Decision, snapshot: RowsSnapshot): Promise<Commit | undefined> {
     try {
-      return await this.#writer.write(group, decision, read)
+      return await this.#writer.write(group, decision, snapshot)
     } catch (error) {
       // A request that was not part of the failed write has certainly not been applied.
       if (error instanceof EngineError)
@@ -191,7 +195,7 @@ export class Rows {
     for (const { request, writes } of decision.results) {
       const { isBatch, startedAtMs } = request.tracker
       if (writes && !isBatch && nowMs - Math.max(contention.lockedSinceMs, startedAtMs) >= limitMs)
-        request.reject(lockedError(ROW_LOCKED))
+        request.reject(lockedError(ROW_LOCKED_MESSAGE))
     }
     return pauseMs
   }
@@ -202,41 +206,47 @@ export class Rows {
     this.#updateCache(commit)
     const wakeUps = results.flatMap((result) => result.wakeUps)
     wakeUps.forEach(this.#deps.onWakeUp)
-    const unsent = wakeUps.filter((item) => !isSentWithWrite(item, commit))
-    if (unsent.length > 0)
-      await Promise.all(notificationsFor(unsent).map((message) => this.#statements.notify(message)))
+    const unsentWakeUps = wakeUps.filter((item) => !isSentWithWrite(item, commit))
+    if (unsentWakeUps.length > 0)
+      await Promise.all(notificationsFor(unsentWakeUps).map((message) => this.#statements.notify(message)))
     for (const { request, reply } of results) request.resolve(reply)
   }
 
   #updateCache({ decision, rows }: Commit): void {
     const { clock, answered } = this.#deps
     const nowMs = clock.now()
-    const localMs = (databaseMs: number): number => nowMs + (databaseMs - decision.nowMs)
-    for (const { key, row: read, after: state } of decision.outcomes) {
+    const toLocalMs = (databaseMs: number): number => nowMs + (databaseMs - decision.nowMs)
+    for (const { key, row: previousRow, after: state } of decision.outcomes) {
       if (key.isReservation) continue
-      const written = rows.find(({ id }) => id === key.id)
-      if (written !== undefined) answered.forget(key.name)
-      const row = written ?? read
+      const writtenRow = rows.find(({ id }) => id === key.id)
+      if (writtenRow !== undefined) answered.forget(key.name)
+      const row = writtenRow ?? previousRow
       if (row === undefined) {
         this.#cache.delete(key.id)
         continue
       }
       const { version, doc, untilMs } = row
-      const expiresAtMs = untilMs === FOREVER_MS ? Infinity : localMs(untilMs)
+      const expiresAtMs = untilMs === FOREVER_MS ? Infinity : toLocalMs(untilMs)
       const cachedUntilMs = isLarge(row)
         ? nowMs + LARGE_DOC_TTL_MS
-        : localMs(cacheExpiryMs(written ?? encode(state)))
+        : toLocalMs(cacheExpiryMs(writtenRow ?? encode(state)))
       this.#cache.set(key.id, { version, doc, state, expiresAtMs, cachedUntilMs }, nowMs)
     }
   }
 }
 
-/** The error has a cause, so that a call whose last attempt is cut short by its deadline still reports the reason. */
+/**
+ * Creates the error for a locked row or table. It has a `cause`, so that a call whose last attempt is cut short by its
+ * deadline still reports the reason.
+ */
 function lockedError(message: string): EngineError {
   return new EngineError(message, { kind: 'unavailable', outcome: 'not-applied', cause: new Error(message) })
 }
 
-/** Whether the write itself sent the notification. Waiters mark the object's row, so only a write of that row can. */
+/**
+ * Whether the write statement also sent the notification. Only a write of the object's own row does, because waiters
+ * mark that row as awaited.
+ */
 function isSentWithWrite({ topic }: WakeUp, { decision }: Commit): boolean {
   return decision.outcomes.some(
     ({ key, isWritten }) => isWritten && !key.isReservation && key.name === topic.name,

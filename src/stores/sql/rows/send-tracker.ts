@@ -15,16 +15,16 @@ export class SendTracker {
   readonly startedAtMs: number
   readonly #delivery: Delivery
   readonly #clock: Clock
-  #timed = false
-  #writes = 0
+  #hasSendTime = false
+  #writeCount = 0
 
-  /** `holds` is the number of holds if the operation is a renewal. */
-  constructor(delivery: Delivery, clock: Clock, holds = 0) {
+  /** `holdCount` is the number of holds to renew, or 0 if the operation is not a renewal. */
+  constructor(delivery: Delivery, clock: Clock, holdCount = 0) {
     this.#delivery = delivery
     this.#clock = clock
     this.isRepeat = delivery.sends > 0
-    this.urgent = holds > 0
-    this.isBatch = holds > 1
+    this.urgent = holdCount > 0
+    this.isBatch = holdCount > 1
     this.startedAtMs = clock.now()
   }
 
@@ -34,7 +34,7 @@ export class SendTracker {
 
   /** Whether a write of this attempt is in flight or may have taken effect. */
   get hasWritten(): boolean {
-    return this.#writes > 0
+    return this.#writeCount > 0
   }
 
   /**
@@ -44,19 +44,19 @@ export class SendTracker {
    */
   recordClockRead(): void {
     const nowMs = this.#clock.now()
-    const keep = this.isRepeat || (this.isBatch && this.#timed)
-    recordSendTimes(this.#delivery, keep ? this.#delivery.firstSentAtMs : nowMs, nowMs)
-    this.#timed = true
+    const keepsFirstSendTime = this.isRepeat || (this.isBatch && this.#hasSendTime)
+    recordSendTimes(this.#delivery, keepsFirstSendTime ? this.#delivery.firstSentAtMs : nowMs, nowMs)
+    this.#hasSendTime = true
   }
 
   /** Records that a write is being sent. */
   recordWrite(): void {
-    if (this.#writes++ === 0) addSends(this.#delivery, 1)
+    if (this.#writeCount++ === 0) addSends(this.#delivery, 1)
   }
 
   /** Records that a write that was sent has certainly had no effect. */
   recordNoWrite(): void {
-    if (--this.#writes === 0) addSends(this.#delivery, -1)
+    if (--this.#writeCount === 0) addSends(this.#delivery, -1)
   }
 }
 
@@ -67,7 +67,7 @@ export type StatementRole = 'read' | 'write' | 'both'
 export class StatementTracker {
   readonly #trackers: readonly SendTracker[]
   readonly #role: StatementRole
-  #counted = false
+  #isWriteRecorded = false
 
   constructor(requests: readonly { readonly tracker: SendTracker }[], role: StatementRole) {
     this.#trackers = requests.map(({ tracker }) => tracker)
@@ -78,7 +78,9 @@ export class StatementTracker {
     return this.#trackers.some(({ urgent }) => urgent)
   }
 
-  /** Whether the row must be left out. A write must not carry the change of any abandoned operation. */
+  /**
+   * Whether the row must be left out of the statement. A write must not carry the change of any abandoned operation.
+   */
   get abandoned(): boolean {
     if (this.#role === 'read') return this.#trackers.every(({ abandoned }) => abandoned)
     return this.#trackers.some(({ abandoned }) => abandoned)
@@ -87,14 +89,14 @@ export class StatementTracker {
   /** Called right before the statement is sent. */
   recordSend(): void {
     if (this.#role !== 'write') for (const tracker of this.#trackers) tracker.recordClockRead()
-    if (this.#role === 'read' || this.#counted) return
-    this.#counted = true
+    if (this.#role === 'read' || this.#isWriteRecorded) return
+    this.#isWriteRecorded = true
     for (const tracker of this.#trackers) tracker.recordWrite()
   }
 
   /** Called when the statement has certainly not written the row. */
   recordNoWrite(): void {
-    if (this.#counted) for (const tracker of this.#trackers) tracker.recordNoWrite()
-    this.#counted = false
+    if (this.#isWriteRecorded) for (const tracker of this.#trackers) tracker.recordNoWrite()
+    this.#isWriteRecorded = false
   }
 }

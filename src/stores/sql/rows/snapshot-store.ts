@@ -27,13 +27,13 @@ export interface WakeUp {
 const WAKE_ONE: WakeMessage = { hint: 'one' }
 
 /**
- * An in-memory copy of some states at one reading of the database's clock. One operation runs on it, and it records
- * the changes.
+ * An in-memory copy of row states at one database time. One operation runs against the copy, which records the
+ * resulting changes.
  */
 export class SnapshotStore implements StateStore {
   readonly clock: { now(): number; wall(): number }
-  readonly #before: ReadonlyMap<string, KeyState>
-  readonly #after = new Map<string, KeyState>()
+  readonly #initialStates: ReadonlyMap<string, KeyState>
+  readonly #changedStates = new Map<string, KeyState>()
   readonly #wakeUps = new Map<string, WakeUp>()
   readonly #nowMs: number
   readonly #waiterAlive: boolean
@@ -41,31 +41,34 @@ export class SnapshotStore implements StateStore {
   constructor(nowMs: number, states: ReadonlyMap<string, KeyState>, waiterAlive = true) {
     this.#waiterAlive = waiterAlive
     this.#nowMs = nowMs
-    this.#before = states
+    this.#initialStates = states
     this.clock = { now: () => nowMs, wall: () => nowMs }
   }
 
   read(name: string): KeyState {
-    return withoutExpired(this.#after.get(name) ?? this.#before.get(name) ?? FREE, this.#nowMs)
+    return withoutExpired(this.#changedStates.get(name) ?? this.#initialStates.get(name) ?? FREE, this.#nowMs)
   }
 
   apply<Reply>(topic: Topic, step: (state: KeyState, nowMs: number) => Transition<Reply>): Reply {
     const { state, reply, wake } = step(this.read(topic.name), this.#nowMs)
-    this.#after.set(topic.name, state)
+    this.#changedStates.set(topic.name, state)
     if (wake !== false) this.#wakeUps.set(topic.name, { topic, wake: wake === true ? WAKE_ONE : wake })
     return reply
   }
 
-  /** The database does not know who listens, so a waiter counts as listening while its process is alive. */
+  /**
+   * Returns the subscriber count. The database does not track subscribers, so a waiter counts as subscribed while its
+   * process is alive.
+   */
   audience(): number {
     return this.#waiterAlive ? 1 : 0
   }
 
   /** The changes made to each name that the operation touched. */
   get changes(): readonly StateChange[] {
-    return [...this.#after].map(([name, after]) => ({
+    return [...this.#changedStates].map(([name, after]) => ({
       name,
-      before: withoutExpired(this.#before.get(name) ?? FREE, this.#nowMs),
+      before: withoutExpired(this.#initialStates.get(name) ?? FREE, this.#nowMs),
       after,
       wakeUp: this.#wakeUps.get(name),
     }))

@@ -34,7 +34,7 @@ const QUEUE_FULL = '54000'
 /** How long writes omit notifications after the queue was full. */
 const MUTED_MS = 5_000
 
-/** Reads and writes single rows through statements that they share with other rows. */
+/** Reads and writes individual rows, batching concurrent calls into shared statements. */
 export class RowStatements {
   readonly #table: Table
   readonly #clock: Clock
@@ -58,11 +58,11 @@ export class RowStatements {
     }
     // A failed fast path falls back to a shared read, which finds the contended rows faster than splitting would.
     this.#writes = {
-      insert: this.#shared('insert', true),
-      update: this.#shared('update', true),
-      take: this.#shared('take', false),
-      release: this.#shared('release', false),
-      renew: this.#shared('renew', false),
+      insert: this.#createSharedWrite('insert', true),
+      update: this.#createSharedWrite('update', true),
+      take: this.#createSharedWrite('take', false),
+      release: this.#createSharedWrite('release', false),
+      renew: this.#createSharedWrite('renew', false),
     }
   }
 
@@ -102,15 +102,15 @@ export class RowStatements {
    * that the write is retried without notifications.
    */
   rethrow(error: unknown, rows: readonly object[]): never {
-    const notified = rows.some(
+    const hasNotifications = rows.some(
       (row) => 'notifications' in row && Array.isArray(row.notifications) && row.notifications.length > 0,
     )
-    if (!notified || codeOf(error) !== QUEUE_FULL) throw error
+    if (!hasNotifications || codeOf(error) !== QUEUE_FULL) throw error
     this.#mutedUntilMs = this.#clock.now() + MUTED_MS
     throw new SqlConflict('write-conflict', error)
   }
 
-  #shared<Kind extends keyof WriteRows>(
+  #createSharedWrite<Kind extends keyof WriteRows>(
     kind: Kind,
     splitsOnContention: boolean,
   ): SharedWrite<WriteRows[Kind]> {
@@ -128,5 +128,5 @@ export class RowStatements {
 
 /** Sorts rows by id. All statements lock in this order, so that they do not deadlock with each other. */
 export function inLockOrder<Row extends Pick<RowVersion, 'id'>>(rows: readonly Row[]): readonly Row[] {
-  return [...rows].sort((one, other) => (one.id < other.id ? -1 : 1))
+  return [...rows].sort((left, right) => (left.id < right.id ? -1 : 1))
 }

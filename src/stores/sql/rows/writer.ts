@@ -29,13 +29,13 @@ export interface Commit {
 }
 
 /**
- * After this many write conflicts, the writer locks a shared row. Processes with lower latency could otherwise always
- * win.
+ * After this many write conflicts on a shared row, the writer locks the row. Otherwise processes with lower latency
+ * could win every time.
  */
 const MAX_CONFLICTS = 3
 /**
- * After this long, the writer waits on the server for a locked row. Overlapping transactions could otherwise starve
- * it.
+ * Once a row has been locked for this long, the writer queues for the row lock on the server. Otherwise overlapping
+ * transactions could starve the writer.
  */
 const QUEUE_AFTER_MS = 50
 
@@ -48,18 +48,19 @@ export class RowWriter {
   }
 
   /** Resolves to undefined if nothing was written, because of contention or an abandoned request. */
-  async write(group: RequestGroup, decision: Decision, read: RowsSnapshot): Promise<Commit | undefined> {
+  async write(group: RequestGroup, decision: Decision, snapshot: RowsSnapshot): Promise<Commit | undefined> {
     const { clock, statements } = this.#deps
     const { conflicts, lockedSinceMs } = group.contention
     const isLocked = clock.now() - lockedSinceMs >= QUEUE_AFTER_MS
-    const keepsLosing = conflicts >= MAX_CONFLICTS && decision.outcomes.some(isShared)
-    const waiting = isLocked || keepsLosing ? this.#waitAndWrite(group, decision, read) : undefined
-    if (waiting !== undefined) return waiting
-    if (keepsLosing && !isLocked) return this.#lockAndWrite(group, read, 0)
+    const hasRepeatedConflicts = conflicts >= MAX_CONFLICTS && decision.outcomes.some(isShared)
+    const pendingCommit =
+      isLocked || hasRepeatedConflicts ? this.#waitAndWrite(group, decision, snapshot) : undefined
+    if (pendingCommit !== undefined) return pendingCommit
+    if (hasRepeatedConflicts && !isLocked) return this.#lockAndWrite(group, snapshot, 0)
     const rows = this.#rowsOf(decision)
     const [row] = rows
     if (row === undefined || rows.length > 1) return this.#transaction(group, () => Promise.resolve(decision))
-    const tracker = writersOf(decision)
+    const tracker = trackWritingRequests(decision)
     const written = await ('expected' in row
       ? statements.write('update', row, tracker)
       : statements.write('insert', row, tracker))
@@ -73,27 +74,30 @@ export class RowWriter {
   #waitAndWrite(
     group: RequestGroup,
     { outcomes }: Decision,
-    read: RowsSnapshot,
+    snapshot: RowsSnapshot,
   ): Promise<Commit | undefined> | undefined {
     const { waits } = this.#deps
-    // Only a holder can confirm, so no new transactions join the queue of a row without one.
-    const held = outcomes.find(({ before }) => before.value !== undefined || before.fair !== undefined)
-    if (held === undefined) return undefined
+    // Waiting helps only if the lock is held: only holders call confirm(), so nothing keeps locking a free row.
+    const heldRow = outcomes.find(({ before }) => before.value !== undefined || before.fair !== undefined)
+    if (heldRow === undefined) return undefined
     const isRenewal = group.pending().some((request) => request.isRenewal)
-    return waits.tryWait({ id: held.key.id, isRenewal, isShared: isShared(held) }, () =>
-      this.#lockAndWrite(group, read, waits.waitMs),
+    return waits.tryWait({ id: heldRow.key.id, isRenewal, isShared: isShared(heldRow) }, () =>
+      this.#lockAndWrite(group, snapshot, waits.waitMs),
     )
   }
 
   /** Locks the rows and decides again, so that no other writer can come between the read and the write. */
-  #lockAndWrite(group: RequestGroup, read: RowsSnapshot, waitMs: number): Promise<Commit | undefined> {
+  #lockAndWrite(group: RequestGroup, snapshot: RowsSnapshot, waitMs: number): Promise<Commit | undefined> {
     const ids = inLockOrder(group.rows).map(({ id }) => id)
     return this.#transaction(group, async (run) => {
       new StatementTracker(group.pending(), 'read').recordSend()
-      const locked = await run((dialect) => dialect.lock(ids, waitMs))
-      // Reservations are advisory, so the earlier read of them is recent enough.
-      const others = [...read.rows].filter(([id]) => !ids.includes(id))
-      return decide(group.rows, group.pending(), { ...locked, rows: new Map([...others, ...locked.rows]) })
+      const lockedSnapshot = await run((dialect) => dialect.lock(ids, waitMs))
+      // Reservations are advisory, so the reservation rows from the earlier read are recent enough.
+      const otherRows = [...snapshot.rows].filter(([id]) => !ids.includes(id))
+      return decide(group.rows, group.pending(), {
+        ...lockedSnapshot,
+        rows: new Map([...otherRows, ...lockedSnapshot.rows]),
+      })
     })
   }
 
@@ -107,7 +111,7 @@ export class RowWriter {
     let rows: Commit['rows'] = []
     const work = async (run: RunStatement): Promise<Commit> => {
       const decision = await decideIn(run)
-      tracker = writersOf(decision)
+      tracker = trackWritingRequests(decision)
       rows = this.#rowsOf(decision)
       throwIfAbandoned(tracker)
       await writeAll(rows, run)
@@ -135,24 +139,24 @@ export class RowWriter {
     const toRow = ({ key: { id, name, isReservation }, row, after }: RowOutcome): Commit['rows'][number] => {
       const columns = encode(answered.prune(name, after))
       // An emptied row is kept for an hour from now, since most locks are taken again.
-      const next = {
+      const newRow = {
         id,
         name: escapeName(name),
         version: newVersion(),
         ...columns,
         goneMs: Math.max(columns.goneMs, nowMs),
       }
-      if (row === undefined) return next
+      if (row === undefined) return newRow
       const notifications = isReservation
         ? []
         : notificationsFor(wakeUps.filter(({ topic }) => topic.name === name))
-      return { ...next, expected: row.version, notifications }
+      return { ...newRow, expected: row.version, notifications }
     }
     return inLockOrder(outcomes.filter(({ isWritten }) => isWritten).map(toRow))
   }
 }
 
-function writersOf({ results }: Decision): StatementTracker {
+function trackWritingRequests({ results }: Decision): StatementTracker {
   return new StatementTracker(
     results.filter(({ writes }) => writes).map(({ request }) => request),
     'write',
