@@ -10,7 +10,7 @@ import { PreparedBackend, type ConnectedBackend } from '../../engine/backend.js'
 import { rejectInapplicableOptions } from '../../options/store-options.js'
 
 /**
- * Opens a session with the ensemble at `url`. Rejects with the last connection error if no server accepts one
+ * Opens a session with the ensemble at `url`. Rejects with the last connection error if no server accepts the session
  * in time.
  * @throws TypeError if the address is invalid
  */

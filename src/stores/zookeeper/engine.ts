@@ -66,7 +66,7 @@ const READ_ONLY_OPS: ReadonlySet<Operation['op']> = new Set<Operation['op']>([
 /** Callers inspect all names of a page concurrently, so pages are kept small. */
 const NAMES_PER_PAGE = 50
 
-/** `index` is set if the operation has several names. */
+/** A wrong-type reply. If the operation has several names, `index` identifies the offending one. */
 type IndexedForeignReply = WrongTypeReply & { readonly index?: number }
 
 function isForeignReply(reply: unknown): reply is IndexedForeignReply {
@@ -96,7 +96,7 @@ export class ZooKeeperEngine implements Engine {
   readonly #services: LockServices & { readonly permits: Permits; readonly counters: Counters }
   readonly #sessionLostListeners = new Set<() => void>()
   readonly #connectionListeners = new Set<() => void>()
-  #closing = false
+  #isClosing = false
 
   constructor(
     store: StoreAdapter,
@@ -114,7 +114,7 @@ export class ZooKeeperEngine implements Engine {
         this.#wakeUps.notify({ family: entry.family, name: entry.name })
       },
       onEmpty: () => {
-        if (this.#closing) void this.#sessions.close()
+        if (this.#isClosing) void this.#sessions.close()
       },
     })
     this.#sessions = new SessionManager(
@@ -122,7 +122,7 @@ export class ZooKeeperEngine implements Engine {
       {
         onDown: () => {
           this.#wakeUps.notifyAll('down')
-          if (this.#closing) this.#closeIfStillDisconnected()
+          if (this.#isClosing) this.#closeIfStillDisconnected()
         },
         onUp: () => {
           this.#wakeUps.notifyAll('resync')
@@ -175,13 +175,13 @@ export class ZooKeeperEngine implements Engine {
 
   async execute<O extends Operation>(operation: O, delivery: Delivery): Promise<ReplyOf<O>> {
     const isFirstSend = delivery.sends === 0
-    // Writes record their own send time. Record reads here, or a timeout would be reported as a missing
-    // connection.
+    // Record the send of a read here; writes record their own. Without this, a read timeout would be reported as a
+    // missing connection.
     if (this.connected && READ_ONLY_OPS.has(operation.op)) recordSend(delivery, this.#clock.now())
     const reply = await this.#execute(operation, delivery).catch((error: unknown) => {
       // A session that was closed to remove an undeletable node is replaced, so the caller can retry.
-      const replaced = error instanceof EngineError && error.kind === 'closed' && !this.closed
-      throw replaced ? sessionEndedError(error.outcome) : error
+      const isSessionReplaced = error instanceof EngineError && error.kind === 'closed' && !this.closed
+      throw isSessionReplaced ? sessionEndedError(error.outcome) : error
     })
     // The client never resends a request, so the first attempt reached the server at most once.
     recordReply(delivery, isFirstSend)
@@ -207,8 +207,8 @@ export class ZooKeeperEngine implements Engine {
   async *scanNames(pattern: string): AsyncGenerator<readonly string[], void, undefined> {
     const matches = globMatcher(pattern)
     const names = (await (await this.#connectedSession()).listNames()).filter(matches)
-    for (let from = 0; from < names.length; from += NAMES_PER_PAGE)
-      yield names.slice(from, from + NAMES_PER_PAGE)
+    for (let offset = 0; offset < names.length; offset += NAMES_PER_PAGE)
+      yield names.slice(offset, offset + NAMES_PER_PAGE)
   }
 
   async *scanClients(): AsyncGenerator<readonly string[], void, undefined> {
@@ -252,11 +252,11 @@ export class ZooKeeperEngine implements Engine {
   }
 
   /**
-   * Keeps the session open until the last entry has ended. Closing it earlier would free locks whose work is
-   * still running.
+   * Closes the session once this engine's last queue node is gone. Closing earlier would free locks whose work is still
+   * running.
    */
   async close(): Promise<void> {
-    this.#closing = true
+    this.#isClosing = true
     this.#entries.minHolds.warnOfExit()
     if (this.#entries.isEmpty) await this.#sessions.close()
     else if (!this.connected) this.#closeIfStillDisconnected()
@@ -278,7 +278,7 @@ export class ZooKeeperEngine implements Engine {
       case 'presence.write':
       case 'presence.read':
       case 'presence.delete':
-        return this.#presence(operation, delivery)
+        return this.#executePresence(operation, delivery)
       case 'server.identify': {
         const id = await (await this.#sessions.ready(delivery)).readDataId()
         return { runId: id, dataId: id }
@@ -289,11 +289,10 @@ export class ZooKeeperEngine implements Engine {
       case 'latch.delete':
       case 'latch.inspect':
         return applyToLatch(operation, delivery, this.#services.counters)
-      // This deletes a permit semaphore, since the engine has no other kind.
+      // On ZooKeeper, this always refers to a permit semaphore: plain semaphores are not supported.
       case 'semaphore.delete':
         return deleteTotal(this.#services.counters, operation, delivery)
-      // This undoes an abandoned semaphore operation. The only one here is delete, which leaves nothing to
-      // undo.
+      // `semaphore.end` undoes an abandoned operation. ZooKeeper supports only `semaphore.delete`, which needs no undo.
       case 'semaphore.end':
         return { outcome: 'marked' }
       // Only semaphores use reservations. The waiters of a lock already have nodes in its queue.
@@ -302,7 +301,7 @@ export class ZooKeeperEngine implements Engine {
       case 'list.describe':
         return this.#services.inspector.inspectAny(operation.name, delivery)
       default: {
-        // The table pairs each operation with its reply type, which the compiler cannot infer here.
+        // `HANDLERS` pairs each operation with its reply type, which the compiler cannot infer here.
         const handler = HANDLERS[operation.op] as Handler<Operation> | undefined
         if (handler !== undefined) return handler(operation, delivery, this.#services)
         const reason = `The operation ${operation.op} is not supported on ${this.name}`
@@ -311,7 +310,10 @@ export class ZooKeeperEngine implements Engine {
     }
   }
 
-  async #presence(operation: PresenceOperation, delivery: Delivery): Promise<ReplyOf<PresenceOperation>> {
+  async #executePresence(
+    operation: PresenceOperation,
+    delivery: Delivery,
+  ): Promise<ReplyOf<PresenceOperation>> {
     const session = await this.#sessions.ready(delivery)
     switch (operation.op) {
       case 'presence.write':

@@ -28,12 +28,18 @@ import { Watches } from './watches.js'
 
 const NO_PASSWORD = Buffer.alloc(16)
 const NO_DATA = Buffer.alloc(0)
-/** The Java client splits `setWatches` requests at a similar size. */
+/** The maximum total path length in one `setWatches` request. The Java client uses a similar limit. */
 const MAX_WATCH_BATCH_LENGTH = 100_000
 const CLOSE_TIMEOUT_MS = 2_000
-/** A server that is still starting may accept a connection and never answer it. */
+/**
+ * The first handshake timeout is short, because a server that is still starting may accept a connection and never
+ * answer.
+ */
 const INITIAL_HANDSHAKE_TIMEOUT_MS = 2_000
-/** A server that does not support `getEphemerals` drops the connection, so it must not be asked on every reconnect. */
+/**
+ * Stop checking for restored nodes after this many failures. A server without `getEphemerals` drops the connection on
+ * each check.
+ */
 const MAX_FAILED_AUDITS = 2
 
 /**
@@ -52,7 +58,7 @@ export class ClientSession implements Session {
   readonly #ephemerals = new EphemeralTracker()
   readonly #failures = new ConnectFailures()
   readonly #listeners = new Set<SessionListener>()
-  #negotiated: ConnectResponse
+  #connectResponse: ConnectResponse
   /** The open connection, or the current connection attempt. */
   #connection: Connection | undefined
   #lastZxid = 0n
@@ -60,12 +66,12 @@ export class ClientSession implements Session {
   #downSinceMs: number
   #wasUp = false
   #endReason: ZooKeeperError | undefined
-  #closing: Promise<void> | undefined
+  #closePromise: Promise<void> | undefined
   #validity: SessionValidity | undefined
   #lastError: Error | undefined
   /** The number of handshakes and DNS lookups that have timed out since the last successful connection. */
-  #timedOutAttempts = 0
-  #failedAudits = 0
+  #timedOutAttemptCount = 0
+  #failedAuditCount = 0
 
   /** Starts connecting immediately. */
   constructor(config: SessionConfig) {
@@ -76,17 +82,17 @@ export class ClientSession implements Session {
     this.#login = user === undefined ? undefined : { user, password, method: login }
     this.#servers = new ServerList(address.servers)
     this.#requests = new NodeRequests(address.root, config.acl)
-    this.#negotiated = { id: 0n, password: NO_PASSWORD, timeoutMs: config.timeoutMs }
+    this.#connectResponse = { id: 0n, password: NO_PASSWORD, timeoutMs: config.timeoutMs }
     this.#downSinceMs = this.#clock.now()
     void this.#connect()
   }
 
   get id(): bigint {
-    return this.#negotiated.id
+    return this.#connectResponse.id
   }
 
   get timeoutMs(): number {
-    return this.#negotiated.timeoutMs
+    return this.#connectResponse.timeoutMs
   }
 
   get state(): Session['state'] {
@@ -129,7 +135,8 @@ export class ClientSession implements Session {
   }
 
   multi(ops: readonly MultiOp[]): Promise<WriteResult<{ readonly results: readonly MultiOpResult[] }>> {
-    // A server accepts an empty `multi` even for an expired session, so it would confirm nothing.
+    // A server accepts an empty `multi` even for an expired session, so its reply would not confirm that the session is
+    // alive.
     if (ops.length === 0)
       return Promise.resolve({ results: [], validity: { sentAtMs: this.#clock.now(), durationMs: 0 } })
     const reply = this.#write(this.#requests.multi(ops))
@@ -141,20 +148,25 @@ export class ClientSession implements Session {
   }
 
   children(path: string, watcher?: Watcher): Promise<Children> {
-    const watch = watcher && (() => this.#watches.add('children', this.#requests.serverPath(path), watcher))
-    return this.#read(this.#requests.children(path, watcher !== undefined), watch)
+    const registerWatch =
+      watcher && (() => this.#watches.add('children', this.#requests.serverPath(path), watcher))
+    return this.#read(this.#requests.children(path, watcher !== undefined), registerWatch)
   }
 
   getData(path: string, watcher?: Watcher): Promise<NodeData> {
-    const watch = watcher && (() => this.#watches.add('data', this.#requests.serverPath(path), watcher))
-    return this.#read(this.#requests.getData(path, watcher !== undefined), watch)
+    const registerWatch =
+      watcher && (() => this.#watches.add('data', this.#requests.serverPath(path), watcher))
+    return this.#read(this.#requests.getData(path, watcher !== undefined), registerWatch)
   }
 
   async sync(path: string): Promise<void> {
     await this.send(this.#requests.sync(path))
   }
 
-  /** The server checks the parent's ACL before it checks for the node, so an ancestor that exists may answer `NoAuth`. */
+  /**
+   * Creates the root and its ancestors. An existing ancestor may fail with `NoAuth`, because the server checks the
+   * parent's ACL before it checks whether the node exists.
+   */
   async ensureRoot(): Promise<void> {
     const requests = new NodeRequests('', this.#config.acl)
     const names = this.#config.address.root.split('/')
@@ -197,12 +209,12 @@ export class ClientSession implements Session {
     if (this.#state === 'up') return Promise.resolve()
     if (this.#endReason !== undefined) return Promise.reject(this.#endReason)
     return new Promise((resolve, reject) => {
-      const settle = (then: () => void): void => {
-        stop()
+      const settle = (finish: () => void): void => {
+        stopListening()
         timer.cancel()
-        then()
+        finish()
       }
-      const stop = this.listen({
+      const stopListening = this.listen({
         onUp: () => settle(resolve),
         onEnded: (reason) => settle(() => reject(reason)),
       })
@@ -217,8 +229,8 @@ export class ClientSession implements Session {
   }
 
   close(): Promise<void> {
-    this.#closing ??= this.#closeSession()
-    return this.#closing
+    this.#closePromise ??= this.#closeSession()
+    return this.#closePromise
   }
 
   async #closeSession(): Promise<void> {
@@ -237,11 +249,14 @@ export class ClientSession implements Session {
     return { ...value, validity }
   }
 
-  /** Registers the watch while the reply is decoded, because the very next frame may be its event. */
-  async #read<T>(request: Request<T>, watch: (() => void) | undefined): Promise<T> {
+  /**
+   * Sends a read request. Registers the watch while the reply is decoded, because the next frame may already be the
+   * watch event.
+   */
+  async #read<T>(request: Request<T>, registerWatch: (() => void) | undefined): Promise<T> {
     const read: Request<T>['read'] = (reader) => {
       const value = request.read(reader)
-      watch?.()
+      registerWatch?.()
       return value
     }
     return (await this.send({ ...request, read })).value
@@ -271,18 +286,18 @@ export class ClientSession implements Session {
         await this.#open(endpoint)
         return
       } catch (error) {
-        this.#attemptFailed(endpoint, error as Error)
+        this.#onAttemptFailed(endpoint, error as Error)
       }
       await this.#pause(this.#servers.recordFailure())
     }
   }
 
-  #attemptFailed(endpoint: Endpoint | undefined, error: Error): void {
+  #onAttemptFailed(endpoint: Endpoint | undefined, error: Error): void {
     this.#failures.add(endpoint, error, this.#servers.size)
     this.#lastError = this.#failures.summary()
     this.#connection?.close(error)
     if (this.#connection?.handshakeTimedOut === true || error instanceof LookupTimeoutError)
-      this.#timedOutAttempts += 1
+      this.#timedOutAttemptCount += 1
     if (hasCode(error, 'SessionExpired') || (hasCode(error, 'AuthFailed') && !this.#wasUp))
       this.#expire(error)
   }
@@ -290,12 +305,13 @@ export class ClientSession implements Session {
   async #open(server: Endpoint): Promise<void> {
     // The session may have been closed during the DNS lookup.
     if (this.#endReason !== undefined) return
-    // A rebuilt or restored server rejects a client that has seen a later zxid, without saying whether its session is over.
+    // Forget the last zxid once the session must have expired. Otherwise a rebuilt or restored server would keep
+    // rejecting us for having a later zxid, and never report the expiry.
     if (this.#clock.now() - this.#downSinceMs > this.timeoutMs) this.#lastZxid = 0n
     const parameters = {
       server,
       tls: this.#config.address.tls ? (this.#config.tls ?? {}) : undefined,
-      credentials: this.#negotiated,
+      credentials: this.#connectResponse,
       sessionTimeoutMs: this.#config.timeoutMs,
       lastZxid: this.#lastZxid,
       handshakeTimeoutMs: this.#handshakeTimeoutMs(),
@@ -305,14 +321,14 @@ export class ClientSession implements Session {
       onLost: (cause) => this.#onConnectionLost(connection, cause),
     })
     this.#connection = connection
-    this.#negotiated = await connection.handshake
+    this.#connectResponse = await connection.handshake
     if (this.#login !== undefined) await logIn(connection, this.#login)
     this.#adopt(connection)
   }
 
   /**
-   * Starts short enough to try every server within `openTimeoutMs`. Doubles after each round of timeouts, in
-   * case all servers are slow.
+   * Returns the handshake timeout. It starts short enough to try every server within `openTimeoutMs`, and doubles after
+   * each round of timeouts, in case all servers are slow.
    */
   #handshakeTimeoutMs(): number {
     const { size } = this.#servers
@@ -321,7 +337,7 @@ export class ClientSession implements Session {
       this.#config.openTimeoutMs / size,
       INITIAL_HANDSHAKE_TIMEOUT_MS,
     )
-    return Math.min(this.timeoutMs, initialMs * 2 ** Math.floor(this.#timedOutAttempts / size))
+    return Math.min(this.timeoutMs, initialMs * 2 ** Math.floor(this.#timedOutAttemptCount / size))
   }
 
   /** Switches to a new connection. Restores the watches and sends a `sync` before any caller's request. */
@@ -331,26 +347,27 @@ export class ClientSession implements Session {
     const isResumed = this.#wasUp
     this.#state = 'up'
     this.#wasUp = true
-    this.#timedOutAttempts = 0
+    this.#timedOutAttemptCount = 0
     this.#lastError = undefined
     this.#failures.clear()
     const ignore = (): void => undefined
     for (const batch of this.#watches.batches(MAX_WATCH_BATCH_LENGTH))
       connection.request(setWatches(this.#lastZxid, batch)).catch(ignore)
-    const synced = this.sync('/')
-    synced.then(() => this.#servers.recordSuccess(), ignore)
-    if (isResumed && this.#failedAudits < MAX_FAILED_AUDITS) this.#deleteRestoredNodes(synced).catch(ignore)
+    const syncReply = this.sync('/')
+    syncReply.then(() => this.#servers.recordSuccess(), ignore)
+    if (isResumed && this.#failedAuditCount < MAX_FAILED_AUDITS)
+      this.#deleteRestoredNodes(syncReply).catch(ignore)
     for (const listener of [...this.#listeners]) listener.onUp?.()
   }
 
   /** Deletes the nodes that a restore from backup has brought back. After a failure, the next reconnect tries again. */
-  async #deleteRestoredNodes(synced: Promise<void>): Promise<void> {
+  async #deleteRestoredNodes(syncReply: Promise<void>): Promise<void> {
     const findRestored = this.#ephemerals.audit()
-    await synced
-    this.#failedAudits += 1
-    const { value: listed } = await this.send(this.#requests.ephemerals())
-    this.#failedAudits = 0
-    await Promise.all(findRestored(listed).map((path) => this.delete(path)))
+    await syncReply
+    this.#failedAuditCount += 1
+    const { value: listedPaths } = await this.send(this.#requests.ephemerals())
+    this.#failedAuditCount = 0
+    await Promise.all(findRestored(listedPaths).map((path) => this.delete(path)))
   }
 
   #onConnectionLost(connection: Connection, cause: Error): void {

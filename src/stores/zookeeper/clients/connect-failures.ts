@@ -3,7 +3,7 @@ import { describeEndpoint, type Endpoint } from './endpoints.js'
 import { readStatus } from './four-letter-words.js'
 
 const DIAGNOSIS_TIMEOUT_MS = 1_000
-const DROPPED = 'the server dropped the connection during the handshake'
+const HANDSHAKE_DROPPED_MESSAGE = 'the server dropped the connection during the handshake'
 
 /** A server closed the connection instead of answering the handshake. The protocol gives no reason. */
 export class HandshakeDroppedError extends Error {
@@ -12,7 +12,7 @@ export class HandshakeDroppedError extends Error {
 
   constructor(endpoint: Endpoint, tls: ConnectionOptions | undefined, cause: Error | undefined) {
     super(
-      `${DROPPED}: it may have no quorum, have reached maxClientCnxns, or ${tlsMismatch(tls)}`,
+      `${HANDSHAKE_DROPPED_MESSAGE}: it may have no quorum, have reached maxClientCnxns, or ${describeTlsMismatch(tls)}`,
       cause && { cause },
     )
     this.#endpoint = endpoint
@@ -26,20 +26,20 @@ export class HandshakeDroppedError extends Error {
     const reasons = {
       'no-quorum': 'it has no quorum, or is still starting',
       'read-only': 'it is in read-only mode, because it has no quorum',
-      rejecting: `it may have reached maxClientCnxns or maxCnxns, or ${tlsMismatch(this.#tls)}`,
+      rejecting: `it may have reached maxClientCnxns or maxCnxns, or ${describeTlsMismatch(this.#tls)}`,
     }
     if (status === undefined || status.state === 'serving') return this
-    return new Error(`${DROPPED}: ${reasons[status.state]}`, { cause: this })
+    return new Error(`${HANDSHAKE_DROPPED_MESSAGE}: ${reasons[status.state]}`, { cause: this })
   }
 }
 
-function tlsMismatch(tls: ConnectionOptions | undefined): string {
+function describeTlsMismatch(tls: ConnectionOptions | undefined): string {
   return tls === undefined ? 'expect TLS (zookeepers://)' : 'have other TLS settings'
 }
 
 /** Collects the errors of recent connection attempts, because the last error alone may hide the real cause. */
 export class ConnectFailures {
-  readonly #byAddress = new Map<string, Error>()
+  readonly #errorsByAddress = new Map<string, Error>()
 
   /**
    * Records a failure, and keeps only the latest `limit` addresses. `endpoint` is undefined if the DNS lookup
@@ -47,35 +47,36 @@ export class ConnectFailures {
    */
   add(endpoint: Endpoint | undefined, error: Error, limit: number): void {
     const address = endpoint === undefined ? 'DNS' : describeEndpoint(endpoint)
-    this.#byAddress.delete(address)
-    this.#byAddress.set(address, error)
-    for (const old of [...this.#byAddress.keys()].slice(0, -limit)) this.#byAddress.delete(old)
+    this.#errorsByAddress.delete(address)
+    this.#errorsByAddress.set(address, error)
+    for (const oldAddress of [...this.#errorsByAddress.keys()].slice(0, -limit))
+      this.#errorsByAddress.delete(oldAddress)
   }
 
   clear(): void {
-    this.#byAddress.clear()
+    this.#errorsByAddress.clear()
   }
 
   /** Combines the recorded failures into one error. Returns undefined if there are none. */
   summary(): Error | undefined {
-    return summarize([...this.#byAddress])
+    return summarize([...this.#errorsByAddress])
   }
 
   /** Like `summary`, but first probes the servers that dropped the handshake. Takes up to a second. */
   async diagnose(): Promise<Error | undefined> {
-    const diagnosed = [...this.#byAddress].map(
+    const diagnoses = [...this.#errorsByAddress].map(
       async ([address, error]) =>
         [address, error instanceof HandshakeDroppedError ? await error.diagnose() : error] as const,
     )
-    return summarize(await Promise.all(diagnosed))
+    return summarize(await Promise.all(diagnoses))
   }
 }
 
 function summarize(failures: readonly (readonly [string, Error])[]): Error | undefined {
-  const last = failures.at(-1)?.[1]
-  if (failures.every(([, { message }]) => message === last?.message)) return last
+  const lastError = failures.at(-1)?.[1]
+  if (failures.every(([, { message }]) => message === lastError?.message)) return lastError
   const messages = failures.map(([address, { message }]) =>
     message.includes(address) ? message : `${address}: ${message}`,
   )
-  return new Error(messages.sort().join('; '), { cause: last })
+  return new Error(messages.sort().join('; '), { cause: lastError })
 }

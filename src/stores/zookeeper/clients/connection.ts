@@ -39,7 +39,7 @@ export interface ConnectParameters {
   readonly sessionTimeoutMs: number
   /** The highest zxid that the client has seen. A server that is behind it rejects the connection. */
   readonly lastZxid: bigint
-  /** Covers both connecting and waiting for the handshake's reply. */
+  /** The time allowed for connecting and waiting for the handshake's reply. */
   readonly handshakeTimeoutMs: number
 }
 
@@ -91,7 +91,7 @@ export class Connection {
   readonly #events: ConnectionEvents
   readonly #socket: Socket
   readonly #splitter = new FrameSplitter()
-  readonly #pending: PendingRequest[] = []
+  readonly #pendingRequests: PendingRequest[] = []
   /** The send times of the pings that await a reply, oldest first. */
   readonly #unansweredPings: ClockReading[] = []
   #state: 'handshake' | 'open' | 'closed' = 'handshake'
@@ -117,7 +117,7 @@ export class Connection {
       this.#handshakeTimedOut = true
       this.close(new Error(`the handshake timed out after ${Math.ceil(parameters.handshakeTimeoutMs)} ms`))
     }
-    // If this throws, no timer is left behind.
+    // Connect before starting the timer, so that no timer leaks if connecting throws.
     this.#socket = this.#connect(parameters)
     this.#timer = clock.setTimer(onTimeout, parameters.handshakeTimeoutMs, false)
   }
@@ -143,13 +143,13 @@ export class Connection {
     const xid = request.xid ?? this.#nextXid()
     const frame = encodeRequest(request, xid)
     const size = frame.length - LENGTH_PREFIX_BYTES
-    if (size > MAX_REQUEST_BYTES) return Promise.reject(requestTooLarge(request, size))
+    if (size > MAX_REQUEST_BYTES) return Promise.reject(requestTooLargeError(request, size))
     const validity = validityOfWrite(this.#answeredPings, this.#now(), this.#sessionTimeoutMs)
     this.#write(frame)
-    if (this.#pending.length === 0) this.#socket.ref()
+    if (this.#pendingRequests.length === 0) this.#socket.ref()
     return new Promise((resolve, reject) => {
       const onReply = (value: unknown): void => resolve({ value: value as T, validity })
-      this.#pending.push({ xid, request, validity, resolve: onReply, reject })
+      this.#pendingRequests.push({ xid, request, validity, resolve: onReply, reject })
     })
   }
 
@@ -162,7 +162,7 @@ export class Connection {
     this.#socket.destroy()
     this.#rejectHandshake(cause)
     if (previousState === 'open') this.#events.onLost(cause)
-    for (const { request, reject } of this.#pending.splice(0))
+    for (const { request, reject } of this.#pendingRequests.splice(0))
       reject(connectionLossError(request.description, request.isWrite ? 'unknown' : 'not-applied', cause))
   }
 
@@ -171,12 +171,12 @@ export class Connection {
     socket.unref()
     socket.once(tls === undefined ? 'connect' : 'secureConnect', () => this.#sendConnectRequest())
     socket.on('data', (chunk: Buffer) => this.#onData(chunk))
-    socket.on('error', (error: Error) => (isReset(error) ? this.#closedByServer(error) : this.close(error)))
-    socket.on('close', () => this.#closedByServer())
+    socket.on('error', (error: Error) => (isReset(error) ? this.#onClosedByServer(error) : this.close(error)))
+    socket.on('close', () => this.#onClosedByServer())
     return socket
   }
 
-  #closedByServer(cause?: Error): void {
+  #onClosedByServer(cause?: Error): void {
     const { server, tls } = this.#parameters
     if (this.#state === 'handshake') this.close(new HandshakeDroppedError(server, tls, cause))
     else this.close(new Error('the server dropped the connection', cause && { cause }))
@@ -212,8 +212,8 @@ export class Connection {
   }
 
   /**
-   * `setImmediate` lets replies that arrived during a process pause be read before the server is declared
-   * silent.
+   * Schedules the next ping. After a process pause, `setImmediate` lets queued replies be read before the server is
+   * declared unresponsive.
    */
   #schedulePing(): void {
     const ping = (): void => void setImmediate(() => this.#ping())
@@ -223,8 +223,12 @@ export class Connection {
   #ping(): void {
     if (this.#state === 'closed') return
     const now = this.#now()
-    const unanswered = [this.#pending[0]?.validity.sentAtMs, this.#unansweredPings[0]?.monotonicMs]
-    const silentMs = now.monotonicMs - Math.min(...unanswered.map((atMs) => atMs ?? now.monotonicMs))
+    const unansweredSendTimes = [
+      this.#pendingRequests[0]?.validity.sentAtMs,
+      this.#unansweredPings[0]?.monotonicMs,
+    ]
+    const silentMs =
+      now.monotonicMs - Math.min(...unansweredSendTimes.map((sentAtMs) => sentAtMs ?? now.monotonicMs))
     if (silentMs > replyTimeoutMs(this.#sessionTimeoutMs)) {
       this.close(new Error(`the server sent no answer for ${Math.floor(silentMs)} ms`))
       return
@@ -245,7 +249,10 @@ export class Connection {
     }
   }
 
-  /** Some servers answer an expired session with a new one, so a changed id also counts as expiry. */
+  /**
+   * Reads the handshake reply. A changed session id counts as expiry, because some servers replace an expired session
+   * with a new one.
+   */
   #readConnectResponse(reader: JuteReader): void {
     reader.int()
     const response = { timeoutMs: reader.int(), id: reader.long(), password: reader.buffer() }
@@ -271,7 +278,7 @@ export class Connection {
         if (error === SESSION_MOVED)
           throw new Error('the session has moved to another connection (SessionMoved)')
         if (error !== 0) return serverError(error, request.description)
-        return size > MAX_FRAME_BYTES ? replyTooLarge(request, size) : decodeResult(request, reader)
+        return size > MAX_FRAME_BYTES ? replyTooLargeError(request, size) : decodeResult(request, reader)
       })
     }
   }
@@ -292,15 +299,18 @@ export class Connection {
     this.#events.onEvent(event, reader.string())
   }
 
-  /** Replies arrive in request order. If `decode` throws, the request stays pending and is rejected with the connection. */
+  /**
+   * Settles the oldest pending request, since replies arrive in order. If `decode` throws, the request stays pending
+   * and is rejected when the connection closes.
+   */
   #readReply(xid: number, decode: (request: Request<unknown>) => unknown): void {
-    const [pending] = this.#pending
-    if (pending?.xid !== xid) throw new Error(`the server answered request ${xid} out of order`)
-    const result = decode(pending.request)
-    this.#pending.shift()
-    if (this.#pending.length === 0) this.#socket.unref()
-    if (result instanceof ZooKeeperError) pending.reject(result)
-    else pending.resolve(result)
+    const [pendingRequest] = this.#pendingRequests
+    if (pendingRequest?.xid !== xid) throw new Error(`the server answered request ${xid} out of order`)
+    const result = decode(pendingRequest.request)
+    this.#pendingRequests.shift()
+    if (this.#pendingRequests.length === 0) this.#socket.unref()
+    if (result instanceof ZooKeeperError) pendingRequest.reject(result)
+    else pendingRequest.resolve(result)
   }
 }
 
@@ -311,8 +321,8 @@ function encodeRequest(request: Request<unknown>, xid: number): Buffer {
 }
 
 /**
- * Returns a {@link ZooKeeperError} instead of throwing it. A failed `multi` reports its error in the body,
- * and the connection stays usable.
+ * Decodes a reply. A {@link ZooKeeperError} is returned instead of thrown, because a failed `multi` reports its error
+ * in the body, and the connection stays usable.
  */
 function decodeResult(request: Request<unknown>, reader: JuteReader): unknown {
   try {
@@ -323,12 +333,12 @@ function decodeResult(request: Request<unknown>, reader: JuteReader): unknown {
   }
 }
 
-function requestTooLarge({ description }: Request<unknown>, size: number): ZooKeeperError {
+function requestTooLargeError({ description }: Request<unknown>, size: number): ZooKeeperError {
   const reason = `${size} bytes, and ZooKeeper accepts at most ${MAX_REQUEST_BYTES} (jute.maxbuffer)`
   return new ZooKeeperError('TooLarge', `The request is too large to ${description}: ${reason}`)
 }
 
-function replyTooLarge({ description }: Request<unknown>, size: number): ZooKeeperError {
+function replyTooLargeError({ description }: Request<unknown>, size: number): ZooKeeperError {
   const reason = `${size} bytes, and Holdfast reads at most ${MAX_FRAME_BYTES}`
   const hint = 'Unused lock nodes pile up if new names appear faster than znode.container.maxPerMinute'
   return new ZooKeeperError(

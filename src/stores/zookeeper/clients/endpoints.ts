@@ -18,9 +18,9 @@ export class LookupTimeoutError extends Error {}
 export function resolveEndpoints(server: Host, timeoutMs: number): Promise<readonly Endpoint[]> {
   const { host } = server
   if (isIP(host) !== 0) return Promise.resolve([{ ...server, ip: host }])
-  // Loaded on first use, which keeps it out of the library's load time.
+  // Load `node:dns` on first use, so that importing Holdfast stays fast.
   const dns = process.getBuiltinModule('node:dns')
-  // The same hints as `net.connect`.
+  // Use the same lookup hints as `net.connect`.
   const hints = process.platform === 'win32' ? 0 : dns.ADDRCONFIG
   return new Promise((resolve, reject) => {
     const onTimeout = (): void =>

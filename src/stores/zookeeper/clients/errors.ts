@@ -89,8 +89,8 @@ const SERVER_ERRORS: Readonly<Record<number, readonly [ZooKeeperErrorCode, strin
 }
 
 /** Builds the error for a request that the server answered with this error number. */
-export function serverError(number: number, description: string, opIndex?: number): ZooKeeperError {
-  const [code, cause] = SERVER_ERRORS[number] ?? ['Other', 'see the server log']
-  const name = code === 'Other' ? `error ${number}` : `${code} (${number})`
+export function serverError(errorNumber: number, description: string, opIndex?: number): ZooKeeperError {
+  const [code, cause] = SERVER_ERRORS[errorNumber] ?? ['Other', 'see the server log']
+  const name = code === 'Other' ? `error ${errorNumber}` : `${code} (${errorNumber})`
   return new ZooKeeperError(code, `ZooKeeper refused to ${description} with ${name}: ${cause}`, { opIndex })
 }

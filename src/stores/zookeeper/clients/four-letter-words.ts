@@ -3,7 +3,7 @@ import type { ConnectionOptions } from 'node:tls'
 import { withTimeout } from '../../../util/timeouts.js'
 import { dial, isReset, type Endpoint } from './endpoints.js'
 
-/** Far more than `srvr` and `conf` return. */
+/** The limit on a reply's length, far above what `srvr` and `conf` return. */
 const MAX_REPLY_LENGTH = 64 * 2 ** 10
 
 /** Where to send a command, and how long to wait for the reply. */

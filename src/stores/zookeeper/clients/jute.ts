@@ -9,7 +9,7 @@ const NULL_LENGTH = -1
 /** Encodes one frame in Jute, ZooKeeper's serialisation format: big-endian and length-prefixed. */
 export class JuteWriter {
   #bytes = Buffer.allocUnsafe(INITIAL_BUFFER_BYTES)
-  /** The first four bytes are reserved for the frame's length. */
+  /** The number of bytes used. It starts at 4, because the frame begins with its length. */
   #length = 4
 
   int(value: number): this {
@@ -57,9 +57,9 @@ export class JuteWriter {
     const offset = this.#length
     this.#length += size
     if (this.#length > this.#bytes.length) {
-      const larger = Buffer.allocUnsafe(Math.max(this.#length, this.#bytes.length * 2))
-      larger.set(this.#bytes.subarray(0, offset))
-      this.#bytes = larger
+      const largerBuffer = Buffer.allocUnsafe(Math.max(this.#length, this.#bytes.length * 2))
+      largerBuffer.set(this.#bytes.subarray(0, offset))
+      this.#bytes = largerBuffer
     }
     return offset
   }
@@ -128,7 +128,7 @@ export class JuteReader {
 
 /** One message, without its length prefix. */
 export interface Frame {
-  /** Only the header if `size` exceeds {@link MAX_FRAME_BYTES}. */
+  /** The frame's contents, or only its header if `size` exceeds {@link MAX_FRAME_BYTES}. */
   readonly bytes: Buffer
   readonly size: number
 }
@@ -142,28 +142,31 @@ export class FrameSplitter {
   /** How many bytes of an oversized frame are still to be discarded. */
   #bytesToDiscard = 0
   /**
-   * The first frame is a short handshake reply. A huge length there means that the server speaks another
-   * protocol.
+   * True until the first frame, a short handshake reply, has been read. A huge length in that frame means that the
+   * server speaks another protocol.
    */
-  #isFirst = true
+  #isFirstFrame = true
 
   /** Returns the frames that this chunk completes. Throws on an impossible length. */
   push(chunk: Buffer): readonly Frame[] {
-    const kept = this.#skip(chunk)
-    if (kept.length > 0) this.#chunks.push(kept)
-    this.#bufferedBytes += kept.length
+    const keptBytes = this.#skip(chunk)
+    if (keptBytes.length > 0) this.#chunks.push(keptBytes)
+    this.#bufferedBytes += keptBytes.length
     const frames: Frame[] = []
     if (this.#bufferedBytes < this.#neededBytes) return frames
-    let rest = this.#chunks.length === 1 ? kept : Buffer.concat(this.#chunks)
-    while (rest.length >= (this.#neededBytes = this.#neededFor(rest))) {
-      const frame = { bytes: rest.subarray(4, this.#neededBytes), size: rest.readInt32BE() }
+    let remainingBytes = this.#chunks.length === 1 ? keptBytes : Buffer.concat(this.#chunks)
+    while (remainingBytes.length >= (this.#neededBytes = this.#bytesNeededFor(remainingBytes))) {
+      const frame = {
+        bytes: remainingBytes.subarray(4, this.#neededBytes),
+        size: remainingBytes.readInt32BE(),
+      }
       frames.push(frame)
-      this.#isFirst = false
+      this.#isFirstFrame = false
       this.#bytesToDiscard = frame.size - frame.bytes.length
-      rest = this.#skip(rest.subarray(this.#neededBytes))
+      remainingBytes = this.#skip(remainingBytes.subarray(this.#neededBytes))
     }
-    this.#chunks = rest.length === 0 ? [] : [rest]
-    this.#bufferedBytes = rest.length
+    this.#chunks = remainingBytes.length === 0 ? [] : [remainingBytes]
+    this.#bufferedBytes = remainingBytes.length
     return frames
   }
 
@@ -173,10 +176,10 @@ export class FrameSplitter {
     return count === 0 ? bytes : bytes.subarray(count)
   }
 
-  #neededFor(bytes: Buffer): number {
+  #bytesNeededFor(bytes: Buffer): number {
     if (bytes.length < 4) return 4
     const size = bytes.readInt32BE()
-    if (size < 0 || (size > MAX_FRAME_BYTES && this.#isFirst))
+    if (size < 0 || (size > MAX_FRAME_BYTES && this.#isFirstFrame))
       throw new Error('the reply is not from ZooKeeper: check the port, and whether it expects TLS')
     return 4 + (size > MAX_FRAME_BYTES ? REPLY_HEADER_BYTES : size)
   }

@@ -63,12 +63,12 @@ export function digestResponse(
     md5(`${key}:${nonce}:${NONCE_COUNT}:${clientNonce}:auth:${md5(`${prefix}:${DIGEST_URI}`)}`)
   const directives = [
     'charset=utf-8',
-    `username=${quoted(user)}`,
-    `realm=${quoted(realm)}`,
-    `nonce=${quoted(nonce)}`,
+    `username=${quote(user)}`,
+    `realm=${quote(realm)}`,
+    `nonce=${quote(nonce)}`,
     `nc=${NONCE_COUNT}`,
-    `cnonce=${quoted(clientNonce)}`,
-    `digest-uri=${quoted(DIGEST_URI)}`,
+    `cnonce=${quote(clientNonce)}`,
+    `digest-uri=${quote(DIGEST_URI)}`,
     `response=${digestFor('AUTHENTICATE')}`,
     'qop=auth',
   ]
@@ -82,7 +82,7 @@ function parseDirectives(challenge: string): Readonly<Record<string, string | un
   )
 }
 
-function quoted(text: string): string {
+function quote(text: string): string {
   return `"${text.replace(/["\\]/g, '\\$&')}"`
 }
 

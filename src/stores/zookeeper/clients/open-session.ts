@@ -41,8 +41,8 @@ export async function openSession(config: SessionConfig, keepAlive = true): Prom
       } catch (error) {
         if (!hasCode(error, 'ConnectionLoss', 'SessionExpired')) throw error
         if (clock.now() + RETRY_DELAY_MS >= deadlineMs) {
-          // A background attempt skips the diagnosis: it repeats throughout an outage, and the probes would
-          // keep the process alive.
+          // Skip the diagnosis for background attempts. They repeat throughout an outage, and the probes would keep the
+          // process alive.
           const cause =
             session.state !== 'down' ? error : keepAlive ? await session.diagnose() : session.lastError
           throw connectionLossError(`open a session within ${openTimeoutMs} ms`, 'not-applied', cause)
@@ -60,17 +60,20 @@ export async function openSession(config: SessionConfig, keepAlive = true): Prom
 }
 
 /**
- * Starts a new session unless the old one ended with `AuthFailed`. That error can reach the session's own
- * first request, while the caller sees only a lost connection.
+ * Starts a new session unless the old one ended with `AuthFailed`. The session's internal first request may receive
+ * that error, while the caller sees only a lost connection.
  */
-async function replaceSession(ended: ClientSession, config: SessionConfig): Promise<ClientSession> {
-  await ended.whenUp(0).catch((cause: unknown) => {
+async function replaceSession(endedSession: ClientSession, config: SessionConfig): Promise<ClientSession> {
+  await endedSession.whenUp(0).catch((cause: unknown) => {
     if (hasCode(cause, 'AuthFailed')) throw cause
   })
   return new ClientSession(config)
 }
 
-/** Always sends a request: a server that requires a login rejects the first request, not the handshake. */
+/**
+ * Ensures that the root exists. Always sends a request, because a server that requires a login rejects the first
+ * request, not the handshake.
+ */
 async function prepareRoot(
   session: ClientSession,
   { address, createRoot = true }: SessionConfig,

@@ -8,7 +8,10 @@ export interface Request<T> {
   readonly op: number
   /** Names the request in error messages, for example `create /locks/a`. */
   readonly description: string
-  /** A write is committed through the leader, so its reply confirms that the session is alive. */
+  /**
+   * Whether the request is a write. Writes are committed through the leader, so their reply confirms that the session
+   * is alive.
+   */
   readonly isWrite: boolean
   /** Set for the request types that use a reserved xid instead of the next sequential one. */
   readonly xid?: number
@@ -39,7 +42,7 @@ const OP = {
   getEphemerals: 103,
 } as const
 
-const FLAGS: Readonly<Record<CreateMode, number>> = {
+const CREATE_FLAGS: Readonly<Record<CreateMode, number>> = {
   persistent: 0,
   ephemeral: 1,
   'persistent-sequential': 2,
@@ -77,10 +80,10 @@ export function sasl(token: string): Request<string> {
  */
 export function setWatches(
   sinceZxid: bigint,
-  watched: { readonly data: readonly string[]; readonly children: readonly string[] },
+  watchedPaths: { readonly data: readonly string[]; readonly children: readonly string[] },
 ): Request<void> {
   const write = (writer: JuteWriter): JuteWriter =>
-    writer.long(sinceZxid).strings(watched.data).strings([]).strings(watched.children)
+    writer.long(sinceZxid).strings(watchedPaths.data).strings([]).strings(watchedPaths.children)
   return plainRequest(OP.setWatches, 'set watches', { xid: XID.setWatches, write })
 }
 
@@ -203,7 +206,7 @@ export class NodeRequests {
       writer.buffer(operation.data).int(1).int(ALL_PERMISSIONS)
       if (this.#acl === 'open') writer.string('world').string('anyone')
       else writer.string('auth').string('')
-      writer.int(FLAGS[operation.mode])
+      writer.int(CREATE_FLAGS[operation.mode])
       return
     }
     if (operation.op === 'setData') writer.buffer(operation.data)
@@ -219,8 +222,8 @@ export class NodeRequests {
   }
 
   /**
-   * If one operation fails, every result is an error: 0 before the failed one, and `RuntimeInconsistency`
-   * after it.
+   * Decodes the results of a `multi`. If an operation fails, all results are error codes: 0 before that operation, and
+   * `RuntimeInconsistency` after it.
    */
   #readResults(reader: JuteReader, operations: readonly MultiOp[]): MultiOpResult[] {
     return operations.map((operation, i) => {
@@ -233,7 +236,7 @@ export class NodeRequests {
 
   #readResult(opcode: number, reader: JuteReader): MultiOpResult {
     if (opcode === OP.create) return { path: this.#readPath(reader) }
-    // This is the result of creating a container.
+    // Creating a container returns a `create2` result.
     if (opcode === OP.create2) return { path: this.#readCreated(reader).path }
     return opcode === OP.setData ? { stat: readStat(reader) } : {}
   }

@@ -14,10 +14,10 @@ export class ServerList {
   /** How many addresses each server had at its last lookup. */
   readonly #addressCounts = new Map<Host, number>()
   /** The current server's addresses that have not been tried yet. */
-  #untried: Endpoint[] = []
-  #last: Endpoint | undefined
+  #untriedEndpoints: Endpoint[] = []
+  #lastEndpoint: Endpoint | undefined
   #nextIndex = 0
-  #failedServers = 0
+  #failedServerCount = 0
 
   constructor(servers: readonly Host[]) {
     this.#servers = shuffled(servers)
@@ -28,27 +28,27 @@ export class ServerList {
     return this.#servers.reduce((sum, server) => sum + (this.#addressCounts.get(server) ?? 1), 0)
   }
 
-  /** Returns the next address to try. Rejects if its host name does not resolve within `limitMs`. */
+  /** Returns the next address to try. Rejects if its host name does not resolve within `timeoutMs`. */
   async next(timeoutMs: number): Promise<Endpoint> {
-    if (this.#untried.length === 0) this.#untried = await this.#resolveNextServer(timeoutMs)
-    this.#last = this.#untried.shift()
-    if (this.#last === undefined) throw new Error('the host name has no IP address')
-    return this.#last
+    if (this.#untriedEndpoints.length === 0) this.#untriedEndpoints = await this.#resolveNextServer(timeoutMs)
+    this.#lastEndpoint = this.#untriedEndpoints.shift()
+    if (this.#lastEndpoint === undefined) throw new Error('the host name has no IP address')
+    return this.#lastEndpoint
   }
 
   /** Records a failed attempt. Returns the backoff before the next one, which is 0 within a round. */
   recordFailure(): number {
-    if (this.#untried.length > 0) return 0
-    this.#failedServers += 1
-    const rounds = this.#failedServers / this.#servers.length
-    if (!Number.isInteger(rounds)) return 0
-    return backoffMs(rounds - 1, INITIAL_BACKOFF_MS, MAX_BACKOFF_MS) * (0.5 + Math.random() / 2)
+    if (this.#untriedEndpoints.length > 0) return 0
+    this.#failedServerCount += 1
+    const roundCount = this.#failedServerCount / this.#servers.length
+    if (!Number.isInteger(roundCount)) return 0
+    return backoffMs(roundCount - 1, INITIAL_BACKOFF_MS, MAX_BACKOFF_MS) * (0.5 + Math.random() / 2)
   }
 
   /** Resets the backoff, and drops the untried addresses, which may be stale by the next failure. */
   recordSuccess(): void {
-    this.#failedServers = 0
-    this.#untried = []
+    this.#failedServerCount = 0
+    this.#untriedEndpoints = []
   }
 
   async #resolveNextServer(timeoutMs: number): Promise<Endpoint[]> {
@@ -57,13 +57,13 @@ export class ServerList {
     const endpoints = groupByFamily(await resolveEndpoints(server, timeoutMs)).flatMap(shuffled)
     this.#addressCounts.set(server, Math.max(1, endpoints.length))
     // The address that has just failed goes last.
-    const isLast = ({ ip, port }: Endpoint): number =>
-      Number(ip === this.#last?.ip && port === this.#last.port)
-    return endpoints.sort((a, b) => isLast(a) - isLast(b))
+    const sortRank = ({ ip, port }: Endpoint): number =>
+      Number(ip === this.#lastEndpoint?.ip && port === this.#lastEndpoint.port)
+    return endpoints.sort((a, b) => sortRank(a) - sortRank(b))
   }
 }
 
 function shuffled<T>(items: readonly T[]): T[] {
-  const ranked = items.map((item) => ({ item, rank: Math.random() }))
-  return ranked.sort((a, b) => a.rank - b.rank).map(({ item }) => item)
+  const rankedItems = items.map((item) => ({ item, rank: Math.random() }))
+  return rankedItems.sort((a, b) => a.rank - b.rank).map(({ item }) => item)
 }

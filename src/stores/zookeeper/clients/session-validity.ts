@@ -50,14 +50,16 @@ export function pingsAfterHandshake(sent: ClockReading): readonly AnsweredPing[]
   return [{ sent, answeredAtMs: -Infinity }]
 }
 
-/** Adds a ping to the history, and drops those superseded by a later ping that the leader knows of. */
+/** Adds a ping to the history, and drops all pings before the latest one that has reached the leader. */
 export function recordPing(
   pings: readonly AnsweredPing[],
   ping: AnsweredPing,
   timeoutMs: number,
 ): readonly AnsweredPing[] {
-  const known = pings.filter((earlier) => hasReachedLeader(earlier, ping.answeredAtMs, timeoutMs))
-  return [...pings.slice(Math.max(0, known.length - 1)), ping]
+  const pingsKnownToLeader = pings.filter((earlierPing) =>
+    hasReachedLeader(earlierPing, ping.answeredAtMs, timeoutMs),
+  )
+  return [...pings.slice(Math.max(0, pingsKnownToLeader.length - 1)), ping]
 }
 
 /** Computes the session validity that a write sent now will establish if it commits. */
@@ -66,8 +68,8 @@ export function validityOfWrite(
   now: ClockReading,
   timeoutMs: number,
 ): SessionValidity {
-  const last = pings.filter((ping) => hasReachedLeader(ping, now.monotonicMs, timeoutMs)).at(-1)
-  const remainingMs = last === undefined ? 0 : timeoutMs - elapsedMs(last.sent, now)
+  const lastKnownPing = pings.filter((ping) => hasReachedLeader(ping, now.monotonicMs, timeoutMs)).at(-1)
+  const remainingMs = lastKnownPing === undefined ? 0 : timeoutMs - elapsedMs(lastKnownPing.sent, now)
   return {
     sentAtMs: now.monotonicMs,
     durationMs: Math.max(0, Math.min(timeoutMs * MAX_VALIDITY_RATIO, remainingMs)),
@@ -80,6 +82,6 @@ function hasReachedLeader({ answeredAtMs }: AnsweredPing, nowMs: number, timeout
 }
 
 /** Returns the larger of the two clocks' elapsed times, which is the safe estimate. */
-function elapsedMs(since: ClockReading, now: ClockReading): number {
-  return Math.max(now.monotonicMs - since.monotonicMs, now.wallMs - since.wallMs)
+function elapsedMs(start: ClockReading, now: ClockReading): number {
+  return Math.max(now.monotonicMs - start.monotonicMs, now.wallMs - start.wallMs)
 }

@@ -32,8 +32,8 @@ export interface SessionConfig {
  *
  * - **Order.** Requests are sent in call order, and the server executes them in that order. Calls
  *   with no `await` between them are pipelined.
- * - **Timeouts.** Every request settles within a quarter of `timeoutMs`, because the client leaves a
- *   silent server. Without a connection, requests reject at once: see {@link Session.whenUp}.
+ * - **Timeouts.** Every request settles within a quarter of `timeoutMs`, because the client disconnects from a server
+ *   that does not respond. Without a connection, requests reject at once: see {@link Session.whenUp}.
  * - **Paths** are relative to the address's root (`/holdfast` by default): `/orders` is
  *   `/holdfast/orders` on the server.
  *

@@ -28,19 +28,19 @@ export class Watches {
 
   /** Fires the watchers that match an event from the server. */
   dispatch(eventType: number, path: string): void {
-    const known = EVENTS[eventType]
-    if (known === undefined) return
-    for (const type of known.types)
-      for (const watcher of this.#watchers[type].take(path)) watcher(known.event)
+    const eventMapping = EVENTS[eventType]
+    if (eventMapping === undefined) return
+    for (const type of eventMapping.types)
+      for (const watcher of this.#watchers[type].take(path)) watcher(eventMapping.event)
   }
 
   /** Fires all watchers with `ended`. A watcher that is added later fires at once. */
   end(): void {
     this.#ended = true
     for (const watchers of Object.values(this.#watchers)) {
-      const fired = watchers.values()
+      const pendingWatchers = watchers.values()
       watchers.clear()
-      for (const watcher of fired) watcher('ended')
+      for (const watcher of pendingWatchers) watcher('ended')
     }
   }
 

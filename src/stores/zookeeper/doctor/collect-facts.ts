@@ -19,9 +19,9 @@ export async function collectFacts(config: SessionConfig, timeoutMs: number): Pr
   validateSessionConfig(config)
   const { address, tls = {} } = config
   const probeOptions = { tls: address.tls ? tls : undefined, timeoutMs }
-  // One connection at a time to each server, so that the probes alone cannot exhaust maxClientCnxns.
+  // Open only one connection at a time to each server, so that the probes alone cannot exhaust maxClientCnxns.
   const hosts = await Promise.all(address.servers.map((server) => probeHost(server, probeOptions)))
-  const session = await attempt(collectSessionFacts(config, timeoutMs))
+  const session = await toProbeResult(collectSessionFacts(config, timeoutMs))
   return { ensemble: { servers: hosts.flat(), session, path: address.root, user: address.user } }
 }
 
@@ -30,13 +30,13 @@ export async function collectFacts(config: SessionConfig, timeoutMs: number): Pr
  * ancestors.
  */
 async function collectSessionFacts(config: SessionConfig, timeoutMs: number): Promise<EnsembleSession> {
-  const unrooted = { ...config, address: { ...config.address, root: '' }, openTimeoutMs: timeoutMs }
-  const session = await openSession(unrooted)
+  const configWithoutRoot = { ...config, address: { ...config.address, root: '' }, openTimeoutMs: timeoutMs }
+  const session = await openSession(configWithoutRoot)
   try {
     const { root } = config.address
     const [members, path] = await Promise.all([
-      attempt(countVotingMembers(session)),
-      attempt(inspectRoot(session, root)),
+      toProbeResult(countVotingMembers(session)),
+      toProbeResult(inspectRoot(session, root)),
     ])
     const trial = await probeLock(session, root)
     return {
@@ -74,12 +74,14 @@ async function inspectChildren(
   names: readonly string[],
 ): Promise<EnsemblePath> {
   // Names that start with `~` are Holdfast's own records, not locks.
-  const sampled = names.filter((name) => !name.startsWith('~')).slice(0, MAX_NAMES)
+  const sampledNames = names.filter((name) => !name.startsWith('~')).slice(0, MAX_NAMES)
   const kinds = await Promise.all(
-    sampled.map(async (znodeName) => [znodeName, await classifyZnode(session, root, znodeName)] as const),
+    sampledNames.map(
+      async (znodeName) => [znodeName, await classifyZnode(session, root, znodeName)] as const,
+    ),
   )
   const namesOfKind = (kind: 'foreign' | 'unreadable'): readonly string[] =>
-    kinds.flatMap(([znodeName, found]) => (found === kind ? [znodeName] : []))
+    kinds.flatMap(([znodeName, actualKind]) => (actualKind === kind ? [znodeName] : []))
   return { unrelated: namesOfKind('foreign'), denied: namesOfKind('unreadable') }
 }
 
@@ -90,10 +92,10 @@ async function classifyZnode(
   znodeName: string,
 ): Promise<'holdfast' | 'foreign' | 'unreadable'> {
   try {
-    const listed = await session.children(`${root}/${znodeName}`)
+    const children = await session.children(`${root}/${znodeName}`)
     const isKnownChild = (name: string): boolean =>
       KNOWN_CHILDREN.has(name) || parseQueueNode(`/${name}`) !== undefined
-    return decodeName(znodeName) !== undefined && listed.names.every(isKnownChild) ? 'holdfast' : 'foreign'
+    return decodeName(znodeName) !== undefined && children.names.every(isKnownChild) ? 'holdfast' : 'foreign'
   } catch (error) {
     // The node was deleted after the listing, which ZooKeeper allows only if it had no children.
     if (hasCode(error, 'NoNode')) return 'holdfast'
@@ -104,7 +106,7 @@ async function classifyZnode(
 }
 
 /** Resolves to the result of `work`, or to its error message. Never rejects. */
-async function attempt<T>(work: Promise<T>): Promise<ProbeResult<T>> {
+async function toProbeResult<T>(work: Promise<T>): Promise<ProbeResult<T>> {
   try {
     return { value: await work }
   } catch (error) {

@@ -13,14 +13,14 @@ const NO_DATA = Buffer.alloc(0)
 type ServerFacts = EnsembleServer | UnavailableServer
 
 /**
- * Probes each address of a server's host name, in the first address family that answers: `localhost` must not count as two
- * servers, of which one is down. Never rejects.
+ * Probes each IP address of a server's host name. Uses only the first address family that answers, so that `localhost`
+ * is not reported as two servers with one down. Never rejects.
  */
 export async function probeHost(
   server: Host,
   options: Omit<ProbeOptions, 'endpoint'>,
 ): Promise<readonly ServerFacts[]> {
-  let unreachable: readonly ServerFacts[] | undefined
+  let unreachableFacts: readonly ServerFacts[] | undefined
   try {
     for (const endpoints of groupByFamily(await resolveEndpoints(server, options.timeoutMs))) {
       const describe = endpoints.length === 1 ? formatHost : describeEndpoint
@@ -28,12 +28,12 @@ export async function probeHost(
         endpoints.map((endpoint) => probeServer(describe(endpoint), { ...options, endpoint })),
       )
       if (facts.some((fact) => !('down' in fact))) return facts
-      unreachable ??= facts
+      unreachableFacts ??= facts
     }
   } catch (error) {
     return [{ address: formatHost(server), down: messageOf(error) }]
   }
-  return unreachable ?? [{ address: formatHost(server), down: 'the host name has no IP address' }]
+  return unreachableFacts ?? [{ address: formatHost(server), down: 'the host name has no IP address' }]
 }
 
 async function probeServer(address: string, probe: ProbeOptions): Promise<ServerFacts> {

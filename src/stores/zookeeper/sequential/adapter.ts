@@ -47,8 +47,8 @@ export interface NodeSpec {
  */
 export interface Confirmation {
   /**
-   * The monotonic time at which the write was sent, moved back if the write guarantees less than
-   * `validityMs`.
+   * The monotonic time at which the write was sent. If the write guarantees less than `validityMs`, this time is
+   * earlier by the shortfall.
    */
   readonly confirmedAtMs: number
 }
@@ -61,7 +61,7 @@ export interface ConfirmOptions {
   readonly issueToken: boolean
 }
 
-/** One node's share of the session's limit on ephemeral path bytes. */
+/** The bytes that one node's path uses of the session's `maxEphemeralBytes` budget. */
 export interface PathAllocation {
   /** Returns the bytes to the budget. Call this once the node is known not to exist. Idempotent. */
   free(): void
@@ -103,20 +103,20 @@ export interface PermitQueue {
  */
 export interface ReservationStore {
   /**
-   * With `fresh`, the list includes all earlier writes. `onChange` is called once, when a node is created or
-   * deleted.
+   * Lists the semaphore's queue. With `fresh`, the list reflects all earlier writes. `onChange` is called once, when a
+   * node is created or deleted.
    */
   list(
     name: string,
     options?: { readonly fresh?: boolean; readonly onChange?: (() => void) | undefined },
   ): Promise<PermitQueue>
-  /** Returns undefined if the node no longer exists. */
+  /** Reads a reservation. Returns undefined if its node no longer exists. */
   read(node: QueueNode): Promise<StoredReservation | undefined>
   /** Creates a node at the end of the queue. After a lost reply, the node can be found by `spec.id`. */
   create(spec: NodeSpec, data: ReservationData): Promise<QueueNode>
   /**
-   * Returns false if the node no longer exists, or must be recreated because it changes between blocking and
-   * non-blocking.
+   * Updates a reservation. Returns false if its node no longer exists, or must be recreated to switch between blocking
+   * and non-blocking.
    */
   update(node: QueueNode, data: ReservationData): Promise<boolean>
   /** Deletes a reservation unless it has been updated since it was read. */
@@ -169,7 +169,7 @@ export interface SessionAdapter {
     node: QueueNode,
     onChange: () => void,
   ): Promise<{ readonly owner: string; readonly stop: () => void } | undefined>
-  /** Returns undefined if the node no longer exists. */
+  /** Reads the node's owner id. Returns undefined if the node no longer exists. */
   readOwner(node: QueueNode): Promise<string | undefined>
   /** Returns the node's `ctime` by the server's clock, or undefined if the node no longer exists. */
   readCreationTime(node: QueueNode): Promise<number | undefined>
@@ -185,7 +185,7 @@ export interface SessionAdapter {
   confirmNodes(
     nodes: readonly QueueNode[],
   ): Promise<Confirmation & { readonly missing: ReadonlySet<QueueNode> }>
-  /** Returns false if the node was already deleted. */
+  /** Deletes a node. Returns false if it was already deleted. */
   deleteNode(node: QueueNode): Promise<boolean>
   /** Restarts a lock's sequence numbers at 0, unless its queue still has nodes. */
   resetSequence(name: string): Promise<void>

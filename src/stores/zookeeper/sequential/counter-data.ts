@@ -26,10 +26,10 @@ export interface CounterWrite {
 
 /** Reads counters, and writes them with compare-and-set. */
 export interface CounterStore {
-  /** If the counter exists, `onChange` is called once, when it changes or is deleted. */
+  /** Reads a counter. If it exists, `onChange` is called once, when it changes or is deleted. */
   read(name: string, kind: CounterKind, onChange?: () => void): Promise<StoredCounter>
   /**
-   * Returns false if the counter was not written and the caller must read it again, usually after a conflict.
+   * Writes a counter. Returns false if nothing was written and the caller must read it again, usually after a conflict.
    */
   write(name: string, kind: CounterKind, write: CounterWrite): Promise<boolean>
 }
@@ -45,15 +45,15 @@ interface CounterJson {
   readonly round?: readonly [id: string | null, undone: number, endMs: number]
 }
 
-const FOREIGN: KeyState = { ...FREE, value: { kind: 'foreign', hash: false } }
+const UNRELATED_DATA_STATE: KeyState = { ...FREE, value: { kind: 'foreign', hash: false } }
 
 /** Converts a stored counter to the model's state. */
 export function decodeCounter({ json, hasUnrelatedData }: StoredCounter): KeyState {
-  if (hasUnrelatedData) return FOREIGN
+  if (hasUnrelatedData) return UNRELATED_DATA_STATE
   if (json === undefined) return FREE
   const { count, until, requests = [], round } = JSON.parse(json) as CounterJson
   const records = requests.reduce(
-    (all, [request, note, endMs]) => all.with(request, { note, endMs }),
+    (collected, [request, note, endMs]) => collected.with(request, { note, endMs }),
     new RequestRecords(),
   )
   return {

@@ -46,15 +46,17 @@ export class Counters {
       if (previous.json !== undefined) watch?.markActive()
       const state = decodeCounter(previous)
       const nowMs = this.#clock.wall()
-      const next = step(state, nowMs, previous)
-      if (next.state === state || next.state === withoutExpired(state, nowMs)) return next.reply
+      const transition = step(state, nowMs, previous)
+      if (transition.state === state || transition.state === withoutExpired(state, nowMs))
+        return transition.reply
       recordSend(delivery, this.#clock.now())
-      const persistent = next.state.value !== undefined
-      const json = encodeCounter(next.state)
+      const persistent = transition.state.value !== undefined
+      const json = encodeCounter(transition.state)
       if (!(await session.counters.write(name, kind, { json, persistent, previous }))) continue
-      const expires = !persistent || (previous.json === undefined && next.state.expiresAtMs < Infinity)
-      if (expires && json !== undefined) this.#scheduleCleanup(name, kind, next.state)
-      return next.reply
+      const needsCleanup =
+        !persistent || (previous.json === undefined && transition.state.expiresAtMs < Infinity)
+      if (needsCleanup && json !== undefined) this.#scheduleCleanup(name, kind, transition.state)
+      return transition.reply
     }
   }
 
@@ -103,7 +105,7 @@ export function applyToLatch<O extends LatchOperation>(
   delivery: Delivery,
   counters: Counters,
 ): Promise<ReplyOf<O>> {
-  // The table pairs each operation with its reply type, which the compiler cannot infer here.
+  // `LATCH_STEPS` pairs each operation with its reply type, which the compiler cannot infer here.
   const model = LATCH_STEPS[operation.op] as unknown as (
     state: KeyState,
     operation: O,

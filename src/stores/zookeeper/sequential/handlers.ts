@@ -29,33 +29,34 @@ type HandlerTable<O extends LockOperation | FairOperation | FencedOperation | Re
   [Delivery, LockServices],
   true
 >
-type Granted = Extract<AcquireResult, { readonly outcome: 'granted' }>
+type GrantedResult = Extract<AcquireResult, { readonly outcome: 'granted' }>
 
-const PLAIN = { kind: 'lock', tokens: false, waits: true } as const
-const READ = { ...PLAIN, kind: 'read' } as const
-const WRITE = { ...PLAIN, kind: 'write' } as const
-const FENCED = { ...PLAIN, tokens: true } as const
+const LOCK_DEFAULTS = { kind: 'lock', tokens: false, waits: true } as const
+const READ_DEFAULTS = { ...LOCK_DEFAULTS, kind: 'read' } as const
+const WRITE_DEFAULTS = { ...LOCK_DEFAULTS, kind: 'write' } as const
+const FENCED_DEFAULTS = { ...LOCK_DEFAULTS, tokens: true } as const
 
 /** The operations of the re-entrant lock. */
 export const lockHandlers: HandlerTable<LockOperation> = {
   'lock.acquire': async (operation, delivery, { locks }) =>
-    withoutToken(await locks.acquire({ ...PLAIN, ...operation }, delivery)),
+    withoutToken(await locks.acquire({ ...LOCK_DEFAULTS, ...operation }, delivery)),
   'lock.leave': (operation, _, { locks }) =>
-    Promise.resolve({ outcome: locks.lowerCount({ ...PLAIN, ...operation }) }),
+    Promise.resolve({ outcome: locks.lowerCount({ ...LOCK_DEFAULTS, ...operation }) }),
   'lock.pass': async (operation, delivery, { locks }) => {
-    const result = await pass(operation, { tokens: false, delivery, locks })
+    const result = await passLock(operation, { tokens: false, delivery, locks })
     return result.outcome === 'granted' ? { outcome: 'granted' } : result
   },
   'lock.release': (operation, delivery, { locks }) => release('lock', operation, { delivery, locks }),
   'lock.renew': (operation, delivery, { locks }) => locks.renew('lock', operation, delivery),
   'lock.inspect': ({ name }, delivery, { inspector }) => inspector.inspect(name, 'lock', delivery),
-  'lock.force': (operation, delivery, { inspector }) => force('lock', operation, { delivery, inspector }),
+  'lock.force': (operation, delivery, { inspector }) =>
+    forceRelease('lock', operation, { delivery, inspector }),
 }
 
 /** The operations of the fair lock, in which every caller has its own queue node. */
 export const fairHandlers: HandlerTable<FairOperation> = {
   'fair.acquire': async ({ join, ...operation }, delivery, { locks }) =>
-    withoutToken(await locks.acquire({ ...PLAIN, ...operation, waits: join, count: 1 }, delivery)),
+    withoutToken(await locks.acquire({ ...LOCK_DEFAULTS, ...operation, waits: join, count: 1 }, delivery)),
   'fair.abandon': async ({ name, owner }, delivery, { locks }) => {
     const deleted = await locks.release({ kind: 'lock', name, owner }, 0, delivery)
     return { outcome: deleted ? 'left' : 'none' }
@@ -63,17 +64,18 @@ export const fairHandlers: HandlerTable<FairOperation> = {
   // There are no dead waiters to skip: their nodes are deleted with their sessions.
   'fair.skip': () => Promise.resolve({ outcome: 'kept' }),
   'fair.release': (operation, delivery, { locks }) => release('lock', operation, { delivery, locks }),
-  'fair.force': (operation, delivery, { inspector }) => force('lock', operation, { delivery, inspector }),
+  'fair.force': (operation, delivery, { inspector }) =>
+    forceRelease('lock', operation, { delivery, inspector }),
 }
 
 /** The operations of the fenced lock, whose tokens are zxids. */
 export const fencedHandlers: HandlerTable<FencedOperation> = {
   'fenced.acquire': async (operation, delivery, { locks }) => {
-    const result = await locks.acquire({ ...FENCED, ...operation }, delivery)
+    const result = await locks.acquire({ ...FENCED_DEFAULTS, ...operation }, delivery)
     return result.outcome === 'granted' ? checkGrantedToken(operation.name, result) : result
   },
   'fenced.pass': async (operation, delivery, { locks }) => {
-    const result = await pass(operation, { tokens: true, delivery, locks })
+    const result = await passLock(operation, { tokens: true, delivery, locks })
     return result.outcome === 'granted' ? checkGrantedToken(operation.name, result) : result
   },
   'fenced.token': async ({ name }, delivery, { inspector }) =>
@@ -85,25 +87,27 @@ export const fencedHandlers: HandlerTable<FencedOperation> = {
 /** The operations of the read/write lock. Readers and writers share one queue. */
 export const readWriteHandlers: HandlerTable<ReadWriteOperation> = {
   'read.acquire': async ({ writer, ...operation }, delivery, { locks }) => {
-    const request = { ...READ, ...operation, reads: operation.alreadyReading === true }
+    const request = { ...READ_DEFAULTS, ...operation, reads: operation.alreadyReading === true }
     return withoutToken(
       await (writer === '' ? locks.acquire(request, delivery) : locks.joinWriter(request, writer, delivery)),
     )
   },
   'read.leave': (operation, _, { locks }) =>
-    Promise.resolve({ outcome: locks.lowerCount({ ...READ, ...operation }) }),
+    Promise.resolve({ outcome: locks.lowerCount({ ...READ_DEFAULTS, ...operation }) }),
   'read.release': (operation, delivery, { locks }) => release('read', operation, { delivery, locks }),
   'read.renew': (operation, delivery, { locks }) => locks.renew('read', operation, delivery),
   'read.inspect': ({ name }, delivery, { inspector }) => inspector.inspect(name, 'read', delivery),
-  'read.force': (operation, delivery, { inspector }) => force('read', operation, { delivery, inspector }),
+  'read.force': (operation, delivery, { inspector }) =>
+    forceRelease('read', operation, { delivery, inspector }),
   'write.acquire': async (operation, delivery, { locks }) =>
-    withoutToken(await locks.acquire({ ...WRITE, ...operation }, delivery)),
+    withoutToken(await locks.acquire({ ...WRITE_DEFAULTS, ...operation }, delivery)),
   'write.leave': (operation, _, { locks }) =>
-    Promise.resolve({ outcome: locks.lowerCount({ ...WRITE, ...operation }) }),
+    Promise.resolve({ outcome: locks.lowerCount({ ...WRITE_DEFAULTS, ...operation }) }),
   'write.release': (operation, delivery, { locks }) => release('write', operation, { delivery, locks }),
   'write.renew': (operation, delivery, { locks }) => locks.renew('write', operation, delivery),
   'write.inspect': ({ name }, delivery, { inspector }) => inspector.inspect(name, 'write', delivery),
-  'write.force': (operation, delivery, { inspector }) => force('write', operation, { delivery, inspector }),
+  'write.force': (operation, delivery, { inspector }) =>
+    forceRelease('write', operation, { delivery, inspector }),
 }
 
 interface HandlerContext {
@@ -120,7 +124,7 @@ async function release(
   return { outcome: deleted ? 'released' : 'gone' }
 }
 
-async function force(
+async function forceRelease(
   kind: QueueEntryKind,
   { name, owners }: ForceRequest<string>,
   { delivery, inspector }: { readonly delivery: Delivery; readonly inspector: QueueInspector },
@@ -128,12 +132,12 @@ async function force(
   return { outcome: await inspector.force(name, { kind, owners }, delivery) }
 }
 
-async function pass(
+async function passLock(
   { name, owner, nextOwner, leaseMs }: PassRequest<string>,
   { tokens, delivery, locks }: HandlerContext & { readonly tokens: boolean },
-): Promise<Granted | Extract<PassReply, { readonly outcome: 'gone' }>> {
-  const to = { kind: 'lock', name, owner: nextOwner, leaseMs, tokens } as const
-  const result = await locks.pass({ kind: 'lock', name, owner }, to, delivery)
+): Promise<GrantedResult | Extract<PassReply, { readonly outcome: 'gone' }>> {
+  const nextHolder = { kind: 'lock', name, owner: nextOwner, leaseMs, tokens } as const
+  const result = await locks.pass({ kind: 'lock', name, owner }, nextHolder, delivery)
   return result.outcome === 'granted' ? result : { outcome: 'gone' }
 }
 
@@ -141,8 +145,8 @@ function withoutToken(result: AcquireResult): AcquireReply {
   return result.outcome === 'granted' ? { outcome: 'granted' } : result
 }
 
-function checkGrantedToken(name: string, granted: Granted): Granted | BadTokenReply {
-  return Number.isSafeInteger(granted.token) ? granted : { outcome: 'badToken', key: name }
+function checkGrantedToken(name: string, grant: GrantedResult): GrantedResult | BadTokenReply {
+  return Number.isSafeInteger(grant.token) ? grant : { outcome: 'badToken', key: name }
 }
 
 function tokenReply(name: string, token: number): { outcome: 'known'; token: number } | BadTokenReply {

@@ -10,7 +10,7 @@ import type { SessionManager } from './session-manager.js'
 
 const MAX_LISTED_OWNERS = 100
 
-/** Builds the reply for a name that is not a lock. Permits are the only other object that has holders. */
+/** Describes a semaphore for a lock listing, with its permits as the holders. */
 function permitsReply(permits: readonly QueueNode[]): DescribeLockReply {
   const holders = new Map(permits.slice(0, MAX_LISTED_OWNERS).map(({ id }) => [id, 1]))
   if (holders.size === 0) return { outcome: 'none' }
@@ -34,11 +34,11 @@ export class QueueInspector {
     const session = await this.#sessions.ready(delivery)
     const queue = await session.listQueue(name)
     if (isWrongType(queue, kind)) return { outcome: 'foreign' }
-    const holding = holdersAndWaiters(queue.nodes).holding.filter((node) => node.kind === kind)
-    const owners = await Promise.all(holding.map((node) => session.readOwner(node)))
+    const holderNodes = holdersAndWaiters(queue.nodes).holding.filter((node) => node.kind === kind)
+    const owners = await Promise.all(holderNodes.map((node) => session.readOwner(node)))
     const holders = new Map<string, number>()
     let expiresAtMs = 0
-    holding.forEach((node, i) => {
+    holderNodes.forEach((node, i) => {
       const owner = owners[i]
       if (owner === undefined) return
       const entry = this.#entries.find({ name, kind, owner })
@@ -59,12 +59,12 @@ export class QueueInspector {
     const session = await this.#sessions.ready(delivery)
     const queue = await session.listQueue(name)
     if (isWrongType(queue, kind)) return 'foreign'
-    const { holding } = holdersAndWaiters(queue.nodes)
+    const { holding: holderNodes } = holdersAndWaiters(queue.nodes)
     // A read hold nested in a write hold does not count as a reader until the writer has released.
-    if (holding.some((node) => node.kind === 'write') && kind === 'read') return 'none'
+    if (holderNodes.some((node) => node.kind === 'write') && kind === 'read') return 'none'
     recordSend(delivery, this.#clock.now())
     const deleted = await Promise.all(
-      holding.map(async (node) => {
+      holderNodes.map(async (node) => {
         if (node.kind !== kind) return false
         const owner = await session.readOwner(node)
         return owner !== undefined && owners.includes(owner) && session.deleteNode(node)
@@ -80,8 +80,8 @@ export class QueueInspector {
   }
 
   /**
-   * Returns a current zxid, which is below all future tokens. Zxids cannot be raised, so this throws if it is
-   * below `minimum`.
+   * Returns a current zxid, which is below all future tokens. Throws if that zxid is below `minimum`, because zxids
+   * cannot be raised.
    */
   async raiseToken(name: string, minimum: number, delivery: Delivery): Promise<number> {
     const session = await this.#sessions.ready(delivery)
@@ -99,18 +99,18 @@ export class QueueInspector {
   async inspectAny(name: string, delivery: Delivery): Promise<DescribeLockReply> {
     const session = await this.#sessions.ready(delivery)
     const snapshot = await session.listQueue(name)
-    const { holding, waiting } = holdersAndWaiters(snapshot.nodes)
-    const [first] = holding
+    const { holding: holderNodes, waiting: waiterNodes } = holdersAndWaiters(snapshot.nodes)
+    const [firstHolder] = holderNodes
     if (snapshot.hasUnrelatedData) return permitsReply(await session.permits.list(name))
-    if (first === undefined || first.kind === 'permit' || first.kind === 'reservation')
+    if (firstHolder === undefined || firstHolder.kind === 'permit' || firstHolder.kind === 'reservation')
       return { outcome: 'none' }
-    const inspection = await this.inspect(name, first.kind, delivery)
+    const inspection = await this.inspect(name, firstHolder.kind, delivery)
     if (inspection.outcome !== 'held') return { outcome: 'none' }
     const owners = await Promise.all(
-      waiting.slice(0, MAX_LISTED_OWNERS).map((node) => session.readOwner(node)),
+      waiterNodes.slice(0, MAX_LISTED_OWNERS).map((node) => session.readOwner(node)),
     )
     const queue = owners.filter((owner) => owner !== undefined)
-    const type = first.kind === 'lock' && queue.length > 0 ? 'fair' : first.kind
+    const type = firstHolder.kind === 'lock' && queue.length > 0 ? 'fair' : firstHolder.kind
     return { ...inspection, type, queue }
   }
 }

@@ -9,7 +9,7 @@ import type { SessionAdapter, QueueNode } from './adapter.js'
 
 /** The delay before a failed deletion is retried. */
 const RETRY_DELAY_MS = 100
-/** The delay doubles after each refusal by the server, up to this limit. */
+/** The retry delay doubles each time the server refuses a deletion, up to this limit. */
 const MAX_RETRY_DELAY_MS = 2_000
 
 /** The events that {@link LocalEntries} reports to the engine. */
@@ -29,11 +29,8 @@ export class LocalEntries {
   readonly #clock: Clock
   readonly #listener: LocalEntriesListener
   readonly #entries = new Map<string, LocalEntry>()
-  /**
-   * By lock name, the entry whose refused deletion caused a warning. Further refusals on that lock are not
-   * reported.
-   */
-  readonly #warned = new Map<string, LocalEntry>()
+  /** The entries whose refused deletion has been warned about, by lock name. Each lock gets only one warning. */
+  readonly #warnedEntries = new Map<string, LocalEntry>()
 
   constructor(clock: Clock, listener: LocalEntriesListener) {
     this.minHolds = new MinHolds(clock)
@@ -41,7 +38,7 @@ export class LocalEntries {
     this.#listener = listener
   }
 
-  /** True if this engine neither has a queue node nor may have one. */
+  /** True if this engine has no queue nodes, including any whose creation is unconfirmed. */
   get isEmpty(): boolean {
     return this.#entries.size === 0
   }
@@ -64,18 +61,18 @@ export class LocalEntries {
    * is replaced.
    */
   getOrCreate(key: EntryKey, session: SessionAdapter): LocalEntry {
-    const found = this.find(key)
-    const isDiscarded = found?.isDiscarded === true
-    if (found?.session === session && !isDiscarded) return found
-    if (!isDiscarded) found?.end()
+    const existingEntry = this.find(key)
+    const isDiscarded = existingEntry?.isDiscarded === true
+    if (existingEntry?.session === session && !isDiscarded) return existingEntry
+    if (!isDiscarded) existingEntry?.end()
     const entry = new LocalEntry(key, session)
     this.#entries.set(mapKey(key), entry)
     return entry
   }
 
   /**
-   * Runs `work` on the owner's entry after its earlier operations. If one of them ended the entry, uses a new
-   * entry.
+   * Runs `work` on the owner's entry after its earlier operations. If an earlier operation ended the entry, `work` gets
+   * a new one.
    */
   async serialize<T>(
     key: EntryKey,
@@ -102,12 +99,12 @@ export class LocalEntries {
   }
 
   /** Transfers a node to another owner in this process. */
-  transfer(previous: LocalEntry, key: EntryKey): LocalEntry {
-    const { id, node, session } = previous
+  transfer(previousEntry: LocalEntry, key: EntryKey): LocalEntry {
+    const { id, node, session } = previousEntry
     const entry = new LocalEntry(key, session, { id, node })
-    entry.takeAllocation(previous)
+    entry.takeAllocation(previousEntry)
     this.#entries.set(mapKey(entry), entry)
-    this.forget(previous)
+    this.forget(previousEntry)
     return entry
   }
 
@@ -140,7 +137,7 @@ export class LocalEntries {
   forget(entry: LocalEntry): void {
     entry.end()
     this.minHolds.delete(entry)
-    if (this.#warned.get(entry.name) === entry) this.#warned.delete(entry.name)
+    if (this.#warnedEntries.get(entry.name) === entry) this.#warnedEntries.delete(entry.name)
     if (this.find(entry) === entry) this.#entries.delete(mapKey(entry))
     if (this.#entries.size === 0) this.#listener.onEmpty()
   }
@@ -148,7 +145,7 @@ export class LocalEntries {
   /** Removes all entries after the session has ended. */
   forgetAll(): void {
     this.minHolds.warnOfLoss()
-    this.#warned.clear()
+    this.#warnedEntries.clear()
     for (const entry of [...this.#entries.values()]) this.forget(entry)
   }
 
@@ -158,7 +155,7 @@ export class LocalEntries {
   }
 
   async #discard(entry: LocalEntry): Promise<void> {
-    let refusals = 0
+    let refusalCount = 0
     while (entry.state !== 'ended' && entry.session.state !== 'ended') {
       let delayMs = RETRY_DELAY_MS
       try {
@@ -168,17 +165,17 @@ export class LocalEntries {
         if (!(error instanceof EngineError)) throw error
         if (error.kind === 'refused') {
           this.#warnOfRefusal(entry, error)
-          delayMs = backoffMs(refusals++, RETRY_DELAY_MS, MAX_RETRY_DELAY_MS)
+          delayMs = backoffMs(refusalCount++, RETRY_DELAY_MS, MAX_RETRY_DELAY_MS)
           // Closing the session deletes its ephemeral nodes regardless of the ACL. Waiters requeue in the
           // next session.
-          if (!this.#holdsAny()) await entry.session.close()
+          if (!this.#holdsAnyLock()) await entry.session.close()
         }
       }
       await pause(this.#clock, delayMs, false)
     }
   }
 
-  #holdsAny(): boolean {
+  #holdsAnyLock(): boolean {
     for (const { state, isDiscarded } of this.#entries.values())
       if (state === 'held' && !isDiscarded) return true
     return false
@@ -186,8 +183,8 @@ export class LocalEntries {
 
   #warnOfRefusal(entry: LocalEntry, { message }: EngineError): void {
     const { name } = entry
-    if (this.#warned.has(name)) return
-    this.#warned.set(name, entry)
+    if (this.#warnedEntries.has(name)) return
+    this.#warnedEntries.set(name, entry)
     warn(
       'HOLDFAST_RELEASE_REFUSED',
       `The node of lock '${name}' cannot be deleted, and blocks the lock: ${message}. ` +
@@ -219,7 +216,7 @@ export class LocalEntries {
   }
 }
 
-/** Builds the error for an operation whose session ended under it. The caller can retry in the next session. */
+/** Builds the error for an operation whose session ended while it ran. The caller can retry in the next session. */
 export function sessionEndedError(outcome: EngineError['outcome'] = 'not-applied'): EngineError {
   return new EngineError('The ZooKeeper session ended before the operation completed', {
     kind: 'unavailable',

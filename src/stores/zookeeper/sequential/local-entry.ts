@@ -5,7 +5,7 @@ import type { QueueEntryKind } from '../../../engine/model/sequence-queue.js'
 import type { NodeSpec, SessionAdapter, PathAllocation, QueueNode } from './adapter.js'
 import { SerialQueue } from '../../../util/defer.js'
 
-const FAMILIES: Readonly<Record<QueueEntryKind, Topic['family']>> = {
+const TOPIC_FAMILIES: Readonly<Record<QueueEntryKind, Topic['family']>> = {
   lock: 'lock',
   read: 'read-write',
   write: 'read-write',
@@ -62,11 +62,11 @@ export class LocalEntry implements NodeSpec {
   overtookAfterMs = 0
   #timer: Timer | undefined
   #allocation: PathAllocation | undefined
-  #discarding: Promise<void> | undefined
+  #pendingDiscard: Promise<void> | undefined
   #state: EntryState
   #id: string
   #node: QueueNode | undefined
-  #watched: { readonly id: string; readonly owner: string; readonly stop: () => void } | undefined
+  #activeWatch: { readonly id: string; readonly owner: string; readonly stop: () => void } | undefined
   readonly #operations = new SerialQueue()
 
   /** Pass `from` to take over the node of another entry. */
@@ -95,12 +95,12 @@ export class LocalEntry implements NodeSpec {
 
   /** Whether the node is being deleted in the background. The owner gets a new entry for its next request. */
   get isDiscarded(): boolean {
-    return this.#discarding !== undefined
+    return this.#pendingDiscard !== undefined
   }
 
   /** The topic family on which this entry's waiters are woken. */
   get family(): Topic['family'] {
-    return FAMILIES[this.kind]
+    return TOPIC_FAMILIES[this.kind]
   }
 
   /**
@@ -120,9 +120,9 @@ export class LocalEntry implements NodeSpec {
     if (this.#state !== 'ended') this.#allocation ??= this.session.allocate(this)
   }
 
-  /** Takes the allocation of the entry whose node this one takes over. */
-  takeAllocation(from: LocalEntry): void {
-    this.#allocation = from.#detachAllocation()
+  /** Moves the budget allocation from `source` to this entry, which takes over its node. */
+  takeAllocation(source: LocalEntry): void {
+    this.#allocation = source.#detachAllocation()
   }
 
   #detachAllocation(): PathAllocation | undefined {
@@ -194,7 +194,7 @@ export class LocalEntry implements NodeSpec {
 
   /** Runs `discard` on the first call. Later calls share its promise. */
   discardOnce(discard: () => Promise<void>): Promise<void> {
-    return (this.#discarding ??= discard())
+    return (this.#pendingDiscard ??= discard())
   }
 
   /** Forgets the node and returns to `new`. The next node gets a fresh id. */
@@ -208,7 +208,7 @@ export class LocalEntry implements NodeSpec {
 
   /** Returns the owner of `node` if this entry has a watch on it that has not fired. */
   watchedOwner(node: QueueNode): string | undefined {
-    return this.#watched?.id === node.id ? this.#watched.owner : undefined
+    return this.#activeWatch?.id === node.id ? this.#activeWatch.owner : undefined
   }
 
   /**
@@ -220,18 +220,18 @@ export class LocalEntry implements NodeSpec {
     const watch = { changed: false }
     const result = await this.session.watch(node, () => {
       watch.changed = true
-      if (this.#watched?.id === node.id) this.#watched = undefined
+      if (this.#activeWatch?.id === node.id) this.#activeWatch = undefined
       onChange()
     })
     if (result === undefined) return undefined
     // The watch may have fired before this continuation runs.
-    if (!watch.changed) this.#watched = { id: node.id, ...result }
+    if (!watch.changed) this.#activeWatch = { id: node.id, ...result }
     return result.owner
   }
 
   unwatch(): void {
-    this.#watched?.stop()
-    this.#watched = undefined
+    this.#activeWatch?.stop()
+    this.#activeWatch = undefined
   }
 
   /** Ends the entry locally, without deleting its node. */

@@ -45,20 +45,20 @@ interface Attempt {
 }
 
 /** The node that a waiter must watch, and when to check again without a notification. */
-interface Blocked {
+interface BlockedWaiter {
   readonly predecessor: QueueNode
   readonly queue: QueueSnapshot
   readonly recheckAfterMs: number
 }
 
 /**
- * A waiter that becomes first reuses the confirmation from its create, which saves a write, if no more than
- * this fraction of the lease or session validity has elapsed.
+ * A waiter that reaches the front of the queue can save a write by reusing the confirmation from creating its node.
+ * That confirmation must be younger than this fraction of the lease or session validity.
  */
 const MAX_CONFIRMATION_AGE_RATIO = 1 / 20
-const FOREIGN = { outcome: 'foreign' } as const
+const WRONG_TYPE_REPLY = { outcome: 'foreign' } as const
 const NO_OVERTAKE = { recheckAfterMs: Infinity } as const
-const LOST = { outcome: 'lost' } as const
+const LOST_REPLY = { outcome: 'lost' } as const
 const BUSY_UNKNOWN_HOLDER = { outcome: 'busy', ttlMs: UNKNOWN_TTL_MS, holder: '' } as const
 
 /**
@@ -85,8 +85,10 @@ export class QueueLocks {
     const session = await this.#sessions.ready(delivery)
     const { count } = request
     if (count > 1) {
-      const held = this.#findHeld(session, request)
-      return held === undefined ? LOST : held.serialize(() => this.#reenter(held, request, delivery))
+      const heldEntry = this.#findHeld(session, request)
+      return heldEntry === undefined
+        ? LOST_REPLY
+        : heldEntry.serialize(() => this.#reenter(heldEntry, request, delivery))
     }
     return this.#entries.serialize(request, session, async (entry) => {
       try {
@@ -132,18 +134,18 @@ export class QueueLocks {
     delivery: Delivery,
   ): Promise<AcquireResult> {
     const session = await this.#sessions.ready(delivery)
-    const previous = this.#findHeld(session, from)
-    if (previous === undefined) return LOST
-    return previous.serialize(async () => {
-      const { node } = previous
+    const previousEntry = this.#findHeld(session, from)
+    if (previousEntry === undefined) return LOST_REPLY
+    return previousEntry.serialize(async () => {
+      const { node } = previousEntry
       const sentAtMs = recordSend(delivery, this.#clock.now())
       const confirmation =
         node && (await session.confirmNode(node, { owner: to.owner, issueToken: to.tokens }))
       // The new owner's own queue node, if it has one, is no longer needed.
-      const waiting = this.#entries.find(to)
-      if (confirmation === undefined || node === undefined) return LOST
-      if (waiting !== undefined) void this.#entries.discard(waiting)
-      const entry = this.#entries.transfer(previous, to)
+      const waitingEntry = this.#entries.find(to)
+      if (confirmation === undefined || node === undefined) return LOST_REPLY
+      if (waitingEntry !== undefined) void this.#entries.discard(waitingEntry)
+      const entry = this.#entries.transfer(previousEntry, to)
       return this.#grant(entry, { ...to, ...confirmation, sentAtMs }, delivery)
     })
   }
@@ -206,14 +208,14 @@ export class QueueLocks {
         node = created.node
         entry.markEnqueued(node, { confirmedAtMs: created.confirmedAtMs, wallMs }, sentAtMs)
         queue = created.queue
-        const usable = !isWrongType(queue, entry.kind) && !isExhausted(node.sequence)
-        if (!request.tokens && usable && entryStatus(queue.nodes, entry.id) === 'first')
+        const isUsable = !isWrongType(queue, entry.kind) && !isExhausted(node.sequence)
+        if (!request.tokens && isUsable && entryStatus(queue.nodes, entry.id) === 'first')
           return this.#grant(entry, { ...request, ...created, sentAtMs, token: 0 }, delivery)
       }
       queue ??= await session.listQueue(entry.name)
       if (isWrongType(queue, entry.kind)) {
         await this.#entries.deleteNode(entry)
-        return FOREIGN
+        return WRONG_TYPE_REPLY
       }
       const position = isExhausted(node.sequence)
         ? await this.#discardExhausted(entry, node, queue)
@@ -258,9 +260,11 @@ export class QueueLocks {
     await entry.session.deleteNode(node)
     entry.reset()
     await entry.session.resetSequence(entry.name)
-    const others = queue.nodes.filter(({ id }) => id !== node.id)
-    // Prefer a regular node. Callers that watched each other's discarded nodes would keep waking each other.
-    const predecessor = firstEntry(others.filter(({ sequence: number }) => !isExhausted(number))) ?? others[0]
+    const otherNodes = queue.nodes.filter(({ id }) => id !== node.id)
+    // Prefer a node from before the overflow. Callers that watched each other's discarded nodes would keep waking each
+    // other.
+    const predecessor =
+      firstEntry(otherNodes.filter(({ sequence: number }) => !isExhausted(number))) ?? otherNodes[0]
     return predecessor === undefined ? 'gone' : { behind: predecessor }
   }
 
@@ -281,7 +285,7 @@ export class QueueLocks {
   }
 
   /**
-   * Updates the entry after a failed attempt, and returns the error to throw. Its outcome is `unknown` if a
+   * Updates the entry after a failed attempt, and returns the error to throw. The error's outcome is `unknown` if a
    * node may exist, so that the caller cleans up.
    */
   #handleFailure(entry: LocalEntry, error: unknown): unknown {
@@ -296,8 +300,9 @@ export class QueueLocks {
   }
 
   /**
-   * Decides whether a reader overtakes waiting writers to join an active reader, because it is nested in that
-   * read or the read may depend on it. A reader that is nested in a write hold cannot be joined.
+   * Decides whether a reader skips the waiting writers and joins an active reader. This avoids a deadlock if the new
+   * read is nested in the active one, or the active reader is waiting for it. A reader nested in a write hold cannot be
+   * joined.
    */
   async #decideOvertake(
     entry: LocalEntry,
@@ -310,11 +315,11 @@ export class QueueLocks {
     const waitedMs = this.#clock.now() - entry.enqueuedAtMs
     // Wait twice as long as the active reader did. Otherwise there would always be a reader to join, and
     // writers would starve.
-    const tooEarly = reads !== true && waitedMs < Math.max(MIN_OVERTAKE_WAIT_MS, 2 * overtookAfterMs)
+    const isTooEarly = reads !== true && waitedMs < Math.max(MIN_OVERTAKE_WAIT_MS, 2 * overtookAfterMs)
     const sharesWithWriter = queue.nodes.some(
       ({ kind, sequence }) => kind === 'write' && sequence === beside.sequence,
     )
-    if (tooEarly || sharesWithWriter) return { recheckAfterMs: MIN_OVERTAKE_WAIT_MS }
+    if (isTooEarly || sharesWithWriter) return { recheckAfterMs: MIN_OVERTAKE_WAIT_MS }
     entry.setOvertookAfter(reads === true ? overtookAfterMs : waitedMs)
     return { beside }
   }
@@ -337,24 +342,25 @@ export class QueueLocks {
    */
   async #waitFor(
     entry: LocalEntry,
-    { predecessor, queue, recheckAfterMs, ...attempt }: Attempt & Blocked,
+    { predecessor, queue, recheckAfterMs, ...attempt }: Attempt & BlockedWaiter,
   ): Promise<AcquireResult | undefined> {
     const { request } = attempt
-    const first = firstEntry(queue.nodes.filter(({ sequence: number }) => !isExhausted(number))) ?? predecessor
+    const firstNode =
+      firstEntry(queue.nodes.filter(({ sequence: number }) => !isExhausted(number))) ?? predecessor
     const [holder, owner] = await Promise.all([
-      first.id === predecessor.id ? undefined : entry.session.readOwner(first),
+      firstNode.id === predecessor.id ? undefined : entry.session.readOwner(firstNode),
       entry.watchedOwner(predecessor) ??
         (request.waits ? this.#watch(entry, predecessor) : entry.session.readOwner(predecessor)),
     ])
     if (owner === undefined) return undefined
-    // One call can reach the same lock through several sessions, and must not wait for itself. A read node is
-    // never joined here, since other readers may share the lock.
-    if (owner === entry.owner && first.id === predecessor.id && predecessor.kind !== 'read')
+    // One call can reach the same lock through several sessions, and must not wait for itself. This does not apply to
+    // read nodes, since other readers may share the lock.
+    if (owner === entry.owner && firstNode.id === predecessor.id && predecessor.kind !== 'read')
       return this.#moveBeside(entry, { ...attempt, beside: predecessor })
-    const held = this.#entries.find({ name: entry.name, kind: first.kind, owner: holder ?? owner })
+    const heldEntry = this.#entries.find({ name: entry.name, kind: firstNode.kind, owner: holder ?? owner })
     const holderInfo = {
       holder: holder ?? owner,
-      ttlMs: held === undefined ? UNKNOWN_TTL_MS : remainingMs(held, this.#clock.now()),
+      ttlMs: heldEntry === undefined ? UNKNOWN_TTL_MS : remainingMs(heldEntry, this.#clock.now()),
     }
     if (!request.waits) {
       void this.#entries.discard(entry)
@@ -392,10 +398,13 @@ export class QueueLocks {
     return this.#grant(entry, { ...request, ...created, sentAtMs, token: 0 }, delivery)
   }
 
-  /** Re-entry needs a write only for a fencing token. The count and the expiry are kept in this process. */
+  /**
+   * Re-enters a held lock. Sends a write only if a fencing token is needed, because the count and the expiry are kept
+   * in this process.
+   */
   async #reenter(entry: LocalEntry, request: LockRequest, delivery: Delivery): Promise<AcquireResult> {
     const { node, session, confirmedAtMs } = entry
-    if (node === undefined || entry.state !== 'held') return LOST
+    if (node === undefined || entry.state !== 'held') return LOST_REPLY
     const sentAtMs = recordSend(delivery, this.#clock.now())
     const confirmation = request.tokens
       ? await session.confirmNode(node, { issueToken: true })
@@ -403,7 +412,7 @@ export class QueueLocks {
     if (confirmation !== undefined)
       return this.#grant(entry, { ...request, ...confirmation, sentAtMs }, delivery)
     this.#entries.forget(entry)
-    return LOST
+    return LOST_REPLY
   }
 
   #grant(
@@ -430,8 +439,8 @@ export class QueueLocks {
   }
 
   /**
-   * Keeps a released node for the rest of its `minHold`, and returns whether it did. A writer with a nested
-   * read hold passes that time on to the read node instead.
+   * Keeps a released node for the rest of its `minHold`, and returns whether it did. If a writer has a nested read
+   * hold, the remaining time is applied to the read node instead.
    */
   #startMinHold(entry: LocalEntry, keepMs: number): boolean {
     const untilMs = Math.max(entry.minHoldUntilMs, this.#clock.now() + keepMs)

@@ -6,12 +6,12 @@ import type { LocalEntry } from './local-entry.js'
 const WARNING_CODE = 'HOLDFAST_MIN_HOLD'
 
 /**
- * These instances share one `exit` listener, so that many of them do not trigger Node's listener leak
- * warning.
+ * The instances with pending minimum holds. They share one `exit` listener, so that many of them do not trigger Node's
+ * listener leak warning.
  */
 const instancesWithPending = new Set<MinHolds>()
 
-/** `process.emitWarning` waits for the next tick, which never comes during `exit`. */
+/** Emits a warning synchronously. `process.emitWarning` waits for the next tick, which never comes during `exit`. */
 function warnNow(code: string, message: string, lock?: string): void {
   process.emit(
     'warning',
@@ -24,13 +24,12 @@ function onExit(): void {
 }
 
 /**
- * Tracks released locks that stay taken for the rest of their `minHold`, and warns when that time may not be
- * kept. Ephemeral nodes have no TTL: only this process can delete the node on time, and the node cannot
- * outlive the session.
+ * Tracks released locks that stay taken for the rest of their `minHold`, and warns if that time may not be honoured.
+ * Ephemeral nodes have no TTL: only this process can delete the node on time, and the node cannot outlive the session.
  */
 export class MinHolds {
   readonly #clock: Clock
-  readonly #pending = new Set<LocalEntry>()
+  readonly #pendingEntries = new Set<LocalEntry>()
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -39,11 +38,11 @@ export class MinHolds {
   add(entry: LocalEntry): void {
     if (instancesWithPending.size === 0) process.on('exit', onExit)
     instancesWithPending.add(this)
-    this.#pending.add(entry)
+    this.#pendingEntries.add(entry)
   }
 
   delete(entry: LocalEntry): void {
-    if (this.#pending.delete(entry) && this.#pending.size === 0) this.#clear()
+    if (this.#pendingEntries.delete(entry) && this.#pendingEntries.size === 0) this.#clear()
   }
 
   /** Warns that the process is exiting, or probably about to. */
@@ -63,20 +62,22 @@ export class MinHolds {
   /** Emits one warning for all pending entries, and stops tracking them. */
   #warn(emit: typeof warn, consequence: string): void {
     const nowMs = this.#clock.now()
-    const [first, ...others] = [...this.#pending].filter(({ expiresAtMs }) => expiresAtMs > nowMs)
+    const [firstPending, ...otherPending] = [...this.#pendingEntries].filter(
+      ({ expiresAtMs }) => expiresAtMs > nowMs,
+    )
     this.#clear()
-    if (first === undefined) return
-    const more = others.length === 0 ? '' : ` (and ${String(others.length)} more)`
-    const remainingMs = String(Math.ceil(first.expiresAtMs - nowMs))
+    if (firstPending === undefined) return
+    const countSuffix = otherPending.length === 0 ? '' : ` (and ${String(otherPending.length)} more)`
+    const remainingMs = String(Math.ceil(firstPending.expiresAtMs - nowMs))
     emit(
       WARNING_CODE,
-      `Lock '${first.name}'${more} has ${remainingMs} ms of its minHold left. ${consequence}`,
-      first.name,
+      `Lock '${firstPending.name}'${countSuffix} has ${remainingMs} ms of its minHold left. ${consequence}`,
+      firstPending.name,
     )
   }
 
   #clear(): void {
-    this.#pending.clear()
+    this.#pendingEntries.clear()
     if (instancesWithPending.delete(this) && instancesWithPending.size === 0) process.off('exit', onExit)
   }
 }

@@ -47,9 +47,9 @@ async function acquireAll(
   const firstFailure = results[index]
   if (firstFailure === undefined) return { outcome: 'granted' }
   // A release that fails here is retried in the background.
-  const possiblyHeld = names.filter((_, i) => results[i]?.status === 'rejected' || isGranted(results[i]))
+  const possiblyHeldNames = names.filter((_, i) => results[i]?.status === 'rejected' || isGranted(results[i]))
   await Promise.allSettled(
-    possiblyHeld.map((name) => locks.release({ kind: 'lock', name, owner }, 0, newDelivery())),
+    possiblyHeldNames.map((name) => locks.release({ kind: 'lock', name, owner }, 0, newDelivery())),
   )
   if (firstFailure.status === 'rejected') throw firstFailure.reason
   const { value } = firstFailure

@@ -29,26 +29,26 @@ export class SessionManager {
   readonly #store: StoreAdapter
   readonly #clock: Clock
   readonly #listener: SessionManagerListener
-  #current: SessionAdapter
+  #currentSession: SessionAdapter
   /** Wakes the operations that are waiting in `ready`. */
   readonly #waiters = new Set<() => void>()
   /** Why the servers last refused a new session. No further attempt is made until an operation needs one. */
   #refusal: EngineError | undefined
   #refusalCount = 0
-  #opening = false
+  #isOpening = false
   #closed = false
 
   constructor({ store, first, clock }: SessionManagerDependencies, listener: SessionManagerListener) {
     this.#store = store
     this.#clock = clock
     this.#listener = listener
-    this.#current = first
+    this.#currentSession = first
     this.#listen(first)
   }
 
   /** The most recently opened session, which may be disconnected or ended. */
   get current(): SessionAdapter {
-    return this.#current
+    return this.#currentSession
   }
 
   get closed(): boolean {
@@ -61,7 +61,7 @@ export class SessionManager {
    */
   async ready(delivery: Delivery): Promise<SessionAdapter> {
     const refusalCountAtStart = this.#refusalCount
-    while (this.#current.state !== 'up') {
+    while (this.#currentSession.state !== 'up') {
       if (this.#closed) throw closedError()
       if (delivery.abandoned) throw abandonedError()
       if (this.#refusal !== undefined) {
@@ -72,14 +72,14 @@ export class SessionManager {
       await this.#nextChange(delivery)
     }
     if (delivery.abandoned) throw abandonedError()
-    return this.#current
+    return this.#currentSession
   }
 
   /** Ends the current session without opening another. */
   async close(): Promise<void> {
     this.#closed = true
     this.#wake()
-    await this.#current.close()
+    await this.#currentSession.close()
   }
 
   /** Resolves when the session's state may have changed, or the operation is abandoned. */
@@ -117,9 +117,9 @@ export class SessionManager {
 
   /** Opens the next session, retrying until it succeeds, is refused, or the manager is closed. */
   async #openNext(): Promise<void> {
-    if (this.#opening) return
-    this.#opening = true
-    while (!this.#closed && this.#current.state === 'ended') {
+    if (this.#isOpening) return
+    this.#isOpening = true
+    while (!this.#closed && this.#currentSession.state === 'ended') {
       try {
         await this.#adopt(await this.#store.open(false))
       } catch (error) {
@@ -131,13 +131,13 @@ export class SessionManager {
         await pause(this.#clock, RETRY_DELAY_MS, false)
       }
     }
-    this.#opening = false
+    this.#isOpening = false
     this.#wake()
   }
 
   async #adopt(session: SessionAdapter): Promise<void> {
     if (this.#closed) return session.close()
-    this.#current = session
+    this.#currentSession = session
     this.#refusal = undefined
     this.#listen(session)
     if (session.state === 'up') this.#listener.onUp()

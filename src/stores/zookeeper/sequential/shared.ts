@@ -51,8 +51,8 @@ export async function confirmRenewal(
 ): Promise<RenewalConfirmation> {
   const sentAtMs = recordSend(delivery, clock.now())
   const { confirmedAtMs, missing } = await session.confirmNodes(nodes)
-  // A forward step of the wall clock looks like a system sleep. Fail retryably: if the session is alive, a
-  // later write gets the full validity again.
+  // A forward jump of the wall clock looks like a system sleep and shortens the validity. Throw a retryable error: if
+  // the session is alive, a later write gets the full validity again.
   if (missing.size < nodes.length && sentAtMs - confirmedAtMs > session.validityMs / 2)
     throw new EngineError('ZooKeeper has not confirmed the session recently enough to renew the lease', {
       kind: 'unavailable',

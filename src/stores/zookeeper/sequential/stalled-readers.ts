@@ -8,20 +8,20 @@ import {
 import type { LocalEntry } from './local-entry.js'
 import type { QueueSnapshot, QueueNode } from './adapter.js'
 
-/** The shortest time that a reader waits behind a writer before it joins an active reader, which may depend on it. */
+/** The minimum time that a reader waits behind a writer before it may overtake the writer and join an active reader. */
 export const MIN_OVERTAKE_WAIT_MS = 5_000
 
 /** An active reader to join now, or the time until the next check. */
 export type OvertakeDecision = { readonly beside: QueueNode } | { readonly recheckAfterMs: number }
 
 /**
- * Decides when a reader overtakes waiting writers to join a reader in another process. That reader may be
- * waiting for this one, while the writer waits for both. To break the deadlock, overtaking is allowed once no
- * active reader has released for some time.
+ * Decides when a reader overtakes waiting writers to join a reader in another process. The active reader may be waiting
+ * for the queued reader, while the writer waits for both. To break the deadlock, overtaking is allowed once no active
+ * reader has released for some time.
  */
 export class StalledReaders {
   readonly #clock: Clock
-  readonly #stalls = new WeakMap<LocalEntry, HolderStallTimer>()
+  readonly #stallTimers = new WeakMap<LocalEntry, HolderStallTimer>()
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -29,27 +29,29 @@ export class StalledReaders {
 
   /** Decides whether a reader that is queued behind a writer overtakes it now. */
   async check(entry: LocalEntry, { nodes }: QueueSnapshot): Promise<OvertakeDecision> {
-    const { holding, waiting } = holdersAndWaiters(nodes)
-    const [beside] = holding
-    const writer = firstEntry(waiting)
-    const onlyReaders = holding.every(({ kind }) => kind === 'read')
-    if (beside === undefined || writer === undefined || !onlyReaders || nodes.some(hasNoOrder)) {
-      this.#stalls.delete(entry)
+    const { holding: holderNodes, waiting: waiterNodes } = holdersAndWaiters(nodes)
+    const [beside] = holderNodes
+    const writer = firstEntry(waiterNodes)
+    const onlyReaders = holderNodes.every(({ kind }) => kind === 'read')
+    if (beside === undefined || writer === undefined || !onlyReaders || nodes.some(hasExhaustedSequence)) {
+      this.#stallTimers.delete(entry)
       return { recheckAfterMs: Infinity }
     }
-    const stall = this.#stalls.get(entry) ?? new HolderStallTimer()
-    this.#stalls.set(entry, stall)
-    const stalledMs = stall.observe(holding, this.#clock.now())
+    const stallTimer = this.#stallTimers.get(entry) ?? new HolderStallTimer()
+    this.#stallTimers.set(entry, stallTimer)
+    const stalledMs = stallTimer.observe(holderNodes, this.#clock.now())
     const requiredWaitMs =
-      stalledMs < MIN_OVERTAKE_WAIT_MS ? MIN_OVERTAKE_WAIT_MS : await requiredStallMs(entry, holding, writer)
+      stalledMs < MIN_OVERTAKE_WAIT_MS
+        ? MIN_OVERTAKE_WAIT_MS
+        : await requiredStallMs(entry, holderNodes, writer)
     if (stalledMs < requiredWaitMs) return { recheckAfterMs: requiredWaitMs - stalledMs }
     entry.setOvertookAfter(stalledMs)
     return { beside }
   }
 }
 
-function hasNoOrder({ sequence: number }: QueueNode): boolean {
-  return isExhausted(number)
+function hasExhaustedSequence({ sequence }: QueueNode): boolean {
+  return isExhausted(sequence)
 }
 
 /**
@@ -64,7 +66,7 @@ async function requiredStallMs(
   const [queuedAtMs, ...readersCreatedAtMs] = await Promise.all(
     [writer, ...readers].map((node) => session.readCreationTime(node)),
   )
-  // If one of these nodes has been deleted meanwhile, the queue is moving.
+  // If one of these nodes has been deleted meanwhile, the queue is making progress, so do not overtake.
   if (queuedAtMs === undefined || readersCreatedAtMs.includes(undefined)) return Infinity
   return Math.max(
     MIN_OVERTAKE_WAIT_MS,

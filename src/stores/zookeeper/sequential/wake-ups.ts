@@ -13,7 +13,7 @@ interface SharedWatch {
 export class WakeUps {
   readonly #isConnected: () => boolean
   readonly #listeners = new SetMap<string, Listener>()
-  readonly #watched = new Set<string>()
+  readonly #activeWatchKeys = new Set<string>()
 
   constructor(isConnected: () => boolean) {
     this.#isConnected = isConnected
@@ -36,17 +36,17 @@ export class WakeUps {
    */
   watchFor(topic: Topic, target: string): SharedWatch | undefined {
     const key = `${target} ${topic.name}`
-    if (!this.#listeners.has(keyOf(topic)) || this.#watched.has(key)) return undefined
+    if (!this.#listeners.has(keyOf(topic)) || this.#activeWatchKeys.has(key)) return undefined
     let fired = false
     return {
       onChange: () => {
         fired = true
-        this.#watched.delete(key)
+        this.#activeWatchKeys.delete(key)
         this.notify(topic)
       },
       // The watch may have fired before the caller saw the reply.
       markActive: () => {
-        if (!fired) this.#watched.add(key)
+        if (!fired) this.#activeWatchKeys.add(key)
       },
     }
   }

@@ -28,7 +28,7 @@ export class CounterZnodes implements CounterStore {
   readonly #createParent: (path: string) => Promise<void>
   readonly #budget: EphemeralBudget
   /** The ephemeral counter nodes that this session may own, by path. Each write replaces the map entry. */
-  readonly #ephemeral = new Map<string, { readonly allocation: PathAllocation }>()
+  readonly #ephemeralNodes = new Map<string, { readonly allocation: PathAllocation }>()
 
   constructor(session: Session, createParent: (path: string) => Promise<void>, budget: EphemeralBudget) {
     this.#budget = budget
@@ -38,7 +38,7 @@ export class CounterZnodes implements CounterStore {
 
   async read(name: string, kind: CounterKind, onChange?: () => void): Promise<StoredCounter> {
     const path = `/${encodeName(name)}`
-    const entry = this.#ephemeral.get(`${path}/${kind}`)
+    const entry = this.#ephemeralNodes.get(`${path}/${kind}`)
     // Read the parent's version first. A write between the two reads then fails the version check.
     const [parent, counter] = await Promise.all([
       ignoreCodes('NoNode', this.#session.children(path)),
@@ -72,10 +72,10 @@ export class CounterZnodes implements CounterStore {
     const ops: MultiOp[] = [{ op: 'setData', path: parentPath, data: NO_DATA, version: previous.version }]
     if (previous.json !== undefined) ops.push({ op: 'delete', path })
     if (json !== undefined) ops.push({ op: 'create', path, data: Buffer.from(json), mode })
-    const entry = this.#ephemeral.get(path)
+    const entry = this.#ephemeralNodes.get(path)
     const isEphemeral = json !== undefined && !persistent
     if (isEphemeral)
-      this.#ephemeral.set(path, { allocation: entry?.allocation ?? this.#budget.allocate(path) })
+      this.#ephemeralNodes.set(path, { allocation: entry?.allocation ?? this.#budget.allocate(path) })
     try {
       await this.#session.multi(ops)
       if (!isEphemeral) this.#free(path, entry)
@@ -91,8 +91,8 @@ export class CounterZnodes implements CounterStore {
    * it.
    */
   #free(path: string, entry: { readonly allocation: PathAllocation } | undefined): void {
-    if (entry === undefined || this.#ephemeral.get(path) !== entry) return
+    if (entry === undefined || this.#ephemeralNodes.get(path) !== entry) return
     entry.allocation.free()
-    this.#ephemeral.delete(path)
+    this.#ephemeralNodes.delete(path)
   }
 }

@@ -1,7 +1,10 @@
 import { EngineError } from '../../../engine/engine.js'
 import type { PathAllocation } from '../sequential/adapter.js'
 
-/** Just below the default `jute.maxbuffer` of 1 MiB. The difference leaves room for the presence node. */
+/**
+ * The default budget, just below the default `jute.maxbuffer` of 1 MiB. The difference leaves room for the presence
+ * node.
+ */
 const DEFAULT_LIMIT_BYTES = 1_000_000
 /** A transaction stores a length prefix before each path. */
 const LENGTH_PREFIX_BYTES = 4

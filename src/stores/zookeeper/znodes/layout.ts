@@ -45,10 +45,10 @@ export function nodePathPrefix(parentPath: string, { id, kind }: NodeSpec): stri
 }
 
 /** Returns the path for a new node that shares the sequence number of an existing one. */
-export function pathBeside({ path, sequence: number }: QueueNode, spec: NodeSpec): string {
+export function pathBeside({ path, sequence }: QueueNode, spec: NodeSpec): string {
   const parentPath = path.slice(0, path.lastIndexOf('/'))
   // Pad the number as the server does (`%010d`).
-  const digits = `${number < 0 ? '-' : ''}${String(Math.abs(number)).padStart(number < 0 ? 9 : 10, '0')}`
+  const digits = `${sequence < 0 ? '-' : ''}${String(Math.abs(sequence)).padStart(sequence < 0 ? 9 : 10, '0')}`
   return nodePathPrefix(parentPath, spec) + digits
 }
 
@@ -58,8 +58,10 @@ export function parseQueueNode(path: string): QueueNode | undefined {
   const [, uuid, marker = '', digits] = CURATOR_NODE.exec(name) ?? []
   const kind = KIND_BY_MARKER[marker]
   if (kind !== undefined) return { id: uuid ?? name, kind, sequence: Number(digits), path }
-  const number = OTHER_CLIENT_NODE.exec(name)?.[1]
-  return number === undefined ? undefined : { id: name, kind: 'lock', sequence: Number(number), path }
+  const sequenceDigits = OTHER_CLIENT_NODE.exec(name)?.[1]
+  return sequenceDigits === undefined
+    ? undefined
+    : { id: name, kind: 'lock', sequence: Number(sequenceDigits), path }
 }
 
 /**
@@ -67,11 +69,12 @@ export function parseQueueNode(path: string): QueueNode | undefined {
  * priority, since it blocks every lock.
  */
 export function describeChildren(names: readonly string[]): string {
-  const other = names.find((name) => parseQueueNode(name) === undefined)
-  if (other !== undefined) return `${OBJECT_BY_CHILD.get(other) ?? 'unrelated data'} (child node '${other}')`
-  const first = firstEntry(names.flatMap((name) => parseQueueNode(name) ?? []))
-  if (first === undefined) return 'nodes that have been deleted since'
-  return `${first.kind === 'lock' ? 'a lock' : 'a read/write lock'} (child node '${first.path}')`
+  const unrelatedChild = names.find((name) => parseQueueNode(name) === undefined)
+  if (unrelatedChild !== undefined)
+    return `${OBJECT_BY_CHILD.get(unrelatedChild) ?? 'unrelated data'} (child node '${unrelatedChild}')`
+  const firstNode = firstEntry(names.flatMap((name) => parseQueueNode(name) ?? []))
+  if (firstNode === undefined) return 'nodes that have been deleted since'
+  return `${firstNode.kind === 'lock' ? 'a lock' : 'a read/write lock'} (child node '${firstNode.path}')`
 }
 
 /**

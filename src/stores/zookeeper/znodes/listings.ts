@@ -4,7 +4,10 @@ import { parseQueue } from './layout.js'
 
 interface Listing {
   readonly snapshot: Promise<QueueSnapshot>
-  /** The follow-up request, shared by all later callers. The request in flight may predate their writes. */
+  /**
+   * The next request, shared by all callers that arrive while one is in flight. They cannot use the request in flight,
+   * because it may predate their writes.
+   */
   next: Promise<QueueSnapshot> | undefined
 }
 

@@ -26,11 +26,11 @@ export class PermitZnodes implements PermitStore {
   async list(name: string, onChange?: () => void): Promise<readonly QueueNode[]> {
     const { session } = this.#dependencies
     const path = leasesPath(name)
-    const [, listed] = await Promise.all([
+    const [, children] = await Promise.all([
       ignoreCodes('NoNode', session.sync('/')),
       ignoreCodes('NoNode', session.children(path, onChange)),
     ])
-    return parsePermits(path, listed?.names ?? [])
+    return parsePermits(path, children?.names ?? [])
   }
 
   async create(
@@ -47,13 +47,13 @@ export class PermitZnodes implements PermitStore {
     }))
     for (;;) {
       // The listing is pipelined after the creates, so it shows every older permit.
-      const adding = session.multi(ops)
+      const createReply = session.multi(ops)
       const listing = session.children(path)
       listing.catch(() => undefined)
-      const added = await ignoreCodes('NoNode', adding)
-      if (added !== undefined) {
+      const createResult = await ignoreCodes('NoNode', createReply)
+      if (createResult !== undefined) {
         const { names } = await withEngineErrors(listing.catch(rethrowAsUnknownOutcome))
-        return { all: parsePermits(path, names), ...toConfirmation(added.validity) }
+        return { all: parsePermits(path, names), ...toConfirmation(createResult.validity) }
       }
       await createParent(`/${encodeName(name)}`)
       await createParent(path)

@@ -15,9 +15,12 @@ import { nodePathPrefix, encodeName, parseQueueNode } from './layout.js'
  * blocks no waiter.
  */
 const LAST_SUFFIX = 'last'
-const LAST_NUMBER = 2 ** 31 - 1
+const LAST_SEQUENCE_NUMBER = 2 ** 31 - 1
 const RESERVATION_NAME = /^_c_([\da-f-]{36})-reserved-lock-(-?\d+|last)$/
-/** `permits` is negative while the reservation is suspended. */
+/**
+ * Matches a reservation node's data: id, waitedMs, permits and ttlMs. `permits` is negative while the reservation is
+ * suspended.
+ */
 const RESERVATION_DATA = /^(\S+) (\d+) (-?\d+) (\d+)$/
 
 /**
@@ -38,12 +41,12 @@ export class ReservationZnodes implements ReservationStore {
     { fresh, onChange }: Parameters<ReservationStore['list']>[1] = {},
   ): Promise<PermitQueue> {
     const path = queuePath(name)
-    const [, listed] = await Promise.all([
+    const [, children] = await Promise.all([
       fresh === true ? ignoreCodes('NoNode', this.#session.sync('/')) : undefined,
       ignoreCodes('NoNode', this.#session.children(path, onChange)),
     ])
-    const nodes = (listed?.names ?? []).flatMap((child) => parseQueueChild(`${path}/${child}`) ?? [])
-    nodes.sort((one, other) => one.sequence - other.sequence || (one.id < other.id ? -1 : 1))
+    const nodes = (children?.names ?? []).flatMap((child) => parseQueueChild(`${path}/${child}`) ?? [])
+    nodes.sort((left, right) => left.sequence - right.sequence || (left.id < right.id ? -1 : 1))
     return {
       reservations: nodes.filter(({ kind }) => kind === 'reservation'),
       otherWaiters: nodes.filter(({ kind }) => kind !== 'reservation'),
@@ -51,24 +54,24 @@ export class ReservationZnodes implements ReservationStore {
   }
 
   async read(node: QueueNode): Promise<StoredReservation | undefined> {
-    const found = await ignoreCodes('NoNode', this.#session.getData(node.path))
-    if (found === undefined) return undefined
+    const nodeData = await ignoreCodes('NoNode', this.#session.getData(node.path))
+    if (nodeData === undefined) return undefined
     // A node whose data does not parse counts as expired, and reserves nothing.
-    const [, id = '', ...numbers] = RESERVATION_DATA.exec(found.data.toString()) ?? []
+    const [, id = '', ...numbers] = RESERVATION_DATA.exec(nodeData.data.toString()) ?? []
     const [waitedMs = 0, permits = 0, ttlMs = 0] = numbers.map(Number)
-    return { node, version: found.stat.version, id, waitedMs, permits, ttlMs }
+    return { node, version: nodeData.stat.version, id, waitedMs, permits, ttlMs }
   }
 
   async create(spec: NodeSpec, data: ReservationData): Promise<QueueNode> {
-    const blocks = data.permits > 0
-    const path = reservationPathPrefix(spec) + (blocks ? '' : LAST_SUFFIX)
+    const isBlocking = data.permits > 0
+    const path = reservationPathPrefix(spec) + (isBlocking ? '' : LAST_SUFFIX)
     for (;;) {
-      const creating = this.#session.create(
+      const createReply = this.#session.create(
         path,
         encodeReservation(data),
-        blocks ? 'ephemeral-sequential' : 'ephemeral',
+        isBlocking ? 'ephemeral-sequential' : 'ephemeral',
       )
-      const created = await ignoreCodes('NoNode', creating)
+      const created = await ignoreCodes('NoNode', createReply)
       const node = created && parseQueueChild(created.path)
       if (node !== undefined) return node
       await this.#createParent(`/${encodeName(spec.name)}`)
@@ -98,7 +101,12 @@ function queuePath(name: string): string {
 function parseQueueChild(path: string): QueueNode | undefined {
   const [, id, suffix] = RESERVATION_NAME.exec(path.slice(path.lastIndexOf('/') + 1)) ?? []
   if (id === undefined) return parseQueueNode(path)
-  return { id, kind: 'reservation', sequence: suffix === LAST_SUFFIX ? LAST_NUMBER : Number(suffix), path }
+  return {
+    id,
+    kind: 'reservation',
+    sequence: suffix === LAST_SUFFIX ? LAST_SEQUENCE_NUMBER : Number(suffix),
+    path,
+  }
 }
 
 function encodeReservation({ id, waitedMs, permits, ttlMs }: ReservationData): Buffer {

@@ -35,9 +35,12 @@ const VALIDITY_RATIO = 2 / 3
 const PRESENCE_PATH = '/~processes'
 const DATA_ID_PATH = '/~id'
 const ZXID_PROBE_PREFIX = '/~writes-'
-/** Has the length of the suffix that the server appends to a sequential node. */
+/** A placeholder with the length of the suffix that the server appends to a sequential node. */
 const SEQUENCE_PLACEHOLDER = '0000000000'
-/** With `acl: 'creator'`, the presence nodes of another user are unreadable. Its processes then count as unknown. */
+/**
+ * The errors that make a process count as unknown. `NoAuth` occurs for another user's presence nodes with `acl:
+ * 'creator'`.
+ */
 const UNREADABLE_CODES = ['NoNode', 'NoAuth'] as const
 
 /** The root path on the server, and the option `zookeeper.maxEphemeralBytes`. */
@@ -108,10 +111,12 @@ export class ZnodeSession implements SessionAdapter {
     const data = encodeOwner(spec.owner, this.#processLabel)
     const [created, queue] = await this.#withParent(path, () => {
       // Pipeline both requests. The server executes them in order, so the listing shows every predecessor.
-      const creating = this.#session.create(nodePathPrefix(path, spec), data, 'ephemeral-sequential')
+      const createReply = this.#session.create(nodePathPrefix(path, spec), data, 'ephemeral-sequential')
       const listing = this.#listings.list(path)
       listing.catch(() => undefined)
-      return creating.then(async (result) => [result, await listing.catch(rethrowAsUnknownOutcome)] as const)
+      return createReply.then(
+        async (result) => [result, await listing.catch(rethrowAsUnknownOutcome)] as const,
+      )
     })
     const node = parseQueueNode(created.path)
     if (node === undefined)
@@ -138,10 +143,10 @@ export class ZnodeSession implements SessionAdapter {
 
   async listQueue(name: string, fresh = false): Promise<QueueSnapshot> {
     const path = lockPath(name)
-    const synced = fresh ? this.#session.sync(path) : undefined
-    synced?.catch(() => undefined)
+    const syncReply = fresh ? this.#session.sync(path) : undefined
+    syncReply?.catch(() => undefined)
     const queue = await ignoreCodes('NoNode', this.#listings.list(path))
-    if (synced !== undefined) await withEngineErrors(synced)
+    if (syncReply !== undefined) await withEngineErrors(syncReply)
     return queue ?? { nodes: [], hasUnrelatedData: false, token: 0 }
   }
 
@@ -149,17 +154,17 @@ export class ZnodeSession implements SessionAdapter {
     node: QueueNode,
     onChange: () => void,
   ): Promise<{ readonly owner: string; readonly stop: () => void } | undefined> {
-    const found = await ignoreCodes('NoNode', this.#session.getData(node.path, onChange))
-    if (found === undefined) return undefined
+    const nodeData = await ignoreCodes('NoNode', this.#session.getData(node.path, onChange))
+    if (nodeData === undefined) return undefined
     const stop = (): void => {
       this.#session.unwatch(node.path, onChange)
     }
-    return { owner: decodeOwner(found.data, node), stop }
+    return { owner: decodeOwner(nodeData.data, node), stop }
   }
 
   async readOwner(node: QueueNode): Promise<string | undefined> {
-    const found = await ignoreCodes('NoNode', this.#session.getData(node.path))
-    return found && decodeOwner(found.data, node)
+    const nodeData = await ignoreCodes('NoNode', this.#session.getData(node.path))
+    return nodeData && decodeOwner(nodeData.data, node)
   }
 
   async readCreationTime({ path }: QueueNode): Promise<number | undefined> {
@@ -188,15 +193,17 @@ export class ZnodeSession implements SessionAdapter {
   ): Promise<Confirmation & { readonly missing: ReadonlySet<QueueNode> }> {
     const missing = new Set<QueueNode>()
     for (;;) {
-      const remaining = nodes.filter((node) => !missing.has(node))
+      const remainingNodes = nodes.filter((node) => !missing.has(node))
       try {
-        const { validity } = await this.#session.multi(remaining.map(({ path }) => ({ op: 'check', path })))
+        const { validity } = await this.#session.multi(
+          remainingNodes.map(({ path }) => ({ op: 'check', path })),
+        )
         return { ...this.#toConfirmation(validity), missing }
       } catch (error) {
         // A missing node fails the whole transaction. The error gives its index, so retry without it.
         const missingIndex =
           error instanceof ZooKeeperError && error.code === 'NoNode' ? error.opIndex : undefined
-        const node = remaining[missingIndex ?? -1]
+        const node = remainingNodes[missingIndex ?? -1]
         if (node === undefined) throw toEngineError(error)
         missing.add(node)
       }
@@ -207,7 +214,7 @@ export class ZnodeSession implements SessionAdapter {
     return (await ignoreCodes('NoNode', this.#session.delete(path))) !== undefined
   }
 
-  /** The counter belongs to the parent node, and the server refuses to delete a node that has children. */
+  /** Resets the sequence counter by deleting the lock's znode. The server refuses while the queue still has nodes. */
   async resetSequence(name: string): Promise<void> {
     const path = lockPath(name)
     try {
@@ -251,11 +258,11 @@ export class ZnodeSession implements SessionAdapter {
   }
 
   async readPresence(client: string): Promise<string | undefined> {
-    const found = await ignoreCodes(
+    const nodeData = await ignoreCodes(
       UNREADABLE_CODES,
       this.#session.getData(`${PRESENCE_PATH}/${encodeName(client)}`),
     )
-    return found?.data.toString()
+    return nodeData?.data.toString()
   }
 
   async listClients(): Promise<readonly string[]> {
@@ -268,8 +275,8 @@ export class ZnodeSession implements SessionAdapter {
 
   async readDataId(): Promise<string> {
     for (;;) {
-      const found = await ignoreCodes('NoNode', this.#session.getData(DATA_ID_PATH))
-      if (found !== undefined) return found.data.toString()
+      const nodeData = await ignoreCodes('NoNode', this.#session.getData(DATA_ID_PATH))
+      if (nodeData !== undefined) return nodeData.data.toString()
       await withEngineErrors(this.#session.ensureRoot())
       const id = Buffer.from(randomUUID())
       await ignoreCodes(['NodeExists', 'NoNode'], this.#session.create(DATA_ID_PATH, id, 'persistent'))
@@ -280,18 +287,21 @@ export class ZnodeSession implements SessionAdapter {
     return this.#session.close()
   }
 
-  /** The engine assumes a fixed `validityMs`, so a shorter validity is expressed as an earlier confirmation. */
+  /**
+   * Converts a write's validity to a confirmation. The engine assumes a fixed `validityMs`, so a shorter validity is
+   * expressed as an earlier confirmation.
+   */
   #toConfirmation({ sentAtMs, durationMs }: SessionValidity): Confirmation {
     return { confirmedAtMs: sentAtMs - Math.max(0, this.validityMs - durationMs) }
   }
 
   /**
-   * Rewrites the lock's znode with its current data. The zxid of that write is the fencing token, and it
-   * fires no waiter's watch.
+   * Returns the operations that issue a fencing token, by rewriting the lock's znode with its current data. The zxid of
+   * that write is the token. The write fires no waiter's watch.
    */
   async #tokenOps(path: string): Promise<readonly MultiOp[]> {
-    const found = await ignoreCodes('NoNode', this.#session.getData(path))
-    return [{ op: 'setData', path, data: found?.data ?? NO_DATA }]
+    const nodeData = await ignoreCodes('NoNode', this.#session.getData(path))
+    return [{ op: 'setData', path, data: nodeData?.data ?? NO_DATA }]
   }
 
   /** Runs `work`, and retries it after creating the parent at `path` if that is missing. */

@@ -81,14 +81,14 @@ export class Permits {
     const deletions = await Promise.allSettled(
       entries.map((entry) => entry.serialize(() => this.#entries.deleteNode(entry))),
     )
-    const failed = deletions.find((deletion) => deletion.status === 'rejected')
-    if (failed === undefined)
+    const failedDeletion = deletions.find((deletion) => deletion.status === 'rejected')
+    if (failedDeletion === undefined)
       return (
         entries.length === owner.split(',').length &&
         deletions.every((deletion) => deletion.status === 'fulfilled' && deletion.value)
       )
     for (const entry of entries) void this.#entries.discard(entry)
-    throw failed.reason
+    throw failedDeletion.reason
   }
 
   async renew({ holds, ttlMs }: RenewRequest<string>, delivery: Delivery): Promise<RenewReply> {
@@ -102,9 +102,11 @@ export class Permits {
     const clock = this.#clock
     const { sentAtMs, confirmedAtMs, missing } = await confirmRenewal(session, nodes, { delivery, clock })
     const results = groups.map(({ entries, count }): RenewResult => {
-      const confirmed = entries.filter(({ node, state }) => state === 'held' && node && !missing.has(node))
-      if (confirmed.length < count) return 'gone'
-      for (const entry of confirmed)
+      const confirmedEntries = entries.filter(
+        ({ node, state }) => state === 'held' && node && !missing.has(node),
+      )
+      if (confirmedEntries.length < count) return 'gone'
+      for (const entry of confirmedEntries)
         this.#entries.extend(entry, Math.max(sentAtMs, confirmedAtMs) + ttlMs, sentAtMs)
       return 'renewed'
     })
@@ -117,20 +119,23 @@ export class Permits {
     delivery: Delivery,
   ): Promise<PermitsReleaseByIdsReply> {
     const session = await this.#sessions.ready(delivery)
-    const existing = (await session.permits.list(name)).filter(({ id }) => ids.includes(id))
-    if (existing.length === 0 && (await this.#isWrongType(name, delivery))) return { outcome: 'foreign' }
-    if (existing.length === 0 || (all && existing.length < ids.length)) return { outcome: 'none' }
+    const existingNodes = (await session.permits.list(name)).filter(({ id }) => ids.includes(id))
+    if (existingNodes.length === 0 && (await this.#isWrongType(name, delivery))) return { outcome: 'foreign' }
+    if (existingNodes.length === 0 || (all && existingNodes.length < ids.length)) return { outcome: 'none' }
     recordSend(delivery, this.#clock.now())
-    const number = all
-      ? (await session.permits.deleteAll(existing)) && existing.length
-      : (await Promise.all(existing.map((permit) => session.deleteNode(permit)))).filter(Boolean).length
-    if (number === false || number === 0) return { outcome: 'none' }
+    const releasedCount = all
+      ? (await session.permits.deleteAll(existingNodes)) && existingNodes.length
+      : (await Promise.all(existingNodes.map((permit) => session.deleteNode(permit)))).filter(Boolean).length
+    if (releasedCount === false || releasedCount === 0) return { outcome: 'none' }
     for (const id of ids) for (const entry of this.#entriesOf(name, id)) this.#entries.forget(entry)
     this.#wakeUps.notify({ family: 'semaphore', name })
-    return { outcome: 'released', number }
+    return { outcome: 'released', number: releasedCount }
   }
 
-  /** Changes a permit's lease time. Only the holding process can, because its timer enforces the expiry. */
+  /**
+   * Changes a permit's lease time. Only the process that holds the permit can do this, because its timer enforces the
+   * expiry.
+   */
   async update({ name, id, leaseMs }: PermitsUpdate, delivery: Delivery): Promise<PermitsUpdateReply> {
     const [entry] = this.#entriesOf(name, id)
     if (entry !== undefined) {
@@ -161,8 +166,8 @@ export class Permits {
     ])
     if (total === 'foreign') return { outcome: 'foreign' }
     if (total === undefined) return { outcome: 'uninitialised', acquired: nodeCount }
-    // Curator's first waiter creates its permit node in advance, and waits until the count is within the
-    // total.
+    // Curator's first waiter creates its permit node before it gets the permit, so that node must not count as
+    // acquired.
     const hasCuratorWaiter =
       hasQueue && nodeCount > total && (await session.reservations.list(name)).otherWaiters.length > 0
     const acquired = hasCuratorWaiter ? nodeCount - 1 : nodeCount
@@ -171,13 +176,13 @@ export class Permits {
 
   /** Runs `work` after the earlier operations of all these entries. */
   #serializeAll<T>(
-    [first, ...others]: readonly EntryKey[],
+    [firstKey, ...otherKeys]: readonly EntryKey[],
     session: SessionAdapter,
     work: (entries: readonly LocalEntry[]) => Promise<T>,
   ): Promise<T> {
-    if (first === undefined) return work([])
-    return this.#entries.serialize(first, session, (entry) =>
-      this.#serializeAll(others, session, (rest) => work([entry, ...rest])),
+    if (firstKey === undefined) return work([])
+    return this.#entries.serialize(firstKey, session, (entry) =>
+      this.#serializeAll(otherKeys, session, (otherEntries) => work([entry, ...otherEntries])),
     )
   }
 
@@ -210,13 +215,17 @@ export class Permits {
     if (total === 'foreign') return { outcome: 'foreign' } satisfies WrongTypeReply
     if (total === undefined) return { outcome: 'uninitialised' }
     const watch = this.#wakeUps.watchFor({ family: 'semaphore', name }, 'leases')
-    const existing = await session.permits.list(name, watch?.onChange)
-    if (existing.length > 0) watch?.markActive()
+    const existingNodes = await session.permits.list(name, watch?.onChange)
+    if (existingNodes.length > 0) watch?.markActive()
     const ids = entries.map(({ owner }) => owner)
     const alreadyCreated = entries.every(({ node }) => node !== undefined)
-    const busy = { outcome: 'busy', total, ttlMs: Infinity } as const
-    const availability = { spare: total - existing.length - ids.length, idle: existing.length === 0 }
-    if (!alreadyCreated && availability.spare < 0) return { ...busy, available: total - existing.length }
+    const busyReply = { outcome: 'busy', total, ttlMs: Infinity } as const
+    const availability = {
+      spare: total - existingNodes.length - ids.length,
+      idle: existingNodes.length === 0,
+    }
+    if (!alreadyCreated && availability.spare < 0)
+      return { ...busyReply, available: total - existingNodes.length }
     const admission =
       hasQueue && !alreadyCreated
         ? await this.#reservations.admit(session, operation, availability)
@@ -226,19 +235,22 @@ export class Permits {
     throwIfAbandoned(delivery)
     for (const entry of entries) entry.allocate()
     const sentAtMs = recordSend(delivery, this.#clock.now())
-    const { all, confirmedAtMs } = alreadyCreated
-      ? { all: existing, ...(await session.confirmNodes(existing.filter(({ id }) => ids.includes(id)))) }
+    const { all: allNodes, confirmedAtMs } = alreadyCreated
+      ? {
+          all: existingNodes,
+          ...(await session.confirmNodes(existingNodes.filter(({ id }) => ids.includes(id)))),
+        }
       : await session.permits.create(name, ids)
-    for (const entry of entries) entry.setNode(all.find(({ id }) => id === entry.owner))
-    const own = all.filter(({ id }) => ids.includes(id))
-    if (own.length < ids.length || !fitsInTotal(all, own, total)) {
-      await Promise.all(own.map((permit) => session.deleteNode(permit)))
-      return { ...busy, available: total - (all.length - own.length) }
+    for (const entry of entries) entry.setNode(allNodes.find(({ id }) => id === entry.owner))
+    const ownNodes = allNodes.filter(({ id }) => ids.includes(id))
+    if (ownNodes.length < ids.length || !fitsInTotal(allNodes, ownNodes, total)) {
+      await Promise.all(ownNodes.map((permit) => session.deleteNode(permit)))
+      return { ...busyReply, available: total - (allNodes.length - ownNodes.length) }
     }
     for (const entry of entries) this.#entries.grant(entry, Math.max(sentAtMs, confirmedAtMs) + leaseMs)
     recordConfirmingSend(delivery, confirmedAtMs)
     admission?.onGrant()
-    return { outcome: 'granted', left: total - all.length, total, ttlMs: Infinity }
+    return { outcome: 'granted', left: total - allNodes.length, total, ttlMs: Infinity }
   }
 
   async #isWrongType(name: string, delivery: Delivery): Promise<boolean> {
@@ -255,9 +267,15 @@ function throwIfAbandoned({ abandoned }: Delivery): void {
 }
 
 /** Whether the caller's own permit nodes and all older ones together stay within `total`. */
-export function fitsInTotal(all: readonly QueueNode[], own: readonly QueueNode[], total: number): boolean {
+export function fitsInTotal(
+  allNodes: readonly QueueNode[],
+  ownNodes: readonly QueueNode[],
+  total: number,
+): boolean {
   // After a sequence overflow the order is unknown, so any other permit may be older.
-  if (own.some(({ sequence: number }) => isExhausted(number))) return all.length <= total
-  const last = own.reduce((one, other) => (isBefore(one.sequence, other.sequence) ? other : one))
-  return all.filter(({ sequence: number }) => !isBefore(last.sequence, number)).length <= total
+  if (ownNodes.some(({ sequence }) => isExhausted(sequence))) return allNodes.length <= total
+  const newestNode = ownNodes.reduce((newest, candidate) =>
+    isBefore(newest.sequence, candidate.sequence) ? candidate : newest,
+  )
+  return allNodes.filter(({ sequence }) => !isBefore(newestNode.sequence, sequence)).length <= total
 }

@@ -15,24 +15,24 @@ type SetReply = ReservationReplies['reservation.set']
 
 const kind = 'reservation'
 /**
- * How long other clients' waiters are blocked at first if no holder releases. The time doubles with each
- * requeue.
+ * If no holder releases for this long, the reservation moves behind other clients' waiters. The limit doubles after
+ * each move.
  */
 const FIRST_STALL_MS = 5_000
 
 /**
- * `reserved` if a request must leave the free permits to a longer waiter; otherwise a callback to run after
- * the grant.
+ * The admission decision: `reserved` if the free permits must go to a waiter that has waited longer, and otherwise a
+ * callback to run after the grant.
  */
 export type Admission = 'reserved' | { readonly onGrant: () => void }
 
 /**
- * Stores a semaphore's reservation (see `engine/model/reservation.ts`) as a node in the queue that Curator
- * passes through for each permit. It therefore also holds back Curator's later waiters, and is served after
- * its earlier ones.
+ * Stores a semaphore's reservation (see `engine/model/reservation.ts`) as a node in the queue that Curator clients join
+ * to acquire a permit. The reservation therefore blocks Curator waiters that arrive later, and waits for those that
+ * arrived earlier.
  *
- * Nodes have no TTL. The owner deletes a reservation that it stops refreshing. If the owner is dead, a caller
- * that is held back deletes it.
+ * Nodes have no TTL. The owner deletes a reservation that it stops refreshing. If the owner is dead, a caller that the
+ * reservation blocks deletes it.
  */
 export class Reservations {
   readonly #clock: Clock
@@ -40,8 +40,11 @@ export class Reservations {
   readonly #entries: LocalEntries
   readonly #wakeUps: WakeUps
   /** The paths of other processes' reservations that are being checked for expiry. */
-  readonly #expiring = new Set<string>()
-  readonly #stalls = new WeakMap<LocalEntry, { readonly stall: HolderStallTimer; readonly limitMs: number }>()
+  readonly #expiringPaths = new Set<string>()
+  readonly #stallTimers = new WeakMap<
+    LocalEntry,
+    { readonly stall: HolderStallTimer; readonly limitMs: number }
+  >()
 
   constructor({ clock, sessions, entries, wakeUps }: QueueDependencies) {
     this.#clock = clock
@@ -70,7 +73,7 @@ export class Reservations {
     })
   }
 
-  /** Decides whether a request that fits the free permits must leave them to a longer waiter. */
+  /** Decides whether a request may take the free permits, or must leave them to a waiter that has waited longer. */
   async admit(
     session: SessionAdapter,
     request: PermitsAcquire,
@@ -80,18 +83,20 @@ export class Reservations {
     const watch = this.#wakeUps.watchFor({ family: 'semaphore', name }, 'queue')
     const queue = await session.reservations.list(name, { onChange: watch?.onChange })
     if (queue.reservations.length + queue.otherWaiters.length > 0) watch?.markActive()
-    const current = await this.#current(session, name, queue)
-    if (isHeldBack(stateOf(current), request, availability)) return 'reserved'
+    const activeReservation = await this.#readActiveReservation(session, name, queue)
+    if (isHeldBack(stateOf(activeReservation), request, availability)) return 'reserved'
     const onGrant = (): void => {
-      // The next local waiter inherits the reservation, but must requeue behind other clients' waiters. A
-      // smaller request that reports the same wait has only overtaken the waiter, and does not count as
-      // served.
-      const served =
-        current !== undefined &&
-        (request.waitedMs ?? 0) >= current.waitedMs &&
-        request.owner.split(',').length >= current.permits
+      // Once the reserving request is served, the next local waiter inherits the reservation, but must queue behind
+      // other clients' waiters. A smaller request with the same wait time is not the reserving request, so it does not
+      // count.
+      const isServed =
+        activeReservation !== undefined &&
+        (request.waitedMs ?? 0) >= activeReservation.waitedMs &&
+        request.owner.split(',').length >= activeReservation.permits
       const entry =
-        served && queue.otherWaiters.length > 0 && this.#entries.find({ name, kind, owner: current.id })
+        isServed &&
+        queue.otherWaiters.length > 0 &&
+        this.#entries.find({ name, kind, owner: activeReservation.id })
       if (entry) void this.#entries.discard(entry)
     }
     return { onGrant }
@@ -100,18 +105,19 @@ export class Reservations {
   async #set(entry: LocalEntry, operation: ReservationSet): Promise<SetReply> {
     const { session, name } = entry
     const queue = await session.reservations.list(name)
-    const current = await this.#current(session, name, queue)
-    const { reply } = reserve(stateOf(current), operation, 0)
+    const activeReservation = await this.#readActiveReservation(session, name, queue)
+    const { reply } = reserve(stateOf(activeReservation), operation, 0)
     if (reply.outcome === 'theirs') {
       await this.#entries.deleteNode(entry)
       return reply
     }
-    if (current !== undefined && current.id !== operation.id) await session.deleteNode(current.node)
+    if (activeReservation !== undefined && activeReservation.id !== operation.id)
+      await session.deleteNode(activeReservation.node)
     if (entry.node !== undefined) {
-      const kept =
+      const isKept =
         !(await this.#shouldRequeue(entry, queue)) &&
         (await session.reservations.update(entry.node, operation))
-      if (!kept) this.#entries.abandonNode(entry)
+      if (!isKept) this.#entries.abandonNode(entry)
     }
     if (entry.node === undefined) {
       entry.allocate()
@@ -123,35 +129,38 @@ export class Reservations {
   }
 
   /**
-   * Whether to move the reservation to the end of the queue, because the holders may depend on another
-   * client's waiter behind it.
+   * Whether to move the reservation to the end of the queue, because the holders may be waiting for another client that
+   * is queued behind the reservation.
    */
   async #shouldRequeue(entry: LocalEntry, { otherWaiters }: PermitQueue): Promise<boolean> {
     const { node, session, name } = entry
     if (node === undefined || !otherWaiters.some(({ sequence }) => isBefore(node.sequence, sequence)))
       return false
-    const { stall, limitMs } = this.#stalls.get(entry) ?? {
+    const { stall, limitMs } = this.#stallTimers.get(entry) ?? {
       stall: new HolderStallTimer(),
       limitMs: FIRST_STALL_MS,
     }
-    const stalled = stall.observe(await session.permits.list(name), this.#clock.now()) >= limitMs
-    this.#stalls.set(
+    const isStalled = stall.observe(await session.permits.list(name), this.#clock.now()) >= limitMs
+    this.#stallTimers.set(
       entry,
-      stalled ? { stall: new HolderStallTimer(), limitMs: 2 * limitMs } : { stall, limitMs },
+      isStalled ? { stall: new HolderStallTimer(), limitMs: 2 * limitMs } : { stall, limitMs },
     )
-    return stalled
+    return isStalled
   }
 
   /** Reads the reservation in force. If several were created concurrently, the first one counts. */
-  async #current(
+  async #readActiveReservation(
     session: SessionAdapter,
     name: string,
-    { reservations: [first] }: PermitQueue,
+    { reservations: [firstNode] }: PermitQueue,
   ): Promise<StoredReservation | undefined> {
-    const current = first && (await session.reservations.read(first))
-    if (current !== undefined && this.#entries.find({ name, kind, owner: current.id }) === undefined)
-      this.#expireLater(session, current)
-    return current
+    const activeReservation = firstNode && (await session.reservations.read(firstNode))
+    if (
+      activeReservation !== undefined &&
+      this.#entries.find({ name, kind, owner: activeReservation.id }) === undefined
+    )
+      this.#expireLater(session, activeReservation)
+    return activeReservation
   }
 
   /**
@@ -160,10 +169,10 @@ export class Reservations {
    */
   #expireLater(session: SessionAdapter, reservation: StoredReservation): void {
     const { path } = reservation.node
-    if (this.#expiring.has(path)) return
-    this.#expiring.add(path)
+    if (this.#expiringPaths.has(path)) return
+    this.#expiringPaths.add(path)
     const expire = (): void => {
-      this.#expiring.delete(path)
+      this.#expiringPaths.delete(path)
       // After a failure, the next caller that is held back starts another check.
       session.reservations.deleteIfUnchanged(reservation).catch(() => undefined)
     }

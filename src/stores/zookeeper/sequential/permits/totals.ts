@@ -101,12 +101,15 @@ function changeTotal<Refusal extends string>(
 ): Promise<ChangeReply<Refusal>> {
   const step = (state: KeyState, nowMs: number): Transition<ChangeReply<Refusal>> => {
     if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
-    const recorded = recordedResult(state, { request })
-    if (recorded !== undefined) return withoutWake(state, { outcome: recorded === refusal ? refusal : 'set' })
+    const recordedOutcome = recordedResult(state, { request })
+    if (recordedOutcome !== undefined)
+      return withoutWake(state, { outcome: recordedOutcome === refusal ? refusal : 'set' })
     const total = next(countOf(state))
     const outcome = total === undefined ? refusal : 'set'
-    const updated = withRecord(state, { request, requestMs }, { result: outcome, nowMs })
-    return withoutWake(total === undefined ? updated : withCounter(updated, total), { outcome })
+    const stateWithRecord = withRecord(state, { request, requestMs }, { result: outcome, nowMs })
+    return withoutWake(total === undefined ? stateWithRecord : withCounter(stateWithRecord, total), {
+      outcome,
+    })
   }
   return counters.apply({ name, kind, step }, delivery)
 }
