@@ -7,11 +7,11 @@ export interface Delivery {
   abandoned: boolean
   /** Ends the engine's wait for a connection when the caller gives up. */
   onAbandon?: (() => void) | undefined
-  /** How often the operation was sent, or handed to the client library. */
+  /** How many times the operation was sent, or handed to the client library. */
   sends: number
   /**
-   * The monotonic time just before the first send, or 0 if there was none. The holder's deadline counts from this
-   * time, so for an operation with several steps it is the time of the write that confirms the result.
+   * The monotonic time just before the first send, or 0 if there was none. The holder's deadline counts from this time.
+   * If an operation has several steps, this is the send time of the write that confirms the result.
    */
   firstSentAtMs: number
   /** The monotonic time just before the last send, or 0 if there was none. */
@@ -55,7 +55,7 @@ export function recordSend(delivery: Delivery, nowMs: number): number {
 }
 
 /**
- * Records the send times of an operation that is not sent as one command of its own. Use {@link addSends} for the
+ * Records the send times of an operation that is batched or split into several commands. Use {@link addSends} for the
  * count.
  */
 export function recordSendTimes(delivery: Delivery, firstMs: number, lastMs: number): void {
@@ -68,7 +68,7 @@ export function addSends(delivery: Delivery, count: number): void {
   delivery.sends += count
 }
 
-/** Makes the holder's deadline count from the time at which the write that confirms the result was sent. */
+/** Records when the write that confirms the result was sent. The holder's deadline counts from that time. */
 export function recordConfirmingSend(delivery: Delivery, sentAtMs: number): void {
   delivery.firstSentAtMs = sentAtMs
 }
@@ -84,7 +84,7 @@ export function recordReply(delivery: Delivery, atMostOnce: boolean): void {
   delivery.sends = Math.max(delivery.sends, 1)
 }
 
-/** Records that the last send changed nothing. If it was certainly the only one, the next send counts as the first. */
+/** Records that the last send changed nothing. If there was certainly no other send, the send count is reset to 0. */
 export function recordNoEffect(delivery: Delivery): void {
   if (delivery.atMostOnce) delivery.sends = 0
 }

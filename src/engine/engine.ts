@@ -51,7 +51,7 @@ export class EngineError extends Error {
     this.shortfall = shortfall
   }
 
-  /** Users see this error in `holdfast:renew:failed` events. */
+  /** Serialises the error for logs, since users see it in `holdfast:renew:failed` events. */
   toJSON(): unknown {
     return errorToJson(this)
   }
@@ -82,11 +82,11 @@ export type WakeHint = 'one' | 'all' | 'resync' | 'down'
 export interface Subscription {
   /** Resolves to true when the subscription is confirmed, or to false if subscribing failed. Never rejects. */
   readonly live: Promise<boolean>
-  /** The engine never sends messages, so their absence is not reported as a fault. */
+  /** Set if the engine never sends wake-up messages, so that their absence is not reported as a fault. */
   readonly silent?: true
   /**
-   * Tests the subscriber connection after a missed message. If it is dead, resolves to false and reconnects. Never
-   * rejects.
+   * Tests the subscriber connection after a missed message. If the connection is dead, resolves to false and
+   * reconnects. Never rejects.
    */
   check?(): Promise<boolean>
   /** Removes the listener. */
@@ -134,7 +134,10 @@ export interface Engine {
    * Set if replies and messages arrive over the network, so that they are seen only when the event loop polls for I/O.
    */
   readonly remote?: true
-  /** Set if idle connections do not keep the process alive. Running callbacks and leader terms must then do so. */
+  /**
+   * Set if idle connections do not keep the process alive. The runtime must then keep it alive during callbacks and
+   * leader terms.
+   */
   readonly unrefsConnections?: true
   /**
    * How long a grant or renewal can be trusted, whatever lease time was requested. Holders renew before this time is
@@ -184,8 +187,8 @@ export interface Engine {
   /** Subscribes to keyspace notifications, which report writes by any client. */
   subscribeToKeys(topic: KeyTopic, listener: KeyEventListener): Subscription
   /**
-   * Holds with equal batch keys may be renewed in one operation. If the key is not empty, a failed batch is retried
-   * hold by hold.
+   * Returns the batch key of a name. Holds with equal keys may be renewed in one operation. If the key is not empty, a
+   * failed batch is retried hold by hold.
    */
   batchKey(name: string): string
   /**
@@ -208,7 +211,7 @@ export interface Engine {
    * Collects facts about the servers for the doctor. Server errors are reported as facts, not thrown. Engines without
    * servers omit it.
    */
-  collectFacts?(order: FactsRequest): Promise<StoreFacts>
+  collectFacts?(request: FactsRequest): Promise<StoreFacts>
   /** Closes the connections that the engine opened, but not the user's client. Never rejects. */
   close(): Promise<void>
 }

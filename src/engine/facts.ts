@@ -22,7 +22,7 @@ export type ObjectKind =
   | 'identity'
   | 'locks'
 
-const KINDS: Readonly<Record<ObjectKind, true>> = {
+const OBJECT_KIND_SET: Readonly<Record<ObjectKind, true>> = {
   lock: true,
   fairLock: true,
   fencedLock: true,
@@ -41,7 +41,7 @@ const KINDS: Readonly<Record<ObjectKind, true>> = {
 }
 
 /** Every {@link ObjectKind}, for validating options and as their default. */
-export const OBJECT_KINDS = Object.keys(KINDS) as readonly ObjectKind[]
+export const OBJECT_KINDS = Object.keys(OBJECT_KIND_SET) as readonly ObjectKind[]
 
 /** The value that a probe returned, or the reason why it failed. */
 export type ProbeResult<T> = { readonly value: T } | { readonly why: string }
@@ -49,7 +49,9 @@ export type ProbeResult<T> = { readonly value: T } | { readonly why: string }
 /** The parameters for collecting facts. */
 export interface FactsRequest {
   readonly objects: readonly ObjectKind[]
-  /** Returns the n-th name, with key prefix, on which to probe permissions. Each is distinct and unused. */
+  /**
+   * Returns the n-th name to use for permission probes, including the key prefix. The names are distinct and unused.
+   */
   readonly probeName: (n: number) => string
   /** The timeout of each probe. */
   readonly timeoutMs: number
@@ -146,7 +148,10 @@ export interface RedisFacts {
   readonly shardedPubSub: 'auto' | 'on' | 'off'
   /** Whether the subscriber connection could subscribe; undefined if the engine has no subscriber. */
   readonly subscriber: ProbeResult<true> | undefined
-  /** How many servers answered behind a single address that does not enforce hash slots; undefined if not several. */
+  /**
+   * How many servers answered behind a single address that does not enforce hash slots; undefined unless there were
+   * several.
+   */
   readonly proxiedShards?: number | undefined
   readonly primaries: readonly (PrimaryFacts | UnavailableServer)[]
 }
@@ -236,7 +241,9 @@ export interface SqlFacts {
   readonly database: DatabaseFacts | UnavailableServer
 }
 
-/** The root node of the locks: why its children cannot be listed, or those of them that need attention. */
+/**
+ * The root node of the locks: either the reason why its children cannot be listed, or the children that have problems.
+ */
 export type EnsemblePath =
   | 'missing'
   | 'unreadable'

@@ -9,7 +9,9 @@ type GrantingOp = {
     : N
 }[Operation['op']]
 
-/** A record rather than a set, so that the compiler checks that it is complete. */
+/**
+ * The operations that can grant. This is a record rather than a set, so that the compiler checks that it is complete.
+ */
 const GRANTING_OPS: Readonly<Record<GrantingOp, true>> = {
   'lock.acquire': true,
   'lock.pass': true,

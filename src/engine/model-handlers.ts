@@ -29,7 +29,7 @@ import type {
 
 /** The storage that the models read their state from and write it to. */
 export interface StateStore {
-  /** `now` times the TTLs of keys. `wall` times the expiry of permits and the deadlines of fair queues. */
+  /** The store's clocks. `now` is used for key TTLs, and `wall` for permit expiries and fair queue deadlines. */
   readonly clock: { now(): number; wall(): number }
   /** Returns the state of a name, without its expired parts. */
   read(name: string): KeyState
@@ -42,7 +42,7 @@ export interface StateStore {
 /** The operations on locks and synchronizers, which need nothing but the state of their names. */
 export type ObjectOperation = Exclude<Operation, PresenceOperation | ServerOperation | WatchOperation>
 
-interface Named {
+interface NamedOperation {
   readonly name: string
 }
 
@@ -51,30 +51,28 @@ type Model<O, Time, Reply> = (state: KeyState, operation: O, time: Time) => Tran
 type Handler<O, Reply> = (operation: O, store: StateStore) => Reply
 
 /** The maximum number of permits or waiters in the description of a lock. */
-const MAX_LISTED = 100
+const MAX_LISTED_ENTRIES = 100
 const NOT_HELD: DescribeLockReply = { outcome: 'none' }
 
 /** The handler of each {@link ObjectOperation}. */
 export const objectHandlers: Handlers<ObjectOperation, [StateStore], false> = {
-  'lock.acquire': handler('lock', lock.acquire),
-  'lock.leave': handler('lock', lock.leave),
-  'lock.pass': handler('lock', lock.pass),
-  'lock.release': handler('lock', lock.release),
+  'lock.acquire': createHandler('lock', lock.acquire),
+  'lock.leave': createHandler('lock', lock.leave),
+  'lock.pass': createHandler('lock', lock.pass),
+  'lock.release': createHandler('lock', lock.release),
   'lock.renew': renewHandler('lock', lock.renew),
-  'lock.inspect': handler('lock', lock.inspect),
-  'lock.force': handler('lock', lock.force),
+  'lock.inspect': createHandler('lock', lock.inspect),
+  'lock.force': createHandler('lock', lock.force),
 
-  'spin.release': handler('lock', spin.release),
-  'spin.force': handler('lock', spin.force),
+  'spin.release': createHandler('lock', spin.release),
+  'spin.force': createHandler('lock', spin.force),
 
   'fair.acquire': fairHandler(fair.acquire),
   'fair.abandon': fairHandler(fair.abandon),
   'fair.skip': (operation, store) => {
     const topic: Topic = { family: 'lock', name: operation.name }
-    const listens = (owner: string): boolean => store.audience({ ...topic, owner }) > 0
-    return store.apply(topic, (state) =>
-      fair.skip(state, operation, { ...fairClocks(store), isSubscribed: listens }),
-    )
+    const isSubscribed = (owner: string): boolean => store.audience({ ...topic, owner }) > 0
+    return store.apply(topic, (state) => fair.skip(state, operation, { ...fairClocks(store), isSubscribed }))
   },
   'fair.release': fairHandler(fair.release),
   'fair.force': fairHandler(fair.force),
@@ -87,32 +85,32 @@ export const objectHandlers: Handlers<ObjectOperation, [StateStore], false> = {
   'multi.acquire': multiHandler(multi.acquire),
   'multi.release': multiHandler(multi.release),
 
-  'mutex.acquire': handler('mutex', mutex.acquire),
-  'mutex.release': handler('mutex', mutex.release),
+  'mutex.acquire': createHandler('mutex', mutex.acquire),
+  'mutex.release': createHandler('mutex', mutex.release),
   'mutex.renew': renewHandler('mutex', mutex.renew),
-  'mutex.inspect': handler('mutex', mutex.inspect),
-  'mutex.force': handler('mutex', mutex.force),
+  'mutex.inspect': createHandler('mutex', mutex.inspect),
+  'mutex.force': createHandler('mutex', mutex.force),
 
-  'read.acquire': handler('read-write', readWrite.readAcquire),
-  'read.leave': handler('read-write', readWrite.readLeave),
-  'read.release': handler('read-write', readWrite.readRelease),
+  'read.acquire': createHandler('read-write', readWrite.readAcquire),
+  'read.leave': createHandler('read-write', readWrite.readLeave),
+  'read.release': createHandler('read-write', readWrite.readRelease),
   'read.renew': renewHandler('read-write', readWrite.readRenew),
-  'read.inspect': handler('read-write', readWrite.readInspect),
-  'read.force': handler('read-write', readWrite.readForce),
-  'write.acquire': handler('read-write', readWrite.writeAcquire),
-  'write.leave': handler('read-write', readWrite.writeLeave),
-  'write.release': handler('read-write', readWrite.writeRelease),
+  'read.inspect': createHandler('read-write', readWrite.readInspect),
+  'read.force': createHandler('read-write', readWrite.readForce),
+  'write.acquire': createHandler('read-write', readWrite.writeAcquire),
+  'write.leave': createHandler('read-write', readWrite.writeLeave),
+  'write.release': createHandler('read-write', readWrite.writeRelease),
   'write.renew': renewHandler('read-write', readWrite.writeRenew),
-  'write.inspect': handler('read-write', readWrite.writeInspect),
-  'write.force': handler('read-write', readWrite.writeForce),
+  'write.inspect': createHandler('read-write', readWrite.writeInspect),
+  'write.force': createHandler('read-write', readWrite.writeForce),
 
-  'semaphore.acquire': handler('semaphore', semaphore.acquire),
-  'semaphore.end': handler('semaphore', semaphore.end),
-  'semaphore.add': handler('semaphore', semaphore.add),
-  'semaphore.drain': handler('semaphore', semaphore.drain),
-  'semaphore.set': handler('semaphore', semaphore.set),
-  'semaphore.delete': handler('semaphore', semaphore.remove),
-  'semaphore.inspect': handler('semaphore', semaphore.inspect),
+  'semaphore.acquire': createHandler('semaphore', semaphore.acquire),
+  'semaphore.end': createHandler('semaphore', semaphore.end),
+  'semaphore.add': createHandler('semaphore', semaphore.add),
+  'semaphore.drain': createHandler('semaphore', semaphore.drain),
+  'semaphore.set': createHandler('semaphore', semaphore.set),
+  'semaphore.delete': createHandler('semaphore', semaphore.remove),
+  'semaphore.inspect': createHandler('semaphore', semaphore.inspect),
 
   'permits.acquire': permitsHandler(permits.acquire),
   'permits.release': permitsHandler(permits.release),
@@ -129,19 +127,22 @@ export const objectHandlers: Handlers<ObjectOperation, [StateStore], false> = {
   'permits.try-set': permitsHandler(permits.trySet),
   'permits.add': permitsHandler(permits.add),
 
-  'latch.set': handler('latch', latch.set),
-  'latch.countDown': handler('latch', latch.countDown),
-  'latch.cancel': handler('latch', latch.cancel),
-  'latch.delete': handler('latch', latch.remove),
-  'latch.inspect': handler('latch', latch.inspect),
+  'latch.set': createHandler('latch', latch.set),
+  'latch.countDown': createHandler('latch', latch.countDown),
+  'latch.cancel': createHandler('latch', latch.cancel),
+  'latch.delete': createHandler('latch', latch.remove),
+  'latch.inspect': createHandler('latch', latch.inspect),
 
-  'reservation.set': (operation, store) => handler(operation.family, reserve)(operation, store),
+  'reservation.set': (operation, store) => createHandler(operation.family, reserve)(operation, store),
 
   'list.describe': describeLock,
 }
 
 /** Creates the handler for a model function that works on one name and needs only the store's time. */
-function handler<O, Reply>(family: Family, model: Model<O, number, Reply>): Handler<O & Named, Reply> {
+function createHandler<O, Reply>(
+  family: Family,
+  model: Model<O, number, Reply>,
+): Handler<O & NamedOperation, Reply> {
   return (operation, store) =>
     store.apply({ family, name: operation.name }, (state, nowMs) => model(state, operation, nowMs))
 }
@@ -158,20 +159,22 @@ function renewHandler(
   })
 }
 
-function fairHandler<O extends Named, Reply>(model: Model<O, fair.FairClocks, Reply>): Handler<O, Reply> {
+function fairHandler<O extends NamedOperation, Reply>(
+  model: Model<O, fair.FairClocks, Reply>,
+): Handler<O, Reply> {
   return (operation, store) =>
     store.apply({ family: 'lock', name: operation.name }, (state) =>
       model(state, operation, fairClocks(store)),
     )
 }
 
-/** The store's wall clock serves as both the client's and the server's. */
+/** Returns the fair lock's clocks. The store's wall clock is used for both the client and the server. */
 function fairClocks({ clock }: StateStore): fair.FairClocks {
   const wallMs = Math.floor(clock.wall())
   return { nowMs: clock.now(), wallMs, serverMs: wallMs }
 }
 
-function permitsHandler<O extends Named, Reply>(
+function permitsHandler<O extends NamedOperation, Reply>(
   model: Model<O, permits.PermitClocks, Reply>,
 ): Handler<O, Reply> {
   return (operation, store) =>
@@ -180,17 +183,17 @@ function permitsHandler<O extends Named, Reply>(
     )
 }
 
-/** The store's wall clock serves as both the client's and the server's. */
+/** Returns the permit clocks. The store's wall clock is used for both the client and the server. */
 function permitClocks({ clock }: StateStore, nowMs: number): permits.PermitClocks {
   const wallMs = clock.wall()
   return { nowMs, clientMs: wallMs, serverMs: wallMs }
 }
 
 /** Creates a handler that completes a `badToken` reply with the key that the token would have in Redis. */
-function fencedHandler<O extends Named, Reply extends { readonly outcome: string }>(
+function fencedHandler<O extends NamedOperation, Reply extends { readonly outcome: string }>(
   model: Model<O, number, Reply>,
 ): Handler<O, Exclude<Reply, { readonly outcome: 'badToken' }> | BadTokenReply> {
-  const run = handler('lock', model)
+  const run = createHandler('lock', model)
   return (operation, store) => {
     const reply = run(operation, store)
     if (hasValidToken(reply)) return reply
@@ -210,8 +213,8 @@ function multiHandler<O extends { readonly names: readonly string[] }, Reply>(
   model: (states: readonly KeyState[], operation: O, nowMs: number) => multi.MultiTransition<Reply>,
 ): Handler<O, Reply> {
   return (operation, store) => {
-    const before = operation.names.map((name) => store.read(name))
-    const { states, reply, wakes } = model(before, operation, store.clock.now())
+    const statesBefore = operation.names.map((name) => store.read(name))
+    const { states, reply, wakes } = model(statesBefore, operation, store.clock.now())
     operation.names.forEach((name, i) => {
       const topic: Topic = { family: 'lock', name }
       store.apply(topic, (state) => ({ state: states[i] ?? state, reply, wake: wakes[i] ?? false }))
@@ -227,7 +230,7 @@ function describeLock({ name }: DescribeLock, store: StateStore): DescribeLockRe
   const { value } = state
   switch (value?.kind) {
     case 'lock': {
-      const queue = state.fair?.owners.slice(0, MAX_LISTED) ?? []
+      const queue = state.fair?.owners.slice(0, MAX_LISTED_ENTRIES) ?? []
       const type = queue.length === 0 ? 'lock' : 'fair'
       return describeAs(type, lock.inspect(state, { op: 'lock.inspect', name }, nowMs).reply, queue)
     }
@@ -246,19 +249,19 @@ function describeLock({ name }: DescribeLock, store: StateStore): DescribeLockRe
 
 function describeAs(
   type: 'lock' | 'fair' | 'read' | 'write' | 'mutex',
-  inspected: InspectReply,
+  inspectReply: InspectReply,
   queue: readonly string[] = [],
 ): DescribeLockReply {
-  return inspected.outcome === 'held' ? { ...inspected, type, queue } : NOT_HELD
+  return inspectReply.outcome === 'held' ? { ...inspectReply, type, queue } : NOT_HELD
 }
 
 /** Lists the unexpired permits in order of expiry. The TTL is that of the first to expire. */
 function describePermits(state: KeyState, wallMs: number): DescribeLockReply {
-  const held = [...(state.permits ?? [])]
+  const livePermits = [...(state.permits ?? [])]
     .filter(([, expiryMs]) => expiryMs > wallMs)
     .sort(([, a], [, b]) => a - b)
-  const [first] = held
-  if (first === undefined) return NOT_HELD
-  const holders = new Map(held.slice(0, MAX_LISTED).map(([id]) => [id, 1]))
-  return { outcome: 'held', type: 'permits', ttlMs: Math.ceil(first[1] - wallMs), holders, queue: [] }
+  const [firstToExpire] = livePermits
+  if (firstToExpire === undefined) return NOT_HELD
+  const holders = new Map(livePermits.slice(0, MAX_LISTED_ENTRIES).map(([id]) => [id, 1]))
+  return { outcome: 'held', type: 'permits', ttlMs: Math.ceil(firstToExpire[1] - wallMs), holders, queue: [] }
 }

@@ -8,8 +8,9 @@
  * - A free lock is granted only to the head, or to any owner if the queue is empty.
  * - An entry is dropped only when it is the head and its deadline has passed.
  * - When a waiter leaves, its `waitMs` is subtracted from all later deadlines.
- * - Whenever the head polls, acquires or gives up, any lag of its deadline behind this formula is added to all
- *   deadlines. Otherwise a queue that never empties would fall behind the clock and drop live waiters.
+ * - Whenever the head polls, acquires or gives up, its deadline is compared with this formula, and any lag is added
+ *   to all deadlines. Otherwise the deadlines of a queue that never empties would fall behind the clock, and live
+ *   waiters would be dropped.
  * - A head that does not take the free lock can be skipped before its deadline if its channel has no subscriber.
  */
 import type {
@@ -67,11 +68,11 @@ export function acquire(
   const [head] = queue.owners
   const queueLost = operation.wasQueued && head === undefined
   if (outcome === 'granted' && (head === undefined || head === owner)) {
-    const updated = dequeue(queue, operation, clocks.wallMs + leaseMs)
+    const updatedQueue = dequeue(queue, operation, clocks.wallMs + leaseMs)
     return {
       ...attempt,
-      state: withQueue(attempt.state, updated),
-      wake: queueLost || wakeForNewHead(updated, leaseMs, { clocks, pollMs }),
+      state: withQueue(attempt.state, updatedQueue),
+      wake: queueLost || wakeForNewHead(updatedQueue, leaseMs, { clocks, pollMs }),
     }
   }
   const lockStatus = outcome === 'busy' ? attempt.reply : { ttlMs: FREE_TTL, holder: '' }
@@ -98,8 +99,8 @@ export function acquire(
 }
 
 /**
- * Releases the owner's hold and wakes the head of the queue. It also does so if the lock had expired, since expiry
- * wakes no waiter.
+ * Releases the owner's hold and wakes the head of the queue. The head is woken even if the lock had already expired,
+ * since expiry wakes no waiter.
  */
 export function release(
   before: KeyState,
@@ -133,9 +134,9 @@ export function abandon(
   const wasHolder = lock.countsOf(state).has(owner)
   const queue = repairQueue(queueOf(state))
   const wasHead = queue.owners[0] === owner
-  const released = wasHolder ? lock.withoutOwners(state, [owner]) : state
-  const ttlMs = released.value === undefined ? FREE_TTL : ttlOf(released, clocks.nowMs)
-  const result = withQueue(released, dequeue(queue, operation, clocks.wallMs + Math.max(0, ttlMs)))
+  const releasedState = wasHolder ? lock.withoutOwners(state, [owner]) : state
+  const ttlMs = releasedState.value === undefined ? FREE_TTL : ttlOf(releasedState, clocks.nowMs)
+  const result = withQueue(releasedState, dequeue(queue, operation, clocks.wallMs + Math.max(0, ttlMs)))
   if (!wasHolder && !isQueued(queue, owner)) return withoutWake(result, { outcome: 'none' })
   if (!wasHead && !wasHolder) return withoutWake(result, { outcome: 'left' })
   const liveQueue = dropExpiredHeads(queueOf(result), clocks).queue
@@ -145,8 +146,8 @@ export function abandon(
 }
 
 /**
- * Drops the head of a free lock's queue if it has no subscriber, along with the entries of the same client that
- * directly follow it and have none either. A head that is still subscribed is woken again instead.
+ * Drops the head of a free lock's queue if it has no subscriber, along with any directly following entries of the same
+ * client that also have no subscriber. A head that is still subscribed is woken again instead.
  */
 export function skip(
   before: KeyState,
@@ -157,15 +158,15 @@ export function skip(
   const { owners, deadlines } = queueOf(state)
   if (state.value !== undefined || owners[0] !== owner) return withoutWake(state, { outcome: 'kept' })
   const [client = ''] = owner.split(':', 1)
-  const firstLive = owners.findIndex(
-    (other) => other.split(':', 1)[0] !== client || clocks.isSubscribed(other),
+  const firstLiveIndex = owners.findIndex(
+    (queuedOwner) => queuedOwner.split(':', 1)[0] !== client || clocks.isSubscribed(queuedOwner),
   )
-  const deadCount = firstLive === -1 ? owners.length : firstLive
+  const deadCount = firstLiveIndex === -1 ? owners.length : firstLiveIndex
   if (deadCount === 0) return { state, reply: { outcome: 'kept' }, wake: { hint: 'one', owner } }
-  const remaining = new Map(deadlines)
-  for (const other of owners.slice(0, deadCount)) remaining.delete(other)
-  const updated = withQueue(state, { owners: owners.slice(deadCount), deadlines: remaining })
-  return wakeHead({ state: updated, reply: { outcome: 'skipped' }, wake: false }, clocks)
+  const remainingDeadlines = new Map(deadlines)
+  for (const queuedOwner of owners.slice(0, deadCount)) remainingDeadlines.delete(queuedOwner)
+  const updatedState = withQueue(state, { owners: owners.slice(deadCount), deadlines: remainingDeadlines })
+  return wakeHead({ state: updatedState, reply: { outcome: 'skipped' }, wake: false }, clocks)
 }
 
 /**
@@ -200,8 +201,10 @@ function dropExpiredHeads(
   clocks: FairClocks,
   caller?: string,
 ): { readonly queue: FairQueue; readonly changed: boolean } {
-  const first = queue.owners.findIndex((owner) => owner === caller || entryTtlOf(queue, owner, clocks) > 0)
-  const deadCount = first === -1 ? queue.owners.length : first
+  const firstLiveIndex = queue.owners.findIndex(
+    (owner) => owner === caller || entryTtlOf(queue, owner, clocks) > 0,
+  )
+  const deadCount = firstLiveIndex === -1 ? queue.owners.length : firstLiveIndex
   if (deadCount === 0) return { queue, changed: false }
   const deadlines = new Map(queue.deadlines)
   for (const owner of queue.owners.slice(0, deadCount)) deadlines.delete(owner)
@@ -212,10 +215,10 @@ function dropExpiredHeads(
 function repairQueue(queue: FairQueue): FairQueue {
   const { owners, deadlines } = queue
   if (owners.length === deadlines.size) return queue
-  const consistent = new Set(owners.filter((owner) => deadlines.has(owner)))
+  const consistentOwners = new Set(owners.filter((owner) => deadlines.has(owner)))
   return {
-    owners: [...consistent],
-    deadlines: new Map([...deadlines].filter(([owner]) => consistent.has(owner))),
+    owners: [...consistentOwners],
+    deadlines: new Map([...deadlines].filter(([owner]) => consistentOwners.has(owner))),
   }
 }
 
@@ -227,8 +230,9 @@ function enqueue(
 ): { readonly next: FairQueue; readonly untilMs: number } {
   const { owners, deadlines } = queue
   if (!deadlines.has(owner)) {
-    const last = owners.at(-1)
-    const untilMs = last === undefined ? ttlMs : Math.max(0, (deadlines.get(last) ?? wallMs) - wallMs)
+    const lastOwner = owners.at(-1)
+    const untilMs =
+      lastOwner === undefined ? ttlMs : Math.max(0, (deadlines.get(lastOwner) ?? wallMs) - wallMs)
     const next = {
       owners: [...owners, owner],
       deadlines: new Map(deadlines).set(owner, untilMs + waitMs + wallMs),
@@ -249,9 +253,9 @@ function deadlineLagOf(
   { owner, waitMs }: { readonly owner: string; readonly waitMs: number },
   lockExpiryMs: number,
 ): number {
-  const deadline = deadlines.get(owner)
-  if (owners[0] !== owner || deadline === undefined) return 0
-  const lagMs = lockExpiryMs + waitMs - deadline
+  const deadlineMs = deadlines.get(owner)
+  if (owners[0] !== owner || deadlineMs === undefined) return 0
+  const lagMs = lockExpiryMs + waitMs - deadlineMs
   return lagMs > SLACK_MS ? lagMs : 0
 }
 
@@ -263,20 +267,21 @@ function dequeue(
 ): FairQueue {
   if (!isQueued(queue, owner)) return queue
   const index = queue.owners.indexOf(owner)
-  const behind = index === -1 ? [] : queue.owners.slice(index + 1).filter((other) => other !== owner)
-  const byMs = deadlineLagOf(queue, { owner, waitMs }, lockExpiryMs) - waitMs
-  const deadlines = new Map(shiftDeadlines(queue, behind, byMs).deadlines)
+  const laterOwners =
+    index === -1 ? [] : queue.owners.slice(index + 1).filter((queuedOwner) => queuedOwner !== owner)
+  const shiftMs = deadlineLagOf(queue, { owner, waitMs }, lockExpiryMs) - waitMs
+  const deadlines = new Map(shiftDeadlines(queue, laterOwners, shiftMs).deadlines)
   deadlines.delete(owner)
-  return { owners: queue.owners.filter((other) => other !== owner), deadlines }
+  return { owners: queue.owners.filter((queuedOwner) => queuedOwner !== owner), deadlines }
 }
 
 function isQueued({ owners, deadlines }: FairQueue, owner: string): boolean {
   return deadlines.has(owner) || owners.includes(owner)
 }
 
-function shiftDeadlines(queue: FairQueue, owners: readonly string[], byMs: number): FairQueue {
+function shiftDeadlines(queue: FairQueue, owners: readonly string[], shiftMs: number): FairQueue {
   const deadlines = new Map(queue.deadlines)
-  for (const owner of new Set(owners)) deadlines.set(owner, (deadlines.get(owner) ?? 0) + byMs)
+  for (const owner of new Set(owners)) deadlines.set(owner, (deadlines.get(owner) ?? 0) + shiftMs)
   return { ...queue, deadlines }
 }
 
@@ -285,8 +290,8 @@ function shiftDeadlines(queue: FairQueue, owners: readonly string[], byMs: numbe
  * clock say so, so that a client with a fast clock cannot drop other waiters early.
  */
 function entryTtlOf({ deadlines }: FairQueue, owner: string, { wallMs, serverMs }: FairClocks): number {
-  const deadline = deadlines.get(owner) ?? 0
-  return deadline > wallMs ? deadline - wallMs : deadline - Math.min(wallMs, serverMs)
+  const deadlineMs = deadlines.get(owner) ?? 0
+  return deadlineMs > wallMs ? deadlineMs - wallMs : deadlineMs - Math.min(wallMs, serverMs)
 }
 
 function queueOf(state: KeyState): FairQueue {

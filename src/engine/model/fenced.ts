@@ -20,14 +20,16 @@ import type {
 import * as lock from './lock.js'
 import { withoutExpired, withoutWake, type KeyState, type Transition } from './state.js'
 
-/** A reply without the key in `badToken`. The model does not know key names, so the handler adds it. */
+/**
+ * A reply whose `badToken` variant lacks the `key` field. The model does not know key names, so the handler adds it.
+ */
 type WithoutKey<Reply> = Exclude<Reply, BadTokenReply> | Omit<BadTokenReply, 'key'>
 
 type TokenReply = WithoutKey<FencedTokenReply>
 
-type Refused<Reply> = Exclude<Reply, { readonly outcome: 'granted' }>
+type RefusalReply<Reply> = Exclude<Reply, { readonly outcome: 'granted' }>
 
-/** Tokens must be exact as JavaScript numbers. */
+/** The highest token. Larger values are not exact as JavaScript numbers. */
 const MAX_TOKEN = Number.MAX_SAFE_INTEGER
 
 /**
@@ -39,7 +41,7 @@ export function acquire(
   operation: FencedAcquire,
   nowMs: number,
 ): Transition<WithoutKey<FencedAcquireReply>> {
-  return withToken<Refused<AcquireReply>>(
+  return withToken<RefusalReply<AcquireReply>>(
     before,
     lock.acquire(before, { ...operation, op: 'lock.acquire' }, nowMs),
     nowMs,
@@ -52,7 +54,7 @@ export function pass(
   operation: PassRequest<string>,
   nowMs: number,
 ): Transition<WithoutKey<FencedPassReply>> {
-  return withToken<Refused<PassReply>>(before, lock.pass(before, operation, nowMs), nowMs)
+  return withToken<RefusalReply<PassReply>>(before, lock.pass(before, operation, nowMs), nowMs)
 }
 
 /** Adds the next token to a transition of the re-entrant lock, if that transition is a grant. */
@@ -62,10 +64,10 @@ function withToken<Refusal extends { readonly outcome: string }>(
   nowMs: number,
 ): Transition<Refusal | (PlainGrant & { readonly token: number }) | Omit<BadTokenReply, 'key'>> {
   if (!isGranted(reply)) return { state, reply, wake }
-  const last = state.token ?? 0
-  if (last === 'foreign' || last >= MAX_TOKEN)
+  const lastToken = state.token ?? 0
+  if (lastToken === 'foreign' || lastToken >= MAX_TOKEN)
     return withoutWake(withoutExpired(before, nowMs), { outcome: 'badToken' })
-  const token = last + 1
+  const token = lastToken + 1
   return { state: { ...state, token }, reply: { outcome: 'granted', token }, wake }
 }
 
@@ -80,16 +82,16 @@ function isGranted(reply: { readonly outcome: string }): reply is PlainGrant {
 /** Raises the token counter to at least `floor`. */
 export function raise(before: KeyState, { floor }: FencedRaise, nowMs: number): Transition<TokenReply> {
   const state = withoutExpired(before, nowMs)
-  const last = state.token ?? 0
-  if (last === 'foreign') return withoutWake(state, { outcome: 'badToken' })
-  const token = Math.max(last, floor)
-  return withoutWake(token > last ? { ...state, token } : state, { outcome: 'known', token })
+  const lastToken = state.token ?? 0
+  if (lastToken === 'foreign') return withoutWake(state, { outcome: 'badToken' })
+  const token = Math.max(lastToken, floor)
+  return withoutWake(token > lastToken ? { ...state, token } : state, { outcome: 'known', token })
 }
 
 /** Reads the highest token issued so far, or 0 if there is none. */
 export function token(before: KeyState, _operation: FencedToken, nowMs: number): Transition<TokenReply> {
   const state = withoutExpired(before, nowMs)
-  const last = state.token ?? 0
-  if (last === 'foreign') return withoutWake(state, { outcome: 'badToken' })
-  return withoutWake(state, { outcome: 'known', token: last })
+  const lastToken = state.token ?? 0
+  if (lastToken === 'foreign') return withoutWake(state, { outcome: 'badToken' })
+  return withoutWake(state, { outcome: 'known', token: lastToken })
 }

@@ -54,13 +54,13 @@ export function set(before: KeyState, operation: LatchSet, nowMs: number): Trans
   if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   if ((countOf(state) ?? 0) > 0)
     return withoutWake(withRecord(state, operation, { result: 'kept', nowMs }), { outcome: 'kept' })
-  const open = withRecord(withoutValue(state), operation, { result: 'set', nowMs })
+  const openState = withRecord(withoutValue(state), operation, { result: 'set', nowMs })
   // Store no key for a count of 0: the latch is open anyway, and a key would block setting the next round.
-  if (operation.count === 0) return withoutWake(open, { outcome: 'set' })
+  if (operation.count === 0) return withoutWake(openState, { outcome: 'set' })
   const { count, ttlMs } = operation
-  const created = withNewRound(withCounter(open, count), operation, nowMs)
+  const newRoundState = withNewRound(withCounter(openState, count), operation, nowMs)
   const expiresAtMs = ttlMs === 0 ? Infinity : nowMs + ttlMs
-  return { state: { ...created, expiresAtMs }, reply: { outcome: 'set' }, wake: WAKE_CLOSED }
+  return { state: { ...newRoundState, expiresAtMs }, reply: { outcome: 'set' }, wake: WAKE_CLOSED }
 }
 
 /** Decrements the count. The last count-down deletes the counter, which opens the latch. */
@@ -77,39 +77,46 @@ export function countDown(
   if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const count = countOf(state) ?? 0
   if (count > 1) {
-    const left = count - 1
+    const remainingCount = count - 1
     const id = state.round?.id
-    const lowered = withRecord(withCounter(state, left), operation, {
-      result: id === undefined ? String(left) : `${String(left)} ${id}`,
+    const decrementedState = withRecord(withCounter(state, remainingCount), operation, {
+      result: id === undefined ? String(remainingCount) : `${String(remainingCount)} ${id}`,
       nowMs,
     })
-    return withoutWake(lowered, { outcome: 'counted', left })
+    return withoutWake(decrementedState, { outcome: 'counted', left: remainingCount })
   }
-  const cleared = withRecord(withoutValue(state), operation, { result: 'open', nowMs })
-  const opened = count === 1 ? withNewRound(cleared, operation, nowMs) : cleared
-  return { state: opened, reply: { outcome: 'counted', left: 0 }, wake: count === 1 ? WAKE_OPENED : false }
+  const clearedState = withRecord(withoutValue(state), operation, { result: 'open', nowMs })
+  const openedState = count === 1 ? withNewRound(clearedState, operation, nowMs) : clearedState
+  return {
+    state: openedState,
+    reply: { outcome: 'counted', left: 0 },
+    wake: count === 1 ? WAKE_OPENED : false,
+  }
 }
 
-/** Undoes a count-down and rejects its late copies. It is not undone if the latch has opened in the meantime. */
+/**
+ * Undoes a count-down and rejects its late copies. The count-down is not undone if the latch has opened in the
+ * meantime.
+ */
 export function cancel(
   before: KeyState,
   operation: LatchCancel,
   nowMs: number,
 ): Transition<LatchCancelReply> {
   const state = withoutExpired(before, nowMs)
-  const ended = withRecord(state, operation, { result: 'ended', nowMs })
-  const applied = parseCountDown(recordedResult(state, operation))
-  if (applied === undefined) return withoutWake(ended, { outcome: 'marked' })
+  const endedState = withRecord(state, operation, { result: 'ended', nowMs })
+  const appliedCountDown = parseCountDown(recordedResult(state, operation))
+  if (appliedCountDown === undefined) return withoutWake(endedState, { outcome: 'marked' })
   if (isNonString(state)) return withoutWake(state, WRONG_TYPE)
   const count = countOf(state) ?? 0
   const { id, undone } = state.round ?? { id: undefined, undone: 0 }
-  const isOtherRound = id !== undefined && id !== applied.id
+  const isOtherRound = id !== undefined && id !== appliedCountDown.id
   // Within a round, only undone count-downs raise the count. A higher count means that a client that does not record
   // rounds, such as Redisson, has set the latch again.
-  const wasResetExternally = count > applied.left + undone || !isCounterValue(count + 1)
-  if (count < 1 || isOtherRound || wasResetExternally) return withoutWake(ended, { outcome: 'marked' })
+  const wasResetExternally = count > appliedCountDown.left + undone || !isCounterValue(count + 1)
+  if (count < 1 || isOtherRound || wasResetExternally) return withoutWake(endedState, { outcome: 'marked' })
   const round: LatchRound = { id, undone: undone + 1, endMs: nowMs + operation.requestMs }
-  return withoutWake({ ...withCounter(ended, count + 1), round }, { outcome: 'undone' })
+  return withoutWake({ ...withCounter(endedState, count + 1), round }, { outcome: 'undone' })
 }
 
 /** Deletes the counter, which opens the latch. */
@@ -125,8 +132,12 @@ export function remove(
   if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   if (countOf(state) === undefined)
     return withoutWake(withRecord(state, operation, { result: 'missing', nowMs }), { outcome: 'missing' })
-  const deleted = withRecord(withoutValue(state), operation, { result: 'deleted', nowMs })
-  return { state: withNewRound(deleted, operation, nowMs), reply: { outcome: 'deleted' }, wake: WAKE_OPENED }
+  const deletedState = withRecord(withoutValue(state), operation, { result: 'deleted', nowMs })
+  return {
+    state: withNewRound(deletedState, operation, nowMs),
+    reply: { outcome: 'deleted' },
+    wake: WAKE_OPENED,
+  }
 }
 
 /** Reads the remaining count. */
@@ -144,6 +155,6 @@ function withNewRound(state: KeyState, { request, requestMs }: RecordedRequest, 
 function parseCountDown(
   result: string | undefined,
 ): { readonly left: number; readonly id: string } | undefined {
-  const [, left, id = ''] = /^(\d+) ?(.*)$/s.exec(result ?? '') ?? []
-  return left === undefined ? undefined : { left: Number(left), id }
+  const [, remainingCount, id = ''] = /^(\d+) ?(.*)$/s.exec(result ?? '') ?? []
+  return remainingCount === undefined ? undefined : { left: Number(remainingCount), id }
 }

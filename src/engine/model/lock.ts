@@ -52,10 +52,10 @@ export function acquire(before: KeyState, operation: LockAcquire, nowMs: number)
   const { owner, count, leaseMs } = operation
   if (isNonHash(state)) return withoutWake(state, WRONG_TYPE)
   const counts = countsOf(state)
-  const held = counts.get(owner)
-  if (held !== undefined) {
-    const next = held < count ? withCount(state, owner, count) : state
-    return { state: withMinTtl(next, leaseMs, nowMs), reply: { outcome: 'granted' }, wake: false }
+  const holdCount = counts.get(owner)
+  if (holdCount !== undefined) {
+    const nextState = holdCount < count ? withCount(state, owner, count) : state
+    return { state: withMinTtl(nextState, leaseMs, nowMs), reply: { outcome: 'granted' }, wake: false }
   }
   if (count > 1) return withoutWake(state, { outcome: 'lost' })
   if (state.tombstones.has(owner)) return withoutWake(state, { outcome: 'dead' })
@@ -63,8 +63,8 @@ export function acquire(before: KeyState, operation: LockAcquire, nowMs: number)
   const [holder] = counts.keys()
   if (holder !== undefined) return withoutWake(state, { outcome: 'busy', ttlMs: ttlOf(state, nowMs), holder })
   if (isHeldBack(state, operation, FREE_LOCK)) return withoutWake(state, RESERVED)
-  const taken = { ...withCount(state, owner, 1), expiresAtMs: nowMs + leaseMs }
-  return { state: taken, reply: { outcome: 'granted' }, wake: false }
+  const acquiredState = { ...withCount(state, owner, 1), expiresAtMs: nowMs + leaseMs }
+  return { state: acquiredState, reply: { outcome: 'granted' }, wake: false }
 }
 
 /** Hands the lock from its holder to the next owner. A duplicate of a completed hand-off is granted again. */
@@ -77,8 +77,11 @@ export function pass(before: KeyState, operation: PassRequest<string>, nowMs: nu
   if (state.tombstones.has(nextOwner)) return withoutWake(state, { outcome: 'dead' })
   if (!counts.has(owner)) return withoutWake(state, notHeldReply(state))
   if (isHeldBack(state, operation, FREE_LOCK)) return withoutWake(state, RESERVED)
-  const passed = { ...withCount(withoutOwners(state, [owner]), nextOwner, 1), expiresAtMs: nowMs + leaseMs }
-  return withoutWake(passed, { outcome: 'granted' })
+  const passedState = {
+    ...withCount(withoutOwners(state, [owner]), nextOwner, 1),
+    expiresAtMs: nowMs + leaseMs,
+  }
+  return withoutWake(passedState, { outcome: 'granted' })
 }
 
 /** Lowers the owner's hold count without changing the TTL. */
@@ -89,10 +92,10 @@ export function leave(
 ): Transition<LeaveReply> {
   const state = withoutExpired(before, nowMs)
   if (isNonHash(state)) return withoutWake(state, WRONG_TYPE)
-  const held = countsOf(state).get(operation.owner)
-  if (held === undefined) return withoutWake(state, notHeldReply(state))
-  const next = held > operation.count ? withCount(state, operation.owner, operation.count) : state
-  return withoutWake(next, { outcome: 'kept' })
+  const holdCount = countsOf(state).get(operation.owner)
+  if (holdCount === undefined) return withoutWake(state, notHeldReply(state))
+  const nextState = holdCount > operation.count ? withCount(state, operation.owner, operation.count) : state
+  return withoutWake(nextState, { outcome: 'kept' })
 }
 
 /** Releases the owner's hold, whatever its count. A requested tombstone is written even if the owner holds nothing. */
@@ -104,21 +107,21 @@ export function release(
   const state = withoutExpired(before, nowMs)
   if (isNonHash(state)) return withoutWake(state, WRONG_TYPE)
   const { owner, keepMs } = operation
-  const tombstoned = withTombstone(state, operation, nowMs)
+  const tombstonedState = withTombstone(state, operation, nowMs)
   const counts = countsOf(state)
   const placeholder = minHoldOwnerOf(owner)
-  const held = counts.has(owner)
-  if (!held && !counts.has(placeholder)) return withoutWake(tombstoned, notHeldReply(state))
-  if (keepMs > 0 && !held) return withoutWake(tombstoned, { outcome: 'released' })
+  const isHeld = counts.has(owner)
+  if (!isHeld && !counts.has(placeholder)) return withoutWake(tombstonedState, notHeldReply(state))
+  if (keepMs > 0 && !isHeld) return withoutWake(tombstonedState, { outcome: 'released' })
   if (keepMs > 0) {
-    const kept = {
-      ...withCount(withoutOwners(tombstoned, [owner]), placeholder, 1),
+    const minHoldState = {
+      ...withCount(withoutOwners(tombstonedState, [owner]), placeholder, 1),
       expiresAtMs: nowMs + keepMs,
     }
-    return { state: kept, reply: { outcome: 'released' }, wake: true }
+    return { state: minHoldState, reply: { outcome: 'released' }, wake: true }
   }
   return {
-    state: withoutOwners(tombstoned, [owner, placeholder]),
+    state: withoutOwners(tombstonedState, [owner, placeholder]),
     reply: { outcome: 'released' },
     wake: true,
   }
@@ -157,9 +160,9 @@ export function force(
   const state = withoutExpired(before, nowMs)
   if (isNonHash(state)) return withoutWake(state, WRONG_TYPE)
   const counts = countsOf(state)
-  const evicted = operation.owners.filter((owner) => counts.has(owner))
-  if (evicted.length === 0) return withoutWake(state, { outcome: 'none' })
-  return { state: withoutOwners(state, evicted), reply: { outcome: 'freed' }, wake: true }
+  const evictedOwners = operation.owners.filter((owner) => counts.has(owner))
+  if (evictedOwners.length === 0) return withoutWake(state, { outcome: 'none' })
+  return { state: withoutOwners(state, evictedOwners), reply: { outcome: 'freed' }, wake: true }
 }
 
 function isWrongType(state: KeyState): boolean {

@@ -25,13 +25,13 @@ export function acquire(
   )
   const wakes = transitions.map(() => false)
   for (const [index, { reply }] of transitions.entries()) {
-    const refused = refusal(reply, index)
-    if (refused !== undefined) return { states: before, reply: refused, wakes }
+    const refusalReply = toRefusalReply(reply, index)
+    if (refusalReply !== undefined) return { states: before, reply: refusalReply, wakes }
   }
   return { states: transitions.map(({ state }) => state), reply: { outcome: 'granted' }, wakes }
 }
 
-function refusal(
+function toRefusalReply(
   reply: ReturnType<typeof lock.acquire>['reply'],
   index: number,
 ): MultiAcquireReply | undefined {

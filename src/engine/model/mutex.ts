@@ -59,21 +59,21 @@ export function release(
   const state = withoutExpired(before, nowMs)
   if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const { owner, keepMs } = operation
-  const tombstoned = withTombstone(state, operation, nowMs)
+  const tombstonedState = withTombstone(state, operation, nowMs)
   const holder = ownerOf(state)
   const placeholder = minHoldOwnerOf(owner)
   if (holder !== owner && holder !== placeholder)
-    return withoutWake(tombstoned, { outcome: holder === undefined ? 'gone' : 'taken' })
-  if (keepMs > 0 && holder === placeholder) return withoutWake(tombstoned, { outcome: 'released' })
+    return withoutWake(tombstonedState, { outcome: holder === undefined ? 'gone' : 'taken' })
+  if (keepMs > 0 && holder === placeholder) return withoutWake(tombstonedState, { outcome: 'released' })
   if (keepMs > 0) {
-    const kept = {
-      ...tombstoned,
+    const minHoldState = {
+      ...tombstonedState,
       value: { kind: 'mutex', owner: placeholder },
       expiresAtMs: nowMs + keepMs,
     } as const
-    return { state: kept, reply: { outcome: 'released' }, wake: true }
+    return { state: minHoldState, reply: { outcome: 'released' }, wake: true }
   }
-  return { state: withoutValue(tombstoned), reply: { outcome: 'released' }, wake: true }
+  return { state: withoutValue(tombstonedState), reply: { outcome: 'released' }, wake: true }
 }
 
 /** Extends the TTL if the owner still holds the mutex. */

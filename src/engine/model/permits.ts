@@ -63,7 +63,7 @@ export const NEVER_EXPIRES_MS = 922_337_203_685_477
 /** How long an idempotency record is kept, so that a late copy of a change is not applied twice. */
 const RECORD_TTL_MS = 60_000
 const MAX_COUNT = Number.MAX_SAFE_INTEGER
-/** How many expired permits one operation reclaims at most, unless it requests more than that. */
+/** The maximum number of expired permits that one operation reclaims, unless it needs more for its own request. */
 const RECLAIM_BATCH_SIZE = 1_000
 
 const NO_PERMITS: ReadonlyMap<string, number> = new Map()
@@ -77,46 +77,62 @@ export function acquire(
   const state = withoutExpired(before, clocks.nowMs)
   if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const ids = idsOf(operation.owner)
-  const held = ids.filter((id) => permitsOf(state).has(id))
-  const taken = extendedExpiries(state, ids, expiryOf(operation.leaseMs, clocks))
-  if (held.length === ids.length) {
-    const next = withPermits(state, new Map([...permitsOf(state), ...taken]))
-    return withoutWake(next, { outcome: 'granted', left: available(state), total: totalOf(state), ttlMs: 0 })
+  const heldIds = ids.filter((id) => permitsOf(state).has(id))
+  const newExpiries = extendedExpiries(state, ids, expiryOf(operation.leaseMs, clocks))
+  if (heldIds.length === ids.length) {
+    const nextState = withPermits(state, new Map([...permitsOf(state), ...newExpiries]))
+    return withoutWake(nextState, {
+      outcome: 'granted',
+      left: availableOf(state),
+      total: totalOf(state),
+      ttlMs: 0,
+    })
   }
   if (state.tombstones.has(tombstoneIdOf(ids))) return withoutWake(state, { outcome: 'dead' })
   const { total } = operation
   if (countOf(state) === undefined && total === undefined)
     return withoutWake(state, { outcome: 'uninitialised' })
-  const counted = initialised(state, total ?? 0)
-  const reclaimLimit = Math.max(ids.length, Math.min(ids.length - available(counted), RECLAIM_BATCH_SIZE))
-  const reclaimable = new Set([...held, ...expired(counted, clocks).slice(0, reclaimLimit)])
-  const reclaimed = reclaim(counted, [...reclaimable])
-  const published = reclaimable.size > 0 || counted !== state ? available(reclaimed) : 0
-  const wake = published > 0 && wakeWithCount(published)
-  const spare = available(reclaimed) - ids.length
-  if (spare >= 0 && isHeldBack(state, operation, { spare, idle: permitsOf(reclaimed).size === 0 }))
-    return { state: reclaimed, reply: RESERVED, wake }
-  return { ...grantedOrBusy(reclaimed, taken, clocks), wake }
+  const initialisedState = withInitialTotal(state, total ?? 0)
+  const reclaimLimit = Math.max(
+    ids.length,
+    Math.min(ids.length - availableOf(initialisedState), RECLAIM_BATCH_SIZE),
+  )
+  const reclaimableIds = new Set([
+    ...heldIds,
+    ...findExpiredIds(initialisedState, clocks).slice(0, reclaimLimit),
+  ])
+  const reclaimedState = reclaim(initialisedState, [...reclaimableIds])
+  const publishedCount =
+    reclaimableIds.size > 0 || initialisedState !== state ? availableOf(reclaimedState) : 0
+  const wake = publishedCount > 0 && wakeWithCount(publishedCount)
+  const spare = availableOf(reclaimedState) - ids.length
+  if (spare >= 0 && isHeldBack(state, operation, { spare, idle: permitsOf(reclaimedState).size === 0 }))
+    return { state: reclaimedState, reply: RESERVED, wake }
+  return { ...grantIfAvailable(reclaimedState, newExpiries, clocks), wake }
 }
 
-function grantedOrBusy(
+function grantIfAvailable(
   state: KeyState,
-  requested: ReadonlyMap<string, number>,
+  requestedExpiries: ReadonlyMap<string, number>,
   clocks: PermitClocks,
 ): { readonly state: KeyState; readonly reply: PermitsAcquireReply } {
-  const left = available(state) - requested.size
-  if (left < 0) {
-    const counted = { available: available(state), total: totalOf(state) }
-    return { state, reply: { outcome: 'busy', ...counted, ttlMs: nextExpiryInMs(state, clocks) } }
+  const remainingCount = availableOf(state) - requestedExpiries.size
+  if (remainingCount < 0) {
+    const counts = { available: availableOf(state), total: totalOf(state) }
+    return { state, reply: { outcome: 'busy', ...counts, ttlMs: nextExpiryInMs(state, clocks) } }
   }
-  const taken = withPermits(withCount(state, left), new Map([...permitsOf(state), ...requested]))
-  const ttlMs = left > 0 ? 0 : nextExpiryInMs(taken, clocks)
-  return { state: taken, reply: { outcome: 'granted', left, total: totalOf(taken), ttlMs } }
+  const acquiredState = withPermits(
+    withCount(state, remainingCount),
+    new Map([...permitsOf(state), ...requestedExpiries]),
+  )
+  const ttlMs = remainingCount > 0 ? 0 : nextExpiryInMs(acquiredState, clocks)
+  return {
+    state: acquiredState,
+    reply: { outcome: 'granted', left: remainingCount, total: totalOf(acquiredState), ttlMs },
+  }
 }
 
-/**
- * Releases those of an owner's permits that have not been reclaimed yet. The reply is `gone` if any of them had been.
- */
+/** Releases an owner's permits, except those that were already reclaimed. The reply is `gone` if any was reclaimed. */
 export function release(
   before: KeyState,
   operation: ReleaseRequest<'permits.release'>,
@@ -126,11 +142,14 @@ export function release(
   if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const ids = idsOf(operation.owner)
   const { tombstoneMs } = operation
-  const held = ids.filter((id) => permitsOf(state).has(id))
-  const after = reclaim(withTombstone(state, { owner: tombstoneIdOf(ids), tombstoneMs }, clocks.nowMs), held)
-  const published = ids.length === 1 ? (countOf(after) ?? 1) : held.length
-  const wake = held.length > 0 && wakeWithCount(published)
-  return { state: after, reply: { outcome: held.length === ids.length ? 'released' : 'gone' }, wake }
+  const heldIds = ids.filter((id) => permitsOf(state).has(id))
+  const after = reclaim(
+    withTombstone(state, { owner: tombstoneIdOf(ids), tombstoneMs }, clocks.nowMs),
+    heldIds,
+  )
+  const publishedCount = ids.length === 1 ? (countOf(after) ?? 1) : heldIds.length
+  const wake = heldIds.length > 0 && wakeWithCount(publishedCount)
+  return { state: after, reply: { outcome: heldIds.length === ids.length ? 'released' : 'gone' }, wake }
 }
 
 /** Releases unexpired permits by id. */
@@ -142,11 +161,16 @@ export function releaseByIds(
   const state = withoutExpired(before, clocks.nowMs)
   if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const { ids, all } = operation
-  const held = ids.filter((id) => isHeld(state, id, clocks))
-  if (held.length === 0 || (all && held.length < ids.length)) return withoutWake(state, { outcome: 'none' })
-  const after = reclaim(state, held)
-  const published = ids.length === 1 ? (countOf(after) ?? 1) : held.length
-  return { state: after, reply: { outcome: 'released', number: held.length }, wake: wakeWithCount(published) }
+  const heldIds = ids.filter((id) => isHeld(state, id, clocks))
+  if (heldIds.length === 0 || (all && heldIds.length < ids.length))
+    return withoutWake(state, { outcome: 'none' })
+  const after = reclaim(state, heldIds)
+  const publishedCount = ids.length === 1 ? (countOf(after) ?? 1) : heldIds.length
+  return {
+    state: after,
+    reply: { outcome: 'released', number: heldIds.length },
+    wake: wakeWithCount(publishedCount),
+  }
 }
 
 /** Extends the expiry of an owner's permits, if all of them are still held. */
@@ -196,16 +220,16 @@ export function count(
 ): Transition<PermitsCountReply> {
   const state = withoutExpired(before, clocks.nowMs)
   if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
-  const expiredIds = expired(state, clocks)
+  const expiredIds = findExpiredIds(state, clocks)
   const acquired = permitsOf(state).size - expiredIds.length
   if (countOf(state) === undefined) return withoutWake(state, { outcome: 'uninitialised', acquired })
   const after = reclaim(state, expiredIds.slice(0, RECLAIM_BATCH_SIZE))
-  const free = Math.min(available(state) + expiredIds.length, MAX_COUNT)
-  const reply = { outcome: 'counted', available: free, acquired } as const
+  const availableCount = Math.min(availableOf(state) + expiredIds.length, MAX_COUNT)
+  const reply = { outcome: 'counted', available: availableCount, acquired } as const
   return {
     state: after,
     reply,
-    wake: expiredIds.length > 0 && available(after) > 0 && wakeWithCount(available(after)),
+    wake: expiredIds.length > 0 && availableOf(after) > 0 && wakeWithCount(availableOf(after)),
   }
 }
 
@@ -219,10 +243,14 @@ export function set(
   if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const { permits } = operation
   if (recordedResult(state, operation) !== undefined) return withoutWake(state, { outcome: 'set' })
-  const next = recordResult(state, operation, { result: 'set', clocks })
-  const requested = permits - permitsOf(state).size
-  if (countOf(state) === requested) return withoutWake(next, { outcome: 'set' })
-  return { state: withCount(next, requested), reply: { outcome: 'set' }, wake: wakeWithCount(permits) }
+  const nextState = recordResult(state, operation, { result: 'set', clocks })
+  const newAvailableCount = permits - permitsOf(state).size
+  if (countOf(state) === newAvailableCount) return withoutWake(nextState, { outcome: 'set' })
+  return {
+    state: withCount(nextState, newAvailableCount),
+    reply: { outcome: 'set' },
+    wake: wakeWithCount(permits),
+  }
 }
 
 /** Sets the total number of permits, unless it is already set. */
@@ -238,8 +266,8 @@ export function trySet(
   if (result !== undefined) return withoutWake(state, { outcome: result === 'exists' ? result : 'set' })
   if (countOf(state) !== undefined)
     return withoutWake(recordResult(state, operation, { result: 'exists', clocks }), { outcome: 'exists' })
-  const next = recordResult(initialised(state, permits), operation, { result: 'set', clocks })
-  return { state: next, reply: { outcome: 'set' }, wake: wakeWithCount(permits) }
+  const nextState = recordResult(withInitialTotal(state, permits), operation, { result: 'set', clocks })
+  return { state: nextState, reply: { outcome: 'set' }, wake: wakeWithCount(permits) }
 }
 
 /** Adds to the total number of permits. The amount may be negative. */
@@ -253,22 +281,22 @@ export function add(
   const { permits, total } = operation
   const result = recordedResult(state, operation)
   if (result !== undefined) return withoutWake(state, { outcome: result === 'overflow' ? result : 'set' })
-  const sum = available(initialised(state, total ?? 0)) + permits
-  // Acquired permits return to the counter later, so they must fit as well.
+  const sum = availableOf(withInitialTotal(state, total ?? 0)) + permits
+  // Acquired permits return to the counter later, so the sum must stay in range with them included.
   if (!isCounterValue(sum) || sum + permitsOf(state).size > MAX_COUNT)
     return withoutWake(recordResult(state, operation, { result: 'overflow', clocks }), {
       outcome: 'overflow',
     })
-  const next = recordResult(withCount(state, sum), operation, { result: 'set', clocks })
-  return { state: next, reply: { outcome: 'set' }, wake: permits > 0 && wakeWithCount(permits) }
+  const nextState = recordResult(withCount(state, sum), operation, { result: 'set', clocks })
+  return { state: nextState, reply: { outcome: 'set' }, wake: permits > 0 && wakeWithCount(permits) }
 }
 
-/** An owner is the ids of its permits, joined by commas. */
+/** Returns the permit ids in an owner string, which lists them separated by commas. */
 function idsOf(owner: string): readonly string[] {
   return owner.split(',')
 }
 
-/** An owner's tombstone is stored under its first permit id. */
+/** Returns the id under which an owner's tombstone is stored: its first permit id. */
 function tombstoneIdOf(ids: readonly string[]): string {
   return ids[0] ?? ''
 }
@@ -287,13 +315,13 @@ function permitsOf(state: KeyState): ReadonlyMap<string, number> {
   return state.permits ?? NO_PERMITS
 }
 
-function available(state: KeyState): number {
+function availableOf(state: KeyState): number {
   return countOf(state) ?? 0
 }
 
 /** Returns the number of available and acquired permits together. */
 function totalOf(state: KeyState): number {
-  return available(state) + permitsOf(state).size
+  return availableOf(state) + permitsOf(state).size
 }
 
 function isWrongType({ value }: KeyState): boolean {
@@ -305,9 +333,12 @@ function isHeld(state: KeyState, id: string, clocks: PermitClocks): boolean {
 }
 
 /** Returns the ids of the expired permits, in order of expiry. */
-function expired(state: KeyState, clocks: PermitClocks): readonly string[] {
+function findExpiredIds(state: KeyState, clocks: PermitClocks): readonly string[] {
   const expiredIds = [...permitsOf(state)].filter(([, expiryMs]) => expiryMs <= earlierClockMs(clocks))
-  expiredIds.sort(([one, oneMs], [other, otherMs]) => oneMs - otherMs || (one < other ? -1 : 1))
+  expiredIds.sort(
+    ([leftId, leftExpiryMs], [rightId, rightExpiryMs]) =>
+      leftExpiryMs - rightExpiryMs || (leftId < rightId ? -1 : 1),
+  )
   return expiredIds.map(([id]) => id)
 }
 
@@ -335,11 +366,11 @@ function reclaim(state: KeyState, ids: readonly string[]): KeyState {
   const after = withPermits(state, permits)
   return countOf(state) === undefined
     ? after
-    : withCount(after, Math.min(available(state) + ids.length, MAX_COUNT))
+    : withCount(after, Math.min(availableOf(state) + ids.length, MAX_COUNT))
 }
 
 /** Creates a missing counter. Permits that are already acquired count towards `total`. */
-function initialised(state: KeyState, total: number): KeyState {
+function withInitialTotal(state: KeyState, total: number): KeyState {
   return countOf(state) === undefined ? withCount(state, total - permitsOf(state).size) : state
 }
 

@@ -7,8 +7,8 @@
  *      └─write.acquire──▶ write ──write.release──▶ free, or read if the writer's own reads remain
  *
  * - A new writer needs a free lock. A new reader needs a free lock, read mode, or the caller's own write hold.
- * - A reader holds the lock only while both its field and its first hold key exist, since others may keep the hash
- *   alive.
+ * - A reader holds the lock only while both its field and its first hold key exist, since other readers may keep the
+ *   hash alive.
  * - When a reader leaves in read mode, the hash's TTL is cut to the longest remaining hold. With more than four other
  *   readers, the Redis scripts may leave a longer TTL, but never a shorter one.
  * - A writer's release wakes all waiters. A reader's release wakes one if the lock is or will soon be free, or if it
@@ -46,7 +46,7 @@ import {
 
 const WRONG_TYPE: WrongTypeReply = { outcome: 'foreign' }
 const WAKE_ALL = { hint: 'all' } as const
-/** Waiters poll at least this often, so they need no wake-up for an expiry that is further away. */
+/** The longest interval between a waiter's polls. An expiry that is further away needs no wake-up. */
 const POLL_INTERVAL_MS = 5_000
 
 /** Returns the hash field of a writer. */
@@ -83,15 +83,15 @@ export function readAcquire(
   if (isNonHash(state)) return withoutWake(state, WRONG_TYPE)
   const { owner, writer, count } = operation
   const value = valueOf(state)
-  const held = value !== undefined && readCountOf(state, owner) > 0
-  if (!held && count > 1) return withoutWake(state, { outcome: 'lost' })
-  if (!held && state.tombstones.has(owner)) return withoutWake(state, { outcome: 'dead' })
+  const isHeld = value !== undefined && readCountOf(state, owner) > 0
+  if (!isHeld && count > 1) return withoutWake(state, { outcome: 'lost' })
+  if (!isHeld && state.tombstones.has(owner)) return withoutWake(state, { outcome: 'dead' })
   if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const admitsReader = value?.mode !== 'write' || value.counts.has(writerFieldOf(writer))
-  if (!held && !admitsReader) return withoutWake(state, busyReply(state, value, nowMs))
-  // A reader leaves room for other readers, hence `spare: 1`. A read under the caller's write hold counts as a re-
-  // entry.
-  const isNew = !held && value?.mode !== 'write'
+  if (!isHeld && !admitsReader) return withoutWake(state, busyReply(state, value, nowMs))
+  // `spare: 1` says that granting a read still leaves room for other readers. A read nested in the caller's write hold
+  // counts as a re-entry, so reservations do not block it.
+  const isNew = !isHeld && value?.mode !== 'write'
   if (isNew && isHeldBack(state, operation, { spare: 1, idle: value === undefined }))
     return withoutWake(state, RESERVED)
   return { state: withReadHold(state, operation, nowMs), reply: { outcome: 'granted' }, wake: false }
@@ -106,11 +106,11 @@ export function readLeave(
   const state = withoutExpired(before, nowMs)
   if (isNonHash(state)) return withoutWake(state, WRONG_TYPE)
   const { owner, count } = operation
-  const held = readCountOf(state, owner)
-  if (held === 0) return withoutWake(state, notHeldReply(state))
-  if (held <= count) return withoutWake(state, { outcome: 'kept' })
+  const holdCount = readCountOf(state, owner)
+  if (holdCount === 0) return withoutWake(state, notHeldReply(state))
+  if (holdCount <= count) return withoutWake(state, { outcome: 'kept' })
   const holds = new Map(state.holds)
-  for (let i = held; i > count; i -= 1) holds.delete(holdKey(owner, i))
+  for (let i = holdCount; i > count; i -= 1) holds.delete(holdKey(owner, i))
   return withoutWake(withCount({ ...state, holds }, owner, count), { outcome: 'kept' })
 }
 
@@ -122,23 +122,25 @@ export function readRelease(
 ): Transition<ReleaseReply> {
   const state = withoutExpired(before, nowMs)
   if (isNonHash(state)) return withoutWake(state, WRONG_TYPE)
-  const tombstoned = withTombstone(state, operation, nowMs)
+  const tombstonedState = withTombstone(state, operation, nowMs)
   const { owner, keepMs } = operation
   const counts = countsOf(state)
   if (keepMs > 0 && !counts.has(owner))
     return withoutWake(
-      tombstoned,
+      tombstonedState,
       counts.has(minHoldOwnerOf(owner)) ? { outcome: 'released' } : notHeldReply(state),
     )
-  const leaving = counts.has(owner) ? owner : minHoldOwnerOf(owner)
-  if (!counts.has(leaving)) return withoutWake(tombstoned, notHeldReply(state))
-  const wasHeld = readCountOf(state, leaving) > 0
-  const kept = wasHeld && keepMs > 0
-  const released = withoutReader(tombstoned, leaving)
-  const remaining = kept ? withPlaceholder(released, minHoldOwnerOf(owner), { keepMs, nowMs }) : released
-  const after = valueOf(state)?.mode === 'read' ? trimTtl(remaining) : remaining
+  const leavingOwner = counts.has(owner) ? owner : minHoldOwnerOf(owner)
+  if (!counts.has(leavingOwner)) return withoutWake(tombstonedState, notHeldReply(state))
+  const wasHeld = readCountOf(state, leavingOwner) > 0
+  const startsMinHold = wasHeld && keepMs > 0
+  const releasedState = withoutReader(tombstonedState, leavingOwner)
+  const remainingState = startsMinHold
+    ? withPlaceholder(releasedState, minHoldOwnerOf(owner), { keepMs, nowMs })
+    : releasedState
+  const after = valueOf(state)?.mode === 'read' ? trimTtl(remainingState) : remainingState
   const reply = wasHeld ? ({ outcome: 'released' } as const) : notHeldReply(after)
-  return { state: after, reply, wake: kept || shouldWake(state, after, nowMs) }
+  return { state: after, reply, wake: startsMinHold || shouldWake(state, after, nowMs) }
 }
 
 /** Extends the TTL of a reader's hold keys and of the hash. */
@@ -148,10 +150,10 @@ export function readRenew(
   nowMs: number,
 ): Transition<RenewResult> {
   const state = withoutExpired(before, nowMs)
-  const held = readCountOf(state, hold.owner)
-  if (held === 0) return withoutWake(state, notHeldReply(state).outcome)
+  const holdCount = readCountOf(state, hold.owner)
+  if (holdCount === 0) return withoutWake(state, notHeldReply(state).outcome)
   const holds = new Map(state.holds)
-  for (let i = 1; i <= held; i += 1) {
+  for (let i = 1; i <= holdCount; i += 1) {
     const key = holdKey(hold.owner, i)
     const endMs = holds.get(key)
     if (endMs !== undefined) holds.set(key, extendedExpiry(endMs, nowMs + hold.ttlMs))
@@ -182,9 +184,10 @@ export function readForce(
 ): Transition<ForceReply> {
   const state = withoutExpired(before, nowMs)
   if (isNonHash(state)) return withoutWake(state, WRONG_TYPE)
-  const evicted = operation.owners.filter((owner) => countsOf(state).has(owner))
-  if (valueOf(state)?.mode !== 'read' || evicted.length === 0) return withoutWake(state, { outcome: 'none' })
-  const after = trimTtl(evicted.reduce(withoutReader, state))
+  const evictedFields = operation.owners.filter((owner) => countsOf(state).has(owner))
+  if (valueOf(state)?.mode !== 'read' || evictedFields.length === 0)
+    return withoutWake(state, { outcome: 'none' })
+  const after = trimTtl(evictedFields.reduce(withoutReader, state))
   return { state: after, reply: { outcome: 'freed' }, wake: shouldWake(state, after, nowMs) }
 }
 
@@ -199,18 +202,18 @@ export function writeAcquire(
   const { owner, count, leaseMs } = operation
   const writer = writerFieldOf(owner)
   const value = valueOf(state)
-  const held = value?.counts.get(writer)
-  if (held !== undefined) {
-    const next = held < count ? withCount(state, writer, count) : state
-    return { state: withMinTtl(next, leaseMs, nowMs), reply: { outcome: 'granted' }, wake: false }
+  const holdCount = value?.counts.get(writer)
+  if (holdCount !== undefined) {
+    const nextState = holdCount < count ? withCount(state, writer, count) : state
+    return { state: withMinTtl(nextState, leaseMs, nowMs), reply: { outcome: 'granted' }, wake: false }
   }
   if (count > 1) return withoutWake(state, { outcome: 'lost' })
   if (state.tombstones.has(writer)) return withoutWake(state, { outcome: 'dead' })
   if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   if (value !== undefined) return withoutWake(state, busyReply(state, value, nowMs))
   if (isHeldBack(state, operation, FREE_LOCK)) return withoutWake(state, RESERVED)
-  const taken = { ...state, value: writeLockValue(writer), expiresAtMs: nowMs + leaseMs }
-  return { state: taken, reply: { outcome: 'granted' }, wake: false }
+  const acquiredState = { ...state, value: writeLockValue(writer), expiresAtMs: nowMs + leaseMs }
+  return { state: acquiredState, reply: { outcome: 'granted' }, wake: false }
 }
 
 /** Lowers the writer's hold count without changing the TTL. */
@@ -222,10 +225,10 @@ export function writeLeave(
   const state = withoutExpired(before, nowMs)
   if (isNonHash(state)) return withoutWake(state, WRONG_TYPE)
   const writer = writerFieldOf(operation.owner)
-  const held = countsOf(state).get(writer)
-  if (held === undefined) return withoutWake(state, notHeldReply(state))
-  const next = held > operation.count ? withCount(state, writer, operation.count) : state
-  return withoutWake(next, { outcome: 'kept' })
+  const holdCount = countsOf(state).get(writer)
+  if (holdCount === undefined) return withoutWake(state, notHeldReply(state))
+  const nextState = holdCount > operation.count ? withCount(state, writer, operation.count) : state
+  return withoutWake(nextState, { outcome: 'kept' })
 }
 
 /**
@@ -242,21 +245,22 @@ export function writeRelease(
   const { owner, keepMs, tombstoneMs } = operation
   const writer = writerFieldOf(owner)
   const placeholder = writeMinHoldFieldOf(owner)
-  const tombstoned = withTombstone(state, { owner: writer, tombstoneMs }, nowMs)
+  const tombstonedState = withTombstone(state, { owner: writer, tombstoneMs }, nowMs)
   const counts = countsOf(state)
-  if (!counts.has(writer) && !counts.has(placeholder)) return withoutWake(tombstoned, notHeldReply(state))
-  const released = counts.has(writer)
-    ? withoutField(tombstoned, writer)
-    : withoutReader(tombstoned, placeholder)
+  if (!counts.has(writer) && !counts.has(placeholder))
+    return withoutWake(tombstonedState, notHeldReply(state))
+  const releasedState = counts.has(writer)
+    ? withoutField(tombstonedState, writer)
+    : withoutReader(tombstonedState, placeholder)
   if (keepMs === 0)
-    return { state: afterWriterLeft(released), reply: { outcome: 'released' }, wake: WAKE_ALL }
-  if (!counts.has(writer)) return withoutWake(tombstoned, { outcome: 'released' })
+    return { state: afterWriterLeft(releasedState), reply: { outcome: 'released' }, wake: WAKE_ALL }
+  if (!counts.has(writer)) return withoutWake(tombstonedState, { outcome: 'released' })
   // If reads remain, the placeholder becomes a reader too, so that it blocks only writers and expires on its own.
-  const kept =
+  const minHoldState =
     counts.size === 1
-      ? { ...withCount(released, placeholder, 1), expiresAtMs: nowMs + keepMs }
-      : afterWriterLeft(withPlaceholder(released, placeholder, { keepMs, nowMs }))
-  return { state: kept, reply: { outcome: 'released' }, wake: WAKE_ALL }
+      ? { ...withCount(releasedState, placeholder, 1), expiresAtMs: nowMs + keepMs }
+      : afterWriterLeft(withPlaceholder(releasedState, placeholder, { keepMs, nowMs }))
+  return { state: minHoldState, reply: { outcome: 'released' }, wake: WAKE_ALL }
 }
 
 /** Extends the TTL of the hash if the owner still holds the write lock. */
@@ -297,10 +301,11 @@ export function writeForce(
   const fields = operation.owners.map((owner) =>
     isWriterOrPlaceholder(owner) ? owner : writerFieldOf(owner),
   )
-  const evicted = fields.filter((field) => countsOf(state).has(field))
-  if (valueOf(state)?.mode !== 'write' || evicted.length === 0) return withoutWake(state, { outcome: 'none' })
+  const evictedFields = fields.filter((field) => countsOf(state).has(field))
+  if (valueOf(state)?.mode !== 'write' || evictedFields.length === 0)
+    return withoutWake(state, { outcome: 'none' })
   return {
-    state: afterWriterLeft(evicted.reduce(withoutField, state)),
+    state: afterWriterLeft(evictedFields.reduce(withoutField, state)),
     reply: { outcome: 'freed' },
     wake: WAKE_ALL,
   }
@@ -337,17 +342,20 @@ function readCountOf(state: KeyState, owner: string): number {
   return state.holds?.has(holdKey(owner, 1)) === true ? (countsOf(state).get(owner) ?? 0) : 0
 }
 
-/** Prefers a live reader as the reported holder, because a waiting writer detects progress by a change of holder. */
+/**
+ * Builds the `busy` reply. It names a live reader as the holder if possible, because a waiting writer detects progress
+ * by a change of holder.
+ */
 function busyReply(state: KeyState, value: ReadWriteValue, nowMs: number): AcquireReply {
   const fields = [...value.counts.keys()]
-  const readers = value.mode === 'read'
-  const reader = readers ? fields.find((field) => readCountOf(state, field) > 0) : undefined
+  const isReadMode = value.mode === 'read'
+  const reader = isReadMode ? fields.find((field) => readCountOf(state, field) > 0) : undefined
   const field = reader ?? fields[0] ?? ''
   return {
     outcome: 'busy',
     ttlMs: ttlOf(state, nowMs),
     holder: ownerOf(field),
-    ...(readers ? { readers } : {}),
+    ...(isReadMode ? { readers: isReadMode } : {}),
   }
 }
 
@@ -367,14 +375,17 @@ function withReadHold(state: KeyState, operation: ReadAcquire, nowMs: number): K
   const { owner, count, leaseMs } = operation
   const endMs = nowMs + leaseMs
   const holds = new Map(state.holds)
-  const before = readCountOf(state, owner)
+  const previousCount = readCountOf(state, owner)
   // Overwrite any leftover hold key, so that a new hold does not inherit its expiry.
-  if (before === 0) holds.set(holdKey(owner, 1), endMs)
+  if (previousCount === 0) holds.set(holdKey(owner, 1), endMs)
   for (const key of [holdKey(owner, 1), holdKey(owner, count)])
     holds.set(key, extendedExpiry(holds.get(key) ?? 0, endMs))
   const value = valueOf(state) ?? { kind: 'read-write', mode: 'read', counts: NO_COUNTS }
-  const next = before < count ? withCount({ ...state, value, holds }, owner, count) : { ...state, holds }
-  return state.value === undefined ? { ...next, expiresAtMs: endMs } : withMinTtl(next, leaseMs, nowMs)
+  const nextState =
+    previousCount < count ? withCount({ ...state, value, holds }, owner, count) : { ...state, holds }
+  return state.value === undefined
+    ? { ...nextState, expiresAtMs: endMs }
+    : withMinTtl(nextState, leaseMs, nowMs)
 }
 
 function withPlaceholder(

@@ -35,8 +35,8 @@ export class RequestRecords implements Iterable<readonly [request: string, recor
   /** Returns the recorded result of a request, or undefined if it has no unexpired record. */
   get(request: string): string | undefined {
     for (let i = this.#segments.length - 1; i >= 0; i--) {
-      const found = this.#segments[i]?.records.get(request)
-      if (found !== undefined) return found.endMs > this.#nowMs ? found.note : undefined
+      const record = this.#segments[i]?.records.get(request)
+      if (record !== undefined) return record.endMs > this.#nowMs ? record.note : undefined
     }
     return undefined
   }
@@ -44,15 +44,15 @@ export class RequestRecords implements Iterable<readonly [request: string, recor
   /** Returns a copy with this record, which replaces any earlier record of the request. */
   with(request: string, record: RequestRecord): RequestRecords {
     const segments = [...this.#segments]
-    let last: Segment = { records: new Map([[request, record]]), endMs: record.endMs }
+    let newest: Segment = { records: new Map([[request, record]]), endMs: record.endMs }
     for (let previous = segments.at(-1); previous !== undefined; previous = segments.at(-1)) {
-      if (previous.records.size > last.records.size) break
+      if (previous.records.size > newest.records.size) break
       segments.pop()
-      // Drop expired records only from the oldest segment. Elsewhere they may shadow an older record of the same
-      // request.
-      last = merge([previous, last], segments.length === 0 ? this.#nowMs : -Infinity)
+      // Drop expired records only from the oldest segment. In a newer segment, an expired record may still hide an
+      // older record of the same request.
+      newest = merge([previous, newest], segments.length === 0 ? this.#nowMs : -Infinity)
     }
-    return new RequestRecords([...segments, last], this.#nowMs)
+    return new RequestRecords([...segments, newest], this.#nowMs)
   }
 
   /** Returns a copy without the records that have expired by `nowMs`. */

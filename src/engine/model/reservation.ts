@@ -22,12 +22,15 @@ import {
 /** The reply to a request that a reservation blocks. */
 export const RESERVED: ReservedReply = { outcome: 'reserved' }
 
-/** The stored wait is up to one refresh old. Without this margin, two waiters would keep replacing each other. */
+/**
+ * How much longer a waiter must have waited to take over a reservation. The stored wait time can be one refresh
+ * interval old, so without a margin two waiters would keep replacing each other.
+ */
 const MARGIN_MS = 300
-/** After this wait, a reservation may be refreshed as rarely as once a second, so it needs a wider margin. */
+/** Once a waiter has waited this long, it may refresh its reservation only once a second, so a wider margin applies. */
 const LONG_WAIT_MS = 6_000
 const LONG_MARGIN_MS = 1_300
-const WAKE: WakeMessage = { hint: 'one', payload: '0' }
+const WAKE_ONE: WakeMessage = { hint: 'one', payload: '0' }
 
 /** What a grant would leave for the waiter that has the reservation. */
 export interface Availability {
@@ -41,8 +44,8 @@ export interface Availability {
 export const FREE_LOCK: Availability = { spare: 0, idle: true }
 
 /**
- * Whether a request that could be granted must yield to a longer waiter. A single attempt does not yield if there are
- * no holders, so that a dead waiter's reservation cannot cause a job to be skipped.
+ * Whether a request that could be granted must yield to a waiter that has waited longer. A call that makes a single
+ * attempt does not yield if there are no holders, so that a dead waiter's reservation cannot cause a job to be skipped.
  */
 export function isHeldBack(
   { reservation }: KeyState,
@@ -55,16 +58,19 @@ export function isHeldBack(
 }
 
 /**
- * Whether a request takes over another waiter's reservation. Normally the longer waiter wins. While a request yields
- * (negative `permits`), smaller requests win regardless of their wait.
+ * Whether a request takes over another waiter's reservation. Normally the one that has waited longer wins. But a
+ * request that is temporarily yielding (negative `permits`) loses to any smaller request.
  */
-function replaces(
+function shouldReplace(
   { waitedMs, permits }: Pick<Reservation, 'waitedMs' | 'permits'>,
-  current: Reservation,
+  currentReservation: Reservation,
 ): boolean {
-  if (permits > 0 && permits < -current.permits) return true
-  if (Math.abs(current.permits) < -permits) return false
-  return waitedMs > current.waitedMs + (current.waitedMs < LONG_WAIT_MS ? MARGIN_MS : LONG_MARGIN_MS)
+  if (permits > 0 && permits < -currentReservation.permits) return true
+  if (Math.abs(currentReservation.permits) < -permits) return false
+  return (
+    waitedMs >
+    currentReservation.waitedMs + (currentReservation.waitedMs < LONG_WAIT_MS ? MARGIN_MS : LONG_MARGIN_MS)
+  )
 }
 
 /** Creates, refreshes or ends a reservation. Publishes a wake-up if the change may unblock other waiters. */
@@ -74,18 +80,24 @@ export function reserve(
   nowMs: number,
 ): Transition<ReservationReplies['reservation.set']> {
   const state = withoutExpired(before, nowMs)
-  const current = state.reservation
-  const ours = current?.id === id
+  const currentReservation = state.reservation
+  const isOwnReservation = currentReservation?.id === id
   if (ttlMs === 0) {
-    if (!ours) return withoutWake(state, { outcome: 'ended' })
-    return { state: { ...state, reservation: undefined }, reply: { outcome: 'ended' }, wake: WAKE }
+    if (!isOwnReservation) return withoutWake(state, { outcome: 'ended' })
+    return { state: { ...state, reservation: undefined }, reply: { outcome: 'ended' }, wake: WAKE_ONE }
   }
-  if (current !== undefined && !ours && !replaces({ waitedMs, permits }, current))
+  if (
+    currentReservation !== undefined &&
+    !isOwnReservation &&
+    !shouldReplace({ waitedMs, permits }, currentReservation)
+  )
     return withoutWake(state, { outcome: 'theirs' })
-  const weaker = current !== undefined && (waitedMs < current.waitedMs || permits < current.permits)
+  const isWeakened =
+    currentReservation !== undefined &&
+    (waitedMs < currentReservation.waitedMs || permits < currentReservation.permits)
   return {
     state: { ...state, reservation: { id, waitedMs, permits, endMs: nowMs + ttlMs } },
     reply: { outcome: 'ours' },
-    wake: weaker && WAKE,
+    wake: isWeakened && WAKE_ONE,
   }
 }

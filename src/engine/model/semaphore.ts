@@ -66,10 +66,10 @@ export function acquire(
       : withoutWake(withRecord(state, operation, { result, nowMs }), { outcome: 'granted', left: count ?? 0 })
   if (count === undefined && initial < 0) return withoutWake(state, { outcome: 'uninitialised' })
   const available = count ?? initial
-  const left = available - permits
-  const wakeFor = (free: number): WakeMessage | false =>
-    count === undefined && free > 0 ? wakeWithCount(free) : false
-  if (left < 0)
+  const remainingCount = available - permits
+  const wakeFor = (freeCount: number): WakeMessage | false =>
+    count === undefined && freeCount > 0 ? wakeWithCount(freeCount) : false
+  if (remainingCount < 0)
     return {
       state: count === undefined ? withCounter(state, available) : state,
       reply: { outcome: 'busy', available },
@@ -77,11 +77,18 @@ export function acquire(
     }
   if (
     count !== undefined &&
-    isHeldBack(state, operation, { spare: left, idle: isIdle(state, count, initial) })
+    isHeldBack(state, operation, { spare: remainingCount, idle: isIdle(state, count, initial) })
   )
     return withoutWake(state, RESERVED)
-  const taken = withRecord(withCounter(state, left), operation, { result: String(-permits), nowMs })
-  return { state: taken, reply: { outcome: 'granted', left }, wake: wakeFor(left) }
+  const acquiredState = withRecord(withCounter(state, remainingCount), operation, {
+    result: String(-permits),
+    nowMs,
+  })
+  return {
+    state: acquiredState,
+    reply: { outcome: 'granted', left: remainingCount },
+    wake: wakeFor(remainingCount),
+  }
 }
 
 /**
@@ -98,16 +105,16 @@ export function end(before: KeyState, operation: SemaphoreEnd, nowMs: number): T
   const result = recordedResult(state, operation)
   if (result === 'ended') return withoutWake(state, { outcome: 'released' })
   if (result === 'gone') return withoutWake(state, { outcome: 'gone' })
-  const applied = result === undefined ? undefined : amountOf(result)
-  const refund = applied === undefined ? operation.permits : 0 - applied
-  const ended = withRecord(state, operation, { result: 'ended', nowMs })
-  if (refund === 0) return withoutWake(ended, { outcome: 'marked' })
+  const appliedAmount = result === undefined ? undefined : amountOf(result)
+  const refund = appliedAmount === undefined ? operation.permits : 0 - appliedAmount
+  const endedState = withRecord(state, operation, { result: 'ended', nowMs })
+  if (refund === 0) return withoutWake(endedState, { outcome: 'marked' })
   if (isNonString(state)) return withoutWake(state, WRONG_TYPE)
   const count = countOf(state)
   if (count === undefined || !isCounterValue(count + refund))
     return withoutWake(withRecord(state, operation, { result: 'gone', nowMs }), { outcome: 'gone' })
   const wake = refund > 0 ? wakeWithCount(count + refund) : false
-  return { state: withCounter(ended, count + refund), reply: { outcome: 'released' }, wake }
+  return { state: withCounter(endedState, count + refund), reply: { outcome: 'released' }, wake }
 }
 
 /** Adds permits, or removes them if the number is negative. */
@@ -125,8 +132,8 @@ export function add(before: KeyState, operation: SemaphoreAdd, nowMs: number): T
   const sum = (count ?? initial) + permits
   if (!isCounterValue(sum))
     return withoutWake(withRecord(state, operation, { result: 'overflow', nowMs }), { outcome: 'overflow' })
-  const added = withRecord(withCounter(state, sum), operation, { result: String(permits), nowMs })
-  return { state: added, reply: { outcome: 'added' }, wake: wakeWithCount(sum) }
+  const addedState = withRecord(withCounter(state, sum), operation, { result: String(permits), nowMs })
+  return { state: addedState, reply: { outcome: 'added' }, wake: wakeWithCount(sum) }
 }
 
 /** Acquires all free permits. */
@@ -138,17 +145,17 @@ export function drain(
   const state = withoutExpired(before, nowMs)
   const result = recordedResult(state, operation)
   if (result !== undefined) {
-    const applied = amountOf(result)
+    const appliedAmount = amountOf(result)
     return withoutWake(
       state,
-      applied === undefined ? ALREADY_ENDED : { outcome: 'drained', permits: 0 - applied },
+      appliedAmount === undefined ? ALREADY_ENDED : { outcome: 'drained', permits: 0 - appliedAmount },
     )
   }
   if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const permits = Math.max(countOf(state) ?? operation.initial, 0)
-  const next = permits > 0 ? withCounter(state, 0) : state
-  const drained = withRecord(next, operation, { result: String(0 - permits), nowMs })
-  return withoutWake(drained, { outcome: 'drained', permits })
+  const nextState = permits > 0 ? withCounter(state, 0) : state
+  const drainedState = withRecord(nextState, operation, { result: String(0 - permits), nowMs })
+  return withoutWake(drainedState, { outcome: 'drained', permits })
 }
 
 /** Sets the counter if it does not exist. */
@@ -161,9 +168,9 @@ export function set(before: KeyState, operation: SemaphoreSet, nowMs: number): T
   if (countOf(state) !== undefined)
     return withoutWake(withRecord(state, operation, { result: 'kept', nowMs }), { outcome: 'kept' })
   const { permits, ttlMs } = operation
-  const created = withRecord(withCounter(state, permits), operation, { result: 'set', nowMs })
+  const createdState = withRecord(withCounter(state, permits), operation, { result: 'set', nowMs })
   const expiresAtMs = ttlMs === 0 ? Infinity : nowMs + ttlMs
-  return { state: { ...created, expiresAtMs }, reply: { outcome: 'set' }, wake: wakeWithCount(permits) }
+  return { state: { ...createdState, expiresAtMs }, reply: { outcome: 'set' }, wake: wakeWithCount(permits) }
 }
 
 /** Deletes the counter. */
@@ -179,8 +186,8 @@ export function remove(
   if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   if (countOf(state) === undefined)
     return withoutWake(withRecord(state, operation, { result: 'missing', nowMs }), { outcome: 'missing' })
-  const deleted = withRecord(withoutValue(state), operation, { result: 'deleted', nowMs })
-  return { state: deleted, reply: { outcome: 'deleted' }, wake: wakeWithCount(0) }
+  const deletedState = withRecord(withoutValue(state), operation, { result: 'deleted', nowMs })
+  return { state: deletedState, reply: { outcome: 'deleted' }, wake: wakeWithCount(0) }
 }
 
 /** Reads the number of free permits. */
@@ -188,7 +195,7 @@ export function inspect(before: KeyState, _operation: object, nowMs: number): Tr
   return counts.inspect(before, nowMs)
 }
 
-// Redisson's listeners fail on a negative payload.
+// Builds a wake-up that carries the count. It is never negative, because Redisson's listeners would fail.
 function wakeWithCount(count: number): WakeMessage {
   const payload = String(Math.max(count, 0))
   return { hint: payload === '1' ? 'all' : 'one', payload }

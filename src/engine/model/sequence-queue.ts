@@ -26,10 +26,10 @@ export type EntryStatus<Entry extends QueueEntry> = 'gone' | 'first' | { readonl
  * Whether an earlier entry blocks an entry of each kind. Permits are limited by their count, not by a particular
  * entry.
  */
-const IS_BLOCKED_BY: Readonly<Record<QueueEntryKind, (earlier: QueueEntryKind) => boolean>> = {
+const IS_BLOCKED_BY: Readonly<Record<QueueEntryKind, (earlierKind: QueueEntryKind) => boolean>> = {
   lock: () => true,
   write: () => true,
-  read: (earlier) => earlier !== 'read',
+  read: (earlierKind) => earlierKind !== 'read',
   permit: () => false,
   reservation: () => false,
 }
@@ -44,8 +44,8 @@ export function isExhausted(sequence: number): boolean {
 }
 
 /** Whether one sequence number precedes another, allowing for 32-bit wraparound. */
-export function isBefore(one: number, other: number): boolean {
-  return ((one - other) | 0) < 0
+export function isBefore(left: number, right: number): boolean {
+  return ((left - right) | 0) < 0
 }
 
 /**
@@ -56,14 +56,15 @@ export function entryStatus<Entry extends QueueEntry>(
   entries: readonly Entry[],
   id: string,
 ): EntryStatus<Entry> {
-  const own = entries.find((entry) => entry.id === id)
-  if (own === undefined) return 'gone'
-  let behind: Entry | undefined
+  const ownEntry = entries.find((entry) => entry.id === id)
+  if (ownEntry === undefined) return 'gone'
+  let nearestBlocker: Entry | undefined
   for (const entry of entries) {
-    if (!isBefore(entry.sequence, own.sequence) || !IS_BLOCKED_BY[own.kind](entry.kind)) continue
-    if (behind === undefined || isBefore(behind.sequence, entry.sequence)) behind = entry
+    if (!isBefore(entry.sequence, ownEntry.sequence) || !IS_BLOCKED_BY[ownEntry.kind](entry.kind)) continue
+    if (nearestBlocker === undefined || isBefore(nearestBlocker.sequence, entry.sequence))
+      nearestBlocker = entry
   }
-  return behind === undefined ? 'first' : { behind }
+  return nearestBlocker === undefined ? 'first' : { behind: nearestBlocker }
 }
 
 /**
@@ -77,8 +78,8 @@ export function firstEntry<Entry extends QueueEntry>(entries: readonly Entry[]):
 }
 
 /** Orders by sequence number. On a tie the writer comes first, so that the first entry shows the mode of the lock. */
-function compareEntries(one: QueueEntry, other: QueueEntry): number {
-  return (one.sequence - other.sequence) | 0 || Number(isRead(one)) - Number(isRead(other))
+function compareEntries(left: QueueEntry, right: QueueEntry): number {
+  return (left.sequence - right.sequence) | 0 || Number(isRead(left)) - Number(isRead(right))
 }
 
 function isRead({ kind }: QueueEntry): boolean {
@@ -98,23 +99,23 @@ export function holdersAndWaiters<Entry extends QueueEntry>(
   const holding: Entry[] = []
   const waiting: Entry[] = []
   for (const entry of sorted) {
-    const earlier = entry.kind === 'read' ? firstExclusive : first
-    const waits = earlier !== undefined && isBefore(earlier.sequence, entry.sequence)
-    ;(waits ? waiting : holding).push(entry)
+    const possibleBlocker = entry.kind === 'read' ? firstExclusive : first
+    const isWaiting = possibleBlocker !== undefined && isBefore(possibleBlocker.sequence, entry.sequence)
+    ;(isWaiting ? waiting : holding).push(entry)
   }
   return { holding, waiting }
 }
 
 /** Measures the time since a holder last released a shared lock or semaphore. */
 export class HolderStallTimer {
-  #ids: readonly string[] | undefined
+  #holderIds: readonly string[] | undefined
   #sinceMs = 0
 
   /** Records the current holders. Returns the time since a holder was last seen to leave, or since the first call. */
   observe(holders: readonly QueueEntry[], nowMs: number): number {
     const ids = new Set(holders.map(({ id }) => id))
-    if (this.#ids?.every((id) => ids.has(id)) !== true) this.#sinceMs = nowMs
-    this.#ids = [...ids]
+    if (this.#holderIds?.every((id) => ids.has(id)) !== true) this.#sinceMs = nowMs
+    this.#holderIds = [...ids]
     return nowMs - this.#sinceMs
   }
 }

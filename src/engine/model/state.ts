@@ -9,8 +9,8 @@
 import type { RequestRecords } from './request-records.js'
 
 /**
- * Everything that is stored for one name. Different versions share it through the memory store, so do not rename its
- * fields.
+ * Everything that is stored for one name. Different Holdfast versions share it through the memory store, so do not
+ * rename its fields.
  */
 export interface KeyState {
   readonly value: LockValue | MutexValue | CountValue | UnrelatedValue | ReadWriteValue | undefined
@@ -90,8 +90,8 @@ export interface ReadWriteValue {
 }
 
 /**
- * Data that is not a Holdfast object. If it is a hash, lock operations still look for their owner in it. Any other
- * type fails them at once.
+ * Data that is not a Holdfast object. If it is a hash, lock operations still look for their owner in it. On any other
+ * type they fail at once.
  */
 export interface UnrelatedValue {
   readonly kind: 'foreign'
@@ -133,18 +133,19 @@ export function isEmpty(state: KeyState): boolean {
 }
 
 /**
- * Returns the state without the parts that have expired by `nowMs`. Permits and fair queues are left to their models.
+ * Returns the state without the parts that have expired by `nowMs`. Permits and fair queue entries are not removed
+ * here, but by their own models.
  */
-export function withoutExpired(stored: KeyState, nowMs: number): KeyState {
-  const state = withLiveReservation(stored, nowMs)
-  const expired = state.value !== undefined && state.expiresAtMs <= nowMs
+export function withoutExpired(storedState: KeyState, nowMs: number): KeyState {
+  const state = withLiveReservation(storedState, nowMs)
+  const isValueExpired = state.value !== undefined && state.expiresAtMs <= nowMs
   const tombstones = state.tombstones
   const hasExpiredTombstone = [...tombstones].some(([, endMs]) => endMs <= nowMs)
   const requests = state.requests?.at(nowMs)
   const roundExpired = state.round !== undefined && state.round.endMs <= nowMs
   const holds = liveHolds(state.holds, nowMs)
   if (
-    !expired &&
+    !isValueExpired &&
     !hasExpiredTombstone &&
     !roundExpired &&
     requests === state.requests &&
@@ -156,8 +157,8 @@ export function withoutExpired(stored: KeyState, nowMs: number): KeyState {
     ...(roundExpired ? { round: undefined } : {}),
     ...(requests === undefined ? {} : { requests }),
     ...(holds === undefined ? {} : { holds }),
-    value: expired ? undefined : state.value,
-    expiresAtMs: expired ? Infinity : state.expiresAtMs,
+    value: isValueExpired ? undefined : state.value,
+    expiresAtMs: isValueExpired ? Infinity : state.expiresAtMs,
     tombstones: hasExpiredTombstone
       ? new Map([...tombstones].filter(([, endMs]) => endMs > nowMs))
       : tombstones,
@@ -174,8 +175,8 @@ function liveHolds(holds: KeyState['holds'], nowMs: number): KeyState['holds'] {
   return new Map([...holds].filter(([, endMs]) => endMs > nowMs))
 }
 
-function anyExpired(ends: ReadonlyMap<string, number>, nowMs: number): boolean {
-  for (const endMs of ends.values()) if (endMs <= nowMs) return true
+function anyExpired(expiries: ReadonlyMap<string, number>, nowMs: number): boolean {
+  for (const endMs of expiries.values()) if (endMs <= nowMs) return true
   return false
 }
 

@@ -11,13 +11,13 @@ export interface ReleaseRequest<Op extends string> {
   readonly tombstoneMs: number
 }
 
-/** An acquire request that a longer waiter's reservation can block. */
+/** An acquire request that can be blocked by the reservation of a caller that has waited longer. */
 export interface Reservable {
   /** How long the call has waited, in whole milliseconds; -1 for a single attempt. Undefined ignores reservations. */
   readonly waitedMs?: number | undefined
 }
 
-/** The request could have been granted, but a longer waiter has reserved the object. */
+/** The request could have been granted, but a caller that has waited longer has reserved the object. */
 export interface ReservedReply {
   readonly outcome: 'reserved'
 }
@@ -67,8 +67,8 @@ export interface WrongTypeReply {
 }
 
 /**
- * The owner is waiting in a queue in the store: that of a fair lock, or of any lock on an engine that queues all
- * waiters. A call that gives up must remove its queue entry.
+ * The owner has joined a queue in the store. This happens for fair locks, and for all locks on an engine that queues
+ * every waiter. A call that gives up must remove its queue entry.
  */
 export interface QueuedReply {
   readonly outcome: 'queued'

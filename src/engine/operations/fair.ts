@@ -17,8 +17,8 @@ export interface FairAcquire {
   /** Whether to join the queue if the lock is not available at once. */
   readonly join: boolean
   /**
-   * Whether the owner was queued before. If so, an empty queue must have been lost, and all waiters are woken to
-   * rejoin it.
+   * Whether the owner was queued before. If so, an empty queue means that the queue's data was lost, and all waiters
+   * are woken to rejoin it.
    */
   readonly wasQueued: boolean
   /**

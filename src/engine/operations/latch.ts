@@ -12,7 +12,10 @@ export interface LatchSet extends IdempotentOperation<'latch.set'> {
 /** Decrements the count. At zero the counter is deleted and the latch is open. */
 export type LatchCountDown = IdempotentOperation<'latch.countDown'>
 
-/** Undoes a count-down and rejects its late copies. It is not undone if the latch has opened in the meantime. */
+/**
+ * Undoes a count-down and rejects its late copies. The count-down is not undone if the latch has opened in the
+ * meantime.
+ */
 export type LatchCancel = IdempotentOperation<'latch.cancel'>
 
 /** Removes the latch, which opens it. */

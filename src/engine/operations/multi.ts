@@ -31,7 +31,7 @@ export type MultiAcquireReply =
   | { readonly outcome: 'busy'; readonly index: number; readonly ttlMs: number; readonly holder: string }
   /** The owner has a tombstone on the lock: it was already released. */
   | { readonly outcome: 'dead'; readonly index: number }
-  /** A longer waiter has reserved the lock. */
+  /** A caller that has waited longer has reserved the lock. */
   | (ReservedReply & { readonly index: number })
   /** The name holds another type of object or unrelated data. */
   | (WrongTypeReply & { readonly index: number })

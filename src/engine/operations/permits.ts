@@ -1,6 +1,6 @@
 /**
- * The operations of the permit semaphore, whose permits have ids and leases. An owner stands for the permits of one
- * acquire: it is their ids, 32 hex characters each, joined by commas.
+ * The operations of the permit semaphore, whose permits have ids and leases. An owner string lists the permits of one
+ * acquire: their ids, 32 hex characters each, joined by commas.
  *
  * The engine supplies the current time. A new expiry counts from the later of the client's and the server's clock, and
  * a permit has expired only when the earlier of the two has passed it.
@@ -72,7 +72,7 @@ export interface PermitsSet<Op extends 'permits.set' | 'permits.try-set'> {
 export interface PermitsAdd {
   readonly op: 'permits.add'
   readonly name: string
-  /** The difference, which may be negative. */
+  /** The number of permits to add, which may be negative. */
   readonly permits: number
   /** The total to start from if the semaphore has none yet. */
   readonly total: number | undefined

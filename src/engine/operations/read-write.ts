@@ -23,12 +23,12 @@ export interface ReadAcquire extends Reservable {
   readonly name: string
   readonly owner: string
   /**
-   * The caller's write owner, or empty if it has none. If that owner holds the write lock, the read is granted as
-   * well.
+   * The owner id of the caller's write hold, or empty if it has none. If that owner holds the write lock, the read is
+   * granted as well.
    */
   readonly writer: string
   /**
-   * Set if the caller already holds a read lock. It must not queue behind a writer that is waiting for it, which would
+   * Set if the caller already holds a read lock. The new read must then not queue behind a writer, which would
    * deadlock. Only engines that queue all waiters need this.
    */
   readonly alreadyReading?: true

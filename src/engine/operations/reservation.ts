@@ -18,8 +18,9 @@ export interface ReservationSet {
   /** How long the first caller of that queue has waited, in whole milliseconds. */
   readonly waitedMs: number
   /**
-   * How many permits to reserve. A lock counts as one permit, and a read/write lock as one per reader, without limit.
-   * A request that temporarily yields sends 0, or its negated number to let smaller requests reserve in the meantime.
+   * How many permits to reserve. A lock has one permit. A read/write lock has unlimited permits, of which a reader
+   * needs one. A waiter that is temporarily yielding sends 0, or its negated count to let smaller requests reserve
+   * meanwhile.
    */
   readonly permits: number
   /** How long the reservation lasts. 0 ends it. */

@@ -25,8 +25,8 @@ export interface SemaphoreAcquire extends IdempotentOperation<'semaphore.acquire
 /** Releases an acquire, or undoes another change, exactly once. Late copies of that request are then rejected. */
 export interface SemaphoreEnd extends IdempotentOperation<'semaphore.end'> {
   /**
-   * The permits to return if the request has no idempotency record any more; 0 if the request is not known to have
-   * taken any.
+   * The number of permits to return if the request's idempotency record has expired. It is 0 unless the request is
+   * known to have taken permits.
    */
   readonly permits: number
 }

@@ -16,7 +16,7 @@ export interface WatchNotificationsReply {
 /** Takes a snapshot of each of the keys. */
 export interface WatchSnapshot {
   readonly op: 'watch.snapshot'
-  /** The keys must all have the same `Engine.batchKey`. */
+  /** The keys to read. They must all have the same `Engine.batchKey`. */
   readonly keys: readonly string[]
   /** Values up to this size are fingerprinted in full. Larger ones are sampled. */
   readonly exactBytes: number

@@ -72,18 +72,18 @@ export class Subscriber implements SubscriberAdapter {
   readonly #channels = new Map<string, ChannelSpec>()
   #connection: SubscriberConnection | undefined
   /**
-   * The current or most recent connection. A user's client keeps its channels while disconnected, so it must still be
-   * unsubscribed.
+   * The current or most recent connection. Unsubscribing must use it even during an outage, because a user's client
+   * remembers its channels while disconnected.
    */
   #lastConnection: SubscriberConnection | undefined
-  #opening: Promise<SubscriberConnection> | undefined
-  #down: { readonly cause: unknown } | undefined
-  /** The channels that are subscribed again while others are still refused. */
-  readonly #restored = new Set<ChannelSpec>()
+  #pendingOpen: Promise<SubscriberConnection> | undefined
+  #outage: { readonly cause: unknown } | undefined
+  /** The channels that have been resubscribed during an outage, while the server still refuses others. */
+  readonly #restoredChannels = new Set<ChannelSpec>()
   #retryTimer: Timer | undefined
-  #failures = 0
+  #failureCount = 0
   /** The pending ping, or one that has just finished. */
-  #check: Promise<boolean> | undefined
+  #pingResult: Promise<boolean> | undefined
   #closed = false
 
   constructor(openConnection: OpenSubscriberConnection, events: SubscriberEvents, errors: SubscriberErrors) {
@@ -96,7 +96,7 @@ export class Subscriber implements SubscriberAdapter {
     if (this.#closed) throw this.#errors.closed()
     const id = idOf(channel, kind)
     this.#channels.set(id, { channel, kind })
-    const connection = await this.#connect().catch(this.#reject)
+    const connection = await this.#connect().catch(this.#rethrowWrapped)
     // The caller may have unsubscribed while the connection was opening.
     if (!this.#channels.has(id)) return
     try {
@@ -105,7 +105,7 @@ export class Subscriber implements SubscriberAdapter {
       // Forget a refused channel. After a connection failure the channel is retried, and `onResync` reports its return.
       if (this.#errors.isRefusal(error)) this.#channels.delete(id)
       else this.#markDown(error)
-      return this.#reject(error)
+      return this.#rethrowWrapped(error)
     }
   }
 
@@ -121,13 +121,15 @@ export class Subscriber implements SubscriberAdapter {
   check(): Promise<boolean> {
     const connection = this.#connection
     if (connection === undefined) return Promise.resolve(true)
-    if (this.#check === undefined) {
+    if (this.#pingResult === undefined) {
       const clear = (): void => {
-        this.#check = undefined
+        this.#pingResult = undefined
       }
-      this.#check = this.#ping(connection).finally(() => systemClock.setTimer(clear, CHECK_CACHE_MS, false))
+      this.#pingResult = this.#ping(connection).finally(() =>
+        systemClock.setTimer(clear, CHECK_CACHE_MS, false),
+      )
     }
-    return this.#check
+    return this.#pingResult
   }
 
   close(): Promise<void> {
@@ -141,16 +143,16 @@ export class Subscriber implements SubscriberAdapter {
 
   /** Returns the connection, opening one if necessary. Rejects during the backoff after a failure. */
   #connect(): Promise<SubscriberConnection> {
-    if (this.#opening !== undefined) return this.#opening
+    if (this.#pendingOpen !== undefined) return this.#pendingOpen
     if (this.#connection !== undefined) return Promise.resolve(this.#connection)
-    if (this.#retryTimer !== undefined) return Promise.reject(toError(this.#down?.cause))
-    const opening = this.#open()
+    if (this.#retryTimer !== undefined) return Promise.reject(toError(this.#outage?.cause))
+    const pendingOpen = this.#open()
     const clear = (): void => {
-      this.#opening = undefined
+      this.#pendingOpen = undefined
     }
-    this.#opening = opening
-    opening.then(clear, clear)
-    return opening
+    this.#pendingOpen = pendingOpen
+    pendingOpen.then(clear, clear)
+    return pendingOpen
   }
 
   async #open(): Promise<SubscriberConnection> {
@@ -188,17 +190,17 @@ export class Subscriber implements SubscriberAdapter {
       this.#markUp()
       return
     }
-    const changed = this.#down === undefined || this.#restored.size > 0
-    this.#restored.clear()
-    this.#down = { cause }
-    if (changed) this.#events.onDown(cause)
+    const isNewOutage = this.#outage === undefined || this.#restoredChannels.size > 0
+    this.#restoredChannels.clear()
+    this.#outage = { cause }
+    if (isNewOutage) this.#events.onDown(cause)
     this.#restoreLater()
   }
 
   #restoreLater(): void {
     if (this.#retryTimer !== undefined) return
-    const delayMs = backoffMs(this.#failures, INITIAL_BACKOFF_MS, MAX_BACKOFF_MS)
-    this.#failures += 1
+    const delayMs = backoffMs(this.#failureCount, INITIAL_BACKOFF_MS, MAX_BACKOFF_MS)
+    this.#failureCount += 1
     const restore = (): void => {
       this.#retryTimer = undefined
       void this.#restore()
@@ -240,12 +242,12 @@ export class Subscriber implements SubscriberAdapter {
     )
   }
 
-  #markPartlyUp(restored: readonly ChannelSpec[]): void {
-    const added = restored.filter((entry) => !this.#restored.has(entry))
-    this.#restored.clear()
-    for (const entry of restored) this.#restored.add(entry)
+  #markPartlyUp(restoredChannels: readonly ChannelSpec[]): void {
+    const newlyRestored = restoredChannels.filter((entry) => !this.#restoredChannels.has(entry))
+    this.#restoredChannels.clear()
+    for (const entry of restoredChannels) this.#restoredChannels.add(entry)
     this.#restoreLater()
-    if (added.length > 0) this.#events.onResync(added.map(({ channel }) => channel))
+    if (newlyRestored.length > 0) this.#events.onResync(newlyRestored.map(({ channel }) => channel))
   }
 
   async #ping(connection: SubscriberConnection): Promise<boolean> {
@@ -279,14 +281,14 @@ export class Subscriber implements SubscriberAdapter {
     }
   }
 
-  readonly #reject = (error: unknown): never => {
+  readonly #rethrowWrapped = (error: unknown): never => {
     throw this.#errors.wrap(error)
   }
 
   #markUp(): void {
-    this.#down = undefined
-    this.#restored.clear()
-    this.#failures = 0
+    this.#outage = undefined
+    this.#restoredChannels.clear()
+    this.#failureCount = 0
   }
 }
 

@@ -31,22 +31,25 @@ interface Channel {
  * listener opens the connection. A failed subscription is not an error for its listeners, which fall back to polling.
  */
 export class Subscriptions {
-  readonly #open: (events: SubscriberEvents) => SubscriberAdapter
+  readonly #createAdapter: (events: SubscriberEvents) => SubscriberAdapter
   readonly #clock: Clock
   readonly #channels = new Map<string, Channel>()
-  /** Closed after an idle timeout without channels, because each connection counts towards the server's limit. */
+  /**
+   * The subscriber connection. It is closed after some time without channels, because each connection counts towards
+   * the server's limit.
+   */
   #adapter: SubscriberAdapter | undefined
-  readonly #idle: IdleTimer
+  readonly #idleTimer: IdleTimer
   /** The number of connection checks in progress. */
-  #pendingChecks = 0
+  #pendingCheckCount = 0
   #closed = false
 
   constructor(open: (events: SubscriberEvents) => SubscriberAdapter, clock: Clock) {
-    this.#open = open
+    this.#createAdapter = open
     this.#clock = clock
-    this.#idle = new IdleTimer(clock, {
+    this.#idleTimer = new IdleTimer(clock, {
       // Closing the connection during a check would hide that it is dead.
-      inUse: () => this.#channels.size > 0 || this.#pendingChecks > 0,
+      inUse: () => this.#channels.size > 0 || this.#pendingCheckCount > 0,
       close: () => {
         void this.#adapter?.close()
         this.#adapter = undefined
@@ -69,10 +72,10 @@ export class Subscriptions {
     channel.listeners.add(listener)
     if (channel.failedAtMs !== undefined && this.#clock.now() - channel.failedAtMs >= RETRY_MS)
       this.#subscribe(channel)
-    let open = true
+    let isActive = true
     const close = (): void => {
-      if (open) this.#remove(channel, listener)
-      open = false
+      if (isActive) this.#remove(channel, listener)
+      isActive = false
     }
     return { live: channel.live, check: () => this.#check(name), close }
   }
@@ -81,18 +84,18 @@ export class Subscriptions {
    * Adds a listener to its own channel and to a shared one. From the shared channel it receives only published
    * messages.
    */
-  addWithShared(own: string, shared: string, listener: ChannelListener): Subscription {
-    const primary = this.add(own, listener)
+  addWithShared(ownChannel: string, sharedChannel: string, listener: ChannelListener): Subscription {
+    const ownSubscription = this.add(ownChannel, listener)
     // The listener's own channel already reports `down` and `resync`.
-    const broadcast = this.add(shared, (hint, message) => {
+    const sharedSubscription = this.add(sharedChannel, (hint, message) => {
       if (message !== undefined) listener(hint, message)
     })
     return {
-      ...primary,
-      live: Promise.all([primary.live, broadcast.live]).then(([live]) => live),
+      ...ownSubscription,
+      live: Promise.all([ownSubscription.live, sharedSubscription.live]).then(([live]) => live),
       close: () => {
-        primary.close()
-        broadcast.close()
+        ownSubscription.close()
+        sharedSubscription.close()
       },
     }
   }
@@ -102,7 +105,7 @@ export class Subscriptions {
     this.#closed = true
     for (const channel of this.#channels.values()) channel.linger?.cancel()
     this.#channels.clear()
-    this.#idle.stop()
+    this.#idleTimer.stop()
     await this.#adapter?.close()
   }
 
@@ -140,7 +143,7 @@ export class Subscriptions {
       () => {
         this.#channels.delete(idOf(channel.name, channel.kind))
         void this.#adapter?.unsubscribe(channel.name, channel.kind)
-        this.#idle.used()
+        this.#idleTimer.used()
       },
       LINGER_MS,
       false,
@@ -148,24 +151,24 @@ export class Subscriptions {
   }
 
   async #check(name: string): Promise<boolean> {
-    this.#pendingChecks += 1
+    this.#pendingCheckCount += 1
     try {
       return (await this.#adapter?.check(name)) ?? true
     } finally {
-      this.#pendingChecks -= 1
+      this.#pendingCheckCount -= 1
     }
   }
 
   #connect(): SubscriberAdapter {
     if (this.#adapter === undefined) {
       this.#adapter = this.#openAdapter()
-      this.#idle.opened()
+      this.#idleTimer.opened()
     }
     return this.#adapter
   }
 
   #openAdapter(): SubscriberAdapter {
-    return this.#open({
+    return this.#createAdapter({
       onMessage: (name, payload, pattern) => {
         const id = pattern === undefined ? idOf(name, 'channel') : idOf(pattern, 'pattern')
         this.#notify(this.#channels.get(id), payload === '1' ? 'all' : 'one', { channel: name, payload })
@@ -174,7 +177,7 @@ export class Subscriptions {
         this.#resync(this.#channelsNamed(names))
       },
       onDown: (_cause, names) => {
-        this.#down(this.#channelsNamed(names))
+        this.#markDown(this.#channelsNamed(names))
       },
     })
   }
@@ -186,7 +189,7 @@ export class Subscriptions {
     return ids.flatMap((id) => this.#channels.get(id) ?? [])
   }
 
-  #down(channels: readonly Channel[]): void {
+  #markDown(channels: readonly Channel[]): void {
     for (const channel of channels) {
       // Listeners that are added during the outage must not see the channel as live.
       channel.live = Promise.resolve(false)

@@ -19,7 +19,10 @@ const HANDLERS: Handlers<Operation, [MemoryStore], false> = {
   ...presenceHandlers,
   ...watchHandlers,
 }
-/** Indexing the typed table with a generic operation gives a union that is too large for the compiler. */
+/**
+ * `HANDLERS` without its types, because indexing it with a generic operation gives a union that is too large for the
+ * compiler.
+ */
 const UNTYPED_HANDLERS: Readonly<Record<string, unknown>> = HANDLERS
 
 type Handler<O extends Operation> = (operation: O, store: MemoryStore) => ReplyOf<O>
@@ -51,12 +54,13 @@ export class MemoryEngine implements Engine {
   subscribe(topic: Topic, listener: (hint: WakeHint) => void): Subscription {
     const { family, name, owner } = topic
     const close = this.#store.listen(topic, listener)
-    const closeAll = owner === undefined ? undefined : this.#store.listen({ family, name }, listener)
+    const closeSharedListener =
+      owner === undefined ? undefined : this.#store.listen({ family, name }, listener)
     return {
       live: Promise.resolve(true),
       close: () => {
         close()
-        closeAll?.()
+        closeSharedListener?.()
       },
     }
   }

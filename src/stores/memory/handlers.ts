@@ -11,13 +11,15 @@ import type {
 import { globMatcher } from '../../util/glob.js'
 import type { MemoryStore } from './store.js'
 
-/** The data of a store besides the state of its keys. */
+/** A store's data other than its keys: its id, presence records and watch checkpoints. */
 interface Metadata {
   /** Created on first use. */
   id: string | undefined
-  /** Client id → presence record. */
+  /** The presence records, by client id. */
   readonly presence: Map<string, { readonly record: string; readonly expiresAtMs: number }>
-  /** Watch name → field → checkpoint. Checkpoints need no TTL here, because the store ends with the process. */
+  /**
+   * The checkpoints, by watch name and then by field. They need no TTL here, because the store ends with the process.
+   */
   readonly checkpoints: Map<string, Map<string, string>>
 }
 
@@ -38,7 +40,7 @@ export const presenceHandlers: Handlers<PresenceOperation, [MemoryStore], false>
   'presence.write': ({ client, record, ttlMs }, store) => {
     const { presence } = metadataOf(store)
     const nowMs = store.clock.now()
-    for (const [other, { expiresAtMs }] of presence) if (expiresAtMs <= nowMs) presence.delete(other)
+    for (const [clientId, { expiresAtMs }] of presence) if (expiresAtMs <= nowMs) presence.delete(clientId)
     presence.set(client, { record, expiresAtMs: nowMs + ttlMs })
     return { outcome: 'written' }
   },

@@ -26,10 +26,10 @@ type WakeListener = (hint: WakeHint, payload?: string) => void
  */
 export class MemoryStore implements StateStore {
   readonly clock: Clock
-  readonly #keys = new Map<string, KeyState>()
+  readonly #statesByName = new Map<string, KeyState>()
   readonly #listeners = new SetMap<string, WakeListener>()
   readonly #keyListeners = new Set<(event: KeyEvent) => void>()
-  #sweep: Timer | undefined
+  #sweepTimer: Timer | undefined
   #engineCount = 0
 
   constructor(clock: Clock = systemClock) {
@@ -41,34 +41,34 @@ export class MemoryStore implements StateStore {
    */
   open(): () => void {
     this.#engineCount += 1
-    let detached = false
+    let isDetached = false
     return () => {
-      if (!detached) this.#engineCount -= 1
-      detached = true
+      if (!isDetached) this.#engineCount -= 1
+      isDetached = true
       if (this.#engineCount > 0) return
-      this.#sweep?.cancel()
-      this.#sweep = undefined
+      this.#sweepTimer?.cancel()
+      this.#sweepTimer = undefined
     }
   }
 
   /** How many names have any state, tombstones included. */
   get size(): number {
-    return this.#keys.size
+    return this.#statesByName.size
   }
 
   /** Returns the names that have an unexpired value. */
   names(): string[] {
-    return [...this.#keys.keys()].filter((name) => this.read(name).value !== undefined)
+    return [...this.#statesByName.keys()].filter((name) => this.read(name).value !== undefined)
   }
 
   /** Returns the state of a name, without its expired parts. */
   read(name: string): KeyState {
-    return withoutExpired(this.#keys.get(name) ?? FREE, this.clock.now())
+    return withoutExpired(this.#statesByName.get(name) ?? FREE, this.clock.now())
   }
 
   /** Runs a model function on the state of a name, stores the new state and publishes the wake-up, if any. */
   apply<Reply>(topic: Topic, step: (state: KeyState, nowMs: number) => Transition<Reply>): Reply {
-    const { state, reply, wake } = step(this.#keys.get(topic.name) ?? FREE, this.clock.now())
+    const { state, reply, wake } = step(this.#statesByName.get(topic.name) ?? FREE, this.clock.now())
     this.write(topic.name, state)
     if (wake !== false) this.#publish(topic, wake === true ? WAKE_ONE : wake)
     return reply
@@ -77,8 +77,8 @@ export class MemoryStore implements StateStore {
   /** Replaces the state of a name. It emits keyspace notifications but wakes no waiters. */
   write(name: string, state: KeyState): void {
     if (this.#keyListeners.size > 0) this.#emitChanges(name, state)
-    if (isEmpty(state)) this.#keys.delete(name)
-    else this.#keys.set(name, state)
+    if (isEmpty(state)) this.#statesByName.delete(name)
+    else this.#statesByName.set(name, state)
     this.#sweepLater()
   }
 
@@ -103,9 +103,9 @@ export class MemoryStore implements StateStore {
   }
 
   #emitChanges(name: string, after: KeyState): void {
-    const stored = this.#keys.get(name) ?? FREE
+    const storedState = this.#statesByName.get(name) ?? FREE
     const before = this.read(name)
-    if (stored.value !== undefined && before.value === undefined) this.#emitKeyEvent(name, 'expired')
+    if (storedState.value !== undefined && before.value === undefined) this.#emitKeyEvent(name, 'expired')
     if (before.value !== after.value) this.#emitKeyEvent(name, after.value === undefined ? 'del' : 'set')
     else if (after.value !== undefined && before.expiresAtMs !== after.expiresAtMs)
       this.#emitKeyEvent(name, 'expire')
@@ -129,11 +129,12 @@ export class MemoryStore implements StateStore {
   }
 
   #sweepLater(): void {
-    if (this.#sweep !== undefined || this.#keys.size === 0) return
-    this.#sweep = this.clock.setTimer(
+    if (this.#sweepTimer !== undefined || this.#statesByName.size === 0) return
+    this.#sweepTimer = this.clock.setTimer(
       () => {
-        this.#sweep = undefined
-        for (const [name, state] of this.#keys) this.write(name, withoutExpired(state, this.clock.now()))
+        this.#sweepTimer = undefined
+        for (const [name, state] of this.#statesByName)
+          this.write(name, withoutExpired(state, this.clock.now()))
         this.#sweepLater()
       },
       SWEEP_INTERVAL_MS,
@@ -151,7 +152,8 @@ const REGISTRY_KEY = Symbol.for('holdfast.memory-stores')
 interface RegistryEntry {
   readonly store: MemoryStore
   /**
-   * The `clock` option as it was passed. The default cannot be compared, because each copy of the package has its own.
+   * The `clock` option as it was passed. It stays undefined by default, because each copy of the package has its own
+   * default clock, and those would never compare equal.
    */
   readonly clock: Clock | undefined
 }
@@ -165,9 +167,9 @@ interface RegistryEntry {
 export function sharedStore(name: string, clock: Clock | undefined): MemoryStore {
   const registry = globalThis as unknown as Record<symbol, Map<string, RegistryEntry> | undefined>
   const stores = (registry[REGISTRY_KEY] ??= new Map<string, RegistryEntry>())
-  const existing = stores.get(name) ?? { store: new MemoryStore(clock), clock }
-  stores.set(name, existing)
-  if (existing.clock === clock) return existing.store
+  const entry = stores.get(name) ?? { store: new MemoryStore(clock), clock }
+  stores.set(name, entry)
+  if (entry.clock === clock) return entry.store
   throw new TypeError(
     `The store 'memory:${name}' was created with a different clock. Pass the same clock, or use another store name`,
   )

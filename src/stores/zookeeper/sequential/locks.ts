@@ -264,7 +264,7 @@ export class QueueLocks {
     // Prefer a node from before the overflow. Callers that watched each other's discarded nodes would keep waking each
     // other.
     const predecessor =
-      firstEntry(otherNodes.filter(({ sequence: number }) => !isExhausted(number))) ?? otherNodes[0]
+      firstEntry(otherNodes.filter(({ sequence }) => !isExhausted(sequence))) ?? otherNodes[0]
     return predecessor === undefined ? 'gone' : { behind: predecessor }
   }
 
@@ -345,8 +345,7 @@ export class QueueLocks {
     { predecessor, queue, recheckAfterMs, ...attempt }: Attempt & BlockedWaiter,
   ): Promise<AcquireResult | undefined> {
     const { request } = attempt
-    const firstNode =
-      firstEntry(queue.nodes.filter(({ sequence: number }) => !isExhausted(number))) ?? predecessor
+    const firstNode = firstEntry(queue.nodes.filter(({ sequence }) => !isExhausted(sequence))) ?? predecessor
     const [holder, owner] = await Promise.all([
       firstNode.id === predecessor.id ? undefined : entry.session.readOwner(firstNode),
       entry.watchedOwner(predecessor) ??

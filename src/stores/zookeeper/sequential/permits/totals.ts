@@ -23,7 +23,7 @@ import type { CounterUpdate, Counters } from '../counters.js'
 
 const kind = 'permits'
 /** How long an idempotency record is kept, so that a retried change is not applied twice. */
-const requestMs = 60_000
+const RECORD_TTL_MS = 60_000
 
 /** The result of reading a semaphore's total. */
 export interface TotalSnapshot {
@@ -106,7 +106,11 @@ function changeTotal<Refusal extends string>(
       return withoutWake(state, { outcome: recordedOutcome === refusal ? refusal : 'set' })
     const total = next(countOf(state))
     const outcome = total === undefined ? refusal : 'set'
-    const stateWithRecord = withRecord(state, { request, requestMs }, { result: outcome, nowMs })
+    const stateWithRecord = withRecord(
+      state,
+      { request, requestMs: RECORD_TTL_MS },
+      { result: outcome, nowMs },
+    )
     return withoutWake(total === undefined ? stateWithRecord : withCounter(stateWithRecord, total), {
       outcome,
     })
