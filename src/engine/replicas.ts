@@ -15,12 +15,10 @@ export interface ListedReplicas {
 /** Extracts the replicas from the fields of INFO. */
 export function listedReplicas(info: InfoFields): ListedReplicas {
   const lines = [...info].filter(([name, line]) => /^slave\d+$/.test(name) && line.includes('state='))
-  const onlineLines = lines.filter(([, line]) => /\bstate=online\b/.test(line))
-  const syncingAddresses = lines
-    .filter((line) => !onlineLines.includes(line))
-    .map(([, line]) => addressIn(line))
+  const online = lines.filter(([, line]) => /\bstate=online\b/.test(line))
+  const syncing = lines.filter((line) => !online.includes(line)).map(([, line]) => addressIn(line))
   // With dual-channel replication, Valkey lists a syncing replica twice.
-  return { online: onlineLines.length, syncing: [...new Set(syncingAddresses)] }
+  return { online: online.length, syncing: [...new Set(syncing)] }
 }
 
 /** Returns the addresses of the online replicas, which a failover may promote. */

@@ -56,15 +56,14 @@ export function entryStatus<Entry extends QueueEntry>(
   entries: readonly Entry[],
   id: string,
 ): EntryStatus<Entry> {
-  const ownEntry = entries.find((entry) => entry.id === id)
-  if (ownEntry === undefined) return 'gone'
-  let nearestBlocker: Entry | undefined
+  const own = entries.find((entry) => entry.id === id)
+  if (own === undefined) return 'gone'
+  let behind: Entry | undefined
   for (const entry of entries) {
-    if (!isBefore(entry.sequence, ownEntry.sequence) || !IS_BLOCKED_BY[ownEntry.kind](entry.kind)) continue
-    if (nearestBlocker === undefined || isBefore(nearestBlocker.sequence, entry.sequence))
-      nearestBlocker = entry
+    if (!isBefore(entry.sequence, own.sequence) || !IS_BLOCKED_BY[own.kind](entry.kind)) continue
+    if (behind === undefined || isBefore(behind.sequence, entry.sequence)) behind = entry
   }
-  return nearestBlocker === undefined ? 'first' : { behind: nearestBlocker }
+  return behind === undefined ? 'first' : { behind }
 }
 
 /**
