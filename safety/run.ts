@@ -33,7 +33,7 @@ const SHORT_MUTANTS: readonly string[] = [
 ]
 
 /** Reproduces each known limit and tries its remedies. */
-async function demonstrate(): Promise<Counts & { readonly results: readonly LimitResult[] }> {
+async function demonstrateKnownLimits(): Promise<Counts & { readonly results: readonly LimitResult[] }> {
   console.log('\nknown limits')
   const counts = { passed: 0, failed: 0 }
   const results: LimitResult[] = []
@@ -89,10 +89,10 @@ function writeReport(
  */
 function chosenMutants(options: RunOptions): readonly Mutant[] {
   const { short, mutant, topologies } = options
-  const possible = MUTANTS.filter(({ topology = 'single' }) => clientsOf(topology, options).length > 0)
-  if (mutant !== undefined) return possible.filter(({ name }) => name === mutant)
-  const here = possible.filter(({ topology = 'single' }) => topologies.includes(topology))
-  return short ? here.filter(({ name }) => SHORT_MUTANTS.includes(name)) : here
+  const runnableMutants = MUTANTS.filter(({ topology = 'single' }) => clientsOf(topology, options).length > 0)
+  if (mutant !== undefined) return runnableMutants.filter(({ name }) => name === mutant)
+  const topologyMutants = runnableMutants.filter(({ topology = 'single' }) => topologies.includes(topology))
+  return short ? topologyMutants.filter(({ name }) => SHORT_MUTANTS.includes(name)) : topologyMutants
 }
 
 interface MutantResult extends Mutant {
@@ -101,12 +101,13 @@ interface MutantResult extends Mutant {
 
 async function runInParallel<T>(
   concurrency: number,
-  all: readonly T[],
-  work: (one: T) => Promise<void>,
+  items: readonly T[],
+  work: (item: T) => Promise<void>,
 ): Promise<void> {
-  const left = [...all]
+  const remainingItems = [...items]
   const runLane = async (): Promise<void> => {
-    for (let one = left.shift(); one !== undefined; one = left.shift()) await work(one)
+    for (let item = remainingItems.shift(); item !== undefined; item = remainingItems.shift())
+      await work(item)
   }
   await Promise.all(Array.from({ length: concurrency }, runLane))
 }
@@ -124,17 +125,20 @@ async function main(args: readonly string[]): Promise<number> {
   }
   const mutants = chosenMutants(options)
   if (mutants.length > 0) console.log(`mutants: seed ${options.seed}`)
-  const tried: MutantResult[] = []
+  const mutantResults: MutantResult[] = []
   await runInParallel(options.concurrency, mutants, async (mutant) => {
     const result = await runJob({ mutant: mutant.name, options })
     if (result === undefined) return
     add(result)
-    tried.push({ ...mutant, detected: result.failed === 0 })
+    mutantResults.push({ ...mutant, detected: result.failed === 0 })
   })
   if (options.mutant === undefined || options.mutant === 'none') {
-    const all = !options.short && options.faults.length === 0 && options.topologies.some(speaksRedis)
-    const demonstrated = all ? await demonstrate() : { passed: 0, failed: 0, results: [] }
-    add(demonstrated)
+    const includesKnownLimits =
+      !options.short && options.faults.length === 0 && options.topologies.some(speaksRedis)
+    const knownLimits = includesKnownLimits
+      ? await demonstrateKnownLimits()
+      : { passed: 0, failed: 0, results: [] }
+    add(knownLimits)
     const deployments = deploymentsOf(options.topologies, options.acks)
     const pending: Outcome = { passed: 0, failed: 0, failure: 'the run was stopped first' }
     const outcomes = new Map(deployments.map((deployment) => [deployment, pending]))
@@ -146,7 +150,7 @@ async function main(args: readonly string[]): Promise<number> {
         outcomes.set(deployment, outcome)
       }
       // Rewrite the report after each deployment, so that an interrupted run still leaves its results.
-      writeReport(options, outcomes, { mutants: tried, limit: demonstrated.results })
+      writeReport(options, outcomes, { mutants: mutantResults, limit: knownLimits.results })
     })
   }
   console.log(`${String(counts.passed)} passed, ${String(counts.failed)} failed`)

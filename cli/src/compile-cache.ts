@@ -3,14 +3,17 @@ import { lstatSync, mkdirSync, realpathSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { dirname, isAbsolute, join } from 'node:path'
 
-const ROOT = 0
-const PRIVATE = 0o700
-const OPEN_TO_OTHERS = 0o077
-const WRITABLE_BY_OTHERS = 0o022
+const ROOT_UID = 0
+const OWNER_ONLY_MODE = 0o700
+const GROUP_AND_OTHER_BITS = 0o077
+const GROUP_AND_OTHER_WRITE_BITS = 0o022
 /** In a sticky folder such as /tmp, other users cannot rename or delete our entries. */
-const STICKY = 0o1000
+const STICKY_BIT = 0o1000
 
-/** Caches the modules that are loaded from now on. Node's default folder is not used, because all users share it. */
+/**
+ * Enables the compile cache for modules that are loaded later. Avoids Node's default cache folder, which all
+ * users share.
+ */
 export function enableCompileCache(): void {
   const loader: object = process.getBuiltinModule('node:module')
   if (!('enableCompileCache' in loader) || typeof loader.enableCompileCache !== 'function') return
@@ -29,9 +32,9 @@ export function privateCacheFolder(cacheHome = ''): string | undefined {
     const cache = realpathSync(isAbsolute(cacheHome) ? cacheHome : join(homedir(), '.cache'))
     if (!isProtected(cache, user)) return undefined
     const folder = join(cache, 'holdfast-cli')
-    mkdirSync(folder, { recursive: true, mode: PRIVATE })
+    mkdirSync(folder, { recursive: true, mode: OWNER_ONLY_MODE })
     const stats = lstatSync(folder)
-    return stats.isDirectory() && stats.uid === user && (stats.mode & OPEN_TO_OTHERS) === 0
+    return stats.isDirectory() && stats.uid === user && (stats.mode & GROUP_AND_OTHER_BITS) === 0
       ? folder
       : undefined
   } catch {
@@ -43,7 +46,7 @@ export function privateCacheFolder(cacheHome = ''): string | undefined {
 /** Whether only this user and root can replace entries of the folder and of its ancestors. */
 function isProtected(folder: string, user: number | undefined): boolean {
   const { uid, mode } = lstatSync(folder)
-  if (uid !== user && uid !== ROOT) return false
-  if ((mode & WRITABLE_BY_OTHERS) !== 0 && (mode & STICKY) === 0) return false
+  if (uid !== user && uid !== ROOT_UID) return false
+  if ((mode & GROUP_AND_OTHER_WRITE_BITS) !== 0 && (mode & STICKY_BIT) === 0) return false
   return dirname(folder) === folder || isProtected(dirname(folder), user)
 }

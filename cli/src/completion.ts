@@ -34,11 +34,11 @@ function collectContexts(
     .visibleCommands(command)
     .filter((child) => child.name() !== 'help')
   const commands = subcommands.map((child) => ({ word: child.name(), description: child.description() }))
-  const own = commandPath === '' ? [] : optionsOf(command)
-  const nested = subcommands.flatMap((child) =>
+  const commandOptions = commandPath === '' ? [] : optionsOf(command)
+  const nestedContexts = subcommands.flatMap((child) =>
     collectContexts(child, `${commandPath} ${child.name()}`.trim(), globalOptions),
   )
-  return [{ commandPath, candidates: [...commands, ...own, ...globalOptions] }, ...nested]
+  return [{ commandPath, candidates: [...commands, ...commandOptions, ...globalOptions] }, ...nestedContexts]
 }
 
 function optionsOf(command: Command): CompletionContext['candidates'] {
@@ -51,10 +51,12 @@ function optionsOf(command: Command): CompletionContext['candidates'] {
 /** Builds the branches of a shell `case`. The patterns match by prefix, so the longest command path comes first. */
 function caseBranches(
   contexts: readonly CompletionContext[],
-  line: (context: CompletionContext) => string,
+  formatBranch: (context: CompletionContext) => string,
 ): string {
-  const longest = [...contexts].sort((one, other) => other.commandPath.length - one.commandPath.length)
-  return longest.map((context) => `    "${context.commandPath}"*) ${line(context)} ;;`).join('\n')
+  const longestFirst = [...contexts].sort((a, b) => b.commandPath.length - a.commandPath.length)
+  return longestFirst
+    .map((context) => `    "${context.commandPath}"*) ${formatBranch(context)} ;;`)
+    .join('\n')
 }
 
 function bashScript(contexts: readonly CompletionContext[]): string {
@@ -73,7 +75,7 @@ complete -o default -F _holdfast holdfast`
 }
 
 function zshScript(contexts: readonly CompletionContext[]): string {
-  const described = ({ candidates }: CompletionContext): string =>
+  const formatCandidates = ({ candidates }: CompletionContext): string =>
     `next=(${candidates.map(({ word, description }) => shellQuote(`${word}:${description}`)).join(' ')})`
   return `#compdef holdfast
 _holdfast() {
@@ -84,7 +86,7 @@ _holdfast() {
   fi
   plain=(\${words[2,CURRENT-1]:#-*})
   case "$plain" in
-${caseBranches(contexts, described)}
+${caseBranches(contexts, formatCandidates)}
   esac
   _describe holdfast next || _files
 }
@@ -93,11 +95,11 @@ compdef _holdfast holdfast`
 
 function fishScript(contexts: readonly CompletionContext[]): string {
   const lines = contexts.flatMap(({ commandPath, candidates }) => {
-    const words = commandPath === '' ? [] : commandPath.split(' ')
+    const subcommands = commandPath === '' ? [] : commandPath.split(' ')
     const condition =
-      words.length === 0
+      subcommands.length === 0
         ? '__fish_use_subcommand'
-        : words.map((word) => `__fish_seen_subcommand_from ${word}`).join('; and ')
+        : subcommands.map((word) => `__fish_seen_subcommand_from ${word}`).join('; and ')
     return candidates.map(({ word, description }) => {
       const kind = word.startsWith('--') ? `-l ${word.slice(2)}` : `-f -a ${word}`
       return `complete -c holdfast -n ${shellQuote(condition)} ${kind} -d ${shellQuote(description)}`

@@ -9,9 +9,9 @@ export interface StoreOptions {
   readonly url: string
   readonly prefix?: string
   readonly table?: string
-  /** Whether `table` comes from `HOLDFAST_TABLE`. If so, non-SQL stores ignore it instead of failing. */
+  /** Whether `table` comes from `HOLDFAST_TABLE`. If so, non-SQL stores ignore the table instead of failing. */
   readonly tableFromEnv?: boolean
-  /** The command's `-w`, in seconds. */
+  /** The value of `--wait`, in seconds. */
   readonly wait?: number
 }
 
@@ -104,7 +104,8 @@ function storeOf({ url }: StoreOptions): {
 }
 
 async function describeTable(holdfast: Holdfast): Promise<string> {
-  // The command's own queries report a failure, and `doctor` has to continue after one.
+  // Ignore errors: the command's own queries will report the failure, and `doctor` has to continue despite
+  // it.
   const table = await holdfast.lockTable().catch(() => undefined)
   if (table === undefined) return 'table unknown'
   return `table ${table.name}${table.exists ? '' : ' (does not exist)'}`

@@ -2,12 +2,12 @@
 // shell keeps carriage returns, and `node --env-file` keeps a byte order mark in the first name.
 import { quoted } from './output/text.js'
 
-const VARIABLES = ['HOLDFAST_URL', 'HOLDFAST_PREFIX', 'HOLDFAST_TABLE']
+const STORE_VARIABLES = ['HOLDFAST_URL', 'HOLDFAST_PREFIX', 'HOLDFAST_TABLE']
 
-const INVISIBLE = [/[\p{Cc}\p{Cf}]/u, 'an invisible character'] as const
-const LEFTOVERS = [
+const INVISIBLE_CHARACTER = [/[\p{Cc}\p{Cf}]/u, 'an invisible character'] as const
+const STRAY_TEXT_PATTERNS = [
   [/\r/, 'a carriage return (Windows line ending)'],
-  INVISIBLE,
+  INVISIBLE_CHARACTER,
   [/^["'`‘“„]|["'`’”]$/, 'quotes'],
   [/\s#/, 'a comment'],
   [/^\s|\s$/, 'leading or trailing white space'],
@@ -20,31 +20,36 @@ export function cleanTable(value: string): string | undefined {
 }
 
 /**
- * Returns a warning if the prefix seems to contain stray characters from an env file. They are not removed: that would
- * rename the locks, and a host that still uses them could hold the same lock at the same time.
+ * Returns a warning if the prefix seems to contain stray characters from an env file. The characters are not
+ * removed, because that would rename the locks. A host that still used the old prefix could then hold the
+ * same lock at the same time.
  */
 export function prefixWarning(prefix: string, fromEnv: boolean): string | undefined {
   // Visible characters on the command line are deliberate.
-  const [, leftover] = (fromEnv ? LEFTOVERS : [INVISIBLE]).find(([pattern]) => pattern.test(prefix)) ?? []
-  if (leftover === undefined) return undefined
+  const [, strayText] =
+    (fromEnv ? STRAY_TEXT_PATTERNS : [INVISIBLE_CHARACTER]).find(([pattern]) => pattern.test(prefix)) ?? []
+  if (strayText === undefined) return undefined
   return (
-    `${fromEnv ? 'HOLDFAST_PREFIX' : '--prefix'} contains ${leftover}: ${quoted(prefix)}. It is used unchanged, ` +
+    `${fromEnv ? 'HOLDFAST_PREFIX' : '--prefix'} contains ${strayText}: ${quoted(prefix)}. It is used unchanged, ` +
     'so these locks do not exclude programs with the clean prefix. Correct it on all hosts at once'
   )
 }
 
-/** Returns a warning for each variable that is set only under a corrupted name. Its value is not used, because that would move the locks. */
+/**
+ * Returns a warning for each variable that is set only under a corrupted name. The value is not used, because
+ * that would switch this host to another store, table or prefix.
+ */
 export function nameWarnings(env: NodeJS.ProcessEnv): readonly string[] {
   return Object.keys(env).flatMap((name) => {
     // From a UTF-16 file, `node --env-file` keeps only the undecodable byte order mark and the first letter.
     if (name.startsWith('\ufffd\ufffd') && !('HOLDFAST_URL' in env))
       return 'HOLDFAST_URL is not set, and an env file seems to be in UTF-16. Save it as UTF-8'
     // `trim` also removes a byte order mark.
-    const intended = name.trim().replace(/^export\s+/, '')
-    if (!VARIABLES.includes(intended) || intended in env) return []
+    const intendedName = name.trim().replace(/^export\s+/, '')
+    if (!STORE_VARIABLES.includes(intendedName) || intendedName in env) return []
     const remedy = name.startsWith('\ufeff')
       ? 'Save the env file without a byte order mark'
       : 'Correct the name'
-    return `${intended} is not set, and the variable ${quoted(name)} is ignored. ${remedy}`
+    return `${intendedName} is not set, and the variable ${quoted(name)} is ignored. ${remedy}`
   })
 }

@@ -13,7 +13,7 @@ export async function listLocks(
 ): Promise<readonly LockInUse[]> {
   const locks: LockInUse[] = []
   for await (const lock of holdfast.locks({ pattern })) locks.push(lock)
-  return locks.sort((one, other) => (one.name < other.name ? -1 : 1))
+  return locks.sort((a, b) => (a.name < b.name ? -1 : 1))
 }
 
 /** Returns the held lock with exactly this name. Its holders' processes are found by a scan. */
@@ -24,7 +24,7 @@ export async function lockNamed(holdfast: Holdfast, name: string): Promise<LockI
 
 /** Returns the lock with this name, or undefined if it is free. @throws Exit if the name holds other data */
 export async function findLock(holdfast: Holdfast, name: string): Promise<LockInUse | undefined> {
-  // What seems to be other data may be a lock that was acquired between the two reads.
+  // Retry, because a lock that was acquired between the two reads looks like unrelated data.
   for (let attempt = 1; attempt <= MAX_ATTEMPTS; attempt++) {
     const lock = await lockNamed(holdfast, name)
     if (lock !== undefined || !(await holdsOtherData(holdfast, name))) return lock
@@ -32,7 +32,10 @@ export async function findLock(holdfast: Holdfast, name: string): Promise<LockIn
   throw await wrongTypeError(holdfast, name)
 }
 
-/** The error for a free lock. On a terminal, `where` has been printed already. */
+/**
+ * Returns the error for a lock that is not held. `where` describes the store; it is omitted on a terminal,
+ * where it has already been printed.
+ */
 export function notHeldError(name: string, where: string): Exit {
   return new Exit(EXIT_CODES.busy, `Nobody holds ${quoted(name)}${isInteractive() ? '' : ` (${where})`}`)
 }
@@ -40,14 +43,17 @@ export function notHeldError(name: string, where: string): Exit {
 /** The error for a name whose data is not one of our locks. The value may be a secret, so it is not shown. */
 async function wrongTypeError(holdfast: Holdfast, name: string): Promise<Exit> {
   const ttl = await ttlOfString(holdfast, name)
-  const start = `${quoted(name)} does not hold a Holdfast lock, but`
+  const messageStart = `${quoted(name)} does not hold a Holdfast lock, but`
   if (ttl === undefined)
-    return new Exit(EXIT_CODES.unavailable, `${start} other data. Check the name and --prefix`)
+    return new Exit(EXIT_CODES.unavailable, `${messageStart} other data. Check the name and --prefix`)
   const expiry = ttl === Infinity ? 'never expires' : `expires in ${formatDuration(ttl)}`
-  return new Exit(EXIT_CODES.unavailable, `${start} a string that ${expiry}. ${SET_NX_HINT}`)
+  return new Exit(EXIT_CODES.unavailable, `${messageStart} a string that ${expiry}. ${SET_NX_HINT}`)
 }
 
-/** Whether the name holds data that is not a lock. A number counts as free, because that is how a semaphore without holders is stored. */
+/**
+ * Whether the name holds data that is not a lock. Returns false for a numeric value, because a semaphore
+ * without holders is stored as a number.
+ */
 async function holdsOtherData(holdfast: Holdfast, name: string): Promise<boolean> {
   try {
     await holdfast.lock(name).isLocked()
@@ -66,7 +72,10 @@ async function holdsOtherData(holdfast: Holdfast, name: string): Promise<boolean
   return false
 }
 
-/** The TTL in milliseconds if the name is a Redis string. A mutex treats any string as its holder. */
+/**
+ * Returns the TTL in milliseconds if the name is a Redis string. It reads the string as a mutex, which
+ * accepts any value as its holder.
+ */
 async function ttlOfString(holdfast: Holdfast, name: string): Promise<number | undefined> {
   const holder = await holdfast
     .mutex(name)

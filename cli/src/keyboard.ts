@@ -1,6 +1,6 @@
 import { isInForeground } from './running/terminal.js'
 
-/** In raw mode the terminal no longer turns Ctrl-C, Ctrl-Z and Ctrl-\ into signals. */
+/** The signals for Ctrl-C, Ctrl-Z and Ctrl-\. In raw mode the terminal does not send them, so this program does. */
 const SIGNAL_KEYS: Readonly<Record<string, NodeJS.Signals>> = {
   '\x03': 'SIGINT',
   '\x1a': 'SIGTSTP',
@@ -19,7 +19,7 @@ export function onKey(listener: (key: string) => void): () => void {
       else signalForeground(signal)
     }
   }
-  // Errors mean that the terminal has closed, which SIGHUP reports.
+  // Ignore stdin errors. They mean that the terminal has closed, which also raises SIGHUP.
   stdin.on('error', () => undefined)
   stdin.setRawMode(true).setEncoding('utf8').on('data', onData)
   return () => stdin.off('data', onData).setRawMode(false).pause()

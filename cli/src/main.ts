@@ -4,7 +4,7 @@ import { CommanderError, InvalidArgumentError } from 'commander'
 import { checkSeparator } from './definitions/command-arguments.js'
 import { EXIT_CODES, Exit } from './exit.js'
 import { log } from './output/print.js'
-import { program } from './program.js'
+import { createProgram } from './program.js'
 
 /** The time for the guardian to exit and for connections to close, once the work is done. */
 const EXIT_TIMEOUT_MS = 500
@@ -21,13 +21,13 @@ function reportError(error: unknown): number {
   }
   // Commander has already printed its message.
   if (error instanceof CommanderError) return error.exitCode === 0 ? 0 : EXIT_CODES.usage
-  // Node would exit with 1, which means that the lock is busy.
+  // Handle unexpected errors here, because Node's default exit code of 1 would mean that the lock is busy.
   log(error instanceof Error ? String(error.stack) : String(error))
   return EXIT_CODES.internal
 }
 
 async function main(): Promise<void> {
-  const holdfast = program()
+  const holdfast = createProgram()
   checkSeparator(holdfast, process.argv.slice(2))
   await holdfast.parseAsync()
 }
@@ -42,5 +42,6 @@ void main()
       process.kill(process.pid, 'SIGINT')
     }
   })
-  // A preload from NODE_OPTIONS may keep the event loop alive. No output is lost, because all writes are blocking.
+  // Force the exit, because a module preloaded through NODE_OPTIONS may keep the event loop alive. No output
+  // is lost, since all writes are blocking.
   .then(() => setTimeout(() => process.exit(), EXIT_TIMEOUT_MS).unref())

@@ -17,9 +17,9 @@ export class Poller {
    */
   async poll<T>(query: Promise<T>): Promise<T | UnavailableError> {
     try {
-      const found = await query
+      const result = await query
       this.#state = 'available'
-      return found
+      return result
     } catch (error) {
       if (this.#state === 'initial' || !(error instanceof UnavailableError)) throw error
       if (this.#state === 'available') this.#onOutage(`${error.message}. Trying again`)

@@ -13,8 +13,9 @@ import { FORWARDED_SIGNALS } from './running/protocol.js'
 const FULL_PIPE_RETRY_MS = 5
 
 /**
- * Node's own stream sets O_NONBLOCK on a pipe. All processes that write to the pipe share that flag, so their writes
- * would fail with EAGAIN. Node and the client libraries read `process.stderr` themselves, so avoiding it is not enough.
+ * Replaces stdout or stderr with a blocking stream. Node's own stream sets O_NONBLOCK on a pipe, and all
+ * processes that write to the pipe share that flag, so their writes would fail with EAGAIN. The property
+ * itself is replaced because Node and the client libraries also use `process.stderr`.
  */
 function useBlockingWrites(name: 'stdout' | 'stderr', fd: number): void {
   if (isatty(fd)) return
@@ -52,7 +53,8 @@ function printWarning({ message }: Error): void {
   )
 }
 
-// NODE_OPTIONS is meant for the command. A preload's handler could exit before the lock is released.
+// Remove the signal handlers of modules that were preloaded through NODE_OPTIONS, which is meant for the
+// wrapped command. Such a handler could exit before the lock is released.
 for (const signal of FORWARDED_SIGNALS) process.removeAllListeners(signal)
 // Close our inspector, because the command inherits `--inspect` and needs the port.
 if (process.features.inspector && process.env['NODE_OPTIONS']?.includes('--inspect') === true)

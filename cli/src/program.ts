@@ -18,10 +18,10 @@ exit with 64 for a wrong command line, 69 if the server is unreachable or refuse
 the request, and 70 if holdfast itself fails.`
 
 /** Defines the command line. Each action imports its implementation, so only the chosen command is loaded. */
-export function program(): Command {
+export function createProgram(): Command {
   const holdfast = new Command('holdfast')
     .description('Run commands under a distributed lock')
-    .version(version(), '-V, --version', 'print the version')
+    .version(readVersion(), '-V, --version', 'print the version')
     .helpOption('-h, --help', 'print this help')
     .helpCommand('help [command]', 'print the help for a command')
     .configureHelp({ showGlobalOptions: true })
@@ -44,7 +44,7 @@ export function program(): Command {
   return holdfast
 }
 
-function version(): string {
+function readVersion(): string {
   const text = readFileSync(new URL('../package.json', import.meta.url), 'utf8')
   return (JSON.parse(text) as { readonly version: string }).version
 }

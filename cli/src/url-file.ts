@@ -7,24 +7,24 @@ const ASSIGNMENT = /^(export\s+)?\w+\s*=/
 /** Reads the address for `--url-file`. Errors never quote the content, which is a secret. @throws Exit */
 export function readUrlFile(path: string): string {
   if (path.includes('://')) throw new Exit(EXIT_CODES.usage, '--url-file takes a file name, not an address')
-  const invalid = (problem: string): Exit =>
+  const usageError = (problem: string): Exit =>
     new Exit(EXIT_CODES.usage, `--url-file ${quoted(path)} ${problem}`)
   let content: Buffer
   try {
     content = readFileSync(path)
   } catch (error) {
-    throw invalid(`cannot be read: ${(error as Error).message}`)
+    throw usageError(`cannot be read: ${(error as Error).message}`)
   }
   const text = decode(content)
-  if (text === undefined) throw invalid('is not text in UTF-8, or in UTF-16 with a byte order mark')
+  if (text === undefined) throw usageError('is not text in UTF-8, or in UTF-16 with a byte order mark')
   const lines = text.split(/[\r\n]+/).filter((line) => !/^\s*(#|$)/.test(line))
   const [address] = lines
   if (lines.some((line) => ASSIGNMENT.test(line)))
-    throw invalid('must contain only the address, without NAME= before it')
-  if (address === undefined) throw invalid('is empty')
-  if (lines.length > 1) throw invalid(`must contain one address, but has ${String(lines.length)} lines`)
+    throw usageError('must contain only the address, without NAME= before it')
+  if (address === undefined) throw usageError('is empty')
+  if (lines.length > 1) throw usageError(`must contain one address, but has ${String(lines.length)} lines`)
   // A file with only the password is a likely mistake, and the address parser might quote it.
-  if (!/:\/|memory:/i.test(address)) throw invalid('must contain an address such as redis://host:6379')
+  if (!/:\/|memory:/i.test(address)) throw usageError('must contain an address such as redis://host:6379')
   return address
 }
 

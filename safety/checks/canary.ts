@@ -19,14 +19,16 @@ function checkEntry(history: History, hold: Hold): Finding[] {
   if (entered?.found == null || entered.found === hold.call) return []
   // A holder that was paused between its grant and its entry enters late, which is treated like a late write.
   if (believedSpan(hold).to <= entered.to || isExcused(history, hold, entered)) return []
-  const other = history.holdsOf(hold.lock).find((candidate) => {
+  const canaryOwner = history.holdsOf(hold.lock).find((candidate) => {
     const { from, to } = believedSpan(candidate)
     return candidate.call === entered.found && from < entered.from && to > entered.to
   })
   // The canary of a holder that was killed or lost its lease may still be set.
-  if (other === undefined || isExcused(history, other, entered)) return []
-  const message = `call ${hold.call} entered the critical section while ${other.call} was inside and held the lock`
-  return [{ check: 'canary', lock: hold.lock, at: entered.from, message, calls: [hold.call, other.call] }]
+  if (canaryOwner === undefined || isExcused(history, canaryOwner, entered)) return []
+  const message = `call ${hold.call} entered the critical section while ${canaryOwner.call} was inside and held the lock`
+  return [
+    { check: 'canary', lock: hold.lock, at: entered.from, message, calls: [hold.call, canaryOwner.call] },
+  ]
 }
 
 function checkExit(history: History, hold: Hold): Finding[] {
@@ -40,8 +42,8 @@ function checkExit(history: History, hold: Hold): Finding[] {
 }
 
 /**
- * Whether `other` entered during the holder's section, after its own lease had ended or had been removed by a
- * fault.
+ * Whether `other` entered the critical section while the holder was inside, and after the lease of `other`
+ * had ended or a fault had removed it.
  */
 function isLateIntruder(history: History, other: Hold, { entered: since, left: until }: Hold): boolean {
   const { entered } = other
@@ -51,7 +53,7 @@ function isLateIntruder(history: History, other: Hold, { entered: since, left: u
 }
 
 /** Counts of writes to the protected resource, by outcome. */
-export interface Writes {
+export interface WriteCounts {
   /** Writes acknowledged while the writer believed that it held the lock. */
   readonly inTime: number
   /** Writes sent after `assertHeld` passed, but acknowledged after the lease ended or never. */
@@ -62,12 +64,12 @@ export interface Writes {
   readonly refused: number
 }
 
-export function writesOf(history: History, holds: readonly Hold[]): Writes {
+export function countWrites(history: History, holds: readonly Hold[]): WriteCounts {
   const writers = holds.filter(({ writeAt, stale }) => writeAt !== undefined && !stale)
-  const late = writers.filter((hold) => !isInTime(history, hold)).length
+  const lateCount = writers.filter((hold) => !isInTime(history, hold)).length
   return {
-    inTime: writers.length - late,
-    late,
+    inTime: writers.length - lateCount,
+    late: lateCount,
     overwritten: lostUpdates(holds).length,
     refused: holds.filter(({ stale }) => stale).length,
   }
@@ -77,17 +79,17 @@ export function writesOf(history: History, holds: readonly Hold[]): Writes {
 export function lostUpdates(holds: readonly Hold[]): readonly Hold[] {
   const writers = holds.filter(({ writeAt, stale }) => writeAt !== undefined && !stale)
   return groupByReadValue(writers).flatMap((group) =>
-    [...group].sort((one, other) => (one.writeAt ?? 0) - (other.writeAt ?? 0)).slice(0, -1),
+    [...group].sort((a, b) => (a.writeAt ?? 0) - (b.writeAt ?? 0)).slice(0, -1),
   )
 }
 
 /** Reports lost updates: two timely writes that were based on the same read value. */
 export function checkUpdates(history: History): Finding[] {
   return history.simpleLockNames.flatMap((lock) => {
-    const inTime = history
+    const timelyWriters = history
       .holdsOf(lock)
       .filter((hold) => hold.writeAt !== undefined && isInTime(history, hold))
-    return groupByReadValue(inTime)
+    return groupByReadValue(timelyWriters)
       .filter((group) => group.length > 1)
       .map((group) => ({
         check: 'update',
@@ -108,8 +110,8 @@ function isInTime(history: History, hold: Hold): boolean {
 export function groupByReadValue(writers: readonly Hold[]): readonly (readonly Hold[])[] {
   const groups = new Map<string, Hold[]>()
   for (const hold of writers) {
-    const base = `${hold.lock} ${hold.saw ?? ''}`
-    groups.set(base, [...(groups.get(base) ?? []), hold])
+    const groupKey = `${hold.lock} ${hold.saw ?? ''}`
+    groups.set(groupKey, [...(groups.get(groupKey) ?? []), hold])
   }
   return [...groups.values()]
 }

@@ -9,7 +9,7 @@ interface CauseDescription {
   readonly onlyUndoesReleases?: boolean
 }
 
-/** The replication lag allowed for: an unacknowledged write from this long before a failover may be lost. */
+/** The assumed maximum replication lag: an unacknowledged write from this long before a failover may be lost. */
 export const REPLICATION_LAG_MS = 100
 
 /** The known causes of data loss, keyed by the name that histories and reports use. */
@@ -67,7 +67,7 @@ export type Cause = keyof typeof CAUSES
 /** Why a server's last writes were rolled back. */
 export type RollbackCause = Exclude<Cause, 'removed'>
 
-/** The faults that only remove keys. They delay no renewal. */
+/** The names of the faults that only remove keys, and so never delay a renewal. */
 export const REMOVAL_FAULT_NAMES = {
   force: 'locks released by force',
   flush: 'FLUSHALL',

@@ -20,8 +20,8 @@ import { checkHoldCounts, checkExits, checkOrphanedOwners, checkRemainingKeys } 
 /** The minimum number of operations for each workload. A run with fewer proves nothing. */
 const MIN_SECTIONS = 20
 /** How much of the history is printed around a finding. */
-const BEFORE_MS = 1_500
-const AFTER_MS = 100
+const EXCERPT_BEFORE_MS = 1_500
+const EXCERPT_AFTER_MS = 100
 const MAX_EXCERPT_LOCK_EVENTS = 40
 
 /** The checks that are valid on an incomplete history. */
@@ -86,24 +86,24 @@ export function checkHistory(history: History): Finding[] {
 /** Returns the checks that do not apply to a run with this configuration. */
 export function inapplicableChecks({ locks, acks, bare = true, counts = true }: RunConfig): Check[] {
   const has = (kind: LockKind): boolean => locks.some((lock) => lock.kind === kind)
-  const polled = pollableLocks(locks).length > 0
+  const hasPollableLocks = pollableLocks(locks).length > 0
   const applies: Partial<Record<Check, boolean>> = {
-    server: polled,
+    server: hasPollableLocks,
     confirmed: acks !== undefined,
     token: has('fenced'),
     fence: has('fenced'),
     order: has('fair'),
     starvation: starvationBoundedLocks(locks).length > 0,
     bare,
-    ghost: polled,
-    count: polled && counts,
+    ghost: hasPollableLocks,
+    count: hasPollableLocks && counts,
   }
   return (Object.keys(applies) as Check[]).filter((check) => applies[check] === false)
 }
 
 /** Reports workloads that ran too rarely for the other checks to be meaningful. */
 export function checkCoverage(history: History): Finding[] {
-  const tooFew = (count: number, what: string, lock?: string): Finding[] =>
+  const checkCount = (count: number, what: string, lock?: string): Finding[] =>
     count < MIN_SECTIONS
       ? [
           {
@@ -118,17 +118,17 @@ export function checkCoverage(history: History): Finding[] {
   const { bare = true } = history.config
   return [
     ...history.config.locks.flatMap(({ name }) =>
-      tooFew(history.holdsOf(name).length, 'the lock was held', name),
+      checkCount(history.holdsOf(name).length, 'the lock was held', name),
     ),
-    ...tooFew(history.latches.length, 'a latch was counted down'),
-    ...(bare ? tooFew(history.semaphores.length, 'an unleased semaphore completed a round') : []),
-    ...tooFew(history.handOvers.length, 'a lock was handed over'),
-    ...(bare ? tooFew(sizeOf(history.uses), 'a shared semaphore was used') : []),
-    ...tooFew(sizeOf(history.counted), 'a shared latch was counted down'),
+    ...checkCount(history.latches.length, 'a latch was counted down'),
+    ...(bare ? checkCount(history.semaphores.length, 'an unleased semaphore completed a round') : []),
+    ...checkCount(history.handOvers.length, 'a lock was handed over'),
+    ...(bare ? checkCount(totalLength(history.uses), 'a shared semaphore was used') : []),
+    ...checkCount(totalLength(history.counted), 'a shared latch was counted down'),
   ]
 }
 
-function sizeOf(lists: ReadonlyMap<string, readonly unknown[]>): number {
+function totalLength(lists: ReadonlyMap<string, readonly unknown[]>): number {
   return [...lists.values()].reduce((sum, { length }) => sum + length, 0)
 }
 
@@ -146,29 +146,29 @@ const LOCK_EVENTS: ReadonlySet<Entry['is']> = new Set(['granted', 'lost', 'relea
 /** Returns the events of a finding's calls and the surrounding events, without repeated snapshots and deadlines. */
 export function excerpt(history: History, { lock, at, calls }: Finding): Entry[] {
   const changes = history.entries.filter(changesOnlyFilter())
-  const own = changes.filter((entry) => 'call' in entry && calls.includes(entry.call))
-  const from = Math.min(own[0]?.t ?? at, at - BEFORE_MS)
-  const enclosing = changes.filter(({ t }) => t >= from && t <= at + AFTER_MS)
-  const moves = enclosing.filter(
+  const callEvents = changes.filter((entry) => 'call' in entry && calls.includes(entry.call))
+  const from = Math.min(callEvents[0]?.t ?? at, at - EXCERPT_BEFORE_MS)
+  const nearbyEvents = changes.filter(({ t }) => t >= from && t <= at + EXCERPT_AFTER_MS)
+  const lockEvents = nearbyEvents.filter(
     (entry) => LOCK_EVENTS.has(entry.is) && [lock, undefined].includes(lockOf(history, entry)),
   )
-  const shown = new Set([
-    ...own,
-    ...enclosing.filter(({ is }) => FAULT_EVENTS.has(is)),
-    ...moves.slice(-MAX_EXCERPT_LOCK_EVENTS),
+  const selectedEvents = new Set([
+    ...callEvents,
+    ...nearbyEvents.filter(({ is }) => FAULT_EVENTS.has(is)),
+    ...lockEvents.slice(-MAX_EXCERPT_LOCK_EVENTS),
   ])
-  return changes.filter((entry) => shown.has(entry))
+  return changes.filter((entry) => selectedEvents.has(entry))
 }
 
 /** Returns a filter that drops snapshots and deadlines that have not changed since the previous one. */
 function changesOnlyFilter(): (entry: Entry) => boolean {
-  const shown = new Map<string, string>()
+  const lastSnapshots = new Map<string, string>()
   const deadlines = new Map<string, number>()
   return (entry) => {
     if (entry.is === 'seen') {
-      const before = shown.get(entry.lock)
+      const before = lastSnapshots.get(entry.lock)
       const after = fieldsOf(entry)
-      shown.set(entry.lock, after)
+      lastSnapshots.set(entry.lock, after)
       return before !== after
     }
     if (entry.is !== 'until' && entry.is !== 'granted') return true

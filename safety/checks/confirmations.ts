@@ -29,14 +29,16 @@ export function confirmationOf(history: History, hold: Hold): Confirmation {
 
 /** Whether the latest reply of at least one primary reported no replica in sync. */
 function sawNoReplicas(history: History, hold: Hold): boolean {
-  const last = new Map(countsOf(history, hold).map(({ way, inStep }) => [way, inStep]))
-  return [...last.values()].includes(0)
+  const latestCounts = new Map(
+    replicaCountsBeforeGrant(history, hold).map(({ way, inStep }) => [way, inStep]),
+  )
+  return [...latestCounts.values()].includes(0)
 }
 
 /** Returns the last WAIT reply for the hold's owner or first permit that arrived before the grant. */
 function waitReplyFor({ waitReplies }: History, { owner, fields, grantedAt }: Hold): WaitReply | undefined {
-  const all = waitReplies.get(owner) ?? waitReplies.get(fields[0] ?? '')
-  return all?.filter(({ at }) => at <= grantedAt).at(-1)
+  const replies = waitReplies.get(owner) ?? waitReplies.get(fields[0] ?? '')
+  return replies?.filter(({ at }) => at <= grantedAt).at(-1)
 }
 
 /**
@@ -46,14 +48,14 @@ function waitReplyFor({ waitReplies }: History, { owner, fields, grantedAt }: Ho
 function requiredAcks(history: History, hold: Hold): number {
   const { acks } = history.config
   if (typeof acks === 'number') return acks
-  const counts = countsOf(history, hold)
+  const counts = replicaCountsBeforeGrant(history, hold)
   const recent = counts.filter(({ at }) => at >= hold.attempt.invokedAt - REPLICA_COUNT_VALID_MS)
   // If the primary has not replied recently, its last count still applies.
   const required = Math.min(...(recent.length > 0 ? recent : counts.slice(-1)).map(({ inStep }) => inStep))
   return acks === 'any' ? Math.min(1, required) : required
 }
 
-function countsOf({ replicaCounts }: History, { process, grantedAt }: Hold): ReplicaCount[] {
+function replicaCountsBeforeGrant({ replicaCounts }: History, { process, grantedAt }: Hold): ReplicaCount[] {
   return (replicaCounts.get(process.split('.')[0] ?? '') ?? []).filter(({ at }) => at <= grantedAt)
 }
 
@@ -62,10 +64,10 @@ function countsOf({ replicaCounts }: History, { process, grantedAt }: Hold): Rep
  * grant.
  */
 export function checkConfirmations(history: History): Finding[] {
-  const known = new Set<Hold['ownership']>()
+  const seenOwnerships = new Set<Hold['ownership']>()
   return history.holds.flatMap((hold) => {
-    const isFirst = !known.has(hold.ownership) && hold.attempt.parent === undefined
-    known.add(hold.ownership)
+    const isFirst = !seenOwnerships.has(hold.ownership) && hold.attempt.parent === undefined
+    seenOwnerships.add(hold.ownership)
     if (!isFirst || confirmationOf(history, hold) !== 'short') return []
     const reply = waitReplyFor(history, hold)
     if (reply === undefined && history.config.redirects === true) return []

@@ -18,7 +18,8 @@ export function lossesOf(history: History, key: string, span: Span): DataLoss[] 
     .wipesOf(key)
     .filter((wipe) => intersects(wipe, span))
     .map(({ from, to }): DataLoss => ({ from, to, why: 'removed', lostAt: from }))
-  // The lag decides which writes may be lost. Nothing is missing before the takeover.
+  // A rollback can lose writes from as early as the replication lag before it, but the loss is visible only
+  // after the takeover.
   const rollbacks = history
     .rollbacksOf(key)
     .filter(({ takeoverAt, to }) => intersects({ from: takeoverAt, to: to + REPLICATION_LAG_MS }, span))

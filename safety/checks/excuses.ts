@@ -8,7 +8,10 @@ import { addRunningTime, intersects, type Span } from '../history/intervals.js'
 import { CAUSES, REPLICATION_LAG_MS, type Cause } from './causes.js'
 import type { Grant, Hold, Rollback, History, Removal } from '../history/history.js'
 
-/** A span in which a hold may be missing on the server although its owner believes in it. */
+/**
+ * A span in which a fault may have removed a hold from the server, while its owner believes that it still has
+ * the lock.
+ */
 export interface Excuse extends Span {
   readonly why: Cause
   /** When the loss happened. It identifies the fault. */
@@ -27,8 +30,8 @@ const cache = new WeakMap<Hold, readonly Excuse[]>()
 /** Returns all spans in which an injected fault excuses this hold. */
 export function excusesOf(history: History, hold: Hold): readonly Excuse[] {
   const excuses = cache.get(hold) ?? [
-    ...removalsOf(history, hold).flatMap((removal) => afterRemoval(history, hold, removal)),
-    ...history.rollbacksOf(hold.lock).flatMap((rollback) => afterRollback(history, hold, rollback)),
+    ...removalsOf(history, hold).flatMap((removal) => excusesAfterRemoval(history, hold, removal)),
+    ...history.rollbacksOf(hold.lock).flatMap((rollback) => excusesAfterRollback(history, hold, rollback)),
   ]
   cache.set(hold, excuses)
   return excuses
@@ -39,33 +42,37 @@ export function isExcused(history: History, hold: Hold, span: Span): boolean {
   return excusesOf(history, hold).some((excuse) => intersects(excuse, span))
 }
 
-/** The removals that took this hold's field, one of its permits, or one of its votes. */
+/** Returns the removals that deleted this hold's owner field, one of its permits, or one of its red-lock votes. */
 export function removalsOf(history: History, { lock, fields }: Hold): Removal[] {
   return history.removals.filter(
-    (removal) => removal.lock === lock && fields.some((one) => removal.fields.includes(one)),
+    (removal) => removal.lock === lock && fields.some((field) => removal.fields.includes(field)),
   )
 }
 
-function afterRemoval(history: History, hold: Hold, removal: Removal): Excuse[] {
+function excusesAfterRemoval(history: History, hold: Hold, removal: Removal): Excuse[] {
   const from = history.spec(hold.lock)?.kind === 'red' ? majorityLostAt(hold, removal) : removal.from
-  const to = noticedBy(history, hold, removal)
+  const to = noticeDeadline(history, hold, removal)
   const permits = hold.fields.filter((field) => removal.fields.includes(field)).length
   return from < to ? [{ from, to, why: 'removed', lostAt: removal.from, permits }] : []
 }
 
-/** A red lock excludes others until its votes on the other members are too few to block a majority. */
+/**
+ * Returns when a red lock stops excluding other callers after a removal: when its unexpired votes on the
+ * other servers are too few to block a majority.
+ */
 function majorityLostAt({ owner }: Hold, { from, votes }: Removal): number {
   if (votes === undefined) return Infinity
   const expiries = votes.others.filter(({ field }) => field === owner).map(({ until }) => until)
-  const blocking = Math.ceil(votes.members / 2)
-  return Math.max(from, expiries.sort((a, b) => b - a)[blocking - 1] ?? from)
+  const blockingVoteCount = Math.ceil(votes.members / 2)
+  return Math.max(from, expiries.sort((a, b) => b - a)[blockingVoteCount - 1] ?? from)
 }
 
 /**
- * The watchdog sends its next renewal within a third of the TTL, and the reply reveals the removal. A lease without a
- * watchdog, or one whose renewals cannot get through, lasts until its deadline.
+ * Returns the time by which the holder must have noticed a removal. The watchdog sends its next renewal
+ * within a third of the TTL, and the reply reveals the removal. A lease without a watchdog, or one whose
+ * renewals cannot reach the server, lasts until its deadline.
  */
-function noticedBy(history: History, hold: Hold, removal: Span): number {
+function noticeDeadline(history: History, hold: Hold, removal: Span): number {
   const { ownership, process } = hold
   const ttlMs = longestTtlOf(hold)
   const deadline = removal.to + ttlMs
@@ -73,47 +80,51 @@ function noticedBy(history: History, hold: Hold, removal: Span): number {
   // The watchdog starts when the grant arrives, which may be after the removal.
   const start = Math.max(removal.to, ownership.grants[0].to)
   const pauses = [...history.stalls(process), ...history.stalls('world'), ...history.slowPolls]
-  const noticed = addRunningTime(start + ttlMs / 3, history.config.renewalReplyMs, pauses)
-  const obstructed =
+  const noticedAt = addRunningTime(start + ttlMs / 3, history.config.renewalReplyMs, pauses)
+  const areRenewalsBlocked =
     ownership.failedRenewals.some((at) => at >= removal.from) ||
-    history.outages(process).some(({ from, to }) => from <= noticed && to + RECONNECT_MS >= removal.from)
-  return obstructed ? deadline : Math.min(noticed, deadline)
+    history.outages(process).some(({ from, to }) => from <= noticedAt && to + RECONNECT_MS >= removal.from)
+  return areRenewalsBlocked ? deadline : Math.min(noticedAt, deadline)
 }
 
 /**
- * Returns the excuses that a failover gives. The failover disconnects the holder, so only its deadline limits
- * them.
+ * Returns the spans in which a rollback excuses the hold. A failover disconnects the holder, so they last
+ * until the lease's deadline.
  */
-function afterRollback(history: History, hold: Hold, rollback: Rollback): Excuse[] {
-  const rest = { to: rollback.to + longestTtlOf(hold), lostAt: rollback.to, permits: hold.fields.length }
+function excusesAfterRollback(history: History, hold: Hold, rollback: Rollback): Excuse[] {
+  const commonFields = {
+    to: rollback.to + longestTtlOf(hold),
+    lostAt: rollback.to,
+    permits: hold.fields.length,
+  }
   const why = whyGrantLost(history, hold.ownership.grants[0], rollback)
   const from = why === undefined ? expiryWithoutRenewals(history, hold, rollback) : rollback.takeoverAt
-  if (from >= rest.to || isRenewedAfter(history, hold, rollback)) return []
-  return [{ ...rest, from, why: why ?? (rollback.why === 'other' ? 'renewals' : rollback.why) }]
+  if (from >= commonFields.to || isRenewedAfter(history, hold, rollback)) return []
+  return [{ ...commonFields, from, why: why ?? (rollback.why === 'other' ? 'renewals' : rollback.why) }]
 }
 
 /**
- * Returns when the key expires if the rollback lost a renewal or nested entry: at the last deadline confirmed
- * before the rollback. Returns `Infinity` if the rollback contains neither.
+ * Returns when the key expires if the rollback lost a renewal or a re-entry, which is the last deadline
+ * confirmed before the rollback. Returns `Infinity` if neither happened during the rollback.
  */
 function expiryWithoutRenewals(history: History, hold: Hold, rollback: Rollback): number {
   const { renewals, grants } = hold.ownership
   const since = rollback.from - REPLICATION_LAG_MS
-  const first = renewals.find(({ at }) => at >= since)
-  if (first === undefined || first.at > recordingTime(history, hold, rollback)) return Infinity
-  const kept = renewals.filter(({ at }) => at < since).map(({ until }) => until)
-  return Math.max(rollback.takeoverAt, grants[0].until, ...kept)
+  const firstRenewal = renewals.find(({ at }) => at >= since)
+  if (firstRenewal === undefined || firstRenewal.at > recordingTime(history, hold, rollback)) return Infinity
+  const confirmedDeadlines = renewals.filter(({ at }) => at < since).map(({ until }) => until)
+  return Math.max(rollback.takeoverAt, grants[0].until, ...confirmedDeadlines)
 }
 
 /** Whether the new primary renewed the hold, which proves that it had the key. */
 function isRenewedAfter(history: History, hold: Hold, rollback: Rollback): boolean {
   const ttlMs = longestTtlOf(hold)
-  const later = history.rollbacksOf(hold.lock).filter(({ to }) => to >= rollback.to)
+  const laterRollbacks = history.rollbacksOf(hold.lock).filter(({ to }) => to >= rollback.to)
   return hold.ownership.renewals.some(({ at, until }) => {
-    const sent = { from: until - ttlMs, to: at }
+    const renewalSpan = { from: until - ttlMs, to: at }
     return (
-      sent.from > rollback.to &&
-      !later.some(({ from, to }) => intersects({ from: from - REPLICATION_LAG_MS, to }, sent))
+      renewalSpan.from > rollback.to &&
+      !laterRollbacks.some(({ from, to }) => intersects({ from: from - REPLICATION_LAG_MS, to }, renewalSpan))
     )
   })
 }
@@ -128,9 +139,9 @@ function recordingTime(history: History, { process }: Hold, { to }: Rollback): n
 }
 
 /**
- * Returns the time from which a new primary may repeat a token that this owner received up to `at`, because the
- * failover lost that grant, or `Infinity`. Nothing else can repeat a token: the run restores the counters that
- * it removes.
+ * Returns the time from which a new primary may issue one of this owner's tokens again, because a failover
+ * lost its grant. Considers only grants up to `at`, and returns `Infinity` if none was lost. No other fault
+ * can repeat a token, because the run restores the counters that it removes.
  */
 export function tokenLostAt(history: History, hold: Hold, at: number = Infinity): number {
   const [first, ...nested] = hold.ownership.grants
@@ -149,7 +160,8 @@ function whyGrantLost(history: History, grant: Grant, rollback: Rollback): Cause
   if (hold === undefined || !intersects(grant, { from: rollback.from - REPLICATION_LAG_MS, to: rollback.to }))
     return undefined
   const confirmation = confirmationOf(history, hold)
-  // A grant with too few confirmations is a finding, and one that all replicas confirmed is on the promoted one.
+  // Too few confirmations are reported as a finding, not excused. A grant that all replicas confirmed cannot
+  // be lost, because the promoted replica has it.
   if (confirmation === 'short') return undefined
   const mayBeMissing = confirmation === 'alone' || confirmation < (history.config.replicas ?? 0)
   if (mayBeMissing && CAUSES[rollback.why].losesGrants && grant.to >= rollback.from) return rollback.why

@@ -11,7 +11,7 @@ import type { Hold, History } from '../history/history.js'
  * The timing of one expiry signal, relative to the earliest possible grant to another caller. Negative values
  * are in time.
  */
-export interface Lateness {
+export interface LossSignalDelay {
   readonly hold: Hold
   readonly at: number
   /** The measured delay. */
@@ -28,7 +28,7 @@ function driftAllowanceMs(ttlMs: number): number {
   return Math.min(ttlMs * 0.01 + 2, ttlMs / 2)
 }
 
-export function latenesses(history: History): Lateness[] {
+export function measureLateness(history: History): LossSignalDelay[] {
   return history.holds.flatMap((hold) => {
     if (hold.lost?.reason !== 'expired') return []
     const { at } = hold.lost
@@ -43,7 +43,7 @@ export function latenesses(history: History): Lateness[] {
 const UNDETECTED_STALL_MS = 8
 
 export function checkLossSignalTiming(history: History): Finding[] {
-  return latenesses(history)
+  return measureLateness(history)
     .filter(({ runningMs }) => runningMs > UNDETECTED_STALL_MS)
     .map(({ hold, at, runningMs }) => ({
       check: 'lateness',

@@ -8,7 +8,7 @@ import type { Hold, Snapshot, History } from '../history/history.js'
 const RECOVERY_MS = 3_000
 /** A waiter that cannot reach the server for this long may lose its queue entry. */
 const SILENT_MS = 1_000
-/** The time after such a silence in which another caller may still remove the expired entry. */
+/** How long after a waiter was unreachable another caller may still remove its expired queue entry. */
 const EVICTION_MS = 1_000
 
 /** The last snapshot that showed `first` ahead of `second` in the queue. */
@@ -19,25 +19,25 @@ interface QueueOrder {
 }
 
 /**
- * Checks that a waiter ahead in the queue is granted first. A waiter that a fault kept silent is exempt,
- * because its entry may have expired and it then rejoins at the end.
+ * Checks that a waiter ahead in the queue is granted first. A waiter that a fault cut off from the server is
+ * exempt, because its entry may have expired, in which case it rejoins at the end.
  */
 export function checkFairOrder(history: History): Finding[] {
   return history.config.locks
     .filter(({ kind }) => kind === 'fair')
     .flatMap(({ name }) => {
-      const holds = outermost(history.holdsOf(name))
+      const holds = outermostHolds(history.holdsOf(name))
       const byOwner = new Map(holds.map((hold) => [hold.owner, hold]))
       const snapshots = history.snapshots.filter(({ lock }) => lock === name)
-      const inside = queueOrders(snapshots).flatMap(({ first, second, snapshot }) =>
-        overtaking(history, { first: byOwner.get(first), second: byOwner.get(second), snapshot }),
+      const queueFindings = queueOrders(snapshots).flatMap(({ first, second, snapshot }) =>
+        checkOvertaking(history, { first: byOwner.get(first), second: byOwner.get(second), snapshot }),
       )
-      return [...inside, ...newcomers(history, holds, snapshots)]
+      return [...queueFindings, ...checkLateArrivals(history, holds, snapshots)]
     })
 }
 
 /** Returns the holds that are not nested in another. */
-function outermost(holds: readonly Hold[]): Hold[] {
+function outermostHolds(holds: readonly Hold[]): Hold[] {
   return holds.filter(({ attempt }) => attempt.parent === undefined)
 }
 
@@ -55,7 +55,11 @@ function queueOrders(snapshots: readonly Snapshot[]): QueueOrder[] {
 }
 
 /** Reports calls that began after a waiter was seen in the queue, but were granted before it. */
-function newcomers(history: History, holds: readonly Hold[], snapshots: readonly Snapshot[]): Finding[] {
+function checkLateArrivals(
+  history: History,
+  holds: readonly Hold[],
+  snapshots: readonly Snapshot[],
+): Finding[] {
   const firstSeen = new Map<string, Snapshot>()
   for (const snapshot of snapshots)
     for (const owner of snapshot.queue) if (!firstSeen.has(owner)) firstSeen.set(owner, snapshot)
@@ -65,7 +69,7 @@ function newcomers(history: History, holds: readonly Hold[], snapshots: readonly
     const second = holds.find(
       ({ attempt, grantedAt }) => attempt.invokedAt > snapshot.to && grantedAt < first.grantedAt,
     )
-    return overtaking(history, { first, second, snapshot })
+    return checkOvertaking(history, { first, second, snapshot })
   })
 }
 
@@ -75,21 +79,23 @@ interface OrderedHolds {
   readonly snapshot: Snapshot
 }
 
-function overtaking(history: History, { first, second, snapshot }: OrderedHolds): Finding[] {
+function checkOvertaking(history: History, { first, second, snapshot }: OrderedHolds): Finding[] {
   if (first === undefined || second === undefined || first.grantedAt <= second.grantedAt) return []
   const rollbacks = history.rollbacksOf(first.lock)
-  const moves = history.faults.filter((fault) => rollbacks.some((rollback) => intersects(fault, rollback)))
-  const recoveries = moves.map(({ to }) => ({ from: to, to: to + RECOVERY_MS }))
+  const failovers = history.faults.filter((fault) =>
+    rollbacks.some((rollback) => intersects(fault, rollback)),
+  )
+  const recoveries = failovers.map(({ to }) => ({ from: to, to: to + RECOVERY_MS }))
   // Lost notifications are not an excuse, because a waiter polls often enough to keep its entry.
   const silences = history
     .disruptions(first.process)
     .filter((span) => !('fault' in span && span.fault === NOTIFICATIONS_LOST))
   // A busy machine stalls repeatedly, so merge the spans to get the real length of each silence.
-  const own = mergeSpans(silences).map(({ from, to }) => ({
+  const silenceSpans = mergeSpans(silences).map(({ from, to }) => ({
     from,
     to: to - from < SILENT_MS ? to : to + EVICTION_MS,
   }))
-  const disruptions = [...own, ...recoveries]
+  const disruptions = [...silenceSpans, ...recoveries]
   if (disruptions.some(({ from, to }) => from <= first.grantedAt && to >= snapshot.from)) return []
   const message = `call ${second.call} was granted before ${first.call}, which was ahead of it in the queue`
   return [

@@ -5,17 +5,18 @@ import type { Finding } from './findings.js'
 import type { Hold, History } from '../history/history.js'
 
 /**
- * Each token is above those of all earlier grants; one owner may keep its own. Only a lost grant is exempt, once
- * another primary exists: neither force nor a lost renewal changes the counter.
+ * Checks that each token is higher than those of all earlier grants; the same owner may get its token again.
+ * The only exception is a grant that a failover lost. A forced release or a lost renewal does not change the
+ * token counter.
  */
 export function checkTokens(history: History): Finding[] {
-  return locksOf(history).flatMap((lock) => {
+  return fencedLockNames(history).flatMap((lock) => {
     const holds = history.holdsOf(lock)
     let highest: Hold | undefined
     return holds.flatMap((hold) => {
-      const before = highest
+      const previousHighest = highest
       if (tokenOf(hold) > tokenOf(highest)) highest = hold
-      if (before === undefined || grows(before, hold)) return []
+      if (previousHighest === undefined || areTokensOrdered(previousHighest, hold)) return []
       const conflict = conflictingHold(history, hold, holds)
       return conflict === undefined ? [] : [tokenFinding(conflict, hold)]
     })
@@ -23,25 +24,26 @@ export function checkTokens(history: History): Finding[] {
 }
 
 /**
- * Returns an earlier hold whose token conflicts with this hold's token. The reply to a grant that was already
- * removed may arrive after its successor's, so such a token need only be unique and above all tokens from
- * before the removal.
+ * Returns an earlier hold whose token conflicts with this hold's token. If a fault removed this hold, its
+ * grant may be recorded after the next holder's. Its token then only has to be unique, and higher than all
+ * tokens from before the removal.
  */
 function conflictingHold(history: History, hold: Hold, holds: readonly Hold[]): Hold | undefined {
-  const isKept = (one: Hold): boolean => tokenLostAt(history, one, one.grantedAt) > hold.grantedAt
-  if (!isKept(hold)) return undefined
+  const isTokenKept = (candidate: Hold): boolean =>
+    tokenLostAt(history, candidate, candidate.grantedAt) > hold.grantedAt
+  if (!isTokenKept(hold)) return undefined
   const orderedUntil = Math.min(hold.grantedAt, ...excusesOf(history, hold).map(({ from }) => from))
   return holds
     .slice(0, holds.indexOf(hold))
     .find(
       (other) =>
-        !grows(other, hold) &&
+        !areTokensOrdered(other, hold) &&
         (other.grantedAt <= orderedUntil || other.token === hold.token) &&
-        isKept(other),
+        isTokenKept(other),
     )
 }
 
-function grows(before: Hold, after: Hold): boolean {
+function areTokensOrdered(before: Hold, after: Hold): boolean {
   return before.owner === after.owner ? tokenOf(after) >= tokenOf(before) : tokenOf(after) > tokenOf(before)
 }
 
@@ -64,9 +66,11 @@ function tokenFinding(before: Hold, after: Hold): Finding {
  * Holders that got the same token because of data loss are exempt, since a fence cannot distinguish them.
  */
 export function checkFence(history: History): Finding[] {
-  return locksOf(history).flatMap((lock) => {
-    const written = history.holdsOf(lock).filter(({ fenced, wroteAt }) => fenced && wroteAt !== undefined)
-    return groupByReadValue(written)
+  return fencedLockNames(history).flatMap((lock) => {
+    const fencedWriters = history
+      .holdsOf(lock)
+      .filter(({ fenced, wroteAt }) => fenced && wroteAt !== undefined)
+    return groupByReadValue(fencedWriters)
       .map((group) => {
         const lastWriteAt = Math.max(...group.map(({ wroteAt = 0 }) => wroteAt))
         return group.filter((hold) => tokenLostAt(history, hold) > lastWriteAt)
@@ -82,6 +86,6 @@ export function checkFence(history: History): Finding[] {
   })
 }
 
-function locksOf({ config }: History): string[] {
+function fencedLockNames({ config }: History): string[] {
   return config.locks.filter(({ kind }) => kind === 'fenced').map(({ name }) => name)
 }

@@ -43,7 +43,7 @@ interface Attribution {
 /** Reports owners that stayed on the server too long although none of their calls held a lease. */
 export function checkOrphanedOwners(history: History): Finding[] {
   const attribute = createAttributor(history)
-  return sightings(history.snapshots).flatMap((sighting) => {
+  return findSightings(history.snapshots).flatMap((sighting) => {
     const attribution = attribute(sighting)
     if (attribution === undefined) return []
     const { process, limit, state, calls } = attribution
@@ -66,50 +66,51 @@ export function checkOrphanedOwners(history: History): Finding[] {
 }
 
 /**
- * Returns the span from the first to the last snapshot that showed each owner. It ignores the placeholder of a
- * minimum hold, and expired readers, whose field has the count 0 and is removed with the last reader.
+ * Returns the span from the first to the last snapshot that showed each owner. Ignores the placeholder owner
+ * of a minimum hold. Also ignores expired readers, whose fields have the count 0 and stay until the last
+ * reader releases.
  */
-function sightings(snapshots: readonly Snapshot[]): Sighting[] {
-  const found = new Map<string, Sighting>()
+function findSightings(snapshots: readonly Snapshot[]): Sighting[] {
+  const sightingsByKey = new Map<string, Sighting>()
   for (const { holders, queue, lock, from, to } of snapshots) {
-    const shown = [
+    const owners = [
       ...holders.filter(({ count }) => count > 0).map(({ field }) => ({ field, queued: false })),
       ...queue.map((field) => ({ field, queued: true })),
     ]
-    for (const { field, queued } of shown) {
+    for (const { field, queued } of owners) {
       if (/:00?$/.test(field)) continue
       const key = `${lock} ${field} ${String(queued)}`
-      found.set(key, { field, queued, lock, from: found.get(key)?.from ?? to, to: from })
+      sightingsByKey.set(key, { field, queued, lock, from: sightingsByKey.get(key)?.from ?? to, to: from })
     }
   }
-  return [...found.values()]
+  return [...sightingsByKey.values()]
 }
 
 function createAttributor(history: History): (sighting: Sighting) => Attribution | undefined {
   const processes = new Map(history.holds.map(({ owner, process }) => [clientOf(owner), process]))
-  const tenures = callsByOwner(history)
-  const attempts = attemptsOf(history)
+  const ownerCalls = callsByOwner(history)
+  const attempts = indexAttempts(history)
   return (sighting) => {
-    const own = attempts.get(sighting.lock) ?? new SpanIndex<Attempt>([], spanOf, 0)
-    const tenure = tenures.get(`${sighting.lock} ${sighting.field}`)
+    const lockAttempts = attempts.get(sighting.lock) ?? new SpanIndex<Attempt>([], spanOf, 0)
+    const tenure = ownerCalls.get(`${sighting.lock} ${sighting.field}`)
     if (tenure !== undefined) {
       const { process, calls } = tenure
-      const granted = Math.max(...calls.map(({ hold }) => hold?.grantedAt ?? 0))
+      const lastGrantedAt = Math.max(...calls.map(({ hold }) => hold?.grantedAt ?? 0))
       // The first grant took the owner out of the queue. Nested calls and local hand-overs do not touch the queue.
-      const dequeued = calls[0]?.hold?.ownership.grants[0] ?? { from: granted, to: granted }
-      if (sighting.queued && wasRestored(history, queueEntryOf(sighting, dequeued))) return undefined
+      const dequeueSpan = calls[0]?.hold?.ownership.grants[0] ?? { from: lastGrantedAt, to: lastGrantedAt }
+      if (sighting.queued && wasRestored(history, queueEntryOf(sighting, dequeueSpan))) return undefined
       return sighting.queued
         ? {
             process,
             calls,
             state: 'was granted',
-            limit: releaseDeadline(history, sighting, { process, endedAt: granted }),
+            limit: releaseDeadline(history, sighting, { process, endedAt: lastGrantedAt }),
           }
         : {
             process,
             calls,
             state: 'had released the lock',
-            limit: deadlineAfterRelease(history, own, { sighting, tenure }),
+            limit: deadlineAfterRelease(history, lockAttempts, { sighting, tenure }),
           }
     }
     // A permit ID does not identify its owner.
@@ -118,8 +119,13 @@ function createAttributor(history: History): (sighting: Sighting) => Attribution
     const state = 'never had a lease'
     if (sighting.queued && wasRestored(history, queueEntryOf(sighting, sighting))) return undefined
     if (process !== undefined)
-      return { process, calls: [], state, limit: deadlineAfterCall(history, own, { sighting, process }) }
-    return isPermit ? attributePermit(history, own, sighting) : undefined
+      return {
+        process,
+        calls: [],
+        state,
+        limit: deadlineAfterCall(history, lockAttempts, { sighting, process }),
+      }
+    return isPermit ? attributePermit(history, lockAttempts, sighting) : undefined
   }
 }
 
@@ -138,17 +144,17 @@ function attributePermit(
 }
 
 /** Indexes the calls by lock. A multi-lock's call is also listed under each member. */
-function attemptsOf(history: History): Map<string, SpanIndex<Attempt>> {
-  const found = new Map<string, Attempt[]>()
+function indexAttempts(history: History): Map<string, SpanIndex<Attempt>> {
+  const attemptsByLock = new Map<string, Attempt[]>()
   for (const attempt of history.attempts.values()) {
     const members = history.spec(attempt.lock)?.members ?? []
     for (const lock of [attempt.lock, ...members.map(({ name }) => name)]) {
-      const others = found.get(lock)
-      if (others === undefined) found.set(lock, [attempt])
+      const others = attemptsByLock.get(lock)
+      if (others === undefined) attemptsByLock.set(lock, [attempt])
       else others.push(attempt)
     }
   }
-  return new Map([...found].map(([lock, list]) => [lock, new SpanIndex(list, spanOf, history.end)]))
+  return new Map([...attemptsByLock].map(([lock, list]) => [lock, new SpanIndex(list, spanOf, history.end)]))
 }
 
 function spanOf({ invokedAt, endedAt = Infinity }: Attempt): Span {
@@ -177,12 +183,12 @@ function deadlineAfterRelease(
   const { process, calls } = tenure
   const ends = calls.map((call) => callSpan(call).to)
   const endedAt = Math.max(...ends)
-  const last = calls[ends.indexOf(endedAt)]
+  const lastCall = calls[ends.indexOf(endedAt)]
   if (endedAt === Infinity || calls.some(({ keeps }) => keeps)) return Infinity
   const rolledBack = [...history.rollbacksOf(sighting.lock), ...history.undoneReleases].some(
     ({ from, to }) => from - REPLICATION_LAG_MS <= endedAt && endedAt <= to + RECOVERY_MS,
   )
-  const hold = last?.hold
+  const hold = lastCall?.hold
   if (hold?.released?.outcome === 'released' && !rolledBack && !mayBeHandedOn(attempts, hold)) return endedAt
   return releaseDeadline(history, sighting, { process, endedAt })
 }
@@ -226,13 +232,13 @@ function clientOf(owner: string): string {
 
 /** Checks the server's re-entry counts against the nested calls that the worker recorded. */
 export function checkHoldCounts(history: History): Finding[] {
-  const tenures = callsByOwner(history)
+  const callsOfOwners = callsByOwner(history)
   return history.snapshots.flatMap((snapshot) =>
     snapshot.holders.flatMap(({ field, count }) => {
-      const tenure = count <= 1 ? undefined : tenures.get(`${snapshot.lock} ${field}`)
-      if (tenure === undefined || count <= maxHoldCount(history, tenure, snapshot)) return []
+      const ownerCalls = count <= 1 ? undefined : callsOfOwners.get(`${snapshot.lock} ${field}`)
+      if (ownerCalls === undefined || count <= maxHoldCount(history, ownerCalls, snapshot)) return []
       const message = `the server counts ${String(count)} holds of ${field}, more than its worker recorded`
-      const calls = tenure.calls.map(({ call }) => call)
+      const calls = ownerCalls.calls.map(({ call }) => call)
       return [{ check: 'count' as const, lock: snapshot.lock, at: snapshot.from, message, calls }]
     }),
   )
@@ -269,19 +275,21 @@ function fieldsOf(history: History, { hold, parent, lock, side }: Attempt): read
 }
 
 /**
- * Returns the highest count that the server may show. A nested command with an unknown outcome leaves the count
- * as it is until the last release, so after a fault or a timeout the limit is the deepest nesting so far.
+ * Returns the highest hold count that the server may show. After a nested command with an unknown outcome,
+ * the library stops updating the count until the last release. After a fault or a timeout, the limit is
+ * therefore the deepest nesting so far.
  */
-function maxHoldCount(history: History, tenure: OwnerCalls, snapshot: Snapshot): number {
-  const { process, calls } = tenure
-  const begun = Math.min(...calls.map(({ invokedAt }) => invokedAt))
+function maxHoldCount(history: History, ownerCalls: OwnerCalls, snapshot: Snapshot): number {
+  const { process, calls } = ownerCalls
+  const firstInvokedAt = Math.min(...calls.map(({ invokedAt }) => invokedAt))
   const disruptions = [...history.faultsOn(process), ...history.stalls(process).filter(isLongStall)]
-  const disrupted =
-    disruptions.some(({ from, to }) => from <= snapshot.to && to + RECOVERY_MS >= begun) ||
-    timedOutCommands(history, tenure).some(({ from }) => from <= snapshot.to)
-  const at = (moment: Span): number => calls.filter((call) => intersects(callSpan(call), moment)).length
-  if (!disrupted) return at(snapshot)
-  return Math.max(...calls.map(({ invokedAt }) => at({ from: invokedAt, to: invokedAt })))
+  const wasDisrupted =
+    disruptions.some(({ from, to }) => from <= snapshot.to && to + RECOVERY_MS >= firstInvokedAt) ||
+    timedOutCommands(history, ownerCalls).some(({ from }) => from <= snapshot.to)
+  const countActiveCalls = (moment: Span): number =>
+    calls.filter((call) => intersects(callSpan(call), moment)).length
+  if (!wasDisrupted) return countActiveCalls(snapshot)
+  return Math.max(...calls.map(({ invokedAt }) => countActiveCalls({ from: invokedAt, to: invokedAt })))
 }
 
 /**
@@ -302,29 +310,31 @@ function timedOutCommands(history: History, { process, calls }: OwnerCalls): Spa
 
 /** Returns the span from the call until it failed or its release completed. */
 function callSpan({ invokedAt, endedAt, hold }: Attempt): Span {
-  return { from: invokedAt, to: (hold === undefined ? endedAt : overAt(hold)) ?? Infinity }
+  return { from: invokedAt, to: (hold === undefined ? endedAt : releaseCompletedAt(hold)) ?? Infinity }
 }
 
-function overAt({ released }: Hold): number | undefined {
+function releaseCompletedAt({ released }: Hold): number | undefined {
   return released?.at
 }
 
 export function checkExits(history: History): Finding[] {
-  const died = [...history.exits]
+  const uncleanExits = [...history.exits]
     .filter(([, { killed }]) => !killed)
     .flatMap(([process, { at, how }]) => {
-      const left = history.pendingAtExit.get(process)
-      if (how === 'exit 0' && left === 0) return []
+      const pendingCount = history.pendingAtExit.get(process)
+      if (how === 'exit 0' && pendingCount === 0) return []
       const message =
-        left === undefined || left === 0
+        pendingCount === undefined || pendingCount === 0
           ? `worker ${process} terminated with ${how}`
-          : `worker ${process} exited with ${String(left)} holds, waiters or commands pending`
+          : `worker ${process} exited with ${String(pendingCount)} holds, waiters or commands pending`
       return [{ check: 'exit' as const, lock: undefined, at, message, calls: [] }]
     })
-  const stayed = (history.drain?.who ?? []).filter((process) => history.exits.get(process)?.killed !== false)
+  const hungWorkers = (history.drain?.who ?? []).filter(
+    (process) => history.exits.get(process)?.killed !== false,
+  )
   return [
-    ...died,
-    ...stayed.map((process) => ({
+    ...uncleanExits,
+    ...hungWorkers.map((process) => ({
       check: 'exit' as const,
       lock: undefined,
       at: history.end,
@@ -346,8 +356,8 @@ export function checkRemainingKeys(history: History): Finding[] {
   })
   return [
     ...remains.keys
-      .filter((left) => !mayRemain(config.locks, left))
-      .map((left) => finding(describeKey(left))),
+      .filter((remainingKey) => !mayRemain(config.locks, remainingKey))
+      .map((remainingKey) => finding(describeKey(remainingKey))),
     ...remains.channels.map((channel) => finding(`a subscription to ${channel}`)),
   ]
 }
@@ -362,13 +372,13 @@ function describeKey({ key, ttlMs, value }: RemainingKey): string {
  * permits.
  */
 export function mayRemain(locks: readonly LockSpec[], { key, ttlMs, value }: RemainingKey): boolean {
-  // A reservation is named like a tombstone or an idempotency record, but must expire within seconds of its
-  // waiter.
+  // A reservation's key looks like that of a tombstone or idempotency record, but it must expire within
+  // seconds after its waiter leaves.
   if (key.endsWith(':reservation')) return false
   // A killed worker can leave a latch behind. Idempotency records and unleased semaphores must have a TTL.
   if (key.startsWith(LATCH_PREFIX)) return true
   if (
-    [LATCH_PREFIX, UNLEASED_PREFIX].some((begin) => key.startsWith(begin) || key.includes(`{${begin}`)) &&
+    [LATCH_PREFIX, UNLEASED_PREFIX].some((prefix) => key.startsWith(prefix) || key.includes(`{${prefix}`)) &&
     ttlMs >= 0
   )
     return true

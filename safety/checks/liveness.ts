@@ -18,7 +18,10 @@ const UNLIMITED_WAIT_BOUND_MS = 40_000
  * `starvation.ts` bounds the rest.
  */
 const READ_WRITE_WAIT_BOUND_MS = 10_000
-/** A multi-lock may keep a member for so long while it waits for the next, so a shorter wait for it proves nothing. */
+/**
+ * How long a multi-lock may hold one member while it waits for the next. Shorter waits for a member are
+ * expected.
+ */
 const MEMBER_STEP_MS = 2_000
 
 /** How long a lock stayed unheld after a fault ended. */
@@ -36,59 +39,61 @@ export interface Regrant {
   readonly unexplainedMs: number
 }
 
-export function regrants(history: History): Regrant[] {
-  const healed = history.faults.filter((fault) => fault.healed)
+export function measureRegrants(history: History): Regrant[] {
+  const healedFaults = history.faults.filter((fault) => fault.healed)
   return history.config.locks.flatMap(({ name: lock, members = [] }) => {
     const holds = history.holdsOf(lock)
     const parts = members.flatMap(({ name }) => history.holdsOf(name))
-    return healed.map((fault) => regrant(history, { holds, parts }, { fault, lock }))
+    return healedFaults.map((fault) => measureRegrant(history, { holds, parts }, { fault, lock }))
   })
 }
 
 /**
- * Returns the spans in which a multi-lock member may be idle, because another member was held and no caller
- * waited for this one alone.
+ * Returns the spans in which a member of a multi-lock may legitimately be unheld: another member was held,
+ * and no caller was waiting for this member on its own.
  */
-function waitedElsewhere(history: History, lock: string, since: Span): Span[] {
-  const wholes = history.config.locks.filter(({ members = [] }) => members.some(({ name }) => name === lock))
-  if (wholes.length === 0) return []
-  const asked = [...history.attempts.values()]
+function spansBlockedByOtherMembers(history: History, lock: string, afterFault: Span): Span[] {
+  const multiLocks = history.config.locks.filter(({ members = [] }) =>
+    members.some(({ name }) => name === lock),
+  )
+  if (multiLocks.length === 0) return []
+  const directWaits = [...history.attempts.values()]
     .filter((attempt) => attempt.lock === lock && attempt.whole === undefined)
     .map(({ invokedAt, endedAt = history.end }) => ({ from: invokedAt, to: endedAt }))
-    .filter((own) => lengthInside(own, [since]) > MEMBER_STEP_MS)
-  const others = wholes.flatMap(({ members = [] }) => members.filter(({ name }) => name !== lock))
-  const held = others.flatMap(({ name }) =>
-    history.holdsOf(name).map((hold) => intersection(believedSpan(hold), since)),
+    .filter((wait) => lengthInside(wait, [afterFault]) > MEMBER_STEP_MS)
+  const otherMembers = multiLocks.flatMap(({ members = [] }) => members.filter(({ name }) => name !== lock))
+  const heldSpans = otherMembers.flatMap(({ name }) =>
+    history.holdsOf(name).map((hold) => intersection(believedSpan(hold), afterFault)),
   )
-  return held.filter((span) => !asked.some((own) => intersects(own, span)))
+  return heldSpans.filter((span) => !directWaits.some((wait) => intersects(wait, span)))
 }
 
-function regrant(
+function measureRegrant(
   history: History,
   { holds, parts }: { readonly holds: readonly Hold[]; readonly parts: readonly Hold[] },
   { fault, lock }: { readonly fault: FaultSpan; readonly lock: string },
 ): Regrant {
   const at = holds.find(({ grantedAt }) => grantedAt >= fault.to)?.grantedAt
-  const since = { from: fault.to, to: at ?? history.end }
-  const held = [...holds, ...parts]
-    .filter(({ grantedAt }) => grantedAt < since.to)
+  const untilRegrant = { from: fault.to, to: at ?? history.end }
+  const heldSpans = [...holds, ...parts]
+    .filter(({ grantedAt }) => grantedAt < untilRegrant.to)
     .map(believedSpan)
-    .filter(({ to }) => to > since.from)
-  const idleMs = lengthOutside(since, held)
-  const others = [
+    .filter(({ to }) => to > untilRegrant.from)
+  const idleMs = lengthOutside(untilRegrant, heldSpans)
+  const excusedSpans = [
     ...history.faults,
     ...history.stalls('world'),
     ...blockedByRestoredEntries(history, lock),
-    ...waitedElsewhere(history, lock, since),
-  ].filter((span) => intersects(span, since))
-  const unexplainedMs = lengthOutside(since, [...held, ...others])
+    ...spansBlockedByOtherMembers(history, lock, untilRegrant),
+  ].filter((span) => intersects(span, untilRegrant))
+  const unexplainedMs = lengthOutside(untilRegrant, [...heldSpans, ...excusedSpans])
   return { fault, lock, at, idleMs, unexplainedMs }
 }
 
 export function checkRegrant(history: History): Finding[] {
-  const bound = history.config.longestTtlMs + REGRANT_SLACK_MS
-  return regrants(history)
-    .filter(({ unexplainedMs }) => unexplainedMs > bound)
+  const limitMs = history.config.longestTtlMs + REGRANT_SLACK_MS
+  return measureRegrants(history)
+    .filter(({ unexplainedMs }) => unexplainedMs > limitMs)
     .map(({ fault, lock, at = history.end, unexplainedMs: ms }) => ({
       check: 'regrant',
       lock,
@@ -109,30 +114,30 @@ export function checkWaiting(history: History): Finding[] {
     const unanswered = attempt.endedAt === undefined
     if (unanswered && exit?.killed === true) return []
     const span = { from: attempt.invokedAt, to: attempt.endedAt ?? exit?.at ?? history.end }
-    const bound = boundOf(history, attempt)
+    const limitMs = waitLimitMs(history, attempt)
     const neverAnswered = unanswered && exit !== undefined
-    // Most calls are in time, which avoids computing the excluded spans.
-    if (span.to - span.from <= bound && !neverAnswered) return []
-    const waited = runningTime(history, attempt, span)
-    if (waited <= bound && !neverAnswered) return []
+    // Most calls settle in time, so skip computing the excluded spans for them.
+    if (span.to - span.from <= limitMs && !neverAnswered) return []
+    const waitedMs = runningTime(history, attempt, span)
+    if (waitedMs <= limitMs && !neverAnswered) return []
     const message = unanswered
-      ? `call ${attempt.call} has not settled after ${waited.toFixed(0)} ms`
-      : `call ${attempt.call} settled after ${waited.toFixed(0)} ms; the limit is ${bound.toFixed(0)} ms`
+      ? `call ${attempt.call} has not settled after ${waitedMs.toFixed(0)} ms`
+      : `call ${attempt.call} settled after ${waitedMs.toFixed(0)} ms; the limit is ${limitMs.toFixed(0)} ms`
     return [{ check: 'waiting', lock: attempt.lock, at: span.to, message, calls: [attempt.call] }]
   })
 }
 
-function boundOf(history: History, { waitMs, lock }: Attempt): number {
+function waitLimitMs(history: History, { waitMs, lock }: Attempt): number {
   if (waitMs !== Infinity) return Math.max(waitMs, history.config.commandTimeoutMs) + SETTLE_SLACK_MS
   return mayBeOvertaken(history, lock) ? READ_WRITE_WAIT_BOUND_MS : UNLIMITED_WAIT_BOUND_MS
 }
 
 function runningTime(history: History, { process, waitMs, lock }: Attempt, span: Span): number {
   const stalls = history.stalls(process)
-  const others = waitMs === Infinity ? history.faultsOn(process) : []
-  const held =
+  const faults = waitMs === Infinity ? history.faultsOn(process) : []
+  const heldSpans =
     waitMs === Infinity && mayBeOvertaken(history, lock) ? history.holdsOf(lock).map(believedSpan) : []
-  return span.to - span.from - lengthInside(span, [...stalls, ...others, ...held])
+  return span.to - span.from - lengthInside(span, [...stalls, ...faults, ...heldSpans])
 }
 
 function mayBeOvertaken(history: History, lock: string): boolean {
@@ -143,14 +148,14 @@ export function checkFinalRound(history: History): Finding[] {
   const { drain, attempts, config } = history
   if (drain === undefined) return []
   const final = [...attempts.values()].filter((attempt) => attempt.final)
-  const got = new Set(final.map(({ process, lock }) => `${process} ${lock}`))
-  const refused = final.filter(({ hold }) => hold === undefined)
-  const missed = drain.who.flatMap((process) =>
+  const attemptedLocks = new Set(final.map(({ process, lock }) => `${process} ${lock}`))
+  const refusedAttempts = final.filter(({ hold }) => hold === undefined)
+  const missingAttempts = drain.who.flatMap((process) =>
     config.locks
-      .filter(({ name }) => !got.has(`${process} ${name}`))
+      .filter(({ name }) => !attemptedLocks.has(`${process} ${name}`))
       .map(({ name: lock }) => ({ process, lock, call: undefined })),
   )
-  return [...refused, ...missed].map(({ process, lock, call }) => ({
+  return [...refusedAttempts, ...missingAttempts].map(({ process, lock, call }) => ({
     check: 'final',
     lock,
     at: history.end,

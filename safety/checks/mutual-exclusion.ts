@@ -14,14 +14,16 @@ export function leaseOverlaps(history: History): Overlap[] {
   return history.simpleLockNames.flatMap((lock) => {
     const permits = history.spec(lock)?.permits
     const holds = history.holdsOf(lock)
-    let open: Hold[] = []
+    let activeHolds: Hold[] = []
     return holds.flatMap((hold, i) => {
-      open = [...open.filter((other) => believedSpan(other).to > hold.grantedAt), hold]
+      activeHolds = [...activeHolds.filter((other) => believedSpan(other).to > hold.grantedAt), hold]
       const untilNext = { from: hold.grantedAt, to: holds[i + 1]?.grantedAt ?? Infinity }
-      if (permits !== undefined) return excess(history, { holds: open, permits }, untilNext)
-      return open
-        .filter((other) => compete(history, other, hold))
-        .flatMap((other) => excess(history, { holds: [other, hold], permits: 1 }, believedSpan(hold)))
+      if (permits !== undefined) return findExcessSpans(history, { holds: activeHolds, permits }, untilNext)
+      return activeHolds
+        .filter((other) => mustExcludeEachOther(history, other, hold))
+        .flatMap((other) =>
+          findExcessSpans(history, { holds: [other, hold], permits: 1 }, believedSpan(hold)),
+        )
     })
   })
 }
@@ -30,12 +32,12 @@ export function leaseOverlaps(history: History): Overlap[] {
  * Whether two holds must exclude each other. Readers and nested calls do not. Callers in a local hand-over do,
  * although they share an owner.
  */
-function compete(history: History, first: Hold, second: Hold): boolean {
+function mustExcludeEachOther(history: History, first: Hold, second: Hold): boolean {
   if (first.attempt.side === 'read' && second.attempt.side === 'read') return false
   return history.root(first.attempt) !== history.root(second.attempt)
 }
 
-/** Holds that have all begun, and how many permits they may have together. A lock has one. */
+/** A set of granted holds, and the number of permits that they may have in total (1 for a lock). */
 interface CompetingHolds {
   readonly holds: readonly Hold[]
   readonly permits: number
@@ -45,42 +47,42 @@ interface CompetingHolds {
  * Returns the parts of the span in which the holds exceed the permits, split wherever a hold or an excuse
  * starts or ends.
  */
-function excess(history: History, { holds, permits }: CompetingHolds, span: Span): Overlap[] {
-  if (permitsOf(holds) <= permits) return []
+function findExcessSpans(history: History, { holds, permits }: CompetingHolds, span: Span): Overlap[] {
+  if (totalPermits(holds) <= permits) return []
   const edges = holds
     .flatMap((hold) => [believedSpan(hold), ...excusesOf(history, hold)])
-    .map((one) => intersection(one, span))
+    .map((activeSpan) => intersection(activeSpan, span))
     .flatMap(({ from, to }) => (from < to ? [from, to] : []))
   const times = [...new Set(edges)].sort((a, b) => a - b)
   return times.flatMap((from, i) => {
     const to = times[i + 1] ?? from
     const active = holds.filter((hold) => believedSpan(hold).to > from)
-    const over = permitsOf(active) - permits
+    const over = totalPermits(active) - permits
     if (to === from || over <= 0) return []
     const cause = causeOf(history, active, { at: from, over })
     return [{ key: active[0]?.lock ?? '', from, to, calls: active.map(({ call }) => call), cause }]
   })
 }
 
-function permitsOf(holds: readonly Hold[]): number {
+function totalPermits(holds: readonly Hold[]): number {
   return holds.reduce((sum, { attempt }) => sum + attempt.permits, 0)
 }
 
-/** An excuse that applies at this time, provided that the permits which may be missing cover the whole excess. */
+/** Returns an excuse that applies at time `at`, but only if faults may have removed at least `over` permits. */
 function causeOf(
   history: History,
   holds: readonly Hold[],
   { at, over }: { readonly at: number; readonly over: number },
 ): Excuse | undefined {
-  let missing = 0
-  let first: Excuse | undefined
+  let missingPermits = 0
+  let firstExcuse: Excuse | undefined
   for (const hold of holds) {
     const excuses = excusesOf(history, hold).filter(({ from, to }) => from <= at && at < to)
     const permits = excuses.reduce((sum, excuse) => sum + excuse.permits, 0)
-    missing += Math.min(hold.attempt.permits, permits)
-    first ??= excuses[0]
+    missingPermits += Math.min(hold.attempt.permits, permits)
+    firstExcuse ??= excuses[0]
   }
-  return missing >= over ? first : undefined
+  return missingPermits >= over ? firstExcuse : undefined
 }
 
 export function checkOverlap(history: History): Finding[] {
@@ -100,27 +102,29 @@ export function checkOverlap(history: History): Finding[] {
 export function checkServerState(history: History): Finding[] {
   return history.simpleLockNames.flatMap((lock) => {
     const snapshots = history.snapshots.filter((snapshot) => snapshot.lock === lock)
-    return history.holdsOf(lock).flatMap((hold) => contradiction(history, hold, snapshots))
+    return history.holdsOf(lock).flatMap((hold) => checkHoldAgainstSnapshots(history, hold, snapshots))
   })
 }
 
-function contradiction(history: History, hold: Hold, snapshots: readonly Snapshot[]): Finding[] {
+function checkHoldAgainstSnapshots(history: History, hold: Hold, snapshots: readonly Snapshot[]): Finding[] {
   const { from, to } = believedSpan(hold)
   for (let index = firstAfter(snapshots, from); index < snapshots.length; index++) {
     const snapshot = snapshots[index]
     if (snapshot === undefined || snapshot.to >= to) break
     if (isShown(history, hold, snapshot) || isExcused(history, hold, snapshot)) continue
-    const shown = snapshot.holders.map(({ field }) => field).join(' and ')
-    const message = `call ${hold.call} believes that it holds the lock, but the server shows ${shown === '' ? 'no holder' : shown}`
+    const holderNames = snapshot.holders.map(({ field }) => field).join(' and ')
+    const message = `call ${hold.call} believes that it holds the lock, but the server shows ${holderNames === '' ? 'no holder' : holderNames}`
     return [{ check: 'server', lock: hold.lock, at: snapshot.from, message, calls: [hold.call] }]
   }
   return []
 }
 
 function isShown(history: History, { lock, fields }: Hold, { holders }: Snapshot): boolean {
-  const there = fields.every((field) => holders.some((holder) => holder.field === field && holder.count > 0))
+  const hasAllFields = fields.every((field) =>
+    holders.some((holder) => holder.field === field && holder.count > 0),
+  )
   // No operation on an exclusive lock may leave a second holder on the server.
-  return there && (holders.length === fields.length || isShared(history.spec(lock)))
+  return hasAllFields && (holders.length === fields.length || isShared(history.spec(lock)))
 }
 
 /**
@@ -146,9 +150,9 @@ export function checkStolenLeases(history: History): Finding[] {
       ({ from }) => from <= (stolenAt(hold) ?? 0),
     ),
   )
-  const calls = new Set(explained.map(({ attempt }) => wholeOf(attempt)))
+  const calls = new Set(explained.map(({ attempt }) => multiLockCallOf(attempt)))
   return stolen
-    .filter(({ attempt }) => !calls.has(wholeOf(attempt)))
+    .filter(({ attempt }) => !calls.has(multiLockCallOf(attempt)))
     .map(({ call, lock, lost, released, grantedAt }) => ({
       check: 'theft',
       lock,
@@ -164,7 +168,7 @@ function stolenAt({ lost, released }: Hold): number | undefined {
 }
 
 /** Returns the multi-lock's call for a member, because a multi-lock is stolen when any member is. */
-function wholeOf({ whole, call }: Attempt): string {
+function multiLockCallOf({ whole, call }: Attempt): string {
   return whole ?? call
 }
 

@@ -7,18 +7,18 @@ import { earlyLatches } from '../workloads/latches.js'
 import { leaseOverlaps } from './mutual-exclusion.js'
 import type { Cause } from './causes.js'
 
-/** A span with two holders, with too many permits out, or with a latch open too early. */
+/** A span with two holders, with too many permits in use, or with a latch that opened too early. */
 export interface Overlap extends Span {
   /** The name of the lock, semaphore or latch. */
   readonly key: string
   /** The calls that held it; none for objects without leases. */
   readonly calls: readonly string[]
-  /** Undefined: no injected fault explains it. */
+  /** The data loss that explains the overlap, or undefined if no injected fault does. */
   readonly cause: { readonly why: Cause; readonly lostAt: number } | undefined
 }
 
-/** The rows of the tables for objects whose names change from round to round. */
-export const ROWS = {
+/** The row names in the report tables for objects that get a new name in each round. */
+export const ROW_NAMES = {
   latches: 'count-down latches',
   semaphores: 'unleased permits',
   handOvers: 'hand-over locks',
@@ -33,18 +33,18 @@ export interface ReportedOverlap extends Overlap {
 
 /** Returns all overlaps in time order. Adjacent overlaps with the same key and cause are merged. */
 export const overlapsOf = cached((history): readonly ReportedOverlap[] => {
-  const inRow = (row: string, found: readonly Overlap[]): ReportedOverlap[] =>
-    found.map((one) => ({ ...one, row }))
-  return merged([
+  const inRow = (row: string, overlaps: readonly Overlap[]): ReportedOverlap[] =>
+    overlaps.map((overlap) => ({ ...overlap, row }))
+  return mergeOverlaps([
     ...leaseOverlaps(history).map((overlap) => ({ ...overlap, row: overlap.key })),
-    ...inRow(ROWS.latches, earlyLatches(history)),
-    ...inRow(ROWS.semaphores, unleasedPermitExcesses(history)),
-    ...inRow(ROWS.sharedLatches, earlySharedLatches(history)),
-    ...inRow(ROWS.sharedSemaphores, sharedExcesses(history)),
+    ...inRow(ROW_NAMES.latches, earlyLatches(history)),
+    ...inRow(ROW_NAMES.semaphores, unleasedPermitExcesses(history)),
+    ...inRow(ROW_NAMES.sharedLatches, earlySharedLatches(history)),
+    ...inRow(ROW_NAMES.sharedSemaphores, sharedExcesses(history)),
   ])
 })
 
-/** The time that decides under which fault an overlap is listed: that of its cause, if it has one. */
+/** Returns the time used to assign an overlap to a fault: the time of its cause, or else its start. */
 export function attributionTime({ cause, from }: Overlap): number {
   return cause?.lostAt ?? from
 }
@@ -54,14 +54,14 @@ export function totalMs(overlaps: readonly Span[]): number {
   return overlaps.reduce((sum, { from, to }) => sum + to - from, 0)
 }
 
-function merged(overlaps: readonly ReportedOverlap[]): ReportedOverlap[] {
+function mergeOverlaps(overlaps: readonly ReportedOverlap[]): ReportedOverlap[] {
   const result: ReportedOverlap[] = []
-  const latest = new Map<string, number>()
+  const lastIndexById = new Map<string, number>()
   for (const next of [...overlaps].sort((a, b) => a.from - b.from)) {
     const id = `${next.key} ${next.cause?.why ?? ''}`
-    const index = latest.get(id) ?? -1
+    const index = lastIndexById.get(id) ?? -1
     const last = result[index]
-    if (last === undefined || last.to < next.from) latest.set(id, result.push(next) - 1)
+    if (last === undefined || last.to < next.from) lastIndexById.set(id, result.push(next) - 1)
     else {
       const calls = [...new Set([...last.calls, ...next.calls])]
       result[index] = { ...last, to: Math.max(last.to, next.to), calls }

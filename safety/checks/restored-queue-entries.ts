@@ -30,27 +30,29 @@ export function wasRestored(history: History, { lock, owner, from, to }: QueueEn
 /** Returns the spans in which an entry from before a rollback was at the head of the queue. */
 export function blockedByRestoredEntries(history: History, lock: string): Span[] {
   return queuesAfter(history, lock).flatMap(({ rollback, owners, snapshots }) => {
-    const inFront = snapshots.filter(({ queue: [head] }) => head !== undefined && owners.includes(head))
-    return inFront.slice(-1).map(({ to }) => ({ from: rollback.to, to }))
+    const blockedSnapshots = snapshots.filter(
+      ({ queue: [head] }) => head !== undefined && owners.includes(head),
+    )
+    return blockedSnapshots.slice(-1).map(({ to }) => ({ from: rollback.to, to }))
   })
 }
 
-const known = new WeakMap<History, Map<string, readonly RestoredQueue[]>>()
+const queueCache = new WeakMap<History, Map<string, readonly RestoredQueue[]>>()
 
 /** Returns the queue after each rollback. The result is cached, because it is requested for every owner. */
 function queuesAfter(history: History, lock: string): readonly RestoredQueue[] {
-  const queues = known.get(history) ?? new Map<string, readonly RestoredQueue[]>()
-  known.set(history, queues)
-  const found = queues.get(lock) ?? findQueues(history, lock)
-  queues.set(lock, found)
-  return found
+  const queues = queueCache.get(history) ?? new Map<string, readonly RestoredQueue[]>()
+  queueCache.set(history, queues)
+  const lockQueues = queues.get(lock) ?? findQueues(history, lock)
+  queues.set(lock, lockQueues)
+  return lockQueues
 }
 
 function findQueues(history: History, lock: string): readonly RestoredQueue[] {
   if (history.spec(lock)?.kind !== 'fair') return []
-  const own = history.snapshots.filter((snapshot) => snapshot.lock === lock)
+  const lockSnapshots = history.snapshots.filter((snapshot) => snapshot.lock === lock)
   return history.rollbacksOf(lock).map((rollback) => {
-    const snapshots = own.filter(({ from }) => from >= rollback.to)
+    const snapshots = lockSnapshots.filter(({ from }) => from >= rollback.to)
     return { rollback, owners: snapshots[0]?.queue ?? [], snapshots }
   })
 }

@@ -8,14 +8,14 @@ import type { AnyTopology } from '../topologies/plans.js'
 /** Returns a fault that pauses all clients, or only writes. The fault is not healed until `after` has resolved. */
 export function pauseClients<N extends TopologyName>(
   topology: N,
-  whom: 'ALL' | 'WRITE',
+  pauseMode: 'ALL' | 'WRITE',
   after?: (topology: Extract<AnyTopology, { readonly name: N }>, context: FaultContext) => Promise<void>,
 ): Fault {
-  return topologyFault(topology, `CLIENT PAUSE ${whom}`, async (own, context) => {
+  return topologyFault(topology, `CLIENT PAUSE ${pauseMode}`, async (runningTopology, context) => {
     const ms = faultDurationMs(context)
-    const admins = redisAdmins(await own.primaries())
-    await Promise.all(admins.map((admin) => admin.sendWithRetry('CLIENT', 'PAUSE', ms, whom)))
+    const admins = redisAdmins(await runningTopology.primaries())
+    await Promise.all(admins.map((admin) => admin.sendWithRetry('CLIENT', 'PAUSE', ms, pauseMode)))
     await sleep(ms)
-    await after?.(own, context)
+    await after?.(runningTopology, context)
   })
 }

@@ -22,13 +22,13 @@ const ELECTION_MS = 6_000
 const killPrimary = topologyFault('cluster', 'primary killed, restarted later', async (topology, context) => {
   const { servers } = topology
   const slot = randomLockSlot(context)
-  const dead = await servers.primaryOf(slot)
-  await sleep((topology.tookOverAt.get(dead) ?? -Infinity) + ELECTION_MS - now())
-  const slots = await topology.slotsOf(dead)
-  await dead.kill()
+  const oldPrimary = await servers.primaryOf(slot)
+  await sleep((topology.tookOverAt.get(oldPrimary) ?? -Infinity) + ELECTION_MS - now())
+  const slots = await topology.slotsOf(oldPrimary)
+  await oldPrimary.kill()
   recordPrimaryFailure(context, slots)
-  await servers.waitForNewPrimary(slot, dead)
-  await dead.start()
+  await servers.waitForNewPrimary(slot, oldPrimary)
+  await oldPrimary.start()
   await servers.waitForReplica(slot)
 })
 
@@ -38,12 +38,16 @@ const cutReplica = topologyFault(
   async (topology, context) => {
     const { servers } = topology
     const slot = randomLockSlot(context)
-    const dead = await servers.primaryOf(slot)
-    await sleep((topology.tookOverAt.get(dead) ?? -Infinity) + ELECTION_MS - now())
+    const oldPrimary = await servers.primaryOf(slot)
+    await sleep((topology.tookOverAt.get(oldPrimary) ?? -Infinity) + ELECTION_MS - now())
     await servers.waitForReplica(slot)
-    const isolation = { slots: await topology.slotsOf(dead), from: now(), replication: topology.replication }
-    await servers.loseWritesInFailover(slot, () => killIsolatedPrimary(context, dead, isolation))
-    await dead.start()
+    const isolation = {
+      slots: await topology.slotsOf(oldPrimary),
+      from: now(),
+      replication: topology.replication,
+    }
+    await servers.loseWritesInFailover(slot, () => killIsolatedPrimary(context, oldPrimary, isolation))
+    await oldPrimary.start()
     await servers.waitForReplica(slot)
   },
 )
@@ -55,19 +59,19 @@ const stopPrimary = topologyFault(
   async (topology, context) => {
     const { servers } = topology
     const slot = randomLockSlot(context)
-    const silent = await servers.primaryOf(slot)
-    await sleep((topology.tookOverAt.get(silent) ?? -Infinity) + ELECTION_MS - now())
+    const stoppedPrimary = await servers.primaryOf(slot)
+    await sleep((topology.tookOverAt.get(stoppedPrimary) ?? -Infinity) + ELECTION_MS - now())
     await servers.waitForReplica(slot)
-    const slots = await topology.slotsOf(silent)
-    silent.pause()
+    const slots = await topology.slotsOf(stoppedPrimary)
+    stoppedPrimary.pause()
     recordPrimaryFailure(context, slots)
     try {
-      await servers.waitForNewPrimary(slot, silent)
+      await servers.waitForNewPrimary(slot, stoppedPrimary)
     } finally {
-      silent.resume()
+      stoppedPrimary.resume()
     }
     const from = now()
-    await servers.waitForNewPrimary(slot, silent)
+    await servers.waitForNewPrimary(slot, stoppedPrimary)
     context.record({ is: 'rolled-back', from, why: 'split', slots })
     await servers.waitForReplica(slot)
   },

@@ -100,7 +100,7 @@ export function lateRequests(minMs: number, maxMs: number): Fault {
   }
 }
 
-const heldReplies: Fault = {
+const withholdReplies: Fault = {
   name: 'replies to a worker withheld',
   on: 'worker',
   inject: async (context, { network }) => {
@@ -110,7 +110,7 @@ const heldReplies: Fault = {
   },
 }
 
-const heldRepliesToAll: Fault = {
+const withholdRepliesToAll: Fault = {
   name: 'replies to all workers withheld',
   on: 'all',
   inject: async (context) => {
@@ -194,10 +194,10 @@ const lostPermitReplies: Fault = {
 
 /** Drops the replies to scripts whose first key starts with `prefix`. */
 async function loseReplies({ workers, watchdogMs }: FaultContext, prefix: string): Promise<void> {
-  const isAbout = ({ argv }: Request): boolean =>
+  const matchesPrefix = ({ argv }: Request): boolean =>
     /^EVAL/i.test(argv[0] ?? '') && argv[3]?.startsWith(prefix) === true
   for (const { network } of workers)
-    network.dropReply(({ request }) => request !== undefined && isAbout(request), 3)
+    network.dropReply(({ request }) => request !== undefined && matchesPrefix(request), 3)
   await sleep(watchdogMs / 2)
   await Promise.all(workers.map(({ network }) => network.pass()))
 }
@@ -234,7 +234,7 @@ const flushScripts: Fault = {
   },
 }
 
-const force: Fault = {
+const forceRelease: Fault = {
   name: REMOVAL_FAULT_NAMES.force,
   on: 'all',
   inject: async (context) => {
@@ -259,8 +259,8 @@ export const NETWORK_FAULTS = {
   blackHole,
   partition,
   lateRequests: lateRequests(30, 200),
-  heldReplies,
-  heldRepliesToAll,
+  heldReplies: withholdReplies,
+  heldRepliesToAll: withholdRepliesToAll,
   slowReplies,
   slowRequests,
   distantWorker,
@@ -280,5 +280,5 @@ export const COMMAND_FAULTS = {
   killCommandConnections,
   killSubscriberConnections,
   flushScripts,
-  force,
+  force: forceRelease,
 } as const satisfies Readonly<Record<string, Fault>>

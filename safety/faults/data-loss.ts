@@ -41,13 +41,14 @@ async function lossTargets(context: FaultContext): Promise<readonly LossTarget[]
     return [{ port, removal: memberContext(context, port) }]
   }
   const routing = await topology.routing()
-  const found: LossTarget[] = []
+  const targets: LossTarget[] = []
   for (const admin of primaries) {
-    const own = specs.filter(({ name }) => routing?.adminFor(name) === admin)
+    const serverSpecs = specs.filter(({ name }) => routing?.adminFor(name) === admin)
     const slots = topology.name === 'cluster' ? await topology.slotsOf(admin) : undefined
-    if (own.length > 0) found.push({ port: admin.port, removal: { ...context, specs: own, slots } })
+    if (serverSpecs.length > 0)
+      targets.push({ port: admin.port, removal: { ...context, specs: serverSpecs, slots } })
   }
-  return found
+  return targets
 }
 
 /** The data-loss faults for all Redis topologies. */

@@ -13,13 +13,13 @@ import type { ConnectionType } from '../topologies/topology.js'
  */
 const UNFLUSHED_MS = 600
 
-const stopServer = onServer('server stopped (STOP, CONT)', async (server, context) => {
+const stopServer = serverFault('server stopped (STOP, CONT)', async (server, context) => {
   server.pause()
   await sleep(faultDurationMs(context))
   server.resume()
 })
 
-const killServer = onServer(
+const killServer = serverFault(
   'server killed, restarted with its data',
   async (server, { topology, random, record }) => {
     const from = now() - UNFLUSHED_MS
@@ -30,9 +30,9 @@ const killServer = onServer(
   },
 )
 
-const restartServer = onServer('server restarted cleanly', (server) => server.restart())
+const restartServer = serverFault('server restarted cleanly', (server) => server.restart())
 
-function onServer(
+function serverFault(
   name: string,
   inject: (server: DatabaseServer, context: FaultContext) => Promise<void>,
 ): Fault {
@@ -104,9 +104,10 @@ const lostNotifications: Fault = {
 
 /** Whether a chunk holds only PostgreSQL NotificationResponse messages: the byte `A`, a length and a payload. */
 function isNotification({ bytes }: Reply): boolean {
-  let at = 0
-  while (at + 5 <= bytes.length && bytes[at] === 'A'.charCodeAt(0)) at += 1 + bytes.readInt32BE(at + 1)
-  return at > 0 && at === bytes.length
+  let offset = 0
+  while (offset + 5 <= bytes.length && bytes[offset] === 'A'.charCodeAt(0))
+    offset += 1 + bytes.readInt32BE(offset + 1)
+  return offset > 0 && offset === bytes.length
 }
 
 /** Simulates an idle timeout or an administrator who ends sessions. */

@@ -100,8 +100,9 @@ function requireTopology<N extends TopologyName>(
   inject: TopologyAction<N>,
 ): (context: FaultContext) => Promise<void> {
   return (context) => {
-    const own = context.topology
-    if (own.name !== topology) throw new Error(`fault '${name}' requires the ${topology} topology`)
-    return inject(own as Extract<AnyTopology, { readonly name: N }>, context)
+    const runningTopology = context.topology
+    if (runningTopology.name !== topology)
+      throw new Error(`fault '${name}' requires the ${topology} topology`)
+    return inject(runningTopology as Extract<AnyTopology, { readonly name: N }>, context)
   }
 }

@@ -12,18 +12,18 @@ export async function forceFullSync(primary: RedisServer): Promise<void> {
   // A new replication ID rules out a partial sync.
   await primary.send('DEBUG', 'CHANGE-REPL-ID')
   await primary.send('CLIENT', 'KILL', 'TYPE', 'replica')
-  const begun = async (): Promise<boolean> => {
+  const hasSyncStarted = async (): Promise<boolean> => {
     const info = String(await primary.send('INFO', 'replication'))
     return /state=(?!online)/.test(info) && !info.includes('state=online')
   }
-  await eventually(begun, 'the replicas to start a full sync')
+  await eventually(hasSyncStarted, 'the replicas to start a full sync')
 }
 
 /** Waits until `replicas` replicas are online again, then restores the normal sync speed. */
 export async function waitForFullSync(primary: RedisServer, replicas: number): Promise<void> {
-  const inStep = async (): Promise<boolean> =>
+  const areAllOnline = async (): Promise<boolean> =>
     String(await primary.send('INFO', 'replication')).split('state=online').length > replicas
-  await eventually(inStep, 'the replicas to finish their full sync', FULL_SYNC_TIMEOUT_MS)
+  await eventually(areAllOnline, 'the replicas to finish their full sync', FULL_SYNC_TIMEOUT_MS)
   await restoreFullSyncSpeed(primary)
 }
 
@@ -34,18 +34,21 @@ export async function slowDownFullSync(primary: RedisServer): Promise<void> {
   await primary.send('CONFIG', 'SET', 'rdb-key-save-delay', Math.ceil((FULL_SYNC_MS * 1_000) / keys))
 }
 
-/** Restores the settings, and resolves when the replicas also have what was written during the copy. */
+/** Restores the normal sync speed, and resolves when the replicas also have the writes made during the sync. */
 export async function restoreFullSyncSpeed(primary: RedisServer): Promise<void> {
   await primary.send('CONFIG', 'SET', 'rdb-key-save-delay', 0)
   await primary.send('CONFIG', 'SET', 'repl-diskless-sync-delay', 0)
-  await caughtUp(primary)
+  await waitForCatchUp(primary)
 }
 
-/** A replica is listed as online as soon as its copy is sent. Promoting it then loses all writes since the snapshot. */
-async function caughtUp(primary: RedisServer): Promise<void> {
+/**
+ * Waits until all replicas have reached the primary's offset. A replica is listed as online as soon as its
+ * snapshot is sent, and promoting it then would lose all later writes.
+ */
+async function waitForCatchUp(primary: RedisServer): Promise<void> {
   const info = async (): Promise<string> => String(await primary.send('INFO', 'replication'))
-  const written = Number(/^master_repl_offset:(\d+)/m.exec(await info())?.[1])
-  const confirmed = async (): Promise<boolean> =>
-    [...(await info()).matchAll(/,offset=(\d+)/g)].every(([, offset]) => Number(offset) >= written)
-  await eventually(confirmed, 'the replicas to catch up', FULL_SYNC_TIMEOUT_MS)
+  const primaryOffset = Number(/^master_repl_offset:(\d+)/m.exec(await info())?.[1])
+  const haveCaughtUp = async (): Promise<boolean> =>
+    [...(await info()).matchAll(/,offset=(\d+)/g)].every(([, offset]) => Number(offset) >= primaryOffset)
+  await eventually(haveCaughtUp, 'the replicas to catch up', FULL_SYNC_TIMEOUT_MS)
 }

@@ -31,36 +31,36 @@ export function memberContext(context: FaultContext, port: number): RemovalConte
 type Command = readonly (string | number)[]
 
 const PAUSE_MS = 60_000
-const FILLERS = 300
+const FILLER_KEY_COUNT = 300
 const FILLER_BYTES = 10_000
 /** An evicted fencing counter is restored this far above its last known value. */
 const SKIPPED_TOKENS = 1_000
 
 /** Flushes all keys except KEYS, the fencing counters. */
-const FLUSH = `
+const FLUSH_SCRIPT = `
 local kept = {}
 for i, key in ipairs(KEYS) do kept[i] = redis.call('get', key) end
 redis.call('flushall')
 for i, key in ipairs(KEYS) do if kept[i] then redis.call('set', key, kept[i]) end end`
 
 /** Creates filler keys. KEYS: their name prefix. ARGV: the number of keys, and the bytes in each. */
-const FILL = `for i = 1, ARGV[1] do redis.call('set', KEYS[1] .. i, string.rep('x', ARGV[2])) end`
+const FILL_SCRIPT = `for i = 1, ARGV[1] do redis.call('set', KEYS[1] .. i, string.rep('x', ARGV[2])) end`
 
-const CLEAR = `for i = 1, ARGV[1] do redis.call('del', KEYS[1] .. i) end`
+const DELETE_FILLERS_SCRIPT = `for i = 1, ARGV[1] do redis.call('del', KEYS[1] .. i) end`
 
 /** Restores a fencing counter if it is missing. KEYS: the counter. ARGV: its new value. */
-const REPAIR_COUNTER = `redis.call('set', KEYS[1], ARGV[1], 'NX')`
+const REPAIR_COUNTER_SCRIPT = `redis.call('set', KEYS[1], ARGV[1], 'NX')`
 
 /**
  * Repairs a semaphore that lost one of its two keys. KEYS: its counter and its permit IDs. ARGV: its total
  * permits.
  */
-const REPAIR_PERMITS = `
+const REPAIR_PERMITS_SCRIPT = `
 if redis.call('exists', KEYS[1]) == 0 then redis.call('del', KEYS[2])
 elseif redis.call('exists', KEYS[2]) == 0 then redis.call('set', KEYS[1], ARGV[1]) end`
 
 /** KEYS: a lock. Returns its remaining TTL, then its owners. */
-const VOTES = `return {redis.call('pttl', KEYS[1]), unpack(redis.call('hkeys', KEYS[1]))}`
+const READ_VOTES_SCRIPT = `return {redis.call('pttl', KEYS[1]), unpack(redis.call('hkeys', KEYS[1]))}`
 
 /** Flushes the server, except for fencing counters. The commands in `then` are sent in the same pipeline. */
 export async function flushAll(
@@ -71,12 +71,12 @@ export async function flushAll(
   const { specs, record, slots } = removal
   await using connection = await RespConnection.open(port)
   const sha = String(await connection.send('SCRIPT', 'LOAD', SNAPSHOT_SCRIPT))
-  const counters = countersOf(specs)
+  const counters = tokenCounterKeys(specs)
   const votes = await votesOnOtherMembers(port, removal)
   const from = now()
   const snapshots = await sendAll(connection, [
     ...specs.map((spec) => ['EVALSHA', sha, ...snapshotArgs(spec)]),
-    ['EVAL', FLUSH, counters.length, ...counters],
+    ['EVAL', FLUSH_SCRIPT, counters.length, ...counters],
     ...then,
   ])
   record({ is: 'wiped', from, slots })
@@ -100,7 +100,7 @@ export async function evictSome(port: number, removal: RemovalContext): Promise<
     ...specs.map((spec) => ['EVALSHA', sha, ...snapshotArgs(spec)]),
     ['KEYS', '{*:rwlock_timeout:*'],
   ]
-  const repairs = await repairsOf(connection, specs)
+  const repairs = await buildRepairCommands(connection, specs)
   await connection.send(
     'CONFIG',
     'SET',
@@ -110,10 +110,10 @@ export async function evictSome(port: number, removal: RemovalContext): Promise<
     100,
   )
   // The hash tag puts the filler keys on this server in a cluster.
-  const fillers = `{${specs[0]?.name ?? ''}} filler `
-  await connection.send('EVAL', FILL, 1, fillers, FILLERS, FILLER_BYTES)
-  const used = /^used_memory:(\d+)/m.exec(String(await connection.send('INFO', 'memory')))?.[1]
-  const limit = Number(used) - (FILLERS * FILLER_BYTES) / 2
+  const fillerPrefix = `{${specs[0]?.name ?? ''}} filler `
+  await connection.send('EVAL', FILL_SCRIPT, 1, fillerPrefix, FILLER_KEY_COUNT, FILLER_BYTES)
+  const usedBytes = /^used_memory:(\d+)/m.exec(String(await connection.send('INFO', 'memory')))?.[1]
+  const limit = Number(usedBytes) - (FILLER_KEY_COUNT * FILLER_BYTES) / 2
   const votes = await votesOnOtherMembers(port, removal)
   const from = now()
   // Redis executes commands from one write without interleaving others, and evicts before a command, never
@@ -129,31 +129,33 @@ export async function evictSome(port: number, removal: RemovalContext): Promise<
   record({ is: 'wiped', from, slots })
   const [before, after] = [replies.slice(0, snapshots.length), replies.slice(-snapshots.length)]
   for (const [i, spec] of specs.entries()) {
-    const gone = missing(fieldsIn(before[i] ?? null), fieldsIn(after[i] ?? null))
-    const keys = missing(toStrings(before.at(-1) ?? null), toStrings(after.at(-1) ?? null))
-    const fields = [...gone, ...readersOf(spec, keys)]
+    const evictedHolders = removedItems(fieldsIn(before[i] ?? null), fieldsIn(after[i] ?? null))
+    const keys = removedItems(toStrings(before.at(-1) ?? null), toStrings(after.at(-1) ?? null))
+    const fields = [...evictedHolders, ...readersOf(spec, keys)]
     record({ is: 'forced', from, lock: spec.name, fields, votes: votes.get(spec.name) })
   }
-  await connection.send('EVAL', CLEAR, 1, fillers, FILLERS)
+  await connection.send('EVAL', DELETE_FILLERS_SCRIPT, 1, fillerPrefix, FILLER_KEY_COUNT)
 }
 
-/** For each red lock, the votes on all its members but the one at `port`. */
+/** Returns the votes for each red lock on all of its servers except the one at `port`. */
 async function votesOnOtherMembers(
   port: number,
   { specs, members }: RemovalContext,
 ): Promise<ReadonlyMap<string, Votes>> {
   const votes = new Map<string, Votes>()
   for (const { name } of specs.filter(({ kind }) => kind === 'red')) {
-    const others = await Promise.all(members.filter((one) => one !== port).map((one) => votesAt(one, name)))
+    const others = await Promise.all(
+      members.filter((memberPort) => memberPort !== port).map((memberPort) => readVotes(memberPort, name)),
+    )
     votes.set(name, { members: members.length, others: others.flat() })
   }
   return votes
 }
 
-async function votesAt(port: number, lock: string): Promise<Votes['others']> {
+async function readVotes(port: number, lock: string): Promise<Votes['others']> {
   await using connection = await RespConnection.open(port)
   const sentAt = now()
-  const [ttlMs, ...fields] = toStrings(await connection.send('EVAL', VOTES, 1, lock))
+  const [ttlMs, ...fields] = toStrings(await connection.send('EVAL', READ_VOTES_SCRIPT, 1, lock))
   return fields.map((field) => ({ field, until: sentAt + Number(ttlMs) }))
 }
 
@@ -168,24 +170,24 @@ function sendAll(connection: RespConnection, commands: readonly Command[]): Prom
   ])
 }
 
-async function repairsOf(
+async function buildRepairCommands(
   connection: RespConnection,
   specs: readonly LockSpec[],
 ): Promise<readonly Command[]> {
   const counters = await Promise.all(
-    countersOf(specs).map(async (key) => ({ key, value: Number(await connection.send('GET', key)) })),
+    tokenCounterKeys(specs).map(async (key) => ({ key, value: Number(await connection.send('GET', key)) })),
   )
   const semaphores = specs.filter(({ kind }) => kind === 'permits')
   return [
-    ...counters.map(({ key, value }) => ['EVAL', REPAIR_COUNTER, 1, key, value + SKIPPED_TOKENS]),
+    ...counters.map(({ key, value }) => ['EVAL', REPAIR_COUNTER_SCRIPT, 1, key, value + SKIPPED_TOKENS]),
     ...semaphores.map(({ name, permits = 1 }) => [
-      ...['EVAL', REPAIR_PERMITS, 2],
+      ...['EVAL', REPAIR_PERMITS_SCRIPT, 2],
       ...[name, `{${name}}:timeout`, permits],
     ]),
   ]
 }
 
-function countersOf(specs: readonly LockSpec[]): string[] {
+function tokenCounterKeys(specs: readonly LockSpec[]): string[] {
   return specs.filter(({ kind }) => kind === 'fenced').map(({ name }) => `redisson_lock_token:{${name}}`)
 }
 
@@ -196,14 +198,14 @@ function fieldsIn(reply: Value): string[] {
     .map(({ field }) => field)
 }
 
-function missing(before: readonly string[], after: readonly string[]): string[] {
-  return before.filter((word) => !after.includes(word))
+function removedItems(before: readonly string[], after: readonly string[]): string[] {
+  return before.filter((item) => !after.includes(item))
 }
 
 /** Returns the readers that lost at least one hold key, given the removed `keys`. */
 function readersOf({ name, kind }: LockSpec, keys: readonly string[]): string[] {
   if (kind !== 'read-write') return []
-  const start = `{${name}}:`
-  const own = keys.filter((key) => key.startsWith(start))
-  return own.map((key) => key.slice(start.length).replace(/:rwlock_timeout:\d+$/, ''))
+  const keyPrefix = `{${name}}:`
+  const holdKeys = keys.filter((key) => key.startsWith(keyPrefix))
+  return holdKeys.map((key) => key.slice(keyPrefix.length).replace(/:rwlock_timeout:\d+$/, ''))
 }

@@ -17,14 +17,14 @@ import {
  * With two servers stopped a majority remains. With three, no grant is possible and holders lose their leases
  * at the deadline.
  */
-const stopTwo = stopSome(2, 'two of five servers stopped (STOP, CONT)')
-const stopThree = stopSome(3, 'three of five servers stopped (STOP, CONT)')
+const stopTwoServers = stopServersFault(2, 'two of five servers stopped (STOP, CONT)')
+const stopThreeServers = stopServersFault(3, 'three of five servers stopped (STOP, CONT)')
 
-const restartTwo = topologyFault(
+const restartTwoServers = topologyFault(
   'masters',
   'two of five servers killed, restarted with their data',
   async ({ servers }, context) => {
-    const dead = someOf(servers, 2, context)
+    const dead = pickServers(servers, 2, context)
     await Promise.all(dead.map((server) => server.kill()))
     await sleep(faultDurationMs(context))
     await Promise.all(dead.map((server) => server.start()))
@@ -44,8 +44,8 @@ const rollingRestart = topologyFault(
 )
 
 /**
- * A holder whose minimal majority included this server is no longer exclusive. The remedy is to delay the
- * restart past the longest lease.
+ * Restarts one server empty. A holder that needed this server's vote for its majority then no longer excludes
+ * others. The remedy is to delay the restart by more than the longest lease.
  */
 const restartEmpty = topologyFault(
   'masters',
@@ -58,16 +58,16 @@ const restartEmpty = topologyFault(
   },
 )
 
-function stopSome(count: number, name: string): Fault {
+function stopServersFault(count: number, name: string): Fault {
   return topologyFault('masters', name, async ({ servers }, context) => {
-    const stopped = someOf(servers, count, context)
+    const stopped = pickServers(servers, count, context)
     for (const server of stopped) server.pause()
     await sleep(faultDurationMs(context))
     for (const server of stopped) server.resume()
   })
 }
 
-function someOf(
+function pickServers(
   servers: readonly RedisServer[],
   count: number,
   { random }: FaultContext,
@@ -75,8 +75,8 @@ function someOf(
   return random.shuffled(servers).slice(0, count)
 }
 
-/** The worker must acquire with the remaining three servers. */
-const blackHoleTwo = partialNetworkFault(
+/** Cuts one worker off from two servers, so that it must acquire with the remaining three. */
+const blackHoleTwoServers = partialNetworkFault(
   2,
   'connections of a worker to two of five servers black-holed',
   async (network, context) => {
@@ -86,8 +86,8 @@ const blackHoleTwo = partialNetworkFault(
   },
 )
 
-/** The servers vote, but their replies may arrive after the votes have expired. */
-const lateThree = partialNetworkFault(
+/** Delays the replies of three servers, so that they may arrive after the votes have expired. */
+const delayThreeServers = partialNetworkFault(
   3,
   'votes of three of five servers delayed',
   async (network, context) => {
@@ -106,20 +106,20 @@ function partialNetworkFault(
     on: 'worker',
     inject: async (context, { network }) => {
       const indexes = context.random.shuffled(network.ports.map((_, index) => index)).slice(0, count)
-      const some = network.subset(indexes)
-      await inject(some, context)
-      await some.pass()
+      const affectedProxies = network.subset(indexes)
+      await inject(affectedProxies, context)
+      await affectedProxies.pass()
     },
   }
 }
 
 /** The faults that are specific to the `masters` topology. */
 export const MASTERS_FAULTS = {
-  blackHoleTwo,
-  lateThree,
-  stopTwo,
-  stopThree,
-  restartTwo,
+  blackHoleTwo: blackHoleTwoServers,
+  lateThree: delayThreeServers,
+  stopTwo: stopTwoServers,
+  stopThree: stopThreeServers,
+  restartTwo: restartTwoServers,
   restartEmpty,
   rollingRestart,
   pauseAll: pauseClients('masters', 'ALL'),

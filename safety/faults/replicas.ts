@@ -95,21 +95,24 @@ const promoteLaggingReplica = topologyFault(
   },
 )
 
-/** A pending WAIT fails with an error at the demotion, so its caller must not get the lock. */
+/**
+ * Demotes the primary while grants wait for replicas. Each pending WAIT fails, so its caller must not get the
+ * lock.
+ */
 const demotePrimary = topologyFault(
   'replicas',
   'primary demoted while grants wait for replicas',
   async (topology, context) => {
     const { servers } = topology
     const { random, workers, record } = context
-    const old = servers.primary
+    const oldPrimary = servers.primary
     using partition = await partitionReplicas(servers, servers.replicas)
     await sleep(random.between(100, 700))
-    const chosen = (await mostUpToDate(servers.replicas)) ?? old
+    const chosen = (await mostUpToDate(servers.replicas)) ?? oldPrimary
     const takeoverAt = now()
-    const leave = async (): Promise<void> => {
+    const redirectAfterDemotion = async (): Promise<void> => {
       await eventually(
-        async () => (await infoOf(old)).includes('role:slave'),
+        async () => (await infoOf(oldPrimary)).includes('role:slave'),
         'the old primary to be demoted',
       )
       record({ is: 'rolled-back', from: partition.from, why: 'renewals', takeoverAt })
@@ -117,13 +120,13 @@ const demotePrimary = topologyFault(
       redirectWorkers(workers, chosen)
     }
     // Redirect the workers without waiting for `promote`, which takes longer than a lease.
-    await Promise.all([servers.promote(chosen), leave()])
+    await Promise.all([servers.promote(chosen), redirectAfterDemotion()])
   },
 )
 
 /**
- * No replica is in sync during this fault, and locks must still be granted. The next fault waits for the sync
- * to end.
+ * Forces all replicas into a full sync, during which locks must still be granted. The next fault waits for
+ * the sync to end.
  */
 const fullSync = topologyFaultWithRecovery('replicas', 'all replicas forced into a full sync', {
   inject: ({ servers }) => forceFullSync(servers.primary),
@@ -137,7 +140,7 @@ const rollingRestart = topologyFault(
   async ({ servers }, { random, workers, record }) => {
     for (const replica of servers.replicas) {
       await restartWithData(replica)
-      await follow(servers, replica, servers.portOf(servers.primary))
+      await replicateFrom(servers, replica, servers.portOf(servers.primary))
       await sleep(random.between(0, 300))
     }
     const old = servers.primary
@@ -146,7 +149,7 @@ const rollingRestart = topologyFault(
     record({ is: 'rolled-back', from, why: 'renewals', takeoverAt: from })
     redirectWorkers(workers, chosen)
     await restartWithData(old)
-    await follow(servers, old, servers.portOf(chosen))
+    await replicateFrom(servers, old, servers.portOf(chosen))
   },
 )
 
@@ -173,7 +176,7 @@ async function partitionReplicas(
   replicas: readonly RedisServer[],
 ): Promise<ReplicaPartition> {
   const proxy = await startProxy({ port: servers.portOf(servers.primary) })
-  for (const replica of replicas) await follow(servers, replica, proxy.port)
+  for (const replica of replicas) await replicateFrom(servers, replica, proxy.port)
   const from = now()
   for (const replica of replicas) await waitForOffset(replica, await offsetOf(servers.primary))
   proxy.blackHole()
@@ -190,10 +193,10 @@ async function waitForOffset(replica: RedisServer, offset: number): Promise<void
 }
 
 /** Points a replica at `port`, and resolves when both the replica and the primary report the connection. */
-async function follow(servers: Replicas, replica: RedisServer, port: number): Promise<void> {
+async function replicateFrom(servers: Replicas, replica: RedisServer, port: number): Promise<void> {
   await replica.send('REPLICAOF', '127.0.0.1', port)
-  const follows = async (): Promise<boolean> => (await infoOf(replica)).includes('master_link_status:up')
-  await eventually(follows, 'the replica to connect to its primary')
+  const isConnected = async (): Promise<boolean> => (await infoOf(replica)).includes('master_link_status:up')
+  await eventually(isConnected, 'the replica to connect to its primary')
   await waitForReplicas(servers.primary, servers.replicas.length)
 }
 

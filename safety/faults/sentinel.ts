@@ -24,7 +24,7 @@ const plannedFailover = topologyFault(
   'planned failover (SENTINEL FAILOVER)',
   async (topology) => {
     await topology.servers.failover()
-    await settled(topology)
+    await waitUntilStable(topology)
   },
 )
 
@@ -43,26 +43,29 @@ const killPrimary = topologyFault(
 
 async function rejoinAsReplica(topology: SentinelTopology, dead: RedisServer): Promise<void> {
   await dead.start()
-  await follow(topology, dead)
-  await settled(topology)
+  await followPrimary(topology, dead)
+  await waitUntilStable(topology)
 }
 
 /**
  * Makes a server a replica of the current primary. In production, the config file that Sentinels rewrite would
  * do this.
  */
-async function follow({ servers }: SentinelTopology, server: RedisServer): Promise<void> {
+async function followPrimary({ servers }: SentinelTopology, server: RedisServer): Promise<void> {
   const port = servers.portOf(await servers.primary())
-  const accepted = (): Promise<boolean> =>
+  const tryReplicaOf = (): Promise<boolean> =>
     server.send('REPLICAOF', '127.0.0.1', port).then(
       () => true,
       () => false,
     )
   // Retry, because the Sentinels may be reconfiguring the same server, which closes its connections.
-  await eventually(accepted, 'the server to accept REPLICAOF')
+  await eventually(tryReplicaOf, 'the server to accept REPLICAOF')
 }
 
-/** The other replica keeps acknowledging grants. The restarted one must not be waited for until it has synced. */
+/**
+ * Restarts one replica empty. The other replica keeps acknowledging grants, which must not wait for the
+ * restarted replica until it has synced.
+ */
 const emptyReplica = topologyFaultWithRecovery(
   'sentinel',
   'replica restarted without its data, then a full sync',
@@ -72,14 +75,14 @@ const emptyReplica = topologyFaultWithRecovery(
       const primary = await servers.primary()
       const replica = context.random.pick(servers.data.filter((server) => server !== primary))
       await slowDownFullSync(primary)
-      await hiddenFromWorkers(context, replica, async () => {
+      await whileHiddenFromWorkers(context, replica, async () => {
         await replica.kill()
         await replica.start()
-        await follow(topology, replica)
+        await followPrimary(topology, replica)
       })
     },
     settle: async (topology) => {
-      await settled(topology)
+      await waitUntilStable(topology)
       await restoreFullSyncSpeed(await topology.servers.primary())
     },
   },
@@ -91,17 +94,17 @@ const rollingRestart = topologyFault(
   'rolling restart of all servers, with their data',
   async (topology, context) => {
     const { servers } = topology
-    const before = await servers.primary()
+    const oldPrimary = await servers.primary()
     for (const sentinel of servers.sentinels) {
       await sentinel.kill()
       await sentinel.start()
-      await settled(topology)
+      await waitUntilStable(topology)
     }
-    for (const server of servers.data.filter((one) => one !== before))
+    for (const server of servers.data.filter((dataServer) => dataServer !== oldPrimary))
       await restartReplica(topology, context, server)
     await servers.failover()
-    await settled(topology)
-    await restartReplica(topology, context, before)
+    await waitUntilStable(topology)
+    await restartReplica(topology, context, oldPrimary)
   },
 )
 
@@ -110,18 +113,18 @@ async function restartReplica(
   context: FaultContext,
   replica: RedisServer,
 ): Promise<void> {
-  await hiddenFromWorkers(context, replica, async () => {
+  await whileHiddenFromWorkers(context, replica, async () => {
     await restartWithData(replica)
-    await follow(topology, replica)
+    await followPrimary(topology, replica)
   })
-  await settled(topology)
+  await waitUntilStable(topology)
 }
 
 /**
  * Hides a server from the workers during `work`. Without a config file it restarts as a primary, which it would
  * not do in production.
  */
-async function hiddenFromWorkers(
+async function whileHiddenFromWorkers(
   { topology, workers }: FaultContext,
   server: RedisServer,
   work: () => Promise<void>,
@@ -149,20 +152,23 @@ const cutReplicas = topologyFault(
   },
 )
 
-/** After it resumes, the old primary claims to be the primary for several seconds. */
+/**
+ * Suspends the primary until a failover. After it resumes, it still claims to be the primary for several
+ * seconds.
+ */
 const stopPrimary = topologyFault(
   'sentinel',
   'primary stopped until another is elected',
   async (topology, context) => {
-    const silent = await topology.servers.primary()
-    silent.pause()
+    const stoppedPrimary = await topology.servers.primary()
+    stoppedPrimary.pause()
     recordPrimaryFailure(context)
     try {
-      await topology.servers.waitForNewPrimary(silent)
+      await topology.servers.waitForNewPrimary(stoppedPrimary)
     } finally {
-      silent.resume()
+      stoppedPrimary.resume()
     }
-    await settled(topology)
+    await waitUntilStable(topology)
   },
 )
 
@@ -182,21 +188,21 @@ const stopReplica = topologyFault(
  * Resolves when the Sentinels agree and all replicas follow the primary directly. A primary that is
  * unresponsive for a second is replaced, and that failover must finish before the fault counts as healed.
  */
-async function settled({ servers }: SentinelTopology): Promise<void> {
+async function waitUntilStable({ servers }: SentinelTopology): Promise<void> {
   const sentinelsAgree = async (): Promise<boolean> =>
-    (await Promise.all(servers.sentinels.map(flagsAt))).every((flags) => flags === 'master')
+    (await Promise.all(servers.sentinels.map(readPrimaryFlags))).every((flags) => flags === 'master')
   await eventually(sentinelsAgree, 'the Sentinels to agree on the primary', SETTLED_WITHIN_MS)
-  const followed = async (): Promise<boolean> => {
+  const allReplicasOnline = async (): Promise<boolean> => {
     // The Sentinels close all connections of a server that they demote, including this one.
     const info = String(await (await servers.primary()).send('INFO', 'replication').catch(() => ''))
     return info.split('state=online').length === servers.data.length
   }
-  await eventually(followed, 'all replicas to follow the primary', SETTLED_WITHIN_MS)
+  await eventually(allReplicasOnline, 'all replicas to follow the primary', SETTLED_WITHIN_MS)
 }
 
-async function flagsAt(sentinel: RedisServer): Promise<string | undefined> {
-  const words = (await sentinel.send('SENTINEL', 'MASTER', PRIMARY_NAME)) as readonly string[]
-  return words[words.indexOf('flags') + 1]
+async function readPrimaryFlags(sentinel: RedisServer): Promise<string | undefined> {
+  const fields = (await sentinel.send('SENTINEL', 'MASTER', PRIMARY_NAME)) as readonly string[]
+  return fields[fields.indexOf('flags') + 1]
 }
 
 /** The faults that are specific to the `sentinel` topology. */
@@ -208,6 +214,6 @@ export const SENTINEL_FAULTS = {
   stopReplica,
   emptyReplica,
   rollingRestart,
-  pauseAll: pauseClients('sentinel', 'ALL', settled),
-  pauseWrites: pauseClients('sentinel', 'WRITE', settled),
+  pauseAll: pauseClients('sentinel', 'ALL', waitUntilStable),
+  pauseWrites: pauseClients('sentinel', 'WRITE', waitUntilStable),
 } as const

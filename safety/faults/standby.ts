@@ -1,6 +1,6 @@
 /**
- * Faults of PostgreSQL's synchronous standby. None of them excuses a second holder or a repeated token: a failover may
- * only bring back what was released without waiting for the standby.
+ * Faults for PostgreSQL with a synchronous standby. None of them excuses a second holder or a repeated token.
+ * A failover may only undo releases, which do not wait for the standby.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Interruption } from '../../test/support/databases/replicated.js'
@@ -18,20 +18,20 @@ import type { StandbyTopology } from '../topologies/standby.js'
 /** PostgreSQL sends an asynchronous commit to the standby once it is flushed: within three `wal_writer_delay`. */
 const UNSENT_MS = 600 + REPLICATION_LAG_MS
 
-function onStandby(
+function standbyFault(
   name: string,
   inject: (topology: StandbyTopology, context: FaultContext) => Promise<void>,
 ): Fault {
   return topologyFault('postgres-standby', name, inject)
 }
 
-const cutOff = onStandby('standby cut off', async ({ database }, context) => {
+const cutOff = standbyFault('standby cut off', async ({ database }, context) => {
   database.cut()
   await sleep(faultDurationMs(context))
   await database.heal()
 })
 
-const cancelledWaits = onStandby(
+const cancelledWaits = standbyFault(
   'standby cut off, waiting commits cancelled',
   async ({ database }, context) => {
     database.cut()
@@ -40,7 +40,7 @@ const cancelledWaits = onStandby(
   },
 )
 
-const failover = onStandby('primary killed, standby promoted', (topology, context) =>
+const failover = standbyFault('primary killed, standby promoted', (topology, context) =>
   replacePrimary(topology, context, now()),
 )
 
@@ -49,7 +49,7 @@ const failover = onStandby('primary killed, standby promoted', (topology, contex
  * standby never gets.
  */
 function failoverAfter(how: Interruption, name: string): Fault {
-  return onStandby(name, async (topology, context) => {
+  return standbyFault(name, async (topology, context) => {
     const cutAt = now()
     topology.database.cut()
     await topology.database.interruptDuring(how, sleep(faultDurationMs(context)))
@@ -68,24 +68,30 @@ async function replacePrimary(
   for (const { network } of workers) network.retarget(topology.server.port)
 }
 
-/** One worker moves to the new primary at once. The others stay with the old one, which goes on committing locally. */
-const splitBrain = onStandby('standby promoted while the primary still runs', async (topology, context) => {
-  const { database, server: old } = topology
-  const { workers, random, record } = context
-  const cutAt = now()
-  const split = async (): Promise<void> => {
-    await topology.promote()
-    const { network } = random.pick(workers)
-    network.retarget(topology.server.port)
-    network.cutAll()
-    await sleep(longFaultDurationMs(context))
-  }
-  database.cut()
-  await database.interruptDuring('cancel', split())
-  await old.stop()
-  record({ is: 'rolled-back', from: cutAt - UNSENT_MS, why: 'releases' })
-  for (const { network } of workers) network.retarget(topology.server.port)
-})
+/**
+ * Promotes the standby and moves one worker to it. The other workers stay on the old primary, which keeps
+ * committing locally.
+ */
+const splitBrain = standbyFault(
+  'standby promoted while the primary still runs',
+  async (topology, context) => {
+    const { database, server: old } = topology
+    const { workers, random, record } = context
+    const cutAt = now()
+    const split = async (): Promise<void> => {
+      await topology.promote()
+      const { network } = random.pick(workers)
+      network.retarget(topology.server.port)
+      network.cutAll()
+      await sleep(longFaultDurationMs(context))
+    }
+    database.cut()
+    await database.interruptDuring('cancel', split())
+    await old.stop()
+    record({ is: 'rolled-back', from: cutAt - UNSENT_MS, why: 'releases' })
+    for (const { network } of workers) network.retarget(topology.server.port)
+  },
+)
 
 export const STANDBY_FAULTS = {
   cutOff,

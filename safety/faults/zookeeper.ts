@@ -41,7 +41,7 @@ const killAll = topologyFault(
   },
 )
 
-/** The followers elect a new leader, and the old leader finds out when it resumes. */
+/** Suspends the leader. The followers elect a new one, which the old leader discovers when it resumes. */
 const stopLeader = topologyFault(
   'zookeeper',
   'leader stopped (STOP, CONT)',
@@ -53,7 +53,7 @@ const stopLeader = topologyFault(
   },
 )
 
-/** The isolated follower keeps answering pings and reads for a while. */
+/** Disconnects a follower from the leader. The follower keeps answering pings and reads for a while. */
 const cutOffFollower = topologyFault(
   'zookeeper',
   'follower cut off from the leader',

@@ -1,6 +1,9 @@
 import type { History } from './history.js'
 
-/** Computes a figure once for each history. The report is rewritten after every deployment, with all earlier ones. */
+/**
+ * Caches the result of `compute` for each history. The report is rewritten after every deployment, and would
+ * otherwise recompute all earlier ones.
+ */
 export function cached<T>(compute: (history: History) => T): (history: History) => T {
   const results = new WeakMap<History, T>()
   return (history) => {

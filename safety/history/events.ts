@@ -214,14 +214,14 @@ export type CoordinatorEvent =
   /** The keys and subscriptions that remained on the servers at the end. */
   | { readonly is: 'remains'; readonly keys: readonly RemainingKey[]; readonly channels: readonly string[] }
 
-/** The hash slots of the server that a loss hit. Where an event has none, the server has every key. */
+/** The hash slots of the server that lost data. If an event omits them, the server stores all keys. */
 export type Slots = readonly { readonly from: number; readonly to: number }[]
 
 /** The votes that a red lock's other members had just before one member lost its key. */
 export interface Votes {
   /** The total number of members. */
   readonly members: number
-  /** `until`: when the vote expires unless it is renewed. */
+  /** The votes on the other members. `until` is when a vote expires unless it is renewed. */
   readonly others: readonly { readonly field: string; readonly until: number }[]
 }
 

@@ -33,7 +33,7 @@ export interface Attempt {
   readonly leased: boolean
   /** The call has a minimum hold, so the lock may stay taken after the release. */
   readonly keeps: boolean
-  /** When it was granted or refused. */
+  /** When the call was granted or refused. */
   endedAt: number | undefined
   refusal: string | undefined
   hold: Hold | undefined
@@ -42,7 +42,7 @@ export interface Attempt {
 /** A grant. The server executed it at some time in the span. */
 export interface Grant extends Span {
   readonly attempt: Attempt
-  /** The key lasts at least until then without any renewal. */
+  /** The earliest time at which the key can expire if it is never renewed. */
   readonly until: number
 }
 
@@ -54,7 +54,7 @@ export interface Ownership {
   until: number
   /** The grant that created the owner on the server, then those of nested calls. */
   readonly grants: [Grant, ...Grant[]]
-  /** When the worker recorded a nested entry or a later deadline than before, and that deadline. */
+  /** The time and new deadline of each renewal or re-entry that the worker recorded. */
   readonly renewals: { readonly at: number; readonly until: number }[]
   /** When renewals failed. */
   readonly failedRenewals: number[]
@@ -116,7 +116,7 @@ export interface ServerLoss extends Span {
 
 /** The writes that a server accepted in this span may be lost. */
 export interface Rollback extends ServerLoss {
-  /** Before this time the old primary is the only one, and still has everything. */
+  /** The earliest time at which a new primary can exist. Before it, no write is missing. */
   readonly takeoverAt: number
   readonly why: RollbackCause
 }
@@ -147,7 +147,7 @@ type SharedEvent<I extends SharedObjectEvent['is']> = Extract<SharedObjectEvent,
 
 type Remains = Extract<Entry, { readonly is: 'remains' }>
 
-/** A poll that takes longer shows that the server, or the coordinator, was not running. */
+/** A poll that takes longer than this shows that the server or the coordinator had stalled. */
 const SLOW_POLL_MS = 20
 
 /** The events of a run, indexed for the checks. */
@@ -163,7 +163,7 @@ export class History {
   readonly removals: Removal[] = []
   readonly #wipes: ServerLoss[] = []
   readonly rollbacks: Rollback[] = []
-  /** Rollbacks that can only undo releases, and so excuse no second holder. */
+  /** Rollbacks that can only undo releases, and so cannot explain two simultaneous holders. */
   readonly undoneReleases: Rollback[] = []
   /** The replies to WAIT, keyed by the owner or permit ID of the grant. */
   readonly waitReplies = new Map<string, WaitReply[]>()
@@ -197,7 +197,7 @@ export class History {
     this.entries = entries
     this.config = config
     for (const entry of entries) this.#read(entry)
-    for (const fault of this.#activeFaults.values()) this.#fault(fault, Infinity)
+    for (const fault of this.#activeFaults.values()) this.#addFaultSpan(fault, Infinity)
     this.faults.sort((a, b) => a.from - b.from)
   }
 
@@ -211,12 +211,12 @@ export class History {
    * coordinator.
    */
   disruptions(process: string): readonly Span[] {
-    const known = this.#disruptions.get(process)
-    if (known !== undefined) return known
+    const cachedSpans = this.#disruptions.get(process)
+    if (cachedSpans !== undefined) return cachedSpans
     const stalls = [...this.stalls(process), ...this.stalls('world')].filter(isLongStall)
-    const found = [...this.faultsOn(process), ...stalls]
-    this.#disruptions.set(process, found)
-    return found
+    const spans = [...this.faultsOn(process), ...stalls]
+    this.#disruptions.set(process, spans)
+    return spans
   }
 
   /** Returns the faults that may affect a process. */
@@ -232,12 +232,12 @@ export class History {
 
   /** The rollbacks on the server that has this key. */
   rollbacksOf(key: string): readonly Rollback[] {
-    return this.rollbacks.filter((rollback) => hits(rollback, key))
+    return this.rollbacks.filter((rollback) => affectsKey(rollback, key))
   }
 
   /** The flushes and evictions on the server that has this key. */
   wipesOf(key: string): readonly ServerLoss[] {
-    return this.#wipes.filter((wipe) => hits(wipe, key))
+    return this.#wipes.filter((wipe) => affectsKey(wipe, key))
   }
 
   /** Returns the outermost call that encloses `attempt`. */
@@ -295,12 +295,14 @@ export class History {
     { t, owner, until, ttlMs }: Extract<Entry, { readonly is: 'granted' }>,
   ): Ownership {
     const key = `${attempt.lock} ${owner} ${attempt.side ?? ''}`
-    const before = this.#ownerships.get(key)
-    // A multi-lock renews its members while it waits for the rest, so their first deadline may stem from a renewal.
-    const whole = this.attempts.get(attempt.whole ?? '')
-    const own = whole === undefined ? until : until - (t - whole.invokedAt)
-    const grant = { attempt, from: Math.min(t, until - ttlMs), to: t, until: own }
-    const ownership: Ownership = before ?? {
+    const existing = this.#ownerships.get(key)
+    // A multi-lock renews its members while it waits for the rest, so a member's first recorded deadline may
+    // come from a renewal. Subtract the wait to get a safe bound.
+    const multiLockAttempt = this.attempts.get(attempt.whole ?? '')
+    const unrenewedDeadline =
+      multiLockAttempt === undefined ? until : until - (t - multiLockAttempt.invokedAt)
+    const grant = { attempt, from: Math.min(t, until - ttlMs), to: t, until: unrenewedDeadline }
+    const ownership: Ownership = existing ?? {
       ttls: [],
       until,
       grants: [grant],
@@ -310,9 +312,9 @@ export class History {
     }
     this.#ownerships.set(key, ownership)
     // A nested entry renews the key. A local hand-over sends no command.
-    const enters = before !== undefined && this.#isInside(attempt, attempt.lock, owner)
-    if (enters) ownership.grants.push({ ...grant, from: attempt.invokedAt })
-    if (enters || until > ownership.until + 1) ownership.renewals.push({ at: t, until })
+    const isReentry = existing !== undefined && this.#isInside(attempt, attempt.lock, owner)
+    if (isReentry) ownership.grants.push({ ...grant, from: attempt.invokedAt })
+    if (isReentry || until > ownership.until + 1) ownership.renewals.push({ at: t, until })
     ownership.until = Math.max(ownership.until, until)
     ownership.ttls.push(ttlMs)
     if (attempt.leased) ownership.watched = false
@@ -416,7 +418,7 @@ export class History {
         break
       case 'heal': {
         const fault = this.#activeFaults.get(entry.id)
-        if (fault !== undefined) this.#fault(fault, t)
+        if (fault !== undefined) this.#addFaultSpan(fault, t)
         this.#activeFaults.delete(entry.id)
         break
       }
@@ -440,7 +442,7 @@ export class History {
         this.#wipes.push({ from: entry.from, to: t, slots: entry.slots })
         break
       case 'rolled-back':
-        this.#rolledBack(entry)
+        this.#addRollback(entry)
         break
       case 'waited':
         for (const owner of entry.owners)
@@ -460,18 +462,24 @@ export class History {
     }
   }
 
-  #rolledBack({ from, t: to, why, slots, takeoverAt }: Extract<Entry, { readonly is: 'rolled-back' }>): void {
+  #addRollback({
+    from,
+    t: to,
+    why,
+    slots,
+    takeoverAt,
+  }: Extract<Entry, { readonly is: 'rolled-back' }>): void {
     const rollback = { from, to, why, slots, takeoverAt: takeoverAt ?? (why === 'split' ? from : to) }
-    const isReturn = 'onlyUndoesReleases' in CAUSES[rollback.why]
-    ;(isReturn ? this.undoneReleases : this.rollbacks).push(rollback)
+    const onlyUndoesReleases = 'onlyUndoesReleases' in CAUSES[rollback.why]
+    ;(onlyUndoesReleases ? this.undoneReleases : this.rollbacks).push(rollback)
   }
 
-  #fault({ id, fault, on, t }: Extract<Entry, { readonly is: 'fault' }>, to: number): void {
+  #addFaultSpan({ id, fault, on, t }: Extract<Entry, { readonly is: 'fault' }>, to: number): void {
     this.faults.push({ id, fault, on, from: t, to, healed: to !== Infinity })
   }
 }
 
-function hits({ slots }: ServerLoss, key: string): boolean {
+function affectsKey({ slots }: ServerLoss, key: string): boolean {
   if (slots === undefined) return true
   const slot = slotOf(key)
   return slots.some(({ from, to }) => from <= slot && slot <= to)

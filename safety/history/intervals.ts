@@ -18,13 +18,13 @@ export function intersects(a: Span, b: Span): boolean {
 /** Returns the length of the part of `span` that none of `others` covers. */
 export function lengthOutside(span: Span, others: readonly Span[]): number {
   let length = 0
-  let at = span.from
-  const near = others.filter(({ from, to }) => from < span.to && to > span.from)
-  for (const other of near.sort((a, b) => a.from - b.from)) {
-    length += Math.max(0, Math.min(other.from, span.to) - at)
-    at = Math.max(at, other.to)
+  let position = span.from
+  const overlapping = others.filter(({ from, to }) => from < span.to && to > span.from)
+  for (const other of overlapping.sort((a, b) => a.from - b.from)) {
+    length += Math.max(0, Math.min(other.from, span.to) - position)
+    position = Math.max(position, other.to)
   }
-  return length + Math.max(0, span.to - at)
+  return length + Math.max(0, span.to - position)
 }
 
 /** Returns the length of the part of `span` that at least one of `others` covers. */
@@ -34,13 +34,13 @@ export function lengthInside(span: Span, others: readonly Span[]): number {
 
 /** Sorts spans by their start, and merges those that overlap or touch. */
 export function mergeSpans(spans: readonly Span[]): Span[] {
-  const found: Span[] = []
+  const merged: Span[] = []
   for (const span of [...spans].sort((a, b) => a.from - b.from)) {
-    const last = found.at(-1)
-    if (last === undefined || last.to < span.from) found.push(span)
-    else found[found.length - 1] = { from: last.from, to: Math.max(last.to, span.to) }
+    const last = merged.at(-1)
+    if (last === undefined || last.to < span.from) merged.push(span)
+    else merged[merged.length - 1] = { from: last.from, to: Math.max(last.to, span.to) }
   }
-  return found
+  return merged
 }
 
 /** The time at which `ms` have passed since `start`, not counting the pauses. */
@@ -82,11 +82,11 @@ export class SpanIndex<T> {
 
   /** Returns the items that overlap or touch `span`. */
   during(span: Span): T[] {
-    const found = new Set<T>()
+    const matches = new Set<T>()
     for (let bucket = bucketOf(span.from); bucket <= bucketOf(span.to); bucket++)
       for (const item of this.#buckets.get(bucket) ?? [])
-        if (intersects(this.#spanOf(item), span)) found.add(item)
-    return [...found]
+        if (intersects(this.#spanOf(item), span)) matches.add(item)
+    return [...matches]
   }
 }
 

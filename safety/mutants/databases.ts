@@ -13,7 +13,10 @@ const MIXED: WorkloadProfile = {
   pauseMs: 60,
 }
 
-/** Slows all workers for several turns. The usual fault slows only the holder, and mostly ends before its next turn. */
+/**
+ * Delays the replies to all workers for several grants. The standard fault slows only the current holder, and
+ * usually ends before that worker's next grant.
+ */
 const slowGrants: Fault = {
   name: 'slow replies to all workers',
   on: 'all',

@@ -7,11 +7,11 @@ import type { History } from '../history/history.js'
 export interface CauseSummary {
   readonly why: Cause
   readonly overlaps: number
-  /** Their total duration. */
+  /** The total duration of the overlaps. */
   readonly ms: number
 }
 
-/** The causes that occurred, with or without an overlap. */
+/** Returns a summary for each cause of data loss that occurred, even if it led to no overlap. */
 export function summariseCauses(history: History): CauseSummary[] {
   const overlaps = overlapsOf(history)
   const causes = [
@@ -20,7 +20,7 @@ export function summariseCauses(history: History): CauseSummary[] {
     ...history.undoneReleases,
   ]
   return [...new Set(causes.map(({ why }) => why))].map((why) => {
-    const own = overlaps.filter(({ cause }) => cause?.why === why)
-    return { why, overlaps: own.length, ms: totalMs(own) }
+    const explainedOverlaps = overlaps.filter(({ cause }) => cause?.why === why)
+    return { why, overlaps: explainedOverlaps.length, ms: totalMs(explainedOverlaps) }
   })
 }

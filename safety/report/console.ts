@@ -5,13 +5,13 @@ import { CAUSES } from '../checks/causes.js'
 import { CHECKS, type Check, type Finding } from '../checks/findings.js'
 import { handOverTimes } from '../workloads/hand-overs.js'
 import type { Entry } from '../history/events.js'
-import { regrants } from '../checks/liveness.js'
+import { measureRegrants } from '../checks/liveness.js'
 import { measures, lossSignalTimes, totals, type Measures } from './measures.js'
 import { overlapsOf } from '../checks/overlaps.js'
 import { overlapCounts } from './report-page.js'
 import type { History } from '../history/history.js'
 
-const SHOWN_FINDINGS = 3
+const MAX_SHOWN_FINDINGS = 3
 
 /**
  * Prints one line for each check, with history excerpts for failures. Returns the numbers of passed and failed
@@ -22,18 +22,20 @@ export function printChecks(
   findings: readonly Finding[],
 ): { passed: number; failed: number } {
   const counts = { passed: 0, failed: 0 }
-  const empty = inapplicableChecks(history.config)
+  const inapplicable = inapplicableChecks(history.config)
   for (const check of Object.keys(CHECKS) as Check[]) {
-    const found = findings.filter((finding) => finding.check === check)
-    if (found.length === 0 && empty.includes(check)) {
+    const checkFindings = findings.filter((finding) => finding.check === check)
+    if (checkFindings.length === 0 && inapplicable.includes(check)) {
       console.log(`  n/a   ${CHECKS[check]}`)
       continue
     }
-    counts[found.length === 0 ? 'passed' : 'failed'] += 1
-    console.log(`${found.length === 0 ? '  ok  ' : 'FAILED'}  ${CHECKS[check]}`)
-    for (const finding of found.slice(0, SHOWN_FINDINGS)) printFinding(history, finding)
-    if (found.length > SHOWN_FINDINGS)
-      console.log(`        and ${String(found.length - SHOWN_FINDINGS)} more findings of this check`)
+    counts[checkFindings.length === 0 ? 'passed' : 'failed'] += 1
+    console.log(`${checkFindings.length === 0 ? '  ok  ' : 'FAILED'}  ${CHECKS[check]}`)
+    for (const finding of checkFindings.slice(0, MAX_SHOWN_FINDINGS)) printFinding(history, finding)
+    if (checkFindings.length > MAX_SHOWN_FINDINGS)
+      console.log(
+        `        and ${String(checkFindings.length - MAX_SHOWN_FINDINGS)} more findings of this check`,
+      )
   }
   return counts
 }
@@ -41,18 +43,18 @@ export function printChecks(
 /** Prints a finding and the surrounding events, with times in ms relative to the finding. */
 function printFinding(history: History, finding: Finding): void {
   console.log(`        ${finding.lock === undefined ? '' : `lock '${finding.lock}': `}${finding.message}`)
-  for (const entry of excerpt(history, finding)) console.log(`        ${lineOf(entry, finding.at)}`)
+  for (const entry of excerpt(history, finding)) console.log(`        ${formatEvent(entry, finding.at)}`)
 }
 
-function lineOf({ t, process, ...rest }: Entry, zero: number): string {
+function formatEvent({ t, process, ...rest }: Entry, originMs: number): string {
   const fields = Object.entries(rest).filter(([name, value]) => name !== 'is' && value !== undefined)
-  const words = fields.map(([name, value]) => `${name}=${valueOf(name, value, zero)}`)
-  return `${(t - zero).toFixed(3).padStart(10)}  ${process.padEnd(6)} ${rest.is} ${words.join(' ')}`
+  const formattedFields = fields.map(([name, value]) => `${name}=${formatField(name, value, originMs)}`)
+  return `${(t - originMs).toFixed(3).padStart(10)}  ${process.padEnd(6)} ${rest.is} ${formattedFields.join(' ')}`
 }
 
-/** Formats an event field. Timestamps are shown relative to `zero`. */
-function valueOf(name: string, value: unknown, zero: number): string {
-  if ((name === 'until' || name === 'from') && typeof value === 'number') return (value - zero).toFixed(3)
+/** Formats an event field. Timestamps are shown relative to `originMs`. */
+function formatField(name: string, value: unknown, originMs: number): string {
+  if ((name === 'until' || name === 'from') && typeof value === 'number') return (value - originMs).toFixed(3)
   return typeof value === 'string' ? value : JSON.stringify(value)
 }
 
@@ -68,24 +70,24 @@ export function printTotals(history: History): void {
       ` (${String(writes.overwritten)} updates overwritten, which fencing tokens prevent),` +
       ` ${String(writes.refused)} refused by a fence`,
   )
-  const handed = handOverTimes(history)
-  if (handed !== undefined)
+  const handOverStats = handOverTimes(history)
+  if (handOverStats !== undefined)
     console.log(
-      `  hand-over time from release to grant, ${String(handed.count)} samples outside faults:` +
-        ` p50 ${ms(handed.p50)}, p99 ${ms(handed.p99)}, max ${ms(handed.max)}`,
+      `  hand-over time from release to grant, ${String(handOverStats.count)} samples outside faults:` +
+        ` p50 ${formatMs(handOverStats.p50)}, p99 ${formatMs(handOverStats.p99)}, max ${formatMs(handOverStats.max)}`,
     )
-  const gaps = regrants(history).map(({ unexplainedMs }) => unexplainedMs)
+  const gaps = measureRegrants(history).map(({ unexplainedMs }) => unexplainedMs)
   if (gaps.length > 0)
     console.log(
       '  time that a lock stayed unheld after a fault ended: max' +
-        ` ${ms(Math.max(...gaps))}; the longest TTL is ${ms(history.config.longestTtlMs)}`,
+        ` ${formatMs(Math.max(...gaps))}; the longest TTL is ${formatMs(history.config.longestTtlMs)}`,
     )
   const signal = lossSignalTimes(history)
   if (signal === undefined) return
   const { count, p50, p99, max, runningMax } = signal
   console.log(
     `  loss signal relative to the earliest possible grant to another caller, ${String(count)} losses:` +
-      ` p50 ${ms(p50)}, p99 ${ms(p99)}, max ${ms(max)}; max excluding stalls ${ms(runningMax)}`,
+      ` p50 ${formatMs(p50)}, p99 ${formatMs(p99)}, max ${formatMs(max)}; max excluding stalls ${formatMs(runningMax)}`,
   )
 }
 
@@ -94,14 +96,14 @@ export function printCauses(history: History): void {
   console.log(`overlaps: ${overlapCounts(overlapsOf(history))}`)
   for (const { why, overlaps, ms: length } of summariseCauses(history)) {
     const { description, remedy } = CAUSES[why]
-    console.log(`expected  ${description}: ${String(overlaps)} overlaps, ${ms(length)} in all`)
+    console.log(`expected  ${description}: ${String(overlaps)} overlaps, ${formatMs(length)} in all`)
     console.log(`          remedy: ${remedy}`)
   }
 }
 
 /** Prints the table of figures for each fault and each lock. */
 export function printTable(history: History): void {
-  const heads = [
+  const headings = [
     'fault',
     'lock',
     'times',
@@ -113,7 +115,10 @@ export function printTable(history: History): void {
     'lost updates',
     'losses',
   ]
-  const rows = [[...heads, 'latest signal', 'longest idle', 'left-overs'], ...measures(history).map(cells)]
+  const rows = [
+    [...headings, 'latest signal', 'longest idle', 'left-overs'],
+    ...measures(history).map(formatRow),
+  ]
   const widths = (rows[0] ?? []).map((_, column) => Math.max(...rows.map((row) => row[column]?.length ?? 0)))
   for (const row of rows) {
     const padded = row.map((cell, column) =>
@@ -123,24 +128,24 @@ export function printTable(history: History): void {
   }
 }
 
-function cells(row: Measures): string[] {
+function formatRow(row: Measures): string[] {
   return [
     row.fault,
     row.lock,
     ...[row.times, row.sections].map(String),
-    ...[row.overlapMs, row.forcedMs, row.expectedMs].map(ms),
+    ...[row.overlapMs, row.forcedMs, row.expectedMs].map(formatMs),
     ...[row.lateWrites, row.lostUpdates, row.losses].map(String),
-    row.latestSignalMs === undefined ? '-' : ms(row.latestSignalMs),
-    row.idleMs === undefined ? '-' : ms(row.idleMs),
+    row.latestSignalMs === undefined ? '-' : formatMs(row.latestSignalMs),
+    row.idleMs === undefined ? '-' : formatMs(row.idleMs),
     String(row.leftOvers),
   ]
 }
 
-function ms(value: number): string {
+function formatMs(value: number): string {
   return `${value.toFixed(value === 0 || Math.abs(value) >= 100 ? 0 : 1)} ms`
 }
 
 function formatCounts(counts: ReadonlyMap<string, number>): string {
-  const parts = [...counts].map(([word, count]) => `${word} ${String(count)}`)
+  const parts = [...counts].map(([label, count]) => `${label} ${String(count)}`)
   return parts.length === 0 ? 'none' : parts.join(', ')
 }

@@ -5,7 +5,7 @@ import { measuresByFaultAndLock, faultOf, lossSignalTimes, totals, type Measures
 import { overlapsOf } from '../checks/overlaps.js'
 import { formatNumber, formatMs, table, type DeploymentResult } from './report-page.js'
 
-const COLUMNS = `- **sections**: critical sections that began between this fault and the next.
+const COLUMN_LEGEND = `- **sections**: critical sections that began between this fault and the next.
 - **overlap**: unexplained time with two holders, or with too many permits in use.
 - **by force**: overlap after the holder's key was removed, including by \`FLUSHALL\` and eviction. The holder finds out at its next renewal or its deadline.
 - **expected**: overlap with another of the causes that the safety report lists.
@@ -21,22 +21,22 @@ The last five rows of each table have no loss signals or writes, and all workers
 
 /** Returns the figures page as Markdown. */
 export function renderFigures(results: readonly DeploymentResult[]): string {
-  const sections = results.flatMap((one) => [
-    `## ${titleOf(one)}`,
+  const sections = results.flatMap((result) => [
+    `## ${titleOf(result)}`,
     '',
-    ...overlapList(one),
-    ...tables(measuresByFaultAndLock(one.history)),
+    ...overlapList(result),
+    ...renderFaultTables(measuresByFaultAndLock(result.history)),
   ])
-  return `${['# Figures of a safety run', '', totalsTable(results), '', COLUMNS, '', ...sections].join('\n').trimEnd()}\n`
+  return `${['# Figures of a safety run', '', totalsTable(results), '', COLUMN_LEGEND, '', ...sections].join('\n').trimEnd()}\n`
 }
 
 /** Returns the table of totals, with one row for each deployment. */
 function totalsTable(results: readonly DeploymentResult[]): string {
-  const heads = [
+  const headings = [
     ...['deployment', 'sections', 'nested', 'faults', 'not granted', 'writes', 'late', 'refused by a fence'],
     ...['hand-over time, ms: p50, p99, max', 'loss signals, ms: p50, p99, max'],
   ]
-  return table(heads, results.map(totalsRow))
+  return table(headings, results.map(totalsRow))
 }
 
 function totalsRow(results: DeploymentResult): readonly string[] {
@@ -52,7 +52,7 @@ function totalsRow(results: DeploymentResult): readonly string[] {
   ]
 }
 
-/** Every overlap, with what is needed to find it in the history. */
+/** Lists every overlap with its time, key and calls, so that it can be found in the history. */
 function overlapList({ history }: DeploymentResult): string[] {
   const lines = overlapsOf(history).map((overlap) => {
     const { key, from, to, calls, cause } = overlap
@@ -63,15 +63,15 @@ function overlapList({ history }: DeploymentResult): string[] {
   return lines.length === 0 ? [] : ['### Overlaps', '', ...lines, '']
 }
 
-function tables(rows: readonly Measures[]): string[] {
+function renderFaultTables(rows: readonly Measures[]): string[] {
   return [...new Set(rows.map(({ fault }) => fault))].flatMap((fault) => {
-    const own = rows.filter((row) => row.fault === fault)
+    const faultRows = rows.filter((row) => row.fault === fault)
     return [
-      `### ${fault} (${String(own[0]?.times ?? 0)} times)`,
+      `### ${fault} (${String(faultRows[0]?.times ?? 0)} times)`,
       '',
       '| object | sections | overlap | by force | expected | late writes | lost updates | losses | signal | idle | left-overs |',
       '| --- | --: | --: | --: | --: | --: | --: | --: | --: | --: | --: |',
-      ...own.map(
+      ...faultRows.map(
         (row) =>
           `| ${[row.lock, row.sections, formatMs(row.overlapMs), formatMs(row.forcedMs), formatMs(row.expectedMs), row.lateWrites, row.lostUpdates, row.losses, optionalMs(row.latestSignalMs), optionalMs(row.idleMs), row.leftOvers].join(' | ')} |`,
       ),

@@ -3,11 +3,11 @@
  * fault.
  */
 import { cached } from '../history/cached.js'
-import { lostUpdates, writesOf } from '../checks/canary.js'
+import { lostUpdates, countWrites } from '../checks/canary.js'
 import type { Finding } from '../checks/findings.js'
 import { percentile, type Span } from '../history/intervals.js'
-import { latenesses, type Lateness } from '../checks/expiry.js'
-import { regrants } from '../checks/liveness.js'
+import { measureLateness, type LossSignalDelay } from '../checks/expiry.js'
+import { measureRegrants } from '../checks/liveness.js'
 import { attributionTime, overlapsOf, totalMs, type ReportedOverlap } from '../checks/overlaps.js'
 import { roundsOf, type Round } from './rounds.js'
 import type { Hold, History } from '../history/history.js'
@@ -29,7 +29,7 @@ export interface Measures {
   /** Updates overwritten by a write that had not read them. */
   readonly lostUpdates: number
   readonly losses: number
-  /** The latest loss signal, before (negative) or after the earliest possible grant to another. */
+  /** The latest loss signal, relative to the earliest possible grant to another caller. Negative means in time. */
   readonly latestSignalMs: number | undefined
   /** The longest time for which the lock was unheld after the fault ended. */
   readonly idleMs: number | undefined
@@ -46,15 +46,17 @@ export function measures(history: History): Measures[] {
   const periods = periodsOf(history)
   const analysis = analyse(history)
   const faults = [...new Set(periods.map(({ fault }) => fault))]
-  const all = history.config.locks.map(({ name }) => name)
-  const rows = [...all, ...analysis.rounds.keys()]
+  const lockNames = history.config.locks.map(({ name }) => name)
+  const rows = [...lockNames, ...analysis.rounds.keys()]
   return [
     ...faults.map((fault) => {
-      const own = periods.filter((period) => period.fault === fault)
-      return row(history, analysis, { fault, lock: 'all', locks: rows, periods: own })
+      const faultPeriods = periods.filter((period) => period.fault === fault)
+      return measureLocks(history, analysis, { fault, lock: 'all', locks: rows, periods: faultPeriods })
     }),
-    ...all.map((lock) => row(history, analysis, { fault: 'all', lock, locks: [lock], periods })),
-    ...[...analysis.rounds.keys()].map((lock) => rowOf(analysis, { fault: 'all', lock, periods })),
+    ...lockNames.map((lock) =>
+      measureLocks(history, analysis, { fault: 'all', lock, locks: [lock], periods }),
+    ),
+    ...[...analysis.rounds.keys()].map((lock) => measureRounds(analysis, { fault: 'all', lock, periods })),
   ]
 }
 
@@ -63,20 +65,22 @@ export const measuresByFaultAndLock = cached((history): readonly Measures[] => {
   const periods = periodsOf(history)
   const analysis = analyse(history)
   return [...new Set(periods.map(({ fault }) => fault))].sort().flatMap((fault) => {
-    const own = periods.filter((period) => period.fault === fault)
+    const faultPeriods = periods.filter((period) => period.fault === fault)
     return [
       ...history.config.locks.map(({ name }) =>
-        row(history, analysis, { fault, lock: name, locks: [name], periods: own }),
+        measureLocks(history, analysis, { fault, lock: name, locks: [name], periods: faultPeriods }),
       ),
-      ...[...analysis.rounds.keys()].map((lock) => rowOf(analysis, { fault, lock, periods: own })),
+      ...[...analysis.rounds.keys()].map((lock) =>
+        measureRounds(analysis, { fault, lock, periods: faultPeriods }),
+      ),
     ]
   })
 })
 
 interface Analysis {
   readonly overlaps: readonly ReportedOverlap[]
-  readonly latenesses: readonly Lateness[]
-  readonly regrants: ReturnType<typeof regrants>
+  readonly latenesses: readonly LossSignalDelay[]
+  readonly regrants: ReturnType<typeof measureRegrants>
   readonly lost: readonly Hold[]
   readonly orphans: readonly Finding[]
   readonly rounds: ReadonlyMap<string, readonly Round[]>
@@ -85,15 +89,15 @@ interface Analysis {
 function analyse(history: History): Analysis {
   return {
     overlaps: overlapsOf(history),
-    latenesses: latenesses(history),
-    regrants: regrants(history),
+    latenesses: measureLateness(history),
+    regrants: measureRegrants(history),
     lost: lostUpdates(history.holds),
     orphans: checkOrphanedOwners(history),
     rounds: roundsOf(history),
   }
 }
 
-interface Cell {
+interface RowScope {
   readonly fault: string
   readonly lock: string
   readonly locks: readonly string[]
@@ -105,24 +109,32 @@ function isInside(periods: readonly Period[], at: number): boolean {
 }
 
 /** Returns the row of a round-based workload, which has no loss signals or writes. */
-function rowOf(analysis: Analysis, { fault, lock, periods }: Omit<Cell, 'locks'>): Measures {
-  const own = (analysis.rounds.get(lock) ?? []).filter(({ from }) => isInside(periods, from))
+function measureRounds(analysis: Analysis, { fault, lock, periods }: Omit<RowScope, 'locks'>): Measures {
+  const rounds = (analysis.rounds.get(lock) ?? []).filter(({ from }) => isInside(periods, from))
   return {
-    ...{ fault, lock, times: periods.length, sections: own.length },
+    ...{ fault, lock, times: periods.length, sections: rounds.length },
     ...{ lateWrites: 0, lostUpdates: 0, losses: 0, latestSignalMs: undefined },
     ...overlapTimes(analysis, [lock], periods),
-    idleMs: largest(own.flatMap(({ idleMs }) => idleMs ?? [])),
-    leftOvers: sum(own.map(({ leftOvers = 0 }) => leftOvers)),
+    idleMs: largest(rounds.flatMap(({ idleMs }) => idleMs ?? [])),
+    leftOvers: sum(rounds.map(({ leftOvers = 0 }) => leftOvers)),
   }
 }
 
-function row(history: History, analysis: Analysis, { fault, lock, locks, periods }: Cell): Measures {
-  const named = new Set(periods.map((period) => period.fault))
-  const inside = (at: number): boolean => isInside(periods, at)
-  const holds = locks.flatMap((name) => history.holdsOf(name)).filter(({ grantedAt }) => inside(grantedAt))
-  const late = analysis.latenesses.filter(({ hold, at }) => locks.includes(hold.lock) && inside(at))
-  const again = analysis.regrants.filter(
-    (regrant) => locks.includes(regrant.lock) && named.has(regrant.fault.fault),
+function measureLocks(
+  history: History,
+  analysis: Analysis,
+  { fault, lock, locks, periods }: RowScope,
+): Measures {
+  const faultNames = new Set(periods.map((period) => period.fault))
+  const isInPeriods = (at: number): boolean => isInside(periods, at)
+  const holds = locks
+    .flatMap((name) => history.holdsOf(name))
+    .filter(({ grantedAt }) => isInPeriods(grantedAt))
+  const lossSignals = analysis.latenesses.filter(
+    ({ hold, at }) => locks.includes(hold.lock) && isInPeriods(at),
+  )
+  const regrantsAfterFaults = analysis.regrants.filter(
+    (regrant) => locks.includes(regrant.lock) && faultNames.has(regrant.fault.fault),
   )
   return {
     fault,
@@ -130,12 +142,13 @@ function row(history: History, analysis: Analysis, { fault, lock, locks, periods
     times: periods.length,
     sections: holds.filter(({ attempt }) => attempt.parent === undefined).length,
     ...overlapTimes(analysis, locks, periods),
-    lateWrites: writesOf(history, holds).late,
+    lateWrites: countWrites(history, holds).late,
     lostUpdates: analysis.lost.filter((hold) => holds.includes(hold)).length,
-    losses: late.length,
-    latestSignalMs: largest(late.map(({ ms }) => ms)),
-    idleMs: largest(again.map(({ idleMs }) => idleMs)),
-    leftOvers: analysis.orphans.filter(({ lock: on = '', at }) => locks.includes(on) && inside(at)).length,
+    losses: lossSignals.length,
+    latestSignalMs: largest(lossSignals.map(({ ms }) => ms)),
+    idleMs: largest(regrantsAfterFaults.map(({ idleMs }) => idleMs)),
+    leftOvers: analysis.orphans.filter(({ lock: on = '', at }) => locks.includes(on) && isInPeriods(at))
+      .length,
   }
 }
 
@@ -144,17 +157,22 @@ function overlapTimes(
   rows: readonly string[],
   periods: readonly Period[],
 ): Pick<Measures, 'overlapMs' | 'forcedMs' | 'expectedMs'> {
-  const own = overlaps.filter(
+  const matchingOverlaps = overlaps.filter(
     (overlap) => rows.includes(overlap.row) && isInside(periods, attributionTime(overlap)),
   )
   return {
-    overlapMs: totalMs(own.filter(({ cause }) => cause === undefined)),
-    forcedMs: totalMs(own.filter(({ cause }) => cause?.why === 'removed')),
-    expectedMs: totalMs(own.filter(({ cause }) => cause !== undefined && cause.why !== 'removed')),
+    overlapMs: totalMs(matchingOverlaps.filter(({ cause }) => cause === undefined)),
+    forcedMs: totalMs(matchingOverlaps.filter(({ cause }) => cause?.why === 'removed')),
+    expectedMs: totalMs(
+      matchingOverlaps.filter(({ cause }) => cause !== undefined && cause.why !== 'removed'),
+    ),
   }
 }
 
-/** The fault that caused an overlap; for an unexplained one, the last fault before it. */
+/**
+ * Returns the name of the fault that caused an overlap. For an unexplained overlap, returns the last fault
+ * before it.
+ */
 export function faultOf({ faults }: History, overlap: ReportedOverlap): string {
   return (
     faults.filter(({ from }) => from <= attributionTime(overlap)).at(-1)?.fault ?? 'before the first fault'
@@ -176,15 +194,15 @@ export interface LossSignalTimes {
 }
 
 export function lossSignalTimes(history: History): LossSignalTimes | undefined {
-  const all = latenesses(history)
-  if (all.length === 0) return undefined
-  const values = all.map(({ ms }) => ms)
+  const delays = measureLateness(history)
+  if (delays.length === 0) return undefined
+  const values = delays.map(({ ms }) => ms)
   return {
-    count: all.length,
+    count: delays.length,
     p50: percentile(values, 0.5),
     p99: percentile(values, 0.99),
     max: Math.max(...values),
-    runningMax: Math.max(...all.map(({ runningMs }) => runningMs)),
+    runningMax: Math.max(...delays.map(({ runningMs }) => runningMs)),
   }
 }
 
@@ -196,27 +214,27 @@ export interface Totals {
   readonly processes: number
   readonly refusals: ReadonlyMap<string, number>
   readonly losses: ReadonlyMap<string, number>
-  readonly writes: ReturnType<typeof writesOf>
+  readonly writes: ReturnType<typeof countWrites>
 }
 
 export function totals(history: History): Totals {
   const attempts = [...history.attempts.values()]
-  const whole = history.holds.filter(({ attempt }) => attempt.whole === undefined)
-  const sections = whole.filter(({ attempt }) => attempt.parent === undefined).length
+  const topLevelHolds = history.holds.filter(({ attempt }) => attempt.whole === undefined)
+  const sections = topLevelHolds.filter(({ attempt }) => attempt.parent === undefined).length
   return {
     sections,
-    nested: whole.length - sections,
+    nested: topLevelHolds.length - sections,
     faults: history.faults.length,
     processes: history.clientByProcess.size,
     refusals: tally(attempts.map(({ refusal }) => refusal)),
     losses: tally(history.holds.map(({ lost }: Hold) => lost?.reason)),
-    writes: writesOf(history, history.holds),
+    writes: countWrites(history, history.holds),
   }
 }
 
-function tally(words: readonly (string | undefined)[]): Map<string, number> {
+function tally(labels: readonly (string | undefined)[]): Map<string, number> {
   const counts = new Map<string, number>()
-  for (const word of words) if (word !== undefined) counts.set(word, (counts.get(word) ?? 0) + 1)
+  for (const label of labels) if (label !== undefined) counts.set(label, (counts.get(label) ?? 0) + 1)
   return counts
 }
 

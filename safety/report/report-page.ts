@@ -67,11 +67,11 @@ export function renderReport(results: readonly DeploymentResult[], inputs: Repor
     `\`${inputs.command}\` wrote this page on ${inputs.date}, with ${new Intl.ListFormat('en-GB').format([...servers, `Node ${process.versions.node}`])}.`,
     `**Overlaps: ${overlapCounts(results.flatMap(({ history }) => overlapsOf(history)))}.** ${OVERLAP_DEFINITION}`,
     unfinished(inputs),
-    checks(results, inputs),
+    renderChecks(results, inputs),
     '## Results by fault',
     renderDeployments(results),
     MATRIX_LEGEND,
-    matrix(results),
+    renderFaultMatrix(results),
     '## Causes of overlaps',
     renderCauses(results),
     mutantsSection(inputs),
@@ -86,15 +86,16 @@ const LIMITS_HEADING = '## Known limits'
 
 /** Renders the mutant results. A run without mutants keeps this section from the previous report. */
 function mutantsSection({ mutants, command, date, before = '' }: ReportInputs): string {
-  const [, kept = ''] = before.split(`${MUTANTS_HEADING}\n`)
-  const [old = ''] = kept.split(LIMITS_HEADING)
-  if (mutants.length === 0 && old !== '') return `${MUTANTS_HEADING}\n${old.trimEnd()}`
+  const [, previousText = ''] = before.split(`${MUTANTS_HEADING}\n`)
+  const [previousSection = ''] = previousText.split(LIMITS_HEADING)
+  if (mutants.length === 0 && previousSection !== '')
+    return `${MUTANTS_HEADING}\n${previousSection.trimEnd()}`
   if (mutants.length === 0) return `${MUTANTS_HEADING}\n\nNo mutants were run.`
   const missed = mutants.filter(({ detected }) => !detected)
-  const found = `${String(mutants.length - missed.length)} of ${String(mutants.length)}`
+  const detectedRatio = `${String(mutants.length - missed.length)} of ${String(mutants.length)}`
   return [
     MUTANTS_HEADING,
-    `\`${command}\` detected ${found} [deliberately broken locks](mutants/mutants.ts) on ${date}.`,
+    `\`${command}\` detected ${detectedRatio} [deliberately broken locks](mutants/mutants.ts) on ${date}.`,
     ...missed.map(
       ({ name, description, topology = 'single' }) =>
         `**Not detected** on ${topology}: ${name} (${description}).`,
@@ -108,34 +109,36 @@ const DATABASES: readonly TopologyName[] = ['postgres', 'mariadb', 'mysql']
  * Groups the results by table column. The SQL databases share an engine and their faults, so they share a
  * column.
  */
-function byDeployment(
+function groupByColumn(
   results: readonly DeploymentResult[],
 ): ReadonlyMap<string, readonly DeploymentResult[]> {
   const nameOf = ({ topology }: DeploymentResult): string =>
     DATABASES.includes(topology) ? 'databases' : topology
-  return new Map(results.map(nameOf).map((name) => [name, results.filter((one) => nameOf(one) === name)]))
+  return new Map(
+    results.map(nameOf).map((name) => [name, results.filter((result) => nameOf(result) === name)]),
+  )
 }
 
 function renderDeployments(results: readonly DeploymentResult[]): string {
-  const lines = [...byDeployment(results)].map(([name, deployments]) => {
+  const lines = [...groupByColumn(results)].map(([name, deployments]) => {
     const counts = deployments.map(({ history }) => totals(history))
     const holds = counts.reduce((sum, { sections, nested }) => sum + sections + nested, 0)
-    return `- **${name}** (${holds.toLocaleString('en')} holds): ${deployments[0]?.description ?? ''}${notChecked(deployments)}`
+    return `- **${name}** (${holds.toLocaleString('en')} holds): ${deployments[0]?.description ?? ''}${describeInapplicableChecks(deployments)}`
   })
   return lines.join('\n')
 }
 
-function notChecked([first]: readonly DeploymentResult[]): string {
-  const empty = first === undefined ? [] : inapplicableChecks(first.history.config)
-  return empty.length === 0
+function describeInapplicableChecks([first]: readonly DeploymentResult[]): string {
+  const inapplicable = first === undefined ? [] : inapplicableChecks(first.history.config)
+  return inapplicable.length === 0
     ? ''
-    : `. Checks that do not apply: ${empty.map((name) => `\`${name}\``).join(', ')}`
+    : `. Checks that do not apply: ${inapplicable.map((name) => `\`${name}\``).join(', ')}`
 }
 
 /** Renders the table of faults by topology. Each cell shows the worst idle time among the column's deployments. */
-function matrix(results: readonly DeploymentResult[]): string {
+function renderFaultMatrix(results: readonly DeploymentResult[]): string {
   if (results.length === 0) return ''
-  const topologies = byDeployment(results)
+  const topologies = groupByColumn(results)
   const columns = [...topologies.values()].map(cellsOf)
   const faults = [...new Set(columns.flatMap((cells) => [...cells.keys()]))].sort()
   const rows = faults.map((fault) => [fault, ...columns.map((cells) => cells.get(fault) ?? '')])
@@ -151,30 +154,32 @@ function cellsOf(deployments: readonly DeploymentResult[]): ReadonlyMap<string, 
   const cellOf = (fault: string): string => {
     const idle = rows.filter((row) => row.fault === fault).flatMap(({ idleMs }) => idleMs ?? [])
     const longest = idle.length === 0 ? [] : [formatNumber(Math.max(...idle))]
-    return [...longest, ...byCause(overlaps.filter((overlap) => overlap.fault === fault))].join('; ')
+    return [...longest, ...formatOverlapsByCause(overlaps.filter((overlap) => overlap.fault === fault))].join(
+      '; ',
+    )
   }
   const faults = new Set([...rows, ...overlaps].map(({ fault }) => fault))
   return new Map([...faults].map((fault) => [fault, cellOf(fault)]))
 }
 
-function byCause(overlaps: readonly Overlap[]): string[] {
+function formatOverlapsByCause(overlaps: readonly Overlap[]): string[] {
   return [...new Set(overlaps.map(({ cause }) => cause?.why))].map((why) => {
-    const two = `two ${formatNumber(totalMs(overlaps.filter(({ cause }) => cause?.why === why)))}`
-    return why === undefined ? `**${two} (unexplained)**` : `${two} (${why})`
+    const label = `two ${formatNumber(totalMs(overlaps.filter(({ cause }) => cause?.why === why)))}`
+    return why === undefined ? `**${label} (unexplained)**` : `${label} (${why})`
   })
 }
 
 /** Lists each cause that occurred, with the overlaps that it explains in each deployment. */
 function renderCauses(results: readonly DeploymentResult[]): string {
-  const summaries = results.flatMap((one) =>
-    summariseCauses(one.history).map((summary) => ({ title: titleOf(one), ...summary })),
+  const summaries = results.flatMap((item) =>
+    summariseCauses(item.history).map((summary) => ({ title: titleOf(item), ...summary })),
   )
   if (summaries.length === 0) return 'None were seen.'
   return [...new Set(summaries.map(({ why }) => why))]
     .map((why) => {
       const { description, why: reason, remedy } = CAUSES[why]
       const where = summaries
-        .filter((one) => one.why === why && one.overlaps > 0)
+        .filter((item) => item.why === why && item.overlaps > 0)
         .map(
           ({ title, overlaps, ms: length }) =>
             `${title}: ${pluralise(overlaps, 'overlap')}, ${formatMs(length)}`,
@@ -186,8 +191,8 @@ function renderCauses(results: readonly DeploymentResult[]): string {
 
 /** How many overlaps were unexplained and how many explained, each with their total time. */
 export function overlapCounts(overlaps: readonly Overlap[]): string {
-  const count = (some: readonly Overlap[], word: string): string =>
-    `${String(some.length)} ${word}${some.length === 0 ? '' : ` (${formatMs(totalMs(some))} in all)`}`
+  const count = (subset: readonly Overlap[], label: string): string =>
+    `${String(subset.length)} ${label}${subset.length === 0 ? '' : ` (${formatMs(totalMs(subset))} in all)`}`
   const unexplained = overlaps.filter(({ cause }) => cause === undefined)
   const explained = overlaps.filter(({ cause }) => cause !== undefined)
   return `${count(unexplained, 'unexplained')}, ${count(explained, 'explained')}`
@@ -200,17 +205,20 @@ function unfinished({ unfinished: deployments = [] }: ReportInputs): string {
 }
 
 /** Summarises the checks, naming only those that failed. */
-function checks(results: readonly DeploymentResult[], { unfinished: others = [] }: ReportInputs): string {
+function renderChecks(
+  results: readonly DeploymentResult[],
+  { unfinished: others = [] }: ReportInputs,
+): string {
   if (results.length === 0) return ''
-  const all = Object.keys(CHECKS) as Check[]
-  const failed = all.flatMap((check) => {
-    const where = results.flatMap((one) => {
-      const count = one.findings.filter((finding) => finding.check === check).length
-      return count === 0 ? [] : `${titleOf(one)}: ${pluralise(count, 'time')}`
+  const allChecks = Object.keys(CHECKS) as Check[]
+  const failed = allChecks.flatMap((check) => {
+    const where = results.flatMap((result) => {
+      const count = result.findings.filter((finding) => finding.check === check).length
+      return count === 0 ? [] : `${titleOf(result)}: ${pluralise(count, 'time')}`
     })
     return where.length === 0 ? [] : `- ${CHECKS[check]} (${where.join('; ')})`
   })
-  const link = `[${String(all.length)} checks](checks/findings.ts)`
+  const link = `[${String(allChecks.length)} checks](checks/findings.ts)`
   const where = others.length === 0 ? 'on every deployment' : 'as far as the run got'
   if (failed.length === 0) return `Of ${link}, all that apply passed ${where}.`
   return `**Of ${link}, these failed:**\n\n${failed.join('\n')}`

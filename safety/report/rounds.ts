@@ -2,7 +2,7 @@
 import { TOTAL_PERMITS } from '../workloads/unleased-permits.js'
 import { lossesOf } from '../checks/data-loss.js'
 import type { Span } from '../history/intervals.js'
-import { ROWS } from '../checks/overlaps.js'
+import { ROW_NAMES } from '../checks/overlaps.js'
 import type { History } from '../history/history.js'
 
 /** The figures of one round of a workload. */
@@ -32,10 +32,10 @@ export function roundsOf(history: History): ReadonlyMap<string, readonly Round[]
     idleMs: grantedAt === null ? undefined : grantedAt - releasedAt,
   }))
   return new Map<string, readonly Round[]>([
-    [ROWS.latches, latches],
-    [ROWS.semaphores, semaphores],
-    [ROWS.handOvers, handOvers],
-    [ROWS.sharedLatches, history.opened],
-    [ROWS.sharedSemaphores, [...history.uses.values()].flat()],
+    [ROW_NAMES.latches, latches],
+    [ROW_NAMES.semaphores, semaphores],
+    [ROW_NAMES.handOvers, handOvers],
+    [ROW_NAMES.sharedLatches, history.opened],
+    [ROW_NAMES.sharedSemaphores, [...history.uses.values()].flat()],
   ])
 }

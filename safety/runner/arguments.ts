@@ -111,9 +111,9 @@ export function parseArguments(args: readonly string[]): RunOptions | undefined 
   }
 }
 
-function parseAcks(word: string): readonly Acks[] {
-  const name = oneOf('acks', word, ACKS.map(String))
-  return ACKS.filter((one) => String(one) === name)
+function parseAcks(text: string): readonly Acks[] {
+  const name = oneOf('acks', text, ACKS.map(String))
+  return ACKS.filter((acks) => String(acks) === name)
 }
 
 function parseCount(option: string, value: string | undefined, min: number): number | undefined {
@@ -129,7 +129,7 @@ function oneOf<T extends string>(
   allowed: readonly T[],
 ): T | undefined {
   if (value === undefined) return undefined
-  const found = allowed.find((name) => name === value)
-  if (found !== undefined) return found
+  const match = allowed.find((name) => name === value)
+  if (match !== undefined) return match
   throw new TypeError(`--${option} must be one of ${allowed.join(', ')}, got '${value}'`)
 }

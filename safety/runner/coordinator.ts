@@ -50,7 +50,7 @@ const CALLERS_PER_LOCK = 2
 const STALL_TICK_MS = 10
 const STALL_TOLERANCE_MS = 10
 /** A holder that has been seen for this long is probably in a long critical section. */
-const SETTLED_MS = 60
+const LONG_HOLD_MS = 60
 const HOLDER_WITHIN_MS = 1_500
 const GRANT_WITHIN_MS = LONGEST_TTL_MS + 7_000
 const END_WITHIN_MS = 45_000
@@ -71,14 +71,14 @@ export class Coordinator implements AsyncDisposable {
   readonly #stallTimer: NodeJS.Timeout
   /** Describes the first worker that exited without being killed or told to finish. */
   crash: string | undefined
-  #kept = false
-  readonly #reap = (): void => {
+  #keepsJournals = false
+  readonly #killWorkersAtExit = (): void => {
     for (const worker of this.#workers) worker.reap()
   }
   #polling: Promise<void> = Promise.resolve()
-  #open = true
+  #isOpen = true
   #draining = false
-  #faults = 0
+  #faultCount = 0
 
   private constructor(options: CoordinatorOptions, journal: Journal, { folder, topology, store }: Resources) {
     this.folder = folder
@@ -88,7 +88,7 @@ export class Coordinator implements AsyncDisposable {
     this.#store = store
     this.#journal = journal
     this.#stallTimer = this.#startStallDetector()
-    process.on('exit', this.#reap)
+    process.on('exit', this.#killWorkersAtExit)
   }
 
   /** Starts the servers and workers, and resolves when all workers have connected. */
@@ -150,7 +150,7 @@ export class Coordinator implements AsyncDisposable {
    */
   async inject(fault: Fault): Promise<void> {
     const victim = await this.#pickVictim()
-    const id = (this.#faults += 1)
+    const id = (this.#faultCount += 1)
     this.#record({ is: 'fault', id, fault: fault.name, on: fault.on === 'all' ? null : victim.process })
     await fault.inject(this.#faultContext(), victim)
     this.#record({ is: 'heal', id })
@@ -169,7 +169,7 @@ export class Coordinator implements AsyncDisposable {
     this.#draining = true
     this.#record({ is: 'drain', who: this.#workers.map(({ process }) => process) })
     for (const worker of this.#workers) worker.send({ do: 'finish' })
-    await until(() => !this.#workers.some(({ alive }) => alive), END_WITHIN_MS)
+    await pollUntil(() => !this.#workers.some(({ alive }) => alive), END_WITHIN_MS)
     await Promise.all(this.#workers.map((worker) => worker.kill()))
     await this.#recordRemains()
     return this.history()
@@ -177,20 +177,20 @@ export class Coordinator implements AsyncDisposable {
 
   /** Stops all workers and servers, and removes the journals unless `keep` was called. */
   async [Symbol.asyncDispose](): Promise<void> {
-    this.#open = false
+    this.#isOpen = false
     clearInterval(this.#stallTimer)
-    process.off('exit', this.#reap)
+    process.off('exit', this.#killWorkersAtExit)
     await Promise.all(this.#workers.map((worker) => worker.kill()))
     for (const { network } of this.#workers) network[Symbol.dispose]()
     // Stopping the servers also ends any pending snapshot.
     await Promise.all([this.#topology[Symbol.asyncDispose](), this.#store.stop()])
     await this.#polling
-    if (!this.#kept) this.folder[Symbol.dispose]()
+    if (!this.#keepsJournals) this.folder[Symbol.dispose]()
   }
 
   /** Keeps the journals for inspection, and returns their folder. */
   keep(): string {
-    this.#kept = true
+    this.#keepsJournals = true
     this.folder.keep()
     return this.folder.path
   }
@@ -243,7 +243,7 @@ export class Coordinator implements AsyncDisposable {
   /** Takes snapshots of all locks repeatedly until the coordinator is disposed. */
   async #poll(): Promise<void> {
     const { pollIntervalMs } = this.#plan.tuning
-    while (this.#open) {
+    while (this.#isOpen) {
       // An unreachable server simply yields no snapshot.
       await this.#snapshotAll().catch(() => undefined)
       await sleep(pollIntervalMs)
@@ -254,12 +254,12 @@ export class Coordinator implements AsyncDisposable {
   async #snapshotAll(): Promise<void> {
     const routing = await this.#topology.routing()
     if (routing === undefined) return
-    const seen: TimedSnapshot[] = []
+    const snapshots: TimedSnapshot[] = []
     for (const spec of pollableLocks(this.#options.specs)) {
-      const found = await takeSnapshot(routing, spec)
-      if (found !== undefined) seen.push(found)
+      const snapshot = await takeSnapshot(routing, spec)
+      if (snapshot !== undefined) snapshots.push(snapshot)
     }
-    if (await routing.isStillValid()) for (const found of seen) this.#recordSnapshot(found)
+    if (await routing.isStillValid()) for (const snapshot of snapshots) this.#recordSnapshot(snapshot)
   }
 
   #recordSnapshot({ event, to }: TimedSnapshot): void {
@@ -282,13 +282,13 @@ export class Coordinator implements AsyncDisposable {
   async #pickVictim(): Promise<WorkerSlot> {
     if (this.#random.chance(0.2)) return this.#random.pick(this.#workers)
     let holder: WorkerSlot | undefined
-    await until(() => {
-      const since = now() - SETTLED_MS
-      const settled = [...this.#holders.values()].flatMap((fields) =>
+    await pollUntil(() => {
+      const since = now() - LONG_HOLD_MS
+      const longHolders = [...this.#holders.values()].flatMap((fields) =>
         [...fields].filter(([, from]) => from < since).map(([field]) => field),
       )
       const workers = this.#workers.filter(
-        ({ clientId: id }) => id !== undefined && settled.some((field) => field.startsWith(id)),
+        ({ clientId: id }) => id !== undefined && longHolders.some((field) => field.startsWith(id)),
       )
       if (workers.length > 0) holder = this.#random.pick(workers)
       return holder !== undefined
@@ -328,16 +328,16 @@ export class Coordinator implements AsyncDisposable {
    */
   async #waitForRegrants(): Promise<void> {
     const before = new Map(this.#holders)
-    const missing = new Set(pollableLocks(this.#options.specs).map(({ name }) => name))
+    const pendingLocks = new Set(pollableLocks(this.#options.specs).map(({ name }) => name))
     // If no lock can be polled, wait a fixed time instead.
     const { watchdogMs } = this.#plan.tuning
-    if (missing.size === 0) await this.runWithoutFaults(watchdogMs, 2 * watchdogMs)
-    await until(() => {
-      for (const name of missing) {
+    if (pendingLocks.size === 0) await this.runWithoutFaults(watchdogMs, 2 * watchdogMs)
+    await pollUntil(() => {
+      for (const name of pendingLocks) {
         const fields = [...(this.#holders.get(name)?.keys() ?? [])]
-        if (fields.some((field) => before.get(name)?.has(field) !== true)) missing.delete(name)
+        if (fields.some((field) => before.get(name)?.has(field) !== true)) pendingLocks.delete(name)
       }
-      return missing.size === 0
+      return pendingLocks.size === 0
     }, GRANT_WITHIN_MS)
   }
 
@@ -350,7 +350,7 @@ export class Coordinator implements AsyncDisposable {
       )
     }
     for (const admin of this.#topology.allAdmins()) await admin.dropStaleConnection()
-    await until(isClean, CLEANUP_WITHIN_MS)
+    await pollUntil(isClean, CLEANUP_WITHIN_MS)
     this.#record({ is: 'remains', keys: await this.#remainingKeys(), channels: await this.#channels() })
   }
 
@@ -388,7 +388,7 @@ async function takeSnapshot(routing: Routing, spec: LockSpec): Promise<TimedSnap
 }
 
 /** Polls until the condition holds or `ms` have passed. */
-async function until(condition: () => boolean | Promise<boolean>, ms: number): Promise<void> {
+async function pollUntil(condition: () => boolean | Promise<boolean>, ms: number): Promise<void> {
   const endAt = now() + ms
   while (!(await condition()) && now() < endAt) await sleep(20)
 }

@@ -21,7 +21,7 @@ const TOPOLOGIES_WITH_ACKS: readonly TopologyName[] = ['replicas', 'sentinel', '
 export function deploymentsOf(topologies: readonly TopologyName[], acks: readonly Acks[]): Deployment[] {
   return topologies.flatMap((topology): Deployment[] =>
     TOPOLOGIES_WITH_ACKS.includes(topology)
-      ? acks.map((one) => ({ topology, acks: one }))
+      ? acks.map((setting) => ({ topology, acks: setting }))
       : [{ topology, acks: undefined }],
   )
 }

@@ -1,6 +1,6 @@
 /**
- * Runs one deployment or mutant. Jobs that run side by side each get a process: a coordinator's event loop carries its
- * proxies, and judging one history would block those of the other jobs for seconds.
+ * Runs one deployment or mutant. Parallel jobs each get their own process, because proxies run on the
+ * coordinator's event loop, and checking one job's history would block the other jobs' proxies for seconds.
  */
 import { fork } from 'node:child_process'
 import { once } from 'node:events'

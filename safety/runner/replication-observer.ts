@@ -12,7 +12,7 @@ export interface ProxyId {
 }
 
 /** Matches an owner or permit ID among the arguments of a script. */
-const OWNER = /^(?:[0-9a-f-]{36}:\d+|[0-9a-f]{32})$/
+const OWNER_PATTERN = /^(?:[0-9a-f-]{36}:\d+|[0-9a-f]{32})$/
 /** Limits the owners remembered for a connection that never sends WAIT. */
 const MAX_PENDING_OWNERS = 256
 
@@ -30,20 +30,20 @@ export class ReplicationObserver {
   observe({ connection, request, value }: Reply): void {
     if (request === undefined) return
     const { name, argv } = request
-    if (name === 'WAIT') this.#waited(connection, Number(argv[1]), value)
-    else if (name.startsWith('EVAL') && isGrant(value)) this.#granted(connection, argv)
-    else if (name === 'INFO' && argv[1] === 'replication') this.#counted(String(value))
+    if (name === 'WAIT') this.#recordWait(connection, Number(argv[1]), value)
+    else if (name.startsWith('EVAL') && isGrant(value)) this.#recordGrant(connection, argv)
+    else if (name === 'INFO' && argv[1] === 'replication') this.#recordReplicaCount(String(value))
   }
 
-  #granted(connection: number, argv: readonly string[]): void {
-    const owners = argv.filter((word) => OWNER.test(word))
+  #recordGrant(connection: number, argv: readonly string[]): void {
+    const owners = argv.filter((arg) => OWNER_PATTERN.test(arg))
     this.#owners.set(
       connection,
       [...(this.#owners.get(connection) ?? []), ...owners].slice(-MAX_PENDING_OWNERS),
     )
   }
 
-  #waited(connection: number, asked: number, value: Reply['value']): void {
+  #recordWait(connection: number, asked: number, value: Reply['value']): void {
     const owners = this.#owners.get(connection) ?? []
     this.#owners.delete(connection)
     if (owners.length === 0) return
@@ -55,7 +55,7 @@ export class ReplicationObserver {
    * Records a primary's replica count. Replicas in a full sync do not count, and replies from non-primaries are
    * ignored.
    */
-  #counted(info: string): void {
+  #recordReplicaCount(info: string): void {
     if (!info.includes('role:master')) return
     const inStep = info.match(/^slave\d+:.*\bstate=online\b/gm)?.length ?? 0
     this.#record({ is: 'replicas', ...this.#proxy, inStep })

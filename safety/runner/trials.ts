@@ -65,7 +65,7 @@ export async function runDeployment(
   console.log(
     `\n${titleOf(deployment)}: ${description}\n  ${kinds.join(', ')}; ${String(workerCount)} workers with ${clients.join(', ')}; seed ${seed}`,
   )
-  const parts = {
+  const coordinatorOptions = {
     topology,
     acks,
     seed,
@@ -75,7 +75,7 @@ export async function runDeployment(
     profile: { ...DEFAULT_PROFILE, pauseMs },
     source: SOURCE,
   }
-  await using coordinator = await Coordinator.open(parts)
+  await using coordinator = await Coordinator.open(coordinatorOptions)
   const server = await coordinator.version()
   await injectFaults(coordinator, topology, options)
   await runUntilCovered(coordinator)
@@ -128,16 +128,20 @@ export function crashHandler(deployment: Deployment): (error: unknown) => Outcom
  * Returns the faults to inject. With `--short`, topologies other than `single` use their `short` list, or else
  * only their own faults.
  */
-function faultsOf(topology: TopologyName, { short, faults: words }: RunOptions): Fault[] {
+function faultsOf(topology: TopologyName, { short, faults: filters }: RunOptions): Fault[] {
   const {
     own,
     shared,
-    short: few = topology === 'single' ? undefined : withoutRecovery(Object.values(own)),
+    short: shortFaults = topology === 'single' ? undefined : withoutRecovery(Object.values(own)),
   } = TOPOLOGY_PLANS[topology]
-  const all = (short ? few : undefined) ?? Object.values({ ...own, ...shared })
-  const chosen = all.filter(({ name }) => words.length === 0 || words.some((word) => name.includes(word)))
+  const candidates = (short ? shortFaults : undefined) ?? Object.values({ ...own, ...shared })
+  const chosen = candidates.filter(
+    ({ name }) => filters.length === 0 || filters.some((filter) => name.includes(filter)),
+  )
   if (chosen.length > 0) return chosen
-  throw new TypeError(`--fault matches no fault of ${topology}; choose from: ${all.map(nameOf).join('; ')}`)
+  throw new TypeError(
+    `--fault matches no fault of ${topology}; choose from: ${candidates.map(nameOf).join('; ')}`,
+  )
 }
 
 /** Drops the faults that have a recovery phase, which take several times as long as the others. */
@@ -160,7 +164,7 @@ async function injectFaults(
 ): Promise<void> {
   const { seed, seconds } = options
   const random = new Random(`faults ${seed}`)
-  const logProgress = progress(topology)
+  const logProgress = createProgressLogger(topology)
   const endAt = seconds === undefined ? 0 : now() + seconds * 1_000
   for (let pass = 1; pass === 1 || now() < endAt; pass++)
     for (const fault of random.shuffled(faultsOf(topology, options))) {
@@ -180,22 +184,25 @@ async function runUntilCovered(coordinator: Coordinator): Promise<void> {
   while (coordinator.crash === undefined && now() < endAt) {
     const startedAt = now()
     if (checkCoverage(coordinator.history()).length === 0) return
-    // Reading the history blocks the proxies, so the workers get more time than that took.
+    // Reading the history blocks the proxies, so let the workers run for at least twice as long as the read
+    // took.
     const pauseMs = Math.max(500, 2 * (now() - startedAt))
     await coordinator.runWithoutFaults(pauseMs, pauseMs + 500)
   }
 }
 
-function progress(topology: TopologyName): () => void {
+function createProgressLogger(topology: TopologyName): () => void {
   const startedAt = now()
-  let faults = 0
-  let next = PROGRESS_EVERY_MS
+  let faultCount = 0
+  let nextLogMs = PROGRESS_EVERY_MS
   return () => {
-    faults += 1
+    faultCount += 1
     const ms = now() - startedAt
-    if (ms < next) return
-    next += PROGRESS_EVERY_MS
-    console.log(`  ${topology}, ${(ms / 1_000).toFixed(0)} s: ${String(faults)} faults injected and healed`)
+    if (ms < nextLogMs) return
+    nextLogMs += PROGRESS_EVERY_MS
+    console.log(
+      `  ${topology}, ${(ms / 1_000).toFixed(0)} s: ${String(faultCount)} faults injected and healed`,
+    )
   }
 }
 
@@ -225,12 +232,12 @@ export async function runMutant(mutant: Mutant, options: RunOptions): Promise<Co
     source,
   })
   const startedAt = now()
-  for (let turn = 0; coordinator.crash === undefined && now() - startedAt < DETECTION_TIMEOUT_MS; turn++) {
-    const fault = mutant.faults[turn % mutant.faults.length]
+  for (let round = 0; coordinator.crash === undefined && now() - startedAt < DETECTION_TIMEOUT_MS; round++) {
+    const fault = mutant.faults[round % mutant.faults.length]
     // Checking takes longer as the history grows, and losses during a coordinator stall are excused, so
     // lengthen the pauses.
     if (fault === undefined)
-      await coordinator.runWithoutFaults(900 * Math.min(turn + 1, 6), 1_100 * Math.min(turn + 1, 6))
+      await coordinator.runWithoutFaults(900 * Math.min(round + 1, 6), 1_100 * Math.min(round + 1, 6))
     else await coordinator.inject(fault)
     if (isDetected(coordinator, mutant, startedAt)) return { passed: 1, failed: 0 }
   }
@@ -245,7 +252,8 @@ function isDetected(
   startedAt: number,
 ): boolean {
   const readAt = now()
-  // A running hold counts until its deadline, although its holder may yet release it or notice a loss.
+  // Ignore overlaps in the future: an active hold is assumed to last until its deadline, but its holder may
+  // still release it or notice a loss.
   const finding = checkPartialHistory(coordinator.history())
     .filter(({ check, at }) => check !== 'overlap' || at <= readAt)
     .find(({ check }) => detectedBy.includes(check))

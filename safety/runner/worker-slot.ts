@@ -9,7 +9,7 @@ import type { WorkerNetwork } from './worker-network.js'
 import type { Endpoint, WorkerCommand, WorkerMessage, WorkerConfig } from '../worker/protocol.js'
 import type { ProcessExit } from '../history/history.js'
 
-const WORKER = fileURLToPath(new URL('../worker/main.ts', import.meta.url))
+const WORKER_SCRIPT = fileURLToPath(new URL('../worker/main.ts', import.meta.url))
 const ROOT = fileURLToPath(new URL('../..', import.meta.url))
 const MAX_STDERR_CHARS = 2_000
 const READY_WITHIN_MS = 120_000
@@ -36,7 +36,7 @@ export class WorkerSlot {
   #incarnation = 0
   #child: ChildProcess | undefined
   #killed = false
-  #errors = ''
+  #stderrTail = ''
 
   constructor(
     workerNumber: number,
@@ -63,12 +63,12 @@ export class WorkerSlot {
     this.#incarnation += 1
     this.#killed = false
     this.clientId = undefined
-    this.#errors = ''
+    this.#stderrTail = ''
     const child = this.#spawn()
     this.#child = child
     await new Promise<void>((resolve, reject) => {
       const timer = setTimeout(() => {
-        reject(new Error(`worker ${this.process} did not connect in time:\n${this.#errors}`))
+        reject(new Error(`worker ${this.process} did not connect in time:\n${this.#stderrTail}`))
       }, READY_WITHIN_MS)
       child.on('message', (message) => {
         const report = message as WorkerMessage
@@ -82,8 +82,8 @@ export class WorkerSlot {
       child.once('close', (code, signal) => {
         clearTimeout(timer)
         if (child.pid !== undefined) removeGlideSocket(child.pid)
-        this.#gone(child, code === null ? `signal ${String(signal)}` : `exit ${String(code)}`)
-        reject(new Error(`the worker exited before it connected:\n${this.#errors}`))
+        this.#handleExit(child, code === null ? `signal ${String(signal)}` : `exit ${String(code)}`)
+        reject(new Error(`the worker exited before it connected:\n${this.#stderrTail}`))
       })
     })
   }
@@ -107,9 +107,9 @@ export class WorkerSlot {
     const child = this.#child
     if (child === undefined) return
     this.#killed = true
-    const gone = once(child, 'close')
+    const closed = once(child, 'close')
     child.kill('SIGKILL')
-    await gone
+    await closed
   }
 
   /** Kills the process without waiting, for use in an exit handler. */
@@ -125,24 +125,24 @@ export class WorkerSlot {
       otherPorts: this.#dependencies.otherMemberPorts(this.network.ports),
       client: this.#client,
     }
-    const words = [process.execPath, '--import', 'tsx', WORKER, JSON.stringify(config)]
+    const argv = [process.execPath, '--import', 'tsx', WORKER_SCRIPT, JSON.stringify(config)]
     const [command = '', ...args] =
-      SETPRIV === undefined ? words : [SETPRIV, '--pdeathsig', 'KILL', '--', ...words]
+      SETPRIV === undefined ? argv : [SETPRIV, '--pdeathsig', 'KILL', '--', ...argv]
     const child = spawn(command, args, { cwd: ROOT, stdio: ['ignore', 'ignore', 'pipe', 'ipc'] })
     child.stderr?.setEncoding('utf8').on('data', (text: string) => {
-      this.#errors = (this.#errors + text).slice(-MAX_STDERR_CHARS)
+      this.#stderrTail = (this.#stderrTail + text).slice(-MAX_STDERR_CHARS)
     })
     return child
   }
 
-  #gone(child: ChildProcess, how: string): void {
+  #handleExit(child: ChildProcess, how: string): void {
     if (this.#child !== child) return
     this.#child = undefined
     const crashed = !this.#killed && how !== 'exit 0'
     this.#dependencies.onGone(this.process, {
       at: now(),
       killed: this.#killed,
-      how: crashed ? `${how}: ${this.#errors.trim()}` : how,
+      how: crashed ? `${how}: ${this.#stderrTail.trim()}` : how,
     })
   }
 }

@@ -12,25 +12,25 @@ import type { Endpoint } from '../worker/protocol.js'
 import type { DatabaseName, Topology, Routing } from './topology.js'
 
 const EXTRA_RED_LOCK_SERVERS = 2
-const START = { postgres: startPostgres, mariadb: startMariadb, mysql: startMysql }
+const SERVER_STARTERS = { postgres: startPostgres, mariadb: startMariadb, mysql: startMysql }
 
 export class DatabaseTopology implements Topology {
   readonly name: DatabaseName
   readonly replication = undefined
   readonly server: DatabaseServer
   readonly admin: SqlAdmin
-  readonly #others: readonly RedisServer[]
+  readonly #redLockServers: readonly RedisServer[]
 
   private constructor(name: DatabaseName, server: DatabaseServer, others: readonly RedisServer[]) {
     this.name = name
     this.server = server
-    this.#others = others
+    this.#redLockServers = others
     this.admin = openSqlAdmin(name, server)
   }
 
   static async open(name: DatabaseName): Promise<DatabaseTopology> {
     await ensureDatabase(name)
-    const server = await START[name]()
+    const server = await SERVER_STARTERS[name]()
     return new DatabaseTopology(
       name,
       server,
@@ -43,7 +43,7 @@ export class DatabaseTopology implements Topology {
   }
 
   otherMemberPorts(): readonly number[] {
-    return this.#others.map(({ port }) => port)
+    return this.#redLockServers.map(({ port }) => port)
   }
 
   endpoint([port = 0]: readonly number[]): Endpoint {
@@ -64,7 +64,7 @@ export class DatabaseTopology implements Topology {
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.admin.close()
-    await Promise.all([this.server, ...this.#others].map((server) => server.stop()))
+    await Promise.all([this.server, ...this.#redLockServers].map((server) => server.stop()))
   }
 }
 

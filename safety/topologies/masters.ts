@@ -4,7 +4,7 @@ import { RedisAdmin } from './admin/redis.js'
 import type { Endpoint } from '../worker/protocol.js'
 import type { Topology, Routing } from './topology.js'
 
-const COUNT = 5
+const SERVER_COUNT = 5
 
 export class MastersTopology implements Topology {
   readonly name = 'masters'
@@ -20,7 +20,9 @@ export class MastersTopology implements Topology {
   static async open(): Promise<MastersTopology> {
     // The AOF is written before each reply, so acknowledged writes survive kill -9 even without fsync.
     const args = ['--appendonly', 'yes', '--appendfsync', 'no']
-    return new MastersTopology(await Promise.all(Array.from({ length: COUNT }, () => startRedis({ args }))))
+    return new MastersTopology(
+      await Promise.all(Array.from({ length: SERVER_COUNT }, () => startRedis({ args }))),
+    )
   }
 
   get targets(): readonly number[] {
@@ -35,7 +37,7 @@ export class MastersTopology implements Topology {
     return { kind: 'server', port }
   }
 
-  /** Always undefined: no single server shows who has a majority. */
+  /** Always resolves to undefined, because no single server shows which owner has a majority. */
   routing(): Promise<Routing | undefined> {
     return Promise.resolve(undefined)
   }

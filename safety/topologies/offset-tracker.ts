@@ -32,8 +32,8 @@ export class OffsetTracker {
     samples?.push({ at, offset })
     if (samples !== undefined) return undefined
     this.#samples.set(stream, [{ at, offset }])
-    const known = this.#samples.get(before)?.filter((sample) => sample.offset < until)
-    return known?.at(-1)?.at
+    const replicatedSamples = this.#samples.get(before)?.filter((sample) => sample.offset < until)
+    return replicatedSamples?.at(-1)?.at
   }
 }
 

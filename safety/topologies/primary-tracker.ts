@@ -3,7 +3,7 @@
  * primary accepted writes that are discarded.
  */
 
-/** The role that a running server reported. `writes` says whether it has enough replicas to accept writes. */
+/** The role that a running server reported. `acceptsWrites` says whether it has enough replicas to accept writes. */
 export interface RoleReport<S> {
   readonly server: S
   readonly role: 'nothing' | 'replica' | 'primary'
@@ -14,9 +14,9 @@ export class PrimaryTracker<S extends { readonly running: boolean }> {
   /** The primary whose writes survive. */
   #current: S | undefined
   /** Former primaries that have not been demoted yet. */
-  readonly #deposed = new Set<S>()
+  readonly #formerPrimaries = new Set<S>()
   /** Former primaries that were unresponsive at the failover and have not replied since. */
-  readonly #silent = new Set<S>()
+  readonly #unresponsivePrimaries = new Set<S>()
   /** The time of the last poll in which no other server could have accepted writes. */
   #lastSinglePrimaryAt: number
   #splitFrom: number | undefined
@@ -35,21 +35,23 @@ export class PrimaryTracker<S extends { readonly running: boolean }> {
    * writes are discarded even if replicas acknowledged them. When such a period ends, returns its start time.
    */
   observe(reports: readonly RoleReport<S>[], askedAt: number): number | undefined {
-    this.#forget(reports)
-    const claims = reports.filter(({ role }) => role === 'primary')
-    const known = claims.find(({ server }) => server === this.#current)
-    const next = claims
-      .filter(({ server }) => server !== this.#current && !this.#deposed.has(server))
-      .find(({ acceptsWrites }) => acceptsWrites || known === undefined)
+    this.#pruneFormerPrimaries(reports)
+    const primaryReports = reports.filter(({ role }) => role === 'primary')
+    const currentReport = primaryReports.find(({ server }) => server === this.#current)
+    const successor = primaryReports
+      .filter(({ server }) => server !== this.#current && !this.#formerPrimaries.has(server))
+      .find(({ acceptsWrites }) => acceptsWrites || currentReport === undefined)
     // A primary demoted between two polls may have accepted writes after its successor was promoted.
-    const unseen = reports.some(({ server, role }) => server === this.#current && role === 'replica')
-    const switched = known?.acceptsWrites !== true && next !== undefined
-    if (switched) this.#follow(next.server, reports)
-    const rivals = claims.filter(({ server }) => server !== this.#current)
-    const back = this.#isBack(reports)
-    const split = rivals.some(({ server, acceptsWrites }) => acceptsWrites || !this.#deposed.has(server))
-    if (split || back || (switched && unseen)) this.#splitFrom ??= this.#lastSinglePrimaryAt
-    if (split) return undefined
+    const wasDemoted = reports.some(({ server, role }) => server === this.#current && role === 'replica')
+    const hasSwitched = currentReport?.acceptsWrites !== true && successor !== undefined
+    if (hasSwitched) this.#switchPrimary(successor.server, reports)
+    const otherPrimaries = primaryReports.filter(({ server }) => server !== this.#current)
+    const hasResumed = this.#hasOldPrimaryResumed(reports)
+    const isSplit = otherPrimaries.some(
+      ({ server, acceptsWrites }) => acceptsWrites || !this.#formerPrimaries.has(server),
+    )
+    if (isSplit || hasResumed || (hasSwitched && wasDemoted)) this.#splitFrom ??= this.#lastSinglePrimaryAt
+    if (isSplit) return undefined
     const from = this.#splitFrom
     this.#splitFrom = undefined
     if (!this.#mayBePromoted(reports)) this.#lastSinglePrimaryAt = askedAt
@@ -60,8 +62,11 @@ export class PrimaryTracker<S extends { readonly running: boolean }> {
    * Whether a stopped primary has resumed. It may have accepted writes before noticing that its replicas were
    * gone.
    */
-  #isBack(reports: readonly RoleReport<S>[]): boolean {
-    return reports.filter(({ server, role }) => role !== 'nothing' && this.#silent.delete(server)).length > 0
+  #hasOldPrimaryResumed(reports: readonly RoleReport<S>[]): boolean {
+    return (
+      reports.filter(({ server, role }) => role !== 'nothing' && this.#unresponsivePrimaries.delete(server))
+        .length > 0
+    )
   }
 
   /**
@@ -70,19 +75,21 @@ export class PrimaryTracker<S extends { readonly running: boolean }> {
    */
   #mayBePromoted(reports: readonly RoleReport<S>[]): boolean {
     return reports.some(
-      ({ server, role }) => role === 'nothing' && server !== this.#current && !this.#deposed.has(server),
+      ({ server, role }) =>
+        role === 'nothing' && server !== this.#current && !this.#formerPrimaries.has(server),
     )
   }
 
-  #forget(reports: readonly RoleReport<S>[]): void {
-    for (const { server, role } of reports) if (role === 'replica') this.#deposed.delete(server)
-    for (const server of this.#silent) if (!server.running) this.#silent.delete(server)
+  #pruneFormerPrimaries(reports: readonly RoleReport<S>[]): void {
+    for (const { server, role } of reports) if (role === 'replica') this.#formerPrimaries.delete(server)
+    for (const server of this.#unresponsivePrimaries)
+      if (!server.running) this.#unresponsivePrimaries.delete(server)
   }
 
-  #follow(next: S, reports: readonly RoleReport<S>[]): void {
-    const before = reports.find(({ server }) => server === this.#current)
-    if (this.#current !== undefined) this.#deposed.add(this.#current)
-    if (before?.role === 'nothing') this.#silent.add(before.server)
+  #switchPrimary(next: S, reports: readonly RoleReport<S>[]): void {
+    const oldPrimaryReport = reports.find(({ server }) => server === this.#current)
+    if (this.#current !== undefined) this.#formerPrimaries.add(this.#current)
+    if (oldPrimaryReport?.role === 'nothing') this.#unresponsivePrimaries.add(oldPrimaryReport.server)
     this.#current = next
   }
 }

@@ -34,8 +34,8 @@ export class SentinelTopology implements Topology {
   readonly #offsets = new OffsetTracker()
   /** When each server was last seen as a replica. */
   readonly #replicaAt = new Map<RedisServer, number>()
-  #open = true
-  readonly #watching: Promise<void>
+  #isOpen = true
+  readonly #rolePolling: Promise<void>
 
   private constructor(servers: SentinelGroup, replication: Replication | undefined, record: RecordEvent) {
     this.servers = servers
@@ -47,7 +47,7 @@ export class SentinelTopology implements Topology {
     this.#snapshotAdmins = new Map(
       servers.data.map((server) => [server, new RedisAdmin(server.port, SNAPSHOT_TIMEOUT_MS)]),
     )
-    this.#watching = this.#watch()
+    this.#rolePolling = this.#watch()
   }
 
   static async open(replication: Replication | undefined, record: RecordEvent): Promise<SentinelTopology> {
@@ -92,8 +92,8 @@ export class SentinelTopology implements Topology {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    this.#open = false
-    await this.#watching
+    this.#isOpen = false
+    await this.#rolePolling
     for (const admin of [...this.#roleAdmins.values(), ...this.#snapshotAdmins.values()]) admin.close()
     await this.servers[Symbol.asyncDispose]()
   }
@@ -105,7 +105,7 @@ export class SentinelTopology implements Topology {
   }
 
   async #watch(): Promise<void> {
-    while (this.#open) {
+    while (this.#isOpen) {
       await this.#pollRoles()
       await sleep(ROLE_POLL_MS)
     }
@@ -142,12 +142,12 @@ interface ServerStatus extends RoleReport<RedisServer> {
 
 async function pollStatus(server: RedisServer, admin: RedisAdmin): Promise<ServerStatus> {
   const info = String(await admin.send('INFO', 'replication').catch(() => ''))
-  const good = Number(/^min_slaves_good_slaves:(\d+)/m.exec(info)?.[1] ?? 0)
+  const goodReplicaCount = Number(/^min_slaves_good_slaves:(\d+)/m.exec(info)?.[1] ?? 0)
   const role = info.includes('role:master') ? 'primary' : 'replica'
   return {
     server,
     role: info === '' ? 'nothing' : role,
-    acceptsWrites: good >= MIN_REPLICAS,
+    acceptsWrites: goodReplicaCount >= MIN_REPLICAS,
     position: parsePosition(info),
   }
 }

@@ -11,12 +11,12 @@ export class SingleTopology implements Topology {
   readonly replication = undefined
   readonly server: RedisServer
   readonly admin: RedisAdmin
-  readonly #others: readonly RedisServer[]
+  readonly #redLockServers: readonly RedisServer[]
 
   private constructor(server: RedisServer, others: readonly RedisServer[]) {
     this.server = server
     this.admin = new RedisAdmin(server.port)
-    this.#others = others
+    this.#redLockServers = others
   }
 
   static async open(): Promise<SingleTopology> {
@@ -33,7 +33,7 @@ export class SingleTopology implements Topology {
   }
 
   otherMemberPorts(): readonly number[] {
-    return this.#others.map(({ port }) => port)
+    return this.#redLockServers.map(({ port }) => port)
   }
 
   endpoint([port = 0]: readonly number[]): Endpoint {
@@ -54,6 +54,6 @@ export class SingleTopology implements Topology {
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.admin.close()
-    await Promise.all([this.server, ...this.#others].map((server) => server.stop()))
+    await Promise.all([this.server, ...this.#redLockServers].map((server) => server.stop()))
   }
 }

@@ -12,7 +12,7 @@ export class StandbyTopology implements Topology {
   readonly name = 'postgres-standby'
   readonly replication = undefined
   readonly database: ReplicatedDatabase
-  /** Undefined during a promotion, when neither server shows what holders may rely on. */
+  /** The primary's admin client. Undefined during a promotion, when neither server's data is authoritative. */
   #admin: SqlAdmin | undefined
 
   private constructor(database: ReplicatedDatabase) {

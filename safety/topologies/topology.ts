@@ -85,8 +85,10 @@ export interface Topology extends AsyncDisposable {
 
 /** Maps the addresses that servers advertise to a worker's proxies. */
 export function proxyAddressMap(targets: readonly number[], ports: readonly number[]): AddressMap {
-  const at = (port: number | undefined) => ({ host: '127.0.0.1', port: port ?? 0 })
-  return Object.fromEntries(targets.map((target, i) => [`127.0.0.1:${String(target)}`, at(ports[i])]))
+  const localAddress = (port: number | undefined) => ({ host: '127.0.0.1', port: port ?? 0 })
+  return Object.fromEntries(
+    targets.map((target, i) => [`127.0.0.1:${String(target)}`, localAddress(ports[i])]),
+  )
 }
 
 /** Whether a grant needs an acknowledgement from every replica, connected or not. */

@@ -56,17 +56,17 @@ export function accessModesOf(
       return [...multiLockModes(holdfast, spec), ...members.flatMap((_, i) => memberModes(holdfast, spec, i))]
     case 'red':
       return [
-        reentrant({ kind, name, acquirer: holdfast.redLock(name, [holdfast, ...others]), exclusive: true }),
+        withReentry({ kind, name, acquirer: holdfast.redLock(name, [holdfast, ...others]), exclusive: true }),
       ]
     case 'mutex':
       return [{ kind, name, acquirer: simpleLock(holdfast, spec), exclusive: true, inner: [] }]
     default:
-      return [reentrant({ kind, name, acquirer: simpleLock(holdfast, spec), exclusive: true })]
+      return [withReentry({ kind, name, acquirer: simpleLock(holdfast, spec), exclusive: true })]
   }
 }
 
 /** Adds re-entry of the same lock as the nested acquisition. */
-function reentrant(mode: Omit<AccessMode, 'inner'>): AccessMode {
+function withReentry(mode: Omit<AccessMode, 'inner'>): AccessMode {
   return { ...mode, inner: [{ mode: { ...mode, inner: [] }, waitMs: NESTED_WAIT_MS }] }
 }
 
@@ -92,10 +92,10 @@ function simpleLock(holdfast: Holdfast, { kind, name }: LockSpec) {
 function readWriteModes(holdfast: Holdfast, name: string): readonly AccessMode[] {
   const { read, write } = holdfast.readWriteLock(name)
   const kind = 'read-write'
-  const reading = reentrant({ kind, name, acquirer: read, side: 'read', exclusive: false })
-  const writing = reentrant({ kind, name, acquirer: write, side: 'write', exclusive: true })
-  const inside = { mode: { ...reading, inner: [] }, waitMs: NESTED_WAIT_MS }
-  return [reading, reading, { ...writing, inner: [...writing.inner, inside] }]
+  const reading = withReentry({ kind, name, acquirer: read, side: 'read', exclusive: false })
+  const writing = withReentry({ kind, name, acquirer: write, side: 'write', exclusive: true })
+  const nestedRead = { mode: { ...reading, inner: [] }, waitMs: NESTED_WAIT_MS }
+  return [reading, reading, { ...writing, inner: [...writing.inner, nestedRead] }]
 }
 
 /** Returns a mode that takes `permits` permits. Semaphores support neither a minimum hold nor re-entry. */
@@ -105,13 +105,13 @@ function permitsMode(
   permits: number,
 ): AccessMode {
   const semaphore = holdfast.permitSemaphore(name, { permits: total })
-  const only = ({ waitTime, leaseTime, signal }: AcquireOptions): PermitOptions => ({
+  const toPermitOptions = ({ waitTime, leaseTime, signal }: AcquireOptions): PermitOptions => ({
     ...{ waitTime, leaseTime, signal },
   })
   const acquirer: Acquirer = {
-    acquire: (options) => semaphore.acquire(permits, only(options)),
-    tryAcquire: (options) => semaphore.tryAcquire(permits, only(options)),
-    using: (options, callback) => semaphore.using(permits, only(options), callback),
+    acquire: (options) => semaphore.acquire(permits, toPermitOptions(options)),
+    tryAcquire: (options) => semaphore.tryAcquire(permits, toPermitOptions(options)),
+    using: (options, callback) => semaphore.using(permits, toPermitOptions(options), callback),
   }
   return { kind: 'permits', name, acquirer, permits, exclusive: total === 1, inner: [] }
 }
@@ -160,20 +160,20 @@ function exclusiveMemberMode(holdfast: Holdfast, member: LockSpec): Omit<AccessM
   return { kind: member.kind, name: member.name, acquirer: simpleLock(holdfast, member), exclusive: true }
 }
 
-/** The leases of the members of a multi-lock, or none. */
+/** Returns the member leases of a multi-lock's lease, or an empty list for any other lease. */
 export function membersIn(lease: Lease): readonly Lease[] {
-  return isMulti(lease) ? lease.leases : []
+  return isMultiLease(lease) ? lease.leases : []
 }
 
-function isMulti(lease: Lease): lease is MultiLease {
+function isMultiLease(lease: Lease): lease is MultiLease {
   return 'leases' in lease
 }
 
 /** Returns the permit IDs, or undefined if the lease is not from a semaphore. */
 export function idsOf(lease: Lease): readonly string[] | undefined {
-  return isOfPermits(lease) ? lease.ids : undefined
+  return isPermitLease(lease) ? lease.ids : undefined
 }
 
-function isOfPermits(lease: Lease): lease is PermitLease {
+function isPermitLease(lease: Lease): lease is PermitLease {
   return 'ids' in lease
 }

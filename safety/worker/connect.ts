@@ -20,7 +20,7 @@ type RedisEndpoint = Exclude<Endpoint, { readonly kind: 'database' | 'address' }
 
 /** Connects a client. Workers with a SQL client use ioredis for the Redis members of a red lock. */
 export function connect(client: ClientName, endpoint: ClientEndpoint): Promise<Connection> {
-  if (endpoint.kind === 'database') return Promise.resolve(poolOf(client, endpoint.url))
+  if (endpoint.kind === 'database') return Promise.resolve(createSqlPool(client, endpoint.url))
   switch (client) {
     case 'node-redis':
       return connectNodeRedis(endpoint)
@@ -31,8 +31,8 @@ export function connect(client: ClientName, endpoint: ClientEndpoint): Promise<C
   }
 }
 
-/** Holdfast opens its own connections with the settings of this pool. */
-function poolOf(client: ClientName, url: string): Connection {
+/** Creates a SQL pool. Holdfast reads its settings and opens its own connections. */
+function createSqlPool(client: ClientName, url: string): Connection {
   switch (client) {
     case 'pg': {
       const pool = new pg.Pool({ connectionString: url })
@@ -57,7 +57,7 @@ function poolOf(client: ClientName, url: string): Connection {
 }
 
 async function connectIoredis(endpoint: RedisEndpoint): Promise<Connection> {
-  const client = ioredis(endpoint)
+  const client = createIoredis(endpoint)
   let closing = false
   client.on('error', () => undefined)
   // With `failoverDetector`, ioredis may end the connection for good.
@@ -74,34 +74,39 @@ async function connectIoredis(endpoint: RedisEndpoint): Promise<Connection> {
   }
 }
 
-function ioredis(endpoint: RedisEndpoint): Redis | Cluster {
+function createIoredis(endpoint: RedisEndpoint): Redis | Cluster {
   // By default ioredis waits for a loading server's own estimate, which can be many seconds too long.
-  const loading = { maxLoadingRetryTime: 100 }
-  const usual = { retryStrategy: reconnectAfter, lazyConnect: true, ...loading }
+  const loadingOptions = { maxLoadingRetryTime: 100 }
+  const commonOptions = { retryStrategy: reconnectDelayMs, lazyConnect: true, ...loadingOptions }
   switch (endpoint.kind) {
     case 'server':
-      return new Redis({ port: endpoint.port, host: HOST, ...usual })
+      return new Redis({ port: endpoint.port, host: HOST, ...commonOptions })
     case 'sentinel':
       // Without `failoverDetector`, ioredis stays on a replaced primary. Without `sentinelReconnectStrategy`,
       // the detector stops receiving events after the Sentinels restart.
       return new Redis({
-        ...{ sentinels: addresses(endpoint.ports), name: endpoint.name, natMap: endpoint.map, ...usual },
+        ...{
+          sentinels: addresses(endpoint.ports),
+          name: endpoint.name,
+          natMap: endpoint.map,
+          ...commonOptions,
+        },
         ...{
           failoverDetector: true,
-          sentinelRetryStrategy: reconnectAfter,
-          sentinelReconnectStrategy: reconnectAfter,
+          sentinelRetryStrategy: reconnectDelayMs,
+          sentinelReconnectStrategy: reconnectDelayMs,
         },
       })
     case 'cluster':
       return new Cluster(addresses(endpoint.ports), {
-        ...{ lazyConnect: true, clusterRetryStrategy: reconnectAfter, natMap: endpoint.map },
-        redisOptions: loading,
+        ...{ lazyConnect: true, clusterRetryStrategy: reconnectDelayMs, natMap: endpoint.map },
+        redisOptions: loadingOptions,
       })
   }
 }
 
 async function connectNodeRedis(endpoint: RedisEndpoint): Promise<Connection> {
-  const client = nodeRedis(endpoint)
+  const client = createNodeRedis(endpoint)
   client.on('error', () => undefined)
   await client.connect()
   return {
@@ -112,8 +117,8 @@ async function connectNodeRedis(endpoint: RedisEndpoint): Promise<Connection> {
   }
 }
 
-function nodeRedis(endpoint: RedisEndpoint) {
-  const socket = { reconnectStrategy: reconnectAfter }
+function createNodeRedis(endpoint: RedisEndpoint) {
+  const socket = { reconnectStrategy: reconnectDelayMs }
   switch (endpoint.kind) {
     case 'server':
       return createClient({ socket: { host: HOST, port: endpoint.port, ...socket } })
@@ -129,7 +134,10 @@ function nodeRedis(endpoint: RedisEndpoint) {
   }
 }
 
-/** valkey-glide has no address map, so with Sentinels or a cluster it would bypass the proxies. */
+/**
+ * Connects valkey-glide to a single server. It has no address map, so with Sentinels or a cluster it would
+ * bypass the proxies.
+ */
 async function connectGlide(endpoint: RedisEndpoint): Promise<Connection> {
   if (endpoint.kind !== 'server')
     throw new Error('valkey-glide cannot be routed through the proxies in this topology')
@@ -151,6 +159,6 @@ function addresses(ports: readonly number[]): { host: string; port: number }[] {
   return ports.map((port) => ({ host: HOST, port }))
 }
 
-function reconnectAfter(times: number): number {
+function reconnectDelayMs(times: number): number {
   return Math.min(50 * (times + 1), 300)
 }

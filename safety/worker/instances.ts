@@ -29,19 +29,24 @@ export async function openInstances(library: typeof Library, config: WorkerConfi
     const open = (): Promise<Holdfast> => library.Holdfast.connect(endpoint.url, options)
     return { holdfast: await open(), second: await open(), others: [], close: () => undefined }
   }
-  const further = otherPorts.map((port) => ({ kind: 'server', port }) as const)
-  const connectTo = (one: ClientEndpoint) => connect(config.client, one)
-  const [own, ...rest] = await Promise.all([connectTo(endpoint), ...further.map(connectTo)])
-  const on = ({ client }: typeof own, replication: HoldfastOptions['replication']): Holdfast =>
-    new library.Holdfast(client, { ...options, replication })
+  const otherEndpoints = otherPorts.map((port) => ({ kind: 'server', port }) as const)
+  const connectTo = (target: ClientEndpoint) => connect(config.client, target)
+  const [mainConnection, ...otherConnections] = await Promise.all([
+    connectTo(endpoint),
+    ...otherEndpoints.map(connectTo),
+  ])
+  const createInstance = (
+    { client }: typeof mainConnection,
+    replication: HoldfastOptions['replication'],
+  ): Holdfast => new library.Holdfast(client, { ...options, replication })
   return {
-    holdfast: on(own, config.replication),
-    // This instance waits for no replicas, so the checker can attribute all replica counts on these connections
-    // to the first.
-    second: on(own, endpoint.kind === 'database' ? undefined : { acks: 0 }),
-    others: rest.map((connection) => on(connection, config.replication)),
+    holdfast: createInstance(mainConnection, config.replication),
+    // The second instance waits for no replicas, so the checker can attribute every recorded replica count to
+    // the first instance.
+    second: createInstance(mainConnection, endpoint.kind === 'database' ? undefined : { acks: 0 }),
+    others: otherConnections.map((connection) => createInstance(connection, config.replication)),
     close: () => {
-      for (const connection of [own, ...rest]) connection.close()
+      for (const connection of [mainConnection, ...otherConnections]) connection.close()
     },
   }
 }

@@ -37,7 +37,7 @@ const random = new Random(`${config.seed} ${config.process}`)
 const leases = new HeldLeases()
 /** The running `compete` loops, keyed by lock name. */
 const competitors = new Map<string, Promise<void>>()
-let calls = 0
+let callCount = 0
 let finishing = false
 let clientIdReported = false
 
@@ -75,7 +75,8 @@ async function runCaller(caller: CallerContext, modes: readonly AccessMode[]): P
   while (!finishing) {
     await sleep(random.between(0, config.profile.pauseMs))
     const mode = random.pick(modes)
-    // Pause during a competition, where this caller's long holds would leave too few grants to check.
+    // Pause while a `compete` loop runs on this lock. This caller's long holds would leave too few grants to
+    // check for starvation.
     await competitors.get(mode.name)
     await runOperation(caller, mode, drawPlan(random, mode, config.profile, config.watchdogMs))
   }
@@ -92,7 +93,7 @@ async function compete(
 }
 
 /** Runs latch rounds until the worker is told to finish. */
-async function latches(holdfast: Holdfast): Promise<void> {
+async function runLatchRounds(holdfast: Holdfast): Promise<void> {
   for (let round = 1; !finishing; round++) {
     const event = await latchRound(holdfast, `${LATCH_PREFIX}${config.process}#${String(round)}`)
     if (event !== undefined) write({ t: now(), ...event })
@@ -101,7 +102,7 @@ async function latches(holdfast: Holdfast): Promise<void> {
 }
 
 /** Runs unleased-permit rounds until the worker is told to finish. */
-async function semaphores(holdfast: Holdfast): Promise<void> {
+async function runSemaphoreRounds(holdfast: Holdfast): Promise<void> {
   for (let round = 1; !finishing; round++) {
     const event = await semaphoreRound(
       holdfast,
@@ -114,7 +115,7 @@ async function semaphores(holdfast: Holdfast): Promise<void> {
 }
 
 /** Runs hand-over rounds until the worker is told to finish. */
-async function handOvers(holder: Holdfast, waiter: Holdfast): Promise<void> {
+async function runHandOverRounds(holder: Holdfast, waiter: Holdfast): Promise<void> {
   for (let round = 1; !finishing; round++) {
     const event = await handOverRound({ holder, waiter, workerName: config.process, round, polls }, random)
     if (event !== undefined) write({ t: now(), ...event })
@@ -123,7 +124,7 @@ async function handOvers(holder: Holdfast, waiter: Holdfast): Promise<void> {
 }
 
 /** Acquires every lock once more after all faults have healed. */
-async function finalRound(
+async function runFinalRound(
   caller: CallerContext,
   holdfast: Holdfast,
   others: readonly Holdfast[],
@@ -144,12 +145,12 @@ function listen(): void {
     for (const [call] of leases.of(message as RenewFailedEvent)) recordCall(call, { is: 'renewal-failed' })
   })
   process.on('message', (message) => {
-    const order = message as WorkerCommand
-    if (order.do === 'finish') finishing = true
-    else if (order.do === 'block') block(order.ms)
+    const command = message as WorkerCommand
+    if (command.do === 'finish') finishing = true
+    else if (command.do === 'block') block(command.ms)
     else
       for (const spec of starvationBoundedLocks(config.specs))
-        competitors.set(spec.name, compete(spec, order))
+        competitors.set(spec.name, compete(spec, command))
   })
   // Without the coordinator, nothing would ever stop this worker.
   process.on('disconnect', () => process.exit(1))
@@ -162,20 +163,20 @@ function block(ms: number): void {
   while (now() < endAt);
 }
 
-const fences = new Redis({ port: config.resourcePort, host: '127.0.0.1' })
-fences.on('error', () => undefined)
-const guard = new library.RedisGuard(fences)
+const guardClient = new Redis({ port: config.resourcePort, host: '127.0.0.1' })
+guardClient.on('error', () => undefined)
+const guard = new library.RedisGuard(guardClient)
 const caller: CallerContext = {
   random,
   leases,
   store: new ResourceStore(config.resourcePort),
   guarded: (name) => guard.value(`fence:${name}`),
   watchdogMs: config.watchdogMs,
-  newCall: () => `${config.process}#${String((calls += 1))}`,
+  newCall: () => `${config.process}#${String((callCount += 1))}`,
   record: recordCall,
 }
 
-/** MySQL and MariaDB have no notifications. */
+/** Whether waiters poll, as they do on MySQL and MariaDB, which have no notifications. */
 const polls = config.client === 'mysql2'
 const { holdfast, second, others, close } = await openInstances(library, config)
 const stopStallDetector = startStallDetector()
@@ -196,25 +197,25 @@ const workload: SharedWorkloadContext = {
 }
 await Promise.all([
   ...callers,
-  ...[latches(holdfast), handOvers(holdfast, second)],
-  ...(config.bare ? [semaphores(holdfast), runSharedSemaphores(workload)] : []),
+  ...[runLatchRounds(holdfast), runHandOverRounds(holdfast, second)],
+  ...(config.bare ? [runSemaphoreRounds(holdfast), runSharedSemaphores(workload)] : []),
   runSharedLatches(workload, config.process.startsWith('1.')),
 ])
 await Promise.all(competitors.values())
-await finalRound(caller, holdfast, others)
-const all = [holdfast, second, ...others]
-const leftOver = (): number =>
-  all.reduce((sum, one) => {
-    const { held, waiting, contests, pending } = one.stats()
+await runFinalRound(caller, holdfast, others)
+const instances = [holdfast, second, ...others]
+const countPending = (): number =>
+  instances.reduce((sum, instance) => {
+    const { held, waiting, contests, pending } = instance.stats()
     return sum + held + waiting + contests + pending
   }, 0)
 // A red lock's release resolves once a majority has replied, so allow time for the remaining replies.
-for (const endAt = now() + END_WITHIN_MS; leftOver() > 0 && now() < endAt;) await sleep(10)
-const left = leftOver()
-await Promise.all(all.map((one) => one.close()))
+for (const endAt = now() + END_WITHIN_MS; countPending() > 0 && now() < endAt;) await sleep(10)
+const pendingCount = countPending()
+await Promise.all(instances.map((instance) => instance.close()))
 await guard.close()
 close()
-fences.disconnect()
+guardClient.disconnect()
 caller.store.close()
 stopStallDetector()
-write({ t: now(), is: 'ended', left })
+write({ t: now(), is: 'ended', left: pendingCount })

@@ -121,7 +121,7 @@ function optionsOf(
   }
 }
 
-/** A lease as the history records it. A multi-lock has one for itself and one for each member. */
+/** A lease as the history records it. A multi-lock is recorded as one lease for itself and one for each member. */
 interface RecordedLease {
   readonly call: string
   /** The name of the lock in the history. */
@@ -140,19 +140,19 @@ class Operation {
   readonly #caller: CallerContext
   readonly #options: OperationOptions
   /** The granted lease, followed by those of its members. Empty before the grant. */
-  #granted: readonly RecordedLease[] = []
+  #grantedLeases: readonly RecordedLease[] = []
 
-  constructor(caller: CallerContext, parts: OperationOptions) {
+  constructor(caller: CallerContext, options: OperationOptions) {
     this.#caller = caller
-    this.#options = parts
+    this.#options = options
   }
 
   async take(options: AcquireOptions): Promise<void> {
     const { acquirer } = this.#options.mode
     switch (this.#options.plan.how) {
       case 'using':
-        await acquirer.using(options, (lease) => this.#section(lease, true))
-        this.#released('ended')
+        await acquirer.using(options, (lease) => this.#runSection(lease, true))
+        this.#recordReleased('ended')
         break
       case 'acquire':
         await this.#useAndRelease(await acquirer.acquire(options))
@@ -166,17 +166,17 @@ class Operation {
   }
 
   failed(error: unknown): void {
-    const why = nameOf(error)
-    if (this.#granted.length > 0) this.#released(why)
+    const why = errorName(error)
+    if (this.#grantedLeases.length > 0) this.#recordReleased(why)
     else this.#caller.record(this.#options.call, { is: 'refused', why })
   }
 
   async #useAndRelease(lease: Lease): Promise<void> {
-    await this.#section(lease, false)
-    this.#released(await lease.release())
+    await this.#runSection(lease, false)
+    this.#recordReleased(await lease.release())
   }
 
-  #released(outcome: string): void {
+  #recordReleased(outcome: string): void {
     this.#recordForAll({ is: 'released', outcome })
   }
 
@@ -184,15 +184,15 @@ class Operation {
    * Runs the critical section. It records the `release` event last, because the caller releases right after it
    * returns.
    */
-  async #section(lease: Lease, scoped: boolean): Promise<void> {
+  async #runSection(lease: Lease, scoped: boolean): Promise<void> {
     const { enclosing, plan } = this.#options
     this.#begin(lease)
-    for (const part of this.#granted) this.#caller.leases.add(part.call, part.lease)
+    for (const part of this.#grantedLeases) this.#caller.leases.add(part.call, part.lease)
     try {
-      if (enclosing === undefined) await this.#onResources(lease, () => this.#work(lease, scoped))
+      if (enclosing === undefined) await this.#withResources(lease, () => this.#work(lease, scoped))
       else await this.#hold(lease, plan.holdMs)
     } finally {
-      for (const part of this.#granted) this.#caller.leases.remove(part.call, part.lease)
+      for (const part of this.#grantedLeases) this.#caller.leases.remove(part.call, part.lease)
       this.#recordForAll({ is: 'release' })
     }
   }
@@ -204,16 +204,16 @@ class Operation {
       name: member.lock,
       lease: member,
     }))
-    this.#granted = [{ call, name: mode.name, lease }, ...members]
+    this.#grantedLeases = [{ call, name: mode.name, lease }, ...members]
     for (const { call: part, name } of members)
       this.#caller.record(part, {
         ...{ is: 'invoke', lock: name, waitMs: waitOf(plan) ?? null, whole: call, parent: enclosing?.call },
         ...flagsOf(plan),
       })
-    for (const part of this.#granted) this.#recordGrant(part)
+    for (const part of this.#grantedLeases) this.#recordGrant(part)
     const onLost = (): void => {
       // The members of a lost multi-lock may stay held for a while, but the caller no longer relies on them.
-      for (const part of this.#granted) this.#caller.leases.remove(part.call, part.lease)
+      for (const part of this.#grantedLeases) this.#caller.leases.remove(part.call, part.lease)
       this.#recordForAll({ is: 'lost', reason: reasonOf(lease.signal) })
     }
     if (lease.signal.aborted) onLost()
@@ -232,17 +232,17 @@ class Operation {
   }
 
   /** Runs `work` while using the lock's protected resource, or those of all members of a multi-lock. */
-  async #onResources(lease: Lease, work: () => Promise<void>): Promise<void> {
-    const accesses = this.#options.mode.exclusive ? this.#accesses(lease) : []
+  async #withResources(lease: Lease, work: () => Promise<void>): Promise<void> {
+    const accesses = this.#options.mode.exclusive ? this.#createAccesses(lease) : []
     for (const access of accesses) await access.enter()
     await work()
     for (const access of accesses) await access.leave()
   }
 
-  #accesses(lease: Lease): ResourceAccess[] {
+  #createAccesses(lease: Lease): ResourceAccess[] {
     const { kind } = this.#options.mode
-    const own = this.#granted.length > 1 ? this.#granted.slice(1) : this.#granted
-    return own.map(
+    const resourceLeases = this.#grantedLeases.length > 1 ? this.#grantedLeases.slice(1) : this.#grantedLeases
+    return resourceLeases.map(
       ({ call, name }) =>
         new ResourceAccess({
           ...{ call, name, lease, store: this.#caller.store },
@@ -260,8 +260,8 @@ class Operation {
     if (plan.extendMs !== undefined) await this.#extend(lease, plan.extendMs)
     for (let inner = 0; inner < plan.nested; inner++) {
       const { mode: next, waitMs } = this.#caller.random.pick(mode.inner)
-      const brief = briefPlan(scoped ? 'using' : 'acquire', waitMs, this.#caller.random.between(0, 30))
-      await runOperation(this.#caller, next, brief, { call, lease, mode, scoped })
+      const nestedPlan = briefPlan(scoped ? 'using' : 'acquire', waitMs, this.#caller.random.between(0, 30))
+      await runOperation(this.#caller, next, nestedPlan, { call, lease, mode, scoped })
     }
     await this.#hold(lease, plan.holdMs / 2)
   }
@@ -286,26 +286,27 @@ class Operation {
   }
 
   #recordDeadlines(): boolean {
-    const [whole, ...members] = this.#granted
-    if (whole === undefined || !recordDeadline(this.#caller, whole.call, whole.lease)) return false
+    const [mainLease, ...members] = this.#grantedLeases
+    if (mainLease === undefined || !recordDeadline(this.#caller, mainLease.call, mainLease.lease))
+      return false
     for (const { call, lease } of members) {
       // Losing one member ends the whole multi-lock, although other members may last a moment longer.
-      if (whole.lease.signal.aborted) return false
+      if (mainLease.lease.signal.aborted) return false
       recordDeadline(this.#caller, call, lease)
     }
     return true
   }
 
   #recordForAll(event: CallEvent): void {
-    for (const { call } of this.#granted) this.#caller.record(call, event)
+    for (const { call } of this.#grantedLeases) this.#caller.record(call, event)
   }
 }
 
-function nameOf(error: unknown): string {
+function errorName(error: unknown): string {
   return codeOf(error) ?? (error instanceof Error ? error.name : String(error))
 }
 
 function reasonOf({ reason }: AbortSignal): string {
   const why: unknown = reason
-  return typeof why === 'object' && why !== null && 'reason' in why ? String(why.reason) : nameOf(why)
+  return typeof why === 'object' && why !== null && 'reason' in why ? String(why.reason) : errorName(why)
 }

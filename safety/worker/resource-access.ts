@@ -37,7 +37,7 @@ export class ResourceAccess {
       record({ is: 'read', saw: await this.#read() })
       this.#entered = true
     } catch (error) {
-      this.#failed(error)
+      this.#recordIfStale(error)
     }
   }
 
@@ -51,7 +51,7 @@ export class ResourceAccess {
       record({ is: 'left', from, intact })
     } catch (error) {
       // A failed write has no `wrote` event, so the checker treats it as unacknowledged.
-      this.#failed(error)
+      this.#recordIfStale(error)
     }
   }
 
@@ -73,7 +73,7 @@ export class ResourceAccess {
     record({ is: 'wrote' })
   }
 
-  #failed(error: unknown): void {
+  #recordIfStale(error: unknown): void {
     if (codeOf(error) === 'HOLDFAST_STALE_TOKEN') this.#dependencies.record({ is: 'stale' })
   }
 }

@@ -30,7 +30,7 @@ const POLL_INTERVAL_MS = 20_000
  * sleep.
  */
 const HOLD_MS = 8
-const BOUND_MS = 2_000
+const MAX_WAKEUP_DELAY_MS = 2_000
 /** The name of the fault that drops release notifications for good, so that waiters find out only by polling. */
 export const NOTIFICATIONS_LOST = 'notifications lost'
 /** Subscriptions are restored within this time after a fault. */
@@ -49,25 +49,30 @@ export interface HandOverPair {
 /** Runs one hand-over. Returns undefined if a call failed or the lease ended before its release. */
 export async function handOverRound(pair: HandOverPair, random: Random): Promise<HandOverEvent | undefined> {
   const kind = random.pick(NOTIFIED_KINDS)
-  // A reused name may still be subscribed, so use a new one, except for kinds that leave a permanent counter.
+  // Use a new name in each round, because an old name may still have a subscription. Kinds that leave a
+  // permanent counter reuse their name.
   const round = KINDS_WITH_COUNTERS.has(kind) ? '' : `#${String(pair.round)}`
   const lock = `${HAND_OVER_PREFIX}${pair.workerName}${round}: ${kind}`
-  const first = exclusiveMode(accessModesOf(pair.holder, { kind, name: lock }, []))
-  const second = random.pick(accessModesOf(pair.waiter, { kind, name: lock }, []))
+  const holderMode = exclusiveMode(accessModesOf(pair.holder, { kind, name: lock }, []))
+  const waiterMode = random.pick(accessModesOf(pair.waiter, { kind, name: lock }, []))
   const from = now()
-  const ended = new AbortController()
+  const abortController = new AbortController()
   try {
-    const lease = await first.acquirer.acquire({ waitTime: LEASE_MS, leaseTime: LEASE_MS })
-    const taken = waitForGrant(second, pair.polls ? undefined : POLL_INTERVAL_MS, ended.signal)
+    const lease = await holderMode.acquirer.acquire({ waitTime: LEASE_MS, leaseTime: LEASE_MS })
+    const waiterGrant = waitForGrant(
+      waiterMode,
+      pair.polls ? undefined : POLL_INTERVAL_MS,
+      abortController.signal,
+    )
     // Avoid an unhandled rejection if the waiter fails while the release is still pending.
-    taken.catch(() => undefined)
+    waiterGrant.catch(() => undefined)
     await sleep(random.between(0, HOLD_MS))
     const releasedAt = now()
     const outcome = await lease.release()
-    const grantedAt = await taken
+    const grantedAt = await waiterGrant
     return outcome === 'released' ? { is: 'handed', lock, from, releasedAt, grantedAt } : undefined
   } catch {
-    ended.abort()
+    abortController.abort()
     return undefined
   }
 }
@@ -87,9 +92,9 @@ async function waitForGrant(
 ): Promise<number | null> {
   const options = { waitTime: WAIT_MS, leaseTime: LEASE_MS, pollInterval, signal }
   const lease = await acquirer.tryAcquire(options)
-  const at = now()
+  const grantedAt = now()
   await lease?.release()
-  return lease === null ? null : at
+  return lease === null ? null : grantedAt
 }
 
 /** Returns how long the waiter waited after the release, excluding faults and the recovery from them. */
@@ -107,17 +112,21 @@ type HandOver = History['handOvers'][number]
 
 /** Reports waiters that were not woken promptly by a release. */
 export function checkHandOvers(history: History): Finding[] {
-  return history.handOvers.flatMap((handed) => {
-    const ms = unexplainedMs(history, handed)
-    const { lock, from, t: at } = handed
-    if (ms <= BOUND_MS) return []
+  return history.handOvers.flatMap((handOver) => {
+    const ms = unexplainedMs(history, handOver)
+    const { lock, from, t: at } = handOver
+    if (ms <= MAX_WAKEUP_DELAY_MS) return []
     const span = { from, to: at }
     const losses = [
       ...lossesOf(history, lock, span),
-      ...history.undoneReleases.filter((back) => intersects(back, span)),
+      ...history.undoneReleases.filter((rollback) => intersects(rollback, span)),
     ]
-    // A loss explains nothing if the waiter was overdue before it.
-    if (losses.some((loss) => unexplainedMs(history, { ...handed, grantedAt: loss.from }) <= BOUND_MS))
+    // Data loss excuses the delay only if the waiter was not already overdue when the loss began.
+    if (
+      losses.some(
+        (loss) => unexplainedMs(history, { ...handOver, grantedAt: loss.from }) <= MAX_WAKEUP_DELAY_MS,
+      )
+    )
       return []
     const message = `'${lock}' was released, but its waiter was not granted the lock for ${ms.toFixed(0)} ms`
     return [{ check: 'wakeup', lock: undefined, at, message, calls: [], ms }]
@@ -133,14 +142,19 @@ export interface HandOverTimes {
 }
 
 export function handOverTimes(history: History): HandOverTimes | undefined {
-  const quiet = history.handOvers.flatMap((handed) => {
-    const { releasedAt: from, grantedAt: to } = handed
+  const faultFreeTimes = history.handOvers.flatMap((handOver) => {
+    const { releasedAt: from, grantedAt: to } = handOver
     if (to === null) return []
     const span: Span = { from, to }
-    const isQuiet = unexplainedMs(history, handed) === to - from
-    return isQuiet ? [lengthOutside(span, history.stalls(handed.process))] : []
+    const isFaultFree = unexplainedMs(history, handOver) === to - from
+    return isFaultFree ? [lengthOutside(span, history.stalls(handOver.process))] : []
   })
-  if (quiet.length === 0) return undefined
-  const at = (share: number): number => percentile(quiet, share)
-  return { count: quiet.length, p50: at(0.5), p99: at(0.99), max: Math.max(...quiet) }
+  if (faultFreeTimes.length === 0) return undefined
+  const percentileAt = (share: number): number => percentile(faultFreeTimes, share)
+  return {
+    count: faultFreeTimes.length,
+    p50: percentileAt(0.5),
+    p99: percentileAt(0.99),
+    max: Math.max(...faultFreeTimes),
+  }
 }

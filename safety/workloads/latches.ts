@@ -20,20 +20,20 @@ const OPEN_WITHIN_MS = 20_000
 export async function latchRound(holdfast: Holdfast, latch: string): Promise<LatchEvent | undefined> {
   const from = now()
   const countDownLatch = holdfast.countDownLatch(latch)
-  const ended = new AbortController()
-  let opened: Promise<number | undefined> | undefined
+  const abortController = new AbortController()
+  let pendingOpen: Promise<number | undefined> | undefined
   let lastAt: number | undefined
   try {
     if (!(await countDownLatch.trySetCount(LATCH_COUNT))) return undefined
-    opened = openedAt(countDownLatch, ended.signal)
+    pendingOpen = waitUntilOpen(countDownLatch, abortController.signal)
     for (let step = 1; step < LATCH_COUNT; step++) await countDownLatch.countDown()
     lastAt = now()
     await countDownLatch.countDown()
-    return { is: 'latch', latch, from, lastAt, openedAt: (await opened) ?? null }
+    return { is: 'latch', latch, from, lastAt, openedAt: (await pendingOpen) ?? null }
   } catch {
-    ended.abort()
+    abortController.abort()
     lastAt ??= now()
-    const at = await opened
+    const at = await pendingOpen
     // Delete the latch, because no other caller would count it down.
     await countDownLatch.delete().catch(() => false)
     return at === undefined || at >= lastAt ? undefined : { is: 'latch', latch, from, lastAt, openedAt: at }
@@ -41,7 +41,10 @@ export async function latchRound(holdfast: Holdfast, latch: string): Promise<Lat
 }
 
 /** Waits on the latch. Returns when it opened, or undefined on a timeout or error. */
-async function openedAt(countDownLatch: CountDownLatch, signal: AbortSignal): Promise<number | undefined> {
+async function waitUntilOpen(
+  countDownLatch: CountDownLatch,
+  signal: AbortSignal,
+): Promise<number | undefined> {
   const isOpen = await countDownLatch.tryWait({ waitTime: OPEN_WITHIN_MS, signal }).catch(() => false)
   return isOpen ? now() : undefined
 }
@@ -66,5 +69,5 @@ export function checkLatches(history: History): Finding[] {
     .filter(({ openedAt: at }) => at === null)
     .filter(({ latch, from, t }) => lossesOf(history, latch, { from, to: t }).length === 0)
     .map(({ latch, t }) => ({ at: t, message: `${latch} did not open after its last count-down` }))
-  return [...early, ...stuck].map((found) => ({ ...found, check: 'latch', lock: undefined, calls: [] }))
+  return [...early, ...stuck].map((finding) => ({ ...finding, check: 'latch', lock: undefined, calls: [] }))
 }

@@ -40,7 +40,7 @@ export function lockSpecsFor(
 ): LockSpec[] {
   return kinds.flatMap((kind): LockSpec[] => {
     const name = `turns on a ${kind}`
-    const further = spread ? (EXTRA_CLUSTER_NAMES[kind] ?? []) : []
+    const extraNames = spread ? (EXTRA_CLUSTER_NAMES[kind] ?? []) : []
     switch (kind) {
       case 'permits':
         return [
@@ -50,7 +50,7 @@ export function lockSpecsFor(
       case 'multi':
         return [{ kind, name, members: membersOf(['lock', 'lock', mutexes ? 'mutex' : 'lock']) }]
       default:
-        return [name, ...further].map((one) => ({ kind, name: one }))
+        return [name, ...extraNames].map((lockName) => ({ kind, name: lockName }))
     }
   })
 }

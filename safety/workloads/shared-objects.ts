@@ -61,7 +61,7 @@ interface PermitRequest {
   readonly invokedAt: number
 }
 
-/** Resolves to false if the release goes on in the background. */
+/** Acquires and releases permits once. Resolves to false if the outcome of the release is unknown. */
 async function usePermits(
   { holdfast, random, record }: SharedWorkloadContext,
   request: PermitRequest,
@@ -81,19 +81,22 @@ async function usePermits(
 }
 
 /**
- * Counts down and waits on each epoch's shared latch until the run ends. The worker with `first` set
+ * Counts down and waits on each epoch's shared latch until the run ends. The worker with `isInitialiser` set
  * initialises the latches.
  */
-export async function runSharedLatches(workload: SharedWorkloadContext, first: boolean): Promise<void> {
+export async function runSharedLatches(
+  workload: SharedWorkloadContext,
+  isInitialiser: boolean,
+): Promise<void> {
   const { holdfast, random, isOver } = workload
-  let before = ''
+  let lastEpochName = ''
   while (!isOver()) {
     const { name, ageMs } = currentEpoch()
-    if (name !== before && (!first || ageMs < INITIALISE_WITHIN_MS)) {
-      before = name
+    if (name !== lastEpochName && (!isInitialiser || ageMs < INITIALISE_WITHIN_MS)) {
+      lastEpochName = name
       const countDownLatch = holdfast.countDownLatch(LATCH_PREFIX + name)
       // After an error, this worker skips the latch until the next epoch.
-      await (first ? countDownLatch.trySetCount(SHARED_LATCH_COUNT) : sleep(2 * INITIALISE_WITHIN_MS))
+      await (isInitialiser ? countDownLatch.trySetCount(SHARED_LATCH_COUNT) : sleep(2 * INITIALISE_WITHIN_MS))
         .then(() => countDown(workload, countDownLatch, LATCH_PREFIX + name))
         .catch(() => undefined)
     }
@@ -108,16 +111,17 @@ async function countDown(
   latch: string,
 ): Promise<void> {
   const from = now()
-  const step = (): Promise<number> => {
+  const countDownOnce = (): Promise<number> => {
     record({ is: 'counted', latch })
     return countDownLatch.countDown()
   }
-  // At 0 the latch is unset or open. A read is not proof that it is set: it may show a write that a failover undoes.
-  if ((await countDownLatch.getCount()) === 0 || (await step()) === 0) return
+  // Stop if the count is 0, which means that the latch is unset or open. Confirm a non-zero count with a
+  // count-down, because a read may show a write that a failover undoes.
+  if ((await countDownLatch.getCount()) === 0 || (await countDownOnce()) === 0) return
   const opened = countDownLatch.tryWait({ waitTime: EPOCH_MS }).then((isOpen) => (isOpen ? now() : undefined))
   const at = opened.catch(() => undefined)
   for (let isOpen = false; !isOpen;) {
-    isOpen = (await step()) === 0
+    isOpen = (await countDownOnce()) === 0
     await sleep(random.between(0, 30))
   }
   const openedAt = await at
@@ -139,16 +143,16 @@ export function sharedExcesses(history: History): (Overlap & { readonly out: num
       out += by
       if (out <= TOTAL_PERMITS) return []
       const losses = lossesOf(history, key, { from: firstUse, to: t })
-      const added = losses.reduce((sum, loss) => sum + permitsInUse(history, key, loss), 0)
-      const cause = out <= TOTAL_PERMITS + added ? losses.at(-1) : undefined
+      const extraPermits = losses.reduce((sum, loss) => sum + permitsInUse(history, key, loss), 0)
+      const cause = out <= TOTAL_PERMITS + extraPermits ? losses.at(-1) : undefined
       return [{ key, from: t, to: changes[i + 1]?.t ?? t, calls: [], cause, out }]
     })
   })
 }
 
 /**
- * Returns the permits in use during a loss. They are released into a counter that never subtracted them, which
- * raises the limit.
+ * Returns the permits that were in use during a data loss. Their release adds them to a counter that never
+ * subtracted them, so the semaphore can then grant that many more.
  */
 function permitsInUse(history: History, semaphore: string, loss: Span): number {
   const inUse = [
@@ -175,8 +179,9 @@ export function checkSharedSemaphores(history: History): Finding[] {
 }
 
 /**
- * The waiters that passed a shared latch before enough count-downs were sent, answered or not. Each span ends with
- * the count-down that should have opened the latch, or with the last one if there were too few.
+ * Returns the spans in which a waiter had passed a shared latch before enough count-downs were sent. Each
+ * span ends with the count-down that should have opened the latch, or with the last one if there were too
+ * few.
  */
 export function earlySharedLatches(history: History): (Overlap & { readonly counted: number })[] {
   return history.opened.flatMap(({ latch: key, from, at }) => {

@@ -22,7 +22,7 @@ const WAIT_MS = 2_000
 const RETRY_DELAY_MS = 50
 /** A command without a reply is completed or compensated after the client reconnects, within this time. */
 const COMPLETE_WITHIN_MS = 20_000
-/** The TTL removes the semaphores of a killed worker. */
+/** The TTL of each semaphore, so that those of a killed worker expire. */
 const TTL_MS = 120_000
 
 /**
@@ -36,27 +36,27 @@ export async function semaphoreRound(
 ): Promise<SemaphoreEvent | undefined> {
   const from = now()
   const semaphore = holdfast.semaphore(name)
-  const begun = await semaphore.trySet(TOTAL_PERMITS, { ttl: TTL_MS }).catch(() => false)
-  if (!begun) return undefined
-  let out = 0
+  const isInitialised = await semaphore.trySet(TOTAL_PERMITS, { ttl: TTL_MS }).catch(() => false)
+  if (!isInitialised) return undefined
+  let permitsInUse = 0
   let most = 0
   let overAt: number | undefined
   let overMs = 0
   let changedAt = from
-  const change = (permits: number): void => {
+  const trackPermits = (permits: number): void => {
     const t = now()
-    if (out > TOTAL_PERMITS) overMs += t - changedAt
+    if (permitsInUse > TOTAL_PERMITS) overMs += t - changedAt
     changedAt = t
-    out += permits
-    most = Math.max(most, out)
-    if (out > TOTAL_PERMITS) overAt ??= t
+    permitsInUse += permits
+    most = Math.max(most, permitsInUse)
+    if (permitsInUse > TOTAL_PERMITS) overAt ??= t
   }
   const operate = async (): Promise<void> => {
     const permits = random.between(1, 2)
     await semaphore.using(permits, { waitTime: WAIT_MS }, async () => {
-      change(permits)
+      trackPermits(permits)
       await sleep(random.between(0, 10))
-      change(-permits)
+      trackPermits(-permits)
     })
   }
   const caller = async (): Promise<void> => {
@@ -74,8 +74,8 @@ export async function semaphoreRound(
 async function waitForAllPermits(semaphore: Semaphore): Promise<number | undefined> {
   const endAt = now() + COMPLETE_WITHIN_MS
   for (;;) {
-    const left = await semaphore.available().catch(() => undefined)
-    if (left === TOTAL_PERMITS || now() >= endAt) return left
+    const availableCount = await semaphore.available().catch(() => undefined)
+    if (availableCount === TOTAL_PERMITS || now() >= endAt) return availableCount
     await sleep(RETRY_DELAY_MS)
   }
 }
@@ -108,8 +108,8 @@ export function checkUnleasedPermits(history: History): Finding[] {
       at: t,
       message: `${String(left)} of ${String(TOTAL_PERMITS)} ${semaphore} were available at the end`,
     }))
-  return [...exceeded, ...miscounted].map((found) => ({
-    ...found,
+  return [...exceeded, ...miscounted].map((finding) => ({
+    ...finding,
     check: 'bare',
     lock: undefined,
     calls: [],

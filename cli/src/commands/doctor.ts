@@ -8,15 +8,19 @@ import type { OutputOptions } from './inspect.js'
 /** The options of `holdfast doctor`. */
 export interface DoctorCommandOptions extends OutputOptions, Pick<DoctorOptions, 'objects' | 'name'> {}
 
-/** Checks the servers and prints the report. @throws Exit if it has an error or a warning, or if connecting fails */
+/**
+ * Checks the servers and prints the report.
+ * @throws Exit if the report has an error or a warning, or if connecting fails
+ */
 export async function doctor(options: DoctorCommandOptions): Promise<void> {
   const { url, objects, name } = options
-  const show = (report: DoctorReport): void => {
+  const printReport = (report: DoctorReport): void => {
     print(options.json === true ? formatJson(report) : escapeLines(report.text().trimEnd()))
   }
   let report: DoctorReport
   try {
-    // The doctor never creates the table. With `createTable: false` it would report a missing one as an error.
+    // `createTable: true` is safe, because the doctor never creates the table. With `false`, the doctor would
+    // report a missing table as an error.
     report = await withInspection(options, (holdfast) => holdfast.doctor({ objects, name }), {
       createTable: true,
     })
@@ -27,9 +31,9 @@ export async function doctor(options: DoctorCommandOptions): Promise<void> {
       error.code === EXIT_CODES.unavailable &&
       describeAddress(url).store === 'zookeeper'
     )
-      show(await Holdfast.doctor(url, { objects, name }))
+      printReport(await Holdfast.doctor(url, { objects, name }))
     throw error
   }
-  show(report)
+  printReport(report)
   if (!report.ok) throw new Exit(EXIT_CODES.busy)
 }

@@ -42,7 +42,10 @@ export async function elect(
   return exitCodeOf(name, outcome)
 }
 
-/** Campaigns, and runs the command for one term. Uses `leader.run`, which retries after an outage but rejects if the server refuses. */
+/**
+ * Campaigns for leadership, then runs the command for one term. Retries after an outage, but rejects if the
+ * server refuses the request.
+ */
 function runTerm(leader: Leader, command: SupervisedCommand): Promise<CommandOutcome> {
   return interruptible((interrupted) => {
     const elected = new AbortController()
@@ -60,7 +63,10 @@ function runTerm(leader: Leader, command: SupervisedCommand): Promise<CommandOut
   })
 }
 
-/** Like `runTerm`, but also retries when the server refuses: an earlier term has shown that the permissions suffice. */
+/**
+ * Like `runTerm`, but also retries when the server refuses the request. An earlier term has shown that this
+ * user has the necessary permissions.
+ */
 async function runNextTerm(leader: Leader, command: SupervisedCommand): Promise<CommandOutcome> {
   for (;;) {
     try {

@@ -8,7 +8,7 @@ import { print, log } from '../output/print.js'
 import { formatJson, quoted } from '../output/text.js'
 import type { OutputOptions } from './inspect.js'
 
-/** Forces the release of a lock, after confirmation. @throws Exit if it is free, or the user declines */
+/** Forces the release of a lock, after confirmation. @throws Exit if the lock is free or the user declines */
 export async function free(name: string, options: OutputOptions & { readonly yes?: true }): Promise<void> {
   await withInspection(options, async (holdfast, where) => {
     const lock = await findLock(holdfast, name)
@@ -65,7 +65,8 @@ async function forceRelease(holdfast: Holdfast, { name, type, holders }: LockInU
     case 'writeLock':
       return holdfast.readWriteLock(name).write.forceRelease()
     default:
-      // Also notifies the head of the queue, if there is one.
+      // A fair lock's `forceRelease` also works on a plain lock, and notifies the first queued waiter, if
+      // any.
       return holdfast.fairLock(name).forceRelease()
   }
 }

@@ -1,4 +1,7 @@
-/** Finds out who holds a busy lock or semaphore. For a lock this needs no scan and no additional ACL permissions. */
+/**
+ * Identifies the holders of a busy lock or semaphore. For a lock, this needs no key scan and no extra ACL
+ * permissions.
+ */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Holder, Holdfast } from 'holdfast'
 import { lockNamed } from '../find-lock.js'
@@ -6,7 +9,10 @@ import { describeProcess } from '../output/locks.js'
 import { countEnclosing } from '../running/nesting.js'
 import { selectLock, type LockKindOptions } from './lock-options.js'
 
-/** The time limit for finding permit holders. Scanning a large Redis is slow, and the result only adds to a message. */
+/**
+ * The time limit for finding permit holders. Scanning a large Redis is slow, and the result is only used in a
+ * message.
+ */
 const MAX_SCAN_MS = 3_000
 const MAX_LISTED_HOLDERS = 3
 
@@ -16,15 +22,18 @@ export async function describeHolders(
   name: string,
   kind: LockKindOptions,
 ): Promise<string | undefined> {
-  if (kind.permits !== undefined) return describePermitHolders(await permitHolders(holdfast, name))
+  if (kind.permits !== undefined) return describePermitHolders(await findPermitHolders(holdfast, name))
   const locks = blockingLocks(holdfast, name, kind)
   const holders = await Promise.all(locks.map((lock) => lock.holder().catch(() => undefined)))
-  const holder = holders.find((one) => one !== undefined)
+  const holder = holders.find((candidate) => candidate !== undefined)
   return holder && describeProcess(holder)
 }
 
-/** A permit's id does not identify its process, so the presence records of all processes have to be searched. */
-async function permitHolders(holdfast: Holdfast, name: string): Promise<readonly Holder[]> {
+/**
+ * Returns the holders of a semaphore's permits. This scans the presence records of all processes, because a
+ * permit's id does not identify its process.
+ */
+async function findPermitHolders(holdfast: Holdfast, name: string): Promise<readonly Holder[]> {
   const lock = await Promise.race([
     lockNamed(holdfast, name).catch(() => undefined),
     sleep(MAX_SCAN_MS, undefined, { ref: false }),
@@ -34,11 +43,11 @@ async function permitHolders(holdfast: Holdfast, name: string): Promise<readonly
 
 /** Lists up to `MAX_LISTED_HOLDERS` distinct processes that hold permits. Returns undefined if none is known. */
 function describePermitHolders(permits: readonly Holder[]): string | undefined {
-  const known = permits.filter(({ process }) => process !== undefined).map(describeProcess)
-  const named = [...new Set(known)].sort().slice(0, MAX_LISTED_HOLDERS)
-  if (named.length === 0) return undefined
-  const isComplete = permits.every((permit) => named.includes(describeProcess(permit)))
-  return named.join('; ') + (isComplete ? '' : ' and others')
+  const knownProcesses = permits.filter(({ process }) => process !== undefined).map(describeProcess)
+  const listedProcesses = [...new Set(knownProcesses)].sort().slice(0, MAX_LISTED_HOLDERS)
+  if (listedProcesses.length === 0) return undefined
+  const isComplete = permits.every((permit) => listedProcesses.includes(describeProcess(permit)))
+  return listedProcesses.join('; ') + (isComplete ? '' : ' and others')
 }
 
 /** Whether an enclosing `holdfast` holds the lock or all acquired permits, in which case waiting would deadlock. */
@@ -53,9 +62,11 @@ export async function isHeldByParent(
     return counts.some((count) => count > 0)
   }
   const semaphore = holdfast.permitSemaphore(name)
-  const enclosing = await countEnclosing(async (id) => (await semaphore.remainingTime(id)) > 0)
+  const enclosingPermitCount = await countEnclosing(async (id) => (await semaphore.remainingTime(id)) > 0)
   // If an unrelated process holds a permit, it will release it eventually, so waiting can succeed.
-  return enclosing > 0 && enclosing === (await semaphore.acquired().catch(() => undefined))
+  return (
+    enclosingPermitCount > 0 && enclosingPermitCount === (await semaphore.acquired().catch(() => undefined))
+  )
 }
 
 /** The locks whose holders can block the selected one. For a read/write lock, these are both sides. */

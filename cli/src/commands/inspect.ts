@@ -27,12 +27,12 @@ export async function list(pattern: string | undefined, options: OutputOptions):
   else printRows(locks.map(pipedRow))
 }
 
-/** Shows one lock with its holders and waiters. @throws Exit if it is free */
+/** Shows one lock with its holders and waiters. @throws Exit if the lock is free */
 export async function show(name: string, options: OutputOptions): Promise<void> {
   const lock = await withInspection(options, async (holdfast, where) => {
-    const found = await findLock(holdfast, name)
-    if (found === undefined) throw notHeldError(name, where)
-    return { ...found, token: await tokenOf(holdfast, found) }
+    const heldLock = await findLock(holdfast, name)
+    if (heldLock === undefined) throw notHeldError(name, where)
+    return { ...heldLock, token: await readToken(holdfast, heldLock) }
   })
   if (options.json === true) print(formatJson(lock))
   else if (process.stdout.isTTY) showOnTerminal(lock, lock.token)
@@ -46,17 +46,23 @@ function noMatchMessage(pattern: string | undefined): string {
 }
 
 /** Reads the holder's term number or fencing token. Returns undefined if it has none or the read fails. */
-async function tokenOf(holdfast: Holdfast, { name, type, holders }: LockInUse): Promise<number | undefined> {
+async function readToken(
+  holdfast: Holdfast,
+  { name, type, holders }: LockInUse,
+): Promise<number | undefined> {
   const [holder] = holders
-  // An election is stored like a lock or fair lock, so either may be one until its holder has published `acquiredAs`.
-  const kinds = holder?.acquiredAs === undefined ? ['lock', 'fairLock'] : ['leader', 'fencedLock']
-  if (!kinds.includes(holder?.acquiredAs ?? type)) return undefined
-  // The ACL may forbid reading tokens if this user needs no fenced locks.
-  const current = await holdfast
+  // An election is stored as a lock or fair lock. Until the holder has published `acquiredAs`, a lock of
+  // either type may therefore be an election.
+  const kindsWithToken = holder?.acquiredAs === undefined ? ['lock', 'fairLock'] : ['leader', 'fencedLock']
+  if (!kindsWithToken.includes(holder?.acquiredAs ?? type)) return undefined
+  // Ignore errors: the ACL may forbid reading tokens if this user does not use fenced locks.
+  const currentLeader = await holdfast
     .leader(name)
     .current()
     .catch(() => undefined)
-  return current?.owner === holder?.owner && current?.token !== 0 ? current?.token : undefined
+  return currentLeader?.owner === holder?.owner && currentLeader?.token !== 0
+    ? currentLeader?.token
+    : undefined
 }
 
 function tokenSuffix({ holders }: LockInUse, token: number | undefined): string {
@@ -65,7 +71,10 @@ function tokenSuffix({ holders }: LockInUse, token: number | undefined): string 
   return `, ${kind === undefined ? 'latest term' : kind === 'leader' ? 'term' : 'token'} ${String(token)}`
 }
 
-function rowsOf({ holders, queue }: LockInUse): readonly (readonly [string, string, string, string])[] {
+function holderAndWaiterRows({
+  holders,
+  queue,
+}: LockInUse): readonly (readonly [string, string, string, string])[] {
   return [
     ...holders.map(
       (holder) => ['holds', describeProcess(holder), formatElapsed(holder), holder.owner] as const,
@@ -76,11 +85,14 @@ function rowsOf({ holders, queue }: LockInUse): readonly (readonly [string, stri
   ]
 }
 
-/** Prints a lock for people. An owner id has over 50 characters, so it gets its own line to fit 80 columns. */
+/**
+ * Prints a lock in readable form. An owner id has over 50 characters, so it gets its own line to fit 80
+ * columns.
+ */
 function showOnTerminal(lock: LockInUse, token: number | undefined): void {
   const ttl = lock.remaining === Infinity ? 'no TTL' : `TTL ${formatDuration(lock.remaining)} unless renewed`
   print(`${escapeUnprintable(lock.name)} (${acquiredAs(lock)})${tokenSuffix(lock, token)}, ${ttl}`)
-  for (const [role, process, duration, owner] of rowsOf(lock)) {
+  for (const [role, process, duration, owner] of holderAndWaiterRows(lock)) {
     print(`${role}  ${escapeUnprintable(process)}${duration === '' ? '' : `, for ${duration}`}`)
     if (owner !== '' && owner !== process) print(`       owner ${escapeUnprintable(owner)}`)
   }
@@ -93,5 +105,5 @@ function showPiped(lock: LockInUse): void {
       ? 'held without a time limit'
       : `free in ${formatDuration(lock.remaining)} if nobody renews it`
   print(`${escapeUnprintable(lock.name)} (${lock.type}), ${ttl}`)
-  printRows(rowsOf(lock))
+  printRows(holderAndWaiterRows(lock))
 }

@@ -37,7 +37,7 @@ export async function waitForLatch(name: string, options: OutputOptions): Promis
   const deadlineMs = performance.now() + (options.wait ?? Infinity) * 1_000
   const open = await withInspection(options, async (holdfast) => {
     const latch = holdfast.countDownLatch(name)
-    // This read only serves a message, so ignore its errors: the wait itself survives an outage.
+    // The count is read only to print a hint, so errors are ignored. `tryWait` below survives an outage.
     if (isInteractive() && (await latch.getCount().catch(() => undefined)) === 0) reportMissingLatch(name)
     const waitTime = Math.max(0, deadlineMs - performance.now())
     return interruptible((signal) => latch.tryWait({ waitTime, signal }))
@@ -57,7 +57,10 @@ function printCount(name: string, count: number, options: OutputOptions): void {
   print(options.json === true ? formatJson({ name, count }) : String(count))
 }
 
-/** A latch is deleted when it reaches zero, so a mistyped name looks like an open latch. */
+/**
+ * Prints a hint that the latch does not exist. A latch is deleted when it reaches zero, so a mistyped name
+ * would otherwise look like an open latch.
+ */
 function reportMissingLatch(name: string): void {
   logIfInteractive(
     `There is no latch ${quoted(name)}: it has reached zero or was never set. Both count as open`,

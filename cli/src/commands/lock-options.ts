@@ -20,13 +20,13 @@ export interface LeaseFlags {
 /** The lease on a lock or on a semaphore permit. */
 export type AnyLease = Lease | PermitLease
 
-/** A shorter lease could expire before a busy machine has renewed it. */
+/** The minimum for `--lease`. A shorter lease could expire before a busy machine has renewed it. */
 const MIN_LEASE_S = 2
 const DEFAULT_GRACE_S = 5
 const SECOND_MS = 1_000
 
 /** Validates `--lease` and `--grace`, and converts them to milliseconds. @throws InvalidArgumentError */
-export function leaseTimes({ lease, grace }: LeaseFlags): {
+export function parseLeaseTimes({ lease, grace }: LeaseFlags): {
   readonly leaseMs: number
   readonly graceMs: number
 } {

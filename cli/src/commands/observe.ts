@@ -10,8 +10,8 @@ import type { OutputOptions } from './inspect.js'
 
 /** Prints the leader and a line for each change, until interrupted. */
 export async function observe(name: string, options: OutputOptions): Promise<void> {
-  const format = options.json === true ? asJson : asText
-  const work = (holdfast: Holdfast): Promise<void> =>
+  const format = options.json === true ? formatLeaderJson : formatLeaderText
+  const printLeaders = (holdfast: Holdfast): Promise<void> =>
     interruptible(async (signal) => {
       for await (const leader of holdfast.leader(name).observe({ signal })) print(format(leader))
     }).catch(async (error: unknown) => {
@@ -19,20 +19,22 @@ export async function observe(name: string, options: OutputOptions): Promise<voi
       const type = (await findLock(holdfast, name))?.type ?? 'another kind of object'
       throw new Exit(EXIT_CODES.unavailable, `${quoted(name)} is not an election: it is stored as ${type}`)
     })
-  // Poll, to stay read-only: on PostgreSQL a subscriber writes to the lock's row, creating it if necessary.
-  await withInspection(options, work, { subscriber: 'off' })
+  // Poll instead of subscribing, so that the command stays read-only. On PostgreSQL, a subscriber writes to
+  // the lock's row and creates it if necessary.
+  await withInspection(options, printLeaders, { subscriber: 'off' })
 }
 
-function asJson(leader: CurrentLeader | undefined): string {
+function formatLeaderJson(leader: CurrentLeader | undefined): string {
   return formatJson(leader === undefined ? null : { ...leader, time: Date.now() })
 }
 
-function asText(leader: CurrentLeader | undefined): string {
+function formatLeaderText(leader: CurrentLeader | undefined): string {
   const time = new Date().toISOString()
   if (leader === undefined) return `${time}  nobody leads`
-  // A plain lock has no token, but an earlier election under its name may have left one.
+  // A token alone does not prove leadership: a plain lock may show the token of an earlier election with the
+  // same name.
   const { token, acquiredAs = 'leader' } = leader
-  const leads = token > 0 && (acquiredAs === 'leader' || acquiredAs === 'fencedLock')
-  const role = leads ? `leads, term ${String(token)}` : 'holds a plain lock, and is not a leader'
+  const isLeader = token > 0 && (acquiredAs === 'leader' || acquiredAs === 'fencedLock')
+  const role = isLeader ? `leads, term ${String(token)}` : 'holds a plain lock, and is not a leader'
   return `${time}  ${escapeUnprintable(describeProcess(leader))} ${role}`
 }

@@ -34,7 +34,7 @@ interface AcquireRequest extends RunOptions {
 
 const SECOND_MS = 1_000
 const REPORT_WAIT_AFTER_MS = 1_000
-/** Lets the library's timer for `minHold` fire before the one for `--stay`. */
+/** An extra delay for `--stay`, so that the library's `minHold` timer fires before this process exits. */
 const STAY_MARGIN_MS = 50
 const MAX_TIMER_MS = 2 ** 31 - 1
 
@@ -44,18 +44,19 @@ export async function run(name: string, argv: CommandArgv, options: RunOptions):
   if (stay === true && minHold === undefined) throw new Exit(EXIT_CODES.usage, '--stay needs --min-hold')
   if (stay !== true) process.on('warning', suggestStay)
   const { command, settings } = prepareCommand(argv, options)
-  const wait = options.nonblock === true ? 0 : options.wait
-  const deadlineMs = monotonicMs() + (wait ?? Infinity) * SECOND_MS
+  const waitSeconds = options.nonblock === true ? 0 : options.wait
+  const deadlineMs = monotonicMs() + (waitSeconds ?? Infinity) * SECOND_MS
   const maxHoldMs = options.maxHold === undefined ? undefined : options.maxHold * SECOND_MS
-  const storeOptions = wait === undefined ? options : { ...options, wait }
+  const storeOptions = waitSeconds === undefined ? options : { ...options, wait: waitSeconds }
   const outcome = await withConnection(storeOptions, settings, (holdfast) =>
     interruptible(async (signal) => {
       const lease = await acquire(holdfast, name, { ...options, signal, deadlineMs })
       signal.throwIfAborted()
       const stayUntilMs = monotonicMs() + (minHold ?? 0) * SECOND_MS + STAY_MARGIN_MS
-      const ended = await supervise(lease, { ...command, maxHoldMs })
-      if (stay === true && !ended.lost && !wasAskedToEnd(ended)) await stayUntil(stayUntilMs)
-      return ended
+      const commandOutcome = await supervise(lease, { ...command, maxHoldMs })
+      if (stay === true && !commandOutcome.lost && !wasAskedToEnd(commandOutcome))
+        await stayUntil(stayUntilMs)
+      return commandOutcome
     }),
   )
   return exitCodeOf(name, outcome)
@@ -63,12 +64,13 @@ export async function run(name: string, argv: CommandArgv, options: RunOptions):
 
 /** Sleeps until `endMs`, for `--stay`. A signal ends the sleep early without changing the exit code. */
 function stayUntil(endMs: number): Promise<void> {
-  const ms = Math.min(Math.max(0, endMs - monotonicMs()), MAX_TIMER_MS)
-  return interruptible((signal) => sleep(ms, undefined, { signal }).catch(() => undefined))
+  const delayMs = Math.min(Math.max(0, endMs - monotonicMs()), MAX_TIMER_MS)
+  return interruptible((signal) => sleep(delayMs, undefined, { signal }).catch(() => undefined))
 }
 
 function suggestStay({ code }: NodeJS.ErrnoException): void {
-  if (code === 'HOLDFAST_MIN_HOLD') log('--min-hold may not be kept: add --stay to wait until it is over')
+  if (code === 'HOLDFAST_MIN_HOLD')
+    log('--min-hold may end early when this process exits: add --stay to wait until it is over')
 }
 
 async function acquire(holdfast: Holdfast, name: string, request: AcquireRequest): Promise<AnyLease> {
@@ -86,11 +88,11 @@ async function acquire(holdfast: Holdfast, name: string, request: AcquireRequest
   }
   // Stay silent by default: a busy lock is normal when several hosts share a crontab, and cron mails any output.
   const verbose = request.verbose === true || isInteractive()
-  const reminder = setTimeout(() => {
+  const waitMessageTimer = setTimeout(() => {
     if (verbose) log(`Waiting for ${quoted(name)}`)
   }, REPORT_WAIT_AFTER_MS)
   const lease = await attempt(Math.max(0, Math.ceil(deadlineMs - monotonicMs()))).finally(() => {
-    clearTimeout(reminder)
+    clearTimeout(waitMessageTimer)
   })
   if (lease !== undefined) return lease
   if (!verbose) throw new Exit(conflictExitCode, '')

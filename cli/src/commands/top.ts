@@ -39,8 +39,8 @@ export async function top(
       const poller = new Poller(options.json === true ? log : showOutage)
       try {
         while (!signal.aborted) {
-          const found = await poller.poll(listLocks(holdfast, pattern))
-          if (!(found instanceof UnavailableError)) showLocks(found, options, draw)
+          const pollResult = await poller.poll(listLocks(holdfast, pattern))
+          if (!(pollResult instanceof UnavailableError)) showLocks(pollResult, options, draw)
           await sleep(options.interval * 1_000, undefined, { signal }).catch(() => undefined)
         }
       } finally {
@@ -52,18 +52,23 @@ export async function top(
   )
 }
 
-function showLocks(found: readonly LockInUse[], options: OutputOptions, draw: (text: string) => void): void {
-  const locks = [...found].sort((one, other) => other.queue.length - one.queue.length)
+function showLocks(
+  unsortedLocks: readonly LockInUse[],
+  options: OutputOptions,
+  draw: (text: string) => void,
+): void {
+  const locks = [...unsortedLocks].sort((a, b) => b.queue.length - a.queue.length)
   if (options.json === true) print(formatJson(locks))
   else draw(renderScreen(locks))
 }
 
 function renderScreen(locks: readonly LockInUse[]): string {
   const maxRows = Math.max(1, (process.stdout.rows || 24) - RESERVED_LINES)
-  const waiting = locks.reduce((sum, { queue }) => sum + queue.length, 0)
-  const title = `${String(locks.length)} held, ${String(waiting)} waiting, ${new Date().toLocaleTimeString()} (q quits)`
-  const shown = locks.slice(0, maxRows)
-  const more = locks.length > shown.length ? [`and ${String(locks.length - shown.length)} more`] : []
-  const table = shown.length === 0 ? [] : [formatTable(LOCK_HEADINGS, shown.map(terminalRow))]
-  return [title, ...table, ...more].join('\n')
+  const waiterCount = locks.reduce((sum, { queue }) => sum + queue.length, 0)
+  const title = `${String(locks.length)} held, ${String(waiterCount)} waiting, ${new Date().toLocaleTimeString()} (q quits)`
+  const visibleLocks = locks.slice(0, maxRows)
+  const overflowLine =
+    locks.length > visibleLocks.length ? [`and ${String(locks.length - visibleLocks.length)} more`] : []
+  const table = visibleLocks.length === 0 ? [] : [formatTable(LOCK_HEADINGS, visibleLocks.map(terminalRow))]
+  return [title, ...table, ...overflowLine].join('\n')
 }

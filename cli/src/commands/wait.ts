@@ -12,17 +12,20 @@ import type { OutputOptions } from './inspect.js'
 const MIN_POLL_MS = 100
 const MAX_POLL_MS = 2_000
 
-/** Waits until a lock is free, without taking it. @throws Exit if `-w` expires while it is held or during an outage */
+/**
+ * Waits until a lock is free, without taking it.
+ * @throws Exit if `-w` expires while the lock is held or the server is unavailable
+ */
 export async function waitUntilFree(name: string, options: OutputOptions): Promise<void> {
   const deadlineMs = performance.now() + (options.wait ?? Infinity) * 1_000
   const held = await withInspection(options, (holdfast) =>
     interruptible(async (signal) => {
       const poller = new Poller()
       for (let delayMs = MIN_POLL_MS; ; delayMs = Math.min(delayMs * 2, MAX_POLL_MS)) {
-        const found = await poller.poll(findLock(holdfast, name))
-        if (found === undefined) return false
+        const pollResult = await poller.poll(findLock(holdfast, name))
+        if (pollResult === undefined) return false
         const remainingMs = deadlineMs - performance.now()
-        if (remainingMs <= 0 && found instanceof UnavailableError) throw found
+        if (remainingMs <= 0 && pollResult instanceof UnavailableError) throw pollResult
         if (remainingMs <= 0) return true
         await sleep(Math.min(delayMs, remainingMs), undefined, { signal }).catch(() => undefined)
         signal.throwIfAborted()

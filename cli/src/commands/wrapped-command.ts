@@ -7,7 +7,7 @@ import { quoted } from '../output/text.js'
 import { checkEncoding } from '../running/encoding.js'
 import { TERMINATING_SIGNALS } from '../running/protocol.js'
 import type { SupervisedCommand, CommandOutcome } from '../running/supervise.js'
-import { leaseTimes, type LeaseFlags } from './lock-options.js'
+import { parseLeaseTimes, type LeaseFlags } from './lock-options.js'
 
 /** A command's file and arguments. */
 export type CommandArgv = readonly [file: string, ...args: string[]]
@@ -24,9 +24,9 @@ export function prepareCommand(
   options: HolderOptions,
 ): { readonly command: SupervisedCommand; readonly settings: HoldfastOptions } {
   const [file, ...args] = argv
-  const { leaseMs, graceMs } = leaseTimes(options)
+  const { leaseMs, graceMs } = parseLeaseTimes(options)
   checkEncoding(argv)
-  // Node reaps only the children that it has spawned.
+  // PID 1 has to reap orphaned processes, but Node reaps only the children that it has spawned.
   if (process.pid === 1)
     log(
       'Running as PID 1, where orphaned processes remain zombies. Start holdfast under an init such as tini',
@@ -51,7 +51,7 @@ export function exitCodeOf(
   if (exceededMaxHold)
     throw new Exit(
       EXIT_CODES.lost,
-      `The command was ended because it held ${quoted(name)} for all of --max-hold`,
+      `The command was terminated because it held ${quoted(name)} for longer than --max-hold`,
     )
   if (interrupted) {
     // Ctrl-C reached only the command's process group. Forward it to ours, so that a calling script stops too.

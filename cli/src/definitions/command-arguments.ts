@@ -1,4 +1,4 @@
-/** Separates the command that `run` and `elect` start from their own arguments. */
+/** Splits the command line of `run` and `elect` into holdfast's arguments and the command to start. */
 import type { Command, Option } from 'commander'
 import type { CommandArgv } from '../commands/wrapped-command.js'
 import { EXIT_CODES, Exit } from '../exit.js'
@@ -6,17 +6,20 @@ import { EXIT_CODES, Exit } from '../exit.js'
 const EXAMPLE = 'as in: holdfast run nightly -- ./report.sh'
 
 /**
- * Refuses a command that precedes `--`. This runs before Commander parses, which would act on the command's own `-h`
- * or `-V` and exit with 0.
+ * Rejects a command line in which the wrapped command does not follow `--`. Call this before Commander
+ * parses, because Commander would treat the wrapped command's `-h` or `-V` as its own and exit with 0.
  * @throws Exit
  */
 export function checkSeparator(holdfast: Command, argv: readonly string[]): void {
   const [subcommand] = operandsOf(argv, holdfast.options)
-  const command = holdfast.commands.find((one) => one.name() === subcommand)
+  const command = holdfast.commands.find((candidate) => candidate.name() === subcommand)
   if (command === undefined || !['run', 'elect'].includes(command.name())) return
-  const [, , extra] = operandsOf(argv, [...holdfast.options, ...command.options])
-  if (extra !== undefined)
-    throw new Exit(EXIT_CODES.usage, `Unexpected argument '${extra}'. Put the command after --, ${EXAMPLE}`)
+  const [, , extraOperand] = operandsOf(argv, [...holdfast.options, ...command.options])
+  if (extraOperand !== undefined)
+    throw new Exit(
+      EXIT_CODES.usage,
+      `Unexpected argument '${extraOperand}'. Put the command after --, ${EXAMPLE}`,
+    )
 }
 
 /** Returns the command after `--`, or `/bin/sh -c LINE` if `-c` was given. @throws Exit */
@@ -55,7 +58,7 @@ function takesNextArgument(arg: string, options: readonly Option[]): boolean {
   const needsValue = (flag: string): boolean =>
     options.some(({ short, long, required }) => required && (flag === short || flag === long))
   if (arg.startsWith('--')) return needsValue(arg)
-  // In a group such as `-nw5`, the first option with a value takes the rest of the word.
+  // In combined options such as `-nw5`, the first option that needs a value takes the rest of the argument.
   const letters = arg.slice(1).split('')
   return letters.findIndex((letter) => needsValue(`-${letter}`)) === letters.length - 1
 }

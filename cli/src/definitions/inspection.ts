@@ -4,7 +4,7 @@ import { addSimpleCommand, withWait } from './simple-command.js'
 import { parseSeconds } from './values.js'
 
 const INTERRUPTED_EXIT = { 130: 'stopped with Ctrl-C' }
-const UNAVAILABLE_EXIT = { 69: 'the server is unreachable or refused, or the name holds other data' }
+const UNAVAILABLE_EXIT = { 69: 'the server is unavailable, or the name holds data that is not a lock' }
 
 /** Defines the commands that inspect locks and servers. */
 export function addInspection(holdfast: Command): void {
@@ -38,7 +38,7 @@ function addListings(holdfast: Command): void {
     usage: 'top [pattern]',
     description: 'show a live table of held locks; q quits',
     example: "top 'orders:*' -d 5",
-    exits: { 0: 'quit with q', ...INTERRUPTED_EXIT },
+    exits: { 0: 'stopped with the q key', ...INTERRUPTED_EXIT },
     load: async () => (await import('../commands/top.js')).top,
   }).option('-d, --interval <duration>', 'refresh interval, e.g. 2 or 500ms', parseSeconds, 1)
 }

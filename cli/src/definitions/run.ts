@@ -6,7 +6,7 @@ import { integerParser, parseSeconds } from './values.js'
 
 const DEFAULT_LEASE_S = 30
 const MAX_HOLDER_LENGTH = 64
-/** Just below Node's maximum timer delay of 24.8 days. */
+/** The limit for `--max-hold`, just below Node's maximum timer delay of 24.8 days. */
 const MAX_HOLD_DAYS = 24
 const DAY_S = 86_400
 
@@ -75,7 +75,7 @@ export function addRun(holdfast: Command): void {
     )
     .option('--min-hold <seconds>', 'hold the lock for at least this long', parseSeconds)
     .option('--stay', 'do not exit until --min-hold is over (needed on ZooKeeper)')
-    .option('--max-hold <seconds>', 'end the command after this time', parseMaxHold)
+    .option('--max-hold <seconds>', 'terminate the command after this time', parseMaxHold)
     .option('-v, --verbose', 'print the holder even when stderr is not a terminal')
     .addOption(new Alias('--timeout <seconds>', 'wait').argParser(parseSeconds))
     .addOption(new Alias('--nb, --nonblocking', 'nonblock'))
@@ -115,7 +115,7 @@ function addWrapperCommand(holdfast: Command, subcommand: string, nameHelp: stri
     .usage('[options] <name> -- <command…>')
     .argument('<name>', nameHelp)
     .argument('[command...]', 'the command and its arguments, after --')
-    .option('-c, --command <line>', 'run this line with /bin/sh instead')
+    .option('-c, --command <line>', 'run this command line with /bin/sh')
 }
 
 function addLockKinds(command: Command): void {

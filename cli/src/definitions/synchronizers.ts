@@ -58,7 +58,7 @@ export function addLatch(holdfast: Command): void {
 
 /** Defines `semaphore` and its subcommands. */
 export function addSemaphore(holdfast: Command): void {
-  const semaphore = holdfast.command('semaphore').description('manage the permits of run --permits')
+  const semaphore = holdfast.command('semaphore').description('manage the semaphores that run --permits uses')
   const help = { example: 'semaphore set uploads 4', exits: SUCCESS }
   withHelp(semaphore, help)
   addSimpleCommand(semaphore, {
@@ -70,7 +70,7 @@ export function addSemaphore(holdfast: Command): void {
   })
   const set = semaphore
     .command('set <name>')
-    .description('set the total; holders keep their permits')
+    .description('set the total number of permits; holders keep theirs')
     .argument('<permits>', '', integerParser(0))
   withHelp(set, help).action(async (name: string, permits: number) => {
     const { setSemaphore } = await import('../commands/semaphore.js')

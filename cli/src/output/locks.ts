@@ -4,17 +4,21 @@ import { formatDuration } from './text.js'
 /** The headings for `terminalRow`. */
 export const LOCK_HEADINGS = ['NAME', 'TYPE', 'HELD BY', 'FOR', 'TTL', 'WAITING']
 
-/** An owner's UUID or a permit's id; the first eight digits identify it well enough for a table. */
+/** Matches an owner's UUID or a permit's id, and captures the first eight digits, which are enough for a table. */
 const LONG_ID = /^([\da-f]{8})[\da-f:-]{24,}/
 
 /** A lock's row for piped output. Scripts parse these columns. */
 export function pipedRow(lock: LockInUse): readonly string[] {
-  return [lock.name, lock.type, heldBy(lock), ...numericColumns(lock)]
+  return [lock.name, lock.type, formatHolders(lock), ...numericColumns(lock)]
 }
 
-/** A lock's row for a terminal: like `pipedRow`, but with the more precise type and shortened ids. */
+/**
+ * Returns a lock's row for a terminal. Unlike `pipedRow`, it shows the kind that the holder reports, and
+ * shortens ids.
+ */
 export function terminalRow(lock: LockInUse): readonly string[] {
-  const holder = lock.holders[0]?.process === undefined ? heldBy(lock).replace(LONG_ID, '$1…') : heldBy(lock)
+  const holder =
+    lock.holders[0]?.process === undefined ? formatHolders(lock).replace(LONG_ID, '$1…') : formatHolders(lock)
   return [lock.name, acquiredAs(lock), holder, ...numericColumns(lock)]
 }
 
@@ -30,12 +34,15 @@ export function describeProcess({ process, owner }: Pick<Holder | Waiter, 'proce
   return `${name === undefined ? '' : `${name}@`}${host}, pid ${String(pid)}`
 }
 
-/** The duration of a hold or wait; empty until its process has published it, after a second or two. */
+/**
+ * Formats how long a lock has been held or waited for. Returns an empty string until the process has
+ * published its start time, which takes a second or two.
+ */
 export function formatElapsed({ since }: Pick<Holder | Waiter, 'since'>): string {
   return since === undefined ? '' : formatDuration(Date.now() - since)
 }
 
-function heldBy({ holders: [first, ...others] }: LockInUse): string {
+function formatHolders({ holders: [first, ...others] }: LockInUse): string {
   if (first === undefined) return ''
   return others.length === 0
     ? describeProcess(first)

@@ -18,25 +18,27 @@ export function escapeLines(text: string): string {
 
 /** Formats a value as one line of JSON, with all unprintable characters escaped. */
 export function formatJson(value: unknown): string {
-  const escaped = (unit: string): string => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`
-  return JSON.stringify(value).replace(UNPRINTABLE, (character) => character.split('').map(escaped).join(''))
+  const escapeCodeUnit = (unit: string): string => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`
+  return JSON.stringify(value).replace(UNPRINTABLE, (character) =>
+    character.split('').map(escapeCodeUnit).join(''),
+  )
 }
 
-const MINUTE = 60
-const HOUR = 60 * MINUTE
-const DAY = 24 * HOUR
+const SECONDS_PER_MINUTE = 60
+const SECONDS_PER_HOUR = 60 * SECONDS_PER_MINUTE
+const SECONDS_PER_DAY = 24 * SECONDS_PER_HOUR
 
 /** Formats a duration in its two largest units: `12 s`, `3 min 20 s`, `2 d 4 h`. */
 export function formatDuration(ms: number): string {
   if (ms === Infinity) return 'no limit'
   const seconds = Math.max(0, Math.round(ms / 1_000))
-  if (seconds < MINUTE) return `${String(seconds)} s`
-  const [large, small, first, second] =
-    seconds < HOUR
-      ? [MINUTE, 1, 'min', 's']
-      : seconds < DAY
-        ? [HOUR, MINUTE, 'h', 'min']
-        : [DAY, HOUR, 'd', 'h']
-  const rest = Math.floor((seconds % large) / small)
-  return `${String(Math.floor(seconds / large))} ${first}${rest === 0 ? '' : ` ${String(rest)} ${second}`}`
+  if (seconds < SECONDS_PER_MINUTE) return `${String(seconds)} s`
+  const [largeUnitSeconds, smallUnitSeconds, largeLabel, smallLabel] =
+    seconds < SECONDS_PER_HOUR
+      ? [SECONDS_PER_MINUTE, 1, 'min', 's']
+      : seconds < SECONDS_PER_DAY
+        ? [SECONDS_PER_HOUR, SECONDS_PER_MINUTE, 'h', 'min']
+        : [SECONDS_PER_DAY, SECONDS_PER_HOUR, 'd', 'h']
+  const smallCount = Math.floor((seconds % largeUnitSeconds) / smallUnitSeconds)
+  return `${String(Math.floor(seconds / largeUnitSeconds))} ${largeLabel}${smallCount === 0 ? '' : ` ${String(smallCount)} ${smallLabel}`}`
 }

@@ -12,8 +12,9 @@ interface Descriptor {
 const INHERITED_AT_START = findInherited()
 
 /**
- * The descriptors above 2 that this process was started with. Empty on systems without Linux's /proc. Those of a
- * preload or the debugger cannot be distinguished from inherited ones, until they are closed.
+ * Returns the descriptors above 2 that this process was started with, or none on systems without Linux's
+ * /proc. Descriptors that a preloaded module or the debugger opened look inherited, so they are included
+ * while they stay open.
  */
 export function inheritedDescriptors(): readonly number[] {
   const isUnchanged = ({ fd, target }: Descriptor): boolean =>
@@ -22,18 +23,19 @@ export function inheritedDescriptors(): readonly number[] {
 }
 
 /**
- * At start-up, Node has opened only anonymous inodes (epoll, eventfd) and pipes of which it holds both ends. The
- * jobserver of make is such a pipe too, but the parent process shares it.
+ * Lists the open descriptors, except Node's internal ones. At start-up, those are anonymous inodes (epoll,
+ * eventfd) and pipes of which Node holds both ends. Both ends of make's jobserver pipe are open too, but that
+ * pipe is kept because the parent process also has it.
  */
 function findInherited(): readonly Descriptor[] {
-  const own = descriptorsOf('self')
-  const shared = new Set(descriptorsOf(parentInProc()).map(({ target }) => target))
+  const descriptors = descriptorsOf('self')
+  const parentTargets = new Set(descriptorsOf(readParentPid()).map(({ target }) => target))
   const isInternal = ({ target, mode }: Descriptor): boolean =>
     target.startsWith('anon_inode:') ||
     (target.startsWith('pipe:') &&
-      !shared.has(target) &&
-      own.some((other) => other.target === target && other.mode !== mode))
-  return own.filter((one) => one.fd > 2 && !isInternal(one))
+      !parentTargets.has(target) &&
+      descriptors.some((other) => other.target === target && other.mode !== mode))
+  return descriptors.filter((descriptor) => descriptor.fd > 2 && !isInternal(descriptor))
 }
 
 function descriptorsOf(pid: string): readonly Descriptor[] {
@@ -47,7 +49,7 @@ function descriptorsOf(pid: string): readonly Descriptor[] {
 }
 
 /** The parent's pid according to /proc. It differs from `process.ppid` if /proc belongs to another PID namespace. */
-function parentInProc(): string {
+function readParentPid(): string {
   const [, pid = '0'] = orEmpty(() => /^PPid:\s*(\d+)/m.exec(readFileSync('/proc/self/status', 'utf8')) ?? [])
   return pid
 }

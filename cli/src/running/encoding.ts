@@ -4,17 +4,17 @@ import { EXIT_CODES, Exit } from '../exit.js'
 import { quoted } from '../output/text.js'
 
 /** What Node substitutes for bytes that are not UTF-8. */
-const REPLACEMENT = '\uFFFD'
+const REPLACEMENT_CHARACTER = '\uFFFD'
 
 /**
  * Refuses arguments and environment variables that are not UTF-8, because Node would pass on different bytes.
  * @throws Exit
  */
 export function checkEncoding(argv: readonly string[]): void {
-  const suspects = argv.filter((arg) => arg.includes(REPLACEMENT))
-  const invalid = invalidEntries('cmdline', suspects)
+  const suspectArgs = argv.filter((arg) => arg.includes(REPLACEMENT_CHARACTER))
+  const invalidRawArgs = invalidEntries('cmdline', suspectArgs)
   // Match the end, because the raw argument may start with its option, as in `--command=LINE`.
-  const invalidArg = suspects.find((suspect) => invalid.some((entry) => entry.endsWith(suspect)))
+  const invalidArg = suspectArgs.find((suspect) => invalidRawArgs.some((entry) => entry.endsWith(suspect)))
   if (invalidArg !== undefined)
     throw new Exit(
       EXIT_CODES.usage,
@@ -38,6 +38,6 @@ function invalidEntries(file: 'cmdline' | 'environ', decoded: readonly string[])
       .filter((bytes) => !isUtf8(bytes))
       .map(String)
   } catch {
-    return decoded.filter((entry) => entry.includes(REPLACEMENT))
+    return decoded.filter((entry) => entry.includes(REPLACEMENT_CHARACTER))
   }
 }

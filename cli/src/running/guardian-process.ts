@@ -4,24 +4,24 @@ import { inheritedDescriptors } from './descriptors.js'
 import { extraStdio, firstFreeFd } from './stdio.js'
 import { isInForeground } from './terminal.js'
 
-let preforked: ChildProcess | undefined
+let preforkedGuardian: ChildProcess | undefined
 
 /**
- * Starts the first guardian early, so that it boots while this process loads the library and acquires the lock. If it
- * is never used, it exits with this process. Not done in the foreground of a terminal, where Ctrl-Z and `bg` during
- * the wait change what kind of guardian is needed.
+ * Starts the first guardian early, so that it boots while this process loads the library and acquires the
+ * lock. An unused guardian exits with this process. Does nothing in the foreground of a terminal, because
+ * Ctrl-Z and `bg` during the wait would change which kind of guardian is needed.
  */
 export function preforkGuardian(): void {
   if (isInForeground()) return
-  preforked = forkGuardian(false)
-  preforked.unref()
-  preforked.channel?.unref()
+  preforkedGuardian = forkGuardian(false)
+  preforkedGuardian.unref()
+  preforkedGuardian.channel?.unref()
 }
 
 /** Returns a guardian that has no command yet. Node buffers its messages until there is a listener. */
 export function takeGuardian(foreground: boolean): ChildProcess {
-  const guardian = preforked
-  preforked = undefined
+  const guardian = preforkedGuardian
+  preforkedGuardian = undefined
   if (guardian?.connected !== true) return forkGuardian(foreground)
   if (foreground) {
     guardian.disconnect()
@@ -32,7 +32,10 @@ export function takeGuardian(foreground: boolean): ChildProcess {
   return guardian
 }
 
-/** Forks a guardian without NODE_OPTIONS. It then cannot read Yarn's zip archives, so package.json sets `preferUnplugged`. */
+/**
+ * Forks a guardian without NODE_OPTIONS. Without Yarn's loader, the guardian cannot be read from a zip
+ * archive, so package.json sets `preferUnplugged`.
+ */
 function forkGuardian(foreground: boolean): ChildProcess {
   const descriptors = inheritedDescriptors()
   const channel = firstFreeFd(descriptors)
@@ -41,9 +44,11 @@ function forkGuardian(foreground: boolean): ChildProcess {
   return fork(fileURLToPath(new URL('guardian.js', import.meta.url)), [], {
     stdio,
     execArgv: [],
-    // Both are meant for the command, whose environment is in the `start` message. Parsing certificates would slow start-up.
+    // These two variables are meant for the command, which gets its environment from the `start` message.
+    // Parsing the certificates would slow the guardian's start-up.
     env: { ...process.env, NODE_OPTIONS: undefined, NODE_EXTRA_CA_CERTS: undefined },
-    // Its own session protects it from a KILL or STOP to our process group, but has no terminal to hand over.
+    // A separate session protects the guardian from a KILL or STOP sent to our process group. A foreground
+    // guardian cannot have one, because it must hand the terminal to the command.
     detached: !foreground,
   })
 }

@@ -28,12 +28,15 @@ import {
 /** KILL is sent at least this fraction of the grace period before the lease expires, because timers can fire late. */
 const KILL_MARGIN_RATIO = 0.2
 const POLL_MS = 100
-/** Polls for background processes back off to this fraction of the time waited, because each poll scans all processes. */
+/**
+ * The delay between polls for background processes, as a fraction of the time already waited. The delay grows
+ * because each poll scans all processes.
+ */
 const POLL_BACKOFF_RATIO = 0.2
 const MAX_POLL_MS = 1_000
 /** How long to wait for a killed process to exit. */
 const KILL_TIMEOUT_MS = 1_000
-/** Node fires a timer with a longer delay immediately. */
+/** The longest timer delay that Node supports. A timer with a longer delay fires immediately. */
 const MAX_TIMER_MS = 2 ** 31 - 1
 
 /** Ends the command before its lease expires: sends TERM when only the grace period is left, and then KILL. */
@@ -88,11 +91,12 @@ class Terminator {
 
   #schedule(atMs: number, callback: () => void): void {
     clearTimeout(this.#timer)
-    const ms = Math.max(0, atMs - monotonicMs())
-    const again = (): void => {
+    const delayMs = Math.max(0, atMs - monotonicMs())
+    const reschedule = (): void => {
       this.#schedule(atMs, callback)
     }
-    this.#timer = ms > MAX_TIMER_MS ? setTimeout(again, MAX_TIMER_MS) : setTimeout(callback, ms)
+    this.#timer =
+      delayMs > MAX_TIMER_MS ? setTimeout(reschedule, MAX_TIMER_MS) : setTimeout(callback, delayMs)
   }
 }
 
@@ -110,30 +114,35 @@ const SPAWN_ERROR_TEXT: Readonly<Record<string, string>> = {
 /** Messages that arrived before the command had started. */
 const pendingMessages: SupervisorMessage[] = []
 let terminator: Terminator | undefined
-let group = 0
+let commandGroupId = 0
 /** The command's process id, until it ends. */
 let commandPid: number | undefined
 /** The signals that were forwarded to the command alone, not to its group. */
 const reloadSignals = new Set<NodeJS.Signals>()
-/** Keeps the signals in order while one of them is delayed. */
-let forwarding = Promise.resolve()
+/** A promise chain that forwards signals in order, even when one of them is delayed. */
+let forwardingChain = Promise.resolve()
 let state: 'idle' | 'running' | 'finished' = 'idle'
 const broadcasts = new BroadcastDetector()
-// Started before the `start` message arrives, so that it does not delay the command.
+// The kill switch is started before the `start` message arrives, so that it does not delay the command.
 const killSwitch = new KillSwitch((signal) => {
   broadcasts.record('kill switch', signal)
 })
 
-/** The command's process group, and the one that the command may have started itself, as `timeout` and `setsid` do. */
+/**
+ * Returns the command's process group, plus the group that the command may have created, as `timeout` and
+ * `setsid` do.
+ */
 function commandGroups(): readonly number[] {
-  return commandPid === undefined || commandPid === group ? [group] : [group, commandPid]
+  return commandPid === undefined || commandPid === commandGroupId
+    ? [commandGroupId]
+    : [commandGroupId, commandPid]
 }
 
 async function start(spec: CommandSpec): Promise<void> {
   state = 'running'
-  let ended: CommandExit
+  let commandExit: CommandExit
   try {
-    ended = await runInGroup(spec, (started) => {
+    commandExit = await runInGroup(spec, (started) => {
       onCommandStarted(started, spec)
     })
   } catch (error) {
@@ -147,26 +156,27 @@ async function start(spec: CommandSpec): Promise<void> {
     finish()
     return
   }
-  if (ended.code === codeOfSignal('SIGKILL') && (await isCommandOrphaned())) {
-    // Its exit code can no longer be known. The supervisor reports this as the death of the guardian.
+  if (commandExit.code === codeOfSignal('SIGKILL') && (await isCommandOrphaned())) {
+    // The command's exit code can no longer be read, so kill the command and exit. The supervisor reports
+    // that the guardian has died.
     signalAll(commandGroups(), 'SIGKILL')
     process.exit(EXIT_CODES.internal)
   }
   commandPid = undefined
   if (terminator !== undefined) killSwitch.arm(commandGroups())
-  // A command that dies of the signal was not reloading, so the rest of its group should end too.
+  // If a reload signal such as HUP killed the command, send that signal to the rest of its group too.
   for (const signal of reloadSignals)
-    if (ended.code === codeOfSignal(signal)) signalAll(commandGroups(), signal)
+    if (commandExit.code === codeOfSignal(signal)) signalAll(commandGroups(), signal)
   await waitForBackgroundProcesses()
   terminator?.cancel()
-  notifySupervisor({ tell: 'ended', ...ended })
+  notifySupervisor({ tell: 'ended', ...commandExit })
   finish()
 }
 
 /** Whether a KILL has hit the command's parent shell but not the command. */
 async function isCommandOrphaned(): Promise<boolean> {
-  for (let ms = 0; commandPid !== undefined && isAlive(commandPid); ms += POLL_MS) {
-    if (ms >= KILL_TIMEOUT_MS) return true
+  for (let waitedMs = 0; commandPid !== undefined && isAlive(commandPid); waitedMs += POLL_MS) {
+    if (waitedMs >= KILL_TIMEOUT_MS) return true
     await sleep(POLL_MS)
   }
   return false
@@ -179,14 +189,14 @@ function finish(): void {
 }
 
 function onCommandStarted(started: StartedCommand, spec: CommandSpec): void {
-  group = started.group
+  commandGroupId = started.group
   commandPid = started.pid
   killSwitch.arm(commandGroups())
-  // This comes first, so that the supervisor can end the command if this process is killed.
-  notifySupervisor({ tell: 'started', group })
+  // Report the group first, so that the supervisor can end the command if the guardian is killed.
+  notifySupervisor({ tell: 'started', group: commandGroupId })
   terminator = new Terminator(spec)
   // A signal that was sent before the command existed has not reached it.
-  forwarding = broadcasts.reset()
+  forwardingChain = broadcasts.reset()
   pendingMessages.forEach(handleMessage)
   if (!process.connected) terminator.terminate()
 }
@@ -194,7 +204,7 @@ function onCommandStarted(started: StartedCommand, spec: CommandSpec): void {
 /** Waits for the processes that the command left in the background, which the lock has to cover too. */
 async function waitForBackgroundProcesses(): Promise<void> {
   const endedMs = monotonicMs()
-  for (let isReported = false; isAnyAlive(group);) {
+  for (let isReported = false; isAnyAlive(commandGroupId);) {
     const elapsedMs = monotonicMs() - endedMs
     if (!isReported && elapsedMs > POLL_MS) {
       notifySupervisor({ tell: 'lingering' })
@@ -206,7 +216,8 @@ async function waitForBackgroundProcesses(): Promise<void> {
 
 async function forward(signal: NodeJS.Signals): Promise<void> {
   const terminates = TERMINATING_SIGNALS.includes(signal)
-  // Many programs treat a second TERM as a request to stop without cleaning up.
+  // Do not forward a signal that the command has already received: many programs treat a second TERM as a
+  // request to stop without cleaning up.
   if (terminates && (await broadcasts.consume(signal)) && sharesControlGroup(commandPid ?? process.pid))
     return
   if (state === 'finished') return
@@ -222,7 +233,7 @@ function handleMessage(message: SupervisorMessage): void {
   if (message.tell === 'start') void start(message.order)
   else if (terminator === undefined) pendingMessages.push(message)
   else if (message.tell === 'until') terminator.extend(message.untilMs)
-  else if (message.tell === 'signal') forwarding = forwarding.then(() => forward(message.signal))
+  else if (message.tell === 'signal') forwardingChain = forwardingChain.then(() => forward(message.signal))
   else terminator.terminate()
 }
 
@@ -232,7 +243,8 @@ process.once('disconnect', () => {
   if (state === 'idle') finish()
   else terminator?.terminate()
 })
-// The supervisor forwards these signals to the command. A stopped guardian could not end the command in time.
+// Only record these signals, so that they cannot kill or suspend the guardian, which has to end the command
+// in time. The supervisor forwards signals to the command.
 for (const signal of [...FORWARDED_SIGNALS, ...STOP_SIGNALS, 'SIGTTOU'] as const)
   process.on(signal, () => {
     broadcasts.record('guardian', signal)

@@ -2,7 +2,10 @@ import { spawn, type ChildProcessByStdio } from 'node:child_process'
 import type { Writable } from 'node:stream'
 import { FORWARDED_SIGNALS } from './protocol.js'
 
-/** Each line replaces the groups to kill. The input ends when the guardian dies. */
+/**
+ * The shell reads process groups from stdin, keeping only the latest line. When the guardian dies, stdin ends
+ * and the shell kills those groups.
+ */
 const SCRIPT = 'while read -r line; do groups=$line; done; [ -n "$groups" ] && kill -s KILL -- $groups'
 
 /**
@@ -38,7 +41,8 @@ export class KillSwitch {
       env: {},
       detached: true,
     })
-    // An image without a shell still has the guardian and the supervisor, each of which covers the other's death.
+    // Ignore spawn errors, as in a container image without a shell. The guardian and the supervisor still
+    // each end the command if the other dies.
     shell.on('error', () => undefined).stdin.on('error', () => undefined)
     shell.once('exit', (_code, signal) => {
       if (signal === null || !FORWARDED_SIGNALS.includes(signal)) return

@@ -1,4 +1,4 @@
-/** Detects a `holdfast` that would wait for a lock held by an enclosing `holdfast`, which in turn waits for it. */
+/** Detects a deadlock in which a nested `holdfast` waits for a lock that an enclosing `holdfast` holds. */
 import { quoted } from '../output/text.js'
 
 /** The owners of the enclosing locks. They are unique, so a lock of the same name on another server never matches. */
@@ -9,12 +9,15 @@ export function isNested(): boolean {
   return ENCLOSING_OWNERS.length > 0
 }
 
-/** Returns the command's `HOLDFAST_OWNERS`: the enclosing owners, followed by these. */
+/** Returns the command's `HOLDFAST_OWNERS`: the owners of the enclosing locks, followed by `owners`. */
 export function ownersWith(owners: readonly string[]): string {
   return [...ENCLOSING_OWNERS, ...owners].join(' ')
 }
 
-/** Counts the enclosing owners that pass `holds`. A rejection, as in an outage or for a malformed permit id, counts as no. */
+/**
+ * Counts the enclosing owners for which `holds` resolves to true. A rejection, caused by an outage or a
+ * malformed permit id, is treated as false.
+ */
 export async function countEnclosing(holds: (owner: string) => Promise<boolean>): Promise<number> {
   const answers = await Promise.all(ENCLOSING_OWNERS.map((owner) => holds(owner).catch(() => false)))
   return answers.filter(Boolean).length

@@ -37,9 +37,10 @@ const REAL_TIME_SIGNALS =
   process.platform === 'linux' ? Array.from({ length: 31 }, (_, index) => 34 + index) : []
 
 /**
- * Runs a command in its own process group, and resolves when the command itself has ended. Its parent is a shell,
- * because Node reports a child that was killed by a real-time signal as successful. Node cannot hand a terminal to
- * another group either, so in the foreground a second shell with job control does that.
+ * Runs a command in its own process group, and resolves when the command itself has ended. The command's
+ * parent is a shell, because Node reports a child that was killed by a real-time signal as successful. In the
+ * foreground, a second shell with job control hands the terminal to the command's group, which Node cannot
+ * do.
  * @throws the error of `spawn` if the file cannot be started
  */
 export function runInGroup(spec: CommandSpec, onStart: OnStart): Promise<CommandExit> {
@@ -80,12 +81,13 @@ async function runWithoutShell(
     detached: true,
   })
   if (child.pid !== undefined) onStart({ pid: child.pid, group: child.pid })
-  return { code: await exitOf(child), interrupted: false }
+  return { code: await waitForExitCode(child), interrupted: false }
 }
 
 /**
- * Runs the command in a new session. The shell's stderr is the report channel, which also hides shell messages such as
- * "Killed". The command gets the real stderr through the descriptor `spare`.
+ * Runs the command in a new session. The shell reports process ids and the exit code on its stderr, which
+ * also keeps messages such as "Killed" from the user. The command gets the real stderr through the descriptor
+ * `spare`.
  */
 async function runInOwnSession(
   { file, args, env: commandEnv, descriptors }: CommandSpec,
@@ -102,8 +104,11 @@ async function runInOwnSession(
   const { env, launcher } = shellEnvironment(file, commandEnv)
   const script = leaderScript('2', `${launcher} "$@" 2>&${String(spare)} ${String(spare)}>&-`)
   const child = spawn(SHELL, ['-c', script, 'holdfast', file, ...args], { stdio, env, detached: true })
-  const [exitCode, report] = await Promise.all([exitOf(child), readReport(child.stdio[2] as Duplex, onStart)])
-  return { code: codeOf(report, exitCode), interrupted: false }
+  const [exitCode, report] = await Promise.all([
+    waitForExitCode(child),
+    readReport(child.stdio[2] as Duplex, onStart),
+  ])
+  return { code: commandExitCode(report, exitCode), interrupted: false }
 }
 
 /**
@@ -130,20 +135,18 @@ exit "$holdfast_code"
 }
 
 /**
- * Returns the shell script of the process group leader.
- *
- * Its child reports the process ids on the channel, waits until the guardian has
- * recorded them, and becomes the command. The leader's traps are not inherited, and let it outlive the command to
- * report the exit code.
+ * Returns the shell script of the process group leader. The leader's child writes the process ids to
+ * `channel`, waits until the guardian has recorded them, and then executes the command. The leader traps
+ * signals so that it survives to report the exit code; the command does not inherit the traps.
  */
 function leaderScript(channel: string, command: string): string {
-  const named = FORWARDED_SIGNALS.filter((signal) => signal !== 'SIGINT').map(
+  const trappedSignals = FORWARDED_SIGNALS.filter((signal) => signal !== 'SIGINT').map(
     (signal) => constants.signals[signal],
   )
   return `
 holdfast_by=
 trap 'holdfast_by=INT' INT
-trap : ${[...named, ...REAL_TIME_SIGNALS].join(' ')} 2>/dev/null
+trap : ${[...trappedSignals, ...REAL_TIME_SIGNALS].join(' ')} 2>/dev/null
 /bin/sh -c 'echo "pid $$ $PPID" >&${channel} && read -r holdfast_go <&${channel} && exec ${command}' holdfast "$@"
 holdfast_code=$?
 echo "code $holdfast_code $holdfast_by" >&${channel}
@@ -167,27 +170,33 @@ async function runAsForegroundJob(spec: CommandSpec, onStart: OnStart): Promise<
   const scripts = [jobScript(String(spare)), 'holdfast', leader, 'holdfast']
   const child = spawn(SHELL, ['-c', ...scripts, spec.file, ...spec.args], { stdio, env })
   const [exitCode, report] = await Promise.all([
-    exitOf(child),
+    waitForExitCode(child),
     readReport(child.stdio[channel] as Duplex, onStart),
   ])
   // Ctrl-C reached the outer shell, not the command.
   if (exitCode === SIGINT_EXIT_CODE && report?.code !== SIGINT_EXIT_CODE)
     return { code: SIGINT_EXIT_CODE, interrupted: true }
-  return { code: codeOf(report, exitCode), interrupted: report?.interrupted ?? false }
+  return { code: commandExitCode(report, exitCode), interrupted: report?.interrupted ?? false }
 }
 
-/** The command's exit code. A killed leader sends no report; Node then gives its code as 0 if it does not know the signal. */
-function codeOf(report: CommandExit | undefined, exitCode: number): number {
+/**
+ * Returns the command's exit code. A group leader that was killed sends no report, so its own exit code is
+ * used. Node gives that code as 0 if it does not know the signal.
+ */
+function commandExitCode(report: CommandExit | undefined, exitCode: number): number {
   return report?.code ?? (exitCode === 0 ? EXIT_CODES.signal : exitCode)
 }
 
-/** Acknowledges the line with the process ids, and resolves to the leader's report when the channel closes. */
+/**
+ * Reads the group leader's messages: calls `onStart` with the process ids and acknowledges them. Resolves to
+ * the command's exit status when the channel closes.
+ */
 function readReport(channel: Duplex, onStart: OnStart): Promise<CommandExit | undefined> {
-  let text = ''
+  let partialLine = ''
   let report: CommandExit | undefined
   channel.on('data', (chunk: Buffer) => {
-    const lines = (text + chunk.toString()).split('\n')
-    text = lines.pop() ?? ''
+    const lines = (partialLine + chunk.toString()).split('\n')
+    partialLine = lines.pop() ?? ''
     for (const [kind, first, second] of lines.map((line) => line.split(' '))) {
       if (kind === 'code') report = { code: Number(first), interrupted: second === 'INT' }
       else if (kind === 'pid') {
@@ -205,7 +214,7 @@ function readReport(channel: Duplex, onStart: OnStart): Promise<CommandExit | un
   )
 }
 
-async function exitOf(child: ChildProcess): Promise<number> {
+async function waitForExitCode(child: ChildProcess): Promise<number> {
   const [code, signal] = (await once(child, 'exit')) as [number | null, NodeJS.Signals | null]
   return code ?? (signal === null ? EXIT_CODES.signal : codeOfSignal(signal))
 }

@@ -24,9 +24,9 @@ export function identifyLeader(id: number): GroupLeader {
 }
 
 /** Whether the leader's pid belongs to a different process. The system can reuse it once the group is empty. */
-export function isPidReused({ id, startTime: began }: GroupLeader): boolean {
-  const current = startTimeOf(id)
-  return current !== undefined && current !== began
+export function isPidReused({ id, startTime: recordedStartTime }: GroupLeader): boolean {
+  const currentStartTime = startTimeOf(id)
+  return currentStartTime !== undefined && currentStartTime !== recordedStartTime
 }
 
 /** The processes that have this owner in `HOLDFAST_OWNERS`. Empty unless /proc belongs to our PID namespace. */
@@ -42,7 +42,7 @@ export function findByOwner(owner: string): readonly number[] {
   }
   return isOuterProc()
     ? []
-    : processes()
+    : listProcesses()
         .filter(hasOwner)
         .map(({ pid }) => pid)
 }
@@ -64,25 +64,25 @@ export function signalGroup(id: number, signal: NodeJS.Signals | 0): boolean {
 export function signalAll(ids: readonly number[], signal: NodeJS.Signals): void {
   const targets = ids.filter(isSafeTarget)
   for (const id of targets) signalGroup(id, signal)
-  for (const { pid, group, session = 0 } of processes())
+  for (const { pid, group, session = 0 } of listProcesses())
     if (targets.includes(session) && !targets.includes(group)) signalTo(pid, signal)
 }
 
 /** Whether the process is in our control group, whose members systemd signals together. True without control groups. */
 export function sharesControlGroup(pid: number): boolean {
-  const read = (id: string): string | undefined => {
+  const readControlGroup = (id: string): string | undefined => {
     try {
       return readFileSync(`/proc/${id}/cgroup`, 'utf8')
     } catch {
       return undefined
     }
   }
-  return isOuterProc() || read(String(pid)) === read('self')
+  return isOuterProc() || readControlGroup(String(pid)) === readControlGroup('self')
 }
 
 /** Whether the process exists and is not a zombie. */
 export function isAlive(id: number): boolean {
-  return processes().some(({ pid, isDead }) => pid === id && !isDead)
+  return listProcesses().some(({ pid, isDead }) => pid === id && !isDead)
 }
 
 /** Whether the group or session has a live process. Zombies do not count: a container may have no init to reap them. */
@@ -107,13 +107,15 @@ function signalTo(target: number, signal: NodeJS.Signals | 0): boolean {
 }
 
 function membersOf(id: number): readonly ProcessInfo[] {
-  return isSafeTarget(id) ? processes().filter(({ group, session }) => group === id || session === id) : []
+  return isSafeTarget(id)
+    ? listProcesses().filter(({ group, session }) => group === id || session === id)
+    : []
 }
 
-function processes(): readonly ProcessInfo[] {
+function listProcesses(): readonly ProcessInfo[] {
   try {
     const pids = readdirSync('/proc').filter((name) => /^\d+$/.test(name))
-    if (pids.length > 0) return pids.flatMap(isOuterProc() ? fromOuterProc : fromProc)
+    if (pids.length > 0) return pids.flatMap(isOuterProc() ? readFromOuterProc : readFromProc)
   } catch {
     // /proc is missing, so fall back to `ps`.
   }
@@ -129,7 +131,7 @@ function processes(): readonly ProcessInfo[] {
     })
 }
 
-function fromProc(pid: string): readonly ProcessInfo[] {
+function readFromProc(pid: string): readonly ProcessInfo[] {
   const [state, , group, session] = statOf(pid)
   if (state === undefined) return []
   return [{ pid: Number(pid), group: Number(group), session: Number(session), isDead: isDead(state) }]
@@ -144,24 +146,30 @@ function isOuterProc(): boolean {
   }
 }
 
-/** Reads the ids that a process has in our namespace, which `status` lists last. Skips other namespaces. */
-function fromOuterProc(pid: string): readonly ProcessInfo[] {
+/**
+ * Reads the ids that a process has in our PID namespace; /proc/PID/status lists them last on each line.
+ * Returns nothing for a process in another namespace.
+ */
+function readFromOuterProc(pid: string): readonly ProcessInfo[] {
   try {
     if (readlinkSync(`/proc/${pid}/ns/pid`) !== readlinkSync('/proc/self/ns/pid')) return []
     const status = readFileSync(`/proc/${pid}/status`, 'utf8')
-    const id = (field: string): number => Number(new RegExp(`^${field}:.*\\t(\\d+)$`, 'm').exec(status)?.[1])
+    const readId = (field: string): number =>
+      Number(new RegExp(`^${field}:.*\\t(\\d+)$`, 'm').exec(status)?.[1])
     const state = /^State:\s*(\S)/m.exec(status)?.[1] ?? ''
-    return [{ pid: id('NSpid'), group: id('NSpgid'), session: id('NSsid'), isDead: isDead(state) }]
+    return [
+      { pid: readId('NSpid'), group: readId('NSpgid'), session: readId('NSsid'), isDead: isDead(state) },
+    ]
   } catch {
     return []
   }
 }
 
 /** The index of the start time in the result of `statOf`. */
-const START_TIME = 19
+const START_TIME_INDEX = 19
 
 function startTimeOf(pid: number): string | undefined {
-  return isOuterProc() ? undefined : statOf(pid)[START_TIME]
+  return isOuterProc() ? undefined : statOf(pid)[START_TIME_INDEX]
 }
 
 /** The fields of /proc/PID/stat, starting with the state. Empty if the process has ended or there is no /proc. */

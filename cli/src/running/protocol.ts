@@ -40,13 +40,16 @@ export type GuardianMessage =
   | { readonly tell: 'ending' }
   /** The command has ended, but its background processes have not. */
   | { readonly tell: 'lingering' }
-  /** All of the command's processes have ended. `interrupted`: by Ctrl-C in its terminal. */
+  /** All of the command's processes have ended. `interrupted` is true if Ctrl-C was pressed in its terminal. */
   | { readonly tell: 'ended'; readonly code: number; readonly interrupted: boolean }
 
 /** The signals that are forwarded to the command's whole process group. */
 export const TERMINATING_SIGNALS: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', 'SIGQUIT']
 
-/** The signals that are forwarded to the command alone: a server handles them, but its workers would die. PWR is Linux only. */
+/**
+ * The signals that are forwarded only to the command, not to its process group. A server handles them, but
+ * they would kill its worker processes. SIGPWR exists only on Linux.
+ */
 export const COMMAND_ONLY_SIGNALS: readonly NodeJS.Signals[] = (
   ['SIGHUP', 'SIGUSR1', 'SIGUSR2', 'SIGALRM', 'SIGABRT', 'SIGPWR', 'SIGWINCH'] as const
 ).filter((signal) => signal in constants.signals)
@@ -54,7 +57,10 @@ export const COMMAND_ONLY_SIGNALS: readonly NodeJS.Signals[] = (
 /** All forwarded signals. */
 export const FORWARDED_SIGNALS: readonly NodeJS.Signals[] = [...TERMINATING_SIGNALS, ...COMMAND_ONLY_SIGNALS]
 
-/** The signals by which a terminal stops a job, on Ctrl-Z or a background read. A stopped supervisor cannot renew. */
+/**
+ * The signals by which a terminal suspends a job, on Ctrl-Z or a background read. A suspended supervisor
+ * cannot renew the lock.
+ */
 export const STOP_SIGNALS = ['SIGTSTP', 'SIGTTIN'] as const
 
 /** A monotonic clock that all processes of a machine share. */

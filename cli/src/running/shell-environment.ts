@@ -3,30 +3,39 @@
 /** The program that restores the environment. */
 export const ENV_PROGRAM = '/usr/bin/env'
 
-/** Shells export these even if they were not set. */
+/** Variables that shells export even if they were not set. */
 const SHELL_ADDED_VARIABLES = ['PWD', 'OLDPWD', 'SHLVL', '_']
 /** Shells reset, drop or interpret these variables. Our own scripts use `holdfast_*`. */
 const SHELL_SPECIAL_VARIABLES =
   /^(?:IFS|OPT(?:IND|ARG|ERR)|P?PID|PS\d|LINENO|S?RANDOM|SECONDS|TMOUT|SHELLOPTS|POSIXLY_CORRECT|BASH\w*|holdfast_\w*)$/
-/** Shells may drop other names, such as `db.url` and the exported functions of bash. */
+/**
+ * Matches the variable names that every shell keeps. Others may be dropped, such as `db.url` or bash's
+ * exported functions.
+ */
 const IDENTIFIER = /^[A-Za-z_]\w*$/
 
 /** How to start a command from a shell. */
 export interface ShellEnvironment {
   /** The environment for the shell. */
   readonly env: NodeJS.ProcessEnv
-  /** Shell words to put before the command. They contain no values, which `ps` would show while the shell runs. */
+  /**
+   * The `env` invocation to put before the command. It refers to variables by name, so that `ps` does not
+   * show their values while the shell runs.
+   */
   readonly launcher: string
 }
 
-/** Prepares the start of `file` with exactly the variables of `commandEnv`. */
+/**
+ * Returns the environment and launcher with which a shell starts `file` with exactly the variables of
+ * `commandEnv`.
+ */
 export function shellEnvironment(file: string, commandEnv: NodeJS.ProcessEnv): ShellEnvironment {
   const entries = Object.entries(commandEnv)
-  const carriers = entries
+  const renamedVariables = entries
     .filter(([name]) => isAlteredByShell(name))
     .map(([name, value = ''], index) => [`holdfast_${String(index)}`, `${name}=${value}`] as const)
-  const names = carriers.map(([name]) => name)
-  const words = [
+  const names = renamedVariables.map(([name]) => name)
+  const launcherArgs = [
     ENV_PROGRAM,
     ...[...SHELL_ADDED_VARIABLES, ...names].map((name) => `-u ${name}`),
     '--',
@@ -35,8 +44,8 @@ export function shellEnvironment(file: string, commandEnv: NodeJS.ProcessEnv): S
     ...(file.includes('=') ? ['nice -n 0'] : []),
   ]
   return {
-    env: Object.fromEntries([...entries.filter(([name]) => !isAlteredByShell(name)), ...carriers]),
-    launcher: words.join(' '),
+    env: Object.fromEntries([...entries.filter(([name]) => !isAlteredByShell(name)), ...renamedVariables]),
+    launcher: launcherArgs.join(' '),
   }
 }
 

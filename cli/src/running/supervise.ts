@@ -74,7 +74,7 @@ export async function supervise(lease: SupervisedLease, command: SupervisedComma
     forwardedSignals.add(signal)
     send(guardian, { tell: 'signal', signal })
   }
-  // Until the guardian is ready, the terminal can stop it.
+  // Ctrl-Z can suspend the guardian before it has installed its signal handlers, so resume it.
   const resume = (): void => void guardian.kill('SIGCONT')
   // Listen before the fork: a signal from the terminal reaches both processes.
   for (const signal of FORWARDED_SIGNALS) process.on(signal, forward)
@@ -89,12 +89,13 @@ export async function supervise(lease: SupervisedLease, command: SupervisedComma
     })
     const wasLost = lost || lease.signal.aborted
     // A lease that outlasted the command may still expire before the release is answered.
-    const inTime = lease.remaining > 0
-    // Signals are still handled here: dying now would leave the lock taken until its lease expires.
-    const released = await releaseLease(lease)
+    const isLeaseValid = lease.remaining > 0
+    // Keep handling signals during the release: exiting now would leave the lock held until its lease
+    // expires.
+    const releaseOutcome = await releaseLease(lease)
     return {
       ...outcome,
-      lost: wasLost || (released === 'expired' && !inTime) || released === 'stolen',
+      lost: wasLost || (releaseOutcome === 'expired' && !isLeaseValid) || releaseOutcome === 'stolen',
       forwardedSignals,
     }
   } finally {
@@ -108,7 +109,10 @@ function send(guardian: ChildProcess, message: SupervisorMessage): void {
   if (guardian.connected) guardian.send(message, () => undefined)
 }
 
-/** Has the guardian start the command, and reports renewals and a loss to it until the command has ended. */
+/**
+ * Starts the command through the guardian. Until the command ends, notifies the guardian of each renewal and
+ * of a lost lease.
+ */
 async function runWithGuardian(
   lease: SupervisedLease,
   guardian: ChildProcess,
@@ -119,17 +123,17 @@ async function runWithGuardian(
   let maxHoldTimer: NodeJS.Timeout | undefined
   let exceededMaxHold = false
   const untilMs = (): number => monotonicMs() + lease.remaining
-  const end = (): void => {
+  const endCommand = (): void => {
     send(guardian, { tell: 'end' })
   }
   const reportRenewal = (): void => {
     if (!lease.signal.aborted) send(guardian, { tell: 'until', untilMs: untilMs() })
   }
   const start = (): GuardianResult | Exit | undefined => {
-    const signal = TERMINATING_SIGNALS.find((one) => forwardedSignals.has(one))
+    const signal = TERMINATING_SIGNALS.find((candidate) => forwardedSignals.has(candidate))
     if (signal !== undefined) return exitBySignal(signal)
     if (lease.signal.aborted) return { code: 0, lost: true, interrupted: false }
-    const order = {
+    const spec = {
       file,
       args,
       env: environmentOf(lease),
@@ -137,7 +141,7 @@ async function runWithGuardian(
       foreground,
       graceMs,
     }
-    send(guardian, { tell: 'start', order: { ...order, untilMs: untilMs() } })
+    send(guardian, { tell: 'start', order: { ...spec, untilMs: untilMs() } })
     renewalTimer = setInterval(
       reportRenewal,
       Math.min(MAX_REPORT_INTERVAL_MS, lease.remaining * REPORT_INTERVAL_RATIO),
@@ -145,29 +149,33 @@ async function runWithGuardian(
     if (maxHoldMs !== undefined)
       maxHoldTimer = setTimeout(() => {
         exceededMaxHold = true
-        end()
+        endCommand()
       }, maxHoldMs)
     return undefined
   }
-  lease.signal.addEventListener('abort', end, { once: true })
+  lease.signal.addEventListener('abort', endCommand, { once: true })
   try {
     const result = await waitForResult(guardian, lease, start)
     return { ...result, exceededMaxHold }
   } finally {
     clearInterval(renewalTimer)
     clearTimeout(maxHoldTimer)
-    lease.signal.removeEventListener('abort', end)
+    lease.signal.removeEventListener('abort', endCommand)
   }
 }
 
-/** Releases the lease. A signal, such as a second Ctrl-C, does not abandon the release at once. @throws Exit after a signal */
+/**
+ * Releases the lease. After a signal, such as a second Ctrl-C, waits up to `RELEASE_TIMEOUT_MS` for the
+ * release.
+ * @throws Exit after a signal
+ */
 function releaseLease(lease: SupervisedLease): Promise<ReleaseOutcome> {
   return interruptible(async (signal) => {
-    const released = lease.release()
+    const pendingRelease = lease.release()
     const timeout = once(signal, 'abort').then(() => sleep(RELEASE_TIMEOUT_MS, undefined, { ref: false }))
-    await Promise.race([released, timeout])
+    await Promise.race([pendingRelease, timeout])
     signal.throwIfAborted()
-    return released
+    return pendingRelease
   })
 }
 
@@ -176,13 +184,16 @@ function environmentOf({ lock, remaining, token, owner, ids = [owner] }: Supervi
     ...process.env,
     HOLDFAST_LOCK_NAME: lock,
     HOLDFAST_VALID_UNTIL: String(Math.floor((Date.now() + remaining) / 1_000)),
-    // Undefined removes the token of an enclosing lock.
+    // If this lock has no token, `undefined` removes the token inherited from an enclosing lock.
     HOLDFAST_TOKEN: token?.toString(),
     HOLDFAST_OWNERS: ownersWith(ids),
   }
 }
 
-/** Calls `start` when the guardian is ready, and waits for the command to end. `start` returns a result to cancel the start. */
+/**
+ * Calls `start` when the guardian is ready, and waits for the command to end. If `start` returns a value, the
+ * command is not started and that value is the outcome.
+ */
 async function waitForResult(
   guardian: ChildProcess,
   { lock, owner, ids = [] }: SupervisedLease,

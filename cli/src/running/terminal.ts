@@ -7,8 +7,8 @@ import { closeSync, fstatSync, openSync, readFileSync } from 'node:fs'
  */
 export function isInForeground(): boolean {
   if (isPipe(0) || isPipe(1) || !hasTerminal()) return false
-  const [own, foreground] = readProcessGroups()
-  return own !== undefined && own === foreground
+  const [ownGroup, foregroundGroup] = readProcessGroups()
+  return ownGroup !== undefined && ownGroup === foregroundGroup
 }
 
 function isPipe(fd: number): boolean {
@@ -28,9 +28,9 @@ function hasTerminal(): boolean {
 function readProcessGroups(): readonly (string | undefined)[] {
   try {
     // The program name in parentheses may contain any character. It is followed by state, ppid, pgrp, session, tty and tpgid.
-    const [, , own, , , foreground] =
+    const [, , ownGroup, , , foregroundGroup] =
       readFileSync('/proc/self/stat', 'utf8').split(') ').at(-1)?.split(' ') ?? []
-    return [own, foreground]
+    return [ownGroup, foregroundGroup]
   } catch {
     const columns = ['-o', 'pgid=', '-o', 'tpgid=']
     const result = spawnSync('ps', [...columns, '-p', String(process.pid)], { encoding: 'utf8' })

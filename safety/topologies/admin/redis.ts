@@ -98,10 +98,10 @@ export class RedisAdmin implements AdminClient {
 
   async #request(command: Command, timeoutMs: number | undefined): Promise<Value> {
     const opening = (this.#connection ??= RespConnection.open(this.port))
-    let late: NodeJS.Immediate | undefined
+    let timeoutImmediate: NodeJS.Immediate | undefined
     // A reply may have arrived while this process was busy, so let pending I/O run before timing out.
     const onTimeout = (): void => {
-      late = setImmediate(() => {
+      timeoutImmediate = setImmediate(() => {
         this.#drop(opening)
       })
     }
@@ -113,7 +113,7 @@ export class RedisAdmin implements AdminClient {
       throw error
     } finally {
       clearTimeout(timer)
-      clearImmediate(late)
+      clearImmediate(timeoutImmediate)
     }
   }
 
@@ -166,22 +166,22 @@ export class RedisAdmin implements AdminClient {
     const { holders } = parseSnapshot(
       await this.sendWithRetry('EVAL', SNAPSHOT_SCRIPT, ...snapshotArgs(spec)),
     )
-    const words = ['EVAL', FORCE_RELEASE_SCRIPT, ...snapshotArgs(spec)]
+    const command = ['EVAL', FORCE_RELEASE_SCRIPT, ...snapshotArgs(spec)]
     try {
-      return toStrings(await this.send(...words))
+      return toStrings(await this.send(...command))
     } catch {
       // The script may have run, so also report the holders that were seen before it.
-      return [...holders.map(({ field }) => field), ...toStrings(await this.sendWithRetry(...words))]
+      return [...holders.map(({ field }) => field), ...toStrings(await this.sendWithRetry(...command))]
     }
   }
 
   async killConnections(type: ConnectionType): Promise<void> {
     await this.dropStaleConnection()
-    const own = String(await this.sendWithRetry('CLIENT', 'ID'))
+    const ownId = String(await this.sendWithRetry('CLIENT', 'ID'))
     const lines = String(await this.sendWithRetry('CLIENT', 'LIST', 'TYPE', type)).split('\n')
     for (const line of lines) {
       const id = /\bid=(\d+)/.exec(line)?.[1]
-      if (id === undefined || id === own) continue
+      if (id === undefined || id === ownId) continue
       await this.sendWithRetry('CLIENT', 'KILL', 'ID', id)
     }
   }
@@ -189,9 +189,9 @@ export class RedisAdmin implements AdminClient {
   /** Lists all keys. There can be tens of thousands, so this uses a longer timeout. */
   async keys(locks: readonly LockSpec[]): Promise<RemainingKey[]> {
     const semaphores = locks.filter(({ kind }) => kind === 'permits').map(({ name }) => name)
-    const words = toStrings(await this.#retry(['EVAL', LIST_KEYS_SCRIPT, 0, ...semaphores], RETRY_FOR_MS))
-    return words.flatMap((key, i) =>
-      i % 3 === 0 ? [{ key, ttlMs: Number(words[i + 1]), value: words[i + 2] || undefined }] : [],
+    const reply = toStrings(await this.#retry(['EVAL', LIST_KEYS_SCRIPT, 0, ...semaphores], RETRY_FOR_MS))
+    return reply.flatMap((key, i) =>
+      i % 3 === 0 ? [{ key, ttlMs: Number(reply[i + 1]), value: reply[i + 2] || undefined }] : [],
     )
   }
 
@@ -224,12 +224,12 @@ export function redisAdmins(admins: readonly AdminClient[]): readonly RedisAdmin
 
 /** Parses the reply of `SNAPSHOT_SCRIPT`. */
 export function parseSnapshot(reply: Value): LockState {
-  const words = toStrings(reply)
-  const end = words.indexOf('')
-  const pairs = end < 0 ? words : words.slice(0, end)
+  const items = toStrings(reply)
+  const end = items.indexOf('')
+  const pairs = end < 0 ? items : items.slice(0, end)
   return {
-    holders: pairs.flatMap((field, i) => (i % 2 === 0 ? [{ field, count: Number(words[i + 1]) }] : [])),
-    queue: end < 0 ? [] : words.slice(end + 1),
+    holders: pairs.flatMap((field, i) => (i % 2 === 0 ? [{ field, count: Number(items[i + 1]) }] : [])),
+    queue: end < 0 ? [] : items.slice(end + 1),
   }
 }
 

@@ -86,7 +86,7 @@ export class SqlAdmin implements AdminClient {
   }
 
   async snapshot(spec: LockSpec): Promise<LockState> {
-    const { state, nowMs } = await this.#find(spec.name)
+    const { state, nowMs } = await this.#readRow(spec.name)
     return { holders: holdersIn(state, nowMs), queue: state.fair?.owners ?? [] }
   }
 
@@ -96,7 +96,7 @@ export class SqlAdmin implements AdminClient {
     const fields = new Set<string>()
     return retry(async () => {
       for (;;) {
-        const { state, version, nowMs } = await this.#find(name)
+        const { state, version, nowMs } = await this.#readRow(name)
         for (const { field } of holdersIn(state, nowMs)) fields.add(field)
         if (version === undefined) return [...fields]
         const row = {
@@ -126,15 +126,15 @@ export class SqlAdmin implements AdminClient {
    */
   async keys(locks: readonly LockSpec[]): Promise<RemainingKey[]> {
     const kinds = new Map(locks.map(({ name, kind }) => [name, kind]))
-    // The library's own listing leaves out rows that nobody holds, and those can have leftovers too.
+    // Query the table directly: the library lists only held locks, but other rows can have leftovers too.
     const { rows } = await retry(() => this.#connections.run({ text: ALL_NAMES, values: [] }))
-    const found: RemainingKey[] = []
-    for (const shown of new Set(rows.map(([name]) => String(name)))) {
-      const name = unescapeName(shown) ?? shown
-      const row = await retry(() => this.#find(name))
-      found.push(...keysOf(name, { ...row, isMutex: kinds.get(name) === 'mutex' }))
+    const remainingKeys: RemainingKey[] = []
+    for (const escapedName of new Set(rows.map(([name]) => String(name)))) {
+      const name = unescapeName(escapedName) ?? escapedName
+      const row = await retry(() => this.#readRow(name))
+      remainingKeys.push(...keysOf(name, { ...row, isMutex: kinds.get(name) === 'mutex' }))
     }
-    return found
+    return remainingKeys
   }
 
   /** Always empty: subscriptions end with the workers' connections. */
@@ -147,7 +147,7 @@ export class SqlAdmin implements AdminClient {
     this.#connections.reopen()
   }
 
-  async #find(name: string): Promise<LockRow> {
+  async #readRow(name: string): Promise<LockRow> {
     const id = rowIdOf(name)
     const { nowMs, rows } = await this.#run(this.#dialect.read([id, reservationIdOf(id)]))
     const stateOf = (row: RowId): KeyState =>
@@ -163,8 +163,8 @@ export class SqlAdmin implements AdminClient {
 
 /** Returns the holders in a row. A reader whose first hold has expired gets the count 0. */
 function holdersIn({ value, permits, holds }: KeyState, nowMs: number): Holder[] {
-  const out = [...(permits ?? [])].filter(([, endMs]) => endMs > nowMs)
-  if (out.length > 0) return out.map(([field]) => ({ field, count: 1 }))
+  const activePermits = [...(permits ?? [])].filter(([, endMs]) => endMs > nowMs)
+  if (activePermits.length > 0) return activePermits.map(([field]) => ({ field, count: 1 }))
   switch (value?.kind) {
     case 'mutex':
       return [{ field: value.owner, count: 1 }]
@@ -172,8 +172,8 @@ function holdersIn({ value, permits, holds }: KeyState, nowMs: number): Holder[]
       return [...value.counts].map(([field, count]) => ({ field, count }))
     case 'read-write':
       return [...value.counts].map(([field, count]) => {
-        const isThere = field.endsWith(':write') || holds?.has(`${field}:rwlock_timeout:1`) === true
-        return { field, count: isThere ? count : 0 }
+        const isActive = field.endsWith(':write') || holds?.has(`${field}:rwlock_timeout:1`) === true
+        return { field, count: isActive ? count : 0 }
       })
     default:
       return []

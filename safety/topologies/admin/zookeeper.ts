@@ -22,7 +22,7 @@ interface Server {
   readonly port: number
 }
 
-interface Opened {
+interface OpenSession {
   readonly session: Session
   readonly znodes: ZnodeSession
 }
@@ -30,7 +30,7 @@ interface Opened {
 export class ZookeeperAdmin implements AdminClient {
   readonly #url: string
   readonly #servers: readonly Server[]
-  #opened: Promise<Opened> | undefined
+  #session: Promise<OpenSession> | undefined
 
   constructor(url: string, servers: readonly Server[]) {
     this.#url = url
@@ -53,11 +53,11 @@ export class ZookeeperAdmin implements AdminClient {
   }
 
   async snapshot(spec: LockSpec): Promise<LockState> {
-    // A resumed leader answers reads and `sync` until it learns of its successor, but cannot commit this
-    // transaction.
+    // Commit an empty transaction to rule out stale reads. A deposed leader answers reads and `sync` until it
+    // learns of its successor, but cannot commit.
     const { session } = await this.#open()
     await ignoreCodes('NoNode', session.multi([{ op: 'check', path: '/' }]))
-    const { holding, waiting } = await this.#find(spec)
+    const { holding, waiting } = await this.#readQueue(spec)
     const queue = spec.kind === 'fair' ? await this.#fieldsOf(waiting) : []
     const fields = spec.kind === 'permits' ? holding.map(({ id }) => id) : await this.#fieldsOf(holding)
     return { holders: fields.map((field): Holder => ({ field, count: 1 })), queue }
@@ -70,7 +70,7 @@ export class ZookeeperAdmin implements AdminClient {
       const { holders } = await this.snapshot(spec)
       for (const { field } of holders) fields.add(field)
       const { znodes } = await this.#open()
-      const { holding } = await this.#find(spec)
+      const { holding } = await this.#readQueue(spec)
       for (const node of holding) {
         const [field] = spec.kind === 'permits' ? [node.id] : await this.#fieldsOf([node])
         // Keep the nodes of holders that arrived after the snapshot.
@@ -90,21 +90,22 @@ export class ZookeeperAdmin implements AdminClient {
     return retry(async () => {
       const { znodes } = await this.#open()
       const names = (await znodes.listNames()).filter((name) => !name.startsWith('~'))
-      const found: RemainingKey[] = []
+      const remainingKeys: RemainingKey[] = []
       for (const name of names) {
         const { nodes } = await znodes.listQueue(name, true)
-        for (const { path } of nodes) found.push({ key: path.slice(1), ttlMs: NO_TTL })
+        for (const { path } of nodes) remainingKeys.push({ key: path.slice(1), ttlMs: NO_TTL })
         for (const { id } of await znodes.permits.list(name))
-          found.push({ key: `permit ${id} of ${name}`, ttlMs: NO_TTL })
+          remainingKeys.push({ key: `permit ${id} of ${name}`, ttlMs: NO_TTL })
         for (const kind of ['latch', 'permits'] as const) {
           const { value } = decodeCounter({
             ...(await znodes.counters.read(name, kind)),
             hasUnrelatedData: false,
           })
-          if (value?.kind === 'count') found.push({ key: name, ttlMs: NO_TTL, value: String(value.count) })
+          if (value?.kind === 'count')
+            remainingKeys.push({ key: name, ttlMs: NO_TTL, value: String(value.count) })
         }
       }
-      return found
+      return remainingKeys
     })
   }
 
@@ -114,7 +115,7 @@ export class ZookeeperAdmin implements AdminClient {
   }
 
   async close(): Promise<void> {
-    const opened = await this.#opened?.catch(() => undefined)
+    const opened = await this.#session?.catch(() => undefined)
     await opened?.znodes.close()
   }
 
@@ -122,7 +123,7 @@ export class ZookeeperAdmin implements AdminClient {
    * Splits a lock's nodes into holders and waiters. Concurrent permit requests may exceed the limit briefly;
    * only the first ones count.
    */
-  async #find({
+  async #readQueue({
     kind,
     name,
     permits,
@@ -145,13 +146,13 @@ export class ZookeeperAdmin implements AdminClient {
     })
   }
 
-  async #open(): Promise<Opened> {
-    const opened = await this.#opened?.catch(() => undefined)
+  async #open(): Promise<OpenSession> {
+    const opened = await this.#session?.catch(() => undefined)
     if (opened !== undefined && opened.session.state !== 'ended') return opened
-    this.#opened = openTestSession(this.#url, { timeoutMs: SESSION_MS }).then((session) => ({
+    this.#session = openTestSession(this.#url, { timeoutMs: SESSION_MS }).then((session) => ({
       session,
       znodes: new ZnodeSession(session, ''),
     }))
-    return this.#opened
+    return this.#session
   }
 }

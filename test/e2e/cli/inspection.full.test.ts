@@ -1,6 +1,6 @@
 /** Tests the terminal output and the help of the inspection commands. */
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { program } from '../../../cli/src/program.js'
+import { createProgram } from '../../../cli/src/program.js'
 import { Holdfast } from '../../../src/index.js'
 import { eventually } from '../../support/eventually.js'
 import { startRedis, type RedisServer } from '../../support/server.js'
@@ -104,13 +104,13 @@ test('top is suspended by Ctrl-Z, quits on q, and restores the terminal', async 
 })
 
 test('the help of each command has exit codes and an example of that command', () => {
-  const visit = (command: ReturnType<typeof program>, path: string): void => {
+  const visit = (command: ReturnType<typeof createProgram>, path: string): void => {
     let help = ''
     command.configureOutput({ writeOut: (text) => (help += text) }).outputHelp()
     expect(help).toMatch(new RegExp(`^Examples?:\\n +${path} [^]*^Exit codes:\\n[^]*^ +64 `, 'm'))
     for (const child of command.commands) visit(child, `${path} ${child.name()}`)
   }
-  const commands = program().commands.filter(
+  const commands = createProgram().commands.filter(
     (command) => !['run', 'elect', 'completion'].includes(command.name()),
   )
   expect(commands).not.toEqual([])

@@ -3,7 +3,7 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { checkSeparator } from '../../../cli/src/definitions/command-arguments.js'
 import { parseSeconds } from '../../../cli/src/definitions/values.js'
-import { program } from '../../../cli/src/program.js'
+import { createProgram } from '../../../cli/src/program.js'
 
 const SEEDED = { seed: 1, numRuns: 200 }
 const UNITS = { '': 1, ms: 0.001, s: 1, m: 60, h: 3_600, d: 86_400 }
@@ -26,7 +26,7 @@ test.for(['', ' ', 's', '-1', '-1s', '5 m', '5M', '1h30m', '5min', 'Infinity'])(
 )
 
 test('a second operand before -- is refused, whatever options surround it', () => {
-  const holdfast = program()
+  const holdfast = createProgram()
   const option = fc.constantFrom(
     '-n',
     '-w 5',

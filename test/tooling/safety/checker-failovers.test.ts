@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest'
 import { parseArguments } from '../../../safety/runner/arguments.js'
 import { summariseCauses } from '../../../safety/report/cause-summary.js'
-import { regrants } from '../../../safety/checks/liveness.js'
+import { measureRegrants } from '../../../safety/checks/liveness.js'
 import type { RollbackCause } from '../../../safety/checks/causes.js'
 import { renderReport } from '../../../safety/report/report-page.js'
 import { TOPOLOGIES } from '../../../safety/topologies/topology.js'
@@ -146,11 +146,11 @@ describe('fair-lock queue entries that appear after a rollback', () => {
   })
 
   test('excuse the idle time of the lock while they block the queue', () => {
-    const [again] = regrants(queue(90).grantWith(20_200, '2.1#1', { owner: B }).history)
+    const [again] = measureRegrants(queue(90).grantWith(20_200, '2.1#1', { owner: B }).history)
     expect(again).toMatchObject({ at: 20_200 })
     expect(again?.unexplainedMs).toBeLessThan(300)
     expect(
-      regrants(queue(90).grantWith(40_200, '2.1#1', { owner: B }).history)[0]?.unexplainedMs,
+      measureRegrants(queue(90).grantWith(40_200, '2.1#1', { owner: B }).history)[0]?.unexplainedMs,
     ).toBeGreaterThan(20_000)
   })
 })

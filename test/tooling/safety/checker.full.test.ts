@@ -3,12 +3,12 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { parseArguments } from '../../../safety/runner/arguments.js'
-import { writesOf } from '../../../safety/checks/canary.js'
+import { countWrites } from '../../../safety/checks/canary.js'
 import { excerpt, checkHistory, checkPartialHistory } from '../../../safety/checks/checker.js'
 import type { Entry } from '../../../safety/history/events.js'
 import { lengthInside, lengthOutside, percentile } from '../../../safety/history/intervals.js'
 import { Journal, readJournals } from '../../../safety/history/journal.js'
-import { latenesses } from '../../../safety/checks/expiry.js'
+import { measureLateness } from '../../../safety/checks/expiry.js'
 import { measures, lossSignalTimes } from '../../../safety/report/measures.js'
 import { MutatedSource, MUTANTS } from '../../../safety/mutants/mutants.js'
 import { Random } from '../../../safety/random.js'
@@ -85,7 +85,7 @@ describe('checking mutual exclusion', () => {
       .call(501, '1.1#2', { is: 'granted', owner: A, until: 1_489, ttlMs: TTL })
       .release(510, '1.1#2', 'still-held')
       .call(1_490, '1.1#1', { is: 'lost', reason: 'expired' })
-    expect(latenesses(scenario.history)).toMatchObject([{ ms: -11 }])
+    expect(measureLateness(scenario.history)).toMatchObject([{ ms: -11 }])
     expect(scenario.grant(1_100, '2.1#1', B).release(1_110, '2.1#1').failedChecks).toEqual(['overlap'])
   })
 
@@ -173,7 +173,7 @@ describe('checking lost leases', () => {
         .release(at + 1, '1.1#1', 'expired')
     expect(lost(1_005).failedChecksAtEnd).toEqual([])
     expect(lost(1_040).failedChecksAtEnd).toEqual(['lateness'])
-    expect(latenesses(lost(1_040).history)).toMatchObject([{ ms: 28, runningMs: 28 }])
+    expect(measureLateness(lost(1_040).history)).toMatchObject([{ ms: 28, runningMs: 28 }])
     const stalled = lost(1_040).process(1_038, '1.1', { is: 'stall', from: 900 })
     expect(stalled.failedChecksAtEnd).toEqual([])
     expect(lossSignalTimes(stalled.history)).toMatchObject({ count: 1, max: 28, runningMax: -10 })
@@ -260,7 +260,7 @@ describe('checking the protected resource', () => {
       .wrote(1_050, '2.1#1', 'first')
       .release(1_060, '2.1#1')
     expect(scenario.failedChecks).toEqual([])
-    expect(writesOf(scenario.history, scenario.history.holds)).toEqual({
+    expect(countWrites(scenario.history, scenario.history.holds)).toEqual({
       inTime: 1,
       late: 1,
       overwritten: 1,
