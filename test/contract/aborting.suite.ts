@@ -32,7 +32,7 @@ export function aborting({ harness, newLock }: LockHarness): void {
     ['using', (mine, signal) => mine.using({ signal }, () => 0)],
     ['tryUsing', (mine, signal) => mine.tryUsing({ signal }, () => 0)],
   ])('%s with an already aborted signal', ([, call]) => {
-    test('rejects with the abort reason and sends nothing', async () => {
+    test('rejects the call with the abort reason and sends nothing', async () => {
       const mine = await newLock(harness.uniqueName())
       const before = await harness.env.operationCount()
       await expect(call(mine, AbortSignal.abort(reason))).rejects.toBe(reason)
@@ -52,7 +52,7 @@ export function aborting({ harness, newLock }: LockHarness): void {
     ]),
     ...[1, 2, 3, 5].map((n): [string, number, number] => [`${n} event loop turns after the call`, 0, n]),
   ])(
-    'an abort %s rejects acquire unless the lock was already granted',
+    'an abort %s rejects acquire() unless the lock was already granted',
     async ([, microtasks, macrotasks]) => {
       const name = harness.uniqueName()
       const mine = await newLock(name)
@@ -128,7 +128,7 @@ export function aborting({ harness, newLock }: LockHarness): void {
     expect(outcome).toBe(causes.length > 0 ? 'aborted' : 'granted')
   })
 
-  test('an abort while the using callback runs does not end the callback or the lease', async () => {
+  test('an abort while the using() callback runs does not end the callback or the lease', async () => {
     const name = harness.uniqueName()
     const mine = await newLock(name)
     const controller = new AbortController()
@@ -140,7 +140,7 @@ export function aborting({ harness, newLock }: LockHarness): void {
     expect(seen).toEqual({ held: true, aborted: false, locked: true })
   })
 
-  harness.slow('acquire and tryAcquire remove their abort listeners when they settle', async () => {
+  harness.slow('acquire() and tryAcquire() remove their abort listeners when they settle', async () => {
     const name = harness.uniqueName()
     const mine = await newLock(name)
     const controller = new AbortController()

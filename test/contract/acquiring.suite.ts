@@ -5,7 +5,7 @@ import { valueWhenHeld, lockOf, OTHER_OWNER, type LockHarness } from './harness.
 
 /** Tests `acquire`, `tryAcquire`, mutual exclusion and the methods that query a lock. */
 export function acquiring({ harness, kind, newLock }: LockHarness): void {
-  describe('acquire', () => {
+  describe('acquire()', () => {
     test('returns a lease with the lock name, owner, hold count and remaining time', async () => {
       const name = harness.uniqueName()
       const mine = await newLock(name)
@@ -32,7 +32,7 @@ export function acquiring({ harness, kind, newLock }: LockHarness): void {
       expect((await harness.env.settled(second.promise)).held).toBe(true)
     })
 
-    harness.slow('acquire rejects with WaitTimeoutError after waitTime and names the holder', async () => {
+    harness.slow('acquire() rejects with WaitTimeoutError after waitTime and names the holder', async () => {
       const name = harness.uniqueName()
       const lease = await (await newLock(name)).acquire()
       const startMs = harness.env.now()
@@ -75,7 +75,7 @@ export function acquiring({ harness, kind, newLock }: LockHarness): void {
     })
 
     harness.slow(
-      'acquire uses the default waitTime and leaseTime unless the call overrides them',
+      'acquire() uses the default waitTime and leaseTime unless the call overrides them',
       async () => {
         const name = harness.uniqueName()
         const mine = await newLock(name, { defaults: { waitTime: 2_500, leaseTime: 5_000 } })
@@ -104,7 +104,7 @@ export function acquiring({ harness, kind, newLock }: LockHarness): void {
     })
   })
 
-  describe('tryAcquire', () => {
+  describe('tryAcquire()', () => {
     test('returns null after one operation if the lock is held, ignoring the default waitTime', async () => {
       const name = harness.uniqueName()
       const lease = await (await newLock(name)).acquire()
@@ -116,7 +116,7 @@ export function acquiring({ harness, kind, newLock }: LockHarness): void {
       expect(await other.tryAcquire()).toMatchObject({ held: true })
     })
 
-    harness.slow('tryAcquire returns null after waitTime', async () => {
+    harness.slow('tryAcquire() returns null after waitTime', async () => {
       const name = harness.uniqueName()
       await (await newLock(name)).acquire()
       const startMs = harness.env.now()
@@ -174,7 +174,7 @@ export function acquiring({ harness, kind, newLock }: LockHarness): void {
   })
 
   describe('from another process', () => {
-    test('isLocked, isHeldBy and remainingTime report the current holder', async () => {
+    test('isLocked(), isHeldBy() and remainingTime() report the current holder', async () => {
       const name = harness.uniqueName()
       const observer = await newLock(name)
       expect(await observer.isLocked()).toBe(false)
@@ -190,7 +190,7 @@ export function acquiring({ harness, kind, newLock }: LockHarness): void {
       expect(await observer.remainingTime()).toBe(Infinity)
     })
 
-    test('forceRelease frees the lock and returns whether it was held', async () => {
+    test('forceRelease() frees the lock and returns whether it was held', async () => {
       const name = harness.uniqueName()
       const operator = await newLock(name)
       expect(await operator.forceRelease()).toBe(false)
@@ -204,7 +204,7 @@ export function acquiring({ harness, kind, newLock }: LockHarness): void {
       expect(await operator.isHeldBy(next.owner)).toBe(true)
     })
 
-    test('isHeldBy rejects an owner that is not a non-empty string', async () => {
+    test('isHeldBy() rejects an owner that is not a non-empty string', async () => {
       const mine = await newLock(harness.uniqueName())
       for (const owner of [undefined, null, '', 7])
         await expect(mine.isHeldBy(owner as unknown as string)).rejects.toThrow(
@@ -213,7 +213,7 @@ export function acquiring({ harness, kind, newLock }: LockHarness): void {
     })
   })
 
-  test('tryAcquire on a busy lock does not publish acquire:failed', async () => {
+  test('tryAcquire() on a busy lock does not publish acquire:failed', async () => {
     const name = harness.uniqueName()
     const failed = collectEvents('holdfast:acquire:failed', name)
     await (await newLock(name)).acquire()

@@ -80,13 +80,13 @@ export function badOptions({ harness, kind, newLock }: LockHarness): void {
   }
 
   describe('option validation', () => {
-    test('acquire rejects invalid options before any I/O', () =>
+    test('acquire() rejects invalid options before any I/O', () =>
       expectRejections((mine, options) => mine.acquire(options)))
-    test('tryAcquire rejects invalid options before any I/O', () =>
+    test('tryAcquire() rejects invalid options before any I/O', () =>
       expectRejections((mine, options) => mine.tryAcquire(options)))
-    test('using rejects invalid options before any I/O', () =>
+    test('using() rejects invalid options before any I/O', () =>
       expectRejections((mine, options) => mine.using(options, () => 0)))
-    test('tryUsing rejects invalid options before any I/O', () =>
+    test('tryUsing() rejects invalid options before any I/O', () =>
       expectRejections((mine, options) => mine.tryUsing(options, () => 0)))
 
     test.for(INVALID_HOLDFAST_OPTIONS)(
@@ -99,14 +99,14 @@ export function badOptions({ harness, kind, newLock }: LockHarness): void {
     )
   })
 
-  test('acquire rejects a minHold greater than leaseTime', async () => {
+  test('acquire() rejects a minHold greater than leaseTime', async () => {
     const mine = await newLock(harness.uniqueName(), { defaults: { leaseTime: 100 } })
     const message = 'minHold must not exceed leaseTime (100), but is 101'
     await expect(mine.acquire({ minHold: 101 })).rejects.toThrow(message)
     await expect(mine.acquire({ minHold: 101, leaseTime: 100 })).rejects.toThrow(RangeError)
   })
 
-  test('using and tryUsing reject a callback that is not a function, before any I/O', async () => {
+  test('using() and tryUsing() reject a callback that is not a function, before any I/O', async () => {
     const mine = await newLock(harness.uniqueName())
     const before = await harness.env.operationCount()
     const notAFunction = 'x' as unknown as () => void
@@ -116,7 +116,7 @@ export function badOptions({ harness, kind, newLock }: LockHarness): void {
     expect(await harness.env.operationCount()).toBe(before)
   })
 
-  test('extend rejects invalid durations and keeps the lease', async () => {
+  test('extend() rejects invalid durations and keeps the lease', async () => {
     const lease = await (await newLock(harness.uniqueName())).acquire()
     const before = await harness.env.operationCount()
     for (const ms of [0, -1, NaN, Infinity, '5', undefined, null])
@@ -125,7 +125,7 @@ export function badOptions({ harness, kind, newLock }: LockHarness): void {
     expect(lease.held).toBe(true)
   })
 
-  test('acquire accepts very large durations', async () => {
+  test('acquire() accepts very large durations', async () => {
     const name = harness.uniqueName()
     const mine = await newLock(name, { maxHold: MAX_MS, unavailableAfter: Infinity })
     const long = { waitTime: MAX_MS, leaseTime: 10 ** 12, maxHold: MAX_MS, pollInterval: MAX_MS }

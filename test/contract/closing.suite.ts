@@ -11,7 +11,7 @@ export function closing({ harness, kind }: LockHarness): void {
     return { name, holdfast, lock: lockOf(kind, holdfast, name) }
   }
 
-  describe('close', () => {
+  describe('close()', () => {
     test('rejects later calls with ClosedError and sends nothing', async () => {
       const { name, holdfast, lock } = await make()
       await harness.env.settled(holdfast.close())
@@ -42,7 +42,7 @@ export function closing({ harness, kind }: LockHarness): void {
       await expect(lock.acquire({ signal, waitTime: -1 })).rejects.toThrow(RangeError)
     })
 
-    harness.slow('close waits for a running callback and keeps renewing its lock', async () => {
+    harness.slow('close() waits for a running callback and keeps renewing its lock', async () => {
       const { name, holdfast, lock } = await make({ lockWatchdogTimeout: 1_500 })
       const gate = new Gate()
       const work = lock.using(async (lease) => {
@@ -75,7 +75,7 @@ export function closing({ harness, kind }: LockHarness): void {
     })
 
     harness.slow(
-      "when drain ends, close aborts a running callback's signal but keeps the lock until the callback returns",
+      "when the drain period ends, close() aborts a running callback's signal but keeps the lock until the callback returns",
       async () => {
         const { name, holdfast, lock } = await make()
         const gate = new Gate()
@@ -112,7 +112,7 @@ export function closing({ harness, kind }: LockHarness): void {
       await expect(work.promise).rejects.toMatchObject({ reason: 'closed' })
     })
 
-    test('uses the shorter drain of a second call, but ignores a second call without drain', async () => {
+    test('uses the shorter `drain` of a second close(), but ignores a second close() without `drain`', async () => {
       const { holdfast, lock } = await make()
       const lease = await lock.acquire()
       const closed = new TrackedPromise(holdfast.close({ drain: 1_000_000 }))
@@ -124,7 +124,7 @@ export function closing({ harness, kind }: LockHarness): void {
       expect([closed.state, lease.held]).toEqual(['fulfilled', false])
     })
 
-    test('aborts and releases leases from acquire() when drain ends', async () => {
+    test('aborts and releases leases from acquire() when the drain period ends', async () => {
       const { name, holdfast, lock } = await make()
       const lease = await lock.acquire()
       const { signal } = lease
@@ -142,7 +142,7 @@ export function closing({ harness, kind }: LockHarness): void {
       })
     })
 
-    test('does not wait for drain if nothing is held', async () => {
+    test('does not wait for the drain period if nothing is held', async () => {
       const { holdfast, lock } = await make()
       await lock.using(() => eventLoopTurns())
       const closed = new TrackedPromise(holdfast.close({ drain: 1_000_000 }))
@@ -167,7 +167,7 @@ export function closing({ harness, kind }: LockHarness): void {
       await harness.env.settled(holdfast.close())
     })
 
-    test('rejects an invalid drain and unknown options', async () => {
+    test('rejects an invalid `drain` and unknown options', async () => {
       const { holdfast } = await make()
       for (const drain of [-1, NaN, Infinity, '1'])
         await expect(holdfast.close({ drain: drain as number })).rejects.toThrow(/drain must be/)
@@ -175,7 +175,7 @@ export function closing({ harness, kind }: LockHarness): void {
     })
   })
 
-  test("close disconnects its own subscriber but leaves the user's client open", async () => {
+  test("close() disconnects its own subscriber but leaves the user's client open", async () => {
     // The test needs a lock type that subscribes to a shared channel.
     if (harness.env.server === undefined || TRAITS[kind].channelPrefix === undefined) return
     const { holdfast, lock } = await make()

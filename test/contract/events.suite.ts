@@ -28,7 +28,7 @@ export function events({ harness, kind, newLock }: LockHarness): void {
     Object.fromEntries(Object.entries(events).filter(([, collected]) => collected.length > 0))
 
   describe('diagnostics events', () => {
-    test('an uncontended acquire and release publish start, granted and release', async () => {
+    test('an uncontended acquire and release publish `start`, `granted` and `release` events', async () => {
       const name = harness.uniqueName()
       const collected = collectAll(name)
       const mine = await newLock(name)
@@ -79,7 +79,7 @@ export function events({ harness, kind, newLock }: LockHarness): void {
       for (const waiter of waiters) await (await harness.env.settled(waiter)).release()
     })
 
-    test('an abort publishes aborted, not failed', async () => {
+    test('an abort publishes an `aborted` event, not a `failed` event', async () => {
       const name = harness.uniqueName()
       await (await newLock(name)).acquire()
       const mine = await newLock(name)
@@ -95,7 +95,7 @@ export function events({ harness, kind, newLock }: LockHarness): void {
       expect(collected['acquire:failed']).toEqual([])
     })
 
-    test('an error publishes failed with that error', async () => {
+    test('an error publishes a `failed` event with that error', async () => {
       const name = harness.uniqueName()
       await harness.env.writeUnrelatedData(name, 'list')
       const collected = collectAll(name)
@@ -103,7 +103,7 @@ export function events({ harness, kind, newLock }: LockHarness): void {
       expect(collected['acquire:failed']).toEqual([{ ...callFields(name), waited: aDuration, error }])
     })
 
-    harness.slow('each renewal publishes renew:ok with the remaining slack', async () => {
+    harness.slow('each renewal publishes renew:ok with the time that was left on the lease', async () => {
       const name = harness.uniqueName()
       const collected = collectEvents('holdfast:renew:ok', name)
       const mine = await newLock(name, { lockWatchdogTimeout: 1_500 })

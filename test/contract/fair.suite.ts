@@ -92,7 +92,7 @@ function order(harness: Harness): void {
       },
     )
 
-    test('tryAcquire without waitTime does not join the queue', async () => {
+    test('tryAcquire() without waitTime does not join the queue', async () => {
       const name = harness.uniqueName()
       const [holder, once, next] = await locksOf(harness, name, 3)
       const lease = await holder?.acquire()
@@ -180,38 +180,44 @@ function leaving(harness: Harness): void {
 }
 
 function longWaits(harness: Harness): void {
-  harness.slow('waiters keep their queue positions for longer than fairLockWaitTimeout', async () => {
-    const name = harness.uniqueName()
-    const short = { fairLockWaitTimeout: 1_000 }
-    const holder = await harness.env.holdfast({ ...short, lockWatchdogTimeout: 2_000 })
-    const lease = await holder.fairLock(name).acquire()
-    const served: number[] = []
-    const holdfasts = await Promise.all([0, 1, 2, 3, 4].map(() => harness.env.holdfast(short)))
-    const calls = holdfasts.map(
-      (holdfast, i) => () => holdfast.fairLock(name).using(() => void served.push(i)),
-    )
-    const waiters = await enqueueInOrder(harness, name, calls)
-    await harness.env.advance(3_000)
-    expect(served).toEqual([])
-    await lease.release()
-    await harness.env.settled(Promise.all(waiters.map(({ promise }) => promise)))
-    expect(served).toEqual([0, 1, 2, 3, 4])
-  })
+  harness.slow(
+    'fair lock waiters keep their queue positions for longer than fairLockWaitTimeout',
+    async () => {
+      const name = harness.uniqueName()
+      const short = { fairLockWaitTimeout: 1_000 }
+      const holder = await harness.env.holdfast({ ...short, lockWatchdogTimeout: 2_000 })
+      const lease = await holder.fairLock(name).acquire()
+      const served: number[] = []
+      const holdfasts = await Promise.all([0, 1, 2, 3, 4].map(() => harness.env.holdfast(short)))
+      const calls = holdfasts.map(
+        (holdfast, i) => () => holdfast.fairLock(name).using(() => void served.push(i)),
+      )
+      const waiters = await enqueueInOrder(harness, name, calls)
+      await harness.env.advance(3_000)
+      expect(served).toEqual([])
+      await lease.release()
+      await harness.env.settled(Promise.all(waiters.map(({ promise }) => promise)))
+      expect(served).toEqual([0, 1, 2, 3, 4])
+    },
+  )
 
-  harness.slow("each waiter is woken by the previous holder's expiry if no holder releases", async () => {
-    const name = harness.uniqueName()
-    const locks = await locksOf(harness, name, 4)
-    const startMs = harness.env.now()
-    // This lease must last until all waiters have joined the queue.
-    await locks[0]?.acquire({ leaseTime: 2_000 })
-    const calls = [1, 2, 3].map((i) => async () => locks[i]?.acquire({ leaseTime: 400 }))
-    const waiters = await enqueueInOrder(harness, name, calls)
-    for (const waiter of waiters)
-      // Each waiter gets the lock in turn and never releases it.
-      expect(await harness.env.settled(waiter.promise)).toHaveProperty('lock', name)
-    // On a manual clock, the total is three leases, so no waiter overslept.
-    if (!harness.realTime) expect(harness.env.now() - startMs).toBeLessThanOrEqual(2_900)
-  })
+  harness.slow(
+    "each fair lock waiter is woken by the previous holder's expiry if no holder releases",
+    async () => {
+      const name = harness.uniqueName()
+      const locks = await locksOf(harness, name, 4)
+      const startMs = harness.env.now()
+      // This lease must last until all waiters have joined the queue.
+      await locks[0]?.acquire({ leaseTime: 2_000 })
+      const calls = [1, 2, 3].map((i) => async () => locks[i]?.acquire({ leaseTime: 400 }))
+      const waiters = await enqueueInOrder(harness, name, calls)
+      for (const waiter of waiters)
+        // Each waiter gets the lock in turn and never releases it.
+        expect(await harness.env.settled(waiter.promise)).toHaveProperty('lock', name)
+      // On a manual clock, the total is three leases, so no waiter overslept.
+      if (!harness.realTime) expect(harness.env.now() - startMs).toBeLessThanOrEqual(2_900)
+    },
+  )
 
   harness.testWithMessages('queued waiters stop polling while the lock is held', async () => {
     const name = harness.uniqueName()
@@ -238,7 +244,7 @@ function optionsAndInterop(harness: Harness): void {
     const make = async (name: string, options?: FairLockOptions) =>
       (await harness.env.holdfast()).fairLock(name, options)
 
-    test('throws SelfHeldError on nested use if reentrant is false', async () => {
+    test('a fair lock throws SelfHeldError on nested use if `reentrant` is false', async () => {
       const lock = await make(harness.uniqueName(), { reentrant: false })
       await lock.using(async () => {
         await expect(lock.acquire()).rejects.toMatchObject({ code: 'HOLDFAST_SELF_HELD' })
@@ -279,7 +285,7 @@ function optionsAndInterop(harness: Harness): void {
       },
     )
 
-    test("release returns 'stolen' if the key was deleted or has another owner", async () => {
+    test("release() returns 'stolen' if the key was deleted or has another owner", async () => {
       const name = harness.uniqueName()
       const lock = await make(name)
       const lease = await lock.acquire()
@@ -309,7 +315,7 @@ function optionsAndInterop(harness: Harness): void {
 function channels(harness: Harness): void {
   const channelsOf = (name: string) => harness.server.channels(`redisson_lock__channel:{${name}}*`)
 
-  harness.slow('each waiter subscribes to its own channel until it gets the lock', async () => {
+  harness.slow('each fair lock waiter subscribes to its own channel until it gets the lock', async () => {
     if (harness.env.server === undefined) return
     const name = harness.uniqueName()
     const [holder, ...others] = await locksOf(harness, name, 3)
@@ -337,7 +343,7 @@ function channels(harness: Harness): void {
     await harness.env.until(async () => (await channelsOf(name)).length === 0, 'no channel is subscribed')
   })
 
-  test('using an uncontended lock costs two commands and no subscription', async () => {
+  test('acquiring and releasing an uncontended fair lock costs two commands and no subscription', async () => {
     if (harness.env.server === undefined) return
     const name = harness.uniqueName()
     const lock = (await harness.env.holdfast()).fairLock(name)
@@ -347,7 +353,7 @@ function channels(harness: Harness): void {
     expect(await harness.env.operationCount()).toBe(before + 10)
   })
 
-  test("waiters are served in order with subscriber: 'off'", async () => {
+  test("fair lock waiters are served in order with subscriber: 'off'", async () => {
     if (harness.env.server === undefined) return
     const name = harness.uniqueName()
     const [holder] = await locksOf(harness, name, 1)

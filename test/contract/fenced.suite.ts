@@ -58,7 +58,7 @@ function tokens(harness: Harness): void {
       expect(ranked(harness, seen)).toEqual([1, 2, 3])
     })
 
-    test('is returned by using, tryUsing and tryAcquire', async () => {
+    test('is returned by using(), tryUsing() and tryAcquire()', async () => {
       const { lock } = await make()
       const seen = [
         await lock.using((lease) => lease.token),
@@ -127,7 +127,7 @@ function tokens(harness: Harness): void {
       expect(ranked(harness, seen)).toEqual([1, 2, 2, 3, 3, 3, 3])
     })
 
-    test('is issued inside a plain lock of the same name, and a nested plain lock does not increase it', async () => {
+    test('is issued inside a plain lock of the same name, and a nested plain lock does not increase the token', async () => {
       const { name, holdfast, lock } = await make()
       const plain = holdfast.lock(name)
       const seen: number[] = []
@@ -184,7 +184,7 @@ function tokens(harness: Harness): void {
     })
   })
 
-  test('excludes lock() and spinLock() with the same name', async () => {
+  test('a fenced lock excludes lock() and spinLock() with the same name', async () => {
     const { name, lock } = await make()
     const other = await harness.env.holdfast()
     const lease = await lock.acquire()
@@ -203,7 +203,7 @@ function tokens(harness: Harness): void {
     ['an unsafe integer', ['SET', '9007199254740993']],
     ['a negative number', ['SET', '-1']],
   ] as const)(
-    'acquire rejects with WrongTypeError if the token key holds %s, and leaves the key unchanged',
+    'acquire() rejects with WrongTypeError if the token key holds %s, and leaves the key unchanged',
     async ([, [command, value]]) => {
       if (harness.env.server === undefined) return
       const { name, lock } = await make()

@@ -25,7 +25,7 @@ async function latchOf(harness: Harness, name: string): Promise<CountDownLatch> 
 }
 
 function counting(harness: Harness): void {
-  test('trySetCount sets the count once, and countDown deletes the key at zero', async () => {
+  test('trySetCount() sets the count once, and countDown() deletes the key at zero', async () => {
     const name = harness.uniqueName()
     const [one, other] = [await latchOf(harness, name), await latchOf(harness, name)]
     expect(one.name).toBe(name)
@@ -54,7 +54,7 @@ function counting(harness: Harness): void {
     expect(await brief.getCount()).toBe(10)
   })
 
-  test('countDown on an open latch returns 0 and stores nothing', async () => {
+  test('countDown() on an open latch returns 0 and stores nothing', async () => {
     const name = harness.uniqueName()
     const latch = await latchOf(harness, name)
     expect(await latch.getCount()).toBe(0)
@@ -75,7 +75,7 @@ function counting(harness: Harness): void {
     expect(await latch.getCount()).toBe(2)
   })
 
-  test('delete returns true only if the latch existed', async () => {
+  test("a latch's delete() returns true only if the latch existed", async () => {
     const latch = await latchOf(harness, harness.uniqueName())
     await latch.trySetCount(3)
     expect(await latch.delete()).toBe(true)
@@ -83,7 +83,7 @@ function counting(harness: Harness): void {
     expect(await latch.getCount()).toBe(0)
   })
 
-  test('concurrent countDown calls each decrement exactly once', async () => {
+  test('concurrent countDown() calls each decrement the count exactly once', async () => {
     const name = harness.uniqueName()
     const all = await Promise.all([1, 2, 3].map(() => latchOf(harness, name)))
     await all[0]?.trySetCount(30)
@@ -95,13 +95,13 @@ function counting(harness: Harness): void {
 }
 
 function waiting(harness: Harness): void {
-  test('wait resolves immediately if the count was never set', async () => {
+  test("a latch's wait() resolves immediately if the count was never set", async () => {
     const latch = await latchOf(harness, harness.uniqueName())
     await harness.env.settled(latch.wait())
     expect(await harness.env.settled(latch.tryWait())).toBe(true)
   })
 
-  test('reaching zero wakes all waiters in all processes', async () => {
+  test('a latch that reaches zero wakes all waiters in all processes', async () => {
     const name = harness.uniqueName()
     const [one, other] = [await latchOf(harness, name), await latchOf(harness, name)]
     await one.trySetCount(1)
@@ -114,7 +114,7 @@ function waiting(harness: Harness): void {
     await harness.env.settled(Promise.all(waits.map(({ promise }) => promise)))
   })
 
-  test('delete wakes all waiters', async () => {
+  test('deleting a latch wakes all waiters', async () => {
     const name = harness.uniqueName()
     const [one, other] = [await latchOf(harness, name), await latchOf(harness, name)]
     await one.trySetCount(9)
@@ -125,7 +125,7 @@ function waiting(harness: Harness): void {
   })
 
   harness.slow(
-    'after waitTime, tryWait returns false and wait rejects with the remaining count',
+    'after waitTime, tryWait() returns false and wait() rejects with the remaining count',
     async () => {
       const name = harness.uniqueName()
       const latch = await latchOf(harness, name)
@@ -140,7 +140,7 @@ function waiting(harness: Harness): void {
     },
   )
 
-  test('can be set and counted down repeatedly', async () => {
+  test('a latch can be set and counted down repeatedly', async () => {
     const name = harness.uniqueName()
     const [one, other] = [await latchOf(harness, name), await latchOf(harness, name)]
     for (let round = 0; round < 20; round++) {
@@ -166,7 +166,7 @@ function waiting(harness: Harness): void {
 }
 
 function cancellation(harness: Harness): void {
-  test('wait rejects with the abort reason, and sends nothing if the signal was already aborted', async () => {
+  test('wait() rejects with the abort reason, and sends nothing if the signal was already aborted', async () => {
     const latch = await latchOf(harness, harness.uniqueName())
     await latch.trySetCount(1)
     const controller = new AbortController()
@@ -187,7 +187,7 @@ function cancellation(harness: Harness): void {
     await harness.env.settled(second.promise)
   })
 
-  test('close() rejects waiters and later calls', async () => {
+  test("close() rejects a latch's waiters and its later calls", async () => {
     const holdfast = await harness.env.holdfast()
     const latch = holdfast.countDownLatch(harness.uniqueName())
     await latch.trySetCount(1)
@@ -209,7 +209,7 @@ function badCounts(harness: Harness): void {
     [NaN, TypeError, 'count must be a number, but is NaN'],
     ['3', TypeError, 'count must be a number, but is the string "3"'],
     [undefined, TypeError, 'count must be a number, but is undefined'],
-  ] as const)('trySetCount rejects a count of %s before any I/O', async (value, kind, message) => {
+  ] as const)('trySetCount() rejects a count of %s before any I/O', async (value, kind, message) => {
     const latch = await latchOf(harness, harness.uniqueName())
     const before = await harness.env.operationCount()
     const call = latch.trySetCount(value as number)
@@ -218,7 +218,7 @@ function badCounts(harness: Harness): void {
     expect(await harness.env.operationCount()).toBe(before)
   })
 
-  test('rejects invalid options before any I/O', async () => {
+  test('latch methods reject invalid options before any I/O', async () => {
     const latch = await latchOf(harness, harness.uniqueName())
     const before = await harness.env.operationCount()
     await expect(latch.wait({ waitTime: NaN })).rejects.toThrow('waitTime must be a number')
@@ -236,7 +236,7 @@ function badCounts(harness: Harness): void {
 
 function unrelatedData(harness: Harness): void {
   test.each(['list', 'hash'] as const)(
-    'every method rejects with WrongTypeError if the key holds an unrelated %s, and leaves it unchanged',
+    'every latch method rejects with WrongTypeError if the key holds an unrelated %s, and leaves the key unchanged',
     async (type) => {
       const name = harness.uniqueName()
       const latch = await latchOf(harness, name)

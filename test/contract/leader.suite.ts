@@ -50,7 +50,7 @@ function terms(harness: Harness): void {
     },
   )
 
-  test('resign can be called again from an abort listener', async () => {
+  test('resign() can be called again from an abort listener', async () => {
     const term = await (await make()).leader.campaign()
     const inner = new Promise((resolve) =>
       term.signal.addEventListener('abort', () => resolve(term.resign())),
@@ -58,7 +58,7 @@ function terms(harness: Harness): void {
     expect([await term.resign(), await inner]).toEqual(['released', 'released'])
   })
 
-  test('a signal first read after the term ended has the earliest abort reason', async () => {
+  test("a term's signal that is first read after the term has ended carries the earliest abort reason", async () => {
     const { holdfast, leader } = await make()
     const resigned = await leader.campaign()
     await resigned.resign()
@@ -72,7 +72,7 @@ function terms(harness: Harness): void {
     ])
   })
 
-  test('campaign rejects after waitTime or when its signal aborts', async () => {
+  test('campaign() rejects after waitTime or when its signal aborts', async () => {
     const { name, leader } = await make()
     const other = await make(name)
     await leader.campaign()
@@ -86,7 +86,7 @@ function terms(harness: Harness): void {
     await expect(waiting.promise).rejects.toThrow('enough')
   })
 
-  test('campaign, run and observe reject invalid options before any I/O', async () => {
+  test('campaign(), run() and observe() reject invalid options before any I/O', async () => {
     const { leader } = await make()
     const before = await harness.env.operationCount()
     for (const bad of [{ leaseTime: 5_000 }, { waitTime: -1 }, { pollInterval: 0 }]) {
@@ -100,7 +100,7 @@ function terms(harness: Harness): void {
     expect(await harness.env.operationCount()).toBe(before)
   })
 
-  test('a term holds the fenced lock of the same name, which the callback can re-enter', async () => {
+  test("a leader's term holds the fenced lock of the same name, which the callback can re-enter", async () => {
     const { name, holdfast, leader } = await make()
     const other = await make(name)
     await leader.run(async (term) => {
@@ -122,7 +122,7 @@ function terms(harness: Harness): void {
     expect(received.filter(({ kind }) => kind === 'long-wait')).toHaveLength(1)
   })
 
-  harness.slow('campaign ignores the default leaseTime and waitTime', async () => {
+  harness.slow('campaign() ignores the default leaseTime and waitTime', async () => {
     const { name, leader } = await make(undefined, {
       lockWatchdogTimeout: SHORT_LEASE_MS * 2,
       defaults: { leaseTime: SHORT_LEASE_MS, waitTime: 10 },
@@ -139,7 +139,7 @@ function terms(harness: Harness): void {
 function running(harness: Harness): void {
   const make = leaderFactory(harness)
 
-  describe('run', () => {
+  describe('leader.run()', () => {
     test('resigns when the callback settles, and returns its result or error', async () => {
       const { leader } = await make()
       expect(await leader.run(({ token }) => token)).toBeGreaterThan(0)
@@ -164,7 +164,7 @@ function running(harness: Harness): void {
       },
     )
 
-    test('rejects a waiting candidate on close(), without the hint about a missing await', async () => {
+    test('rejects a waiting candidate on close(), and the error has no hint about a missing await', async () => {
       const { name, leader } = await make()
       const standby = await make(name)
       await leader.campaign()
@@ -229,7 +229,7 @@ function running(harness: Harness): void {
 function observing(harness: Harness): void {
   const make = leaderFactory(harness)
 
-  test("current() returns the leader's owner, token and process", async () => {
+  test("leader.current() returns the leader's owner, token and process", async () => {
     const { name, leader } = await make()
     const other = await make(name)
     expect(await other.leader.current()).toBeUndefined()
@@ -242,7 +242,7 @@ function observing(harness: Harness): void {
     })
   })
 
-  test('observe() yields the current leader and then each change', async () => {
+  test('leader.observe() yields the current leader and then each change', async () => {
     const { name, leader } = await make()
     const observer = await make(name)
     const controller = new AbortController()

@@ -9,7 +9,7 @@ import { stolenEvent } from './event-fields.js'
 export function leases({ harness, kind, newLock }: LockHarness): void {
   const theirs = valueWhenStolen(kind, OTHER_OWNER)
 
-  describe('release', () => {
+  describe('lease.release()', () => {
     test('returns the same result when repeated, without sending another command', async () => {
       const name = harness.uniqueName()
       const mine = await newLock(name)
@@ -24,7 +24,7 @@ export function leases({ harness, kind, newLock }: LockHarness): void {
       expect(next.held).toBe(true)
     })
 
-    harness.slow("release returns 'expired' after expiry and does not affect the next holder", async () => {
+    harness.slow("release() returns 'expired' after expiry and does not affect the next holder", async () => {
       const name = harness.uniqueName()
       const lease = await (await newLock(name)).acquire({ leaseTime: SHORT_LEASE_MS })
       const next = await harness.env.settled((await newLock(name)).acquire({ leaseTime: 60_000 }))
@@ -36,14 +36,14 @@ export function leases({ harness, kind, newLock }: LockHarness): void {
       expect(next.held).toBe(true)
     })
 
-    harness.slow("release returns 'expired' after expiry even if the lock is free", async () => {
+    harness.slow("release() returns 'expired' after expiry even if the lock is free", async () => {
       const name = harness.uniqueName()
       const lease = await (await newLock(name)).acquire({ leaseTime: SHORT_LEASE_MS })
       await harness.env.until(async () => (await harness.env.read(name)) === undefined, 'the key expires')
       expect(await lease.release()).toBe('expired')
     })
 
-    test("returns 'stolen' if another owner holds the lock, and does not release it", async () => {
+    test("returns 'stolen' if another owner holds the lock, and does not release that owner's lock", async () => {
       const name = harness.uniqueName()
       const lease = await (await newLock(name)).acquire()
       await harness.env.steal(name, OTHER_OWNER, { kind, ttlMs: 60_000 })
@@ -67,7 +67,7 @@ export function leases({ harness, kind, newLock }: LockHarness): void {
       expect(await harness.env.read(name)).toEqual({ value: ['theirs'], ttlMs: -1 })
     })
 
-    harness.slow("release stops the watchdog's renewals", async () => {
+    harness.slow("release() stops the watchdog's renewals", async () => {
       const name = harness.uniqueName()
       const lease = await (await newLock(name, { lockWatchdogTimeout: 600 })).acquire()
       await lease.release()
@@ -79,21 +79,24 @@ export function leases({ harness, kind, newLock }: LockHarness): void {
     })
   })
 
-  harness.slow('when a lease expires, its signal aborts, held is false and assertHeld throws', async () => {
-    const name = harness.uniqueName()
-    const lease = await (await newLock(name)).acquire({ leaseTime: SHORT_LEASE_MS })
-    const { signal } = lease
-    expect(() => {
-      lease.assertHeld()
-    }).not.toThrow()
-    await harness.env.until(() => signal.aborted, 'the signal aborts')
-    expect(signal.reason).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'expired', lock: name })
-    expect(signal.reason).toBeInstanceOf(LeaseLostError)
-    expect(lease).toMatchObject({ held: false, remaining: 0, holdCount: 0 })
-    expect(() => {
-      lease.assertHeld()
-    }).toThrow(LeaseLostError)
-  })
+  harness.slow(
+    'when a lease expires, its signal aborts, `held` is false and assertHeld() throws',
+    async () => {
+      const name = harness.uniqueName()
+      const lease = await (await newLock(name)).acquire({ leaseTime: SHORT_LEASE_MS })
+      const { signal } = lease
+      expect(() => {
+        lease.assertHeld()
+      }).not.toThrow()
+      await harness.env.until(() => signal.aborted, 'the signal aborts')
+      expect(signal.reason).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'expired', lock: name })
+      expect(signal.reason).toBeInstanceOf(LeaseLostError)
+      expect(lease).toMatchObject({ held: false, remaining: 0, holdCount: 0 })
+      expect(() => {
+        lease.assertHeld()
+      }).toThrow(LeaseLostError)
+    },
+  )
 
   harness.slow('a lease with leaseTime is not renewed', async () => {
     const name = harness.uniqueName()
@@ -126,12 +129,15 @@ export function leases({ harness, kind, newLock }: LockHarness): void {
     })
   }
 
-  harness.slow('a signal first read after the lease expired is already aborted', async () => {
-    const lease = await (await newLock(harness.uniqueName())).acquire({ leaseTime: SHORT_LEASE_MS })
-    await harness.env.until(() => !lease.held, 'the lease expires')
-    expect(lease.signal.aborted).toBe(true)
-    expect(lease.signal.reason).toMatchObject({ reason: 'expired' })
-  })
+  harness.slow(
+    "a lease's signal is already aborted if it is first read after the lease has expired",
+    async () => {
+      const lease = await (await newLock(harness.uniqueName())).acquire({ leaseTime: SHORT_LEASE_MS })
+      await harness.env.until(() => !lease.held, 'the lease expires')
+      expect(lease.signal.aborted).toBe(true)
+      expect(lease.signal.reason).toMatchObject({ reason: 'expired' })
+    },
+  )
 
   harness.slow('a lease acquired after an earlier one was lost is renewed normally', async () => {
     const name = harness.uniqueName()
@@ -146,7 +152,7 @@ export function leases({ harness, kind, newLock }: LockHarness): void {
   })
 
   describe('after a release', () => {
-    harness.slow('after a release, the signal does not abort but assertHeld throws', async () => {
+    harness.slow('after a release, the signal does not abort but assertHeld() throws', async () => {
       const lease = await (await newLock(harness.uniqueName())).acquire({ leaseTime: SHORT_LEASE_MS })
       const { signal } = lease
       await lease.release()
@@ -158,14 +164,14 @@ export function leases({ harness, kind, newLock }: LockHarness): void {
       }).toThrow(expect.objectContaining({ code: 'HOLDFAST_NOT_HELD', name: 'NotHeldError' }))
     })
 
-    test('lease.held is false without waiting for the reply', async () => {
+    test("lease.held is false without waiting for the server's reply", async () => {
       const lease = await (await newLock(harness.uniqueName())).acquire()
       const released = lease.release()
       expect(lease).toMatchObject({ held: false, remaining: 0, holdCount: 0 })
       await released
     })
 
-    test('run and extend reject with NotHeldError', async () => {
+    test('run() and extend() reject with NotHeldError', async () => {
       const lease = await (await newLock(harness.uniqueName())).acquire()
       await lease.release()
       await expect(lease.run(() => 0)).rejects.toMatchObject({ code: 'HOLDFAST_NOT_HELD' })
@@ -173,7 +179,7 @@ export function leases({ harness, kind, newLock }: LockHarness): void {
     })
   })
 
-  describe('extend', () => {
+  describe('lease.extend()', () => {
     test('makes the lease last at least the given time from now', async () => {
       const name = harness.uniqueName()
       const lease = await (await newLock(name)).acquire({ leaseTime: 5_000 })
@@ -190,7 +196,7 @@ export function leases({ harness, kind, newLock }: LockHarness): void {
       expect((await harness.env.read(name))?.ttlMs).toBeGreaterThan(50_000)
     })
 
-    harness.slow('extend stops automatic renewal', async () => {
+    harness.slow('extend() stops automatic renewal', async () => {
       const name = harness.uniqueName()
       const lease = await (await newLock(name, { lockWatchdogTimeout: 1_500 })).acquire()
       const renewed = collectEvents('holdfast:renew:ok', name)
@@ -220,7 +226,7 @@ export function leases({ harness, kind, newLock }: LockHarness): void {
       expect(stored?.ttlMs).toBeLessThanOrEqual(10_000)
     })
 
-    harness.slow('extend rejects after expiry even if the lock is free', async () => {
+    harness.slow('extend() rejects after expiry even if the lock is free', async () => {
       const name = harness.uniqueName()
       const lease = await (await newLock(name)).acquire({ leaseTime: SHORT_LEASE_MS })
       await harness.env.until(() => !lease.held, 'the lease expires')
@@ -229,7 +235,7 @@ export function leases({ harness, kind, newLock }: LockHarness): void {
     })
   })
 
-  describe('minHold', () => {
+  describe('the minHold option', () => {
     harness.slow(
       'a release before minHold keeps the lock held until minHold ends, without renewal',
       async () => {
@@ -256,7 +262,7 @@ export function leases({ harness, kind, newLock }: LockHarness): void {
       expect(await harness.env.read(name)).toBeUndefined()
     })
 
-    test('applies even if the using callback fails', async () => {
+    test('applies even if the using() callback fails', async () => {
       const name = harness.uniqueName()
       const mine = await newLock(name)
       const work = mine.using({ minHold: 40_000 }, () => Promise.reject(new Error('the work failed')))
@@ -277,7 +283,7 @@ export function leases({ harness, kind, newLock }: LockHarness): void {
       expect((await harness.env.read(name))?.ttlMs).toBeGreaterThan(30_000)
     })
 
-    test('of the outer call still applies if a nested call with minHoldOnError: false fails', async () => {
+    test('set on the outer call still applies if a nested call with minHoldOnError: false fails', async () => {
       const name = harness.uniqueName()
       const mine = await newLock(name)
       await mine.using({ minHold: 40_000 }, async () => {
@@ -292,7 +298,7 @@ export function leases({ harness, kind, newLock }: LockHarness): void {
     })
   })
 
-  harness.slow('maxHold aborts the signal, and the lock stays held until it is released', async () => {
+  harness.slow("maxHold aborts the lease's signal, but the lock stays held until release()", async () => {
     const name = harness.uniqueName()
     const mine = await newLock(name)
     const lease = await mine.acquire({ maxHold: 100 })
@@ -312,7 +318,7 @@ export function leases({ harness, kind, newLock }: LockHarness): void {
     expect(lease.signal.reason).toMatchObject({ reason: 'max-hold' })
   })
 
-  harness.slow("a call's maxHold overrides the Holdfast's maxHold", async () => {
+  harness.slow("a call's maxHold overrides the maxHold of the Holdfast instance", async () => {
     const name = harness.uniqueName()
     const mine = await newLock(name, { maxHold: 50 })
     const lease = await mine.acquire({ maxHold: Infinity })

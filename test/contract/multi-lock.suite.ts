@@ -47,7 +47,7 @@ export function multiLockSuite(harness: Harness): void {
   })
 
   function allOrNothing(): void {
-    test('acquires all members with one owner and releases them together', async () => {
+    test('a multi-lock acquires all members with one owner and releases them together', async () => {
       const { multi, lockNames } = await newMultiLock()
       const lease = await multi.acquire()
       expect(lease).toMatchObject({ held: true, holdCount: 1, lock: lockNames.join(' + ') })
@@ -59,7 +59,7 @@ export function multiLockSuite(harness: Harness): void {
       expect(await stored(lockNames)).toEqual([undefined, undefined, undefined])
     })
 
-    test('costs two scripts if the locks are known to share a server and slot, otherwise two per lock', async () => {
+    test('a multi-lock runs two scripts in total if its members are known to share a server and slot, otherwise two per member', async () => {
       if (harness.env.server === undefined) return
       const tag = harness.uniqueName()
       const { multi } = await newMultiLock([`{${tag}}:1`, `{${tag}}:2`, `{${tag}}:3`])
@@ -69,7 +69,7 @@ export function multiLockSuite(harness: Harness): void {
     })
 
     for (const busy of [0, 1, 2])
-      test(`acquires no member if member ${busy} is held by another owner`, async () => {
+      test(`a multi-lock acquires no member if member ${busy} is held by another owner`, async () => {
         const { multi, lockNames } = await newMultiLock()
         const name = lockNames[busy] ?? ''
         await harness.env.steal(name, OTHER_OWNER, { kind: 'lock', ttlMs: 60_000 })
@@ -83,7 +83,7 @@ export function multiLockSuite(harness: Harness): void {
         })
       })
 
-    test('leaves the other members free while waiting for a busy one', async () => {
+    test('a multi-lock leaves its other members free while it waits for a busy member', async () => {
       const { multi, lockNames } = await newMultiLock()
       const other = await harness.env.holdfast()
       const theirs = await other.lock(lockNames[2]).acquire()
@@ -99,7 +99,7 @@ export function multiLockSuite(harness: Harness): void {
       expect(lease.held).toBe(true)
     })
 
-    harness.slow('a timed-out attempt leaves no member held and no local state', async () => {
+    harness.slow('a timed-out multi-lock attempt leaves no member held and no local state', async () => {
       const { multi, lockNames, holdfast } = await newMultiLock()
       const other = await harness.env.holdfast()
       await other.lock(lockNames[1]).acquire()
@@ -115,7 +115,7 @@ export function multiLockSuite(harness: Harness): void {
       })
     })
 
-    test("rejects with WrongTypeError if a member's key holds a list, and releases the other members", async () => {
+    test("a multi-lock rejects with WrongTypeError if a member's key holds a list, and releases the other members", async () => {
       const { multi, lockNames } = await newMultiLock()
       await harness.env.writeUnrelatedData(lockNames[1], 'list')
       await expect(multi.acquire()).rejects.toMatchObject({ code: 'HOLDFAST_WRONG_TYPE', lock: lockNames[1] })
@@ -125,7 +125,7 @@ export function multiLockSuite(harness: Harness): void {
       await harness.env.until(async () => (await left()) === '-+-', 'only the list is left')
     })
 
-    test('publishes one release event for each member and one for the multi-lock', async () => {
+    test('a multi-lock publishes one release event for each member and one for the multi-lock', async () => {
       const { multi, lockNames } = await newMultiLock()
       const granted = collectEvents('holdfast:acquire:granted', multi.name)
       const released = collectEvents('holdfast:release', multi.name)
@@ -144,7 +144,7 @@ export function multiLockSuite(harness: Harness): void {
       return { here, there, locks, multi: here.multiLock(locks), lockNames }
     }
 
-    test('acquires locks of every type from several Holdfast instances', async () => {
+    test('a multi-lock acquires locks of every type from several Holdfast instances', async () => {
       const { multi, locks, lockNames } = await mixed()
       const lease = await settled(multi.acquire())
       expect(await Promise.all(locks.map((lock) => lock.isLocked()))).toEqual(locks.map(() => true))
@@ -153,7 +153,7 @@ export function multiLockSuite(harness: Harness): void {
       expect(await stored(lockNames)).toEqual(lockNames.map(() => undefined))
     })
 
-    test('acquires a lock that is listed twice through two Holdfast instances on one server', async () => {
+    test('a multi-lock acquires a lock that is listed twice through two Holdfast instances on one server', async () => {
       const [name, other] = threeNames()
       const [one, two] = [await harness.env.holdfast(), await harness.env.holdfast()]
       const multi = one.multiLock([one.lock(name), one.lock(other), two.lock(name)])
@@ -161,14 +161,14 @@ export function multiLockSuite(harness: Harness): void {
       expect(await stored([name, other])).toEqual([undefined, undefined])
     })
 
-    test('exposes the token of a fenced member in lease.leases', async () => {
+    test('a multi-lock exposes the token of a fenced member in lease.leases', async () => {
       const { multi } = await mixed()
       const lease = await settled(multi.acquire())
       expect(lease.leases[2]).toMatchObject({ token: expect.any(Number) as number, held: true })
     })
 
     for (const [i, [kind, make]] of lockTypes.entries())
-      test(`acquires no member if the ${kind} is held by another owner`, async () => {
+      test(`a multi-lock acquires no member if the ${kind} is held by another owner`, async () => {
         const { multi, lockNames } = await mixed()
         const other = await harness.env.holdfast()
         // Only a writer blocks a reader.
@@ -183,7 +183,7 @@ export function multiLockSuite(harness: Harness): void {
         )
       })
 
-    test('flattens nested multi-locks and acquires each lock once', async () => {
+    test('a multi-lock flattens nested multi-locks and acquires each lock once', async () => {
       const holdfast = await harness.env.holdfast()
       const lockNames = threeNames()
       const lock = (index: number) => holdfast.lock(lockNames[index] ?? '')
@@ -199,7 +199,7 @@ export function multiLockSuite(harness: Harness): void {
       expect(await lease.release()).toBe('released')
     })
 
-    test("blocks a plain lock on a member's name until it is released", async () => {
+    test("a held multi-lock blocks a plain lock that has a member's name", async () => {
       const { multi, lockNames } = await newMultiLock()
       const other = await harness.env.holdfast()
       const lease = await multi.acquire()
@@ -210,7 +210,7 @@ export function multiLockSuite(harness: Harness): void {
   }
 
   function nesting(): void {
-    test('re-enters the members that the caller holds and acquires the rest', async () => {
+    test('a multi-lock re-enters the members that the caller holds and acquires the rest', async () => {
       const { multi, lockNames, holdfast } = await newMultiLock()
       await holdfast.lock(lockNames[1]).using(async (outer) => {
         await multi.using(async (lease) => {
@@ -223,7 +223,7 @@ export function multiLockSuite(harness: Harness): void {
       expect(await stored(lockNames)).toEqual([undefined, undefined, undefined])
     })
 
-    test('can be re-entered as a whole or through one member', async () => {
+    test('a multi-lock can be re-entered as a whole or through one member', async () => {
       const { multi, lockNames, holdfast } = await newMultiLock()
       await multi.using(async (lease) => {
         expect(await multi.tryUsing((again) => again.holdCount)).toEqual({ acquired: true, value: 2 })
@@ -235,7 +235,7 @@ export function multiLockSuite(harness: Harness): void {
       })
     })
 
-    test('within re-enters the multi-lock or one member, and rejects an unrelated lease', async () => {
+    test('the `within` option re-enters the multi-lock or one member, and rejects an unrelated lease', async () => {
       const { multi, lockNames, holdfast } = await newMultiLock()
       const lease = await multi.acquire()
       expect(await multi.using({ within: lease }, (again) => again.holdCount)).toBe(2)
@@ -265,7 +265,7 @@ export function multiLockSuite(harness: Harness): void {
 
   function combinedLease(): void {
     harness.slow(
-      'losing one member ends the lease, and the other members stay held until the release',
+      "losing one member ends a multi-lock's lease, and the other members stay held until the release",
       async () => {
         const lockNames = threeNames()
         const holdfast = await harness.env.holdfast({ lockWatchdogTimeout: 1_500 })
@@ -288,7 +288,7 @@ export function multiLockSuite(harness: Harness): void {
       },
     )
 
-    harness.slow('the other members are not renewed after one member is lost', async () => {
+    harness.slow('a multi-lock stops renewing its other members after one member is lost', async () => {
       const lockNames = threeNames()
       const holdfast = await harness.env.holdfast({ lockWatchdogTimeout: 1_000 })
       const multi = holdfast.multiLock(lockNames.map((name) => holdfast.lock(name)))
@@ -301,7 +301,7 @@ export function multiLockSuite(harness: Harness): void {
       )
     })
 
-    harness.slow('all members are renewed if leaseTime is not set', async () => {
+    harness.slow('all members of a multi-lock are renewed if leaseTime is not set', async () => {
       const lockNames = threeNames()
       const holdfast = await harness.env.holdfast({ lockWatchdogTimeout: 1_000 })
       const multi = holdfast.multiLock(lockNames.map((name) => holdfast.lock(name)))
@@ -311,7 +311,7 @@ export function multiLockSuite(harness: Harness): void {
       expect((await stored(lockNames)).every((one) => one !== undefined)).toBe(true)
     })
 
-    test('extend extends every member', async () => {
+    test('extend() extends every member of a multi-lock', async () => {
       const { multi, lockNames } = await newMultiLock()
       const lease = await multi.acquire({ leaseTime: 5_000 })
       await lease.extend(60_000)
@@ -319,7 +319,7 @@ export function multiLockSuite(harness: Harness): void {
       for (const one of await stored(lockNames)) expect(one?.ttlMs).toBeGreaterThan(50_000)
     })
 
-    test('extend rejects with LeaseLostError if a member was stolen', async () => {
+    test('extend() rejects with LeaseLostError if a member of the multi-lock was stolen', async () => {
       const { multi, lockNames } = await newMultiLock()
       const lease = await multi.acquire({ leaseTime: 5_000 })
       await harness.env.steal(lockNames[2], OTHER_OWNER, { kind: 'lock', ttlMs: 60_000 })
@@ -330,7 +330,7 @@ export function multiLockSuite(harness: Harness): void {
       expect(lease.held).toBe(false)
     })
 
-    test("release returns 'stolen' if one member was stolen, and still releases the others", async () => {
+    test("release() returns 'stolen' if one member of the multi-lock was stolen, and still releases the others", async () => {
       const { multi, lockNames } = await newMultiLock()
       const lease = await multi.acquire()
       await harness.env.steal(lockNames[0], OTHER_OWNER, { kind: 'lock', ttlMs: 60_000 })
@@ -338,7 +338,7 @@ export function multiLockSuite(harness: Harness): void {
       expect(await stored(lockNames)).toMatchObject([{ value: { [OTHER_OWNER]: 1 } }, undefined, undefined])
     })
 
-    harness.slow('leaseTime starts when the last member is acquired', async () => {
+    harness.slow("a multi-lock's leaseTime starts when its last member is acquired", async () => {
       const lockNames = threeNames()
       const [mine, other] = [await harness.env.holdfast(), await harness.env.holdfast()]
       // Use two lock types, so that no single script acquires both.
@@ -356,14 +356,14 @@ export function multiLockSuite(harness: Harness): void {
       expect((await harness.env.read(sorted[0] ?? ''))?.ttlMs).toBeLessThanOrEqual(2_000)
     })
 
-    test('minHold keeps every member held after an early release', async () => {
+    test('minHold keeps every member of a multi-lock held after an early release', async () => {
       const { multi, lockNames } = await newMultiLock()
       const lease = await multi.acquire({ minHold: 40_000 })
       expect(await lease.release()).toBe('released')
       for (const one of await stored(lockNames)) expect(one?.ttlMs).toBeGreaterThan(30_000)
     })
 
-    test('minHoldOnError: false frees every member immediately if the callback fails', async () => {
+    test('minHoldOnError: false frees every member of a multi-lock immediately if the callback fails', async () => {
       const { multi, lockNames } = await newMultiLock()
       const work = multi.using({ minHold: 40_000, minHoldOnError: false }, () =>
         Promise.reject(new Error('no')),
@@ -372,7 +372,7 @@ export function multiLockSuite(harness: Harness): void {
       expect(await stored(lockNames)).toEqual([undefined, undefined, undefined])
     })
 
-    test('isLocked, isHeldBy, remainingTime and forceRelease consider all members', async () => {
+    test('isLocked(), isHeldBy(), remainingTime() and forceRelease() consider all members of a multi-lock', async () => {
       const { multi, lockNames, holdfast } = await newMultiLock()
       expect([await multi.isLocked(), await multi.remainingTime()]).toEqual([false, 0])
       const one = await holdfast.lock(lockNames[1]).acquire({ leaseTime: 9_000 })
@@ -409,7 +409,7 @@ export function multiLockSuite(harness: Harness): void {
       expect(() => holdfast.multiLock([holdfast.lock(name), holdfast.fencedLock(name)])).toThrow(RangeError)
     })
 
-    test('throws SelfHeldError on nested use if a member is not re-entrant', async () => {
+    test('a multi-lock throws SelfHeldError on nested use if a member is not re-entrant', async () => {
       const holdfast = await harness.env.holdfast()
       const name = harness.uniqueName()
       const plain = holdfast.lock(name, { reentrant: false })
@@ -423,7 +423,7 @@ export function multiLockSuite(harness: Harness): void {
 
   function progress(): void {
     harness.slow(
-      'callers with overlapping member sets all finish and never hold a member at the same time',
+      'callers of multi-locks with overlapping members all finish and never hold a member at the same time',
       async () => {
         const lockNames = [...threeNames(), harness.uniqueName()]
         const holdfasts = [

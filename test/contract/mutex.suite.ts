@@ -37,7 +37,7 @@ export function mutexSuite(harness: Harness): void {
 
 /** Tests the behaviour that differs from the other locks. */
 function mutexSpecifics(harness: Harness): void {
-  test('throws SelfHeldError on nested use', async () => {
+  test('a mutex throws SelfHeldError on nested use', async () => {
     const name = harness.uniqueName()
     const holdfast = await harness.env.holdfast()
     const mutex = holdfast.mutex(name)
@@ -52,7 +52,7 @@ function mutexSpecifics(harness: Harness): void {
     expect(await harness.env.read(name)).toBeUndefined()
   })
 
-  test('a waiter polls, so it detects a release by a library that publishes no message', async () => {
+  test('a mutex waiter polls, so it detects a release by a library that publishes no message', async () => {
     const name = harness.uniqueName()
     const holdfast = await harness.env.holdfast()
     await harness.env.steal(name, 'a token of another library', { kind: 'mutex', ttlMs: 60_000 })
@@ -70,7 +70,7 @@ function mutexSpecifics(harness: Harness): void {
     if (!harness.realTime) expect(harness.env.now() - startMs).toBeLessThanOrEqual(400)
   })
 
-  test('stores the owner as a string with a TTL, compatible with SET NX PX locks', async () => {
+  test('a mutex stores the owner as a string with a TTL, compatible with SET NX PX locks', async () => {
     const name = harness.uniqueName()
     const holdfast = await harness.env.holdfast()
     const lease = await holdfast.mutex(name).acquire({ leaseTime: 9_000 })

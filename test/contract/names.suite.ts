@@ -53,21 +53,21 @@ export function names({ harness, kind, newLock }: LockHarness): void {
     ['1025 bytes', 'x'.repeat(1_025), /must not exceed 1024 bytes in UTF-8, but has 1025/],
     ['1026 bytes in 342 characters', '鎖'.repeat(342), /but has 1026/],
     ['a lone surrogate', 'a\ud800', /valid Unicode/],
-  ])('rejects %s as a lock name', async ([, name, message]) => {
+  ])('a lock name is rejected if it is %s', async ([, name, message]) => {
     const holdfast = await harness.env.holdfast()
     const make = () => lockOf(kind, holdfast, name as string)
     expect(make).toThrow(message)
     expect(make).toThrow(typeof name === 'string' ? RangeError : TypeError)
   })
 
-  test('similar names refer to different locks', async () => {
+  test('similar lock names refer to different locks', async () => {
     const base = harness.uniqueName()
     const holdfast = await harness.env.holdfast()
     const alike = [base, `${base} `, `${base}:1`, base.toUpperCase(), `{${base}}`, 'é', 'e\u0301']
     for (const name of alike) expect(await lockOf(kind, holdfast, name).tryAcquire()).not.toBeNull()
   })
 
-  test('the key is keyPrefix plus the mapped name, while lock.name stays unchanged', async () => {
+  test("a lock's key is keyPrefix plus the mapped name, while lock.name stays unchanged", async () => {
     const name = harness.uniqueName()
     const mine = await newLock(name, { keyPrefix: 'shop:', nameMapper: (given) => `${given}/mapped` })
     expect(mine.name).toBe(name)
@@ -82,7 +82,7 @@ export function names({ harness, kind, newLock }: LockHarness): void {
     expect((await harness.env.settled(waiter.promise)).held).toBe(true)
   })
 
-  test('rejects an invalid name returned by nameMapper', async () => {
+  test('an invalid lock name returned by nameMapper is rejected', async () => {
     const maps = [() => '', () => 'x'.repeat(1_025), () => 7 as unknown as string]
     for (const nameMapper of maps)
       await expect(newLock('orders', { nameMapper })).rejects.toThrow(

@@ -17,7 +17,7 @@ export function outages({ harness, kind, newLock }: LockHarness): void {
     harness.env.until(async () => (await harness.env.read(name)) === undefined, `${name} is free`)
 
   describe('when the server does not answer', () => {
-    test("release returns 'unknown' after commandTimeout and completes in the background", async () => {
+    test("release() returns 'unknown' after commandTimeout and completes in the background", async () => {
       if (harness.env.server === undefined) return
       const name = harness.uniqueName()
       const holdfast = await harness.env.holdfast({ commandTimeout: 100 })
@@ -35,7 +35,7 @@ export function outages({ harness, kind, newLock }: LockHarness): void {
       await harness.env.until(() => holdfast.stats().compensating === 0, 'all compensation has finished')
     })
 
-    test("using still returns the callback's value or error", async () => {
+    test("using() still returns the callback's value or error", async () => {
       if (harness.env.server === undefined) return
       const name = harness.uniqueName()
       const mine = await newLock(name, { commandTimeout: 100 })
@@ -55,7 +55,7 @@ export function outages({ harness, kind, newLock }: LockHarness): void {
       await untilFree(name)
     })
 
-    test('acquire rejects with UnavailableError, and a late grant is released', async () => {
+    test('acquire() rejects with UnavailableError, and a late grant is released', async () => {
       if (harness.env.server === undefined) return
       const name = harness.uniqueName()
       // The timeouts let even a busy machine send the attempts. An unsent attempt would not have an unknown
@@ -82,7 +82,7 @@ export function outages({ harness, kind, newLock }: LockHarness): void {
       await harness.env.until(async () => (await other.tryAcquire()) !== null, 'the lock is released')
     })
 
-    test('isLocked, remainingTime and forceRelease reject with UnavailableError', async () => {
+    test('isLocked(), remainingTime() and forceRelease() reject with UnavailableError', async () => {
       if (harness.env.server === undefined) return
       const mine = await newLock(harness.uniqueName(), { commandTimeout: 60 })
       await pause()
@@ -106,7 +106,7 @@ export function outages({ harness, kind, newLock }: LockHarness): void {
       expect(failed[0]?.error).toBeInstanceOf(Error)
     })
 
-    test('extend rejects with UnavailableError and the lease stays held', async () => {
+    test('extend() rejects with UnavailableError and the lease stays held', async () => {
       if (harness.env.server === undefined) return
       const lease = await (
         await newLock(harness.uniqueName(), { commandTimeout: 60 })
@@ -140,7 +140,7 @@ export function outages({ harness, kind, newLock }: LockHarness): void {
     })
   })
 
-  test('after the client is destroyed, new calls reject but a running using call still returns its value', async () => {
+  test('after the client is destroyed, new calls reject but a running using() call still returns its value', async () => {
     if (harness.env.server === undefined) return
     const name = harness.uniqueName()
     const holdfast = await harness.env.holdfast({ commandTimeout: 100 })

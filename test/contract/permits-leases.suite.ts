@@ -43,7 +43,7 @@ export function permitLeases(harness: Harness, semaphore: SemaphoreFactory): voi
       await harness.env.until(async () => (await mine.available()) === 3, 'the other permit is released too')
     })
 
-    test('is lost immediately if its own process releases one of its permits by id, without affecting other leases', async () => {
+    test("is lost immediately if the same process releases one of the lease's permits by id; other leases are unaffected", async () => {
       const mine = await semaphore(harness.uniqueName(), { permits: 4 })
       const [lease, other] = [await mine.acquire(2), await mine.acquire()]
       const { signal } = lease
@@ -59,7 +59,7 @@ export function permitLeases(harness: Harness, semaphore: SemaphoreFactory): voi
       await harness.env.until(async () => (await mine.available()) === 4, 'the other permit is released too')
     })
 
-    test('expires early if its own process shortens it with updateLeaseTime', async () => {
+    test('expires early if the same process shortens the lease with updateLeaseTime()', async () => {
       const mine = await semaphore(harness.uniqueName(), { permits: 2 }, { lockWatchdogTimeout: 30_000 })
       for (const options of [{}, { leaseTime: 60_000 }]) {
         const lease = await mine.acquire(options)
@@ -73,7 +73,7 @@ export function permitLeases(harness: Harness, semaphore: SemaphoreFactory): voi
       }
     })
 
-    test("returns 'stolen' from release if another process has released its permits", async () => {
+    test("returns 'stolen' from release() if another process has released its permits", async () => {
       const name = harness.uniqueName()
       const mine = await semaphore(name, { permits: 3 })
       const lease = await mine.acquire(2)
@@ -82,7 +82,7 @@ export function permitLeases(harness: Harness, semaphore: SemaphoreFactory): voi
       expect(await mine.available()).toBe(3)
     })
 
-    test('can be extended but never shortened by extend', async () => {
+    test('can be extended but never shortened by extend()', async () => {
       const mine = await semaphore(harness.uniqueName(), { permits: 1 })
       const lease = await mine.acquire({ leaseTime: 30_000 })
       const [id = ''] = lease.ids
@@ -94,7 +94,7 @@ export function permitLeases(harness: Harness, semaphore: SemaphoreFactory): voi
       expect(await mine.remainingTime(id)).toBeGreaterThan(80_000)
     })
 
-    harness.slow('maxHold ends a lease and its permit becomes available', async () => {
+    harness.slow("maxHold ends a lease, and the lease's permit becomes available", async () => {
       const mine = await semaphore(harness.uniqueName(), { permits: 1 }, { lockWatchdogTimeout: 900 })
       const lease = await mine.acquire({ maxHold: 400 })
       const { signal } = lease

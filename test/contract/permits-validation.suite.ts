@@ -115,7 +115,7 @@ export function permitValidation(harness: Harness, semaphore: SemaphoreFactory):
     })
   })
 
-  test('methods reject with WrongTypeError if the key holds unrelated data, and leave it unchanged', async () => {
+  test('permit semaphore methods reject with WrongTypeError if the key holds unrelated data, and leave the key unchanged', async () => {
     const mine = await semaphore(harness.uniqueName(), { permits: 3 })
     await harness.env.writeUnrelatedData(mine.name, 'list')
     const before = await harness.env.read(mine.name)

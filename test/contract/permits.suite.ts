@@ -31,7 +31,7 @@ export function permitsSuite(harness: Harness): void {
 }
 
 function acquiring(harness: Harness, semaphore: SemaphoreFactory): void {
-  describe('acquire', () => {
+  describe('acquiring leased permits', () => {
     test('returns a lease with the ids of its permits', async () => {
       const name = harness.uniqueName()
       const mine = await semaphore(name, { permits: 3 })
@@ -69,7 +69,7 @@ function acquiring(harness: Harness, semaphore: SemaphoreFactory): void {
       expect((await mine.tryAcquire(1))?.ids).toHaveLength(1)
     })
 
-    test('costs one command, even if it also initialises the total', async () => {
+    test('costs one command, even if that command also initialises the permit total', async () => {
       const mine = await semaphore(harness.uniqueName(), { permits: 3 })
       const before = await harness.env.operationCount()
       await mine.acquire()
@@ -77,7 +77,7 @@ function acquiring(harness: Harness, semaphore: SemaphoreFactory): void {
       expect((await harness.env.operationCount()) - before).toBe(2)
     })
 
-    test('rejects with NotInitialisedError if no total is set, and stores nothing', async () => {
+    test('rejects with NotInitialisedError if no permit total is set, and stores nothing', async () => {
       const mine = await semaphore(harness.uniqueName())
       const error = { name: 'NotInitialisedError', code: 'HOLDFAST_NOT_INITIALISED', lock: mine.name }
       await expect(mine.acquire()).rejects.toMatchObject(error)
@@ -110,7 +110,7 @@ function acquiring(harness: Harness, semaphore: SemaphoreFactory): void {
       expect(await processes[0]?.available()).toBe(2)
     })
 
-    test('publishes granted, timeout and release events', async () => {
+    test('publishes `granted`, `timeout` and `release` events', async () => {
       const mine = await semaphore(harness.uniqueName(), { permits: 1 })
       const granted = collectEvents('holdfast:acquire:granted', mine.name)
       const timeout = collectEvents('holdfast:acquire:timeout', mine.name)
@@ -129,7 +129,7 @@ function totals(harness: Harness, semaphore: SemaphoreFactory): void {
   describe('the permit total', () => {
     const counts = async (mine: PermitSemaphore) => [await mine.available(), await mine.total()]
 
-    test('is set by the first trySet and ignores later values', async () => {
+    test('is set by the first trySet() and ignores later values', async () => {
       const name = harness.uniqueName()
       const mine = await semaphore(name)
       expect(await counts(mine)).toEqual([0, 0])
@@ -141,11 +141,11 @@ function totals(harness: Harness, semaphore: SemaphoreFactory): void {
       expect(await counts(late)).toEqual([4, 5])
     })
 
-    test('defaults to the permits option before the first acquire', async () => {
+    test('defaults to the `permits` option before the first acquire', async () => {
       expect(await counts(await semaphore(harness.uniqueName(), { permits: 4 }))).toEqual([4, 4])
     })
 
-    test('can be changed with set and add while permits are held', async () => {
+    test('can be changed with set() and add() while permits are held', async () => {
       const mine = await semaphore(harness.uniqueName(), { permits: 3 })
       const lease = await mine.acquire(2)
       await mine.set(5)
@@ -181,7 +181,7 @@ function totals(harness: Harness, semaphore: SemaphoreFactory): void {
       expect(await counts(mine)).toEqual([max, max])
     })
 
-    test('limits the size of a request, even after set changes it', async () => {
+    test('limits the size of a request, also after set() has changed the total', async () => {
       const mine = await semaphore(harness.uniqueName(), { permits: 3 })
       const tooMany = {
         name: 'RangeError',
@@ -195,7 +195,7 @@ function totals(harness: Harness, semaphore: SemaphoreFactory): void {
       expect(await mine.tryAcquire(4)).toBeNull()
     })
 
-    test('triggers one warning if it differs from the permits option', async () => {
+    test('triggers one warning if it differs from the `permits` option', async () => {
       const name = harness.uniqueName()
       await (await (await semaphore(name, { permits: 8 })).acquire()).release()
       const warnings = collectWarnings(name)
@@ -211,7 +211,7 @@ function totals(harness: Harness, semaphore: SemaphoreFactory): void {
       expect(await late.total()).toBe(2)
     })
 
-    test('is not raised by the permits option; a larger request rejects, but waits if the total is 0', async () => {
+    test('is not raised by the `permits` option; a request above the total is rejected, unless the total is 0, in which case it waits', async () => {
       const name = harness.uniqueName()
       await (await semaphore(name)).trySet(8)
       const late = await semaphore(name, { permits: 16 })
@@ -227,7 +227,7 @@ function totals(harness: Harness, semaphore: SemaphoreFactory): void {
       expect((await harness.env.settled(waiter.promise)).ids).toHaveLength(12)
     })
 
-    test('accounts for held permits when it is deleted and recreated', async () => {
+    test('accounts for held permits when the counter is deleted and recreated', async () => {
       const name = harness.uniqueName()
       const mine = await semaphore(name, { permits: 3 })
       const lease = await mine.acquire(2)
@@ -246,7 +246,7 @@ function totals(harness: Harness, semaphore: SemaphoreFactory): void {
         expect(await harness.server.command('EXISTS', `{${name}}:timeout`)).toBe(0)
     })
 
-    test('wakes waiters when it is raised', async () => {
+    test('wakes waiters when the total is raised', async () => {
       const name = harness.uniqueName()
       const [mine, other] = [await semaphore(name, { permits: 1 }), await semaphore(name)]
       await mine.acquire({ leaseTime: 600_000 })
@@ -264,7 +264,7 @@ function totals(harness: Harness, semaphore: SemaphoreFactory): void {
 }
 
 function waiting(harness: Harness, semaphore: SemaphoreFactory): void {
-  describe('waiters', () => {
+  describe('waiters for leased permits', () => {
     harness.testWithMessages('are woken by the release message', async () => {
       const name = harness.uniqueName()
       const mine = await semaphore(name, { permits: 1 })
@@ -343,7 +343,7 @@ function waiting(harness: Harness, semaphore: SemaphoreFactory): void {
       if (!harness.realTime) expect(waitedMs).toBeLessThanOrEqual(SHORT_LEASE_MS + 20)
     })
 
-    harness.slow('acquire rejects with WaitTimeoutError after waitTime and takes no permits', async () => {
+    harness.slow('acquire() rejects with WaitTimeoutError after waitTime and takes no permits', async () => {
       const name = harness.uniqueName()
       const mine = await semaphore(name, { permits: 3 })
       await mine.acquire(2)
@@ -436,7 +436,7 @@ function cancellation(harness: Harness, semaphore: SemaphoreFactory): void {
 }
 
 function using(harness: Harness, semaphore: SemaphoreFactory): void {
-  describe('using', () => {
+  describe('using() on a permit semaphore', () => {
     test('accepts an optional permit count and optional options', async () => {
       const mine = await semaphore(harness.uniqueName(), { permits: 5 })
       const count = ({ ids }: { readonly ids: readonly string[] }) => ids.length
@@ -467,7 +467,7 @@ function using(harness: Harness, semaphore: SemaphoreFactory): void {
       await expect(work).rejects.toMatchObject({ code: 'HOLDFAST_LEASE_LOST', value: 'done' })
     })
 
-    test('await using releases the permit at the end of the block', async () => {
+    test('`await using` releases the permit at the end of the block', async () => {
       const mine = await semaphore(harness.uniqueName(), { permits: 1 })
       {
         await using lease = await mine.acquire()
@@ -497,7 +497,7 @@ function byId(harness: Harness, semaphore: SemaphoreFactory): void {
       expect(await mine.available()).toBe(3)
     })
 
-    test('tryRelease releases the permits that are still held and returns their count', async () => {
+    test('tryRelease() releases the permits that are still held and returns their count', async () => {
       const name = harness.uniqueName()
       const [mine, other] = [await semaphore(name, { permits: 3 }), await semaphore(name)]
       const { ids } = await mine.acquire(3)
@@ -507,7 +507,7 @@ function byId(harness: Harness, semaphore: SemaphoreFactory): void {
       expect([await mine.available(), await mine.total()]).toEqual([3, 3])
     })
 
-    test('an unknown id changes nothing', async () => {
+    test('an unknown permit id changes nothing', async () => {
       const mine = await semaphore(harness.uniqueName(), { permits: 3 })
       await mine.trySet(3)
       const unknown = 'ab'.repeat(16)
@@ -518,7 +518,7 @@ function byId(harness: Harness, semaphore: SemaphoreFactory): void {
       expect(await mine.available()).toBe(3)
     })
 
-    test("updateLeaseTime can lengthen and shorten a permit's lease", async () => {
+    test("updateLeaseTime() can lengthen and shorten a permit's lease", async () => {
       const name = harness.uniqueName()
       const mine = await semaphore(name, { permits: 1 })
       // On ZooKeeper, only the holder's process can change a permit's expiry.

@@ -32,7 +32,7 @@ describe('the contract test plan', () => {
   })
 })
 
-test('the quick run covers each object, each client and each topology', () => {
+test('the quick test run covers each object, each client and each topology', () => {
   const sampled = cells.filter(({ object, client }) => SAMPLE[object] === client)
   expect(sampled.map(({ object }) => object)).toEqual(OBJECT_NAMES)
   expect(new Set(sampled.map(({ client }) => client))).toEqual(new Set(CLIENT_NAMES))
@@ -45,7 +45,7 @@ describe('the quick and the full run together', () => {
   )
 
   it.each(OBJECT_NAMES)(
-    'run %s on each library, on a cluster, with replicas and as a restricted user',
+    'cover %s on each client library, on a cluster, with replicas and as a restricted user',
     (name) => {
       const own = selected.filter(({ object }) => object === name)
       const libraries = new Set(own.map(({ client }) => client.split(' ')[0]))
@@ -55,7 +55,7 @@ describe('the quick and the full run together', () => {
     },
   )
 
-  it.each(CLIENT_NAMES)('run %s on each topology that it supports', (name) => {
+  it.each(CLIENT_NAMES)('cover %s on each topology that this client supports', (name) => {
     const topologies = selected.filter(({ client }) => client === name).map(({ topology }) => topology)
     expect(new Set(topologies)).toEqual(new Set(REACH[name]))
   })

@@ -90,7 +90,7 @@ export function readWriteModes(harness: Harness): void {
       },
     )
 
-    test('can be released and acquired repeatedly, with a new owner after the first time', async () => {
+    test('can be released and acquired repeatedly, and gets a new owner id each time after the first', async () => {
       const { name, read, write } = await make()
       const other = await make(name)
       await write.using(async (writing) => {
@@ -135,7 +135,7 @@ export function readWriteModes(harness: Harness): void {
       })
     })
 
-    test('works through the within option and through lease.run', async () => {
+    test('works through the `within` option and through lease.run()', async () => {
       const { read, write } = await make()
       const writing = await write.acquire()
       expect(await read.tryAcquire()).toBeNull()
@@ -204,7 +204,7 @@ export function readWriteModes(harness: Harness): void {
       })
     })
 
-    test('re-enters an enclosing write, but only while that write is held', async () => {
+    test('re-enters a write lock that encloses the read, but only while that write lock is held', async () => {
       const { name, read, write } = await make()
       await write.using(async (writing) => {
         await read.using(async () => {
@@ -229,7 +229,7 @@ export function readWriteModes(harness: Harness): void {
     })
 
     harness.slow(
-      'a write outside the scope of a local read waits, and its timeout error names the reader',
+      'a writer outside the scope of a read held in the same process waits, and its timeout error names the reader',
       async () => {
         const { read, write } = await make()
         const reading = await read.acquire()
@@ -249,7 +249,7 @@ export function readWriteModes(harness: Harness): void {
       await write.holdCount(),
     ]
 
-    test('isLocked, holdCount, isHeldBy and remainingTime report each mode separately', async () => {
+    test('isLocked(), holdCount(), isHeldBy() and remainingTime() report the read and write locks separately', async () => {
       const lock = await make()
       // On ZooKeeper, only the holder's process knows the hold counts.
       const observer = harness.sessions ? lock : await make(lock.name)
@@ -284,8 +284,8 @@ export function readWriteModes(harness: Harness): void {
     })
   })
 
-  describe('forceRelease', () => {
-    test('frees only holds of its own mode', async () => {
+  describe('forceRelease()', () => {
+    test('on the read lock or the write lock frees only the holds of that mode', async () => {
       const { name, read, write } = await make()
       const observer = await make(name)
       expect([await observer.read.forceRelease(), await observer.write.forceRelease()]).toEqual([
@@ -334,7 +334,7 @@ export function readWriteModes(harness: Harness): void {
     })
   })
 
-  describe('minHold', () => {
+  describe('the minHold option', () => {
     test('on a released read blocks writers but not readers', async () => {
       const { name, read } = await make()
       const other = await make(name)
@@ -380,7 +380,7 @@ export function readWriteModes(harness: Harness): void {
       expect(await other.write.tryAcquire()).not.toBeNull()
     })
 
-    test('on a write has no effect once it has passed, so releasing the nested read frees the lock', async () => {
+    test('on a write lock has no effect once the time has passed, so releasing the nested read frees the lock', async () => {
       const { name, read, write } = await make()
       const other = await make(name)
       const writing = await write.acquire({ minHold: 200 })
@@ -395,7 +395,7 @@ export function readWriteModes(harness: Harness): void {
 
   describe('unrelated data in the key', () => {
     test.for(['list', 'hash'] as const)(
-      'the read lock rejects with WrongTypeError if the key holds a %s, and leaves it unchanged',
+      'the read lock rejects with WrongTypeError if the key holds a %s, and leaves the key unchanged',
       async (type) => {
         const { name, read } = await make()
         await harness.env.writeUnrelatedData(name, type)
@@ -418,7 +418,7 @@ export function readWriteModes(harness: Harness): void {
       },
     )
 
-    test('both modes reject with WrongTypeError while a plain lock with the same name is held', async () => {
+    test('the read and write locks reject with WrongTypeError while a plain lock with the same name is held', async () => {
       const { name, read, write, holdfast } = await make()
       const plain = await holdfast.lock(name).acquire()
       for (const call of [

@@ -76,7 +76,7 @@ export function concurrentReaders(harness: Harness): void {
       },
     )
 
-    test('waiting in one process join a reader that another process admitted first', async () => {
+    test('that wait in one process all acquire the lock, even if a reader in another process gets it first', async () => {
       const name = harness.uniqueName()
       const [one, other] = [await make(name), await make(name)]
       const writer = await one.write.acquire()
@@ -176,7 +176,7 @@ export function concurrentReaders(harness: Harness): void {
     })
 
     harness.slow(
-      'a reader with a long leaseTime is confirmed periodically, and remaining stays below lockWatchdogTimeout',
+      'a read lease with a long leaseTime is confirmed periodically, and lease.remaining stays below lockWatchdogTimeout',
       async () => {
         const name = harness.uniqueName()
         const { read } = await make(name, { lockWatchdogTimeout: 900 })
@@ -200,7 +200,7 @@ export function concurrentReaders(harness: Harness): void {
       expect(await lease.release()).toBe('expired')
     })
 
-    harness.slow('extend can lengthen a read lease beyond lockWatchdogTimeout', async () => {
+    harness.slow('extend() can lengthen a read lease beyond lockWatchdogTimeout', async () => {
       const name = harness.uniqueName()
       const { read } = await make(name, { lockWatchdogTimeout: 900 })
       const lease = await read.acquire()
@@ -250,7 +250,7 @@ export function concurrentReaders(harness: Harness): void {
       expect(seen.writing).toBe(true)
     })
 
-    test('a new reader waits behind a waiting writer in the same process, and its tryAcquire returns null', async () => {
+    test('a new reader waits behind a waiting writer in the same process, and its tryAcquire() returns null', async () => {
       const name = harness.uniqueName()
       // Simulates an unrelated request in the same process.
       const inUnrelatedContext = AsyncLocalStorage.snapshot()
@@ -269,7 +269,7 @@ export function concurrentReaders(harness: Harness): void {
       expect((await harness.env.settled(late.promise)).held).toBe(true)
     })
 
-    test('a caller that holds a read lease can read again while a writer waits, without a diagnosis', async () => {
+    test('a caller that holds a read lease can read again while a writer waits, and no diagnosis is published', async () => {
       const name = harness.uniqueName()
       const { read, write } = await make(name)
       const first = await read.acquire()
@@ -373,20 +373,23 @@ export function concurrentReaders(harness: Harness): void {
     })
   })
 
-  harness.slow('a waiting writer only briefly delays a reader that a current reader depends on', async () => {
-    const name = harness.uniqueName()
-    // Simulates an HTTP call to the same process, a job queue or a DataLoader.
-    const inUnrelatedContext = AsyncLocalStorage.snapshot()
-    const { read, write } = await make(name, { lockWatchdogTimeout: 60_000 })
-    const report = await read.acquire()
-    const writer = await startWaiting(harness.env, name, () => write.acquire())
-    await harness.env.advance(80)
-    const sinceMs = harness.env.now()
-    const price = await harness.env.settled(inUnrelatedContext(() => read.acquire()))
-    expect(harness.env.now() - sinceMs).toBeLessThan(30_000)
-    await releaseAll([price, report])
-    await (await harness.env.settled(writer.promise)).release()
-  })
+  harness.slow(
+    'a waiting writer delays a new reader only briefly if an active reader is waiting for that new reader',
+    async () => {
+      const name = harness.uniqueName()
+      // Simulates an HTTP call to the same process, a job queue or a DataLoader.
+      const inUnrelatedContext = AsyncLocalStorage.snapshot()
+      const { read, write } = await make(name, { lockWatchdogTimeout: 60_000 })
+      const report = await read.acquire()
+      const writer = await startWaiting(harness.env, name, () => write.acquire())
+      await harness.env.advance(80)
+      const sinceMs = harness.env.now()
+      const price = await harness.env.settled(inUnrelatedContext(() => read.acquire()))
+      expect(harness.env.now() - sinceMs).toBeLessThan(30_000)
+      await releaseAll([price, report])
+      await (await harness.env.settled(writer.promise)).release()
+    },
+  )
 
   harness.slow("a reader is woken when another process's write lock expires", async () => {
     const cause = await wakeupCauseIgnoringPolls(async () => {

@@ -30,7 +30,7 @@ export function redLockFiveServersSuite(openEnvironment: () => Promise<RedLockEn
       expect(await red.tryAcquire()).toBeNull()
     })
 
-    test('survives the loss of two servers and is lost with the third', async () => {
+    test('stays held after losing two servers, and is lost after losing a third', async () => {
       const lease = await (await newRedLock('five:lost')).acquire()
       const isEverywhere = async (): Promise<boolean> =>
         (await env.read('five:lost')).every((counts) => counts !== undefined)

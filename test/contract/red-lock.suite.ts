@@ -56,7 +56,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
   })
 
   function majority(): void {
-    test('acquires all servers with one owner and releases them all', async () => {
+    test('a red lock is acquired on all servers with one owner id, and released on all of them', async () => {
       const name = newName()
       const red = await newRedLock(name)
       const held = await red.acquire()
@@ -69,7 +69,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       await untilTaken(name, NONE)
     })
 
-    test('uses a new owner id for each acquire', async () => {
+    test('a red lock uses a new owner id for each acquire', async () => {
       const red = await newRedLock(newName())
       const first = await red.acquire()
       await first.release()
@@ -78,7 +78,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
     })
 
     for (const serverIndex of [0, 1, 2])
-      test(`is acquired while another owner holds server ${serverIndex}, and leaves that hold unchanged`, async () => {
+      test(`a red lock is acquired while another owner holds the lock on server ${serverIndex}, and leaves that hold unchanged`, async () => {
         const name = newName()
         await env().steal(serverIndex, name, OTHER_OWNER)
         const red = await newRedLock(name)
@@ -91,7 +91,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
         expect((await env().read(name))[serverIndex]).toEqual({ [OTHER_OWNER]: 1 })
       })
 
-    test('is not acquired if another owner holds two of three servers, and releases the third', async () => {
+    test('a red lock is not acquired if another owner holds two of three servers, and is released on the third', async () => {
       const name = newName()
       await env().steal(0, name, OTHER_OWNER)
       await env().steal(1, name, OTHER_OWNER)
@@ -111,7 +111,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       })
     })
 
-    test('blocks plain locks with the same name, and is blocked by them only on a majority', async () => {
+    test('a red lock blocks plain locks with the same name, and is blocked only if they hold a majority of the servers', async () => {
       const name = newName()
       const { red, members } = await setUp(name)
       const [one, two] = (await env().newProcess()).map((holdfast) => holdfast.lock(name))
@@ -129,7 +129,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
   }
 
   function contention(): void {
-    test('a waiter is woken by the release message', async () => {
+    test('a red lock waiter is woken by the release message', async () => {
       const name = newName()
       const held = await newRedLock(name).then((red) => red.acquire())
       const red = await newRedLock(name)
@@ -144,7 +144,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       await next.release()
     })
 
-    test('times out after waitTime and leaves no local state', async () => {
+    test('acquiring a red lock times out after waitTime and leaves no local state', async () => {
       const name = newName()
       const held = await newRedLock(name).then((red) => red.acquire())
       const { red, members } = await setUp(name)
@@ -161,7 +161,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       await held.release()
     })
 
-    test('rejects a waiter whose signal aborts', async () => {
+    test('a red lock waiter is rejected when its signal aborts', async () => {
       const name = newName()
       await newRedLock(name).then((red) => red.acquire())
       const red = await newRedLock(name)
@@ -172,7 +172,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       await expect(env().settled(waiting)).rejects.toThrow('gone')
     })
 
-    test('callers in three processes all finish and never overlap', async () => {
+    test('red lock callers in three processes all finish and never overlap', async () => {
       const name = newName()
       const reds = [await newRedLock(name), await newRedLock(name), await newRedLock(name)]
       const gauge = new ConcurrencyGauge()
@@ -184,7 +184,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       await untilTaken(name, NONE)
     })
 
-    test('releasing a minority of votes does not keep waking other waiters', async () => {
+    test('a failed red lock attempt that releases a minority of servers does not keep waking other waiters', async () => {
       const name = newName()
       await env().steal(0, name, OTHER_OWNER)
       await env().steal(1, name, OTHER_OWNER)
@@ -205,7 +205,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
   }
 
   function lease(): void {
-    test('survives the loss of one server', async () => {
+    test('a red lock survives the loss of one server', async () => {
       const name = newName()
       const red = await newRedLock(name, { lockWatchdogTimeout: 2_000 })
       const held = await red.acquire()
@@ -217,7 +217,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       expect(await held.release()).toBe('released')
     })
 
-    test('reacquires a lost vote, so it survives successive single losses', async () => {
+    test('a red lock is reacquired on a server that lost it, so it survives losing one server after another', async () => {
       const name = newName()
       const red = await newRedLock(name, { lockWatchdogTimeout: 2_000 })
       const other = await newRedLock(name)
@@ -234,7 +234,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       await untilTaken(name, NONE)
     })
 
-    test('acquires an initially busy server once that server is free', async () => {
+    test('a held red lock is also acquired on an initially busy server once that server is free', async () => {
       const name = newName()
       await env().steal(0, name, OTHER_OWNER)
       const held = await newRedLock(name, { lockWatchdogTimeout: 2_000 }).then((red) => red.acquire())
@@ -249,7 +249,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       await untilTaken(name, NONE)
     })
 
-    test('is not reacquired after forceRelease', async () => {
+    test('a red lock is not reacquired after forceRelease()', async () => {
       const name = newName()
       const red = await newRedLock(name, { lockWatchdogTimeout: 2_000 })
       const held = await red.acquire()
@@ -261,7 +261,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       expect(await held.release()).toBe('stolen')
     })
 
-    test('publishes one lost event when two of three votes are lost', async () => {
+    test('a red lock publishes one `lost` event when two of three servers lose the lock', async () => {
       const name = newName()
       const lost = collectEvents('holdfast:lost', name)
       const red = await newRedLock(name, { lockWatchdogTimeout: 2_000 })
@@ -277,7 +277,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       await untilTaken(name, [false, false, true])
     })
 
-    test('expires after leaseTime without being renewed', async () => {
+    test('a red lock expires after leaseTime without being renewed', async () => {
       const name = newName()
       const red = await newRedLock(name)
       const held = await red.acquire({ leaseTime: SHORT_LEASE_MS })
@@ -287,7 +287,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       expect(await held.release()).toBe('expired')
     })
 
-    test('extend succeeds if only one server has lost the lock', async () => {
+    test('extend() succeeds if only one server has lost the red lock', async () => {
       const name = newName()
       const red = await newRedLock(name)
       const held = await red.acquire({ leaseTime: 5_000 })
@@ -298,7 +298,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       expect(await held.release()).toBe('released')
     })
 
-    test('extend rejects with LeaseLostError if a majority has lost the lock', async () => {
+    test('extend() rejects with LeaseLostError if a majority has lost the red lock', async () => {
       const name = newName()
       const red = await newRedLock(name)
       const held = await red.acquire({ leaseTime: 5_000 })
@@ -309,7 +309,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       expect(held.held).toBe(false)
     })
 
-    test('minHold keeps the lock held after an early release', async () => {
+    test('minHold keeps the red lock held after an early release', async () => {
       const name = newName()
       const red = await newRedLock(name)
       const held = await red.acquire({ minHold: 40_000 })
@@ -317,7 +317,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       expect(await env().settled(red.tryAcquire())).toBeNull()
     })
 
-    test("maxHold aborts the lease's signal", async () => {
+    test('maxHold aborts the signal of a red lock lease', async () => {
       const name = newName()
       const red = await newRedLock(name)
       const held = await red.acquire({ maxHold: 100 })
@@ -326,7 +326,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       expect(await held.release()).toBe('released')
     })
 
-    test('using rejects with LeaseLostError if the release finds that a majority was lost', async () => {
+    test('using() rejects with LeaseLostError if the release finds that a majority of servers has lost the red lock', async () => {
       const name = newName()
       const red = await newRedLock(name)
       const work = red.using(async () => {
@@ -340,7 +340,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
   }
 
   function inside(): void {
-    test('re-enters with the same owner', async () => {
+    test('a nested call re-enters a red lock with the same owner id', async () => {
       const name = newName()
       const { red } = await setUp(name)
       await red.using(async (outer) => {
@@ -352,7 +352,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       await untilTaken(name, NONE)
     })
 
-    test('supports re-entry after every vote was lost and reacquired', async () => {
+    test('a red lock can be re-entered after it was lost and reacquired on every server', async () => {
       const name = newName()
       const { red, members } = await setUp(name, { lockWatchdogTimeout: 2_000 })
       const loseAll = async (): Promise<void> => {
@@ -380,7 +380,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       await untilTaken(name, NONE)
     })
 
-    test('re-enters using a vote that was acquired while the callback ran', async () => {
+    test('re-entering a red lock uses a server that was acquired while the callback ran', async () => {
       const name = newName()
       const { red } = await setUp(name, { lockWatchdogTimeout: 2_000 })
       await env().steal(0, name, OTHER_OWNER)
@@ -395,7 +395,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       await untilTaken(name, [false, true, false])
     })
 
-    test('re-enters ahead of waiters in the same process', async () => {
+    test('a nested call re-enters a red lock ahead of waiters in the same process', async () => {
       const name = newName()
       const { red } = await setUp(name)
       const order: string[] = []
@@ -408,7 +408,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       expect(order).toEqual(['nested', 'other'])
     })
 
-    test('within re-enters the lock and rejects an unrelated lease', async () => {
+    test('the `within` option re-enters a red lock and rejects an unrelated lease', async () => {
       const name = newName()
       const { red, first } = await setUp(name)
       const held = await red.acquire()
@@ -417,7 +417,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       await expect(red.acquire({ within: unrelated })).rejects.toThrow(/within must be a lease of/)
     })
 
-    test('concurrent nested calls run one at a time', async () => {
+    test('concurrent nested calls on a red lock run one at a time', async () => {
       const name = newName()
       const { red } = await setUp(name)
       const gauge = new ConcurrencyGauge()
@@ -428,7 +428,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       expect(gauge).toMatchObject({ peak: 1, total: 3 })
     })
 
-    test('can be a member of a multi-lock', async () => {
+    test('a red lock can be a member of a multi-lock', async () => {
       const [name, other] = [newName(), newName()]
       const { red, first, members } = await setUp(name)
       // The red lock is listed twice but acquired once.
@@ -447,7 +447,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
   }
 
   function queries(): void {
-    test('isLocked, isHeldBy, remainingTime and forceRelease follow the majority', async () => {
+    test('isLocked(), isHeldBy(), remainingTime() and forceRelease() on a red lock go by the majority of servers', async () => {
       const name = newName()
       const red = await newRedLock(name)
       expect([await red.isLocked(), await red.remainingTime(), await red.forceRelease()]).toEqual([
@@ -482,7 +482,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       expect(() => first.redLock('x', members, { timeout: 5 } as object)).toThrow(/Unknown key 'timeout'/)
     })
 
-    test('warns once if two members use the same server', async () => {
+    test('a red lock warns once if two of its members use the same server', async () => {
       const name = newName()
       const [first, second] = [await env().newProcess(), await env().newProcess()]
       const pair = [first[0], second[0], first[1]].filter((one) => one !== undefined)
@@ -502,7 +502,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       ])
     })
 
-    test('works if all members use one server, as in development', async () => {
+    test('a red lock works if all its members use one server, as in development', async () => {
       const name = newName()
       const [first, second, third] = [
         (await env().newProcess())[0],
@@ -516,7 +516,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       expect(await red?.isLocked()).toBe(false)
     })
 
-    test('publishes a diagnosis for an even number of members', async () => {
+    test('a red lock publishes a diagnosis for an even number of members', async () => {
       const name = newName()
       const { members, first } = await setUp(name)
       const diagnoses = collectEvents('holdfast:diagnosis', name)
@@ -525,7 +525,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       await held.release()
     })
 
-    test('rejects waiters and later calls when the Holdfast that created it closes', async () => {
+    test('a red lock rejects waiters and later calls once the Holdfast instance that created it closes', async () => {
       const name = newName()
       const { red, first } = await setUp(name)
       const other = await newRedLock(name)

@@ -86,7 +86,7 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
       })
     })
 
-    test('does not re-enter for another name or another Holdfast', async () => {
+    test('does not re-enter for another name or another Holdfast instance', async () => {
       const { name, holdfast, lock } = await make()
       const other = await harness.env.holdfast()
       await lock.using(async (outer) => {
@@ -97,15 +97,18 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
       })
     })
 
-    harness.slow('acquire() outside a scope does not re-enter a lock that the process holds', async () => {
-      const { lock } = await make()
-      const lease = await lock.acquire()
-      expect(await lock.tryAcquire()).toBeNull()
-      expect(await harness.env.settled(lock.tryAcquire({ waitTime: 2_000 }))).toBeNull()
-      await lease.release()
-    })
+    harness.slow(
+      'acquire() outside a using() callback does not re-enter a lock that the process holds',
+      async () => {
+        const { lock } = await make()
+        const lease = await lock.acquire()
+        expect(await lock.tryAcquire()).toBeNull()
+        expect(await harness.env.settled(lock.tryAcquire({ waitTime: 2_000 }))).toBeNull()
+        await lease.release()
+      },
+    )
 
-    test('with its own leaseTime extends the hold but never shortens it', async () => {
+    test('with its own leaseTime can lengthen the hold, but never shortens it', async () => {
       const { name, lock } = await make()
       await lock.using({ leaseTime: 20_000 }, async (outer) => {
         await lock.using({ leaseTime: 60_000 }, () => 0)
@@ -118,7 +121,7 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
     })
 
     harness.slow(
-      'a nested call without leaseTime is renewed while it runs, even inside a fixed lease',
+      'a nested call without leaseTime is renewed while it runs, even inside a lease with a fixed leaseTime',
       async () => {
         const { lock } = await make({ lockWatchdogTimeout: 1_500 })
         const outer = await lock.acquire({ leaseTime: 1_400 })
@@ -146,7 +149,7 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
     })
   })
 
-  describe('lease.run', () => {
+  describe('lease.run()', () => {
     test('lets its callback re-enter a lock taken with acquire()', async () => {
       const { lock } = await make()
       const lease = await lock.acquire()
@@ -170,7 +173,7 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
       expect(lease.held).toBe(true)
     })
 
-    harness.slow('lease.run rejects with LeaseLostError after the lease expires', async () => {
+    harness.slow('lease.run() rejects with LeaseLostError after the lease expires', async () => {
       const { lock } = await make()
       const lease = await lock.acquire({ leaseTime: SHORT_LEASE_MS })
       await harness.env.until(() => !lease.held, 'the lease expires')
@@ -216,7 +219,7 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
       expect(order).toEqual(['a in', 'a child 3', 'a out', 'b in', 'b child 3', 'b out'])
     })
 
-    test('respect tryAcquire, waitTime and signal while another nested call runs', async () => {
+    test('respect tryAcquire(), `waitTime` and `signal` while another nested call runs', async () => {
       const { lock } = await make()
       await lock.using(async () => {
         const gate = new Gate()
@@ -281,7 +284,7 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
   })
 
   describe('nested calls that outlive the outer lease', () => {
-    test('keep the lock until the last one releases it', async () => {
+    test('keep the lock until the last nested call releases it', async () => {
       const { name, lock } = await make()
       const gate = new Gate()
       const children: Promise<unknown>[] = []
@@ -300,15 +303,18 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
       expect(await harness.env.read(name)).toBeUndefined()
     })
 
-    harness.slow('a nested lease is still renewed after its fixed outer lease is released', async () => {
-      const { lock } = await make({ lockWatchdogTimeout: 1_500 })
-      const parent = await lock.acquire({ leaseTime: 1_400 })
-      const child = await lock.acquire({ within: parent })
-      await parent.release()
-      await harness.env.advance(1_600)
-      expect(child.held).toBe(true)
-      expect(await child.release()).toBe('released')
-    })
+    harness.slow(
+      'a nested lease is still renewed after the outer lease, which has a fixed leaseTime, is released',
+      async () => {
+        const { lock } = await make({ lockWatchdogTimeout: 1_500 })
+        const parent = await lock.acquire({ leaseTime: 1_400 })
+        const child = await lock.acquire({ within: parent })
+        await parent.release()
+        await harness.env.advance(1_600)
+        expect(child.held).toBe(true)
+        expect(await child.release()).toBe('released')
+      },
+    )
 
     test('wait as a new owner if they start after the outer release', async () => {
       const { name, lock } = await make()
@@ -352,8 +358,8 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
     })
   })
 
-  describe('the within option', () => {
-    test('re-enters outside any async scope', async () => {
+  describe('the `within` option', () => {
+    test("re-enters the lock even outside the holder's async context", async () => {
       const { name, lock } = await make()
       const lease = await lock.acquire()
       const inner = await lock.acquire({ within: lease })
@@ -367,7 +373,7 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
       expect(await inner.release()).toBe('released')
     })
 
-    test('rejects a value that is not a lease of this lock, and a non-re-entrant lock', async () => {
+    test('is rejected if the value is not a lease of this lock, or if the lock is not re-entrant', async () => {
       const { holdfast, lock } = await make()
       const lease = await holdfast.lock(harness.uniqueName()).acquire()
       await expect(lock.acquire({ within: lease })).rejects.toThrow(TypeError)
@@ -386,7 +392,7 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
       await expect(lock.acquire({ within: otherLease, waitTime: 0 })).rejects.toThrow(TypeError)
     })
 
-    harness.slow('within rejects a lease that was released or lost', async () => {
+    harness.slow('`within` rejects a lease that was released or lost', async () => {
       const { lock } = await make()
       const lease = await lock.acquire()
       await lease.release()
@@ -464,7 +470,7 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
   })
 
   describe('a non-re-entrant lock', () => {
-    test('throws SelfHeldError inside its own scope', async () => {
+    test('throws SelfHeldError when acquired inside its own callback', async () => {
       const { name, holdfast } = await make()
       const nonReentrant = holdfast.lock(name, { reentrant: false })
       await nonReentrant.using(async () => {
@@ -498,7 +504,7 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
   })
 
   harness.slow(
-    "waiting for the caller's own acquire() lease emits a self-wait warning with both call sites",
+    'waiting for a lock that the same caller took with acquire() emits a self-wait warning with both call sites',
     async () => {
       const { name, lock } = await make({ lockWatchdogTimeout: 1_500 })
       const diagnoses = collectEvents('holdfast:diagnosis', name)
@@ -519,7 +525,7 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
     },
   )
 
-  harness.slow('waiting for a lock held by an unrelated using callback emits no warning', async () => {
+  harness.slow('waiting for a lock held by an unrelated using() callback emits no warning', async () => {
     const { name, lock } = await make({ lockWatchdogTimeout: 1_500 })
     const warnings = collectWarnings(name)
     const gate = new Gate()

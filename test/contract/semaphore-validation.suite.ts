@@ -26,25 +26,28 @@ function badNumbers(harness: Harness): void {
     [2n, TypeError, 'permits must be a number, but is 2'],
   ] as const
 
-  test.each(WRONG)('rejects a permit count of %s before any I/O', async (value, kind, message) => {
-    const holdfast = await harness.env.holdfast()
-    const semaphore = holdfast.semaphore(harness.uniqueName(), { permits: 1 })
-    const permits = value as number
-    const before = await harness.env.operationCount()
-    for (const call of [
-      () => semaphore.acquire(permits),
-      () => semaphore.tryAcquire(permits),
-      () => semaphore.release(permits),
-      () => semaphore.releaseIfExists(permits),
-    ]) {
-      await expect(call()).rejects.toThrow(message)
-      await expect(call()).rejects.toBeInstanceOf(kind)
-    }
-    expect(() => holdfast.semaphore('x', { permits })).toThrow(message)
-    expect(await harness.env.operationCount()).toBe(before)
-  })
+  test.each(WRONG)(
+    'a semaphore rejects a permit count of %s before any I/O',
+    async (value, kind, message) => {
+      const holdfast = await harness.env.holdfast()
+      const semaphore = holdfast.semaphore(harness.uniqueName(), { permits: 1 })
+      const permits = value as number
+      const before = await harness.env.operationCount()
+      for (const call of [
+        () => semaphore.acquire(permits),
+        () => semaphore.tryAcquire(permits),
+        () => semaphore.release(permits),
+        () => semaphore.releaseIfExists(permits),
+      ]) {
+        await expect(call()).rejects.toThrow(message)
+        await expect(call()).rejects.toBeInstanceOf(kind)
+      }
+      expect(() => holdfast.semaphore('x', { permits })).toThrow(message)
+      expect(await harness.env.operationCount()).toBe(before)
+    },
+  )
 
-  test('rejects invalid arguments to add, trySet, acquire, using and semaphore() before any I/O', async () => {
+  test('add(), trySet(), acquire(), using() and semaphore() reject invalid arguments before any I/O', async () => {
     const holdfast = await harness.env.holdfast()
     const semaphore = holdfast.semaphore(harness.uniqueName())
     const before = await harness.env.operationCount()
@@ -90,7 +93,7 @@ function badArgumentOrder(harness: Harness): void {
     ['wait options must be an object, but are null', [3, null]],
   ]
 
-  test.each(WRONG)('rejects misplaced arguments before any I/O: %s', async (message, given) => {
+  test.each(WRONG)('a semaphore rejects misplaced arguments before any I/O: %s', async (message, given) => {
     const semaphore = (await harness.env.holdfast()).semaphore(harness.uniqueName(), { permits: 3 })
     const before = await harness.env.operationCount()
     for (const [name, args] of [
@@ -107,7 +110,7 @@ function badArgumentOrder(harness: Harness): void {
   })
 
   test.each([[[work, 3]], [[work, {}]], [[3, work, {}]], [[]]])(
-    'using and tryUsing reject if the callback is not the last argument',
+    'using() and tryUsing() reject if the callback is not the last argument',
     async (given) => {
       const semaphore = (await harness.env.holdfast()).semaphore(harness.uniqueName(), { permits: 3 })
       const before = await harness.env.operationCount()
@@ -121,7 +124,7 @@ function badArgumentOrder(harness: Harness): void {
 }
 
 function tooMany(harness: Harness): void {
-  test('rejects a request above the permits option, and waits if the option is not set', async () => {
+  test('a semaphore rejects a request above the `permits` option, and lets it wait if the option is not set', async () => {
     const name = harness.uniqueName()
     const holdfast = await harness.env.holdfast()
     const [semaphore, open] = [holdfast.semaphore(name, { permits: 3 }), holdfast.semaphore(name)]

@@ -31,7 +31,7 @@ async function semaphoreOf(harness: Harness, name: string, options?: SemaphoreOp
 const storedCount = async (harness: Harness, name: string) => (await harness.env.read(name))?.value
 
 function acquiring(harness: Harness): void {
-  test('acquires all requested permits or none, and release returns them', async () => {
+  test('a semaphore grants all requested permits or none, and release() returns them', async () => {
     const name = harness.uniqueName()
     const semaphore = await semaphoreOf(harness, name, { permits: 3 })
     const grant = await semaphore.acquire(2)
@@ -44,7 +44,7 @@ function acquiring(harness: Harness): void {
     expect(await storedCount(harness, name)).toBe('3')
   })
 
-  test('returns the permits only once if release is called repeatedly', async () => {
+  test('semaphore permits are returned only once if release() is called repeatedly', async () => {
     const semaphore = await semaphoreOf(harness, harness.uniqueName(), { permits: 3 })
     const grant = await semaphore.acquire(2)
     const outcomes = await Promise.all([grant.release(), grant.release()])
@@ -53,7 +53,7 @@ function acquiring(harness: Harness): void {
     expect(await semaphore.available()).toBe(3)
   })
 
-  test('shares one counter between processes, initialised by the first acquire', async () => {
+  test('a semaphore shares one counter between processes, initialised by the first acquire', async () => {
     const name = harness.uniqueName()
     const [one, other] = [await semaphoreOf(harness, name, { permits: 2 }), await semaphoreOf(harness, name)]
     await expect(other.acquire()).rejects.toMatchObject({ code: 'HOLDFAST_NOT_INITIALISED', lock: name })
@@ -64,7 +64,7 @@ function acquiring(harness: Harness): void {
     expect(await (await semaphoreOf(harness, name, { permits: 50 })).tryAcquire()).toBeNull()
   })
 
-  test('rejects with NotInitialisedError instead of waiting if the counter is not set', async () => {
+  test('acquiring a semaphore rejects with NotInitialisedError instead of waiting if its counter is not set', async () => {
     const semaphore = await semaphoreOf(harness, harness.uniqueName())
     for (const call of [
       () => semaphore.acquire(),
@@ -76,7 +76,7 @@ function acquiring(harness: Harness): void {
       await expect(call()).rejects.toMatchObject({ name: 'NotInitialisedError' })
   })
 
-  harness.slow('acquire requests one permit if only options are passed', async () => {
+  harness.slow('acquire() requests one semaphore permit if only options are passed', async () => {
     const semaphore = await semaphoreOf(harness, harness.uniqueName(), { permits: 1 })
     const grant = await semaphore.acquire({ waitTime: 1_000 })
     expect(grant.permits).toBe(1)
@@ -90,7 +90,7 @@ function acquiring(harness: Harness): void {
     expect(await semaphore.acquire(undefined, {})).toMatchObject({ permits: 1 })
   })
 
-  test('initialises the counter once under concurrent first calls', async () => {
+  test('a semaphore initialises its counter once under concurrent first calls', async () => {
     const name = harness.uniqueName()
     const all = await Promise.all(
       Array.from({ length: 5 }, async () => semaphoreOf(harness, name, { permits: 5 })),
@@ -102,7 +102,7 @@ function acquiring(harness: Harness): void {
     expect(await storedCount(harness, name)).toBe('0')
   })
 
-  test("release returns 'gone' and writes nothing if the counter was deleted or replaced", async () => {
+  test("release() returns 'gone' and writes nothing if the semaphore's counter was deleted or replaced", async () => {
     const name = harness.uniqueName()
     const semaphore = await semaphoreOf(harness, name, { permits: 3 })
     const grants = [await semaphore.acquire(), await semaphore.acquire()] as const
@@ -118,7 +118,7 @@ function acquiring(harness: Harness): void {
 }
 
 function counter(harness: Harness): void {
-  test('delete wakes a waiter for permits that were never released', async () => {
+  test('deleting a semaphore wakes a caller that is waiting for permits that were never released', async () => {
     const name = harness.uniqueName()
     await (await semaphoreOf(harness, name, { permits: 1 })).acquire()
     const mine = await semaphoreOf(harness, name, { permits: 1 })
@@ -131,7 +131,7 @@ function counter(harness: Harness): void {
     expect(await other.delete()).toBe(false)
   })
 
-  test('warns once if the stored counter exceeds the permits option', async () => {
+  test('a semaphore warns once if its stored counter exceeds the `permits` option', async () => {
     const name = harness.uniqueName()
     await (await (await semaphoreOf(harness, name, { permits: 8 })).acquire()).release()
     const warnings = collectWarnings(name)
@@ -145,7 +145,7 @@ function counter(harness: Harness): void {
     )
   })
 
-  test('trySet sets the counter only once, with an optional TTL', async () => {
+  test("trySet() sets the semaphore's counter only once, with an optional TTL", async () => {
     const [name, brief] = [harness.uniqueName(), harness.uniqueName()]
     const semaphore = await semaphoreOf(harness, name)
     expect(await semaphore.available()).toBe(0)
@@ -157,7 +157,7 @@ function counter(harness: Harness): void {
     expect(ttlMs).toSatisfy((ms: number) => ms > 0 && ms <= 50_000)
   })
 
-  test('add can make the counter negative, and add and drain keep its TTL', async () => {
+  test("add() can make a semaphore's counter negative, and add() and drain() keep the counter's TTL", async () => {
     const name = harness.uniqueName()
     const semaphore = await semaphoreOf(harness, name)
     await semaphore.trySet(3, { ttl: 50_000 })
@@ -172,7 +172,7 @@ function counter(harness: Harness): void {
     expect(ttlMs).toSatisfy((ms: number) => ms > 0 && ms <= 50_000)
   })
 
-  test('release adds permits without a grant, and releaseIfExists only to an existing counter', async () => {
+  test('semaphore.release() adds permits that were never acquired, and releaseIfExists() does so only if the counter exists', async () => {
     const name = harness.uniqueName()
     const semaphore = await semaphoreOf(harness, name)
     expect(await semaphore.releaseIfExists(2)).toBe(false)
@@ -183,7 +183,7 @@ function counter(harness: Harness): void {
     expect(await storedCount(harness, name)).toBe('4')
   })
 
-  test('with the permits option, a missing counter counts as full and release does not create it', async () => {
+  test('with the `permits` option, a missing semaphore counter counts as full and release() does not create it', async () => {
     const name = harness.uniqueName()
     const semaphore = await semaphoreOf(harness, name, { permits: 5 })
     expect(await semaphore.available()).toBe(5)
@@ -196,7 +196,7 @@ function counter(harness: Harness): void {
     expect(await storedCount(harness, name)).toBe('7')
   })
 
-  test('add and release reject if the counter would exceed Number.MAX_SAFE_INTEGER', async () => {
+  test("add() and release() reject if the semaphore's counter would exceed Number.MAX_SAFE_INTEGER", async () => {
     const semaphore = await semaphoreOf(harness, harness.uniqueName())
     await semaphore.trySet(MAX_PERMITS)
     expect(await semaphore.available()).toBe(MAX_PERMITS)
@@ -207,7 +207,7 @@ function counter(harness: Harness): void {
 }
 
 function usingPermits(harness: Harness): void {
-  test('using holds the permits during the callback and releases them even if it throws', async () => {
+  test('using() holds the permits during the callback and releases them even if the callback throws', async () => {
     const name = harness.uniqueName()
     const semaphore = await semaphoreOf(harness, name, { permits: 3 })
     expect(await semaphore.using((grant) => grant.permits)).toBe(1)
@@ -218,7 +218,7 @@ function usingPermits(harness: Harness): void {
     expect(await storedCount(harness, name)).toBe('3')
   })
 
-  harness.slow('tryUsing reports whether the callback ran', async () => {
+  harness.slow('tryUsing() reports whether the callback ran', async () => {
     const semaphore = await semaphoreOf(harness, harness.uniqueName(), { permits: 1 })
     expect(await semaphore.tryUsing(() => 'done')).toEqual({ acquired: true, value: 'done' })
     const nested = semaphore.using(() => semaphore.tryUsing(1, { waitTime: 2_000 }, () => 'never'))
@@ -226,7 +226,7 @@ function usingPermits(harness: Harness): void {
     expect(inner).toEqual({ acquired: false })
   })
 
-  test('never admits more callers than there are permits', async () => {
+  test('a semaphore never admits more callers than there are permits', async () => {
     const name = harness.uniqueName()
     const gauge = new ConcurrencyGauge()
     const [one, other] = [await semaphoreOf(harness, name, { permits: 4 }), await semaphoreOf(harness, name)]
@@ -242,7 +242,7 @@ function usingPermits(harness: Harness): void {
 }
 
 function waitingForPermits(harness: Harness): void {
-  test('a waiter gets a permit that another process releases', async () => {
+  test('a semaphore waiter gets a permit that another process releases', async () => {
     const name = harness.uniqueName()
     const [one, other] = [await semaphoreOf(harness, name, { permits: 1 }), await semaphoreOf(harness, name)]
     const grant = await one.acquire()
@@ -271,7 +271,7 @@ function waitingForPermits(harness: Harness): void {
     expect(await harness.env.settled(again.promise)).toMatchObject({ permits: 4 })
   })
 
-  test('a small request overtakes a larger one that cannot be served yet', async () => {
+  test('a small semaphore request overtakes a larger one that cannot be served yet', async () => {
     const semaphore = await semaphoreOf(harness, harness.uniqueName(), { permits: 2 })
     const held = await semaphore.acquire()
     const large = new TrackedPromise(semaphore.acquire(2))
@@ -282,7 +282,7 @@ function waitingForPermits(harness: Harness): void {
     expect(await harness.env.settled(large.promise)).toMatchObject({ permits: 2 })
   })
 
-  test('serves waiters in one process in arrival order', async () => {
+  test('a semaphore serves waiters in one process in arrival order', async () => {
     const name = harness.uniqueName()
     const semaphore = await semaphoreOf(harness, name, { permits: 1 })
     const held = await semaphore.acquire()
@@ -294,7 +294,7 @@ function waitingForPermits(harness: Harness): void {
     expect(order).toEqual([0, 1, 2, 3, 4, 5, 6, 7, 8, 9])
   })
 
-  test('add and release wake waiters', async () => {
+  test('add() and release() wake semaphore waiters', async () => {
     const name = harness.uniqueName()
     const [one, other] = [await semaphoreOf(harness, name), await semaphoreOf(harness, name)]
     await one.trySet(0)
@@ -308,7 +308,7 @@ function waitingForPermits(harness: Harness): void {
     expect(await harness.env.settled(bare)).toMatchObject({ permits: 4 })
   })
 
-  harness.slow('acquire rejects after waitTime and reports how many permits were free', async () => {
+  harness.slow('acquire() rejects after waitTime and reports how many permits were free', async () => {
     const name = harness.uniqueName()
     const semaphore = await semaphoreOf(harness, name, { permits: 2 })
     await semaphore.acquire()
@@ -319,7 +319,7 @@ function waitingForPermits(harness: Harness): void {
     expect(await harness.env.settled(semaphore.tryAcquire(2, { waitTime: 2_000 }))).toBeNull()
   })
 
-  test('waiters reject with NotInitialisedError if the counter is deleted', async () => {
+  test("waiters reject with NotInitialisedError if the semaphore's counter is deleted", async () => {
     const name = harness.uniqueName()
     const semaphore = await semaphoreOf(harness, name)
     await semaphore.trySet(0)
@@ -330,7 +330,7 @@ function waitingForPermits(harness: Harness): void {
       await expect(harness.env.settled(promise)).rejects.toMatchObject({ code: 'HOLDFAST_NOT_INITIALISED' })
   })
 
-  harness.slow("a waiter detects a release by polling with subscriber: 'off'", async () => {
+  harness.slow("a semaphore waiter detects a release by polling with subscriber: 'off'", async () => {
     const name = harness.uniqueName()
     const holdfast = await harness.env.holdfast({ subscriber: 'off' })
     const one = await semaphoreOf(harness, name, { permits: 1 })
@@ -343,7 +343,7 @@ function waitingForPermits(harness: Harness): void {
 }
 
 function cancellation(harness: Harness): void {
-  test('acquire rejects with the abort reason, and sends nothing if the signal was already aborted', async () => {
+  test('acquire() rejects with the abort reason, and sends nothing if the signal was already aborted', async () => {
     const name = harness.uniqueName()
     const semaphore = await semaphoreOf(harness, name, { permits: 1 })
     const held = await semaphore.acquire()
@@ -365,7 +365,7 @@ function cancellation(harness: Harness): void {
     expect(await semaphore.available()).toBe(1)
   })
 
-  test('an abort while the attempt is in flight returns the permits', async () => {
+  test('an abort while a semaphore attempt is in flight returns the permits', async () => {
     const name = harness.uniqueName()
     const semaphore = await semaphoreOf(harness, name, { permits: 1 })
     const controller = new AbortController()
@@ -379,7 +379,7 @@ function cancellation(harness: Harness): void {
     expect(await harness.env.settled(semaphore.acquire())).toMatchObject({ permits: 1 })
   })
 
-  test('close() rejects waiters and waits for running callbacks', async () => {
+  test('close() rejects semaphore waiters and waits for running callbacks', async () => {
     const name = harness.uniqueName()
     const holdfast = await harness.env.holdfast()
     const semaphore = holdfast.semaphore(name, { permits: 1 })
@@ -398,7 +398,7 @@ function cancellation(harness: Harness): void {
       await expect(call()).rejects.toMatchObject({ code: 'HOLDFAST_CLOSED' })
   })
 
-  test('stats() returns to zero after all calls finish', async () => {
+  test('stats() returns to zero after all semaphore calls finish', async () => {
     const holdfast = await harness.env.holdfast()
     const semaphore = holdfast.semaphore(harness.uniqueName(), { permits: 2 })
     await harness.env.settled(
@@ -410,7 +410,7 @@ function cancellation(harness: Harness): void {
 
 function unrelatedData(harness: Harness): void {
   test.each(['list', 'hash'] as const)(
-    'methods reject with WrongTypeError if the key holds an unrelated %s, and leave it unchanged',
+    'semaphore methods reject with WrongTypeError if the key holds an unrelated %s, and leave the key unchanged',
     async (type) => {
       const name = harness.uniqueName()
       const semaphore = await semaphoreOf(harness, name, { permits: 1 })

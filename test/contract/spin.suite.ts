@@ -56,7 +56,7 @@ class RecordingPolicy implements BackoffPolicy {
 
 /** Tests that a spin lock neither publishes nor subscribes. */
 function noPubSub(harness: Harness): void {
-  test('waiting, release and forceRelease neither subscribe nor publish', async () => {
+  test('a spin lock neither subscribes while waiting nor publishes on release() or forceRelease()', async () => {
     if (harness.env.server === undefined) return
     const name = harness.uniqueName()
     const lock = (await harness.env.holdfast()).spinLock(name)
@@ -81,7 +81,7 @@ function noPubSub(harness: Harness): void {
     return [...info.matchAll(calls)].map(([, ...rest]) => rest)
   }
 
-  test('a waiter for a plain lock with the same name gets no message and detects the release by polling', async () => {
+  test("a plain lock's waiter gets no message when a spin lock of the same name is released, and detects the release by polling", async () => {
     const name = harness.uniqueName()
     const lease = await (await harness.env.holdfast()).spinLock(name).acquire()
     const wakeups = collectEvents('holdfast:wakeup', name)
@@ -103,7 +103,7 @@ function backoff(harness: Harness): void {
   }
 
   harness.slow(
-    'each waiting call starts its own backoff sequence, and calls that do not wait start none',
+    'each call that waits for a spin lock starts its own backoff sequence, and calls that do not wait start none',
     async () => {
       const policy = new RecordingPolicy(() => 50)
       const { name, lease, lock } = await heldByOther(policy)
@@ -122,7 +122,7 @@ function backoff(harness: Harness): void {
     },
   )
 
-  test('callers in one process queue, and only the first one polls', async () => {
+  test('spin lock callers in one process queue, and only the first one polls', async () => {
     const policy = new RecordingPolicy(() => 5)
     const { name, lease, lock } = await heldByOther(policy)
     const order: number[] = []
@@ -171,7 +171,7 @@ function backoff(harness: Harness): void {
     await harness.env.settled(waiter)
   })
 
-  test('the default backoff polls repeatedly', async () => {
+  test('a spin lock with the default backoff polls repeatedly', async () => {
     const { name, lease, lock } = await heldByOther()
     const before: number = await harness.env.operationCount()
     const wakeups = collectEvents('holdfast:wakeup', name)
@@ -190,13 +190,13 @@ function backoff(harness: Harness): void {
     ['0', 0, RangeError],
     ['a negative number', -1, RangeError],
     ['Infinity', Infinity, RangeError],
-  ] as const)('acquire rejects if the backoff policy returns %s', async ([, answer, kind]) => {
+  ] as const)('acquire() rejects if the backoff policy returns %s', async ([, answer, kind]) => {
     const { lock } = await heldByOther(new RecordingPolicy(() => answer))
     await expect(harness.env.settled(lock.acquire())).rejects.toThrow(kind)
     await expect(harness.env.settled(lock.acquire())).rejects.toThrow('A back-off must be')
   })
 
-  test('an error from the backoff policy rejects that call, and the next waiter continues', async () => {
+  test('an error thrown by the backoff policy rejects only the current call, and the next waiter continues', async () => {
     const { lease, lock } = await heldByOther(
       new RecordingPolicy((pauses) => {
         if (pauses === 1) throw new Error('the policy failed')
@@ -211,7 +211,7 @@ function backoff(harness: Harness): void {
     expect((await harness.env.settled(waiting)).held).toBe(true)
   })
 
-  test('rejects a backoff option that is not a valid policy', async () => {
+  test('spinLock() rejects a backoff option that is not a valid policy', async () => {
     const holdfast = await harness.env.holdfast()
     for (const backoff of [null, 5, 'exponential', {}, { sequence: 1 }])
       expect(() => holdfast.spinLock('x', { backoff: backoff as never })).toThrow(TypeError)

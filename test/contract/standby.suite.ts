@@ -31,7 +31,7 @@ export function standbySuite(start: () => Promise<Server>): void {
     return { holdfast, proxy }
   }
 
-  test('leader.run keeps waiting through an outage, unless waitTime or signal ends the wait', async () => {
+  test('leader.run() keeps waiting through an outage, unless `waitTime` or `signal` ends the wait', async () => {
     await using direct = await Holdfast.connect(server.url)
     const term = await direct.leader('standby').campaign()
     const [early, late] = await Promise.all([connect(), connect()])

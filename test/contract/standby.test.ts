@@ -8,7 +8,7 @@ import { TrackedPromise } from './concurrency.js'
 
 standbySuite(() => startRedis())
 
-test('with a user-supplied client, leader.run waits through an outage only if the store has answered before', async ({
+test('with a user-supplied client, leader.run() waits through an outage only if the store has answered before', async ({
   onTestFinished,
 }) => {
   const port = await freePort()

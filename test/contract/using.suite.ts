@@ -49,7 +49,7 @@ export function using({ harness, kind, newLock }: LockHarness): void {
     })
 
     harness.slow(
-      `${method} aborts the signal on loss, waits for the callback, then rejects with LeaseLostError carrying its value`,
+      `${method} aborts the signal when the lease is lost, waits for the callback, then rejects with LeaseLostError carrying the callback's value`,
       async () => {
         const name = harness.uniqueName()
         const gate = new Gate()
@@ -92,7 +92,7 @@ export function using({ harness, kind, newLock }: LockHarness): void {
       await expect(work).rejects.toThrow('the work failed')
     })
 
-    test('rejects with LeaseLostError if the release detects the loss', async () => {
+    test('rejects with LeaseLostError if the release finds that the lease was lost', async () => {
       const name = harness.uniqueName()
       const mine = await newLock(name)
       const work = run(mine, async () => {
@@ -121,7 +121,7 @@ export function using({ harness, kind, newLock }: LockHarness): void {
     })
   })
 
-  harness.slow('tryUsing does not run the callback while the lock is busy', async () => {
+  harness.slow('tryUsing() does not run the callback while the lock is busy', async () => {
     const name = harness.uniqueName()
     const lease = await (await newLock(name)).acquire()
     let runs = 0
@@ -142,7 +142,7 @@ export function using({ harness, kind, newLock }: LockHarness): void {
   })
 
   harness.slow(
-    'using rejects with WaitTimeoutError after waitTime and does not run the callback',
+    'using() rejects with WaitTimeoutError after waitTime and does not run the callback',
     async () => {
       const name = harness.uniqueName()
       await (await newLock(name)).acquire()
@@ -154,7 +154,7 @@ export function using({ harness, kind, newLock }: LockHarness): void {
     },
   )
 
-  test('await using releases the lock at the end of the block', async () => {
+  test('`await using` releases the lock at the end of the block', async () => {
     const name = harness.uniqueName()
     const mine = await newLock(name)
     {
@@ -170,7 +170,7 @@ export function using({ harness, kind, newLock }: LockHarness): void {
     }
   })
 
-  harness.slow('await using does not throw when the lease is lost', async () => {
+  harness.slow('`await using` does not throw when the lease is lost', async () => {
     const name = harness.uniqueName()
     const mine = await newLock(name)
     const work = async () => {
@@ -181,7 +181,7 @@ export function using({ harness, kind, newLock }: LockHarness): void {
     expect(await work()).toBe('done')
   })
 
-  harness.slow('abort listeners run in the async context that read lease.signal', async () => {
+  harness.slow('abort listeners run in the async context of the code that read lease.signal', async () => {
     const context = new AsyncLocalStorage<string>()
     const name = harness.uniqueName()
     const mine = await newLock(name)

@@ -133,7 +133,7 @@ export function waiting(locks: LockHarness): void {
       ['first', 0, [1, 2]],
       ['middle', 1, [0, 2]],
       ['last', 2, [0, 1]],
-    ] as const)('keep their order when the %s one aborts', async ([, gone, rest]) => {
+    ] as const)('keep their order when the %s waiter aborts', async ([, gone, rest]) => {
       const name = harness.uniqueName()
       const lease = await (await newLock(name)).acquire()
       const mine = await newLock(name)
@@ -211,7 +211,7 @@ export function waiting(locks: LockHarness): void {
       else expect(['message', 'poll']).toContain(wakeups.at(-1)?.cause)
     })
 
-    test('is woken by the message from forceRelease', async () => {
+    test('is woken by the message from forceRelease()', async () => {
       const name = harness.uniqueName()
       await (await newLock(name)).acquire()
       const wakeups = collectEvents('holdfast:wakeup', name)
@@ -360,7 +360,7 @@ export function subscribing(locks: LockHarness): void {
     await harness.env.until(async () => (await subscribers(name)) === 0, 'the channel is unsubscribed')
   })
 
-  test('using an uncontended lock costs two commands and no subscription', async () => {
+  test('acquiring and releasing an uncontended lock costs two commands and no subscription', async () => {
     if (harness.env.server === undefined) return
     const name = harness.uniqueName()
     const mine = await newLock(name)

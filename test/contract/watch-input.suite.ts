@@ -53,17 +53,20 @@ export function watchInput(harness: Harness): void {
     expect(await harness.env.operationCount()).toBe(before)
   }
 
-  test.each(INVALID_KEYS)('throws for the keys %j: %s, %s', async (keys, error, message) => {
+  test.each(INVALID_KEYS)('watch() throws for the invalid keys %j (%s: %s)', async (keys, error, message) => {
     const holdfast = await harness.env.holdfast()
     await expectThrows(() => holdfast.watch(keys as WatchKeys), error, message)
   })
 
-  test.each(INVALID_OPTIONS)('throws for the options %j: %s, %s', async (options, error, message) => {
-    const holdfast = await harness.env.holdfast()
-    await expectThrows(() => holdfast.watch('a', options as WatchOptions), error, message)
-  })
+  test.each(INVALID_OPTIONS)(
+    'watch() throws for the invalid options %j (%s: %s)',
+    async (options, error, message) => {
+      const holdfast = await harness.env.holdfast()
+      await expectThrows(() => holdfast.watch('a', options as WatchOptions), error, message)
+    },
+  )
 
-  test('warns once if a key looks like a pattern, unless that key exists', async () => {
+  test('watch() warns once if a key looks like a pattern, unless that key exists', async () => {
     const name = `${harness.uniqueName()}:*`
     const warnings = collectWarnings(name)
     const holdfast = await harness.env.holdfast()
@@ -84,7 +87,7 @@ export function watchInput(harness: Harness): void {
     expect(silent).toEqual([])
   })
 
-  test('throws on unknown event names, and on iterating a watch that has the under option', async () => {
+  test('a watch throws on an unknown event name, and on iteration if it has the `under` option', async () => {
     const holdfast = await harness.env.holdfast()
     const watch = holdfast.watch(harness.uniqueName())
     expect(() => watch.on('changed' as 'change', () => 0)).toThrow('There is no event changed')

@@ -12,8 +12,8 @@ export function watchUnder(fixture: WatchFixture): void {
     return fixture.watch(key, { under: holdfast.lock(lockName), ...options }, holdfast)
   }
 
-  describe('with the under option', () => {
-    test('runs callbacks only in the lock holder, and the next holder continues after it', async () => {
+  describe('a watch with the `under` option', () => {
+    test('runs callbacks only while it holds the lock, and the next holder takes over afterwards', async () => {
       const [key, lock] = [harness.uniqueName(), harness.uniqueName()]
       await fixture.put(key, 'one')
       const first = await member(key, lock)
@@ -55,7 +55,7 @@ export function watchUnder(fixture: WatchFixture): void {
     })
 
     if (!harness.cluster)
-      test('delivers changes to pattern keys made while the lock was free to the next holder', async () => {
+      test('with a key pattern, delivers changes made while the lock was free to the next holder', async () => {
         const [base, lock] = [harness.uniqueName(), harness.uniqueName()]
         const watch = async () =>
           fixture.watch({ pattern: `${base}:*` }, { under: (await harness.env.holdfast()).lock(lock) })

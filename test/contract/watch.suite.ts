@@ -110,7 +110,7 @@ export function watchSuite(harness: Harness): void {
 function reporting(fixture: WatchFixture): void {
   const { harness, mode } = fixture
 
-  test('reports changed, deleted, created and expired keys', async () => {
+  test('a watch reports changed, deleted, created and expired keys', async () => {
     const key = harness.uniqueName()
     await fixture.put(key, 'one')
     const { watch, log } = await fixture.watch(key)
@@ -133,7 +133,7 @@ function reporting(fixture: WatchFixture): void {
     expect(log.changes[2]?.ttl).toBeLessThanOrEqual(1_000)
   })
 
-  test('ignores rewrites of the same value, TTL changes and unwatched keys', async () => {
+  test('a watch ignores rewrites of the same value, TTL changes and unwatched keys', async () => {
     const [key, second, other] = [harness.uniqueName(), harness.uniqueName(), harness.uniqueName()]
     await fixture.put(key, 'one')
     const { log } = await fixture.watch([key, second])
@@ -145,7 +145,7 @@ function reporting(fixture: WatchFixture): void {
     expect(log.lines).toEqual([`create ${second}`, `change ${second}`])
   })
 
-  test('reports a change to a non-string value', async () => {
+  test('a watch reports a change to a non-string value', async () => {
     const key = harness.uniqueName()
     await harness.env.writeUnrelatedData(key, 'hash')
     const { log } = await fixture.watch([key, key])
@@ -154,7 +154,7 @@ function reporting(fixture: WatchFixture): void {
     await fixture.expectLog(log, `change ${key}`)
   })
 
-  test('reports a key deleted long before its expiry as delete, not expire', async () => {
+  test('a watch reports a key deleted long before its expiry as `delete`, not `expire`', async () => {
     const key = harness.uniqueName()
     await fixture.put(key, 'one', 60_000)
     const { log } = await fixture.watch(key)
@@ -162,7 +162,7 @@ function reporting(fixture: WatchFixture): void {
     await fixture.expectLog(log, `delete ${key}`)
   })
 
-  test('accepts a new interval while running and rejects an invalid one', async () => {
+  test('a watch accepts a new poll interval while running and rejects an invalid one', async () => {
     const key = harness.uniqueName()
     const { watch, log } = await fixture.watch(key, { interval: 3_600_000 })
     expect(watch.interval).toBe(3_600_000)
@@ -184,7 +184,7 @@ function reporting(fixture: WatchFixture): void {
     expect(watch.interval).toBe(20)
   })
 
-  test("reports a lock's acquire and release but not its renewals", async () => {
+  test("a watch reports a lock's acquire and release but not its renewals", async () => {
     const name = harness.uniqueName()
     const holdfast = await harness.env.holdfast({ lockWatchdogTimeout: 900 })
     const { log } = await fixture.watch(name, {}, holdfast)
@@ -195,7 +195,7 @@ function reporting(fixture: WatchFixture): void {
     await fixture.expectLog(log, `create ${name}`, `delete ${name}`)
   })
 
-  test('publishes a watch-polling diagnosis only when it falls back to polling', async () => {
+  test('a watch publishes a watch-polling diagnosis only when it falls back to polling', async () => {
     const key = harness.uniqueName()
     const diagnoses = collectEvents('holdfast:diagnosis', `'${key}'`)
     await fixture.watch(key, mode === 'polling' ? { notifications: 'auto' } : {})
@@ -207,7 +207,7 @@ function reporting(fixture: WatchFixture): void {
 function patterns(fixture: WatchFixture): void {
   const { harness } = fixture
 
-  test('reports all keys that match a pattern, including keys created later', async () => {
+  test('a watch reports all keys that match a pattern, including keys created later', async () => {
     const base = harness.uniqueName()
     await fixture.put(`${base}:a`, 'one')
     await fixture.put(`${base}:b1`, 'one')
@@ -224,7 +224,7 @@ function patterns(fixture: WatchFixture): void {
     expect(log.lines.slice(3)).toEqual([`create ${base}:c`, `expire ${base}:c`])
   })
 
-  test('reports changes to 300 keys, by name and by pattern', async () => {
+  test('a watch reports changes to 300 keys, by name and by pattern', async () => {
     const base = harness.uniqueName()
     const keys = Array.from({ length: 300 }, (_, i) => `${base}:${String(i)}`)
     for (const key of keys) await fixture.put(key, 'one')
@@ -239,7 +239,7 @@ function patterns(fixture: WatchFixture): void {
 }
 
 function noPatterns({ harness }: WatchFixture): void {
-  test('rejects patterns on a cluster', async () => {
+  test('a watch rejects patterns on a cluster', async () => {
     const holdfast = await harness.env.holdfast()
     expect(() => holdfast.watch({ pattern: `${harness.uniqueName()}:*` })).toThrow(
       /cannot be watched in a cluster/,
@@ -250,7 +250,7 @@ function noPatterns({ harness }: WatchFixture): void {
 function callbacks(fixture: WatchFixture): void {
   const { harness } = fixture
 
-  test('calls callbacks in order and passes their errors to onError', async () => {
+  test('a watch calls callbacks in order and passes their errors to onError', async () => {
     const key = harness.uniqueName()
     const calls: string[] = []
     const failures: unknown[] = []
@@ -284,7 +284,7 @@ function callbacks(fixture: WatchFixture): void {
     expect(calls.slice(4)).toEqual(['first', 'second', 'third'])
   })
 
-  test('delays only later changes of the same key while a callback is slow', async () => {
+  test('a slow watch callback delays only later changes of the same key', async () => {
     const [slow, quick] = [harness.uniqueName(), harness.uniqueName()]
     const gate = new Gate()
     const lines: string[] = []
@@ -307,7 +307,7 @@ function callbacks(fixture: WatchFixture): void {
     expect(lines.slice(3)).toEqual([`end ${slow}`, `delete ${slow}`])
   })
 
-  test("merges a key's changes when the buffer is full and keeps the latest", async () => {
+  test("a watch merges a key's changes when the buffer is full and keeps the latest state", async () => {
     const [key, other] = [harness.uniqueName(), harness.uniqueName()]
     const gate = new Gate()
     const seen: Change[] = []
@@ -353,7 +353,7 @@ function iterating(fixture: WatchFixture): void {
     return watch
   }
 
-  test('yields all changes since the watch started to for await, and ends when the loop exits', async () => {
+  test('`for await` over a watch yields all changes since the watch started, and leaving the loop ends the watch', async () => {
     const key = harness.uniqueName()
     const watch = await plain(key)
     const log = new ChangeLog()
@@ -376,7 +376,7 @@ function iterating(fixture: WatchFixture): void {
     expect(watch.mode).toBe('ended')
   })
 
-  test('yields the same changes to several iterators, and ends with the last one', async () => {
+  test('a watch yields the same changes to several iterators, and ends when the last iterator ends', async () => {
     const key = harness.uniqueName()
     const watch = await plain(key)
     const [one, two] = [watch[Symbol.asyncIterator](), watch[Symbol.asyncIterator]()]
@@ -394,7 +394,7 @@ function iterating(fixture: WatchFixture): void {
 function termination(fixture: WatchFixture): void {
   const { harness } = fixture
 
-  test('close() ends iterators, stops reporting and waits for running callbacks', async () => {
+  test('closing a watch ends its iterators, stops reporting and waits for running callbacks', async () => {
     const key = harness.uniqueName()
     const gate = new Gate()
     const calls: string[] = []
@@ -423,7 +423,7 @@ function termination(fixture: WatchFixture): void {
     expect(watch.mode).toBe('ended')
   })
 
-  test('ends when its signal aborts, and a pending iteration rejects with the reason', async () => {
+  test('a watch ends when its signal aborts, and a pending iteration rejects with the reason', async () => {
     const key = harness.uniqueName()
     const controller = new AbortController()
     const { watch, log } = await fixture.watch(key, { signal: controller.signal })
@@ -439,7 +439,7 @@ function termination(fixture: WatchFixture): void {
     expect(log.lines).toEqual([])
   })
 
-  test('ends with ClosedError when its Holdfast closes', async () => {
+  test('a watch ends with ClosedError when its Holdfast closes', async () => {
     const key = harness.uniqueName()
     const holdfast = await harness.env.holdfast()
     const { watch } = await fixture.watch(key, {}, holdfast)
@@ -450,7 +450,7 @@ function termination(fixture: WatchFixture): void {
     expect(() => holdfast.watch(key)).toThrow(expect.objectContaining({ code: 'HOLDFAST_CLOSED' }) as Error)
   })
 
-  test('sends nothing if its signal is already aborted', async () => {
+  test('a watch sends nothing if its signal is already aborted', async () => {
     const holdfast = await harness.env.holdfast()
     const before = await harness.env.operationCount()
     const watch = holdfast.watch(harness.uniqueName(), { signal: AbortSignal.abort('why not') })

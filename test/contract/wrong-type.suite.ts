@@ -44,7 +44,7 @@ export function wrongType({ harness, kind, newLock }: LockHarness): void {
     })
   })
 
-  test('every method rejects with WrongTypeError while an incompatible lock type holds the name', async () => {
+  test('every lock method rejects with WrongTypeError while an incompatible lock type holds the name', async () => {
     const name = harness.uniqueName()
     const holdfast = await harness.env.holdfast()
     const lease = await lockOf(otherThan(kind, harness.sessions), holdfast, name).acquire()
@@ -59,18 +59,21 @@ export function wrongType({ harness, kind, newLock }: LockHarness): void {
   })
 
   const sides = kind === 'read' || kind === 'write' ? [] : (['read', 'write'] as const)
-  test.for(sides)('every method rejects with WrongTypeError while a %s lock holds the name', async (side) => {
-    const name = harness.uniqueName()
-    const lease = await (await harness.env.holdfast()).readWriteLock(name)[side].acquire()
-    const mine = await newLock(name)
-    for (const [what, call] of calls)
-      await expect(harness.env.settled(call(mine)), what).rejects.toMatchObject({
-        code: 'HOLDFAST_WRONG_TYPE',
-      })
-    expect(lease.held).toBe(true)
-    expect(await lease.release()).toBe('released')
-    expect(await harness.env.settled(mine.using(() => 'free'))).toBe('free')
-  })
+  test.for(sides)(
+    'every lock method rejects with WrongTypeError while a %s lock holds the name',
+    async (side) => {
+      const name = harness.uniqueName()
+      const lease = await (await harness.env.holdfast()).readWriteLock(name)[side].acquire()
+      const mine = await newLock(name)
+      for (const [what, call] of calls)
+        await expect(harness.env.settled(call(mine)), what).rejects.toMatchObject({
+          code: 'HOLDFAST_WRONG_TYPE',
+        })
+      expect(lease.held).toBe(true)
+      expect(await lease.release()).toBe('released')
+      expect(await harness.env.settled(mine.using(() => 'free'))).toBe('free')
+    },
+  )
 
   test('WrongTypeError.key includes the keyPrefix', async () => {
     const name = harness.uniqueName()

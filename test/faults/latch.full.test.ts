@@ -84,7 +84,7 @@ test('fault I19: deleting a latch releases its waiters, and a negative count is 
   expect(await fixture.command('EXISTS', NAME)).toBe(0)
 })
 
-test('fault I19: a wait() started after the latch was set ignores an earlier read that found it open', async () => {
+test('fault I19: a wait() that starts after the count was set ignores an earlier read that found the latch open', async () => {
   await using fixture = await openFixture()
   const proxy = await fixture.proxy()
   const holdfast = fixture.holdfast({}, fixture.ioredis({ port: proxy.port }))

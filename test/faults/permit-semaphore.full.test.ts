@@ -46,7 +46,7 @@ test('fault 81: releasing a leased permit twice, or an unknown id, does not add 
   expect(await counts(semaphore)).toEqual([3, 3])
 })
 
-test('fault 82: 100 concurrent initialisers leave a permit semaphore unchanged while all permits are held', async () => {
+test('fault 82: 100 concurrent attempts to initialise a permit semaphore change nothing while all its permits are held', async () => {
   await using fixture = await openFixture()
   const holdfast = fixture.holdfast()
   const others = [fixture.holdfast(), fixture.holdfast(), fixture.holdfast()]

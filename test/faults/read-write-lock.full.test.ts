@@ -130,7 +130,7 @@ test('fault 77: releasing a short read lease does not shorten a longer one', asy
   expect(await long.release()).toBe('released')
 })
 
-test('fault 77: a reader restores the shared TTL in time after another client shortens it', async () => {
+test('fault 77: a reader restores the shared TTL in time after another client shortens that TTL', async () => {
   await using fixture = await openFixture()
   const renewed = fixture.record('holdfast:renew:ok')
   const { read } = lockOf(fixture, { lockWatchdogTimeout: 900 })

@@ -117,7 +117,7 @@ describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2]
     expect(woken.map(({ cause }) => cause)).toContain('message')
   })
 
-  test('fault 79: releasing a write lock causes one attempt per waiting instance, although it publishes two messages', async () => {
+  test('fault 79: releasing a write lock causes one attempt per waiting instance, although the release publishes two messages', async () => {
     await using fixture = await openFixture()
     const holder = fixture.holdfast(LONG_LEASE)
     const others: Holdfast[] = []

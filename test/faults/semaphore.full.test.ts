@@ -186,7 +186,7 @@ test('fault 88: waiters on 100 semaphores are all served in arrival order', asyn
   expect(holdfast.stats()).toEqual(IDLE)
 })
 
-test('fault 90: if the counter disappears, a semaphore waiter recreates it from `permits` or rejects without that option', async () => {
+test('fault 90: if the counter disappears, a semaphore waiter recreates the counter from `permits`, or rejects if that option is unset', async () => {
   await using fixture = await openFixture()
   const [withPermits, withoutPermits] = [
     fixture.holdfast().semaphore(NAME, { permits: 2 }),

@@ -12,7 +12,7 @@ const FAMILIES = ['lock', 'mutex'] as const
 
 describe.each(FAMILIES)('%s', (family) => {
   test.each(['memory', 'redis'] as const)(
-    'after machine sleep, held is false until the store confirms the lease (%s)',
+    'after machine sleep, `held` is false until the store confirms the lease (%s)',
     async (engine) => {
       await using fixture = await openFixture()
       const clock = new ManualClock()
@@ -37,7 +37,7 @@ describe.each(FAMILIES)('%s', (family) => {
     },
   )
 
-  test('after machine sleep, held stays false while the confirming renewal is in flight', async () => {
+  test('after machine sleep, `held` stays false while the confirming renewal is in flight', async () => {
     await using fixture = await openFixture()
     await loadScripts(fixture)
     const proxy = await fixture.proxy()
@@ -138,7 +138,7 @@ test('close() on SIGTERM lets the callback finish before the next owner acquires
   expect(child.lines.slice(3).sort()).toEqual(['HOLDFAST_CLOSED', 'closed'])
 })
 
-test('a callback that outlasts the drain timeout is aborted, but keeps others out until it ends', async () => {
+test('a callback that outlasts the drain timeout is aborted, but keeps the lock until it ends', async () => {
   await using fixture = await openFixture()
   await using child = new Child('draining-worker', [String(fixture.port), '600', '2300'])
   await child.printed('working')

@@ -231,13 +231,13 @@ describe('the model comparison detects an injected Lua bug', () => {
       seed: 42,
     })
 
-  test.for(LOCK_MUTANTS)('lock: %s', ([, mutation], { harness }) =>
+  test.for(LOCK_MUTANTS)('in a lock script: %s', ([, mutation], { harness }) =>
     expectDetected(harness, lockHistories, mutation),
   )
-  test.for(HAND_OFF_MUTANTS)('lock: %s', ([, mutation], { harness }) =>
+  test.for(HAND_OFF_MUTANTS)('in a lock script: %s', ([, mutation], { harness }) =>
     expectDetected(harness, handOffHistories, mutation),
   )
-  test.for(MUTEX_MUTANTS)('mutex: %s', ([, mutation], { harness }) =>
+  test.for(MUTEX_MUTANTS)('in a mutex script: %s', ([, mutation], { harness }) =>
     expectDetected(harness, mutexHistories, mutation),
   )
 

@@ -181,7 +181,7 @@ describe('the model comparison detects an injected Lua bug', () => {
     ],
   ]
 
-  test.for(MUTANTS)('%s', ([, histories, mutation], { harness }) =>
+  test.for(MUTANTS)('in a semaphore or latch script: %s', ([, histories, mutation], { harness }) =>
     expectDisagreement(histories, (history) => harness.send(history, { view: COUNTS, mutation }), {
       numRuns: 600,
     }),

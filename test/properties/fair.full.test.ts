@@ -174,7 +174,7 @@ describe('the fair lock model', () => {
     await fc.assert(fc.asyncProperty(fc.array(turn, { minLength: 60, maxLength: 120 }), expectServedInOrder))
   })
 
-  test('passes an expiry or a deadline in 25 to 60 % of the generated time steps', async () => {
+  test('is tested with generated histories in which 25 to 60 % of the time steps pass an expiry or a deadline', async () => {
     let [steps, crossings] = [0, 0]
     for (const history of histories) {
       const model = new FairModel()

@@ -132,7 +132,7 @@ describe('the Lua scripts of the permit semaphore', () => {
   )
 })
 
-test('a permit expires in over 25 % of the generated time steps in which one is held', () => {
+test('a permit expires in over 25 % of the generated time steps in which a permit is held', () => {
   let steps = 0
   let crossings = 0
   for (const history of fc.sample(permitHistories, { numRuns: 500, seed: 1 })) {

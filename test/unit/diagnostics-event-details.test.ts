@@ -91,7 +91,7 @@ test('release events include the object type', async () => {
   expect(types.slice(2).sort()).toEqual(['lock', 'multiLock', 'mutex'])
 })
 
-test('a grant event includes the fencing token, and a loss event the time held', async () => {
+test('a grant event includes the fencing token, and a `lost` event includes how long the lock was held', async () => {
   const clock = new ManualClock()
   const holdfast = await inMemory({ clock })
   const grants = collect('holdfast:acquire:granted')
@@ -114,7 +114,7 @@ test('a grant event includes the fencing token, and a loss event the time held',
 const MAX_TICKS = 60
 
 test.each(TYPES)(
-  'a %s call publishes exactly one end event per start event, whenever it is aborted',
+  'a %s call publishes exactly one end event per start event, no matter when it is aborted',
   async (type) => {
     const holdfast = await inMemory()
     const received = collect(START, 'holdfast:acquire:wait', ...END_CHANNELS)

@@ -86,7 +86,7 @@ test('serialised failure events from a real server have a message and cause, but
   }
 })
 
-test('the holdfast/otel of an earlier release still receives events on its channel', async () => {
+test('holdfast/otel from an earlier release still receives events on the channel that it subscribes to', async () => {
   const events = collect('holdfast:acquire:granted:listed')
   expect(channel('holdfast:acquire:granted').hasSubscribers).toBe(false)
   await (await inMemory()).lock('job').acquire()

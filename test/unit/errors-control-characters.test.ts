@@ -33,7 +33,7 @@ function collectWarnings(): string[] {
   return received
 }
 
-it('error messages replace control characters in the lock name, but not in `lock` or quoted text', () => {
+it('error messages replace control characters in the lock name, but not in the `lock` field or quoted text', () => {
   const error = new WaitTimeoutError(NAME, 100, undefined)
   expect(error).toMatchObject({
     lock: NAME,
@@ -49,7 +49,7 @@ it('error messages replace control characters in the lock name, but not in `lock
   expect(new StaleTokenError(NAME, 1, 2).message).toContain(`'${SANITISED}' has seen 2`)
 })
 
-it('warnings and diagnoses replace control characters in the lock name, but not in `lock`', async () => {
+it('warnings and diagnoses replace control characters in the lock name, but not in the `lock` field', async () => {
   const [events, warnings, clock] = [collectDiagnoses(), collectWarnings(), new ManualClock()]
   const holdfast = await Holdfast.connect('memory:', { clock, longWait: 500 })
   onTestFinished(() => holdfast.close({ drain: 0 }))

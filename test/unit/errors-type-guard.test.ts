@@ -12,7 +12,7 @@ import {
   type LossReason,
 } from '../../src/index.js'
 
-test('isHoldfastError narrows an error to the class with the given code', () => {
+test('isHoldfastError() narrows an error to the class with the given code', () => {
   const error: unknown = new WaitTimeoutError('job', 100, { holder: 'a:1', ttlMs: 5 })
   expect(isHoldfastError(error, 'HOLDFAST_CLOSED')).toBe(false)
   // @ts-expect-error There is no such code.
@@ -22,7 +22,7 @@ test('isHoldfastError narrows an error to the class with the given code', () => 
   expect(error.holder).toBe('a:1')
 })
 
-test('isHoldfastError without a code narrows to a union of all error classes', () => {
+test('isHoldfastError() without a code narrows to a union of all error classes', () => {
   expectTypeOf<AnyHoldfastError['code']>().toEqualTypeOf<HoldfastErrorCode>()
   const error: unknown = new LeaseLostError('job', 'stolen')
   if (!isHoldfastError(error) || error.code !== 'HOLDFAST_LEASE_LOST') throw error
@@ -36,11 +36,11 @@ test.each<[string, unknown]>([
   ['another error', Object.assign(new Error('no'), { code: 'ECONNRESET', lock: 'job' })],
   ['a process warning', Object.assign(new Error('lost'), { code: 'HOLDFAST_LEASE_LOST' })],
   ['parsed JSON', JSON.parse(JSON.stringify(new ClosedError('job')))],
-])('isHoldfastError returns false for %s', (_, value) => {
+])('isHoldfastError() returns false for %s', (_, value) => {
   expect(isHoldfastError(value)).toBe(false)
 })
 
-test('isHoldfastError recognises an error from a second copy of the package', async () => {
+test('isHoldfastError() recognises an error from a second copy of the package', async () => {
   const entryPoints = [fileURLToPath(new URL('../../src/errors.ts', import.meta.url))]
   const built = buildSync({ entryPoints, bundle: true, platform: 'node', format: 'esm', write: false })
   const url = `data:text/javascript,${encodeURIComponent(built.outputFiles[0]?.text ?? '')}`
@@ -50,6 +50,6 @@ test('isHoldfastError recognises an error from a second copy of the package', as
   expect(isHoldfastError(error, 'HOLDFAST_CLOSED')).toBe(true)
 })
 
-test('the error types require no toJSON from an object that implements them', () => {
+test('the error types can be implemented by an object that has no toJSON()', () => {
   expectTypeOf<AnyHoldfastError>().not.toHaveProperty('toJSON')
 })

@@ -52,7 +52,7 @@ it('countDown(), semaphore release() and close() work when detached from their o
   expect(holdfast.closing.aborted).toBe(true)
 })
 
-it('a detached close() calls the override of a subclass', async () => {
+it("close() calls a subclass's override even when detached from its instance", async () => {
   let overrideCalled = false
   class Subclass extends Holdfast {
     override async close(): Promise<void> {

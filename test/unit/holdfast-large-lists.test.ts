@@ -56,11 +56,11 @@ async function stepsOfRelease(size: number): Promise<number> {
   })
 }
 
-test('watching ten times the keys costs ten times the work', async () => {
+test('the cost of a watch grows linearly with the number of keys', async () => {
   expect((await stepsOfWatch(600)) / (await stepsOfWatch(60))).toBeLessThan(12)
 })
 
-test('releasing ten times the permits by id costs ten times the work', async () => {
+test('the cost of releasing permits by id grows linearly with their number', async () => {
   expect((await stepsOfRelease(1_000)) / (await stepsOfRelease(100))).toBeLessThan(12)
 })
 

@@ -38,7 +38,7 @@ describe('the identity option', () => {
     [{ version: 2 }, /identity\.version must be a string, but is 2/],
     [{ pid: 1 }, /Unknown key 'pid' in identity options; known are name, version, host/],
     ['billing', /identity options must be an object/],
-  ])('refuses %j', async (identity, message) => {
+  ])('refuses the value %j', async (identity, message) => {
     const options = { identity } as unknown as { identity: { name: string } }
     await expect(Holdfast.connect('memory:', options)).rejects.toThrow(message)
   })
@@ -100,7 +100,7 @@ describe('a presence record', () => {
   })
 })
 
-it('formatIdentity prints the name, host and pid', () => {
+it('formatIdentity() prints the name, host and pid', () => {
   expect(formatIdentity(ME)).toBe('billing@host-3, pid 412')
   expect(formatIdentity({ ...ME, name: undefined })).toBe('host-3, pid 412')
 })

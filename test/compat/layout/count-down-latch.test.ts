@@ -72,7 +72,7 @@ describe('the Redis layout of a count-down latch', () => {
   })
 
   test.each(['{a}b', 'a{b}c{d}', 'zwei Wörter:%d*'])(
-    'always wraps the name %j in braces in the channel name',
+    'wraps the latch name %j in braces in the channel name, whether or not it already has braces',
     async (name) => {
       const latch = await ours(name)
       expect((await act(() => latch.trySetCount(1))).messages).toEqual(published(1, name))
@@ -102,7 +102,7 @@ describe('a count-down latch shared with Redisson', () => {
     expect(woken.at(-1)?.cause).toBe('message')
   })
 
-  test('wakes a waiter when Redisson deletes it', async () => {
+  test('wakes a waiter when Redisson deletes the latch', async () => {
     const latch = await ours()
     await latch.trySetCount(2)
     const waiting = latch.wait({ pollInterval: LONG_MS })
@@ -130,7 +130,7 @@ describe('a count-down latch shared with Redisson', () => {
   })
 
   test.each(['1', '0', '7', '-2', '', 'no number'])(
-    'stays closed on the message %j while the count is positive',
+    'stays closed after receiving the message %j if the count is still positive',
     async (payload) => {
       const latch = await ours()
       await peer().trySetCount(1)

@@ -18,7 +18,7 @@ const queued = (count: number) =>
   eventually(async () => (await peer(A).queue()).length === count, `${count} in the queue`)
 
 describe('the Redis layout of a fair lock', () => {
-  test('is only the lock hash while there are no waiters, and no key after the release', async () => {
+  test('consists only of the lock hash while there are no waiters, and has no key after the release', async () => {
     const lock = await ours()
     const { reply: lease, keys } = await act(() => lock.acquire({ leaseTime: 20_000 }))
     expect(keys).toEqual({ n: hash({ [lease.owner]: 1 }, 20_000) })
@@ -55,7 +55,7 @@ describe('the Redis layout of a fair lock', () => {
     },
   )
 
-  test("adds the wait time to a preceding Redisson waiter's deadline, and moves it earlier when that waiter acquires", async () => {
+  test("adds a waiter's wait time to the deadline of the Redisson waiter ahead, and moves the result earlier when that waiter acquires", async () => {
     const holder = await (await ours()).acquire({ leaseTime: LONG_MS })
     await peer(A).tryWaiting({ waitMs: 100_000 })
     const waiting = (await ours()).acquire()
@@ -73,7 +73,7 @@ describe('the Redis layout of a fair lock', () => {
 })
 
 describe('a fair lock with Redisson waiters', () => {
-  test('notifies only the first waiter on release, and leaves it queued', async () => {
+  test('notifies only the first waiter on release, and leaves that waiter queued', async () => {
     const lease = await (await ours()).acquire({ leaseTime: LONG_MS })
     await peer(A).tryWaiting()
     await peer(B).tryWaiting()
@@ -136,7 +136,7 @@ describe('a fair lock queue left behind by Redisson', () => {
     { what: 'a first waiter without a deadline', queue: [A], deadlines: {} },
     { what: 'deadlines without a queue', queue: [], deadlines: { [A]: Date.now() + 60_000 } },
     { what: 'an owner that is queued twice', queue: [A, A], deadlines: { [A]: Date.now() - 1 } },
-  ])('does not block the lock forever if it has $what', async ({ queue, deadlines }) => {
+  ])('does not block the lock forever if the queue has $what', async ({ queue, deadlines }) => {
     await seed(queue, deadlines)
     const lease = await (await ours()).acquire({ leaseTime: LONG_MS, pollInterval: 100 })
     expect(await lease.release()).toBe('released')

@@ -15,7 +15,7 @@ const ours = async () => (await openHoldfast(fixture)).fencedLock('n')
 const peer = (owner = A) => new PeerFencedLock(fixture.raw, 'n', owner)
 
 describe('a fenced lock on Redis', () => {
-  test('increments the token on every acquire and re-entry, and keeps it after release, force and expiry', async () => {
+  test('increments the token on every acquire and re-entry, and keeps the token after a release, a forced release and expiry', async () => {
     const lock = await ours()
     const first = await act(() => lock.acquire({ leaseTime: 20_000 }))
     const { reply: lease } = first
@@ -83,7 +83,7 @@ describe('a fenced lock shared with Redisson', () => {
     expect(await lock.token()).toBe(1)
   })
 
-  test('restarts tokens at 1 after Redisson deletes it', async () => {
+  test('restarts tokens at 1 after Redisson deletes the lock', async () => {
     const lock = await ours()
     await (await lock.acquire()).release()
     await (await lock.acquire()).release()

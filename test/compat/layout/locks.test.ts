@@ -119,7 +119,7 @@ describe.each(KINDS)('$title shared with Redisson', (kind) => {
       })
     })
 
-  test('refuses a Redisson client with the remaining TTL and ignores its unlock', async () => {
+  test("refuses a Redisson client and reports the remaining TTL, and ignores that client's unlock", async () => {
     const lease = await create(await openHoldfast(fixture), 'n').acquire({ leaseTime: 20_000 })
     const before = (await act(() => Promise.resolve())).keys
     const peer = new Peer(fixture.raw, 'n', A)
@@ -151,7 +151,7 @@ describe.each(KINDS)('$title shared with Redisson', (kind) => {
     expect((await waiting).held).toBe(true)
   })
 
-  test("reports the lease as stolen after Redisson's forceUnlock, and leaves the next holder alone", async () => {
+  test("reports the lease as stolen after Redisson's forceUnlock(), and leaves the next holder alone", async () => {
     const lease = await create(await openHoldfast(fixture, { lockWatchdogTimeout: 3_000 }), 'n').acquire()
     const [peer, next] = [new Peer(fixture.raw, 'n', A), new Peer(fixture.raw, 'n', B)]
     const forced = await act(() => peer.forceUnlock())
@@ -204,7 +204,7 @@ describe.each(KINDS)('$title shared with Redisson', (kind) => {
 })
 
 function testReleaseMessages({ Peer, create }: Kind): void {
-  test("wakes one waiter on Redisson's unlock, long before the lease would expire", async () => {
+  test("Redisson's unlock wakes one Holdfast waiter long before the lease would expire", async () => {
     const lock = create(await openHoldfast(fixture), 'n')
     const peer = new Peer(fixture.raw, 'n', A)
     await peer.tryAcquire(LONG_MS)
@@ -224,7 +224,7 @@ function testReleaseMessages({ Peer, create }: Kind): void {
   })
 
   test.each(['1', '7', '-3', '', 'no number', '\u0000\u00ff'])(
-    'still grants a waiter the lock after the unexpected message %j',
+    'a waiter still gets the lock after receiving the unexpected message %j',
     async (payload) => {
       const lock = create(await openHoldfast(fixture), 'n')
       const peer = new Peer(fixture.raw, 'n', A)
@@ -237,7 +237,7 @@ function testReleaseMessages({ Peer, create }: Kind): void {
     },
   )
 
-  test('publishes once on release, and not on acquire or a repeated release', async () => {
+  test('a lock publishes one message on release, and none on acquire or on a repeated release', async () => {
     const lock = create(await openHoldfast(fixture), 'n')
     const subscription = await fixture.raw.subscribe(prefixed('redisson_lock__channel', 'n'))
     const lease = await lock.acquire()
@@ -249,7 +249,7 @@ function testReleaseMessages({ Peer, create }: Kind): void {
     subscription.close()
   })
 
-  test('grants a waiter the lock at its next poll if the release message is lost', async () => {
+  test('a waiter gets the lock at its next poll if the release message is lost', async () => {
     const lock = create(await openHoldfast(fixture), 'n')
     const wakeups = collectEvents('holdfast:wakeup', 'n')
     await new Peer(fixture.raw, 'n', A).tryAcquire(LONG_MS)

@@ -82,7 +82,7 @@ describe('the simulated Redisson fair lock', () => {
     })
   })
 
-  test('notifies only the first waiter on unlock, and leaves it queued', async () => {
+  test('notifies only the first waiter on unlock, and leaves that waiter queued', async () => {
     await fair(A).tryWaiting()
     await fair(B).tryWaiting()
     await fair(C).tryWaiting()
@@ -118,7 +118,7 @@ describe('the simulated Redisson fair lock', () => {
     },
   )
 
-  test('returns delays of 30, 35, 40 and 45 s to four 5 s waiters on a 30 s lease', async () => {
+  test('returns retry delays of 30, 35, 40 and 45 s to four waiters with a 5 s wait time when the lease is 30 s', async () => {
     await fair(A).tryWaiting({ now: NOW })
     const delays = []
     for (const i of [1, 2, 3, 4]) {

@@ -15,7 +15,7 @@ const published = (channel: string, payload: number) => [{ channel, payload: Str
 describe('the simulated Redisson semaphore', () => {
   const CHANNEL = 'redisson_sc:{n}'
 
-  test('sets the count only once, and publishes the new count on set, release and add', async () => {
+  test('sets the count only once, and publishes the new count on set(), release() and add()', async () => {
     const semaphore = new PeerSemaphore(fixture.raw, 'n')
     expect(await semaphore.tryAcquire()).toBe(false)
     expect(await act(() => semaphore.trySet(3))).toEqual({
@@ -39,7 +39,7 @@ describe('the simulated Redisson semaphore', () => {
     expect(await semaphore.available()).toBe(0)
   })
 
-  test('drops the TTL on drain, and creates a missing counter on release but not on releaseIfExists', async () => {
+  test('drops the TTL on drain(), and creates a missing counter on release() but not on releaseIfExists()', async () => {
     const semaphore = new PeerSemaphore(fixture.raw, 'n')
     expect(await act(() => semaphore.releaseIfExists())).toEqual({ reply: false, keys: {}, messages: [] })
     expect((await act(() => semaphore.trySet(2, 20_000))).keys).toEqual({ n: text(2, 20_000) })
@@ -117,7 +117,7 @@ describe('the simulated Redisson permit semaphore', () => {
     expect(await permits.updateLease(id, 200, 300)).toBe(false)
   })
 
-  test('adjusts the counter for outstanding permits on set and add', async () => {
+  test('adjusts the counter for outstanding permits on set() and add()', async () => {
     const permits = new PeerPermits(fixture.raw, 'n')
     expect((await act(() => permits.set(2))).messages).toEqual(published(CHANNEL, 2))
     await permits.tryAcquire({ now: 0, ids: [ODD[0] ?? ''] })

@@ -100,7 +100,7 @@ describe('a permit semaphore with permits acquired by Redisson', () => {
     expect(await semaphore.available()).toBe(1)
   })
 
-  test('grants a waiter a permit when it expires, without needing a message', async () => {
+  test('grants a waiter a permit when that permit expires, without needing a message', async () => {
     const semaphore = await ours()
     await semaphore.trySet(1)
     await peer().tryAcquire({ leaseMs: 500 })
@@ -119,7 +119,7 @@ describe('a permit semaphore with permits acquired by Redisson', () => {
     })
   })
 
-  test('rejects the release of an ID stored in the text format from before Redisson 3.17, and keeps it', async () => {
+  test('rejects the release of an ID stored in the text format from before Redisson 3.17, and keeps the permit', async () => {
     const semaphore = await ours()
     await semaphore.trySet(1)
     await fixture.raw.command('ZADD', PERMITS, Date.now() + LONG_MS, '0123456789abcdef0123456789abcdef')

@@ -182,7 +182,7 @@ describe('a read/write lock shared with Redisson', () => {
     expect(await lease.release()).toBe('released')
   })
 
-  test("reports read and write leases as stolen after Redisson's forceUnlock", async () => {
+  test("reports read and write leases as stolen after Redisson's forceUnlock()", async () => {
     const lock = (await openHoldfast(fixture, { lockWatchdogTimeout: 3_000 })).readWriteLock('n')
     const writing = await lock.write.acquire()
     expect(await peer(A).forceUnlock('write')).toBe(true)

@@ -29,7 +29,7 @@ const untilSubscribed = (connections = 1) =>
   }, 'the waiter has subscribed')
 
 describe('the Redis layout of a semaphore', () => {
-  test('is one counter, whose new value is published on set, release and add', async () => {
+  test('is one counter, whose new value is published on set(), release() and add()', async () => {
     const semaphore = await ours()
     expect(await act(() => semaphore.trySet(3))).toEqual({
       reply: true,
@@ -63,7 +63,7 @@ describe('the Redis layout of a semaphore', () => {
     expect(await act(() => semaphore.drain())).toEqual({ reply: 10, keys: count(0), messages: [] })
   })
 
-  test('gets a missing counter created by release() but not by releaseIfExists()', async () => {
+  test('has its missing counter created by release(), but not by releaseIfExists()', async () => {
     const semaphore = await ours()
     expect(await act(() => semaphore.releaseIfExists(2))).toEqual({ reply: false, keys: {}, messages: [] })
     expect(await act(() => semaphore.release(2))).toEqual({
@@ -73,7 +73,7 @@ describe('the Redis layout of a semaphore', () => {
     })
   })
 
-  test('gets its counter from the `permits` option on the first acquire, which publishes the remainder', async () => {
+  test('gets its counter from the `permits` option on the first acquire, which publishes the number of permits left', async () => {
     const { keys, messages } = await act(async () => (await ours(4)).acquire())
     expect([keys, messages]).toEqual([count(3), published(3)])
     expect(await peer().tryAcquire(3)).toBe(true)
@@ -86,7 +86,7 @@ describe('the Redis layout of a semaphore', () => {
     expect((await act(() => semaphore.add(2))).keys).toEqual({ n: text(2, 20_000) })
   })
 
-  test('stores a negative count but publishes 0', async () => {
+  test('stores a negative count, but publishes 0 instead of that count', async () => {
     const semaphore = await ours()
     await semaphore.trySet(1)
     expect(await act(() => semaphore.add(-4))).toEqual({

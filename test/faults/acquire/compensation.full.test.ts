@@ -100,7 +100,7 @@ describe.each(CASES)('$family, $library', ({ family, library }) => {
     expect(await fixture.holdfast()[family](NAME).tryAcquire()).not.toBeNull()
   })
 
-  test('the lock stays free if the compensating release overtakes the EVAL of its acquire', async () => {
+  test('the lock stays free if the compensating release reaches the server before the EVAL of the acquire', async () => {
     await using fixture = await openFixture()
     const [proxy, holdfast] = await behindProxy(fixture, library)
     const gate = proxy.holdRequests((request) => request.name === 'EVAL' && sends('acquire')(request))
@@ -116,7 +116,7 @@ describe.each(CASES)('$family, $library', ({ family, library }) => {
     expect(await fixture.command('EXISTS', NAME)).toBe(0)
   })
 
-  test('acquire, extend and release resend their script after SCRIPT FLUSH', async () => {
+  test('acquire(), extend() and release() resend their script after SCRIPT FLUSH', async () => {
     await using fixture = await openFixture()
     const [proxy, holdfast] = await behindProxy(fixture, library)
     const lock = holdfast[family](NAME)
@@ -136,7 +136,7 @@ describe.each(FAMILIES)('%s', (family) => {
     ['expired during machine sleep', (clock) => clock.sleepMachine(9_950)],
   ]
 
-  test.each(DELAYS)('a grant that %s is released and acquired again', async (_how, age) => {
+  test.each(DELAYS)('a grant that %s is released, and the lock is acquired again', async (_how, age) => {
     await using fixture = await openFixture()
     await loadScripts(fixture)
     const clock = new ManualClock()

@@ -7,7 +7,7 @@ import { Gate, openFixture, trackSettled, type RedisFixture } from '../support/f
 
 const NAME = 'orders:42'
 
-test('fault 36: a lock is re-entered when acquired inside its own callback', async () => {
+test('fault 36: acquiring a lock inside its own using() callback re-enters the lock', async () => {
   await using fixture = await openFixture()
   const lock = fixture.holdfast().lock(NAME)
   const result = await lock.using((outer) =>
@@ -52,7 +52,7 @@ test('fault 36: waiting for a lock that the caller got from acquire() warns with
   await lease.release()
 })
 
-test('fault 36: a nested using() rejects after 30 s if a sibling call never ends', async () => {
+test('fault 36: a nested using() rejects after 30 s if another nested call on the same lock never ends', async () => {
   const clock = new ManualClock()
   const holdfast = await Holdfast.connect('memory:', { clock })
   const lock = holdfast.lock(NAME)

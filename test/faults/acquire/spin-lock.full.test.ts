@@ -6,7 +6,7 @@ import { trackSettled } from '../support/fixture.js'
 test.each([
   ['that grows exponentially', exponentialBackoff()],
   ['longer than waitTime', constantBackoff(60_000)],
-])('fault 32: a spin lock backoff %s ends when waitTime is reached', async (what, backoff) => {
+])('fault 32: waitTime cuts short a spin lock backoff %s', async (what, backoff) => {
   const clock = new ManualClock()
   const store = `memory:fault-32-spin-${what}`
   const holder = await Holdfast.connect(store, { clock })

@@ -36,7 +36,7 @@ async function expectUndone(fixture: RedisFixture, holdfast: Holdfast, client?: 
   })
 }
 
-test('fault I3: a lease expires if its renewal is stuck behind other traffic, and the late renewal has no effect', async () => {
+test('fault I3: a lease expires if its renewal is delayed by other traffic, and the late renewal has no effect', async () => {
   await using fixture = await openFixture()
   const proxy = await fixture.proxy()
   const client = fixture.ioredis({ port: proxy.port })
@@ -89,7 +89,7 @@ describe.each([IOREDIS_5, IOREDIS_6])('with $name', (variant) => {
 })
 
 describe.each([IOREDIS_6, NODE_REDIS_6])('with $name', (variant) => {
-  test('fault I5: an acquire behind a blocking BLPOP times out and is undone', async () => {
+  test('fault I5: an acquire queued after a blocking BLPOP times out and is undone', async () => {
     await using fixture = await openFixture()
     const client = await open(variant, fixture.port)
     fixture.defer(() => client.destroy())

@@ -21,7 +21,7 @@ export function exclusionFaults(profile: DatabaseProfile): void {
     fixture.query(`UPDATE holdfast_locks SET until_ms = until_ms + ${ms} ${fixture.where(name)}`)
 
   describe(`on ${profile.name}`, () => {
-    test('S16: an acquire fails if the holder renews between its read and its write', async () => {
+    test("S16: an acquire fails if the holder renews between the acquire's read and write", async () => {
       const lease = await fixture.holdfast().fencedLock('S16').acquire()
       const { cable, url } = await fixture.cable()
       const other = fixture.holdfast({}, url).fencedLock('S16')
@@ -37,7 +37,7 @@ export function exclusionFaults(profile: DatabaseProfile): void {
       expect(await fixture.row('S16')).toEqual(after)
     })
 
-    test('S17: an acquire fails if the row is deleted and recreated between its read and its write', async () => {
+    test("S17: an acquire fails if the row is deleted and recreated between the acquire's read and write", async () => {
       const first = await fixture.holdfast().fencedLock('S17').acquire()
       await first.release()
       const { cable, url } = await fixture.cable()
@@ -52,7 +52,7 @@ export function exclusionFaults(profile: DatabaseProfile): void {
       await expect(lease.extend(HOUR_MS)).resolves.toBeUndefined()
     })
 
-    test('S18: an acquire whose write arrives after it was aborted does not take the lock', async () => {
+    test('S18: an acquire does not take the lock if its write arrives after the call was aborted', async () => {
       await (await fixture.holdfast().lock('S18').acquire()).release()
       const { cable, url } = await fixture.cable()
       const late = fixture.holdfast({}, url).lock('S18')
@@ -72,7 +72,7 @@ export function exclusionFaults(profile: DatabaseProfile): void {
       expect(await fixture.holdfast().lock('S18').tryAcquire()).not.toBeNull()
     })
 
-    test('S20: an acquire sent while a release is in flight always runs after it', async () => {
+    test('S20: an acquire sent while a release is in flight always runs after that release', async () => {
       const lock = fixture.holdfast({ handOff: false }).lock('S20')
       let lease = await lock.tryAcquire()
       for (let turn = 0; turn < 1_000; turn++) {
@@ -99,7 +99,7 @@ export function exclusionFaults(profile: DatabaseProfile): void {
       }
     })
 
-    test('S13: a lease that waited for a row lock does not outlast its expiry in the database', async () => {
+    test('S13: a lease whose grant waited for a row lock ends locally no later than in the database', async () => {
       await (await fixture.holdfast().lock('S13').acquire()).release()
       const connection = await fixture.connection()
       await connection.query('BEGIN')

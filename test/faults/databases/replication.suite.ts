@@ -194,7 +194,7 @@ export function replicationFaults({ title, replication, pools, endings }: Replic
       })
 
       test.each(Object.keys(RIVALS))(
-        'S35: the holder of a %s loses it before the new primary grants it',
+        'S35: the holder of a %s loses its lease before the new primary grants the lock to another owner',
         (name) => {
           expect(heldAtTakeover.get(name)).toBe(false)
         },

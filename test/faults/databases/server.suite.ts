@@ -16,7 +16,7 @@ export function serverFaults(profile: DatabaseProfile): void {
   afterAll(() => fixture[Symbol.asyncDispose]())
 
   describe(`on ${profile.name}`, () => {
-    test('S25: 12 instances that find the table missing at the same time all acquire their locks', async () => {
+    test('S25: 12 instances that find the lock table missing at the same time all acquire their locks', async () => {
       const table = 'made_by_twelve'
       const processes = Array.from({ length: 12 }, () => fixture.holdfast({ table }))
       const leases = await Promise.all(processes.map((holdfast, i) => holdfast.lock(`S25-${i}`).acquire()))

@@ -151,7 +151,7 @@ describe.each(LIBRARIES)('permit semaphore with %s', (library) => {
     expect(await other.total()).toBe(2)
   })
 
-  test('a late duplicate of a refused or no-op change to the total has no effect', async () => {
+  test('a late duplicate of a refused or no-op change to the permit total has no effect', async () => {
     await using fixture = await openFixture()
     const { proxy, semaphore, other } = await setUp(fixture, library)
     await semaphore.set(3)

@@ -187,7 +187,7 @@ describe.each(LIBRARIES)('with %s', (library) => {
     expect(await latch.countDown()).toBe(2)
   })
 
-  test('undoing a countDown() late does not affect a recreated latch', async () => {
+  test('a delayed undo of a countDown() does not affect a recreated latch', async () => {
     await using fixture = await openFixture()
     const { proxy, latch, other, holdfast, count } = await setUp(fixture, library, { commandTimeout: 300 })
     const answer = proxy.holdReplies(answers('count-down'))

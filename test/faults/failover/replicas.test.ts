@@ -115,7 +115,7 @@ test.each(LIBRARIES)(
 )
 
 test.each(LIBRARIES)(
-  'fault 65: with %s, a holder on the old primary is notified of its loss when a partition heals',
+  'fault 65: with %s, a holder on the old primary is notified that its lease is lost when a partition heals',
   async (library) => {
     await using servers = await startReplicas({ proxied: true })
     await using group = new HoldfastGroup()

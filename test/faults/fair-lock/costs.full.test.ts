@@ -76,7 +76,7 @@ describe.each([IOREDIS_6, NODE_REDIS_6])('with $name', (variant) => {
   })
 })
 
-test('fair lock waiters send no commands while queued behind an unresponsive head', async () => {
+test('fair lock waiters send no commands while queued behind an unresponsive first waiter', async () => {
   await using fixture = await openFixture()
   await fixture.command('RPUSH', QUEUE, OTHER_OWNER)
   await fixture.command('ZADD', DEADLINES, Date.now() + 60_000, OTHER_OWNER)
@@ -92,7 +92,7 @@ test('fair lock waiters send no commands while queued behind an unresponsive hea
   expect(await waiting).toEqual(locks.map(() => ({ status: 'rejected', reason: 'enough' })))
 })
 
-test("only the head of a fair lock queue retries when the holder's TTL is due", async () => {
+test("only the first waiter of a fair lock retries when the holder's TTL runs out", async () => {
   await using fixture = await openFixture()
   const holder = fixture.holdfast({ lockWatchdogTimeout: 600 })
   const lease = await holder.fairLock(NAME).acquire()

@@ -4,16 +4,16 @@ import { renderKnownLimits } from './report-section.js'
 import { KNOWN_LIMITS } from './known-limits.js'
 
 describe.each(KNOWN_LIMITS)('$title', ({ reproduce, remedies }) => {
-  it('produces two holders without a remedy', async () => {
+  it('produces two simultaneous holders if no remedy is applied', async () => {
     expect(await reproduce()).toBe('two holders')
   })
 
-  it.each(remedies)('does not produce two holders with $what', async ({ trial, then }) => {
+  it.each(remedies)('does not produce two simultaneous holders with $what', async ({ trial, then }) => {
     expect(await trial()).toBe(then)
   })
 })
 
-it('the report lists each known limit, and marks one that was not reproduced', () => {
+it('the safety report lists each known limit, and marks one that was not reproduced', () => {
   const [limit] = KNOWN_LIMITS
   if (limit === undefined) throw new Error('KNOWN_LIMITS is empty')
   const page = renderKnownLimits([

@@ -98,7 +98,7 @@ function slowRed(delays: readonly Delay[], clockDrift: number) {
   }
 }
 
-test('fault 104: a majority of servers keeps a red lock for longer than lease.remaining, for any delays', async () => {
+test('fault 104: whatever the network delays, a majority of servers keeps a red lock for longer than lease.remaining', async () => {
   const drifts = fc.constantFrom(0, 0.01, 0.1)
   const leases = fc.integer({ min: 100, max: 1_500 })
   let granted = 0

@@ -51,7 +51,7 @@ async function takeOver(fixture: RedisFixture, family: Family): Promise<void> {
 }
 
 test.each(FAMILIES)(
-  'fault 18: a %s distinguishes released, expired, stolen and never acquired leases',
+  'fault 18: the result of releasing a %s distinguishes released, expired, stolen and never acquired leases',
   async (family) => {
     await using fixture = await openFixture()
     const clock = new ManualClock()
@@ -233,7 +233,7 @@ test('fault 23: a release retried after the next owner has acquired returns "rel
 })
 
 test.each(FAMILIES)(
-  'fault 28: held follows the local clock, while isLocked() queries the server (%s)',
+  'fault 28: `held` follows the local clock, while isLocked() queries the server (%s)',
   async (family) => {
     await using fixture = await openFixture()
     const clock = new ManualClock()
@@ -258,7 +258,7 @@ test.each(FAMILIES)(
   },
 )
 
-test('fault 28: held turns false at the end of the lease while the server is unresponsive', async () => {
+test('fault 28: `held` turns false at the end of the lease while the server is unresponsive', async () => {
   await using fixture = await openFixture()
   const lease = await fixture.holdfast({ commandTimeout: 100 }).lock(NAME).acquire({ leaseTime: 400 })
   fixture.server.pause()
@@ -269,7 +269,7 @@ test('fault 28: held turns false at the end of the lease while the server is unr
   fixture.server.resume()
 })
 
-test('fault 28: held and holdCount follow each nested acquire and release', async () => {
+test('fault 28: `held` and `holdCount` follow each nested acquire and release', async () => {
   await using fixture = await openFixture()
   const lock = fixture.holdfast().lock(NAME)
   const outer = await lock.acquire()

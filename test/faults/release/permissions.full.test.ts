@@ -94,7 +94,7 @@ describe.each([IOREDIS_6, NODE_REDIS_6])('with $name', (variant) => {
   )
 
   test.each(FAMILIES)(
-    'fault 25: without channel permissions, a %s is still released and waiters find it by polling',
+    'fault 25: without channel permissions, a %s is still released and waiters detect the release by polling',
     async (family) => {
       await using fixture = await openFixture()
       const diagnoses = fixture.record('holdfast:diagnosis')

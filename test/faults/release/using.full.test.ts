@@ -125,7 +125,7 @@ test("fault 27: using() keeps the callback's error or value when the release tim
   expect(await fixture.command('EXISTS', NAME, 'another')).toBe(0)
 })
 
-test("fault 27: after a loss, using() rejects with the callback's error, or else with LeaseLostError", async () => {
+test("fault 27: after the lease is lost, using() rejects with the callback's error, or else with LeaseLostError", async () => {
   await using fixture = await openFixture()
   const lock = fixture.holdfast({ lockWatchdogTimeout: 150 }).lock(NAME)
   const error = new Error('the work failed')

@@ -16,7 +16,7 @@ function startHolder(port: number, lease: number = LEASE_MS): Child {
   return new Child('holds-lock', [String(port), String(lease)], STRICT)
 }
 
-test('fault 1: a lease expires and is not renewed after the event loop was blocked past its end', async () => {
+test("fault 1: a lease expires and is not renewed after the event loop was blocked past the lease's expiry", async () => {
   await using fixture = await openFixture()
   const proxy = await fixture.proxy()
   const holdfast = fixture.holdfast({ lockWatchdogTimeout: LEASE_MS }, fixture.ioredis({ port: proxy.port }))

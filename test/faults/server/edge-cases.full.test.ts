@@ -13,7 +13,7 @@ import { channelOf, openFixture } from '../support/fixture.js'
 
 const NAME = 'orders:42'
 
-test('fault I13: a holder is notified of the loss after SWAPDB, MOVE or RENAME of its key', async () => {
+test('fault I13: a holder is notified that its lease is lost after SWAPDB, MOVE or RENAME of its key', async () => {
   await using fixture = await openFixture()
   const holdfast = fixture.holdfast({ lockWatchdogTimeout: 600 })
   const moves = [

@@ -17,7 +17,7 @@ function lossOf(lease: Lease): Promise<unknown> {
   })
 }
 
-test('fault 116: a holder is notified of the loss when its key is evicted', async () => {
+test('fault 116: a holder is notified that its lease is lost when its key is evicted', async () => {
   await using fixture = await openFixture()
   const lease = await fixture.holdfast(SHORT).lock(NAME).acquire()
   const lost = lossOf(lease)

@@ -82,7 +82,7 @@ export function batchesOn(brand: DatabaseProfile): void {
       ['readers', (holdfast: Holdfast, name: string) => holdfast.readWriteLock(name).read],
       ['permits', (holdfast: Holdfast, name: string) => holdfast.permitSemaphore(name, { permits: 1_000 })],
     ])(
-      '1,000 %s on one name transfer less than three times as many bytes each as 100 do',
+      'with 1,000 %s on one name, each transfers less than three times as many bytes as with 100',
       async (what, of) => {
         const { cable, holdfast } = await openMetered()
         const bytesEach = async (count: number) => {
@@ -112,7 +112,7 @@ export function batchesOn(brand: DatabaseProfile): void {
       expect(cable.bytes - before).toBeLessThan(size / 4)
     })
 
-    test('rejects the 10,001st permit of a semaphore without failing the rest of the batch', async () => {
+    test("a semaphore's 10,001st permit is rejected without failing the rest of the batch", async () => {
       const { engine } = fixture.engine(undefined, LONG_TIMEOUTS)
       const name = 'full'
       const take = (owner: string) =>
@@ -146,7 +146,7 @@ export function batchesOn(brand: DatabaseProfile): void {
       )
     })
 
-    test('locked rows delay no other row of their batch, and their operations count as not sent', async () => {
+    test('locked rows do not delay the other rows in a batch, and operations on the locked rows count as not sent', async () => {
       const { engine } = fixture.engine(undefined, { ...LONG_TIMEOUTS, connections: 1 })
       const names = times(20, (i) => `stalled ${i}`)
       await executeAll(
@@ -235,7 +235,7 @@ export function batchesOn(brand: DatabaseProfile): void {
       },
     )
 
-    test('a locked row is left out of a renewal of several holds, and the watchdog renews it afterwards', async () => {
+    test('a locked row is left out of a renewal of several holds, and the watchdog renews that row afterwards', async () => {
       const { holdfast, engine } = fixture.engine(undefined, {
         commandTimeout: 30_000,
         lockWatchdogTimeout: 9_000,
@@ -297,7 +297,7 @@ export function batchesOn(brand: DatabaseProfile): void {
       ['a renewal', (name) => ({ op: 'lock.renew', holds: [{ name, owner: 'me' }], ttlMs: 1_000 }), acquire],
       ['a count-down', (name) => ({ op: 'latch.countDown', name, request: 'r', requestMs: HOUR_MS })],
     ])(
-      '%s that changes nothing still writes the row, so that it waits for a synchronous standby',
+      '%s that changes nothing still writes the row, so that the call waits for a synchronous standby',
       async (name, repeat, first = repeat) => {
         await executeAll(fixture.engine().engine, [first(name)])
         await fixture.query(`UPDATE holdfast_locks SET until_ms = until_ms * 2 ${fixture.where(name)}`)
@@ -316,7 +316,7 @@ export function batchesOn(brand: DatabaseProfile): void {
       expect((await fixture.row('longest'))?.untilMs).toBe(Number.MAX_SAFE_INTEGER - 1)
     })
 
-    test("a reservation blocks the grant of a free lock, and can be set while the lock's row is locked", async () => {
+    test("a waiter's reservation blocks the grant of a free lock, and can be set while the lock's row is locked", async () => {
       const { engine } = fixture.engine()
       const name = 'reserved'
       const reserve = (ttlMs: number) =>

@@ -26,7 +26,7 @@ export function confirmSuite(
   start: () => Promise<DatabaseServer>,
   { pool, connect }: ConfirmSuiteOptions,
 ): void {
-  describe('lease.confirm', () => {
+  describe('lease.confirm()', () => {
     let server: DatabaseServer
     let user: UserConnection
     const opened: { readonly holdfast: Holdfast; readonly end: () => unknown }[] = []
@@ -73,7 +73,7 @@ export function confirmSuite(
     })
 
     test.each(['lock', 'fencedLock', 'fairLock', 'mutex'] as const)(
-      'makes `tryAcquire` on a %s return null while the transaction is open',
+      'makes tryAcquire() on a %s return null while the transaction is open',
       async (type) => {
         const lease = await holdfastOf()[type](type).acquire()
         await user.run('BEGIN')
@@ -112,7 +112,7 @@ export function confirmSuite(
       }
     })
 
-    test('lets `using` return inside the transaction, and frees the lock after COMMIT', async () => {
+    test('lets using() return inside the transaction, and frees the lock after COMMIT', async () => {
       const holdfast = holdfastOf(server.url, { commandTimeout: 1_000 })
       const other = holdfastOf().lock('inside')
       await begin()
@@ -159,7 +159,7 @@ export function confirmSuite(
       }
     })
 
-    test('confirms several leases concurrently in one transaction, and so does SqlGuard', async () => {
+    test('confirms several leases concurrently in one transaction, as does SqlGuard', async () => {
       const holdfast = holdfastOf()
       const leases = await Promise.all(['x', 'y', 'z'].map((name) => holdfast.lock(name).acquire()))
       const { query, end } = await (Object.values(shapes)[0] as ConnectShaped)(server.url)
@@ -171,7 +171,7 @@ export function confirmSuite(
       await Promise.all(leases.map(({ lock }) => guard.check(query, lock, 1)))
     })
 
-    test.each(Object.entries(shapes))('works over %s, and so does SqlGuard', async (name, connectShaped) => {
+    test.each(Object.entries(shapes))('works over %s, as does SqlGuard', async (name, connectShaped) => {
       const { query, end } = await connectShaped(server.url)
       onTestFinished(async () => {
         await end()
@@ -225,7 +225,7 @@ export function confirmSuite(
     })
 
     test.each(['confirm', 'extend'] as const)(
-      'emits no warning for a loss that %s throws',
+      'emits no warning for a lost lease that %s reports by throwing',
       async (method) => {
         const warnings = collectWarnings('HOLDFAST_LEASE_LOST')
         const holdfast = holdfastOf()

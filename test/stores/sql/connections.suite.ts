@@ -181,7 +181,7 @@ export function connectionsOn(database: DatabaseProfile): () => DatabaseServer {
   })
 
   it.each(Object.keys(clients))(
-    'using %s, no server session keeps waiting for a locked row after a timeout and close()',
+    'with %s, no server session keeps waiting for a locked row after a timeout and close()',
     async (name) => {
       const connections = await open(name, server.url)
       await query(connections, 'INSERT INTO thing VALUES (1, NULL, 0)')
@@ -197,7 +197,7 @@ export function connectionsOn(database: DatabaseProfile): () => DatabaseServer {
     },
   )
 
-  it('reports a database deadlock as a write conflict (fault S15)', async () => {
+  it('a database deadlock is reported as a write conflict (fault S15)', async () => {
     const connections = await open(defaultClient, server.url)
     for (const id of [1, 2]) await query(connections, `INSERT INTO thing VALUES (${String(id)}, NULL, 0)`)
     let arrived = 0
@@ -218,7 +218,7 @@ export function connectionsOn(database: DatabaseProfile): () => DatabaseServer {
     expect(rows.map(([number]) => Number(number))).toEqual([1, 1])
   })
 
-  it('times out on a row that another session has locked (fault S19)', async () => {
+  it('a statement times out on a row that another session has locked (fault S19)', async () => {
     const connections = await open(defaultClient, server.url)
     await query(connections, 'INSERT INTO thing VALUES (1, NULL, 0)')
     const blocker = await openOtherClient(server.url)
@@ -258,7 +258,7 @@ export function connectionsOn(database: DatabaseProfile): () => DatabaseServer {
   })
 
   it.each(Object.keys(clients))(
-    'using %s, a connection attempt to a paused server times out',
+    'with %s, a connection attempt to a paused server times out',
     async (name) => {
       const client = await clients[name]?.(server.url)
       if (client !== undefined) cleanups.push(client.end)
@@ -300,7 +300,7 @@ export function connectionsOn(database: DatabaseProfile): () => DatabaseServer {
   const [last = ''] = Object.keys(clients).slice(-1)
 
   it.each([defaultClient, last])(
-    'using %s, close() releases all sockets although the server does not respond',
+    'with %s, close() releases all sockets although the server does not respond',
     async (name) => {
       const running = await open(name, server.url, { timeoutMs: LONG_TIMEOUT_MS })
       // The handshake timeout must outlast the test, so that only close() can end the attempt.
@@ -323,7 +323,7 @@ export function connectionsOn(database: DatabaseProfile): () => DatabaseServer {
     },
   )
 
-  it('leaves no server thread waiting for a table that is locked, as during a backup', async () => {
+  it('no server thread is left waiting for a table that is locked, as during a backup', async () => {
     const connections = await open(defaultClient, server.url)
     const [backup, watcher] = [await openOtherClient(server.url), await openOtherClient(server.url)]
     const connected = async () => Number((await watcher.query(count))[0]?.[0])
@@ -336,7 +336,7 @@ export function connectionsOn(database: DatabaseProfile): () => DatabaseServer {
     await eventually(async () => (await connected()) <= before, 'the thread has ended')
   })
 
-  it('reports a wrong password or an unknown database as refused', async () => {
+  it('a wrong password or an unknown database is reported as a refused connection', async () => {
     const refused = { kind: 'refused', outcome: 'not-applied' }
     const wrong = [server.url.replace(':secret@', ':wrong@'), server.url.replace(/\/\w+$/, '/nowhere')]
     for (const url of wrong) {

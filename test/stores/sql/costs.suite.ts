@@ -63,7 +63,7 @@ export function costsOn(
     },
   )
 
-  test('renews 30 readers of one lock with fewer statements than one per reader and renewal', async () => {
+  test('renewing 30 readers of one lock takes fewer statements than one per reader and renewal', async () => {
     let sent = 0
     const driver = countingDriver(fixture.openPool().pool, () => {
       sent += 1

@@ -67,7 +67,7 @@ export function doctorOn({ start, product, replicateFrom, semiSync }: DoctorSuit
     expect((await admin.query("SHOW TABLES LIKE 'never_made'"))[0]).toEqual([])
   })
 
-  test("the doctor reports an existing table's size, and an error if it uses MyISAM", async () => {
+  test("the doctor reports an existing table's size, and an error if the table uses MyISAM", async () => {
     const report = await diagnose({ takeLockFirst: true, table: 'kept' })
     expect(findingCodes(report)).toEqual(HEALTHY_FINDINGS)
     expect(findingText(report, 'database-table')).toMatch(/the table test\.kept of \d+ kB\./)

@@ -85,7 +85,7 @@ export function mysqlGuardSuite(start: () => Promise<DatabaseServer>): void {
     await observer.end()
   }
 
-  test('SqlGuard accepts a token until a higher one has sealed the resource', async () => {
+  test('SqlGuard accepts a token until seal() has been called with a higher token', async () => {
     expect(await sealAndRead(a, 1)).toBe(100)
     await checkAndWrite(a, 1, 90)
     expect(await sealAndRead(b, 2)).toBe(90)
@@ -95,7 +95,7 @@ export function mysqlGuardSuite(start: () => Promise<DatabaseServer>): void {
     expect(await balance(a)).toBe(150)
   })
 
-  test('SqlGuard rejects a check outside a transaction', async () => {
+  test('SqlGuard rejects check() outside a transaction', async () => {
     await sealAndRead(a, 1)
     await expect(guard.check(queryOn(b), resource, 1)).rejects.toThrow('after its BEGIN')
     expect(await sealAndRead(b, 2)).toBe(100)
@@ -114,7 +114,7 @@ export function mysqlGuardSuite(start: () => Promise<DatabaseServer>): void {
         await connection.query(`SET SESSION TRANSACTION ISOLATION LEVEL ${level}`)
     })
 
-    test('a seal waits for a writer that has passed its check, and then sees the write', async () => {
+    test("seal() waits for a writer that has passed check(), and then sees that writer's changes", async () => {
       await sealAndRead(a, 1)
       await a.beginTransaction()
       await guard.check(queryOn(a), resource, 1)
@@ -128,7 +128,7 @@ export function mysqlGuardSuite(start: () => Promise<DatabaseServer>): void {
       await expect(checkAndWrite(a, 1, 2)).rejects.toMatchObject(staleTokenError(1, 2))
     })
 
-    test('a check that waits for a newer seal is rejected once the seal commits', async () => {
+    test('a check() that waits for a seal() with a higher token is rejected once the seal() commits', async () => {
       await sealAndRead(a, 1)
       await b.beginTransaction()
       expect(await sealAndRead(b, 2)).toBe(100)

@@ -12,7 +12,7 @@ import { collectWarnings } from './warnings.js'
 export function mysqlTableSuite(url: () => string): void {
   describe.each(['mysql2', 'mariadb'] as const)('with %s', (library) => {
     test.each(['plain', 'Odd-`é "x"', "why? it's"])(
-      '`confirm` works from a connection whose default database is not the lock database, %s',
+      'confirm() works from a connection whose default database is not the lock database (database name: %s)',
       async (title) => {
         const database = `${title}_${library}`
         const user = await createConnection(url())
@@ -41,7 +41,7 @@ export function mysqlTableSuite(url: () => string): void {
     ['promise', 'connection', createPromisePool],
     ['promise', 'acquire', createPromisePool],
   ] as const)(
-    "warns about a %s pool's %s hook unless the table name includes a database",
+    "Holdfast warns about a %s pool's %s hook unless the table name includes a database",
     async (_kind, event, open) => {
       const warnings = collectWarnings('HOLDFAST_POOL_HOOK')
       const pool = open(url())

@@ -59,7 +59,7 @@ export function tableSuite(start: () => Promise<DatabaseServer>, library: keyof 
       expect(found.sort()).toEqual(['permits', 'plain'])
     })
 
-    test('is listed without a read for each free fenced lock', async () => {
+    test('can be listed without a separate read for each free fenced lock', async () => {
       using cable = await startTcpProxy(server.port)
       await using holdfast = await Holdfast.connect(
         server.url.replace(String(server.port), String(cable.port)),
@@ -86,7 +86,7 @@ export function tableSuite(start: () => Promise<DatabaseServer>, library: keyof 
       await holdfast.close({ drain: 0 })
     })
 
-    test('is swept only of rows that have been unused for an hour', async () => {
+    test('has a row removed by the cleanup only if that row has been unused for an hour', async () => {
       await using holdfast = await Holdfast.connect(server.url)
       await holdfast.lock('held').acquire()
       await holdfast.lock('released').using(() => undefined)
@@ -107,7 +107,7 @@ export function tableSuite(start: () => Promise<DatabaseServer>, library: keyof 
       await end()
     })
 
-    test('is swept page by page, continuing past a page with a locked row', async () => {
+    test('is cleaned up page by page, continuing past a page with a locked row', async () => {
       const { connections, driver, end } = openDirect()
       const table = new Table(connections, driver, { table: { name: 'swept' }, createTable: true })
       const ids = Array.from({ length: 1_100 }, (_, i) => rowIdOf(String(i))).sort()
@@ -124,7 +124,7 @@ export function tableSuite(start: () => Promise<DatabaseServer>, library: keyof 
       await Promise.all([end(), other.end()])
     })
 
-    test('reads a missing table as empty with createTable: false, until another program creates it', async () => {
+    test('counts as empty while it is missing and createTable is false, until another program creates it', async () => {
       await using reader = await Holdfast.connect(server.url, { table: 'later', createTable: false })
       for await (const lock of reader.locks()) expect.unreachable(lock.name)
       expect(await reader.lock('job').holder()).toBeUndefined()
@@ -142,7 +142,7 @@ export function tableSuite(start: () => Promise<DatabaseServer>, library: keyof 
       expect((await reader.lockTable())?.exists).toBe(true)
     })
 
-    test('takes and releases a large multi-lock without a transaction over all its rows', async () => {
+    test('supports acquiring and releasing a large multi-lock without one transaction over all its rows', async () => {
       using cable = await startTcpProxy(server.port)
       await using holdfast = await Holdfast.connect(
         server.url.replace(String(server.port), String(cable.port)),
@@ -159,7 +159,7 @@ export function tableSuite(start: () => Promise<DatabaseServer>, library: keyof 
 
     if (library === 'mysql2') mysqlTableSuite(() => server.url)
 
-    test('refuses to grant a lock if it has no primary key', async () => {
+    test('grants no lock if the table has no primary key', async () => {
       const { connections, dialect, end } = openDirect('keyless')
       await connections.run({ text: dialect.create.replace(' PRIMARY KEY', ''), values: [] })
       await using holdfast = await Holdfast.connect(server.url, { table: 'keyless', createTable: false })

@@ -133,7 +133,7 @@ describe('a connection with TLS', () => {
     expect(findingText(report, 'ensemble-path')).toMatch(/^ZooKeeper 3\.9\.\d+, /)
   })
 
-  it('verifies the certificate against the host name, not the address that it resolves to', async () => {
+  it('verifies the certificate against the host name, not the address that the name resolves to', async () => {
     resolveNames({ 'ensemble.test': ['127.0.0.1'], 'other.test': ['127.0.0.1'] })
     await using session = await openTestSession(`zookeepers://ensemble.test:${securePort}`, { tls: { ca } })
     expect(session.state).toBe('up')

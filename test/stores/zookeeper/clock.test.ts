@@ -12,7 +12,7 @@ beforeAll(async () => {
 afterAll(() => server.stop())
 
 test.each([5_000, 3_600_000])(
-  'a lock survives a forward jump of the wall clock by %i ms',
+  'a ZooKeeper lock survives a forward jump of the wall clock by %i ms',
   async (aheadMs) => {
     let offsetMs = 0
     const clock: Clock = { ...systemClock, wall: () => systemClock.wall() + offsetMs }

@@ -37,7 +37,7 @@ test('`holdfast show` prints the holder, and that the lock has no time limit', a
   expect(output).toContain(lease.owner)
 })
 
-describe('run --min-hold', () => {
+describe('`holdfast run --min-hold`', () => {
   // The process that supervises a command can only run from the build.
   beforeAll(build, 300_000)
 
@@ -52,7 +52,7 @@ describe('run --min-hold', () => {
     expect(stderr).toContain('add --stay')
   })
 
-  test('with --stay, holds the lock until the time is over and leaves no node behind', async () => {
+  test('with --stay, holds the lock until the minimum hold has elapsed and leaves no node behind', async () => {
     await using observer = await Holdfast.connect(server.url)
     const startMs = performance.now()
     const { stderr } = await run('kept', '--min-hold', '2', '--stay')

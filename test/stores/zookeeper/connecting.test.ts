@@ -87,7 +87,7 @@ describe('a connection that drops after the handshake', () => {
   })
 })
 
-test('a missing root is left missing with createRoot off, and ensureRoot creates it at any depth', async () => {
+test('a missing root node is not created if createRoot is off, and ensureRoot() creates it at any depth', async () => {
   await using session = await openTestSession(`${fixture.server.url}/a/b/c`, { createRoot: false })
   await expect(session.getData('/')).rejects.toMatchObject({ code: 'NoNode' })
   await Promise.all([session.ensureRoot(), session.ensureRoot()])
@@ -132,7 +132,7 @@ test('a restore from backup leaves no released lock behind, and keeps the locks 
   expect(await kept.release()).toBe('released')
 }, 60_000)
 
-test('an oversized listing fails alone, and the connection stays open', async () => {
+test('an oversized child listing fails only its own request, and the connection stays open', async () => {
   const url = `${fixture.server.url}/crowded`
   await using session = await openTestSession(url, { timeoutMs: 60_000 })
   const name = 'x'.repeat(MAX_FRAME_BYTES / 32)

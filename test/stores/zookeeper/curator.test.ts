@@ -46,7 +46,7 @@ describe.each(LOCK_PAIRS.map((shared, i) => [`${shared.object} ${String(i)}`, sh
     const name = title.replace(' ', '-')
     const path = `/locks/${name}`
 
-    test('excludes Holdfast, and wakes it on release', async () => {
+    test('excludes a Holdfast caller, and wakes that caller on release', async () => {
       await java.take(object, path)
       const lock = ours(name)
       expect(await lock.tryAcquire()).toBeNull()
@@ -55,7 +55,7 @@ describe.each(LOCK_PAIRS.map((shared, i) => [`${shared.object} ${String(i)}`, sh
       expect(await (await waiting).release()).toBe('released')
     })
 
-    test('is excluded by Holdfast, and woken by its release', async () => {
+    test('is excluded by a Holdfast holder, and woken when Holdfast releases', async () => {
       const lease = await ours(name).acquire()
       expect(await java.try(object, path)).toBe(false)
       const waiting = java.take(object, path)
@@ -116,7 +116,7 @@ describe.concurrent('a permit semaphore shared with Curator', () => {
   }
 
   test.each([1, 3])(
-    'a waiter for all of %i permits is served although Java always has a waiter',
+    'a Holdfast request for all %i permits is served although a Curator client is always waiting',
     async (total) => {
       const name = `busy-${total}`
       // As many turns as fit into four seconds.
@@ -134,7 +134,7 @@ describe.concurrent('a permit semaphore shared with Curator', () => {
     },
   )
 
-  test('Java is served although Holdfast always has an overtaken waiter', async () => {
+  test('a Curator client is served although Holdfast always has a waiter that has been overtaken', async () => {
     const semaphore = holdfast.permitSemaphore('crowded', { permits: 1 })
     const javaTurnsSeen: number[] = []
     let javaTurns = 0
@@ -153,7 +153,7 @@ describe.concurrent('a permit semaphore shared with Curator', () => {
     expect(javaTurnsSeen[4]).toBeGreaterThan((javaTurnsSeen[0] ?? Infinity) + 1)
   })
 
-  test("a waiter that is not overtaken stays out of Curator's queue", async () => {
+  test("a Holdfast waiter that has not been overtaken stays out of Curator's queue", async () => {
     await java.take('permits:1', '/locks/calm', 'calm')
     const waiting = holdfast.permitSemaphore('calm', { permits: 1 }).acquire()
     await sleep(2_000)
@@ -164,7 +164,7 @@ describe.concurrent('a permit semaphore shared with Curator', () => {
 
   // A request for one permit can be blocked while Java succeeds only if the two use different totals.
   test.each([3, 1])(
-    'a waiter for %i permit(s) gives way if a holder depends on a Java caller queued behind it',
+    'a Holdfast waiter for %i permit(s) lets a later Curator caller go first if a holder depends on that caller',
     async (permits) => {
       const name = `dependent-${permits}`
       await java.take('permits:3', `/locks/${name}`, name)
@@ -181,7 +181,7 @@ describe.concurrent('a permit semaphore shared with Curator', () => {
     },
   )
 
-  test("the permit that Curator's waiter adds in advance does not count as acquired", async () => {
+  test('the permit node that a Curator waiter creates in advance does not count as acquired', async () => {
     const semaphore = holdfast.permitSemaphore('counted', { permits: 1 })
     const lease = await semaphore.acquire()
     const javaWaits = java.take('permits:1', '/locks/counted', 'counted')

@@ -3,7 +3,7 @@ import { runDemo } from '../../e2e/demo/run-demo.js'
 import { expectCounts, expectTurns, SHORT } from '../../e2e/demo/assertions.js'
 import { startZookeeper } from '../../support/zookeeper/server.js'
 
-it('the demo runs both scenes on a ZooKeeper given by --url', { timeout: 60_000 }, async () => {
+it('the demo runs both of its scenarios on a ZooKeeper given by --url', { timeout: 60_000 }, async () => {
   await using server = await startZookeeper()
   const { code, stdout, stderr } = await runDemo([...SHORT, '--increments', '25', '--url', server.url])
   expect(stderr).toBe('')

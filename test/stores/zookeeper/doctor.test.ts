@@ -70,7 +70,7 @@ describe('on a server with a long tickTime and a low maxClientCnxns', () => {
     expect(findingCodes(report)).toEqual([...STANDALONE_FINDINGS, 'session-short (error)'])
   })
 
-  test('the doctor and connect() name maxClientCnxns when it is reached', async () => {
+  test('the doctor and connect() name maxClientCnxns when that limit is reached', async () => {
     const [holdfast] = await Promise.all([connect(limited.url), connect(limited.url)])
     const connecting = connect(limited.url, { commandTimeout: 2_000, unavailableAfter: 2_000 })
     const [report] = await Promise.all([
@@ -90,7 +90,7 @@ describe('the doctor, given a host name,', () => {
     return Holdfast.doctor(`zookeeper://ensemble.test:${server.port}`)
   }
 
-  test('checks each of its addresses', async () => {
+  test('checks each address of that host', async () => {
     const report = await runDoctorAt(['127.0.0.1', '127.0.0.2'])
     expect(report.findings.filter(({ severity }) => severity !== 'note')).toMatchObject([
       { code: 'unreachable', severity: 'warning', subject: `ensemble.test:${server.port} at 127.0.0.2` },
@@ -125,7 +125,7 @@ describe('the doctor, checking the root path,', () => {
     await expect(holdfast.lock('any').acquire()).rejects.toThrow(/QuotaExceeded.*hard quota/)
   })
 
-  test('reports an error if the trial lock fails for any other reason', async () => {
+  test('reports an error if its test lock fails for a reason other than quota or permissions', async () => {
     await using view = await openTestSession(`${server.url}/odd`)
     await view.create('/ephemeral', Buffer.alloc(0), 'ephemeral')
     const report = await Holdfast.doctor(`${server.url}/odd/ephemeral`)

@@ -101,7 +101,7 @@ describe('zookeeper.maxEphemeralBytes', () => {
     expect(await acquire('b6')).toEqual({ outcome: 'granted' })
   })
 
-  test('is fully available again after contention, timeouts and dropped connections', async () => {
+  test('has its whole budget available again after contention, timeouts and dropped connections', async () => {
     const { holdfast, cable } = await fixture.proxied({
       zookeeper: { maxEphemeralBytes: 20 * bytesOf('c0') },
     })
@@ -120,7 +120,7 @@ describe('zookeeper.maxEphemeralBytes', () => {
     await expect(holdfast.lock('30').acquire()).rejects.toThrow(REFUSED)
   })
 
-  test('counts a read inside a write, and permits', async () => {
+  test('counts the nodes of permits and of a read nested in a write', async () => {
     const { read, write } = (await limited(bytesOf('b7') + 10)).readWriteLock('b7')
     await write.using(() => expect(read.acquire()).rejects.toThrow(REFUSED))
     const semaphore = (await limited(250)).permitSemaphore('b8', { permits: 10 })
@@ -145,8 +145,7 @@ describe('zookeeper.maxEphemeralBytes', () => {
 })
 
 describe('when the sequence counter is exhausted', () => {
-  const numbers = async (name: string) =>
-    (await fixture.nodes(name)).map((child) => Number(child.slice(-10)))
+  const numbers = async (name: string) => (await fixture.nodes(name)).map((child) => Number(child.slice(-10)))
 
   test('a lock still has one holder, and its sequence numbers restart once it is free', async () => {
     const [one, other] = [
@@ -214,7 +213,7 @@ describe('when the sequence counter is exhausted', () => {
 describe('a release that the server refuses', () => {
   const REFUSAL = { code: 'HOLDFAST_RELEASE_REFUSED', message: expect.stringContaining('NoAuth') as string }
 
-  test('is reported once, and its node is removed with the session; a local waiter then gets the lock', async () => {
+  test("is reported once, and the lock's node is removed with the session; a local waiter then gets the lock", async () => {
     const warnings = collectWarnings('stuck')
     const holdfast = await fixture.holdfast({ handOff: false })
     const lease = await holdfast.fairLock('stuck').acquire()
@@ -227,7 +226,7 @@ describe('a release that the server refuses', () => {
     expect(warnings).toMatchObject([REFUSAL])
   })
 
-  test('does not end the session while another lock is held in it', async () => {
+  test('does not end the session while another lock is held in that session', async () => {
     const warnings = collectWarnings('stuck-beside')
     const holdfast = await fixture.holdfast()
     const other = await holdfast.lock('beside').acquire()
@@ -241,12 +240,12 @@ describe('a release that the server refuses', () => {
   })
 })
 
-describe('minHold', () => {
+describe('the minHold option on ZooKeeper', () => {
   const warning = (text: string) => [
     { code: 'HOLDFAST_MIN_HOLD', message: expect.stringContaining(text) as string },
   ]
 
-  test('warns at close() if time remains, but not once it has elapsed', async () => {
+  test('warns at close() if part of the minimum hold remains, but not once it has elapsed', async () => {
     const [running, over] = [collectWarnings('running'), collectWarnings('over')]
     const holdfast = await fixture.holdfast()
     await holdfast.lock('over').using({ minHold: 200 }, () => undefined)
@@ -258,7 +257,7 @@ describe('minHold', () => {
     expect(await fixture.nodes('running')).toHaveLength(1)
   })
 
-  test('warns when the session expires first', async () => {
+  test('warns when the session expires before the minimum hold ends', async () => {
     const warnings = collectWarnings('expired')
     const { holdfast, cable } = await fixture.proxied(SHORT_SESSION)
     await holdfast.lock('expired').using({ minHold: 600_000 }, () => undefined)

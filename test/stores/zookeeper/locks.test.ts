@@ -43,7 +43,9 @@ async function connect(url = server.url, options?: HoldfastOptions): Promise<Hol
 }
 
 /** Connects through a proxy that can inject network faults. */
-async function connectThroughProxy(options?: HoldfastOptions): Promise<{ holdfast: Holdfast; cable: TcpProxy }> {
+async function connectThroughProxy(
+  options?: HoldfastOptions,
+): Promise<{ holdfast: Holdfast; cable: TcpProxy }> {
   const cable = await startTcpProxy(server.port)
   onTestFinished(() => cable[Symbol.dispose]())
   return { cable, holdfast: await connect(`zookeeper://127.0.0.1:${cable.port}`, options) }
@@ -245,7 +247,7 @@ test('a permit release sends one wake-up, however many attempts preceded it', as
   expect(hints).toEqual(['one'])
 })
 
-test('a long-waiting reader does not join a read that is nested in a write', async () => {
+test("a long-waiting reader does not share the lock with a read that is nested in another caller's write", async () => {
   const inOuterContext = AsyncLocalStorage.snapshot()
   const { read, write } = (await connect()).readWriteLock(newName())
   await write.using(() =>

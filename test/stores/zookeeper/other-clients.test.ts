@@ -32,7 +32,7 @@ describe.each([
 ] as const)("kazoo's %s and a %s", (recipe, kind) => {
   const path = `/holdfast/${recipe}`
 
-  test('kazoo excludes Holdfast, and wakes it by releasing', async () => {
+  test("kazoo excludes Holdfast, and kazoo's release wakes the Holdfast waiter", async () => {
     const lock = holdfast[kind](recipe)
     await python.send('take', recipe, path)
     expect(await lock.tryAcquire()).toBeNull()

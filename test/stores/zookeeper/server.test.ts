@@ -35,7 +35,7 @@ test('the ZooKeeper test server can run version 3.9', async () => {
   expect(await fourLetterCommand(other.port, 'srvr')).toContain('Zookeeper version: 3.9.')
 })
 
-test('a test ensemble has one leader, and elects another when it is killed', async () => {
+test('a test ensemble has one leader, and elects another when the leader is killed', async () => {
   await using ensemble = await startEnsemble()
   const leader = await ensemble.leader()
   const modes = await Promise.all(ensemble.servers.map(({ port }) => modeOf(port)))

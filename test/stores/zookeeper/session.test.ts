@@ -82,7 +82,7 @@ describe.each(ZOOKEEPER_VERSIONS)('on ZooKeeper %s', (version) => {
       ])
     })
 
-    it('updates `validity` after a write or a check-only multi, but not after a read', async () => {
+    it('updates `validity` (how long the session is known to last) after a write or a check-only multi, but not after a read', async () => {
       await using session = await openTestSession(uniqueUrl())
       expect(session.validity).toBeUndefined()
       const { stat, validity: firstValidity } = await session.create('/node', data, 'ephemeral')

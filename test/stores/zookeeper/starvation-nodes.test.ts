@@ -29,7 +29,7 @@ async function reserve(
   return (await engineOf(holdfast).execute(operation, newDelivery())).outcome
 }
 
-describe.concurrent('a permit reservation', () => {
+describe.concurrent('a permit reservation, which protects a waiter from starvation,', () => {
   test('costs no extra request while none exists', async () => {
     const { holdfast, cable } = await fixture.proxied()
     await holdfast.permitSemaphore('free', { permits: 2 }).using(() => undefined)
@@ -47,14 +47,14 @@ describe.concurrent('a permit reservation', () => {
     await fixture.untilNodes('longest/locks', 0)
   })
 
-  test('that is suspended can be taken over only by a smaller request', async () => {
+  test('can be taken over only by a smaller request while it is suspended', async () => {
     const [one, two] = [await fixture.holdfast(), await fixture.holdfast()]
     expect(await reserve(one, 'suspended', { permits: -3 })).toBe('ours')
     expect(await reserve(two, 'suspended', { id: 'two:1', waitedMs: 2_000, permits: 3 })).toBe('theirs')
     expect(await reserve(two, 'suspended', { id: 'two:1', waitedMs: 2_000, permits: 2 })).toBe('ours')
   })
 
-  test('leaves the other permits to later callers', async () => {
+  test('leaves the permits that it does not need to later callers', async () => {
     const semaphore = (await fixture.holdfast()).permitSemaphore('spare', { permits: 4 })
     await semaphore.acquire()
     await reserve(await fixture.holdfast(), 'spare')
@@ -82,7 +82,7 @@ describe.concurrent('a permit reservation', () => {
     await fixture.untilNodes('forgotten/locks', 0)
   })
 
-  test('is deleted by a blocked caller only if it was not refreshed', async () => {
+  test('is deleted by a blocked caller only if the reservation was not refreshed', async () => {
     const znodes = new ZnodeSession(fixture.other, 'elsewhere 1')
     const semaphore = (await fixture.holdfast()).permitSemaphore('stale', { permits: 1 })
     const fields = { id: 'other:1', waitedMs: LONG_MS, permits: 1, ttlMs: 200 }
@@ -131,7 +131,7 @@ describe.concurrent('a reader behind a waiting writer', () => {
     return { znodes, entrant, first, second, checkAfter }
   }
 
-  test('joins an active reader only when none has left for five seconds', async () => {
+  test('shares the lock with an active reader only after no reader has released for five seconds', async () => {
     const { znodes, first, second, checkAfter } = await queue('leaving')
     expect(await checkAfter(0)).toEqual({ recheckAfterMs: 5_000 })
     await znodes.deleteNode(first)
@@ -148,7 +148,7 @@ describe.concurrent('a reader behind a waiting writer', () => {
     expect(await checkAfter(LONG_MS)).toHaveProperty('beside')
   })
 
-  test('never joins a reader that runs inside a write', async () => {
+  test('never shares the lock with a read that is nested in a write', async () => {
     const { znodes, entrant, first, checkAfter } = await queue('downgrade')
     await znodes.createBeside(entrant('write'), first)
     await checkAfter(0)
@@ -156,7 +156,7 @@ describe.concurrent('a reader behind a waiting writer', () => {
   })
 })
 
-test("a writer does not join its own owner's read, which other readers may share", async () => {
+test('a writer is queued even if its own owner holds the read lock, which other readers may share', async () => {
   const fields = { name: 'both', owner: `${crypto.randomUUID()}:1`, count: 1, leaseMs: LONG_MS }
   const [one, two] = [engineOf(await fixture.holdfast()), engineOf(await fixture.holdfast())]
   const read = await one.execute({ op: 'read.acquire', writer: '', ...fields }, newDelivery())

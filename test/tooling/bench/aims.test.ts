@@ -14,12 +14,15 @@ test.each([
   ['atMost', 1.2, [0.77, 1.08, 2.33], 'tie'],
   ['atMost', 1.2, [0.77, 1.08, 1.19], 'met'],
   ['atMost', 1.2, [NaN, NaN, NaN], 'missed'],
-] as const)('%s(%d) gives the interval %j the verdict %s', (name, limit, [low, value, high], verdict) => {
-  const compare = { atLeast, atMost }[name]
-  expect(compare('aim', { low, value, high }, limit).verdict).toBe(verdict)
-})
+] as const)(
+  'the benchmark target %s(%d) rates the confidence interval %j as %s',
+  (name, limit, [low, value, high], verdict) => {
+    const compare = { atLeast, atMost }[name]
+    expect(compare('aim', { low, value, high }, limit).verdict).toBe(verdict)
+  },
+)
 
-test('shortlist keeps the best setting of each library and the three best overall', () => {
+test('shortlist() keeps the best setting of each library and the three best overall', () => {
   const trial = (name: string, retryMs: number, rate: number) => ({
     contender: { ...LOCK, name, retryMs },
     rounds: [rate],
@@ -41,7 +44,7 @@ test('shortlist keeps the best setting of each library and the three best overal
   ])
 })
 
-test('interleave varies which contender runs before another', async () => {
+test('interleave() varies the order in which benchmark contenders run', async () => {
   const names = ['a', 'b', 'c', 'd', 'e']
   const order: string[] = []
   const contenders = names.map((name) => ({ ...LOCK, name }))
@@ -55,7 +58,7 @@ test('interleave varies which contender runs before another', async () => {
   }
 })
 
-test('withPipelining adds a pipelined variant for peers but not for Holdfast', () => {
+test('withPipelining() adds a pipelined variant for competing libraries but not for Holdfast', () => {
   expect(withPipelining(LOCK)).toEqual([LOCK])
   expect(withPipelining({ ...LOCK, kind: 'peer', setting: 'default' }).map(labelOf)).toEqual([
     'Lock (ioredis)',

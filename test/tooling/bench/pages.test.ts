@@ -25,7 +25,7 @@ const findings: Findings = {
 }
 const [one, other] = [caseOf('One'), caseOf('Other')]
 
-test('updatePage replaces the section of a measured case, keeps the others and recounts the aims', () => {
+test('updatePage() replaces the section of a remeasured benchmark, keeps the other sections and recounts the targets met', () => {
   const page = updatePage(PAGE, [one, other], (each) =>
     each === one ? aimsSection(one, findings) : undefined,
   )
@@ -59,11 +59,11 @@ Old.
 `)
 })
 
-test('updatePage changes nothing without a new result', () => {
+test('updatePage() changes nothing without a new result', () => {
   expect(updatePage(PAGE, [one, other], () => undefined)).toBe(PAGE)
 })
 
-test('figuresSection gives the command, date, machine and versions, then the tables and charts', () => {
+test('figuresSection() gives the command, date, machine and versions, then the tables and charts', () => {
   const runInfo = {
     command: 'npm run bench',
     date: '2026-01-31',
@@ -91,7 +91,7 @@ test('the tables of docs/benchmarks.md are up to date with bench/figures.md', as
   expect(await formatPage(SUMMARY, updateSummary(summary, figures))).toBe(summary)
 })
 
-test('updateSummary lists the three best peer libraries, in bold where they beat Lock on their client', () => {
+test("updateSummary() lists the three best competing libraries, in bold where they beat Holdfast's Lock on the same client", () => {
   const table = `**one caller**
 
 |  | pairs/s |
@@ -114,7 +114,7 @@ test('updateSummary lists the three best peer libraries, in bold where they beat
 `)
 })
 
-test('updateSummary throws if a column that it needs is missing from bench/figures.md', () => {
+test('updateSummary() throws if a column that it needs is missing from bench/figures.md', () => {
   expect(() => updateSummary(summary, figures.replaceAll('pairs/s', 'rate'))).toThrow(
     'has no column "pairs/s"',
   )

@@ -39,7 +39,7 @@ const send = (name = '', ...args: string[]) => redis.call(name, ...args)
 const open = (label: Partial<Contender>) =>
   worker.call('contend', 'open', { contender: { ...BARE, ...label }, url: server.url })
 
-test('a benchmark worker opens a contender that matches its label', async () => {
+test('a benchmark worker opens a lock implementation that matches its label', async () => {
   await expect(open({ leaseMs: 30_000 })).resolves.toBeUndefined()
   await expect(open({ pipelining: true })).resolves.toBeUndefined()
 })
@@ -50,20 +50,20 @@ test.each([
   [{ client: 'node-redis', pipelining: true }, 'should use pipelines'],
   [{ setting: 'best' }, 'should have the setting best'],
 ] as const)(
-  'a benchmark worker rejects a contender that does not match the label %j',
+  'a benchmark worker rejects a lock implementation that does not match the label %j',
   async (label, problem) => {
     await expect(open(label)).rejects.toThrow(problem)
   },
 )
 
-test('verifyTtl rejects a lock that uses the watchdog TTL instead of the expected leaseTime', async () => {
+test('verifyTtl() rejects a lock that uses the watchdog TTL instead of the expected leaseTime', async () => {
   await holdfast.lock('leased').acquire({ leaseTime: 20_000 })
   await verifyTtl(send, 'leased', 20_000)
   await holdfast.lock('renewed').acquire({ leaseTime: undefined })
   await expect(verifyTtl(send, 'renewed', 20_000)).rejects.toThrow('verification failed')
 })
 
-test('verifyRetryDelay accepts only the delay that the waiter really uses', async () => {
+test('verifyRetryDelay() accepts only the delay that the waiter really uses', async () => {
   const acquire = async () => {
     while ((await redis.set('polled', '1', 'NX')) === null) await new Promise((done) => setTimeout(done, 5))
     return () => redis.del('polled')
@@ -73,14 +73,14 @@ test('verifyRetryDelay accepts only the delay that the waiter really uses', asyn
   await expect(verifyRetryDelay(acquire, { retryMs: 10 })).rejects.toThrow('should retry every 10 ms')
 })
 
-test('verifyHolders accepts only the real number of permits', async () => {
+test('verifyHolders() accepts only the real number of permits', async () => {
   const tryAcquire = () => holdfast.permitSemaphore('pool', { permits: 2 }).tryAcquire()
   await verifyHolders(tryAcquire, { attempts: 3, holders: 2 })
   await expect(verifyHolders(tryAcquire, { attempts: 2, holders: 1 })).rejects.toThrow('but 2 did')
   await expect(verifyHolders(tryAcquire, { attempts: 4, holders: 3 })).rejects.toThrow('but 2 did')
 })
 
-test('verifyIdentity detects whether the holder has published a presence record', async () => {
+test('verifyIdentity() detects whether the holder has published a presence record', async () => {
   await holdfast.lock('named').acquire()
   await verifyIdentity(send, 'named', true)
   await expect(verifyIdentity(send, 'named', false)).rejects.toThrow('should not exist')

@@ -17,8 +17,8 @@ const newScenario = (): Scenario => new Scenario()
 const grantsAcrossRollback = (from: number, to: number, why: RollbackCause): Scenario =>
   newScenario().grant(10, '1.1#1', A).coordinator(to, { is: 'rolled-back', from, why }).grant(300, '2.1#1', B)
 
-describe('a rollback in the history', () => {
-  test('explains an overlap with a grant that it lost, and names the cause', () => {
+describe('the safety checker, given a failover that rolled back writes,', () => {
+  test('excuses two overlapping holders if the rollback lost the first grant, and names the cause', () => {
     const scenario = grantsAcrossRollback(5, 200, 'alone')
       .release(400, '1.1#1', 'stolen')
       .release(500, '2.1#1')
@@ -27,13 +27,13 @@ describe('a rollback in the history', () => {
     expect(summariseCauses(scenario.history)).toEqual([{ why: 'alone', overlaps: 1, ms: 100 }])
   })
 
-  test('does not explain an overlap with a grant made shortly before it', () => {
+  test('reports two overlapping holders if the first grant was made shortly before the rolled-back period', () => {
     const scenario = grantsAcrossRollback(60, 200, 'alone').release(400, '1.1#1').release(500, '2.1#1')
     expect(scenario.failedChecks).toEqual(['overlap'])
     expect(summariseCauses(scenario.history)).toEqual([{ why: 'alone', overlaps: 0, ms: 0 }])
   })
 
-  test('does not explain a lost grant if it can only have lost renewals', () => {
+  test('reports two overlapping holders if the rollback can have lost only renewals, not the grant', () => {
     const scenario = grantsAcrossRollback(5, 200, 'renewals').release(400, '1.1#1').release(500, '2.1#1')
     expect(scenario.failedChecks).toEqual(['overlap'])
   })
@@ -44,7 +44,7 @@ describe('a rollback in the history', () => {
       'a nested entry',
       (scenario: Scenario) => scenario.grantWith(160, '1.1#2', { owner: A, parent: '1.1#1' }),
     ],
-  ])('explains an overlap after the old deadline if %s was lost', (_what, renew) => {
+  ])("excuses a second holder after the first holder's earlier deadline if %s was lost", (_what, renew) => {
     const scenario = renew(newScenario().grant(10, '1.1#1', A))
       .coordinator(200, { is: 'rolled-back', from: 150, why: 'renewals' })
       .grant(1_020, '2.1#1', B)
@@ -52,7 +52,7 @@ describe('a rollback in the history', () => {
     expect(scenario.overlaps).toEqual([{ from: 1_020, to: 1_148, why: 'renewals' }])
   })
 
-  test('explains no overlap if the lease was renewed afterwards', () => {
+  test('reports two overlapping holders if the lease was renewed after the rollback', () => {
     const scenario = grantsAcrossRollback(5, 200, 'alone')
       .call(250, '1.1#1', { is: 'until', until: 2_000 })
       .call(1_190, '2.1#1', { is: 'until', until: 2_100 })
@@ -61,7 +61,7 @@ describe('a rollback in the history', () => {
     expect(scenario.overlaps).toEqual([{ from: 300, to: 1_900 }])
   })
 
-  test('explains `stolen` only for a holder whose grant it lost', () => {
+  test('excuses the result `stolen` only for a holder whose grant was rolled back', () => {
     const recorded = (from: number): Scenario =>
       newScenario()
         .grant(10, '1.1#1', A)
@@ -76,7 +76,7 @@ describe('a rollback in the history', () => {
     ['is excused if the grant was lost and its token repeated', 'alone', 5, []],
     ['is reported if the grant preceded the rollback', 'alone', 60, ['fence']],
     ['is reported if the replicas had the grant', 'renewals', 5, ['fence']],
-  ] as const)('a stale write that passes the fence %s', (_what, why, from, found) => {
+  ] as const)('a stale write that passes the fencing check %s', (_what, why, from, found) => {
     const wrote = (scenario: Scenario, t: number, call: string): Scenario =>
       scenario
         .call(t - 1, call, { is: 'read', saw: '9.1#9' })
@@ -92,7 +92,7 @@ describe('a rollback in the history', () => {
     expect(scenario.failedChecks.filter((check) => check !== 'update')).toEqual(found)
   })
 
-  test('lets an owner whose release it lost stay until the TTL expires', () => {
+  test('allows an owner whose release was rolled back to stay on the server until the TTL expires', () => {
     const released = (from: number): Scenario =>
       newScenario()
         .grant(10, '1.1#1', A)
@@ -106,14 +106,14 @@ describe('a rollback in the history', () => {
   })
 })
 
-test('an unflushed PostgreSQL release excuses a leftover owner, but not a second holder', () => {
+test('the safety checker excuses a leftover owner, but not a second holder, if PostgreSQL lost an unflushed release', () => {
   const released = newScenario().grant(10, '1.1#1', A).release(100, '1.1#1')
   const forgotten = released.coordinator(210, { is: 'rolled-back', from: 50, why: 'releases' })
   expect(forgotten.seen(300, A).failedChecks).toEqual([])
   expect(grantsAcrossRollback(5, 200, 'releases').failedChecks).toContain('overlap')
 })
 
-describe('fair-lock queue entries that appear after a rollback', () => {
+describe('in the safety checker, fair lock queue entries that reappear after a failover', () => {
   const [C, D] = ['client-c:1', 'client-d:1']
   /** A is granted at 100, and appears in the queue again at 300. */
   const queue = (from: number): Scenario =>
@@ -129,23 +129,23 @@ describe('fair-lock queue entries that appear after a rollback', () => {
       .snapshot(300, [], [A])
       .snapshot(20_000, [], [A])
 
-  test('are excused if the rollback lost their removal', () => {
+  test('are excused if the failover rolled back their removal', () => {
     expect(queue(90).failedChecks).toEqual([])
     expect(queue(199).failedChecks).toEqual([])
     expect(queue(205).failedChecks).toEqual(['ghost'])
   })
 
-  test('are judged by the grant that dequeued the owner, not by later local hand-overs', () => {
+  test('are checked against the grant that dequeued the owner, not by later local hand-overs', () => {
     const scenario = queue(90).grantWith(215, '1.1#2', { owner: A, until: 1_088 }).release(220, '1.1#2')
     expect(scenario.failedChecks).toEqual([])
   })
 
-  test('are reported if they were not in the first snapshot after the rollback', () => {
+  test('are reported if they were not in the first snapshot after the failover', () => {
     const late = queue(90).snapshot(400, [], [A, D]).snapshot(20_100, [], [A, D])
     expect(late.failedChecks).toEqual(['ghost'])
   })
 
-  test('excuse the idle time of the lock while they block the queue', () => {
+  test('excuse the lock staying idle while they block the queue', () => {
     const [again] = measureRegrants(queue(90).grantWith(20_200, '2.1#1', { owner: B }).history)
     expect(again).toMatchObject({ at: 20_200 })
     expect(again?.unexplainedMs).toBeLessThan(300)
@@ -161,7 +161,7 @@ describe('the check for expired watchdog leases', () => {
       .grant(t - 2_000, '1.1#1', A)
       .call(t, '1.1#1', { is: 'lost', reason: 'expired' })
 
-  test('reports an expiry without a fault', () => {
+  test('reports a lease that expires although no fault was injected', () => {
     expect(lost().failedChecks).toEqual(['kept'])
   })
 
@@ -181,7 +181,7 @@ describe('the check for expired watchdog leases', () => {
   })
 })
 
-test('a release lost in a failover excuses its owner until the TTL ends, even if the next snapshot comes late', () => {
+test('the safety checker allows an owner whose release was lost in a failover until the TTL ends, even if the next snapshot is late', () => {
   const failedChecks = (lookedAt: number): string[] =>
     newScenario()
       .grant(10, '1.1#1', A)
@@ -194,7 +194,7 @@ test('a release lost in a failover excuses its owner until the TTL ends, even if
   expect(failedChecks(6_500)).toContain('ghost')
 })
 
-test('`parseArguments` selects topologies, `acks` values and faults, and rejects unknown topologies and `acks` values', () => {
+test('parseArguments() selects topologies, `acks` values and faults, and rejects unknown topologies and `acks` values', () => {
   expect(parseArguments([])).toMatchObject({ topologies: TOPOLOGIES, acks: ['all', 'any'] })
   const others = ['postgres', 'mariadb', 'mysql', 'postgres-standby', 'zookeeper']
   expect(TOPOLOGIES).toEqual(['single', 'replicas', 'sentinel', 'cluster', 'masters', ...others])
@@ -212,7 +212,7 @@ test('`parseArguments` selects topologies, `acks` values and faults, and rejects
     expect(() => parseArguments(wrong)).toThrow(TypeError)
 })
 
-test('the report has a column for each topology, and lists each cause of overlaps with its remedy', () => {
+test('the safety report has a column for each topology, and lists each cause of overlapping holds with its remedy', () => {
   const failedChecks = grantsAcrossRollback(5, 200, 'alone')
     .fault(4, 250)
     .release(400, '1.1#1', 'stolen').history

@@ -26,7 +26,7 @@ describe('checking a lock that is handed over within a process', () => {
     expect(scenario.failedChecks).toEqual(['overlap', 'canary'])
   })
 
-  test('does not treat a hand-over during a rollback as a lost grant', () => {
+  test('does not treat a hand-over during a failover rollback as a lost grant', () => {
     const scenario = newScenario()
       .grant(10, '1.1#1', A)
       .release(159, '1.1#1')
@@ -37,7 +37,7 @@ describe('checking a lock that is handed over within a process', () => {
     expect(scenario.failedChecks).toEqual(['theft'])
   })
 
-  test('lets the owner stay briefly if the next caller gave up during the release', () => {
+  test('allows the owner to stay on the server briefly if the next caller gave up during the release', () => {
     const scenario = (endedAt: number): Scenario =>
       newScenario()
         .grant(10, '1.1#1', A)

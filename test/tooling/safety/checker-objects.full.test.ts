@@ -87,7 +87,7 @@ describe('checking a semaphore with leases', () => {
     expect(scenario.failedChecks).toEqual([])
   })
 
-  test('reports an excess permit, from its grant until the next release', () => {
+  test('reports a permit above the limit, for the period from its grant until the next release', () => {
     const scenario = three()
       .grantWith(10, '1.1#1', taking('a'))
       .grantWith(20, '2.1#1', taking('b', 2))
@@ -99,7 +99,7 @@ describe('checking a semaphore with leases', () => {
     expect(scenario.overlaps).toEqual([{ from: 40, to: 55 }])
   })
 
-  test('reports an orphaned permit unless a killed worker may have taken it', () => {
+  test('reports an orphaned permit unless a killed worker may have acquired that permit', () => {
     const left = () =>
       three()
         .grantWith(10, '1.1#1', taking('a'))
@@ -166,7 +166,7 @@ describe('checking a multi-lock', () => {
     expect(scenario.failedChecks).toEqual([])
   })
 
-  test('accepts `stolen` on all members after one member was removed', () => {
+  test('accepts the result `stolen` on all members after one member was removed', () => {
     const scenario = both(together(), 10, '1.1#1', A)
     for (const part of ['', '/1', '/2']) scenario.call(50, `1.1#1${part}`, { is: 'lost', reason: 'stolen' })
     expect(scenario.failedChecks).toEqual(['theft'])
@@ -202,7 +202,7 @@ describe('checking a fenced lock', () => {
     expect(scenario.failedChecks).toEqual(['token'])
   })
 
-  test('accepts a late write that the fence rejects, and reports one that it lets through', () => {
+  test('accepts a late write that the fencing check rejects, and reports a late write that passes the check', () => {
     const late = (): Scenario =>
       fenced()
         .grantWith(10, '1.1#1', { owner: A, token: 7 })
@@ -217,7 +217,7 @@ describe('checking a fenced lock', () => {
     expect(late().call(1_201, '1.1#1', { is: 'wrote' }).failedChecks).toEqual(['fence'])
   })
 
-  test("allows only the lock's own token counter to remain, and only without a TTL", () => {
+  test("allows only the lock's own token counter to remain after the run, and only without a TTL", () => {
     const left = (key: string, ttlMs: number) =>
       fenced().coordinator(10, { is: 'remains', keys: [{ key, ttlMs }], channels: [] }).failedChecksAtEnd
     expect(left(`redisson_lock_token:{${LOCK}}`, -1)).toEqual([])
@@ -316,7 +316,7 @@ describe('checking a fair lock', () => {
     ['is excused shortly after a failover', -2_900, -4_000, []],
     ['is reported long after a failover', -3_100, -4_000, ['order']],
     ['is reported shortly after any other fault', -2_900, -9_000, ['order']],
-  ])('overtaking %s', (_what, healedAt, lostAt, found) => {
+  ])('overtaking a waiter %s', (_what, healedAt, lostAt, found) => {
     const scenario = overtaken(
       waiting()
         .fault(-5_000, healedAt)

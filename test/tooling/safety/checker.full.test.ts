@@ -39,7 +39,7 @@ describe('checking mutual exclusion', () => {
     expect(scenario.overlaps).toEqual([{ from: 40, to: 52.5 }])
   })
 
-  test('ends a hold at its local deadline, even if a stopped holder gets the loss signal much later', () => {
+  test('ends a hold at its local deadline, even if a stopped holder is notified of the lost lease much later', () => {
     const scenario = newScenario()
       .grant(10, '1.1#1', A)
       .grant(1_010, '2.1#1', B)
@@ -59,7 +59,7 @@ describe('checking mutual exclusion', () => {
     expect(scenario.failedChecks).toEqual(['overlap'])
   })
 
-  test('ends a hold at its loss signal', () => {
+  test('ends a hold when the holder is notified that the lease is lost', () => {
     const scenario = newScenario()
       .grant(10, '1.1#1', A)
       .call(30, '1.1#1', { is: 'lost', reason: 'max-hold' })
@@ -120,7 +120,7 @@ describe('checking mutual exclusion', () => {
     ])
   })
 
-  test('reports a holder that the server does not show, even without a second grant', () => {
+  test("reports a holder that is missing from the server's snapshot, even without a second grant", () => {
     const holder = () => newScenario().grant(10, '1.1#1', A)
     expect(holder().seen(500, null).release(600, '1.1#1').failedChecks).toEqual(['server'])
     expect(holder().seen(500, 'client-c:7').release(600, '1.1#1').failedChecks).toEqual(['server'])
@@ -137,14 +137,14 @@ describe('checking mutual exclusion', () => {
 })
 
 describe('checking lost leases', () => {
-  test('reports `stolen` unless a fault removed the key', () => {
+  test('reports a `stolen` lease unless a fault removed the key', () => {
     const lost = () => newScenario().grant(10, '1.1#1', A).call(50, '1.1#1', { is: 'lost', reason: 'stolen' })
     expect(lost().release(60, '1.1#1', 'stolen').failedChecks).toEqual(['theft'])
     const forced = lost().coordinator(40, { is: 'forced', from: 39, lock: LOCK, fields: [A] })
     expect(forced.release(60, '1.1#1', 'stolen').failedChecks).toEqual([])
   })
 
-  test('reports a lease that is held again after its loss', () => {
+  test('reports a lease that is held again after it was lost', () => {
     const scenario = newScenario()
       .grant(10, '1.1#1', A)
       .call(50, '1.1#1', { is: 'lost', reason: 'max-hold' })
@@ -153,7 +153,7 @@ describe('checking lost leases', () => {
     expect(scenario.failedChecks).toEqual(['revival'])
   })
 
-  test('allows a renewal after the loss for a multi-lock member, but not for a whole lease', () => {
+  test('allows a lost lease to be renewed if it belongs to a member of a multi-lock, but not if it is a standalone lease', () => {
     const renewed = (call: string) =>
       newScenario()
         .grantWith(10, '1.1#1/1', { owner: A, whole: '1.1#1' })
@@ -165,7 +165,7 @@ describe('checking lost leases', () => {
     expect(renewed('1.1#2').failedChecks).toContain('revival')
   })
 
-  test('reports a loss signal that comes after the server can free the lock, unless the process stalled', () => {
+  test('reports a holder that learns of its lost lease only after the server can free the lock, unless the process stalled', () => {
     const lost = (at: number) =>
       newScenario()
         .grantWith(10, '1.1#1', { owner: A, until: 1_000, leased: true })
@@ -189,11 +189,11 @@ describe('checking the protected resource', () => {
       .call(950, '2.1#1', { is: 'granted', owner: B, until: 1_900, ttlMs: TTL })
       .call(953, '2.1#1', { is: 'entered', from: 951, found })
 
-  test('reports an entry while another holder is inside', () => {
+  test('reports a holder that enters the critical section while another holder is inside', () => {
     expect(inside('1.1#1').failedChecks).toEqual(['overlap', 'canary'])
   })
 
-  test('accepts finding the canary of a holder whose lease has expired', () => {
+  test("accepts finding another holder's in-use marker (canary) if that holder's lease has expired", () => {
     const scenario = inside('1.1#1')
     const late = new Scenario()
     late.entries.push(...scenario.entries.map((entry) => ({ ...entry, t: shifted(entry) })))
@@ -205,7 +205,7 @@ describe('checking the protected resource', () => {
     return process === '2.1' ? t + 200 : t
   }
 
-  test('reports a missing canary on exit only if the lease was still held', () => {
+  test("reports that a holder's in-use marker (canary) is missing on exit only if the lease was still held", () => {
     const leaving = (until: number) =>
       newScenario()
         .grant(10, '1.1#1', A, until)
@@ -215,7 +215,7 @@ describe('checking the protected resource', () => {
     expect(leaving(50).failedChecks).toEqual([])
   })
 
-  test('accepts a late entry by a holder that was stopped after its grant', () => {
+  test('accepts late entry into the critical section by a holder that was stopped after its grant', () => {
     const scenario = newScenario()
       .grant(10, '2.1#1', B)
       .grant(1_010, '1.1#1', A)
@@ -227,7 +227,7 @@ describe('checking the protected resource', () => {
     expect(scenario.failedChecks).toEqual([])
   })
 
-  test('accepts an entry by a holder that has not yet noticed a forced release', () => {
+  test('accepts entry into the critical section by a holder that has not yet noticed a forced release', () => {
     const scenario = newScenario()
       .grant(10, '2.1#1', B)
       .coordinator(20, { is: 'forced', from: 19, lock: LOCK, fields: [B] })
@@ -240,7 +240,7 @@ describe('checking the protected resource', () => {
     expect(scenario.failedChecks).toEqual([])
   })
 
-  test('reports a lost update between two timely writes', () => {
+  test('reports a lost update between two writes that were both made within their leases', () => {
     const scenario = newScenario()
       .grant(10, '1.1#1', A)
       .wrote(20, '1.1#1', 'first')
@@ -251,7 +251,7 @@ describe('checking the protected resource', () => {
     expect(scenario.failedChecks).toEqual(['update'])
   })
 
-  test('counts an update lost to a late write without reporting it', () => {
+  test('counts, but does not report, an update lost to a write made after its lease ended', () => {
     const scenario = newScenario()
       .grant(10, '1.1#1', A)
       .wrote(20, '1.1#1', 'first', 1_500)
@@ -268,7 +268,7 @@ describe('checking the protected resource', () => {
     })
   })
 
-  test('treats an unacknowledged write as late', () => {
+  test('treats an unacknowledged write as made after its lease ended', () => {
     const scenario = newScenario()
       .grant(10, '1.1#1', A)
       .call(20, '1.1#1', { is: 'read', saw: 'first' })
@@ -291,7 +291,7 @@ describe('checking liveness', () => {
     expect(again(6_150).failedChecksAtEnd).toEqual(['regrant'])
   })
 
-  test('does not count time in which the lock is held or another fault is active', () => {
+  test('does not count a lock as idle while the lock is held or another fault is active', () => {
     const held = newScenario()
       .grant(10, '1.1#1', A, 9_000)
       .fault(20, 100)
@@ -302,7 +302,7 @@ describe('checking liveness', () => {
     expect(broken.release(12_010, '2.1#1').failedChecksAtEnd).toEqual([])
   })
 
-  test('counts only the time in which a read/write lock is free', () => {
+  test('counts a read/write lock as idle only while it is free', () => {
     const waiting = (heldUntil: number) =>
       new Scenario([{ kind: 'read-write', name: LOCK }])
         .call(0, '1.1#1', { is: 'invoke', lock: LOCK, waitMs: null, side: 'write' })
@@ -360,19 +360,19 @@ describe('checking liveness', () => {
     expect(asked(null).call(41_000, '1.1#1', refused).failedChecksAtEnd).toEqual(['waiting'])
   })
 
-  test('does not count the time in which the process could not run', () => {
+  test("does not count the time in which a process was stalled towards a call's duration", () => {
     const stalled = asked(100).process(5_000, '1.1', { is: 'stall', from: 100 })
     expect(stalled.call(6_000, '1.1#1', refused).failedChecksAtEnd).toEqual([])
   })
 
-  test('subtracts fault time only from unlimited waits', () => {
+  test('subtracts the duration of faults only for calls that wait without a time limit', () => {
     const unlimited = asked(null).fault(1_000, 9_000).grant(44_000, '2.1#1', B).release(44_010, '2.1#1')
     expect(unlimited.call(45_000, '1.1#1', refused).failedChecksAtEnd).not.toContain('waiting')
     const limited = asked(100).fault(0, 9_000).call(8_000, '1.1#1', refused)
     expect(limited.failedChecksAtEnd).toContain('waiting')
   })
 
-  test('reports an unsettled call if its process exited normally, but not if it was killed', () => {
+  test('reports an unsettled call if its process exited normally, but not if the process was killed', () => {
     const gone = (killed: boolean) =>
       asked(null)
         .process(10, '1.1', { is: 'ended', left: 0 })
@@ -410,7 +410,7 @@ describe('checking for leftovers', () => {
       .call(100, '1.1#2', { is: 'refused', why: 'HOLDFAST_UNAVAILABLE' })
       .seen(shownUntil, GHOST)
 
-  test('reports an owner that stays more than 2.5 s after its call gave up', () => {
+  test('reports an owner that stays on the server more than 2.5 s after its call gave up', () => {
     expect(gaveUp(2_500).failedChecks).toEqual([])
     expect(gaveUp(2_700).failedChecks).toEqual(['ghost'])
   })
@@ -422,7 +422,7 @@ describe('checking for leftovers', () => {
     expect(gaveUp(2_700).coordinator(110, killed).failedChecks).toEqual([])
   })
 
-  test('reports an owner that stays after its release, unless it had a minimum hold', () => {
+  test('reports an owner that stays on the server after its release, unless it had a minimum hold', () => {
     const back = (keeps?: true) =>
       newScenario()
         .call(9, '1.1#1', { is: 'invoke', lock: LOCK, waitMs: 0, keeps })
@@ -433,14 +433,14 @@ describe('checking for leftovers', () => {
     expect(back(true).failedChecks).toEqual([])
   })
 
-  test('reports an owner that stays too long after a release with an unknown outcome', () => {
+  test('reports an owner that stays on the server too long after a release with an unknown outcome', () => {
     const scenario = (shownUntil: number) =>
       newScenario().grant(10, '1.1#1', A).release(20, '1.1#1', 'unknown').seen(shownUntil, A)
     expect(scenario(2_000).failedChecks).toEqual([])
     expect(scenario(3_000).failedChecks).toEqual(['ghost'])
   })
 
-  test('ignores the field of an expired reader', () => {
+  test('ignores the leftover hash field of an expired reader', () => {
     const scenario = (count: number) =>
       newScenario().grant(10, '1.1#1', A).release(20, '1.1#1', 'unknown').seen(3_000, A, count)
     expect(scenario(1).failedChecks).toEqual(['ghost'])
@@ -486,7 +486,7 @@ describe('checking for leftovers', () => {
       expect(nested('valkey-glide', { enterMs: 252 }).seen(1_950, A, 3).failedChecks).toEqual(['count'])
     })
 
-    test('is not excused by a timely reply, by the wait for the lock, or by a later timeout', () => {
+    test('is reported if the nested command was answered in time, or if only the wait for the lock or a later command was slow', () => {
       expect(nested('valkey-glide', { enterMs: 240 }).seen(1_950, A, 2).failedChecks).toEqual(['count'])
       const waited = newScenario()
         .process(0, '1.1', { is: 'began', client: 'valkey-glide' })
@@ -533,7 +533,7 @@ describe('checking for leftovers', () => {
   })
 })
 
-test('the coverage check reports every workload of an empty history', () => {
+test('the coverage check reports every workload as under-exercised if the history is empty', () => {
   expect(checkHistory(newScenario().history).map(({ message: what }) => what)).toEqual([
     'the lock was held only 0 times',
     'a latch was counted down only 0 times',
@@ -544,7 +544,7 @@ test('the coverage check reports every workload of an empty history', () => {
   ])
 })
 
-test("`excerpt` shows the finding's calls and the changes to the lock, without repeated events", () => {
+test('excerpt() shows the calls involved in a violation and the changes to the lock, without repeated events', () => {
   const scenario = newScenario()
     .call(5, '2.1#1', { is: 'invoke', lock: LOCK, waitMs: 0 })
     .grant(10, '1.1#1', A)
@@ -563,7 +563,7 @@ test("`excerpt` shows the finding's calls and the changes to the lock, without r
   ])
 })
 
-test('`measures` groups sections, overlaps and idle time by fault', () => {
+test('measures() groups critical sections, overlaps and idle time by fault', () => {
   const scenario = newScenario()
     .fault(0, 10)
     .grant(40, '1.1#1', A)
@@ -581,7 +581,7 @@ test('`measures` groups sections, overlaps and idle time by fault', () => {
   })
 })
 
-test('`readJournals` merges all files and skips the incomplete last line of a killed process', () => {
+test('readJournals() merges all files and skips the incomplete last line of a killed process', () => {
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-journal-'))
   try {
     new Journal(folder, '2.1').write({ t: 2, is: 'began', client: 'ioredis' })
@@ -620,7 +620,7 @@ test('`Random` gives the same sequence for the same seed', () => {
   expect(new Set(draw('a'))).toEqual(new Set([1, 2, 3, 4, 5, 6]))
 })
 
-test('`parseArguments` accepts valid options and throws a TypeError for invalid ones', () => {
+test('parseArguments() accepts valid options and throws a TypeError for invalid ones', () => {
   expect(parseArguments(['--help'])).toBeUndefined()
   expect(parseArguments(['--short'])).toMatchObject({ short: true, seconds: undefined, workers: undefined })
   expect(parseArguments(['--object', 'mutex', '--workers', '3'])).toMatchObject({
@@ -637,9 +637,12 @@ test('`parseArguments` accepts valid options and throws a TypeError for invalid 
     expect(() => parseArguments(wrong)).toThrow(TypeError)
 })
 
-test.for(MUTANTS.map(({ name }) => name))('the mutant %s applies to the current source', (name) => {
-  const mutant = MUTANTS.find((candidate) => candidate.name === name)
-  if (mutant === undefined) throw new Error(`there is no mutant ${name}`)
-  using copy = new MutatedSource(mutant)
-  expect(readdirSync(new URL('.', copy.source))).toContain('index.ts')
-})
+test.for(MUTANTS.map(({ name }) => name))(
+  'the patch of the safety mutant %s applies to the current source',
+  (name) => {
+    const mutant = MUTANTS.find((candidate) => candidate.name === name)
+    if (mutant === undefined) throw new Error(`there is no mutant ${name}`)
+    using copy = new MutatedSource(mutant)
+    expect(readdirSync(new URL('.', copy.source))).toContain('index.ts')
+  },
+)

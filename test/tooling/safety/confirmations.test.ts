@@ -21,7 +21,7 @@ describe('the replica acknowledgement check', () => {
     [2, [2, 2], []],
     [2, [1, 1], ['confirmed']],
   ] as const)(
-    'with `acks` %s and a WAIT reply of %j (acknowledged, requested) reports %j',
+    'with `acks` %s and a WAIT result of %j (replicas acknowledged, requested) reports the violations %j',
     (acks, answer, found) => {
       const scenario = replicated(acks).waited(9, A, answer).grant(10, '1.1#1', A).release(20, '1.1#1')
       expect(scenario.failedChecks).toEqual(found)
@@ -69,7 +69,7 @@ describe('the replica acknowledgement check', () => {
   })
 })
 
-describe('two holders after a failover', () => {
+describe('in the safety checker, two simultaneous holders after a failover', () => {
   /** A is granted at 10, a replica that lacks this grant takes over at 200, and B is granted at 300. */
   const withFailover = (scenario: Scenario): Scenario =>
     scenario
@@ -80,17 +80,17 @@ describe('two holders after a failover', () => {
       .release(400, '1.1#1', 'stolen')
       .release(500, '1.2#1')
 
-  test('are explained if another replica had confirmed the first grant', () => {
+  test('are excused if another replica had confirmed the first grant', () => {
     const scenario = withFailover(replicated('any').waited(9, A, [1, 1]))
     expect(scenario.failedChecks).toEqual([])
     expect(scenario.overlaps).toEqual([{ from: 300, to: 400, why: 'other' }])
   })
 
-  test('are explained if there was no replica', () => {
+  test('are excused if there was no replica', () => {
     expect(withFailover(replicated('any', 0)).failedChecks).toEqual([])
   })
 
-  test('are explained if the worker still had a cached replica count of zero', () => {
+  test('are excused if the worker still had a cached replica count of zero', () => {
     const scenario = replicated('any', 0)
       .grant(110, '1.1#1', A)
       .coordinator(200, { is: 'rolled-back', from: 200, why: 'renewals' })
@@ -105,7 +105,7 @@ describe('two holders after a failover', () => {
     expect(withFailover(replicated('any').waited(9, A, [2, 1])).failedChecks).toEqual(['overlap', 'theft'])
   })
 
-  test("are reported if the demotion made the first grant's WAIT fail", () => {
+  test("are reported if the old primary's demotion made the first grant's WAIT fail", () => {
     const scenario = withFailover(replicated('any').waited(9, A, [null, 1]))
     expect(scenario.failedChecks).toEqual(['overlap', 'confirmed', 'theft'])
   })
@@ -152,7 +152,7 @@ test('`ReplicationObserver` records the granted owners, WAIT replies and replica
   ])
 })
 
-test('`deploymentsOf` combines only topologies that have replicas with each `acks` value', () => {
+test('deploymentsOf() combines only topologies that have replicas with each `acks` value', () => {
   const titles = deploymentsOf(['single', 'replicas'], ['all', 'any']).map((deployment) =>
     titleOf(deployment),
   )

@@ -7,7 +7,7 @@ import { A, B, Scenario, LOCK } from './scenario.js'
 
 const C = 'client-c:1'
 
-describe('a renewal lost in a failover', () => {
+describe('in the safety checker, a renewal lost in a failover', () => {
   /** Both replicas confirm A's grant until 5100. A renews at 600, and the primary is replaced at 650. */
   const renewed = (why: RollbackCause = 'renewals', acks = 2): Scenario =>
     new Scenario(undefined, { acks: acks === 2 ? 'all' : 'any', replicas: 2 })
@@ -20,13 +20,13 @@ describe('a renewal lost in a failover', () => {
     scenario.waited(t - 1, B, [2, 2]).grantWith(t, '1.2#1', { owner: B, until: t + 4_900, ttlMs: 5_000 })
 
   test.each(['renewals', 'split', 'alone', 'other'] as const)(
-    'excuses no second holder before the deadline of a confirmed grant (%s)',
+    'does not excuse a second holder before the deadline of a confirmed grant (%s)',
     (why) => {
       expect(enter(renewed(why), 800).release(4_900, '1.1#1').failedChecks).toEqual(['overlap'])
     },
   )
 
-  test('excuses a second holder from that deadline on', () => {
+  test('excuses a second holder once the deadline of the confirmed grant has passed', () => {
     const scenario = enter(renewed(), 5_000)
     expect(scenario.overlaps).toEqual([
       { from: 5_000, to: 5_100, why: undefined },
@@ -35,28 +35,28 @@ describe('a renewal lost in a failover', () => {
     expect(enter(renewed(), 5_101).failedChecks).toEqual([])
   })
 
-  test('falls back to the last renewal before the failover, not to the grant', () => {
+  test("sets the holder's deadline back to that of the last renewal before the failover, not that of the grant", () => {
     const scenario = renewed().call(400, '1.1#1', { is: 'until', until: 5_400 })
     expect(enter(scenario, 5_200).failedChecks).toEqual(['overlap'])
   })
 
-  test('excuses nothing once the new primary has renewed the lease', () => {
+  test('does not excuse a second holder once the new primary has renewed the lease', () => {
     const scenario = renewed().call(900, '1.1#1', { is: 'until', until: 5_900 })
     expect(enter(scenario, 5_200).release(5_300, '1.2#1').failedChecks).toEqual(['overlap'])
   })
 
-  test('explains neither a missing key nor `stolen` before the deadline', () => {
+  test("excuses neither a missing key nor a `stolen` result before the holder's deadline", () => {
     expect(renewed().seen(800, null).failedChecks).toEqual(['server'])
     expect(renewed().call(800, '1.1#1', { is: 'lost', reason: 'stolen' }).failedChecks).toEqual(['theft'])
     expect(renewed().call(5_200, '1.1#1', { is: 'lost', reason: 'stolen' }).failedChecks).toEqual([])
   })
 
-  test('includes a lost nested entry, which does not make the outer grant lost', () => {
+  test('may be a nested acquire, whose loss does not count as losing the outer grant', () => {
     const scenario = renewed('split', 1).grantWith(610, '1.1#2', { owner: A, parent: '1.1#1', until: 5_600 })
     expect(enter(scenario, 800).failedChecks).toEqual(['overlap'])
   })
 
-  test('leaves the canary and update checks on until the deadline', () => {
+  test("does not disable the critical section and lost update checks before the holder's deadline", () => {
     const scenario = enter(renewed(), 800)
       .call(102, '1.1#1', { is: 'entered', from: 101, found: null })
       .call(802, '1.2#1', { is: 'entered', from: 801, found: '1.1#1' })
@@ -66,20 +66,20 @@ describe('a renewal lost in a failover', () => {
   })
 })
 
-describe('a grant lost in a failover', () => {
+describe('in the safety checker, a grant lost in a failover', () => {
   /** The primary has no replicas from 5 on and is killed at 900. */
   const isolated = (kind: 'lock' | 'fenced' = 'lock'): Scenario =>
     new Scenario([{ kind, name: LOCK }])
       .grantWith(10, '1.1#1', { owner: A, token: 7 })
       .coordinator(900, { is: 'rolled-back', from: 5, why: 'alone' })
 
-  test('excuses no second holder before another primary can exist', () => {
+  test('does not excuse a second holder before another primary can exist', () => {
     expect(isolated().grant(300, '2.1#1', B).release(400, '2.1#1').failedChecks).toEqual(['overlap'])
     expect(isolated().seen(300, null).failedChecks).toEqual(['server'])
     expect(isolated().grant(910, '2.1#1', B).failedChecks).toEqual([])
   })
 
-  test('excuses a second holder from the promotion on if the old primary still runs', () => {
+  test('excuses a second holder once a replica is promoted, if the old primary is still running', () => {
     const promoted = (takeoverAt: number): Scenario =>
       new Scenario()
         .grant(10, '1.1#1', A)
@@ -89,14 +89,14 @@ describe('a grant lost in a failover', () => {
     expect(promoted(310).failedChecks).toEqual(['overlap'])
   })
 
-  test('lets only the next primary repeat its token', () => {
+  test('excuses a repeated fencing token only if the new primary issued it', () => {
     const repeated = (t: number): Scenario =>
       isolated('fenced').release(20, '1.1#1').grantWith(t, '2.1#1', { owner: B, token: 7 })
     expect(repeated(300).failedChecks).toEqual(['token'])
     expect(repeated(950).failedChecks).toEqual([])
   })
 
-  test('is no excuse if the new primary renewed the lease', () => {
+  test('does not excuse a second holder if the new primary renewed the lease', () => {
     const scenario = new Scenario([{ kind: 'fenced', name: LOCK }])
       .grantWith(10, '1.1#1', { owner: A, token: 7 })
       .coordinator(200, { is: 'rolled-back', from: 5, why: 'other' })
@@ -106,7 +106,7 @@ describe('a grant lost in a failover', () => {
   })
 })
 
-test('a failover in a cluster excuses only keys in the slots of that primary', () => {
+test('a failover in a cluster excuses violations only for keys in the slots of the failed primary', () => {
   const failover = (slot: number): Scenario =>
     new Scenario()
       .grant(10, '1.1#1', A)
@@ -116,7 +116,7 @@ test('a failover in a cluster excuses only keys in the slots of that primary', (
   expect(failover(slotOf(LOCK) + 1).failedChecks).toEqual(['overlap'])
 })
 
-describe('a forced release', () => {
+describe('in the safety checker, a forced release', () => {
   /** A's key is removed at 100 and B enters. A believes in the lock until `noticedAt`. */
   const forced = (noticedAt: number, leased?: true): Scenario =>
     new Scenario()
@@ -126,16 +126,16 @@ describe('a forced release', () => {
       .grant(110, '2.1#1', B)
       .release(noticedAt, '1.1#1', 'stolen')
 
-  test('excuses a renewed lease for a third of its TTL and the time for the reply', () => {
+  test("excuses the holder of a watchdog lease for a third of the TTL plus the time for the renewal's reply", () => {
     expect(forced(580).failedChecks).toEqual([])
     expect(forced(590).failedChecks).toEqual(['overlap'])
   })
 
-  test('excuses a lease without a watchdog until its deadline', () => {
+  test("excuses the holder of a lease without a watchdog until the lease's deadline", () => {
     expect(forced(990, true).failedChecks).toEqual([])
   })
 
-  test('allows for stalls of the holder after the renewal is due', () => {
+  test('excuses the holder for longer if its process stalls after the renewal is due', () => {
     const stall = { is: 'stall', from: 450 } as const
     expect(forced(780).process(650, '1.1', stall).failedChecks).toEqual([])
     expect(forced(790).process(650, '1.1', stall).failedChecks).toEqual(['overlap'])
@@ -143,19 +143,19 @@ describe('a forced release', () => {
     expect(forced(780).process(400, '1.1', { ...stall, from: 200 }).failedChecks).toEqual(['overlap'])
   })
 
-  test('allows for the time by which a poll of the server was slow', () => {
+  test('excuses the holder for longer if a poll shows that the server was slow', () => {
     const poll = { is: 'seen', from: 450, lock: LOCK, holders: [{ field: B, count: 1 }] } as const
     expect(forced(610).coordinator(500, poll).failedChecks).toEqual([])
     expect(forced(620).coordinator(500, poll).failedChecks).toEqual(['overlap'])
   })
 
-  test('excuses a holder until its deadline if its renewals cannot get through', () => {
+  test('excuses a holder until its deadline if its renewals cannot reach the server', () => {
     expect(forced(990).call(670, '1.1#1', { is: 'renewal-failed' }).failedChecks).toEqual([])
     expect(forced(990).fault(410, 900, '1.1').failedChecks).toEqual([])
     expect(forced(990).fault(410, 900, '2.1').failedChecks).toEqual(['overlap'])
   })
 
-  test('excuses nothing that happened before it', () => {
+  test('does not excuse a violation that happened before the forced release', () => {
     const scenario = new Scenario()
       .grant(10, '1.1#1', A)
       .call(12, '1.1#1', { is: 'entered', from: 11, found: null })
@@ -168,7 +168,7 @@ describe('a forced release', () => {
     expect(scenario.failedChecks).toEqual(['overlap', 'theft', 'canary', 'update'])
   })
 
-  test('does not explain the expiry of a lease that it did not remove', () => {
+  test('does not excuse the expiry of a lease that the forced release did not remove', () => {
     const scenario = new Scenario()
       .grant(10, '1.1#1', A)
       .fault(90, 400, null, 'locks released by force')
@@ -177,14 +177,14 @@ describe('a forced release', () => {
   })
 })
 
-describe('fencing tokens', () => {
+describe('in the safety checker, fencing tokens', () => {
   const fenced = (): Scenario =>
     new Scenario([{ kind: 'fenced', name: LOCK }])
       .grantWith(5, '3.1#1', { owner: C, token: 5 })
       .release(8, '3.1#1')
   const force = { is: 'forced', from: 99, lock: LOCK, fields: [A] } as const
 
-  test('must grow after force', () => {
+  test('must increase after a forced release', () => {
     const next = (token: number): Scenario =>
       fenced()
         .grantWith(10, '1.1#1', { owner: A, token: 7 })
@@ -195,7 +195,7 @@ describe('fencing tokens', () => {
     expect(next(7).failedChecks).toEqual(['token'])
   })
 
-  test('must grow after a lost renewal', () => {
+  test('must increase after a lost renewal', () => {
     const scenario = fenced()
       .grantWith(10, '1.1#1', { owner: A, token: 7 })
       .call(340, '1.1#1', { is: 'until', until: 1_328 })
@@ -235,12 +235,15 @@ describe('excuses for leased permits', () => {
     [1, []],
     [2, ['overlap']],
     [4, ['overlap']],
-  ])('one removed permit excuses only one excess permit (%i extra grants)', (more, found) => {
-    expect(granted(more).failedChecks).toEqual(found)
-  })
+  ])(
+    'one permit removed by a fault excuses only one permit above the limit (%i extra grants)',
+    (more, found) => {
+      expect(granted(more).failedChecks).toEqual(found)
+    },
+  )
 })
 
-describe('a red lock over five servers that loses one vote', () => {
+describe('in the safety checker, a second holder of a five-server red lock after one server loses the lock', () => {
   const votes = (...expiries: number[]): Votes => ({
     members: 5,
     others: expiries.map((until) => ({ field: A, until })),
@@ -252,12 +255,12 @@ describe('a red lock over five servers that loses one vote', () => {
       .grant(200, '2.1#1', B)
       .release(300, '2.1#1')
 
-  test('is not excused while three votes remain, or if they were not counted', () => {
+  test('is reported if the first holder still has three servers, or if its servers were not counted', () => {
     expect(lost(votes(1_010, 1_010, 1_010)).failedChecks).toEqual(['overlap'])
     expect(lost(undefined).failedChecks).toEqual(['overlap'])
   })
 
-  test('is excused once a majority is free', () => {
+  test('is excused once the lock is free on a majority of servers', () => {
     expect(lost(votes(1_010, 1_010)).failedChecks).toEqual([])
     expect(lost(votes(150, 1_010, 1_010)).failedChecks).toEqual([])
     expect(lost(votes(250, 1_010, 1_010)).failedChecks).toEqual(['overlap'])
@@ -289,31 +292,31 @@ describe('excuses for latches, unleased permits and wake-ups', () => {
   const early = (): Scenario =>
     new Scenario().process(80, '1.1', { is: 'latch', latch, from: 10, lastAt: 50, openedAt: 30 })
 
-  test('10 of 3 permits are not excused by force on an unrelated lock', () => {
+  test('a forced release of an unrelated lock does not excuse 10 permits in use with a limit of 3', () => {
     expect(shared(5).coordinator(101, unrelatedForce(100)).failedChecks).toEqual(['bare'])
   })
 
-  test('a loss explains only the permits that were in use during it', () => {
+  test('data loss on the server excuses only as many extra permits as were in use at the time', () => {
     const duringUse = { is: 'wiped', from: 12 } as const
     expect(shared(2).coordinator(13, duringUse).failedChecks).toEqual([])
     expect(shared(3).coordinator(13, duringUse).failedChecks).toEqual(['bare'])
     expect(shared(2).coordinator(101, { is: 'wiped', from: 100 }).failedChecks).toEqual(['bare'])
   })
 
-  test('three evictions do not explain 10 of 3 permits', () => {
+  test('three evictions do not excuse 10 permits in use with a limit of 3', () => {
     const scenario = shared(5)
     for (const from of [12, 200, 400]) scenario.coordinator(from + 1, { is: 'wiped', from })
     expect(scenario.failedChecks).toEqual(['bare'])
   })
 
-  test('permits whose command had an unknown outcome may come back after a later loss', () => {
+  test('later data loss excuses extra permits if a command for those permits had an unknown outcome', () => {
     const unsettled = { is: 'unsettled', semaphore, permits: 1, invokedAt: 30 } as const
     expect(
       shared(2).process(50, '2.1', unsettled).coordinator(101, { is: 'wiped', from: 100 }).failedChecks,
     ).toEqual([])
   })
 
-  test('too many permits are not excused by a later loss', () => {
+  test('exceeding the permit limit is not excused by later data loss', () => {
     expect(shared(2).coordinator(3_501, { is: 'wiped', from: 3_500 }).failedChecks).toEqual(['bare'])
     expect(
       shared(2).coordinator(3_500, { is: 'rolled-back', from: 3_400, why: 'alone' }).failedChecks,
@@ -324,14 +327,14 @@ describe('excuses for latches, unleased permits and wake-ups', () => {
     ).toEqual(['bare'])
   })
 
-  test('a latch that opened early is not excused by force, a later flush or a flush of another server', () => {
+  test('a latch that opened early is not excused by a forced release, a later flush or a flush of another server', () => {
     expect(early().coordinator(61, unrelatedForce(60)).failedChecks).toEqual(['latch'])
     expect(early().coordinator(61, { is: 'wiped', from: 60 }).failedChecks).toEqual(['latch'])
     expect(early().coordinator(21, { is: 'wiped', from: 20, slots: [] }).failedChecks).toEqual(['latch'])
     expect(early().coordinator(21, { is: 'wiped', from: 20 }).failedChecks).toEqual([])
   })
 
-  test('a latch that opened early is not excused by a failover that was still to come', () => {
+  test('a latch that opened early is not excused by a later failover', () => {
     expect(early().coordinator(120, { is: 'rolled-back', from: 120, why: 'renewals' }).failedChecks).toEqual([
       'latch',
     ])
@@ -341,7 +344,7 @@ describe('excuses for latches, unleased permits and wake-ups', () => {
     expect(early().coordinator(25, { is: 'rolled-back', from: 5, why: 'alone' }).failedChecks).toEqual([])
   })
 
-  test('a lost wake-up is not excused by force, or by a flush after the waiter was overdue', () => {
+  test('a lost wake-up is not excused by a forced release, or by a flush after the waiter was overdue', () => {
     const handed = {
       is: 'handed',
       lock: 'handed on',

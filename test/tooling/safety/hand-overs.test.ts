@@ -11,7 +11,7 @@ const handed = (grantedAt: number | null): Scenario =>
     ...{ is: 'handed', lock, from: 900, releasedAt: 1_000, grantedAt },
   })
 
-test('the wake-up check accepts a waiter that is granted at once', () => {
+test('the wake-up check accepts a waiter that gets the lock immediately after the release', () => {
   expect(handed(1_002).failedChecks).toEqual([])
   expect(handOverTimes(handed(1_002).history)).toEqual({ count: 1, p50: 2, p99: 2, max: 2 })
 })

@@ -42,7 +42,7 @@ async function held(): Promise<readonly string[]> {
   return found.filter(([, exists]) => exists === 1).map(([name]) => String(name))
 }
 
-test('`flushAll` removes everything except fencing counters, and records the holders', async () => {
+test('flushAll() removes all keys except fencing counters, and records the holders', async () => {
   await flushAll(server.port, context)
   expect(await server.send('KEYS', '*')).toEqual([COUNTER])
   expect(await server.send('GET', COUNTER)).toBe('7')
@@ -50,7 +50,7 @@ test('`flushAll` removes everything except fencing counters, and records the hol
   expect(recorded.get('permits')).toEqual(['6964'])
 })
 
-test('a flush of one member of a red lock records the votes on the others', async () => {
+test('flushing one server of a red lock records which of the other servers still hold the lock', async () => {
   const other = await startRedis()
   const events: CoordinatorEvent[] = []
   try {
@@ -73,7 +73,7 @@ test('a flush of one member of a red lock records the votes on the others', asyn
   }
 })
 
-test('`evictSome` records exactly the locks that were evicted', async () => {
+test('evictSome() records exactly the locks that were evicted', async () => {
   await evictSome(server.port, context)
   const left = await held()
   const forced = LOCKS.filter(({ name }) => (recorded.get(name) ?? []).length > 0).map(({ name }) => name)
@@ -83,7 +83,7 @@ test('`evictSome` records exactly the locks that were evicted', async () => {
   expect(await server.send('CONFIG', 'GET', 'maxmemory')).toEqual(['maxmemory', '0'])
 })
 
-test('`evictSome` never lowers a fencing counter, and keeps semaphores consistent', async () => {
+test('evictSome() never lowers a fencing counter, and keeps semaphores consistent', async () => {
   for (let times = 0; times < 5; times++) {
     await evictSome(server.port, context)
     expect(Number(await server.send('GET', COUNTER)) % 1_000).toBe(7)

@@ -20,7 +20,7 @@ test.each([
   expect(opened(at).failedChecks).toEqual(['latch'])
 })
 
-test('data loss excuses a latch only if it happens during the round', () => {
+test('data loss excuses a latch violation only if the data is lost during the round', () => {
   const lost = (from: number, to: number): Scenario => opened(49).coordinator(to, { is: 'wiped', from })
   expect(lost(20, 30).failedChecks).toEqual([])
   expect(lost(1, 9).failedChecks).toEqual(['latch'])
@@ -30,7 +30,7 @@ test('data loss excuses a latch only if it happens during the round', () => {
   )
 })
 
-test("a latch's counter may remain after the run, but its idempotency records need a TTL", () => {
+test("a latch's counter may remain after the safety run, but its idempotency records need a TTL", () => {
   expect(mayRemain([], { key: latch, ttlMs: -1 })).toBe(true)
   expect(mayRemain([], { key: `holdfast_request:{${latch}}:x`, ttlMs: 50_000 })).toBe(true)
   expect(mayRemain([], { key: `holdfast_request:{${latch}}:x`, ttlMs: -1 })).toBe(false)

@@ -13,7 +13,7 @@ const writes = (stream: string, offset: number): ReplicationPosition => ({
   until: -1,
 })
 
-test('`OffsetTracker` returns, once, the time of the last poll whose writes reached the new primary', () => {
+test('`OffsetTracker` returns the time of the last poll whose writes reached the new primary, and returns it only once', () => {
   const offsets = new OffsetTracker()
   const observed = [10, 20, 30].map((at) => offsets.observe(writes('old', at * 10), at))
   expect(observed).toEqual([undefined, undefined, undefined])
@@ -27,7 +27,7 @@ test('`OffsetTracker` returns undefined if the new primary followed an unknown r
   ).toBeUndefined()
 })
 
-test('`parsePosition` reads the replication IDs and offsets from INFO', () => {
+test('parsePosition() reads the replication IDs and offsets from INFO', () => {
   const info =
     'role:master\r\nmaster_replid:a1\r\nmaster_replid2:b2\r\nmaster_repl_offset:70\r\nsecond_repl_offset:61\r\n'
   expect(parsePosition(info)).toEqual({ stream: 'a1', offset: 70, before: 'b2', until: 61 })

@@ -26,7 +26,7 @@ const BEFORE: readonly ReportedRole[] = ['primary', 'replica', 'replica']
 const BOTH: readonly ReportedRole[] = ['primary', 'primary', 'replica']
 const AFTER: readonly ReportedRole[] = ['replica', 'primary', 'replica']
 
-test('a rollback starts when the new primary was last seen as a replica', () => {
+test('the period that a failover may have rolled back starts when the new primary was last seen as a replica', () => {
   expect(observed(BEFORE, BEFORE, BOTH, BOTH, AFTER, AFTER)).toEqual([
     ...[undefined, undefined, undefined, undefined],
     ...[20, undefined],
@@ -38,7 +38,7 @@ test('a replica that stops replying is treated as possibly promoted', () => {
   expect(observed(BEFORE, cut, cut, BOTH, AFTER).at(-1)).toBe(10)
 })
 
-test('a rollback ends when the old primary rejects writes, and its later demotion adds none', () => {
+test('the rollback period ends when the old primary rejects writes, and its later demotion starts no new period', () => {
   const refuses: readonly ReportedRole[] = ['refuses', 'primary', 'replica']
   const cut: readonly ReportedRole[] = ['nothing', 'primary', 'replica']
   expect(observed(BEFORE, BOTH, refuses, refuses, cut, AFTER)).toEqual([
@@ -56,7 +56,7 @@ test('an unresponsive primary that is not replaced causes no rollback', () => {
   expect(observed(BEFORE, away, away, BEFORE, BEFORE).every((from) => from === undefined)).toBe(true)
 })
 
-test('the rollback of a stopped primary starts when it resumes, not when it was stopped', () => {
+test('the rollback period of a paused primary starts when the primary resumes, not when it was paused', () => {
   const away: readonly ReportedRole[] = ['nothing', 'replica', 'replica']
   const replaced: readonly ReportedRole[] = ['nothing', 'primary', 'replica']
   expect(observed(BEFORE, away, replaced, replaced, BOTH, AFTER).at(-1)).toBe(40)

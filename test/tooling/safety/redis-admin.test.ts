@@ -17,7 +17,7 @@ test('`RedisAdmin` retries until a paused server resumes', async () => {
   admin.close()
 })
 
-test('`RedisAdmin.keys` may take longer than the command timeout without reconnecting', async () => {
+test('RedisAdmin.keys() may take longer than the command timeout without reconnecting', async () => {
   await using server = await startRedis()
   const admin = new RedisAdmin(server.port, 100)
   await admin.send('SET', 'stock', 1)

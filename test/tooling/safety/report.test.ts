@@ -24,13 +24,13 @@ const disrupted = new Scenario()
   .release(4_060, '2.1#1')
   .fault(5_000, 5_010).history
 
-test('late writes, lost updates and leftovers count under the preceding fault', () => {
+test('the safety report attributes late writes, lost updates and leftover state to the preceding fault', () => {
   expect(measuresByFaultAndLock(disrupted)[0]).toMatchObject({
     ...{ fault: 'connections cut', lock: LOCK, times: 2, lateWrites: 1, lostUpdates: 1, leftOvers: 1 },
   })
 })
 
-test('the figures have rows for latches, unleased permits and hand-overs', () => {
+test("the safety report's figures have rows for latches, unleased permits and hand-overs", () => {
   const rounds = new Scenario()
     .fault(1, 5)
     .process(40, '1.1', { is: 'latch', latch: 'a latch', from: 10, lastAt: 30, openedAt: 27 })
@@ -65,7 +65,7 @@ function sharedOverlaps(): Scenario {
     .process(45, '1.1', { is: 'counted', latch: 'l' })
 }
 
-test('shared latches and semaphores are in the table', () => {
+test("the safety report's figures have rows for latches and semaphores that workers share", () => {
   expect(measuresByFaultAndLock(sharedOverlaps().history).slice(-2)).toMatchObject([
     { lock: 'shared latches', sections: 1, overlapMs: 5 },
     { lock: 'shared permits', sections: 5, overlapMs: 15 },
@@ -86,7 +86,7 @@ function cellsOf(page: string): string[][] {
     .map((line) => line.split('|').map((cell) => cell.trim()))
 }
 
-test('the figures page has a row for each deployment, and its object tables have a cell for each column', () => {
+test('the safety figures page has a row for each deployment, and its object tables have a cell for each column', () => {
   const [totals = '', objects = ''] = renderFigures([result]).split('\n## ')
   expect(cellsOf(totals).map(([, first]) => first)).toEqual(['deployment', '---', 'single'])
   const rows = cellsOf(objects)
@@ -96,7 +96,7 @@ test('the figures page has a row for each deployment, and its object tables have
   expect([cellOf('object'), cellOf('lost updates'), cellOf('left-overs')]).toEqual([LOCK, '1', '1'])
 })
 
-test('the report has one table, with a row for each fault and the overlaps of each topology', () => {
+test('the safety report has one table, with a row for each fault and the overlaps of each topology', () => {
   const both = new Scenario()
     .fault(1, 5)
     .grant(10, '1.1#1', A)
@@ -121,7 +121,7 @@ test('the report has one table, with a row for each fault and the overlaps of ea
   ])
 })
 
-test('the headline counts overlaps, and each is listed with its cause under the fault that caused it', () => {
+test('the safety report counts overlapping holds in its headline, and lists each one with its cause under the responsible fault', () => {
   const history = sharedOverlaps()
     .fault(100, 120, null, 'locks released by force')
     .grant(105, '1.1#1', A)
@@ -140,7 +140,7 @@ test('the headline counts overlaps, and each is listed with its cause under the 
   )
 })
 
-test('the report names the deployments that did not finish', () => {
+test('the safety report names the deployments that did not finish', () => {
   const unfinished = [{ topology: 'sentinel', acks: 'any', reason: 'crashed (no primary)' }] as const
   const page = renderReport([result], { ...inputs, unfinished })
   expect(page).toContain('- sentinel, by default: crashed (no primary)')
@@ -148,14 +148,14 @@ test('the report names the deployments that did not finish', () => {
   expect(renderReport([], { ...inputs, unfinished })).not.toContain('passed')
 })
 
-test('the report names the checks that do not apply to a deployment', () => {
+test('the safety report names the checks that do not apply to a deployment', () => {
   const history = new Scenario([{ kind: 'red', name: LOCK }]).history
   expect(renderReport([{ ...result, topology: 'masters', history }], inputs)).toContain(
     'Checks that do not apply: `server`, `confirmed`, `token`, `fence`, `order`, `starvation`, `ghost`, `count`',
   )
 })
 
-test('a run without mutants keeps the mutant results of the previous report', () => {
+test('a safety run without mutants keeps the mutant results of the previous report', () => {
   const mutant = { name: 'release-mute', description: 'a release notifies no waiter', detected: true }
   const before = renderReport([result], { ...inputs, command: 'the full run', mutants: [mutant] })
   const after = renderReport([result], { ...inputs, command: 'a shorter one', before })
@@ -164,7 +164,7 @@ test('a run without mutants keeps the mutant results of the previous report', ()
   expect(after.match(/^## /gm)).toEqual(before.match(/^## /gm))
 })
 
-test('the report highlights a mutant that was not detected', () => {
+test('the safety report highlights a mutant that was not detected', () => {
   const mutants = [
     { name: 'release-mute', description: 'a release notifies no waiter', detected: true },
     { name: 'no-wait', description: 'grants wait for no replica', topology: 'replicas', detected: false },
@@ -174,7 +174,7 @@ test('the report highlights a mutant that was not detected', () => {
   expect(page).toContain('**Not detected** on replicas: no-wait (grants wait for no replica).')
 })
 
-test('the report names each failed check and its deployment', () => {
+test('the safety report names each failed check and its deployment', () => {
   const findings = [{ check: 'overlap', at: 1, lock: LOCK, calls: [], message: 'two holders' }] as const
   expect(renderReport([result], inputs)).toContain('passed on every deployment')
   const page = renderReport([{ ...result, findings }], inputs)
@@ -182,7 +182,7 @@ test('the report names each failed check and its deployment', () => {
   expect(page).not.toContain('passed on every deployment')
 })
 
-test('the report lists a known limit with the result of each remedy, and marks one that was not reproduced', () => {
+test('the safety report lists a known limit with the result of each remedy, and marks one that was not reproduced', () => {
   const pageWith = (withoutRemedy: LimitResult['withoutRemedy']): string =>
     renderKnownLimits(
       KNOWN_LIMITS.slice(0, 1).map((limit) => ({ limit, withoutRemedy, withRemedies: ['refused'] })),

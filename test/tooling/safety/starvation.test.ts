@@ -35,7 +35,7 @@ function overtaken({ spec = { kind: 'lock', name: LOCK }, waiter, others, until 
 const starved = ({ history }: Scenario) => checkStarvation(history).map(({ calls: [waiter] }) => waiter)
 
 describe('the starvation check', () => {
-  test('reports the fourth grant after the grace period', () => {
+  test('reports a waiter once a fourth caller overtakes it after the grace period', () => {
     expect(starved(overtaken({ until: 3_400 }))).toEqual([])
     expect(starved(overtaken({ until: 3_500 }))).toEqual([WAITER])
   })
@@ -52,21 +52,21 @@ describe('the starvation check', () => {
     expect(starved(overtaken({ spec: PERMITS, waiter: { permits: 2 } }))).toEqual([WAITER])
   })
 
-  test('ignores single attempts, re-entry and readers that pass a reader', () => {
+  test('ignores single attempts, re-entry and readers that overtake another reader', () => {
     expect(starved(overtaken({ others: { waitMs: 0 } }))).toEqual([])
     expect(starved(overtaken({ others: { parent: '2.1#0' } }))).toEqual([])
     const read = { side: 'read' } as const
     expect(starved(overtaken({ spec: READ_WRITE, waiter: read, others: read }))).toEqual([])
   })
 
-  test('leaves out red locks, multi-locks and their members', () => {
+  test('ignores red locks, multi-locks and their members', () => {
     const members = (name: string): LockSpec[] => [{ kind: 'lock', name }]
     expect(starved(overtaken({ spec: { kind: 'red', name: LOCK } }))).toEqual([])
     expect(starved(overtaken({ spec: { kind: 'multi', name: LOCK, members: members('a') } }))).toEqual([])
     expect(starved(overtaken({ spec: { kind: 'multi', name: 'a', members: members(LOCK) } }))).toEqual([])
   })
 
-  test('judges a waiter only after longer waiters have left', () => {
+  test('checks a waiter only after all callers that have waited longer have left', () => {
     const behind = (leftAt: number) =>
       overtaken()
         .call(-10, '3.1#1', { is: 'invoke', lock: LOCK, waitMs: null })
@@ -75,21 +75,21 @@ describe('the starvation check', () => {
     expect(starved(behind(4_000))).not.toContain(WAITER)
   })
 
-  test('starts again after a fault that touches the waiter, but not after other faults', () => {
+  test('restarts the grace period after a fault that affects the waiter, but not after other faults', () => {
     expect(starved(overtaken().fault(1_500, 2_000, '1.1'))).toEqual([])
     expect(starved(overtaken({ until: 7_000 }).fault(1_500, 2_000, '1.1'))).toEqual([WAITER])
     expect(starved(overtaken().fault(0, 6_000, '3.1'))).toEqual([WAITER])
     expect(starved(overtaken().fault(0, 6_000, '1.1', DISTANT_WORKER))).toEqual([WAITER])
   })
 
-  test('extends the grace period by stalls of the waiter', () => {
+  test('extends the grace period by the time for which the waiter was stalled', () => {
     const stalled = (until: number) =>
       overtaken({ until }).process(2_500, '1.1', { is: 'stall', from: 2_000 })
     expect(starved(stalled(3_900))).toEqual([])
     expect(starved(stalled(4_000))).toEqual([WAITER])
   })
 
-  test('lets only writers and large requests give way to a holder that stays', () => {
+  test('excuses overtaking a writer or a large request, but not a small request, while a long-running holder blocks it', () => {
     const beside = (waiter: Invoked, releasedAt: number) =>
       overtaken({ spec: PERMITS, waiter })
         .grantWith(-10, '3.1#1', { owner: 'client-c:1', until: 9_000 })
@@ -100,7 +100,7 @@ describe('the starvation check', () => {
   })
 })
 
-test('a reservation may not remain after a run, although it is named like a tombstone', () => {
+test("the safety checker reports a reservation key left after a run, although its name resembles a tombstone's", () => {
   const remains = (owner: string) =>
     mayRemain([{ kind: 'lock', name: LOCK }], { key: `redisson_unlock_latch:{${LOCK}}:${owner}`, ttlMs: 500 })
   expect(remains(B)).toBe(true)

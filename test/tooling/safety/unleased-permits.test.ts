@@ -22,14 +22,14 @@ test.each([
   expect(used(most, left).failedChecks).toEqual(['bare'])
 })
 
-test('data loss excuses a missing permit only if it happens during the round', () => {
+test('data loss excuses a missing permit only if the data is lost during the round', () => {
   const lost = (from: number, to: number): Scenario =>
     used(TOTAL_PERMITS, TOTAL_PERMITS - 1).coordinator(to, { is: 'wiped', from })
   expect(lost(20, 30).failedChecks).toEqual([])
   expect(lost(1, 9).failedChecks).toEqual(['bare'])
 })
 
-test('an unleased semaphore may remain after the run only if it has a TTL', () => {
+test('the key of a semaphore without leases may remain after the safety run only if it has a TTL', () => {
   expect(mayRemain([], { key: semaphore, ttlMs: 90_000 })).toBe(true)
   expect(mayRemain([], { key: semaphore, ttlMs: -1 })).toBe(false)
 })

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { HoldfastError, StaleTokenError, TokenFloor } from '../../../src/index.js'
 
-test('TokenFloor accepts equal and higher tokens, and rises to them', () => {
+test('TokenFloor accepts equal and higher tokens, and remembers the highest', () => {
   const floor = new TokenFloor('the report')
   expect(floor.floor).toBe(0)
   for (const token of [1, 1, 4, 4, 9]) {

@@ -16,7 +16,7 @@ function renewals({ engine }: RuntimeFixture): number {
   return engine.requests.filter(({ op }) => op === 'lock.renew').length
 }
 
-it('a small wall clock step keeps the lease held, and shortens `remaining` only until it is confirmed', async () => {
+it('a small wall clock step keeps the lease held, and shortens `remaining` only until the server confirms the lease', async () => {
   const fixture = withSteppableClock()
   const lease = await fixture.lock().acquire()
   fixture.stepWallClock(500)
@@ -42,7 +42,7 @@ it('a wall clock step triggers exactly one confirming renewal per lease', async 
   expect(renewals(fixture)).toBe(2)
 })
 
-it("a lease in doubt makes assertHeld() throw with reason 'unknown', but does not abort its signal", async () => {
+it("a lease that is unconfirmed after a clock step makes assertHeld() throw with reason 'unknown', but does not abort its signal", async () => {
   const fixture = withSteppableClock()
   const lease = await fixture.lock().acquire()
   fixture.stepWallClock(3_600_000)
@@ -77,7 +77,7 @@ it('a renewal in flight during a wall clock step is followed by another renewal'
   expect(lease.held).toBe(true)
 })
 
-it('a wall clock step reveals that a lease was force-released', async () => {
+it('the renewal after a wall clock step detects that a lease was force-released', async () => {
   const fixture = withSteppableClock()
   const lease = await fixture.lock().acquire()
   await lockInOtherProcess(fixture).forceRelease()

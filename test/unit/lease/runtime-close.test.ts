@@ -11,7 +11,7 @@ import {
 
 const IDLE = { held: 0, waiting: 0, contests: 0, pending: 0, compensating: 0 }
 
-it("close() rejects waiters, and keeps renewing a running callback's lease until it ends", async () => {
+it("close() rejects waiters, and keeps renewing a running callback's lease until the callback ends", async () => {
   const fixture = runtimeFixture()
   const work = deferred()
   const using = trackPromise(fixture.lock().using(() => work.promise))

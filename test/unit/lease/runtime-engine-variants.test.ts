@@ -12,7 +12,7 @@ import {
 } from '../../support/intercepting-engine.js'
 
 describe('when the engine grants a shorter TTL than requested', () => {
-  test('the lease uses the granted TTL and is renewed after each third of it', async () => {
+  test('the lease uses the granted TTL and is renewed after each third of that TTL', async () => {
     const { clock, engine, lock } = runtimeFixture()
     engine.interceptor = async (operation, run) => {
       const reply = await run()

@@ -77,7 +77,7 @@ describe('a lease expires locally before it expires in the engine', () => {
     expect(lease.remaining).toBeGreaterThan(58_000)
   })
 
-  test('a suspension that only the uptime reveals makes the next watchdog tick confirm every lease', async () => {
+  test('a suspension that is visible only in the system uptime makes the next watchdog tick confirm every lease', async () => {
     const { clock, lock, engine } = runtimeFixture()
     clock.wall = () => 1_000_000 + clock.now()
     await lock('watched').acquire()
@@ -111,7 +111,7 @@ describe('the watchdog', () => {
     expect(sizes).toEqual([100, 100, 50])
   })
 
-  test('renews every third of lockWatchdogTimeout', async () => {
+  test('renews a lease at intervals of one third of lockWatchdogTimeout', async () => {
     const { clock, lock, otherLock } = await open()
     await lock.acquire()
     const seen: number[] = []
@@ -124,7 +124,7 @@ describe('the watchdog', () => {
     expect(seen).toEqual(Array.from({ length: 4 }, () => [20_001, 30_000]).flat())
   })
 
-  test('renews indefinitely, and stops after the release', async () => {
+  test('renews a lease indefinitely, and stops after the release', async () => {
     const { clock, lock, holdfast } = await open()
     const lease = await lock.acquire()
     await clock.advance(3_600_000)

@@ -24,7 +24,7 @@ async function acquireErrorMessage({ clock, lock }: RuntimeFixture): Promise<str
   return (call.error as Error).message
 }
 
-it('after several unanswered commands, the error says how long the server has been silent', async () => {
+it('after several unanswered commands, the timeout error says how long the server has been silent', async () => {
   const fixture = runtimeFixture()
   Object.assign(fixture.engine, { connected: true })
   const lease = await fixture.lock('held').acquire()
@@ -39,7 +39,7 @@ it('after several unanswered commands, the error says how long the server has be
   void lease.release()
 })
 
-it('the error omits the silence after a recent reply, even if many concurrent commands time out', async () => {
+it('the timeout error does not mention a silent server if it replied recently, even if many concurrent commands time out', async () => {
   const fixture = runtimeFixture()
   Object.assign(fixture.engine, { connected: true })
   for (let round = 0; round < 2; round += 1) {
@@ -52,7 +52,7 @@ it('the error omits the silence after a recent reply, even if many concurrent co
   }
 })
 
-it('the error does not say "connected" if the client is disconnected', async () => {
+it('the timeout error does not say "connected" if the client is disconnected', async () => {
   const fixture = runtimeFixture()
   Object.assign(fixture.engine, { connected: false })
   stopReplying(fixture)

@@ -72,7 +72,7 @@ it('tryAcquire() returns null, not an error, if waitTime ends during an attempt'
   ])
 })
 
-it('publishes holdfast:acquire:wait once for each waiting call', async () => {
+it('each waiting call publishes holdfast:acquire:wait once', async () => {
   const fixture = runtimeFixture()
   const events: unknown[] = []
   const listener = (event: unknown): unknown => events.push(event)
@@ -96,7 +96,7 @@ function delay({ clock }: RuntimeFixture, ms: number): Promise<void> {
 }
 
 it.each([0, 3_000])(
-  'rejects with UnavailableError after three grants that expire before they arrive (waitTime %i)',
+  'acquire() rejects with UnavailableError after three grants that expire before they arrive (waitTime %i)',
   async (waitTime) => {
     const fixture = runtimeFixture()
     fixture.engine.interceptor = async (_operation, run) => {

@@ -56,7 +56,7 @@ describe.each(Object.entries(OBJECTS))('using() on %s', (_, make) => {
   })
 })
 
-test('by default, a lazy result is returned and causes one warning per callback', async () => {
+test('by default, a lazy callback result (such as an Observable) is returned and causes one warning per callback', async () => {
   const lock = (await open()).lock('route')
   const once = () => lock.using(() => defer(() => Promise.resolve('an answer')))
   for (let i = 0; i < 3; i++) expect(await lastValueFrom(await once())).toBe('an answer')
@@ -75,7 +75,7 @@ const TWO_CALL_SITES = `({
 })`
 
 test.each(Object.entries(OBJECTS))(
-  'using() on %s warns about a lazy result at each of two call sites with identical callbacks',
+  'using() on %s warns about a lazy (not yet started) result at each of two call sites with identical callbacks',
   async (name, make) => {
     const holdfast = await open()
     const next = { handle: () => defer(() => Promise.resolve('an answer')) }
@@ -93,7 +93,7 @@ test.each(Object.entries(OBJECTS))(
   },
 )
 
-test('a lazy result causes one warning per callback on a hot path, where call sites are only sampled', async () => {
+test('a lazy callback result (such as an Observable) causes one warning per callback on a hot path, where call sites are only sampled', async () => {
   const lock = (await open()).lock('route')
   for (let i = 0; i < 100; i++) await lock.using(() => defer(() => Promise.resolve('busy')))
   expect(warned).toHaveLength(1)
@@ -112,7 +112,7 @@ test.each<[string, () => unknown]>([
   ['a generator', () => syncGenerator()],
   ['a stream', () => file()],
   ['an async iterator', () => new Blob(['text']).stream()],
-])('using() rejects %s as a lazy result', async (kind, work) => {
+])('using() rejects %s as a lazy (not yet started) callback result', async (kind, work) => {
   const lock = (await open({ lazyResults: 'error' })).lock('route')
   let given: unknown
   const call = lock.using(() => (given = work()))
@@ -137,7 +137,7 @@ test.each<[string, () => unknown]>([
     },
   ],
   ['a stream that is being read', () => file().on('data', () => undefined)],
-])('using() does not treat %s as a lazy result', async (_, work) => {
+])('using() does not treat %s as a lazy (not yet started) callback result', async (_, work) => {
   const lock = (await open({ lazyResults: 'error' })).lock('route')
   const result = await lock.using(() => work())
   expect(await lock.using(() => result)).toBe(result)

@@ -53,11 +53,11 @@ test.each<[string, Parameters<typeof countReads>[1]]>([
   ],
   ['re-entering (with `within`)', async (multi) => multi.acquire({ within: await multi.acquire() })],
   ['losing', async (multi, holdfast) => multi.acquire().then(() => holdfast.close({ drain: 0 }))],
-])('%s a multi-lock of ten times the size costs ten times the work', async (_title, work) => {
+])('the cost of %s a multi-lock grows linearly with its number of members', async (_title, work) => {
   expect((await countReads(400, work)) / (await countReads(40, work))).toBeLessThan(11)
 })
 
-test('a large multi-lock abbreviates its name in error messages, and keeps it whole in the field `lock`', async () => {
+test('a large multi-lock abbreviates its name in error messages, and keeps the full name in the `lock` field', async () => {
   const { multi } = await open(2_000)
   const lease = await multi.acquire()
   await lease.release()
@@ -88,7 +88,7 @@ test('a large multi-lock has at most 100 commands in flight for its members', as
 test.each([
   ['rejects', () => Promise.reject(new Error('down'))],
   ['resolves to a failure', () => Promise.resolve('unknown')],
-])('ConcurrencyLimiter starts all waiting commands once one %s', async (_title, fail) => {
+])('ConcurrencyLimiter starts all waiting commands as soon as a running command %s', async (_title, fail) => {
   const limiter = new ConcurrencyLimiter()
   const hang = vi.fn(() => new Promise(() => undefined))
   const first = limiter.run<string>(fail, 1, (outcome) => outcome === 'unknown')

@@ -14,7 +14,7 @@ test('the `table` option accepts every table name that Holdfast prints', () => {
 })
 
 test.each(['', 'a.b.c', 'my-app.locks', '"a', '""', '"a"b"', '"a\0"', 'locks\n', '.a'])(
-  'the `table` option refuses %j',
+  'the `table` option refuses the name %j',
   (table) => {
     expect(() => resolveDatabase({ table })).toThrow(/^table must be a name or schema\.name/)
   },

@@ -71,21 +71,21 @@ it.each([
   { subscriber: 'on' },
   { nameMapper: 'x' },
   { keyPrefix: '\ud800' },
-])('Holdfast.connect rejects the options %o', async (options) => {
+])('Holdfast.connect() rejects the options %o', async (options) => {
   const bad = options as unknown as HoldfastOptions
   await expect(Holdfast.connect('memory:', bad)).rejects.toSatisfy(
     (error) => error instanceof TypeError || error instanceof RangeError,
   )
 })
 
-it('Holdfast.connect times out and disconnects if the server accepts but never replies', async () => {
+it('Holdfast.connect() times out and disconnects if the server accepts but never replies', async () => {
   await using silent = await startSilentServer()
   const connecting = Holdfast.connect(silent.url, { commandTimeout: 100, unavailableAfter: 200 })
   await expect(connecting).rejects.toMatchObject({ code: 'HOLDFAST_UNAVAILABLE', outcome: 'not-applied' })
   await eventually(() => silent.sockets() === 0, 'the connection is closed')
 })
 
-it('Holdfast.connect closes its connection if the subscriber is not a client', async () => {
+it('Holdfast.connect() closes its connection if the subscriber is not a client', async () => {
   await using server = await startRedis()
   await expect(Holdfast.connect(server.url, { subscriber: {} })).rejects.toThrow(TypeError)
   await using inspector = await raw(server.port)
@@ -123,7 +123,7 @@ async function startSilentServer(): Promise<SilentServer> {
   }
 }
 
-it('connect, lock, acquire and close treat undefined options as omitted', async () => {
+it('connect(), lock(), acquire() and close() treat undefined options as omitted', async () => {
   const holdfast = await Holdfast.connect('memory:', {
     keyPrefix: undefined,
     nameMapper: undefined,

@@ -6,7 +6,7 @@ import { checkDuration, checkName, rejectUnknownKeys } from '../../../src/option
 import { describeValue } from '../../../src/util/errors.js'
 import { resolveAcquireOptions, resolveHoldfastOptions } from '../../../src/options/options.js'
 
-describe('resolveHoldfastOptions', () => {
+describe('resolveHoldfastOptions()', () => {
   test('returns frozen defaults when no options are given', () => {
     const settings = resolveHoldfastOptions()
     expect({ ...settings, nameMapper: undefined }).toEqual({
@@ -78,10 +78,10 @@ describe('resolveHoldfastOptions', () => {
   )
 })
 
-describe('resolveAcquireOptions', () => {
+describe('resolveAcquireOptions()', () => {
   const settings = resolveHoldfastOptions()
 
-  test('defaults waitTime to Infinity for acquire and to 0 for tryAcquire', () => {
+  test('defaults waitTime to Infinity for acquire() and to 0 for tryAcquire()', () => {
     const rest = {
       leaseMs: undefined,
       signal: undefined,
@@ -96,7 +96,7 @@ describe('resolveAcquireOptions', () => {
     }
   })
 
-  test('prefers call options to instance defaults, and those to built-in defaults', () => {
+  test('prefers call options to instance defaults, and instance defaults to built-in defaults', () => {
     const custom = resolveHoldfastOptions({ defaults: { waitTime: 5, leaseTime: 7 }, maxHold: 9 })
     expect(resolveAcquireOptions(undefined, custom, false)).toMatchObject({
       waitTimeMs: 5,
@@ -112,7 +112,7 @@ describe('resolveAcquireOptions', () => {
     })
   })
 
-  test('limits minHold to leaseTime, whether that comes from the call or the instance', () => {
+  test('limits minHold to leaseTime, whether leaseTime comes from the call or the instance', () => {
     const custom = resolveHoldfastOptions({ defaults: { leaseTime: 7 } })
     expect(resolveAcquireOptions({ minHold: 7 }, custom, false)).toMatchObject({ minHoldMs: 7 })
     expect(() => resolveAcquireOptions({ minHold: 8 }, custom, false)).toThrow(RangeError)
@@ -128,7 +128,7 @@ describe('resolveAcquireOptions', () => {
   })
 })
 
-describe('checkDuration', () => {
+describe('checkDuration()', () => {
   const range = { min: 1, max: Number.MAX_SAFE_INTEGER }
 
   test('accepts a value in range and rounds it up', () => {
@@ -169,7 +169,7 @@ describe('checkDuration', () => {
   })
 })
 
-describe('checkName', () => {
+describe('checkName()', () => {
   test('accepts names of 1 to 1024 bytes and rejects longer ones', () => {
     fc.assert(
       fc.property(fc.string({ unit: 'binary', minLength: 1, maxLength: 1_200 }), (name) => {
@@ -189,7 +189,7 @@ describe('checkName', () => {
   })
 })
 
-test('rejectUnknownKeys rejects unknown own keys and non-objects, and ignores inherited keys', () => {
+test('rejectUnknownKeys() rejects unknown own keys and non-objects, and ignores inherited keys', () => {
   const known = new Set(['a', 'b'])
   expect(() => rejectUnknownKeys({ a: 1, c: 2 }, known, 'options')).toThrow(
     "Unknown key 'c' in options; known are a, b",
@@ -199,7 +199,7 @@ test('rejectUnknownKeys rejects unknown own keys and non-objects, and ignores in
     expect(() => rejectUnknownKeys(value as object, known, 'options')).toThrow(/options must be an object/)
 })
 
-test('describeValue gives a short description of each type of value', () => {
+test('describeValue() gives a short description of each type of value', () => {
   const values = [null, undefined, 'a "b"', 5, true, 7n, [], {}, () => 0, Symbol('x')]
   expect(values.map(describeValue)).toEqual([
     'null',

@@ -114,7 +114,7 @@ afterAll(() => {
   samples = []
 })
 
-test.each(queries)('the query of %s matches exported samples: %s', (_title, query) => {
+test.each(queries)('the dashboard query of %s matches exported samples: %s', (_title, query) => {
   const selectors = selectorsIn(query)
   expect(selectors).not.toEqual([])
   for (const selector of selectors) {
@@ -124,7 +124,7 @@ test.each(queries)('the query of %s matches exported samples: %s', (_title, quer
   }
 })
 
-test('every counter is above 0, and every label in groupings, legends and alerts is exported', () => {
+test('every counter is above 0 after a sample workload, and every label used in dashboard groupings, legends and alerts is exported', () => {
   for (const name of ['contentions', 'losses', 'renewals', 'wakeups'])
     expect(
       samples.some((sample) => sample.name === `holdfast_lock_${name}_total` && sample.value > 0),

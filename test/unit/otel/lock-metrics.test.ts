@@ -44,7 +44,7 @@ test('the contention and waiting metrics start at 0, so that the first wait show
   await (await next).release()
 })
 
-test('duration metrics are in seconds, and other units are in braces', async () => {
+test('duration metrics are in seconds, and other metrics use annotation units in braces', async () => {
   const collector = new MetricsCollector()
   const holdfast = await inMemory()
   await holdfast.lock('n').using(noop)
@@ -53,7 +53,7 @@ test('duration metrics are in seconds, and other units are in braces', async () 
   for (const [name, unit = ''] of units) expect(`${name ?? ''} ${unit}`).toMatch(/ (s|\{[a-z]+\})$/)
 })
 
-test('the waiting metric counts a blocked call until it is granted, times out or aborts', async () => {
+test('the `waiting` metric counts a blocked call until it is granted, times out or aborts', async () => {
   const collector = new MetricsCollector()
   const clock = new ManualClock()
   const holdfast = await inMemory({ clock })
@@ -81,7 +81,7 @@ test('the waiting metric counts a blocked call until it is granted, times out or
   expect(await collector.total('wakeups')).toBeGreaterThan(0)
 })
 
-test('the losses metric starts at 0, and counts a loss once with its reason', async () => {
+test('the `losses` metric starts at 0, and counts a lost lease once with its reason', async () => {
   const collector = new MetricsCollector()
   const clock = new ManualClock()
   const holdfast = await inMemory({ clock })
@@ -99,7 +99,7 @@ test('the losses metric starts at 0, and counts a loss once with its reason', as
   ])
 })
 
-test('the losses metric counts a loss that only release() detects', async () => {
+test('the `losses` metric counts a lost lease that only release() detects', async () => {
   const collector = new MetricsCollector()
   const holdfast = await inMemory()
   const lock = holdfast.lock('n')
@@ -109,7 +109,7 @@ test('the losses metric counts a loss that only release() detects', async () => 
   expect(await collector.total('losses', { reason: 'stolen' })).toBe(1)
 })
 
-test('the renew.slack metric records the time that remained at each renewal', async () => {
+test('the renew.slack metric records the lease time that remained at each renewal', async () => {
   const collector = new MetricsCollector()
   const clock = new ManualClock()
   const holdfast = await inMemory({ clock, lockWatchdogTimeout: 9_000 })
@@ -167,7 +167,7 @@ test('metrics count a multi-lock or red lock as one lock', async () => {
   expect(await collector.total('acquisitions')).toBe(groups.length)
 })
 
-test('the held metric shows leadership without the `names` option', async () => {
+test('the `held` metric shows leadership without the `names` option', async () => {
   const collector = new MetricsCollector()
   const holdfast = await inMemory()
   await holdfast.leader('n').run(async () => {
@@ -176,7 +176,7 @@ test('the held metric shows leadership without the `names` option', async () => 
   expect(await collector.total('held', { 'lock.type': 'leader' })).toBe(0)
 })
 
-test('the held metric counts permits, but not a latch', async () => {
+test('the `held` metric counts permits, but not a latch', async () => {
   const collector = new MetricsCollector()
   const holdfast = await inMemory()
   const permits = await holdfast.semaphore('s', { permits: 3 }).acquire(2)
@@ -234,7 +234,7 @@ test('a `names` function or meter that throws affects neither the lock nor other
   expect(await collector.total('acquisitions')).toBe(1)
 })
 
-test('the held metric returns to 0 even if the `names` function changes its result during the hold', async () => {
+test('the `held` metric returns to 0 even if the `names` function changes its result during the hold', async () => {
   let label = 'before'
   const collector = new MetricsCollector({ names: () => label })
   const holdfast = await inMemory()
@@ -244,7 +244,7 @@ test('the held metric returns to 0 even if the `names` function changes its resu
   expect((await collector.series('held')).map(({ value }) => value)).toEqual([0])
 })
 
-test('stopping observeLocks() resets the held and waiting metrics, and counts nothing further', async () => {
+test('stopping observeLocks() resets the `held` and `waiting` metrics, and counts nothing further', async () => {
   const collector = new MetricsCollector()
   const holdfast = await inMemory()
   const lock = holdfast.lock('n')
@@ -259,7 +259,7 @@ test('stopping observeLocks() resets the held and waiting metrics, and counts no
   expect([await collector.total('held'), await collector.total('acquisitions')]).toEqual([0, 1])
 })
 
-test('the held metric ignores the release of a lock that was acquired before observeLocks()', async () => {
+test('the `held` metric ignores the release of a lock that was acquired before observeLocks()', async () => {
   const holdfast = await inMemory()
   const lease = await holdfast.lock('n').acquire()
   const collector = new MetricsCollector()
@@ -267,7 +267,7 @@ test('the held metric ignores the release of a lock that was acquired before obs
   expect(await collector.total('held')).toBe(0)
 })
 
-test('another subscriber receives the same events as the metrics', async () => {
+test('another diagnostics channel subscriber receives the same events as the metrics', async () => {
   const collector = new MetricsCollector()
   const received: object[] = []
   const listener = (event: unknown): void => {
@@ -302,7 +302,7 @@ test('metrics are recorded in batches even if no reader collects them', async ()
   expect(recorded.length).toBeGreaterThan(300)
 })
 
-test('metrics ignore events from the first release, which have no object type', async () => {
+test("metrics ignore events from Holdfast's first published version, which have no object type", async () => {
   const collector = new MetricsCollector()
   const event = { lock: 'n', owner: 'o', waited: 1, holdCount: 1 }
   channel('holdfast:acquire:granted').publish(event)

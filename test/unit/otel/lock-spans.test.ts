@@ -77,7 +77,7 @@ test('the acquire span of a blocked call has a wait event with the holder, and a
   expect(recorded.at(-1)?.name).toBe('wakeup')
 })
 
-test('spans of failures and losses have error status, and omit messages that may contain lock names', async () => {
+test('spans of failed calls and lost leases have error status, and omit messages that may contain lock names', async () => {
   observe()
   const clock = new ManualClock()
   const holdfast = await inMemory({ clock })

@@ -12,7 +12,7 @@ describe('systemClock timers', () => {
 
   const YEAR_MS = 365 * 24 * 3_600_000
 
-  test('support delays above the setTimeout limit by rearming', () => {
+  test('support delays above the setTimeout limit by setting the timer again', () => {
     const fired = vi.fn()
     systemClock.setTimer(fired, YEAR_MS, true)
     vi.advanceTimersByTime(YEAR_MS - 1)

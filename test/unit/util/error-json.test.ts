@@ -20,7 +20,7 @@ describe('a Holdfast error serialised as JSON', () => {
     })
   })
 
-  test('gives error reporters the stacks, but not a serialiser that calls toJSON itself', () => {
+  test('keeps its stacks on the object that toJSON() returns, but omits them from the JSON text', () => {
     const error = causedBy(new Error('cannot reach redis://:hunter2@127.0.0.1:1'))
     const json = (error as unknown as { toJSON(): Error & { cause: Error } }).toJSON()
     expect(json).toBeInstanceOf(Error)
@@ -49,7 +49,7 @@ describe('a Holdfast error serialised as JSON', () => {
     expect(logged(causedBy(cause))['cause']).toEqual({ name: 'RangeError', message: 'far' })
   })
 
-  test("repeats an error that is both a member's result and the cause", () => {
+  test("includes an error in both places if it is both a member's result and the cause", () => {
     const member = causedBy(new Error('down'))
     const json = logged(new QuorumError('job', 2, [{ member: 0, outcome: 'error', error: member }]))
     expect(json['members']).toEqual([{ member: 0, outcome: 'error', error: logged(member) }])
@@ -78,7 +78,7 @@ describe('a Holdfast error serialised as JSON', () => {
     expect(logged(error)['message']).toBe(error.message)
   })
 
-  test('marks a cycle of causes', () => {
+  test('replaces a circular cause with a marker', () => {
     const cause = new Error('inner')
     const error = causedBy(cause)
     cause.cause = error
@@ -102,7 +102,7 @@ describe('a Holdfast error serialised as JSON', () => {
     })
   })
 
-  test('writes a callback result as JSON.stringify does, with its own toJSON', () => {
+  test("writes a callback result as JSON.stringify does, using the result's own toJSON()", () => {
     class Order {
       readonly id = 7
     }

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { SetMap } from '../../../src/util/set-map.js'
 
-test('SetMap removes a key with its last value', () => {
+test("SetMap removes a key when the key's last value is removed", () => {
   const map = new SetMap<string, number>()
   map.add('a', 1)
   map.add('a', 2)
@@ -11,7 +11,7 @@ test('SetMap removes a key with its last value', () => {
   expect([...map.keys()]).toEqual([])
 })
 
-test('SetMap.get returns a copy that later changes do not affect', () => {
+test('SetMap.get() returns a copy that later changes do not affect', () => {
   const map = new SetMap<string, number>()
   map.add('a', 1)
   const values = map.get('a')

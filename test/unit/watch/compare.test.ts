@@ -25,7 +25,7 @@ const changesBetween = (before: KeySnapshot, after: KeySnapshot, ...events: stri
     receivedAtMs: 2_000,
   }).map(({ event, created, snapshot: { fingerprint } }) => `${created ? 'create' : event} ${fingerprint}`)
 
-describe('differences() from snapshots alone', () => {
+describe('differences() compares two snapshots without notifications', () => {
   test.each([
     ['reports nothing for an unchanged value', snapshot('a'), snapshot('a'), []],
     ['reports nothing if only the TTL changed', snapshot('a', 5_000), snapshot('a', 90_000), []],
@@ -68,7 +68,7 @@ describe('differences() from snapshots alone', () => {
   })
 })
 
-describe('differences() with keyspace notifications', () => {
+describe('differences() combines snapshots with keyspace notifications', () => {
   test.each([
     [
       'reports a notified expiry even if the last known TTL had not run out',

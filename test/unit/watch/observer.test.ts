@@ -109,7 +109,7 @@ describe('a watch', () => {
     }
   })
 
-  test('falls back to polling for ten intervals after a change that had no notification', async () => {
+  test('falls back to polling for ten intervals after detecting a change for which no notification arrived', async () => {
     const { watch, changes, engine, clock, snapshotRequests } = await startWatch('a', { interval: 100 })
     engine.interceptor = async (operation, run) =>
       isSnapshot(operation)

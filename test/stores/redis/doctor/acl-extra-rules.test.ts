@@ -68,7 +68,7 @@ describe('with the ACL rules from docs/deploy.md', () => {
     expect(await lease.release()).toBe('released')
   })
 
-  it('a watch polls with the basic rules, and uses keyspace notifications with the extra ones', async () => {
+  it('a watch polls with the basic rules, and uses keyspace notifications with the optional extra rules', async () => {
     await using server = await startRedis({ args: ['--notify-keyspace-events', 'KA'] })
     for (const [mode, rules] of [
       ['polling', rulesFor('watch')],

@@ -7,7 +7,7 @@ test('Holdfast.doctor() connects to an address and returns its report', async ()
 })
 
 test.each(['redis', 'postgres', 'zookeeper'])(
-  'Holdfast.doctor() reports a %s server that is down, without the password',
+  'Holdfast.doctor() reports a %s server that is down, and omits the password from the report',
   async (scheme) => {
     const url = `${scheme}://app:hunter2@127.0.0.1:${await freePort()}`
     const report = await Holdfast.doctor(url, {}, { commandTimeout: 500, unavailableAfter: 500 })

@@ -143,7 +143,7 @@ function infoWithout(field: string): readonly (readonly [string, string])[] {
   return 'value' in info ? [...info.value].filter(([name]) => name !== field) : []
 }
 
-test('the doctor reports a denied WAIT as a warning under default replication, and not at all if WAIT is unused', () => {
+test('the doctor reports a denied WAIT as a warning under default replication, and does not report it if WAIT is unused', () => {
   const facts = { wait: refused }
   const soft = findingsFor({ facts, checkOptions: { replication: { ...any, acks: 'all' } } })
   expect(soft).toMatchObject([{ code: 'acl-wait', severity: 'warning' }])
@@ -159,7 +159,7 @@ test('the doctor reports a clock offset only if it exceeds the tolerance plus th
   expect(findingsFor({ facts: clock(1_600, 500), checkOptions: { clockToleranceMs: 5_000 } })).toEqual([])
 })
 
-test('the doctor reports replication-any only if a grant waits for fewer than all replicas', () => {
+test('the doctor reports `replication-any` only if a grant waits for fewer than all replicas', () => {
   const majority = { replication: { acks: 'majority', timeoutMs: 1, explicit: true } } as const
   expect(findingsFor({ checkOptions: majority })).toMatchObject([
     { code: 'replication-any', what: 'There are 2 replicas, and a grant waits for 1 of them.' },
@@ -172,7 +172,7 @@ test('the doctor reports replication-any only if a grant waits for fewer than al
   expect(alone.map(({ code }) => code)).toEqual(['replication-single'])
 })
 
-test('the doctor does not count a replica in its initial sync, and lists it once even if INFO lists it twice', () => {
+test('the doctor does not count a replica in its initial sync, and lists that replica once even if INFO lists it twice', () => {
   const copies = 'ip=10.0.0.3,port=6379,state='
   const info = {
     connected_slaves: '3',
@@ -189,7 +189,7 @@ test('the doctor does not count a replica in its initial sync, and lists it once
   expect(findingsFor({ info: { ...info, slave0: '' } }).map(({ code }) => code)).toEqual(['replica-behind'])
 })
 
-test('the doctor reports only not-told when the server refuses INFO and CONFIG GET', () => {
+test('the doctor reports only `not-told` (settings not readable) when the server refuses INFO and CONFIG GET', () => {
   const empty = { value: new Map<string, string>() }
   const silent = findingsFor({
     facts: { info: refused, settings: new Map([['save', refused]]), cluster: empty },
@@ -226,7 +226,7 @@ test('the doctor reports missing permissions per object, as an error if the obje
   ])
 })
 
-test('the doctor names the objects that need a missing command', () => {
+test('the doctor names the objects (lock types) that need a missing command', () => {
   const missing = { value: new Map([['zadd', ['fairLock', 'permitSemaphore'] as const]]) }
   expect(findingsFor({ facts: { missingCommands: missing } })).toMatchObject([
     { code: 'command-missing', consequence: 'these features do not work: fairLock, permitSemaphore.' },

@@ -131,7 +131,7 @@ test('doctor() reports acl-database if SELECT is denied to a client of database 
   expect(await codes()).toEqual([])
 })
 
-test('doctor() lists the missing permissions and refused queries for a user who may only run scripts', async () => {
+test('doctor() lists the missing permissions and the refused queries for a user who may only run scripts', async () => {
   const report = await runDoctorAs(['+client', '+hello', '+eval', '+evalsha'], {}, NODE_REDIS_6)
   const reported = findingsWithCode(report, 'acl-object').map(({ what }) => what)
   for (const object of OBJECT_KINDS) {
@@ -147,7 +147,7 @@ test('doctor() lists the missing permissions and refused queries for a user who 
   expect(what).not.toContain('COMMAND INFO')
 })
 
-test('doctor() only warns about objects that were not listed, and suggests the `name` option for denied keys', async () => {
+test('doctor() only warns about lock types that the caller did not list, and suggests the `name` option for denied keys', async () => {
   const report = await runDoctorAs(['+@all', '&*', '~other:*'])
   expect(new Set(findingsWithCode(report, 'acl-object').map(({ severity }) => severity))).toEqual(
     new Set(['warning']),
@@ -156,7 +156,7 @@ test('doctor() only warns about objects that were not listed, and suggests the `
   expect(findingsWithCode(report, 'acl-object').length).toBe(OBJECT_KINDS.length)
 })
 
-test("the doctor's probes create no key unless they are marked as creating one", async () => {
+test("the doctor's probes create no key unless the probe is marked as creating a key", async () => {
   for (const command of requiredCommands(OBJECT_KINDS).filter((one) => !createsKey(one))) {
     await server.send(...probeCommand(command, 'app:nothing')).catch(() => undefined)
     expect(await server.send('DBSIZE'), command).toBe(0)

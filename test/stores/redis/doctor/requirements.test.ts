@@ -104,7 +104,7 @@ describe("the doctor's table of ACL requirements", () => {
       }
   })
 
-  it('has a probe for each command, of which only four create a key', () => {
+  it('has a probe for each command, and only four probes create a key', () => {
     const commands = [...new Set(Object.values(ACL_REQUIREMENTS).flatMap((needs) => needs.commands))]
     const probes = commands.map((command) => probeCommand(command, 'key'))
     expect(probes.map(([command]) => command)).toEqual(commands)

@@ -39,7 +39,7 @@ async function codesWith(
 }
 
 describe.each(VARIANTS)('doctor() over $name', (variant) => {
-  test('reports only no-replica for a durable standalone server, and leaves no keys behind', async () => {
+  test('reports only `no-replica` for a durable standalone server, and leaves no keys behind', async () => {
     await using one = await openInstance(variant, good.port)
     const report = await one.holdfast.doctor()
     expect(codesIn(report).filter((code) => !code.startsWith('client-'))).toEqual(['no-replica'])
@@ -141,7 +141,7 @@ test('doctor() reports persistence-failing after a snapshot fails', async () => 
   expect(codesIn(await one.holdfast.doctor())).toContain('persistence-failing')
 })
 
-test('doctor() reports not-told for a server that disables INFO and CONFIG, as managed services do', async () => {
+test('doctor() reports `not-told` (settings not readable) for a server that disables INFO and CONFIG, as managed services do', async () => {
   await using server = await startRedis({
     args: [
       '--rename-command',
@@ -274,7 +274,7 @@ describe('doctor() checking the client', () => {
   })
 })
 
-test('doctor() reports not-told for every query while the client is inside MULTI', async () => {
+test('doctor() reports `not-told` (settings not readable) for every query while the client is inside MULTI', async () => {
   const client = new Redis(good.port)
   await using one = instanceOver(client, () => client.disconnect())
   await client.multi({ pipeline: false })

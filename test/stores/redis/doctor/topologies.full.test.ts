@@ -22,7 +22,7 @@ describe('doctor() on a primary with two replicas', () => {
   })
   afterAll(() => servers[Symbol.asyncDispose]())
 
-  test('reports min-replicas-off and replication-any with the default settings', async () => {
+  test('reports the findings `min-replicas-off` and `replication-any` with the default settings', async () => {
     await using one = await openInstance(IOREDIS_6, servers.primary.port)
     const report = await one.holdfast.doctor()
     expect(codesIn(report)).toEqual(expect.arrayContaining(['min-replicas-off', 'replication-any']))
@@ -111,7 +111,7 @@ describe('doctor() on a primary with two replicas', () => {
     expect(codesIn(await well.holdfast.doctor())).not.toContain('not-primary')
   })
 
-  test('reports member-same-data if the primary and its replica are both red lock members', async () => {
+  test('reports `member-same-data` if the primary and its replica are both red lock members', async () => {
     await using one = await openInstance(IOREDIS_6, servers.primary.port)
     await using two = await openInstance(NODE_REDIS_6, servers.replicas[0]?.port ?? 0)
     const report = await one.holdfast.doctor({ members: [one.holdfast, two.holdfast] })
@@ -216,7 +216,7 @@ describe('doctor() on a cluster', () => {
     for (const node of cluster.nodes) expect(await node.send('DBSIZE')).toBe(0)
   })
 
-  test.each(names)('reports sharded-differs over %s only if sharded pub/sub is off', async (name) => {
+  test.each(names)('reports `sharded-differs` over %s only if sharded pub/sub is off', async (name) => {
     await using off = await clusterMember(name, cluster.port, { shardedPubSub: 'off' })
     expect(findingsWithCode(await off.holdfast.doctor(), 'sharded-differs')).toHaveLength(3)
     await using on = await clusterMember(name, cluster.port, { shardedPubSub: 'on' })

@@ -172,7 +172,7 @@ const PROTECTIONS = {
 describe('a read-modify-write whose first holder outlives its lease', () => {
   const orders = interleavings(FIRST, SECOND)
 
-  test('loses no acknowledged write in any interleaving only if both reads and writes are fenced', async () => {
+  test('is safe from lost writes in every interleaving only if both reads and writes are fenced', async () => {
     const losses: Record<string, number> = {}
     for (const [name, protect] of Object.entries(PROTECTIONS)) {
       losses[name] = 0
@@ -206,7 +206,7 @@ describe('a read-modify-write whose first holder outlives its lease', () => {
     })
   })
 
-  test("has the stale holder's write refused if reads are fenced too", async () => {
+  test("refuses the stale holder's write if reads are fenced too", async () => {
     expect(await play(losing, fencedOnReadAndWrite)).toEqual({
       acknowledged: ['b'],
       refused: ['a'],

@@ -66,7 +66,7 @@ describe.for(VARIANTS)('a RedisGuard value over $name', (variant) => {
     expect(await value.read(4)).toBe('Zürich – 東京 \0 🦊')
   })
 
-  test('rejects a read, write or remove with a lower token than the last write, and changes nothing', async () => {
+  test('rejects a read(), write() or remove() with a lower token than the last write, and changes nothing', async () => {
     const { key, value } = make()
     await value.write(5, 'five')
     const before = await peer.command('HGETALL', key)
@@ -146,7 +146,7 @@ describe.for(VARIANTS)('a RedisGuard value over $name', (variant) => {
     })
   }
 
-  test('rejects with HOLDFAST_UNAVAILABLE and outcome `unknown` on a timeout, or `not-applied` once closed', async () => {
+  test('rejects with HOLDFAST_UNAVAILABLE and outcome `unknown` on a timeout, or `not-applied` once the client is closed', async () => {
     const slow = await startRedis()
     const other = await open(variant, slow.port)
     const own = new RedisGuard(other.raw as object, { commandTimeout: 100 })

@@ -150,7 +150,7 @@ describe.each(Object.keys(STORES))('inspecting locks on the %s store', (store) =
     expect(await listLocks(holdfast, { pattern: 'orders' })).toEqual([])
   })
 
-  it('locks() lists up to 100 waiters of a crowded lock and still lists the waiters of another', async () => {
+  it('locks() lists up to 100 waiters of a heavily contended lock, and still lists the waiters of other locks', async () => {
     const make = open()
     const [one, other] = [await make(), await make({ identity: { name: 'reports' } })]
     for (const name of ['crowded', 'quiet']) await one.lock(name).acquire()
@@ -252,7 +252,7 @@ describe('holder information on Redis', () => {
     expect(reported).toContainEqual(expect.stringContaining('held by cron?[2J?ERROR ? (no TTL)'))
   })
 
-  it('is optional: locks work if the ACL denies presence records', async () => {
+  it('is optional: locks work if the ACL denies access to the presence records', async () => {
     await server.send('ACL', 'SETUSER', 'old', 'reset', 'on', '>pw', ...rulesFor('lock'))
     const clients = [1, 2].map(
       () => new Redis({ host: '127.0.0.1', port: server.port, username: 'old', password: 'pw' }),

@@ -20,7 +20,9 @@ async function nativeMutex(fixture: RedisFixture, name: string, client?: object)
   return mutex
 }
 
-async function commandCounts(fixture: RedisFixture): Promise<{ deletes: number; sets: number; scripts: number }> {
+async function commandCounts(
+  fixture: RedisFixture,
+): Promise<{ deletes: number; sets: number; scripts: number }> {
   const calls = await fixture.callCounts()
   const of = (...names: readonly string[]): number =>
     names.reduce((sum, name) => sum + (calls.get(name) ?? 0), 0)
@@ -43,7 +45,7 @@ test('a native mutex release sends one delete command and a message, and runs no
   expect(messages).toEqual(['holdfast_mutex__channel:{m} 0'])
 })
 
-test('a native mutex release sets the remaining minimum hold with one SET', async () => {
+test('a native mutex release applies the remaining minHold time with one SET', async () => {
   await using fixture = await openFixture()
   const mutex = await nativeMutex(fixture, 'm')
   const lease = await mutex.acquire({ minHold: 60_000 })
@@ -107,7 +109,7 @@ test('a mutex keeps using the native commands after a key of another type causes
   expect(await commandCounts(fixture)).toEqual({ deletes: 1, sets: 0, scripts: 0 })
 })
 
-test('a native mutex release with a minimum hold does not overwrite another owner', async () => {
+test("a native mutex release with a minimum hold does not overwrite another owner's key", async () => {
   await using fixture = await openFixture()
   const mutex = await nativeMutex(fixture, 'm')
   const lease = await mutex.acquire({ minHold: 60_000 })

@@ -85,7 +85,7 @@ describe('when the lock key is a hash of unrelated data', () => {
     expect(step.messages).toEqual([])
   })
 
-  test('acquire and inspect return `foreign` for a hash of 2,000 fields', async () => {
+  test('`acquire` and `inspect` return `foreign` for a hash of 2,000 fields', async () => {
     const fields = Array.from({ length: 2_000 }, (_, index) => [`field${index}`, 'x'.repeat(100)])
     await fixture.raw.command('HSET', lock, ...fields.flat())
     const acquired = await fixture.run(scripts.lockAcquire, locks.acquire())
@@ -187,7 +187,7 @@ describe('lock and mutex scripts on a server that is out of memory', () => {
     expect(both.messages).toHaveLength(1)
   })
 
-  test('still releases with a minimum hold', async () => {
+  test('still release with a minimum hold', async () => {
     await exhaustMemory()
     const released = await runWithoutBallast(scripts.lockRelease, locks.release({ keepMs: 5_000 }), true)
     expect(released.reply).toEqual({ outcome: 'released' })

@@ -43,7 +43,7 @@ async function twice<A, R>(
 }
 
 describe('a lock script that runs twice', () => {
-  test('acquire is granted both times and leaves a hold count of 1', async () => {
+  test('`acquire` is granted both times and leaves a hold count of 1', async () => {
     const [first, second] = await twice(scripts.lockAcquire, locks.acquire())
     expect([first.reply, second.reply]).toEqual([{ outcome: 'granted' }, { outcome: 'granted' }])
     expect(second.keys).toEqual({ [lock]: hash({ [OWNER]: '1' }, 30_000) })
@@ -56,7 +56,7 @@ describe('a lock script that runs twice', () => {
     expect(second.keys).toEqual({ [lock]: hash({ [OWNER]: '2' }, 30_000) })
   })
 
-  test('leave returns `kept` both times and lowers the hold count once', async () => {
+  test('`leave` returns `kept` both times and lowers the hold count once', async () => {
     await acquire(1)
     await acquire(3)
     const [first, second] = await twice(scripts.lockLeave, { lock, owner: OWNER, count: 2 })
@@ -64,7 +64,7 @@ describe('a lock script that runs twice', () => {
     expect(second.keys).toEqual({ [lock]: hash({ [OWNER]: '2' }, 30_000) })
   })
 
-  test('release returns `gone` the second time and publishes only once', async () => {
+  test('`release` returns `gone` the second time and publishes only once', async () => {
     await acquire(1)
     const [first, second] = await twice(scripts.lockRelease, locks.release({ tombstoneMs: 60_000 }))
     expect([first.reply, second.reply]).toEqual([{ outcome: 'released' }, { outcome: 'gone' }])
@@ -72,7 +72,7 @@ describe('a lock script that runs twice', () => {
     expect(second.keys).toEqual({ [TOMBSTONE_KEY]: tombstoneEntry })
   })
 
-  test('release with a minimum hold leaves the same remaining TTL', async () => {
+  test('`release` with a minimum hold leaves the same remaining TTL', async () => {
     await acquire(1)
     const options = { mayShorten: true }
     const args = locks.release({ keepMs: 5_000 })
@@ -85,7 +85,7 @@ describe('a lock script that runs twice', () => {
     })
   })
 
-  test('release with a minimum hold is not undone by a late renewal or a late acquire', async () => {
+  test('`release` with a minimum hold is not undone by a late renewal or a late acquire', async () => {
     await acquire(1)
     const minHoldKeys = { [lock]: hash({ [`${OWNER}:0`]: '1' }, 5_000) }
     await fixture.run(scripts.lockRelease, locks.release({ keepMs: 5_000 }), { mayShorten: true })
@@ -96,14 +96,14 @@ describe('a lock script that runs twice', () => {
     expect(freed.keys).toEqual({})
   })
 
-  test('renew extends the TTL once', async () => {
+  test('`renew` extends the TTL once', async () => {
     await acquire(1)
     const [, second] = await twice(scripts.lockRenew, { locks: [lock], ttlMs: 60_000, owners: [OWNER] })
     expect(second.reply).toEqual({ results: [1] })
     expect(second.keys).toEqual({ [lock]: hash({ [OWNER]: '1' }, 60_000) })
   })
 
-  test('force returns `none` the second time and publishes only once', async () => {
+  test('`force` returns `none` the second time and publishes only once', async () => {
     await acquire(1)
     const [first, second] = await twice(scripts.lockForce, locks.force([OWNER]))
     expect([first.reply, second.reply]).toEqual([{ outcome: 'freed' }, { outcome: 'none' }])
@@ -112,13 +112,13 @@ describe('a lock script that runs twice', () => {
 })
 
 describe('a mutex script that runs twice', () => {
-  test('acquire is granted both times', async () => {
+  test('`acquire` is granted both times', async () => {
     const [first, second] = await twice(scripts.mutexAcquire, mutexes.acquire())
     expect([first.reply, second.reply]).toEqual([{ outcome: 'granted' }, { outcome: 'granted' }])
     expect(second.keys).toEqual({ [mutex]: text(OWNER, 30_000) })
   })
 
-  test('release returns `gone` the second time and publishes only once', async () => {
+  test('`release` returns `gone` the second time and publishes only once', async () => {
     await fixture.run(scripts.mutexAcquire, mutexes.acquire())
     const [first, second] = await twice(scripts.mutexRelease, mutexes.release({ tombstoneMs: 60_000 }))
     expect([first.reply, second.reply]).toEqual([{ outcome: 'released' }, { outcome: 'gone' }])
@@ -126,7 +126,7 @@ describe('a mutex script that runs twice', () => {
     expect(second.keys).toEqual({ [MUTEX_TOMBSTONE_KEY]: tombstoneEntry })
   })
 
-  test('release with a minimum hold leaves the same remaining TTL', async () => {
+  test('`release` with a minimum hold leaves the same remaining TTL', async () => {
     await fixture.run(scripts.mutexAcquire, mutexes.acquire())
     const args = mutexes.release({ keepMs: 5_000 })
     await fixture.run(scripts.mutexRelease, args, { mayShorten: true })
@@ -138,7 +138,7 @@ describe('a mutex script that runs twice', () => {
     })
   })
 
-  test('release with a minimum hold is not undone by a late renewal or a late acquire', async () => {
+  test('`release` with a minimum hold is not undone by a late renewal or a late acquire', async () => {
     await fixture.run(scripts.mutexAcquire, mutexes.acquire())
     const minHoldKeys = { [mutex]: text(`${OWNER}:0`, 5_000) }
     await fixture.run(scripts.mutexRelease, mutexes.release({ keepMs: 5_000 }), { mayShorten: true })
@@ -149,14 +149,14 @@ describe('a mutex script that runs twice', () => {
     expect((await fixture.run(scripts.mutexRelease, mutexes.release())).keys).toEqual({})
   })
 
-  test('renew extends the TTL once', async () => {
+  test('`renew` extends the TTL once', async () => {
     await fixture.run(scripts.mutexAcquire, mutexes.acquire())
     const [, second] = await twice(scripts.mutexRenew, { mutexes: [mutex], ttlMs: 60_000, owners: [OWNER] })
     expect(second.reply).toEqual({ results: [1] })
     expect(second.keys).toEqual({ [mutex]: text(OWNER, 60_000) })
   })
 
-  test('force returns `none` the second time and publishes only once', async () => {
+  test('`force` returns `none` the second time and publishes only once', async () => {
     await fixture.run(scripts.mutexAcquire, mutexes.acquire())
     const [first, second] = await twice(scripts.mutexForce, mutexes.force(OWNER))
     expect([first.reply, second.reply]).toEqual([{ outcome: 'freed' }, { outcome: 'none' }])
@@ -165,7 +165,7 @@ describe('a mutex script that runs twice', () => {
 })
 
 describe('a duplicate script call that arrives late', () => {
-  test('a first acquire does not lower the hold count after a re-entry', async () => {
+  test('a duplicate of the first acquire does not lower the hold count after a re-entry', async () => {
     await acquire(1)
     await acquire(2)
     const late = await acquire(1)
@@ -173,7 +173,7 @@ describe('a duplicate script call that arrives late', () => {
     expect(late.keys).toEqual({ [lock]: hash({ [OWNER]: '2' }, 30_000) })
   })
 
-  test('a leave does not raise the hold count', async () => {
+  test('a duplicate `leave` (nested release) does not raise the hold count', async () => {
     await acquire(1)
     await acquire(3)
     await leave(1)
@@ -181,7 +181,7 @@ describe('a duplicate script call that arrives late', () => {
     expect(late.keys).toEqual({ [lock]: hash({ [OWNER]: '1' }, 30_000) })
   })
 
-  test('a re-entry that inflates the hold count does not stop the release from freeing the lock', async () => {
+  test('a duplicate re-entry that inflates the hold count does not stop the release from freeing the lock', async () => {
     await acquire(1)
     await acquire(2)
     await leave(1)
@@ -190,14 +190,14 @@ describe('a duplicate script call that arrives late', () => {
     expect(step).toEqual({ reply: { outcome: 'released' }, keys: {}, messages: [unlocked] })
   })
 
-  test('a re-entry after the release returns `lost` and acquires nothing', async () => {
+  test('a duplicate re-entry after the release returns `lost` and acquires nothing', async () => {
     await acquire(1)
     await acquire(2)
     await release()
     expect(await acquire(2)).toEqual({ reply: { outcome: 'lost' }, keys: {}, messages: [] })
   })
 
-  test('a leave, renew, release or force after the release writes and publishes nothing', async () => {
+  test('a duplicate `leave`, `renew`, `release` or `force` after the release writes and publishes nothing', async () => {
     await acquire(1)
     await release()
     const nothing = { keys: {}, messages: [] }
@@ -209,7 +209,7 @@ describe('a duplicate script call that arrives late', () => {
     expect(forced).toEqual({ reply: { outcome: 'none' }, ...nothing })
   })
 
-  test("no lock script changes the next owner's hold", async () => {
+  test("no duplicate lock script call changes the next owner's hold", async () => {
     await acquire(1)
     await release()
     await fixture.run(scripts.lockAcquire, locks.acquire({ owner: OTHER, leaseMs: 20_000 }))
@@ -225,7 +225,7 @@ describe('a duplicate script call that arrives late', () => {
     expect(forced).toEqual({ reply: { outcome: 'none' }, ...untouched })
   })
 
-  test("no mutex script changes the next owner's hold", async () => {
+  test("no duplicate mutex script call changes the next owner's hold", async () => {
     await fixture.run(scripts.mutexAcquire, mutexes.acquire({ owner: OTHER, leaseMs: 20_000 }))
     const untouched = { keys: { [mutex]: text(OTHER, 20_000) }, messages: [] }
     const acquired = await fixture.run(scripts.mutexAcquire, mutexes.acquire({ leaseMs: 60_000 }))

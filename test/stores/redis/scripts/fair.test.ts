@@ -108,7 +108,7 @@ const about = (ms: number): unknown =>
 const freeze = () => fixture.raw.command('PERSIST', lock)
 
 describe("fair lock deadlines follow Redisson's rules", () => {
-  test("each new waiter's deadline adds its wait time to the previous waiter's deadline", async () => {
+  test("each new waiter's deadline is the previous waiter's deadline plus the new waiter's wait time", async () => {
     expect((await acquire(A)).keys).toEqual({ [lock]: hash({ [A]: '1' }, 30_000) })
     const second = await acquire(B, { nowMs: START + 10 })
     expect(second.reply).toEqual({
@@ -160,7 +160,7 @@ describe("fair lock deadlines follow Redisson's rules", () => {
     expect(await deadlineOf(B)).toBe(1_299_999)
   })
 
-  test('when a waiter gives up, the deadlines of later waiters move earlier by its wait time', async () => {
+  test("when a waiter gives up, the deadlines of later waiters move earlier by that waiter's wait time", async () => {
     const short = { waitMs: 5_000 }
     await acquire(A)
     const until: number[] = []
@@ -247,7 +247,7 @@ describe('the fair/acquire script', () => {
     })
   })
 
-  test('grants a duplicate request from the holder without queueing it, and only ever extends the TTL', async () => {
+  test('grants a duplicate request from the holder without queueing the holder, and only ever extends the TTL', async () => {
     await acquire(A, { leaseMs: 20_000 })
     await acquire(A, { leaseMs: 10_000 })
     expect(await acquire(A, { leaseMs: 40_000 })).toEqual({
@@ -267,7 +267,7 @@ describe('the fair/acquire script', () => {
     expect((await once(B)).reply).toEqual({ outcome: 'granted' })
   })
 
-  test('refuses a tombstoned owner and does not queue it', async () => {
+  test('refuses a tombstoned owner and does not queue that owner', async () => {
     await acquire(A)
     await acquire(B)
     await abandon(B)
@@ -384,7 +384,7 @@ describe('the fair/acquire script', () => {
       expect(await acquire(B, { leaseMs, nowMs })).toMatchObject({ reply: { outcome: 'granted' }, messages })
     })
 
-    test('notifies it if another client has moved its deadline too close', async () => {
+    test("notifies the new first waiter if another client has moved that waiter's deadline too close", async () => {
       await acquire(A, { leaseMs: 10_000 })
       await acquire(B)
       await acquire(C)
@@ -395,7 +395,7 @@ describe('the fair/acquire script', () => {
       expect(await deadlineOf(C)).toBe(START + 15_000)
     })
 
-    test('notifies it if the lock is free and the previous first waiter was evicted', async () => {
+    test('notifies the new first waiter if the lock is free and the previous first waiter was evicted', async () => {
       await acquire(A)
       await acquire(B)
       await acquire(C)
@@ -452,14 +452,14 @@ describe('fair lock scripts after the queue was deleted', () => {
     })
   })
 
-  test('notify all waiters only when the first of them rejoins', async () => {
+  test('notify all waiters only when the first waiter rejoins the queue', async () => {
     await acquire(A)
     expect((await acquire(B, { wasQueued: 1 })).messages).toEqual([toAll])
     expect((await acquire(C, { wasQueued: 1 })).messages).toEqual([])
     expect((await acquire(B, { wasQueued: 1 })).messages).toEqual([])
   })
 
-  test('delete the stale queue and deadlines when they grant the lock past an invalid first entry', async () => {
+  test('delete the stale queue and deadlines when they skip an invalid first entry and grant the lock', async () => {
     await fixture.raw.command('RPUSH', queue, B)
     await fixture.raw.command('ZADD', deadlines, START - 2_000, A)
     expect(await acquire(A)).toMatchObject({ reply: { outcome: 'granted' } })
@@ -485,7 +485,7 @@ describe('the fair/release script', () => {
     expect(step.keys[lock]).toBeUndefined()
   })
 
-  test("publishes on the plain lock's channel if the queue is empty, as do force and abandon", async () => {
+  test("publishes on the plain lock's channel if the queue is empty, as do `force` and `abandon`", async () => {
     await acquire(A)
     expect(await release(A)).toEqual({ reply: { outcome: 'released' }, keys: {}, messages: [toAll] })
     await acquire(A)
@@ -562,7 +562,7 @@ describe('the fair/skip script', () => {
   const skip = (owner: string) =>
     fixture.run(scripts.fairSkip, { ...keys, ...publishArgs, owner, nowMs: START })
 
-  test('keeps a subscribed first waiter queued, and notifies it if the lock is free', async () => {
+  test('keeps a subscribed first waiter queued, and notifies that waiter if the lock is free', async () => {
     await acquire(A)
     await acquire(B)
     expect(await skip(B)).toMatchObject({ reply: { outcome: 'kept' }, messages: [] })
@@ -603,7 +603,7 @@ describe('the fair/abandon script', () => {
     expect(await abandon(B)).toMatchObject({ reply: { outcome: 'left' }, messages: [toHead(D)] })
   })
 
-  test('notifies the next waiter of a held lock only if the lease ends before its next poll', async () => {
+  test("notifies the next waiter of a held lock only if the lease ends before that waiter's next poll", async () => {
     await acquire(A, { leaseMs: 30_000 })
     for (const owner of [B, C]) await acquire(owner)
     expect((await abandon(B)).messages).toEqual([])
@@ -642,7 +642,7 @@ describe('the fair/abandon script', () => {
 describe('fair lock scripts under adverse conditions', () => {
   const setOutOfMemory = (on: boolean) => fixture.raw.command('CONFIG', 'SET', 'maxmemory', on ? '1' : '0')
 
-  test('abandon and release succeed when the server is out of memory, while acquire fails', async () => {
+  test('`abandon` and `release` succeed when the server is out of memory, while `acquire` fails', async () => {
     await acquire(A)
     for (const owner of [B, C, D]) await acquire(owner)
     await setOutOfMemory(true)

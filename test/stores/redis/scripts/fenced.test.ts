@@ -111,7 +111,7 @@ describe('the fenced/acquire script', () => {
     expect(await token()).toEqual({ outcome: 'known', token: '4' })
   })
 
-  test('returns exact tokens up to 2^53 - 1, then `badToken`', async () => {
+  test('returns exact tokens up to 2^53 - 1, and `badToken` beyond that', async () => {
     await fixture.raw.command('SET', TOKEN, '9007199254740989')
     expect((await acquire()).reply).toEqual(granted('9007199254740990'))
     expect((await acquire()).reply).toEqual(granted(HIGHEST))

@@ -61,7 +61,7 @@ const record = (value: number | string) => text(value, 60_000)
 const round = (value: Record<string, string>) => hash(value, 60_000)
 
 describe('the latch/set script', () => {
-  test('sets the count and publishes 1, keeps an existing count, and repeats its reply to a duplicate', async () => {
+  test('sets the count and publishes 1, keeps an existing count, and gives a duplicate request the same reply', async () => {
     expect(await set(2)).toEqual({
       reply: { outcome: 'set' },
       keys: { [LATCH]: count(2), [RECORD_KEY]: record('set'), [ROUND]: round({ id: 'r1' }) },
@@ -113,7 +113,7 @@ describe('the latch/set script', () => {
 })
 
 describe('the latch/count-down script', () => {
-  test('decrements the count without publishing, and ignores a duplicate', async () => {
+  test('decrements the count without publishing, and ignores a duplicate request', async () => {
     await seed(3)
     const first = await countDown()
     expect(first).toEqual({
@@ -124,7 +124,7 @@ describe('the latch/count-down script', () => {
     expect(await countDown()).toEqual(first)
   })
 
-  test('deletes the key and publishes 0 at zero; a duplicate leaves a newly set latch alone', async () => {
+  test('deletes the key and publishes 0 at zero; a duplicate request leaves a newly set latch alone', async () => {
     await seed(1)
     expect(await countDown()).toEqual({
       reply: { outcome: 'counted', left: '0' },
@@ -225,7 +225,7 @@ describe('the latch/cancel script', () => {
 })
 
 describe('the latch/delete script', () => {
-  test('deletes the latch and publishes 0; a duplicate leaves a newly set latch alone', async () => {
+  test('deletes the latch and publishes 0; a duplicate request leaves a newly set latch alone', async () => {
     await seed(3)
     expect(await remove()).toEqual({
       reply: { outcome: 'deleted' },
@@ -295,7 +295,7 @@ describe('latch scripts under adverse conditions', () => {
     expect(await remove(quiet)).toMatchObject(refused)
   })
 
-  test('count-down and delete succeed when the server is out of memory', async () => {
+  test('`count-down` and `delete` succeed when the server is out of memory', async () => {
     await seed(3)
     await connection.command('SET', 'ballast', 'x'.repeat(2_000_000))
     await connection.command('CONFIG', 'SET', 'maxmemory', '1mb')

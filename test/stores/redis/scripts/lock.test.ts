@@ -56,7 +56,7 @@ describe('the lock/acquire script', () => {
     expect(step.keys).toEqual({ [lock]: hash({ [OTHER]: '1' }, 'none') })
   })
 
-  test('sets a TTL when the owner re-enters a lock that has none', async () => {
+  test('sets a TTL when the owner re-enters a lock that has no TTL', async () => {
     await fixture.raw.command('HSET', lock, OWNER, '1')
     const step = await fixture.run(scripts.lockAcquire, locks.acquire({ count: 2, leaseMs: 20_000 }))
     expect(step.keys).toEqual({ [lock]: hash({ [OWNER]: '2' }, 20_000) })
@@ -67,7 +67,7 @@ describe('the lock/acquire script', () => {
     ['a Redisson transaction', '0a1b2c3d-0003-4000-8000-0000000012c1:7:0a1b2c3d4e5f'],
     // Redisson's sorted sets and priority queues pick a random ID, which can be negative, each time they lock.
     ['a thread with a negative ID', '0a1b2c3d-0003-4000-8000-0000000012c1:-4503599627370497'],
-  ])('returns `busy` and names the holder when that is %s', async (_, holder) => {
+  ])('returns `busy` and names the holder when the holder is %s', async (_, holder) => {
     await fixture.raw.command('HSET', lock, holder, '1')
     const { reply } = await fixture.run(scripts.lockAcquire, locks.acquire())
     expect(reply).toEqual({ outcome: 'busy', ttlMs: -1, holder })
@@ -170,7 +170,7 @@ describe('the lock/release script', () => {
     ['shorter', 60_000, 5_000],
     ['longer', 5_000, 60_000],
   ])(
-    'sets the TTL to the remaining minimum hold when that is %s than the lease',
+    'sets the TTL to the remaining minimum hold when that time is %s than the lease',
     async (_, leaseMs, keepMs) => {
       await fixture.run(scripts.lockAcquire, locks.acquire({ leaseMs }))
       const step = await fixture.run(scripts.lockRelease, locks.release({ keepMs }), { mayShorten: true })
@@ -268,7 +268,7 @@ describe('the lock/renew script', () => {
     })
   })
 
-  test('never shortens a TTL, and sets one on a lock that has none', async () => {
+  test('never shortens a TTL, and sets a TTL on a lock that has none', async () => {
     await fixture.run(scripts.lockAcquire, locks.acquire({ leaseMs: 60_000 }))
     await fixture.raw.command('HSET', 'bare', OWNER, '1')
     const args = { locks: [lock, 'bare'], ttlMs: 30_000, owners: [OWNER, OWNER] }
@@ -324,7 +324,7 @@ describe('the lock/force script', () => {
     }
   })
 
-  test('removes only the listed one of two owners', async () => {
+  test('removes only the listed owner if the lock has two owners', async () => {
     await fixture.run(scripts.lockAcquire, locks.acquire({ leaseMs: 30_000 }))
     await fixture.raw.command('HSET', lock, OTHER, '1')
     const step = await fixture.run(scripts.lockForce, locks.force([OWNER]))

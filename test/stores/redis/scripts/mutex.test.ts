@@ -49,7 +49,7 @@ describe('the mutex/acquire script', () => {
     expect(step.keys).toEqual({ [mutex]: text(OTHER, 30_000) })
   })
 
-  test('sets a TTL on a key without one only if the caller is the holder', async () => {
+  test('sets a TTL on a key that has no TTL only if the caller is the holder', async () => {
     await fixture.raw.command('SET', mutex, OTHER)
     const busy = await fixture.run(scripts.mutexAcquire, mutexes.acquire())
     expect(busy.reply).toEqual({ outcome: 'busy', ttlMs: -1, holder: OTHER })
@@ -91,7 +91,7 @@ describe('the mutex/release script', () => {
     ['shorter', 60_000, 5_000],
     ['longer', 5_000, 60_000],
   ])(
-    'sets the TTL to the remaining minimum hold when that is %s than the lease',
+    'sets the TTL to the remaining minimum hold when that time is %s than the lease',
     async (_, leaseMs, keepMs) => {
       await fixture.run(scripts.mutexAcquire, mutexes.acquire({ leaseMs }))
       const step = await fixture.run(scripts.mutexRelease, mutexes.release({ keepMs }), { mayShorten: true })

@@ -29,7 +29,7 @@ setUpPermitServer()
 describe('the scripts that change the permit counter', () => {
   const recorded = (value = 'set') => ({ [RECORD_KEY]: text(value, 60_000) })
 
-  test('try-set initialises the counter and publishes once, and repeats its reply to a duplicate', async () => {
+  test('`try-set` initialises the counter and publishes once, and gives a duplicate request the same reply', async () => {
     const first = await trySet(5)
     expect(first).toEqual({
       reply: { outcome: 'set' },
@@ -45,7 +45,7 @@ describe('the scripts that change the permit counter', () => {
     })
   })
 
-  test('set subtracts outstanding permits from the requested total', async () => {
+  test('`set` subtracts outstanding permits from the requested total', async () => {
     expect(await set(5)).toMatchObject({ keys: { [COUNTER]: text(5, 'none') }, messages: published(5) })
     await recorder.clear()
     await seed(1, { [A]: FUTURE_MS, [B]: 1_000 })
@@ -61,7 +61,7 @@ describe('the scripts that change the permit counter', () => {
     expect(await set(1)).toMatchObject({ keys: { [COUNTER]: text(8, 'none') }, messages: [] })
   })
 
-  test('set writes an idempotency record even if the total is unchanged, so a late duplicate is ignored', async () => {
+  test('`set` writes an idempotency record even if the total is unchanged, so a late duplicate is ignored', async () => {
     await seed(5)
     expect(await set(5)).toEqual({
       reply: { outcome: 'set' },
@@ -72,7 +72,7 @@ describe('the scripts that change the permit counter', () => {
     expect((await set(5)).keys[COUNTER]).toEqual(text(2, 'none'))
   })
 
-  test('try-set repeats `exists` to a duplicate even after the counter was deleted', async () => {
+  test('`try-set` returns `exists` again to a duplicate request even after the counter was deleted', async () => {
     await seed(5)
     expect((await trySet(3)).keys).toEqual({ [COUNTER]: text(5, 'none'), ...recorded('exists') })
     await connection.command('DEL', COUNTER)
@@ -84,7 +84,7 @@ describe('the scripts that change the permit counter', () => {
     ['available plus outstanding permits', MAX_COUNT - 1, 1, 1],
     ['a negative counter', 1 - MAX_COUNT, 0, -2],
   ])(
-    'add returns `overflow` and changes nothing if %s would leave the safe integer range',
+    '`add` returns `overflow` and changes nothing if %s would leave the safe integer range',
     async (_what, available, out, change) => {
       await seed(available, Object.fromEntries([A, B].slice(0, out).map((id) => [id, FUTURE_MS])))
       expect(await addPermits(change)).toMatchObject({
@@ -100,7 +100,7 @@ describe('the scripts that change the permit counter', () => {
     },
   )
 
-  test('count exactly up to 2^53 - 1', async () => {
+  test('count permits exactly up to 2^53 - 1', async () => {
     await trySet(MAX_COUNT)
     expect((await acquire([A, B])).reply).toMatchObject({ left: String(MAX_COUNT - 2) })
     expect((await count()).reply).toMatchObject({ available: String(MAX_COUNT - 2) })
@@ -121,7 +121,7 @@ describe('the scripts that change the permit counter', () => {
     expect((await acquire([D])).reply).toMatchObject({ outcome: 'granted', left: String(MAX_COUNT - 1) })
   })
 
-  test("set and add keep the counter's TTL", async () => {
+  test("`set` and `add` keep the counter's TTL", async () => {
     await seed(1)
     await connection.command('PEXPIRE', COUNTER, 60_000)
     const before = await connection.command('PEXPIRETIME', COUNTER)
@@ -131,7 +131,7 @@ describe('the scripts that change the permit counter', () => {
     expect(await connection.command('PEXPIRETIME', COUNTER)).toBe(before)
   })
 
-  test('add publishes an increase but not a decrease, and ignores a duplicate', async () => {
+  test('`add` publishes an increase but not a decrease, and ignores a duplicate request', async () => {
     await seed(1, { [A]: FUTURE_MS })
     const first = await addPermits(4)
     expect(first).toMatchObject({
@@ -147,7 +147,7 @@ describe('the scripts that change the permit counter', () => {
   test.each([
     [-1, 4],
     [10, 14],
-  ])("add starts a missing counter from the caller's configured total (%i)", async (total, sum) => {
+  ])("`add` starts a missing counter from the caller's configured total (%i)", async (total, sum) => {
     expect((await addPermits(4, total)).keys).toMatchObject({ [COUNTER]: text(sum, 'none') })
   })
 })

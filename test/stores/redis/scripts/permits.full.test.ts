@@ -65,7 +65,7 @@ describe('the permits/acquire script', () => {
     expect(await peer.tryAcquire()).toEqual({ ids: undefined, nextExpiry: FUTURE_MS + 6_000 })
   })
 
-  test('reclaims an expired Redisson permit and publishes its return', async () => {
+  test('reclaims an expired Redisson permit and publishes that a permit is available', async () => {
     await peer.trySet(2)
     await peer.tryAcquire({ ids: [A], now: 0 })
     await peer.tryAcquire({ ids: [B], now: 0, leaseMs: 6_000 })
@@ -185,7 +185,7 @@ describe('the permits/acquire script', () => {
     expect(step.messages).toEqual(published(1))
   })
 
-  test('makes the lease set live at least as long as the counter', async () => {
+  test("gives the set of leases a TTL at least as long as the counter's", async () => {
     const ends = async (key: string) => Number(await connection.command('PEXPIRETIME', key))
     await seed(5)
     await connection.command('PEXPIRE', COUNTER, 60_000)
@@ -200,7 +200,7 @@ describe('the permits/acquire script', () => {
     expect([await ends(COUNTER), await ends(LEASES)]).toEqual([-1, -1])
   })
 
-  test('starts a lease on the later of the client and server clocks, and expires it on the earlier', async () => {
+  test("computes a lease's expiry from the later of the client and server clocks, and checks expiry against the earlier one", async () => {
     await seed(1)
     const nowMs = (await serverTime(connection)) - 60_000
     await acquire([A], { nowMs, leaseMs: 20_000 })
@@ -230,7 +230,7 @@ describe('the permits/release script', () => {
     })
   })
 
-  test('returns `gone` to a duplicate, and neither adds permits nor publishes', async () => {
+  test('returns `gone` to a duplicate request, and neither adds permits nor publishes', async () => {
     await seed(2, { [A]: FUTURE_MS })
     await release([A])
     expect(await release([A])).toEqual({
@@ -290,7 +290,7 @@ describe('the permits/release-by-ids script', () => {
     },
   )
 
-  test('releases nothing if `all` is set and some permits have expired, otherwise the live ones', async () => {
+  test('releases nothing if `all` is set and some permits have expired; without `all`, releases the unexpired permits', async () => {
     const ids = Array.from({ length: 5 }, permitId)
     const nowMs = await serverTime(connection)
     const out = Object.fromEntries(ids.map((id, i) => [id, i < 2 ? nowMs - 1_000 : FUTURE_MS]))
@@ -355,7 +355,7 @@ describe('the permits/renew script', () => {
 describe('the permits/update and permits/ttl scripts', () => {
   const ttlOf = (id: string, nowMs = 0) => run(scripts.permitsTtl, { leases: LEASES, nowMs, id })
 
-  test('update shortens or extends a lease, and returns `gone` for an expired or unknown permit', async () => {
+  test('`update` shortens or extends a lease, and returns `gone` for an expired or unknown permit', async () => {
     const nowMs = await serverTime(connection)
     await seed(0, { [A]: FUTURE_MS, [B]: nowMs - 1 })
     expect((await update(A, 5_000)).keys[LEASES]).toMatchObject({ value: { [A]: FUTURE_MS + 5_000 } })
@@ -367,7 +367,7 @@ describe('the permits/update and permits/ttl scripts', () => {
     }
   })
 
-  test('update repeats its reply to a late duplicate and changes nothing', async () => {
+  test('`update` gives a late duplicate request the same reply and changes nothing', async () => {
     await seed(0, { [A]: FUTURE_MS })
     expect(await update(A, 5_000, RECORD_KEY)).toMatchObject({
       reply: { outcome: 'updated' },
@@ -380,7 +380,7 @@ describe('the permits/update and permits/ttl scripts', () => {
     })
   })
 
-  test('ttl returns the remaining time, -1 for a permit without expiry, or `gone`', async () => {
+  test('`ttl` returns the remaining time, -1 for a permit without expiry, or `gone`', async () => {
     await seed(0, { [A]: 6_000, [B]: NO_EXPIRY })
     expect((await ttlOf(A)).reply).toEqual({ outcome: 'held', ttlMs: 6_000 })
     expect((await ttlOf(B)).reply).toEqual({ outcome: 'held', ttlMs: -1 })
@@ -537,7 +537,7 @@ describe('permit semaphore scripts under adverse conditions', () => {
     await app[Symbol.asyncDispose]()
   })
 
-  test('still release and acquire if the user may not publish; release returns `unannounced`', async () => {
+  test('still `release` and acquire if the user may not publish; release returns `unannounced`', async () => {
     await connection.command('ACL', 'SETUSER', 'mute', 'on', 'nopass', '+@all', 'allkeys', 'resetchannels')
     const mute = await raw(server.port)
     await mute.command('AUTH', 'mute', 'x')

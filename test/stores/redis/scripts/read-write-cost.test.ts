@@ -50,16 +50,19 @@ async function fill(readers: number): Promise<void> {
 describe('the number of commands that a read lock script runs', () => {
   const costs: Record<string, number[]> = {}
 
-  test.for([1, 4, 16, 100, 500])('is measured with %i other readers', async (readers) => {
-    await fill(readers)
-    const cost = {
-      enter: await enter(9_999, 30_000),
-      renew: await renew(9_999),
-      leave: await leave(9_999),
-      leaveAsLongest: await enter(9_998, 31_000).then(() => leave(9_998)),
-    }
-    for (const [what, calls] of Object.entries(cost)) (costs[what] ??= []).push(calls)
-  })
+  test.for([1, 4, 16, 100, 500])(
+    'is measured for acquire, renewal and release with %i other readers',
+    async (readers) => {
+      await fill(readers)
+      const cost = {
+        enter: await enter(9_999, 30_000),
+        renew: await renew(9_999),
+        leave: await leave(9_999),
+        leaveAsLongest: await enter(9_998, 31_000).then(() => leave(9_998)),
+      }
+      for (const [what, calls] of Object.entries(cost)) (costs[what] ??= []).push(calls)
+    },
+  )
 
   test('stays at 15 or fewer and does not grow with the number of readers', () => {
     for (const calls of Object.values(costs)) {
@@ -80,7 +83,7 @@ test.for([
   ['in arrival order', (i: number) => i],
   ['in reverse order', (i: number, n: number) => n - 1 - i],
 ] as const)(
-  '500 readers that release %s average under 15 commands each and free the lock',
+  '500 readers that release %s free the lock with fewer than 15 commands each on average',
   async ([, readerAt]) => {
     await fill(500)
     let total = 0

@@ -52,7 +52,7 @@ const endWrite = (owner: string, { tombstoneMs = 0 } = {}) =>
 const fieldsOf = async () => (await fixture.act(() => Promise.resolve())).keys[lock]?.value
 
 describe('a read/write lock script that runs twice', () => {
-  test('acquire, re-entry and leave change nothing the second time', async () => {
+  test('`acquire`, re-entry and `leave` change nothing the second time', async () => {
     for (const step of [() => read(OWNER), () => read(OWNER, { count: 2 }), () => leaveRead(OWNER, 1)]) {
       const first = await step()
       const second = await step()
@@ -65,7 +65,7 @@ describe('a read/write lock script that runs twice', () => {
     }
   })
 
-  test('release publishes only the first time, then returns `gone` or `taken`', async () => {
+  test('`release` publishes only the first time, then returns `gone` or `taken`', async () => {
     await read(OWNER)
     expect((await endRead(OWNER)).messages).toHaveLength(1)
     expect(await endRead(OWNER)).toEqual({ reply: { outcome: 'gone' }, keys: {}, messages: [] })
@@ -79,7 +79,7 @@ describe('a read/write lock script that runs twice', () => {
 })
 
 describe('a duplicate read/write lock call that arrives late', () => {
-  test('an acquire after the release is refused by the tombstone of the same mode only', async () => {
+  test('a duplicate acquire after the release is refused only by a tombstone of the same mode (read or write)', async () => {
     await read(OWNER)
     await endRead(OWNER, { tombstoneMs: 60_000 })
     expect((await read(OWNER)).reply).toEqual({ outcome: 'dead' })
@@ -92,7 +92,7 @@ describe('a duplicate read/write lock call that arrives late', () => {
     expect((await write(OWNER)).reply).toEqual({ outcome: 'dead' })
   })
 
-  test('a re-entry after the release returns `lost` and acquires nothing', async () => {
+  test('a duplicate re-entry after the release returns `lost` and acquires nothing', async () => {
     await read(OTHER)
     await read(OWNER)
     await endRead(OWNER)
@@ -103,7 +103,7 @@ describe('a duplicate read/write lock call that arrives late', () => {
     expect(await fieldsOf()).toBeUndefined()
   })
 
-  test('a re-entry after its leave is removed, with its hold key, by the final release', async () => {
+  test('the final release removes a duplicate re-entry that arrived after its `leave`, including the hold key', async () => {
     await read(OWNER)
     await read(OWNER, { count: 2 })
     await leaveRead(OWNER, 1)
@@ -111,7 +111,7 @@ describe('a duplicate read/write lock call that arrives late', () => {
     expect((await endRead(OWNER)).keys).toEqual({})
   })
 
-  test('a leave after a new re-entry keeps the lock held', async () => {
+  test('a duplicate `leave` after a new re-entry keeps the lock held', async () => {
     await read(OWNER)
     await read(OWNER, { count: 2 })
     await leaveRead(OWNER, 1)

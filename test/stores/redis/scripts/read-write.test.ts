@@ -96,7 +96,7 @@ describe('the read/acquire script', () => {
     expect(messages).toEqual([])
   })
 
-  test('adds a hold key per re-entry, extends the first key to cover it, and ignores a duplicate', async () => {
+  test('adds a hold key per re-entry, extends the first hold key to the new lease, and ignores a duplicate request', async () => {
     await read(OWNER, 30_000)
     await read(OWNER, 10_000, { count: 2 })
     const third = await read(OWNER, 60_000, { count: 3 })
@@ -171,7 +171,7 @@ describe('the read/acquire script', () => {
       expect(step).toMatchObject({ reply: { outcome: 'foreign' }, keys: { [lock]: hash(fields, 'none') } })
   })
 
-  test('joins a read lock that has no TTL and sets one', async () => {
+  test('joins a read lock that has no TTL and sets a TTL', async () => {
     await fixture.raw.command('HSET', lock, 'mode', 'read', OTHER, '1')
     expect((await read(OWNER, 20_000)).keys[lock]).toEqual(
       hash({ mode: 'read', [OTHER]: '1', [OWNER]: '1' }, 20_000),
@@ -287,7 +287,7 @@ describe('the read/release script', () => {
     })
   })
 
-  test('removes an expired reader, returning `taken` if others remain, or else `gone` and publishing 0', async () => {
+  test('removes an expired reader, and returns `taken` if other readers remain; otherwise returns `gone` and publishes 0', async () => {
     expect((await endRead(OWNER)).reply).toEqual({ outcome: 'gone' })
     await read(OTHER)
     await read(OWNER)
@@ -398,7 +398,7 @@ describe('the read/inspect and write/inspect scripts', () => {
     expect(await inspectBoth()).toEqual([{ outcome: 'foreign' }, { outcome: 'foreign' }])
   })
 
-  test('report a minimum-hold placeholder in the mode that it was released from', async () => {
+  test('report a lock kept for its minimum hold in the mode (read or write) that was released', async () => {
     await write(OWNER)
     await endWrite(OWNER, { keepMs: 10_000 })
     expect(await inspectBoth()).toEqual([free, heldBy(`${OWNER}:00`, '1')])
@@ -446,7 +446,7 @@ describe('the read/force and write/force scripts', () => {
     })
   })
 
-  test('return `none` for the other mode or for unlisted owners', async () => {
+  test('return `none` if the lock is held in the other mode or by owners that are not listed', async () => {
     await read(OWNER)
     const reading = { [lock]: hash({ mode: 'read', [OWNER]: '1' }, 30_000) }
     for (const step of [await force('write', OWNER), await force('read', OTHER), await force('read')])
@@ -489,7 +489,7 @@ describe('the write/acquire script', () => {
     expect((await write(OWNER)).reply).toEqual({ ...busyWith(OWNER), outcome: 'reading' })
   })
 
-  test('returns `lost` for a re-entry without a hold, and `dead` for a write tombstone, which allows reads', async () => {
+  test('returns `lost` for a re-entry without a hold, and `dead` for an owner with a write tombstone, which does not block reads', async () => {
     expect((await write(OWNER, 30_000, 2)).reply).toEqual({ outcome: 'lost' })
     await fixture.raw.command('SET', tombstoneOf(`${OWNER}:write`), '1', 'PX', 60_000)
     expect((await write(OWNER)).reply).toEqual({ outcome: 'dead' })

@@ -80,7 +80,7 @@ describe('a lock held by Holdfast, as Redisson sees it', () => {
     expect(await peer.isLocked()).toBe(false)
   })
 
-  test("reports its TTL to Redisson's tryAcquire, and is unaffected by Redisson's unlock and renewal", async () => {
+  test("reports its TTL to Redisson's tryAcquire(), and is unaffected by Redisson's unlock and renewal", async () => {
     await acquire({ leaseMs: 20_000 })
     const ttl = await peer.tryAcquire(60_000)
     expect(ttl).toSatisfy((ms: number) => ms > 0 && ms <= 20_000)
@@ -110,7 +110,7 @@ describe('a lock held by Holdfast, as Redisson sees it', () => {
     expect(await subscription.take()).toEqual([{ channel: LOCK_CHANNEL, payload: '0' }])
   })
 
-  test('leaves a tombstone that Redisson does not mistake for its own unlock latch', async () => {
+  test("leaves a tombstone that Redisson does not mistake for Redisson's own unlock latch key", async () => {
     await fixture.run(scripts.lockRelease, locks.release({ tombstoneMs: 60_000 }))
     expect(await peer.tryAcquire(20_000)).toBeUndefined()
     expect(await peer.unlock('3f0c')).toBe(1)
@@ -156,7 +156,7 @@ describe("a lock shared with Redisson, as Holdfast's scripts see it", () => {
     expect(await acquire()).toEqual({ outcome: 'granted' })
   })
 
-  test("shows Redisson's hold count, which leave, release and renew do not change", async () => {
+  test("shows Redisson's hold count, which `leave`, `release` and `renew` do not change", async () => {
     await peer.tryAcquire(20_000)
     await peer.tryAcquire(20_000)
     const seen = await fixture.run(scripts.lockInspect, { lock })
@@ -168,7 +168,7 @@ describe("a lock shared with Redisson, as Holdfast's scripts see it", () => {
     expect(renewed.keys).toEqual(untouched)
   })
 
-  test("fails to renew after Redisson's forceUnlock, and a release leaves the new holder alone", async () => {
+  test("fails to renew after Redisson's forceUnlock(), and a release leaves the new holder alone", async () => {
     await acquire()
     const forced = await fixture.act(() => peer.forceUnlock())
     expect(forced).toEqual({ reply: true, keys: {}, messages: [unlocked] })
@@ -184,7 +184,7 @@ describe("a lock shared with Redisson, as Holdfast's scripts see it", () => {
     })
   })
 
-  test("is not freed by Redisson's unlock after Holdfast has force-released and acquired it", async () => {
+  test("is not freed by Redisson's unlock after Holdfast has force-released and acquired the lock", async () => {
     await peer.tryAcquire()
     const { reply, messages } = await fixture.run(scripts.lockForce, locks.force([OTHER]))
     expect({ reply, messages }).toEqual({ reply: { outcome: 'freed' }, messages: [unlocked] })
@@ -197,7 +197,7 @@ describe("a lock shared with Redisson, as Holdfast's scripts see it", () => {
     })
   })
 
-  test('gets its TTL back at the next renewal after another client shortened it', async () => {
+  test('gets its TTL back at the next renewal after another client shortened the TTL', async () => {
     await acquire({ leaseMs: 60_000 })
     await fixture.raw.command('PEXPIRE', lock, 5_000)
     const { keys } = await fixture.run(scripts.lockRenew, { locks: [lock], ttlMs: 30_000, owners: [OWNER] })

@@ -33,7 +33,7 @@ beforeAll(async () => {
 afterAll(() => server.stop())
 
 test.for(['lock', 'read-write', 'mutex', 'semaphore'] as const)(
-  'the %s reservation keys of "a" and "{a}" differ',
+  'the lock names "a" and "{a}" have different %s reservation keys',
   (family, { expect }) => {
     expect(reservationKey(family, '{a}')).not.toBe(reservationKey(family, 'a'))
   },
@@ -54,7 +54,7 @@ function objectOf(
 }
 
 test.concurrent.for(Object.keys(RULES) as Kind[])(
-  'under the ACL rules of the earlier release, an overtaken waiter reserves a %s and is served before a newcomer',
+  'with the ACL rules documented for the previous version, an overtaken waiter reserves a %s and is served before a newcomer',
   async (kind, { expect, onTestFinished }) => {
     await server.send('ACL', 'SETUSER', kind, 'on', '>secret', ...`${EVERY_USER} ${RULES[kind]}`.split(' '))
     const proxy = await startProxy({ port: server.port })

@@ -78,7 +78,7 @@ describe('the semaphore/acquire script', () => {
     expect(await acquire(2)).toEqual(first)
   })
 
-  test('refreshes the idempotency record for a duplicate, so that WAIT has a write to confirm', async () => {
+  test('refreshes the idempotency record for a duplicate request, so that WAIT has a write to confirm', async () => {
     await seed(3)
     await acquire(2)
     const again = await run(scripts.semaphoreAcquire, {
@@ -102,7 +102,7 @@ describe('the semaphore/acquire script', () => {
     expect((await acquire(1)).reply).toEqual({ outcome: 'busy', available: '-4' })
   })
 
-  test('returns `uninitialised` for a missing counter, or initialises it and publishes the remainder', async () => {
+  test('returns `uninitialised` for a missing counter, or initialises the counter and publishes the number of permits left', async () => {
     expect(await acquire(1)).toEqual({ reply: { outcome: 'uninitialised' }, keys: {}, messages: [] })
     expect(await acquire(1, 5)).toEqual({
       reply: { outcome: 'granted', left: '4' },
@@ -175,7 +175,7 @@ describe('the semaphore/end script', () => {
     expect(await end(2)).toMatchObject({ reply: { outcome: 'gone' }, keys: { [COUNTER]: count(3) } })
   })
 
-  test('undoes a cancelled acquire once if it was applied, and otherwise only marks it as ended', async () => {
+  test('undoes a cancelled acquire once if that acquire was applied, and otherwise only marks the request as ended', async () => {
     await seed(3)
     await acquire(2)
     expect(await end(0)).toMatchObject({
@@ -193,7 +193,7 @@ describe('the semaphore/end script', () => {
     })
   })
 
-  test('undoes a cancelled add without publishing', async () => {
+  test('undoes a cancelled `add` without publishing', async () => {
     await seed(1)
     await add(5)
     expect(await end(0)).toMatchObject({ keys: { [COUNTER]: count(1) }, messages: [] })
@@ -220,7 +220,7 @@ describe('the semaphore/end script', () => {
 })
 
 describe('the semaphore/add script', () => {
-  test('adds permits, publishes the new count, and ignores a duplicate', async () => {
+  test('adds permits, publishes the new count, and ignores a duplicate request', async () => {
     await seed(1)
     expect(await add(2)).toEqual({
       reply: { outcome: 'added' },
@@ -234,7 +234,7 @@ describe('the semaphore/add script', () => {
     })
   })
 
-  test('creates a missing counter from the initial value, or returns `missing` without one', async () => {
+  test('creates a missing counter from the initial value, or returns `missing` if no initial value is given', async () => {
     expect(await add(2, 5)).toMatchObject({ keys: { [COUNTER]: count(7) }, messages: published(7) })
     await recorder.clear()
     expect(await add(2, -1)).toEqual({
@@ -251,7 +251,7 @@ describe('the semaphore/add script', () => {
     expect(await add(-3)).toMatchObject({ keys: { [COUNTER]: text(-2, 50_000) }, messages: published(0) })
   })
 
-  test('returns `overflow` beyond 2^53 - 1, and repeats that reply to a duplicate', async () => {
+  test('returns `overflow` beyond 2^53 - 1, and gives a duplicate request the same reply', async () => {
     await seed(String(MAX_COUNT))
     expect(await add(1)).toMatchObject({ reply: { outcome: 'overflow' }, messages: [] })
     await seed(1)
@@ -303,7 +303,7 @@ describe('the semaphore/drain script', () => {
 })
 
 describe('the semaphore/set script', () => {
-  test('sets and publishes the count, keeps an existing counter, and repeats its reply to a duplicate', async () => {
+  test('sets and publishes the count, keeps an existing counter, and gives a duplicate request the same reply', async () => {
     expect(await set(3)).toEqual({
       reply: { outcome: 'set' },
       keys: { [COUNTER]: count(3), [RECORD_KEY]: record('set') },

@@ -66,7 +66,7 @@ async function reply<A, R>(definition: ScriptDefinition<A, R>, args: A): Promise
   return definition.decode(await evaluate(connection, definition, args))
 }
 
-test('the last of 4,000 readers in a sparse hash blocks a writer and is found by inspect', async () => {
+test('the last of 4,000 readers in a sparsely filled Redis hash blocks a writer and is found by `inspect`', async () => {
   const holder = await makeSparseHash('mode', 'read')
   const args = { lock: LOCK, tombstone: 'none', owner: OWNER, count: 1, leaseMs: 30_000 }
   expect(await reply(scripts.writeAcquire, { ...UNRESERVED, ...args })).toEqual({
@@ -78,13 +78,13 @@ test('the last of 4,000 readers in a sparse hash blocks a writer and is found by
   expect(await reply(scripts.readInspect, { lock: LOCK })).toMatchObject({ outcome: 'held' })
 })
 
-test('the last of 4,000 holders in a sparse hash blocks another owner of a plain lock', async () => {
+test('the last of 4,000 holders in a sparsely filled Redis hash blocks another owner of a plain lock', async () => {
   const holder = await makeSparseHash()
   const busy = { outcome: 'busy', ttlMs: -1, holder }
   expect(await reply(scripts.lockAcquire, locks.acquire({ owner: 'another' }))).toEqual(busy)
 })
 
-test('write/acquire returns `foreign` for an unrelated field in a sparse hash', async () => {
+test('write/acquire returns `foreign` for an unrelated field in a sparsely filled Redis hash', async () => {
   const last = await makeSparseHash('mode', 'read')
   await connection.command('HDEL', LOCK, last)
   await connection.command('HSET', LOCK, 'colour', 'red')

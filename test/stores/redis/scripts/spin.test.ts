@@ -30,7 +30,7 @@ describe('the spin/release script', () => {
     ['shorter', 60_000, 5_000],
     ['longer', 5_000, 60_000],
   ])(
-    'sets the TTL to the remaining minimum hold when that is %s than the lease',
+    'sets the TTL to the remaining minimum hold when that time is %s than the lease',
     async (_, leaseMs, keepMs) => {
       await acquire({ leaseMs })
       expect(await release({ keepMs }, true)).toEqual({

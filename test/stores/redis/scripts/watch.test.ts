@@ -87,7 +87,7 @@ const TYPES: Readonly<Record<string, readonly (readonly string[])[]>> = {
 
 describe('the watch snapshot script', () => {
   test.each(Object.entries(TYPES))(
-    'changes the fingerprint when a %s changes, and restores it with the value',
+    'changes the fingerprint when a %s changes, and returns the old fingerprint once the value is restored',
     async (_type, steps) => {
       const fingerprints: (string | undefined)[] = []
       for (const command of steps) {

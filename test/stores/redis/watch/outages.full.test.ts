@@ -11,7 +11,7 @@ const CLIENTS = [
 ] as const
 
 describe.each(CLIENTS)('a watch over %s', (_name, client) => {
-  test('reports writes made while the subscriber was disconnected once it reconnects', async () => {
+  test('reports writes made while the subscriber was disconnected once the subscriber reconnects', async () => {
     await using fixture = await openWatchServer('KEA')
     const holdfast = fixture.holdfast({}, await client(fixture, fixture.port))
     const byName = await readyWatch(fixture, holdfast, { keys: ['a', 'b'], interval: HOUR_MS })
@@ -99,7 +99,7 @@ describe.each(CLIENTS)('a watch over %s', (_name, client) => {
     await recorded.until('create a', 'change a')
   })
 
-  test('detects FLUSHALL, which sends no notification, by its safety poll', async () => {
+  test('detects FLUSHALL, which sends no notification, with its periodic safety poll', async () => {
     await using fixture = await openWatchServer('KEA')
     const holdfast = fixture.holdfast({}, await client(fixture, fixture.port))
     await fixture.command('SET', 'a', '1')

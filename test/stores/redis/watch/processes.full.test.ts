@@ -26,7 +26,7 @@ test.each(['', 'KEA'] as const)(
   },
 )
 
-test('another watching process handles a change again if the lock holder dies while handling it', async () => {
+test('another watching process handles a change again if the lock holder dies while handling that change', async () => {
   await using fixture = await openWatchServer('KEA')
   await fixture.command('SET', 'config', '0')
   await using first = member(fixture, 'first', 'slow')

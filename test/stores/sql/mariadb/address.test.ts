@@ -29,7 +29,7 @@ afterAll(async () => {
 })
 
 describe.each(['mysql2', 'mariadb'])('a database URL opened with %s', (library) => {
-  it('reaches the same server and database as in release c80bc81', async () => {
+  it('reaches the same server and database as in the earlier release (c80bc81)', async () => {
     const open = await releasedOpenSql()
     const socket = join(secure.dir, 'socket')
     const queries = [
@@ -52,7 +52,7 @@ describe.each(['mysql2', 'mariadb'])('a database URL opened with %s', (library) 
     expect(await rowAt(url, { library, sql: LOCATION_QUERY })).toBe(`test ${plain.port}`)
   })
 
-  it('uses TLS for every parameter that requests it, and refuses a server without TLS', async () => {
+  it('uses TLS for every parameter that requests TLS, and refuses a server without TLS', async () => {
     for (const query of TLS_QUERY_STRINGS)
       expect(
         await rowAt(`${secure.url}?${query}&ssl-ca=${files.ca}`, { library, sql: VERSION }),

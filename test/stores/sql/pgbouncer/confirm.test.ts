@@ -28,7 +28,7 @@ async function connect(): Promise<pg.Client> {
   return client
 }
 
-test('confirm works while transactions occupy all server connections of the pooler', async () => {
+test('confirm() works while transactions occupy all server connections of the pooler', async () => {
   const [held, lost] = [await holdfast.lock('held').acquire(), await holdfast.lock('lost').acquire()]
   await using operator = await Holdfast.connect(server.url)
   await operator.lock('lost').forceRelease()
@@ -38,7 +38,7 @@ test('confirm works while transactions occupy all server connections of the pool
   await expect(lost.confirm((text) => second.query(text))).rejects.toMatchObject({ reason: 'stolen' })
 })
 
-test("confirm refuses a client without a transaction, although the lock's row is locked", async () => {
+test("confirm() refuses a client without a transaction, although the lock's row is locked", async () => {
   const lease = await holdfast.lock('outside').acquire()
   const [inside, outside] = [await connect(), await connect()]
   await inside.query('BEGIN')

@@ -65,7 +65,7 @@ afterAll(async () => {
 describe.each(['pg', 'postgres'])('a database URL opened with %s', (library) => {
   const encrypted = (url: string) => rowAt(url, { library, sql: ENCRYPTED })
 
-  it('reaches the same database and schema as in release c80bc81', async () => {
+  it('reaches the same database and schema as in the earlier release (c80bc81)', async () => {
     const open = await releasedOpenSql()
     const server = plain.url.replace(/\/postgres$/, '')
     const reached = new Set<string>()
@@ -107,7 +107,7 @@ describe.each(['pg', 'postgres'])('a database URL opened with %s', (library) => 
       )
   })
 
-  it('uses TLS for every parameter that requests it, and refuses a server without TLS', async () => {
+  it('uses TLS for every parameter that requests TLS, and refuses a server without TLS', async () => {
     for (const query of [...TLS_QUERY_STRINGS, 'channel_binding=require'])
       expect(await encrypted(`${secure.url}?${query}&sslrootcert=${files.ca}`), query).toBe('true')
     const refusals = [...TLS_QUERY_STRINGS, 'channel_binding=require'].map((query) =>
@@ -116,13 +116,13 @@ describe.each(['pg', 'postgres'])('a database URL opened with %s', (library) => 
     await Promise.all(refusals)
   })
 
-  it('follows PGSSLMODE, even with a trailing carriage return, unless it sets sslmode itself', async () => {
+  it('follows PGSSLMODE, even with a trailing carriage return, unless the URL sets sslmode itself', async () => {
     vi.stubEnv('PGSSLMODE', 'no-verify\r')
     expect(await encrypted(secure.url)).toBe('true')
     expect(await encrypted(`${secure.url}?sslmode=disable`)).toBe('false')
   })
 
-  it('verifies the certificate according to sslmode, and treats `require` as release c80bc81 did', async () => {
+  it('verifies the certificate according to sslmode, and treats `require` as the earlier release (c80bc81) did', async () => {
     expect(await encrypted(`${secure.url}?sslmode=no-verify`)).toBe('true')
     expect(await encrypted(`${secure.url}?sslmode=require&uselibpqcompat=true`)).toBe('true')
     for (const query of [
@@ -172,7 +172,7 @@ describe.each(['pg', 'postgres'])('a database URL opened with %s', (library) => 
   )
 })
 
-it('warns about search_path in the URL, unless the `table` option names a schema', async () => {
+it('Holdfast warns about search_path in the URL, unless the `table` option names a schema', async () => {
   using emitted = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined)
   const url = `${plain.url}?search_path=billing`
   await (await Holdfast.connect(url, { table: 'billing.locks' })).close()

@@ -157,7 +157,7 @@ describe('row-level security', () => {
     expect(findingCodes(await diagnose({ table }))).toEqual(HEALTHY_FINDINGS)
   })
 
-  test('rejects an acquire instead of admitting a second holder', async () => {
+  test('makes an acquire fail instead of admitting a second holder', async () => {
     await using owner = await Holdfast.connect(server.url, { table })
     await using tenant = await Holdfast.connect(url, { table })
     await using lease = await owner.lock('hidden').acquire()
@@ -255,7 +255,7 @@ describe('the doctor, checking the subscriber,', () => {
     return report.findings.filter(({ subject }) => subject === 'client')
   }
 
-  it('reports one that is connected to another database', async () => {
+  it('reports a subscriber that is connected to another database', async () => {
     await admin.query('CREATE DATABASE other')
     const subscriber = new pg.Pool({ connectionString: server.url.replace(/postgres$/, 'other') })
     expect(await clientFindings(subscriber)).toMatchObject([
@@ -263,7 +263,7 @@ describe('the doctor, checking the subscriber,', () => {
     ])
   })
 
-  it('reports one that cannot connect or is turned off', async () => {
+  it('reports a subscriber that cannot connect or is turned off', async () => {
     const unreachable = new pg.Pool({ host: '127.0.0.1', port: await freePort() })
     expect(await clientFindings(unreachable)).toMatchObject([
       { code: 'subscriber-fails', severity: 'warning' },

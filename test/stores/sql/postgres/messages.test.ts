@@ -54,7 +54,7 @@ test('a release succeeds when its notification does not fit into the queue', asy
   }
 })
 
-test('a waiter registers on a locked row after the commit, without blocking a connection meanwhile', async () => {
+test('a waiter registers on a locked row once the locking transaction commits, without blocking a connection meanwhile', async () => {
   await fixture.holdfast().lock('marked').acquire()
   const session = await fixture.connection()
   await session.query('BEGIN')
@@ -73,7 +73,7 @@ test('a waiter registers on a locked row after the commit, without blocking a co
   subscription.close()
 })
 
-test('grants no lock if the table lacks the wait_ms column, which a release needs', async () => {
+test('no lock is granted if the table lacks the wait_ms column, which a release needs', async () => {
   const { create } = fixture.profile.dialect
   await fixture.query(create.replace('holdfast_locks', 'older').replace(/.*wait_ms.*\n/, ''))
   const holdfast = fixture.holdfast({ table: 'older' })
@@ -82,7 +82,7 @@ test('grants no lock if the table lacks the wait_ms column, which a release need
   expect(await fixture.queryNumber('SELECT count(*) FROM older')).toBe(0)
 })
 
-test('S30: most updates of a busy lock stay heap-only while an old transaction is open', async () => {
+test('S30: most updates of a busy lock remain heap-only (HOT) updates while an old transaction is open', async () => {
   const old = await fixture.connection()
   await old.query('BEGIN ISOLATION LEVEL REPEATABLE READ')
   await old.query('SELECT 1 FROM holdfast_locks')
@@ -93,7 +93,10 @@ test('S30: most updates of a busy lock stay heap-only while an old transaction i
   // The server flushes its statistics when the connection closes.
   await holdfast.close()
   const counts = "SELECT n_tup_upd, n_tup_hot_upd FROM pg_stat_user_tables WHERE relname = 'holdfast_locks'"
-  await eventually(async () => (await fixture.queryNumber(counts)) >= 500, 'the statistics include the updates')
+  await eventually(
+    async () => (await fixture.queryNumber(counts)) >= 500,
+    'the statistics include the updates',
+  )
   const [[updates, hotUpdates] = []] = await fixture.query(counts)
   expect(Number(hotUpdates)).toBeGreaterThan(Number(updates) / 2)
 })
@@ -114,7 +117,7 @@ test('S7: notifications wake a waiter again after a server restart', async () =>
   expect(causes().at(-1)).toBe('message')
 })
 
-test('S7: a subscription started while the server is down receives releases once it is back', async () => {
+test('S7: a subscription started while the server is down receives releases once the server is back', async () => {
   const hints: WakeHint[] = []
   await fixture.server.kill()
   const subscription = fixture

@@ -13,15 +13,19 @@ const store = new ServerStore('postgres', () => startPostgres({ fast: true }))
 
 await sharedObjectsSuite('c80bc81', store)
 
-test('a program written for release c80bc81 runs on the current build', { timeout: 300_000 }, async () => {
-  build()
-  expect(await runProgram(store.url)).toEqual([
-    'leaders',
-    'inspection',
-    'stored values',
-    'options',
-    'confirm',
-    'otel',
-    'closing',
-  ])
-})
+test(
+  'a program written for the earlier release (c80bc81) runs on the current build',
+  { timeout: 300_000 },
+  async () => {
+    build()
+    expect(await runProgram(store.url)).toEqual([
+      'leaders',
+      'inspection',
+      'stored values',
+      'options',
+      'confirm',
+      'otel',
+      'closing',
+    ])
+  },
+)

@@ -33,7 +33,7 @@ describe.concurrent('process lifetime', () => {
   lifetimeTests(() => server.url, ['lock', 'multiLock', 'semaphore', 'leader', 'campaign'])
 })
 
-describe.concurrent('connections', () => {
+describe.concurrent('PostgreSQL connections', () => {
   test.for(LIBRARIES)(
     'over %s leave no backend behind if the cancel request is lost',
     async (library, { expect }) => {
@@ -71,7 +71,7 @@ describe.concurrent('connections', () => {
   )
 
   test.for(Object.entries(pools))(
-    'over %s are replaced without losing a notification when they are used for LISTEN',
+    'over %s are replaced without losing a notification if they are used for LISTEN',
     async ([name, open], { expect }) => {
       const received = new Set<string>()
       const drops: unknown[] = []
@@ -108,7 +108,9 @@ describe.concurrent('connections', () => {
   )
 })
 
-test('statements that were prepared for a small table do not scan it when it grows', async ({ expect }) => {
+test('statements that were prepared for a small table do not scan the whole table after it has grown', async ({
+  expect,
+}) => {
   const holdfast = holdfastOver(await driverAt(server.url, 'pg'), 'growing')
   const useNames = async (count: number) => {
     for (let i = 0; i < count; i++) await holdfast.lock(`name:${i}`).using(() => undefined)

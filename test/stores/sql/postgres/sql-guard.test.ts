@@ -91,7 +91,7 @@ describe('SqlGuard on PostgreSQL', () => {
     expect(await floor()).toEqual(['2'])
   })
 
-  test('rejects a token once a higher one has sealed the resource', async () => {
+  test('rejects a token once seal() has been called with a higher token', async () => {
     expect(await sealAndRead(a, 1)).toBe(100)
     expect(await sealAndRead(b, 2)).toBe(100)
     await expect(checkAndWrite(a, 1, 0)).rejects.toMatchObject(staleTokenError(1, 2))
@@ -101,7 +101,7 @@ describe('SqlGuard on PostgreSQL', () => {
     expect(await floor()).toEqual(['2'])
   })
 
-  test('does not prevent a lost update if holders read without sealing', async () => {
+  test('does not prevent a lost update if holders read without calling seal()', async () => {
     // Neither holder seals. Each presents its token only when it writes.
     const [seenByA, seenByB] = [await balance(a), await balance(b)]
     await checkAndWrite(a, 1, seenByA + 10)
@@ -109,7 +109,7 @@ describe('SqlGuard on PostgreSQL', () => {
     expect(await balance(a)).toBe(105)
   })
 
-  test('a seal waits for a writer that has passed its check, and then sees the write', async () => {
+  test("seal() waits for a writer that has passed check(), and then sees that writer's changes", async () => {
     await sealAndRead(a, 1)
     await a.query('BEGIN')
     await guard.check(queryOn(a), resource, 1)
@@ -127,7 +127,7 @@ describe('SqlGuard on PostgreSQL', () => {
     await expect(checkAndWrite(a, 1, 2)).rejects.toMatchObject(staleTokenError(1, 2))
   })
 
-  test('a check that waits for a newer seal is rejected once the seal commits', async () => {
+  test('a check() that waits for a seal() with a higher token is rejected once the seal() commits', async () => {
     await sealAndRead(a, 1)
     await b.query('BEGIN')
     expect(await sealAndRead(b, 2)).toBe(100)
@@ -139,7 +139,7 @@ describe('SqlGuard on PostgreSQL', () => {
     expect(await balance(b)).toBe(100)
   })
 
-  test('a check also raises the high-water mark, unless its transaction rolls back', async () => {
+  test('check() also raises the highest recorded token, unless its transaction rolls back', async () => {
     await b.query('BEGIN')
     await guard.check(queryOn(b), resource, 7)
     await b.query('ROLLBACK')
@@ -169,7 +169,7 @@ describe('SqlGuard on PostgreSQL', () => {
     await a.query('ROLLBACK')
   })
 
-  test('rejects a check outside a transaction with a TypeError', async () => {
+  test('rejects check() outside a transaction with a TypeError', async () => {
     await sealAndRead(a, 1)
     const error = await guard.check(queryOn(b), resource, 1).catch((reason: unknown) => reason)
     expect(error).toBeInstanceOf(TypeError)
@@ -201,7 +201,7 @@ describe.each(['REPEATABLE READ', 'SERIALIZABLE'])('SqlGuard at %s loses no comm
   const begin = (client: Client) => client.query(`BEGIN ISOLATION LEVEL ${level}`)
   const refused = { code: '40001' }
 
-  test('when a new holder seals while the previous holder is writing', async () => {
+  test('when a new holder calls seal() while the previous holder is writing', async () => {
     const seen = await sealAndRead(a, 1)
     await begin(a)
     await guard.check(queryOn(a), resource, 1)

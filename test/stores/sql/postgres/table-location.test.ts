@@ -106,7 +106,7 @@ describe.each([
     expect(warnings).toHaveLength(1)
   })
 
-  test('confirms in a transaction whose search_path has another table of that name', async () => {
+  test('lets confirm() succeed in a transaction whose search_path has another table with the same name', async () => {
     const table = newName()
     await create('b', table)
     const lease = await (await open('a', { table })).lock('job').acquire()
@@ -132,7 +132,7 @@ describe('the resolved lock table', () => {
   test.each([
     ['the next one in the path', ['a', 'b'], ['b']],
     ['a new one in the first schema', ['b'], ['a']],
-  ])('is replaced by %s after it is dropped', async (_title, before, after) => {
+  ])('is replaced by %s after the resolved table is dropped', async (_title, before, after) => {
     const table = newName()
     for (const schema of before) await create(schema, table)
     const holdfast = await open('a, b', { table })
@@ -239,7 +239,7 @@ describe('a custom pg stream', () => {
   test.each([
     ['a subclass of Socket', () => new Tunnel()],
     ['a connected socket', connected],
-  ])('that is %s is refused on a client and used by a pool', async (_title, stream) => {
+  ])('that is %s is refused on a pg.Client, but accepted on a pg.Pool', async (_title, stream) => {
     const settings = { ...(await login()), stream }
     const client = new pg.Client(settings)
     await client.connect()

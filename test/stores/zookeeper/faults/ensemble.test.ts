@@ -66,7 +66,7 @@ test('fault 125: a session moves to another server when its server stops respond
 
 // When a leader learns of activity in its followers' sessions is undocumented, so test every version.
 test.each(ZOOKEEPER_VERSIONS)(
-  "fault 126: on %s, a session's validity ends before the session expires if its server is partitioned",
+  'fault 126: on %s, a client on a partitioned server stops trusting its session before the session expires',
   async (version) => {
     // The worst allowed case is a session timeout of two ticks. The follower keeps serving for ten more seconds.
     await using ensemble = await startEnsemble({ version, settings: { tickTime: 2_000 } })

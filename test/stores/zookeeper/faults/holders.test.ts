@@ -37,14 +37,17 @@ test.concurrent(
   },
 )
 
-test.concurrent('fault 128: a holder keeps its lock across a reconnect and can extend it', async () => {
-  const { holdfast, cable } = await fixture.proxied()
-  const lease = await holdfast.lock('128').acquire()
-  cable.cutClients()
-  await lease.extend(40_000)
-  expect(await (await fixture.holdfast()).lock('128').tryAcquire()).toBeNull()
-  expect(await lease.release()).toBe('released')
-})
+test.concurrent(
+  'fault 128: a holder keeps its lock across a reconnect and can extend the lease',
+  async () => {
+    const { holdfast, cable } = await fixture.proxied()
+    const lease = await holdfast.lock('128').acquire()
+    cable.cutClients()
+    await lease.extend(40_000)
+    expect(await (await fixture.holdfast()).lock('128').tryAcquire()).toBeNull()
+    expect(await lease.release()).toBe('released')
+  },
+)
 
 test.concurrent(
   'fault 131: calls made while no server is reachable complete in the new session',

@@ -91,7 +91,7 @@ test.concurrent('fault 152: a permit acquire that times out without a reply leav
 })
 
 test.concurrent(
-  'fault 152: a permit waiter whose first reply arrives after the timeout acquires and leaves no extra nodes',
+  'fault 152: a permit waiter whose first reply arrives after the timeout still acquires, and leaves no extra nodes',
   async () => {
     const { holdfast, cable } = await fixture.proxied({ commandTimeout: 500 })
     const first = await (await fixture.holdfast()).permitSemaphore('152-late', { permits: 1 }).acquire()

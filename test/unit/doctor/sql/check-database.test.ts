@@ -149,7 +149,7 @@ const PROBLEMS: readonly (readonly [FindingCode, FindingSeverity, FactOverrides,
 ]
 
 describe.each(PROBLEMS)('the database finding %s (%s)', (code, severity, overrides, what) => {
-  it('is the only one reported for its condition', () => {
+  it('is the only finding for a database with that problem', () => {
     const findings = findingsFor(overrides)
     expect(findings.map((finding) => [finding.code, finding.severity])).toEqual([[code, severity]])
     expect(findings[0]?.what).toMatch(what)

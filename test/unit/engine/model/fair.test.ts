@@ -86,7 +86,7 @@ describe('the queue deadlines of a fair lock', () => {
 })
 
 describe('the queue of a fair lock', () => {
-  test('extends all deadlines when the head polls, but not when another waiter polls', () => {
+  test('extends all deadlines when the first waiter polls, but not when another waiter polls', () => {
     const history = new History()
     history.acquire(A, 0, { leaseMs: 1_000_000 })
     history.acquire(B, 0, { waitMs: 1_000 })
@@ -98,7 +98,7 @@ describe('the queue of a fair lock', () => {
     expect(history.queue.map(([, ms]) => ms)).toEqual([WALL_START_MS + 1_501_000, WALL_START_MS + 1_503_000])
   })
 
-  test("recomputes deadlines from the holder's current TTL when the head leaves", () => {
+  test("recomputes deadlines from the holder's current TTL when the first waiter leaves", () => {
     const history = new History()
     for (const owner of [A, B]) history.acquire(owner, 0)
     history.acquire(C, 0, { waitMs: 20_000 })
@@ -110,7 +110,7 @@ describe('the queue of a fair lock', () => {
     expect(history.acquire(C, 120_000, { waitMs: 20_000 })).toEqual({ outcome: 'granted' })
   })
 
-  test('recomputes deadlines from the new lease when the head is served', () => {
+  test('recomputes deadlines from the new lease when the first waiter is served', () => {
     const history = new History()
     for (const owner of [A, B, C]) history.acquire(owner, 0)
     history.release(A, 20_000)
@@ -118,7 +118,7 @@ describe('the queue of a fair lock', () => {
     expect(history.queue).toEqual([[C, WALL_START_MS + 360_000]])
   })
 
-  test('drops the head exactly at its deadline, measured by the slower of the client and server clocks', () => {
+  test('drops the first waiter exactly at its deadline, measured by the slower of the client and server clocks', () => {
     const history = new History()
     history.acquire(A, 0, { leaseMs: 100 })
     history.acquire(B, 0, { waitMs: 100 })
@@ -144,7 +144,7 @@ describe('the queue of a fair lock', () => {
     expect(tryAcquireAt(200, 200).reply).toEqual({ outcome: 'granted' })
   })
 
-  test('wakes the new head when an expired head is dropped', () => {
+  test('wakes the new first waiter when an expired first waiter is dropped', () => {
     const history = new History()
     for (const owner of [A, B, C]) history.acquire(owner, 0)
     history.release(A, 0)

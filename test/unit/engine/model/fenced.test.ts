@@ -42,7 +42,7 @@ describe('the fenced lock model', () => {
     expect(acquire(dead)).toMatchObject({ state: dead, reply: { outcome: 'dead' } })
   })
 
-  test('keeps the token across expiry, release and forced release', () => {
+  test('keeps the token counter across expiry, release and forced release', () => {
     const ends = [
       withoutExpired(held(A, 7), 5_000),
       lock.release(held(A, 7), { op: '', name, owner: A, keepMs: 0, tombstoneMs: 0 }, 0).state,

@@ -32,7 +32,7 @@ describe('latch.countDown', () => {
     ])
   })
 
-  test('ignores a duplicate request, also in the next round', () => {
+  test('ignores a duplicate request, even after the latch was set again', () => {
     const once = countDown(closed(2)).state
     expect(countDown(once)).toEqual({ state: once, reply: { outcome: 'counted', left: 1 }, wake: false })
     const nextRound = set(countDown(closed(1)).state, 3).state
@@ -73,7 +73,7 @@ describe('latch.cancel across rounds', () => {
     ...(round === undefined ? {} : { round }),
   })
 
-  test.each([1, 2, 9])('does not change the next round, whose count is %i', (count) => {
+  test.each([1, 2, 9])('does not change a latch that has been set again to %i', (count) => {
     const counted = countDown(set(FREE, 3).state).state
     const opened = countDown(countDown(counted, 'r2').state, 'r3').state
     for (const open of [opened, remove(counted)]) {
@@ -96,7 +96,7 @@ describe('latch.cancel across rounds', () => {
       expect(countOf(cancel(cancel(twice, first).state, second).state)).toBe(5)
   })
 
-  test("undoes a count-down even after the round's original record would have expired", () => {
+  test("undoes a count-down even after the original record of the latch's current round would have expired", () => {
     const began = set(FREE, 5).state
     const later = 59_999
     const counted = latch.countDown(began, { op: 'latch.countDown', ...requestFields('r1') }, later).state
@@ -105,7 +105,7 @@ describe('latch.cancel across rounds', () => {
   })
 })
 
-test('latch.set with a count of zero stores no count, so the next round can be set', () => {
+test('latch.set with a count of zero stores no count, so the latch can be set again', () => {
   for (const open of [FREE, closed(0), closed(-2)]) {
     const zero = set(open, 0)
     expect([countOf(zero.state), zero.reply, zero.wake]).toEqual([undefined, { outcome: 'set' }, false])

@@ -67,7 +67,7 @@ describe('lock.acquire', () => {
     expect(acquire(state, {}, 60_000).reply).toEqual({ outcome: 'granted' })
   })
 
-  test("sets a TTL on the owner's own key that has none, and reports -1 to other callers", () => {
+  test('sets a missing TTL if the caller is the holder, and reports a TTL of -1 to other callers', () => {
     expect(acquire(held({ [A]: 1 }, Infinity)).state.expiresAtMs).toBe(5_000)
     expect(acquire(held({ [B]: 1 }, Infinity)).reply).toEqual({ outcome: 'busy', ttlMs: -1, holder: B })
   })
@@ -153,7 +153,7 @@ describe('lock.renew', () => {
 })
 
 describe('the lock model', () => {
-  test('reports the holders and the TTL on inspect', () => {
+  test('reports the holders and the TTL on `inspect`', () => {
     const inspect = (state: KeyState, nowMs = 0) =>
       lock.inspect(state, { op: 'lock.inspect', name }, nowMs).reply
     expect(inspect(FREE)).toEqual({ outcome: 'free' })

@@ -52,7 +52,7 @@ describe('multi.acquire', () => {
 })
 
 describe('multi.release', () => {
-  test("releases the owner's locks, and wakes waiters only for those", () => {
+  test("releases the owner's locks, and wakes waiters only for those locks", () => {
     const { states, reply, wakes } = release([held(A), FREE, held(B)])
     expect(states).toEqual([FREE, FREE, held(B)])
     expect(reply).toEqual({ results: ['released', 'gone', 'taken'] })

@@ -82,7 +82,7 @@ describe('permits.acquire', () => {
     expect(acquire(state, { owner: `${A},${B}` }, at(60_000)).reply).toMatchObject({ outcome: 'granted' })
   })
 
-  test('sets expiries by the faster of the client and server clocks, and checks them by the slower', () => {
+  test('computes expiries from the later of the client and server clocks, and checks them against the earlier one', () => {
     const slow: model.PermitClocks = { nowMs: 0, clientMs: 0, serverMs: 60_000 }
     const fast: model.PermitClocks = { nowMs: 0, clientMs: 60_000, serverMs: 0 }
     for (const skewed of [slow, fast]) {
@@ -233,7 +233,7 @@ describe('the permit counter', () => {
     expect(acquire(holding(2 ** 53)).reply).toEqual({ outcome: 'foreign' })
   })
 
-  test('leaves an empty state only if no permits are outstanding', () => {
+  test("leaves the model's state empty only if no permits are outstanding", () => {
     expect(isEmpty({ ...FREE, permits: new Map() })).toBe(true)
     expect(isEmpty({ ...FREE, permits: new Map([[A, 1]]) })).toBe(false)
   })

@@ -55,7 +55,7 @@ describe('readers in the read/write lock model', () => {
     })
   })
 
-  test('shorten the TTL to the remaining holds on release, and the last one wakes a waiter', () => {
+  test("shorten the TTL to the remaining holds on release, and the last reader's release wakes a waiter", () => {
     const left = releaseRead(bothRead, { owner: B })
     expect(left.state.expiresAtMs).toBe(5_000)
     expect(left.wake).toBe(false)
@@ -69,7 +69,7 @@ describe('readers in the read/write lock model', () => {
     expect(releaseRead(bothRead, { owner: A }, 4_500).wake).toBe(false)
   })
 
-  test('lose an expired hold while others read, and are removed with the last live reader', () => {
+  test('lose their hold when it expires while other readers remain, and are removed when the last live reader releases', () => {
     expect(read(bothRead, { count: 2 }, 5_000).reply).toEqual({ outcome: 'lost' })
     expect(model.readRenew(bothRead, { owner: A, ttlMs: 5_000 }, 5_000).reply).toBe('taken')
     expect(releaseRead(bothRead, {}, 5_000).reply).toEqual({ outcome: 'taken' })
@@ -90,7 +90,7 @@ describe('readers in the read/write lock model', () => {
 })
 
 describe('a writer in the read/write lock model', () => {
-  test('excludes all readers except those nested in it', () => {
+  test('excludes all readers except those nested in its own write', () => {
     expect(read(written, { owner: B }).reply).toEqual({ outcome: 'busy', ttlMs: 20_000, holder: A })
     expect(read(written, { owner: B, writer: B }).reply).toMatchObject({ outcome: 'busy' })
     expect(fields(read(written, { owner: B, writer: A }).state)).toEqual({

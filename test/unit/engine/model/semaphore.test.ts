@@ -36,7 +36,7 @@ describe('semaphore.acquire', () => {
     expect(acquire(state, { permits: 1 }, 60_000).reply).toEqual({ outcome: 'granted', left: 0 })
   })
 
-  test('initialises a missing counter, and publishes the remainder', () => {
+  test('initialises a missing counter, and publishes the number of permits left', () => {
     expect(acquire(FREE).reply).toEqual({ outcome: 'uninitialised' })
     const { state, wake } = acquire(FREE, { initial: 5, permits: 2 })
     expect([countOf(state), state.expiresAtMs]).toEqual([3, Infinity])
@@ -58,7 +58,7 @@ describe('semaphore.end', () => {
     expect(acquire(state, { permits: 2 }).reply).toEqual({ outcome: 'dead' })
   })
 
-  test("undoes the request's acquire or add, and changes no count for an unknown request", () => {
+  test("undoes the request's `acquire` or `add`, and changes no count for an unknown request", () => {
     expect(countOf(end(acquire(free(3), { permits: 2 }).state, 0).state)).toBe(3)
     expect(countOf(end(add(free(3), { permits: -7 }).state, 0).state)).toBe(3)
     const { state, reply } = end(free(3), 0)

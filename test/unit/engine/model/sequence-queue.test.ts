@@ -57,7 +57,7 @@ describe('an entry in a sequence queue', () => {
     expect(firstEntry([...entries].reverse())).toBe(entries[0])
   })
 
-  test("shares a downgrading writer's sequence number, which keeps the next writer out", () => {
+  test('can be a read that shares the sequence number of a downgrading writer, which keeps the next writer out', () => {
     const entries: QueueEntry[] = [
       { id: 'writer', kind: 'write', sequence: 4 },
       { id: 'reader', kind: 'read', sequence: 4 },

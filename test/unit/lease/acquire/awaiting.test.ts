@@ -41,12 +41,12 @@ afterEach(() => {
   Object.assign(Error, { prepareStackTrace, stackTraceLimit })
 })
 
-it('isAwaitedByHolder distinguishes an awaited call from one that is not awaited', async () => {
+it('isAwaitedByHolder() distinguishes an awaited call from one that is not awaited', async () => {
   expect(await inHolderFrame(async (check) => await check())).toBe('yes')
   expect(await inHolderFrame(notAwaited)).toBe('no')
 })
 
-it('isAwaitedByHolder finds an outer holder through an inner one, and matches a reused frame', async () => {
+it('isAwaitedByHolder() finds an outer holder from inside a nested holder, and matches a stack frame that a later holder reuses', async () => {
   const checks: Check[] = []
   await inHolderFrame((check) => checks.push(check))
   const later = inHolderFrame(async () => await (checks[0]?.() ?? 'unseen'))
@@ -56,12 +56,12 @@ it('isAwaitedByHolder finds an outer holder through an inner one, and matches a 
   expect(await inHolderFrame((check) => inHolderFrame(() => notAwaited(check)))).toBe('no')
 })
 
-it("isAwaitedByHolder answers 'no' for a non-async callback if async callers show that stack traces work", async () => {
+it("isAwaitedByHolder() returns 'no' for a non-async callback if async callers show that stack traces work", async () => {
   const pay = async (check: Check): Promise<AwaitStatus> => await check()
   expect(await inHolderFrame((check) => notAwaited(() => pay(check)), false)).toBe('no')
 })
 
-it("isAwaitedByHolder answers 'unseen' under --no-async-stack-traces", async () => {
+it("isAwaitedByHolder() returns 'unseen' under --no-async-stack-traces", async () => {
   setFlagsFromString('--no-async-stack-traces')
   try {
     expect(await inHolderFrame(async (check) => await check())).toBe('unseen')
@@ -70,7 +70,7 @@ it("isAwaitedByHolder answers 'unseen' under --no-async-stack-traces", async () 
   }
 })
 
-it("isAwaitedByHolder neither uses nor changes the application's prepareStackTrace and stackTraceLimit", async () => {
+it("isAwaitedByHolder() neither uses nor changes the application's prepareStackTrace and stackTraceLimit", async () => {
   const formatter = vi.fn(() => 'nothing')
   const answers = []
   for (const limit of [0, 1, Infinity]) {
@@ -82,7 +82,7 @@ it("isAwaitedByHolder neither uses nor changes the application's prepareStackTra
   expect(formatter).not.toHaveBeenCalled()
 })
 
-it("isAwaitedByHolder answers 'unseen' if Error.prepareStackTrace cannot be replaced", async () => {
+it("isAwaitedByHolder() returns 'unseen' if Error.prepareStackTrace cannot be replaced", async () => {
   const reflectSet = vi.spyOn(Reflect, 'set').mockReturnValue(false)
   Error.prepareStackTrace = () => 'frozen'
   expect(await inHolderFrame(async (check) => await check())).toBe('unseen')

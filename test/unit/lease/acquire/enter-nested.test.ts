@@ -14,7 +14,7 @@ import {
   type RuntimeFixture,
 } from '../../../support/intercepting-engine.js'
 
-it("releasing a nested lease that was granted offline does not decrement the server's hold count", async () => {
+it("releasing a nested lease that was granted without a connection does not decrement the server's hold count", async () => {
   const fixture = runtimeFixture({ commandTimeout: 1_000 })
   const parent = await fixture.lock().acquire()
   fixture.engine.interceptor = noConnection
@@ -56,7 +56,7 @@ it('an unawaited nested acquire becomes an ordinary acquire if its parent is rel
   expect(await lockInOtherProcess(fixture).holdCount()).toBe(1)
 })
 
-it('acquire({ within }) rejects with NotHeldError if that lease is released meanwhile', async () => {
+it('acquire({ within }) rejects with NotHeldError if the `within` lease is released meanwhile', async () => {
   const fixture = runtimeFixture()
   const parent = await fixture.lock().acquire()
   delayReplies(fixture, 'lock.acquire', 10)

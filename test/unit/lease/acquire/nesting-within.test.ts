@@ -29,7 +29,7 @@ async function open(options: HoldfastOptions = WITHIN): Promise<Holdfast> {
 }
 
 describe("with nesting: 'within', a call re-enters the lock", () => {
-  it('inside lease.run, at any depth', async () => {
+  it('inside lease.run(), at any depth', async () => {
     const lock = (await open()).lock('x')
     const counts = await lock.using((lease) =>
       lease.run(() =>
@@ -40,7 +40,7 @@ describe("with nesting: 'within', a call re-enters the lock", () => {
     expect(warnings).toEqual([])
   })
 
-  it('inside a nested callback started in lease.run, even after the outer lease is released', async () => {
+  it('inside a nested callback started in lease.run(), even after the outer lease is released', async () => {
     const lock = (await open()).lock('x')
     const lease = await lock.acquire()
     const [entered, released] = [new Gate(), new Gate()]
@@ -57,7 +57,7 @@ describe("with nesting: 'within', a call re-enters the lock", () => {
     expect(await child).toEqual({ acquired: true, value: 2 })
   })
 
-  it('if it passes `within`, but calls in its callback that omit `within` do not', async () => {
+  it('if the call passes `within`, although calls in its callback that omit `within` do not re-enter', async () => {
     const lock = (await open()).lock('x')
     await lock.using(async (lease) => {
       const inner = await lock.tryUsing({ within: lease }, async ({ owner }) => [
@@ -68,7 +68,7 @@ describe("with nesting: 'within', a call re-enters the lock", () => {
     })
   })
 
-  it('in the callback of a watch that has the lock as `under`', async () => {
+  it('in the callback of a watch whose `under` option is that lock', async () => {
     const holdfast = await open()
     const lock = holdfast.lock('x')
     const entered = new Promise((resolve) => {
@@ -221,7 +221,7 @@ describe('a nested acquire of a non-reentrant lock, or a read-to-write upgrade',
   })
 })
 
-it.each(['with', true, null])('rejects the invalid option nesting: %j', async (nesting) => {
+it.each(['with', true, null])('the invalid option nesting: %j is rejected', async (nesting) => {
   const holdfast = await open()
   const options = { nesting } as unknown as typeof WITHIN
   const message = /nesting must be 'context' or 'within', but is/

@@ -319,7 +319,7 @@ async function runUnrelatedCall(
 describe.each(Object.entries(dispatchers))(
   "an unrelated call that inherits the holder's async context through %s",
   (name, make) => {
-    test('triggers a warning before it re-enters the lock', async () => {
+    test('triggers a warning and then re-enters the lock', async () => {
       await runUnrelatedCall(make(), (await open()).lock('x'), usingAt(name))
       expect(events).toEqual(['HOLDFAST_NOT_AWAITED', 'the other call enters', 'the holder releases'])
     })
@@ -329,7 +329,7 @@ describe.each(Object.entries(dispatchers))(
       expect(events).toEqual(['the holder releases', 'the other call enters'])
     })
 
-    test("triggers a warning and re-enters with nesting: 'within' if the holder uses lease.run", async () => {
+    test("triggers a warning and re-enters with nesting: 'within' if the holder uses lease.run()", async () => {
       const lock = (await open({ nesting: 'within' })).lock('x')
       await runUnrelatedCall(make(), lock, usingAt(`${name} in run`), (lease, work) => lease.run(work))
       expect(events).toEqual(['HOLDFAST_NOT_AWAITED', 'the other call enters', 'the holder releases'])
@@ -352,7 +352,7 @@ describe.each(['a multi-lock', 'a red lock'])(
         ? holdfast.redLock('x', [holdfast])
         : holdfast.multiLock([holdfast.lock('x'), holdfast.lock('y')])
 
-    test('triggers a warning before it re-enters the lock', async () => {
+    test('triggers a warning and then re-enters the lock', async () => {
       await runUnrelatedCall(queue(), make(await open()), usingAt(kind))
       expect(events).toEqual(['HOLDFAST_NOT_AWAITED', 'the other call enters', 'the holder releases'])
     })
@@ -385,7 +385,7 @@ describe('an unrelated job that the holder starts without awaiting it', () => {
     await ended
   }
 
-  test('triggers a warning before it re-enters the lock', async () => {
+  test('triggers a warning and then re-enters the lock', async () => {
     await startFromHolder((await open()).lock('x'), usingAt('done'))
     expect(events).toEqual(['HOLDFAST_NOT_AWAITED', 'the other call enters', 'the holder releases'])
   })
@@ -396,7 +396,7 @@ describe('an unrelated job that the holder starts without awaiting it', () => {
   })
 })
 
-it("a call that outlives its lease.run callback warns, even if another lock's callback awaits it", async () => {
+it("a call that outlives its lease.run() callback warns, even if another lock's callback awaits that call", async () => {
   const holdfast = await open()
   const [lock, using, trigger] = [holdfast.lock('x'), usingAt('later'), new Gate()]
   const detached: Promise<unknown>[] = []
@@ -413,7 +413,7 @@ it("a call that outlives its lease.run callback warns, even if another lock's ca
   expect(events).toEqual(['HOLDFAST_NOT_AWAITED'])
 })
 
-it('warns once per process that awaits cannot be detected in transpiled async functions', async () => {
+it('Holdfast warns once per process that awaits cannot be detected in transpiled async functions', async () => {
   // Load a fresh copy of the library: another test in this process may have triggered the warning.
   vi.resetModules()
   const fresh = (await import('../../../../src/index.js')) as { readonly Holdfast: typeof Holdfast }

@@ -55,7 +55,7 @@ const make = (clock: Clock) => {
   return { deadlines, ended, add }
 }
 
-test('Deadlines times out unanswered commands at their deadline, and never answered ones', async () => {
+test('Deadlines times out unanswered commands at their deadline, but never a command that was answered', async () => {
   // Each pair is the pause before a command is sent and the delay of its reply. The timeout is 100 ms.
   const histories = fc.array(fc.tuple(fc.nat(50), fc.nat(200)), { maxLength: 30 })
   await fc.assert(

@@ -7,7 +7,7 @@ const collectReasons = (interrupt: Interrupt) => {
   return received
 }
 
-test('Interrupt calls a listener once, with the first reason', () => {
+test('Interrupt calls a listener once, with the reason of the first interruption', () => {
   const interrupt = new Interrupt()
   const received = collectReasons(interrupt)
   expect(interrupt.fired).toBe(false)
@@ -17,7 +17,7 @@ test('Interrupt calls a listener once, with the first reason', () => {
   expect(interrupt).toMatchObject({ fired: true, reason: 'one' })
 })
 
-test('Interrupt immediately calls a listener that is added after it has fired', () => {
+test('Interrupt immediately calls a listener that is added after the interruption', () => {
   const interrupt = new Interrupt()
   interrupt.fire(undefined)
   expect(collectReasons(interrupt)).toEqual([undefined])

@@ -30,7 +30,7 @@ describe('a hold that trusts an acknowledgement only for trustMs', () => {
     expect([hold.deadlineMs, hold.renewable]).toEqual([4_998, false])
   })
 
-  test('caps the deadline of a longer lease, and advances it with each acknowledgement', () => {
+  test('caps the deadline of a longer lease, and advances the deadline with each acknowledgement', () => {
     const { clock, hold, confirm } = grant(60_000)
     expect([hold.deadlineMs, hold.renewable]).toEqual([9_998, true])
     for (let at = 5_000; at < 50_000; at += 5_000) {

@@ -46,7 +46,7 @@ describe('the deadline of a hold', () => {
     expect(hold.deadlineMs).toBe(300 + 10_000 - 102)
   })
 
-  test('marks the hold as expired when `held` is read, without a timer', () => {
+  test('marks the hold as expired when `held` is read after the deadline, without a timer', () => {
     const { clock, hold, ended } = grant()
     clock.block(9_897)
     expect([hold.held, hold.remainingMs]).toEqual([true, 1])
@@ -66,7 +66,7 @@ describe('the deadline of a hold', () => {
     expect(hold.held).toBe(true)
   })
 
-  test('is not revived by an acknowledgement that arrives after it', () => {
+  test('is not extended by an acknowledgement that arrives after the deadline has passed', () => {
     const { clock, hold, confirm } = grant(1_000)
     clock.block(1_000)
     confirm(10_000)
@@ -89,7 +89,7 @@ describe('the deadline of a hold', () => {
 })
 
 describe('a hold after the machine was suspended', () => {
-  test('is in doubt until acknowledged, and deducts the whole suspension from its remaining time', () => {
+  test('is unconfirmed until the server acknowledges a renewal, and deducts the whole suspension from its remaining time', () => {
     const { clock, hold, confirm } = grant()
     clock.sleepMachine(102)
     expect([hold.held, hold.doubtful]).toEqual([true, false])
@@ -137,7 +137,7 @@ test('a hold requests a TTL that reaches at least its current deadline', () => {
 })
 
 describe('a hold that ends', () => {
-  test('by loss notifies each lease once, with the first reason', () => {
+  test('by being lost notifies each of its leases once, with the first reason', () => {
     const { hold, ended } = grant()
     const [one, two] = [member(), member()]
     hold.join(one)
@@ -150,7 +150,7 @@ describe('a hold that ends', () => {
     expect(ended).toHaveLength(1)
   })
 
-  test('by release is not reported as lost later', () => {
+  test('by being released is not reported as lost later', () => {
     const { clock, hold, ended } = grant()
     const one = member()
     hold.join(one)

@@ -19,7 +19,7 @@ const locks: readonly (readonly [string, (holdfast: Holdfast) => ExclusiveLock])
   ['a red lock', (holdfast) => holdfast.redLock('x', [holdfast])],
 ]
 
-it.each(locks)('%s: its signal accepts many listeners without a warning', async (_name, make) => {
+it.each(locks)("%s: the lease's signal accepts many listeners without a warning", async (_name, make) => {
   const holdfast = await Holdfast.connect('memory:')
   await make(holdfast).using(async ({ signal }) => {
     for (let i = 0; i < 30; i++) signal.addEventListener('abort', () => undefined)

@@ -49,7 +49,7 @@ test('NestedQueue skips callers that timed out or were interrupted', async () =>
   expect(clock.pendingTimers).toBe(0)
 })
 
-test("NestedQueue.enter returns 'interrupted' at once if the call was already interrupted", async () => {
+test("NestedQueue.enter() returns 'interrupted' at once if the call was already interrupted", async () => {
   const { clock, nestedQueue } = createFixture()
   nestedQueue.tryEnter()
   const interrupt = new Interrupt()

@@ -66,7 +66,7 @@ test('Schedule yields its items in order of due time', () => {
   )
 })
 
-test('Schedule.entries returns a copy, so items can be removed while iterating', () => {
+test('Schedule.entries() returns a copy, so items can be removed while iterating', () => {
   const schedule = new Schedule<Item>()
   schedule.put(new Item(), 1)
   for (const item of schedule.entries()) schedule.remove(item)

@@ -34,7 +34,7 @@ it('acquiring an exclusive lock stores nothing in the async context', async () =
   expect(fixture.runtime.scope.current).toBeUndefined()
 })
 
-it("the async context's list of reads stays bounded in a loop of failed attempts", async () => {
+it("the async context's list of read locks stays bounded in a loop of failed attempts", async () => {
   const fixture = runtimeFixture()
   const otherProcess = new Runtime(
     new MemoryEngine(fixture.store),
@@ -52,7 +52,7 @@ it("the async context's list of reads stays bounded in a loop of failed attempts
   expect(countTrackedReads(fixture.runtime.scope)).toBeLessThan(20)
 })
 
-it("the async context's list of reads stays bounded during hand-over-hand locking", async () => {
+it("the async context's list of read locks stays bounded during hand-over-hand locking", async () => {
   const fixture = runtimeFixture()
   const window: Lease[] = []
   for (let i = 0; i < 60; i++) {
@@ -63,7 +63,7 @@ it("the async context's list of reads stays bounded during hand-over-hand lockin
   expect(countTrackedReads(fixture.runtime.scope)).toBeLessThan(30)
 })
 
-it('warns once when a call waits for a lease that its own process took with acquire()', async () => {
+it('Holdfast warns once when a call waits for a lease that its own process took with acquire()', async () => {
   const fixture = runtimeFixture({ lockWatchdogTimeout: 3_000 })
   const diagnoses: string[] = []
   const listener = (event: unknown): void => {
@@ -82,7 +82,7 @@ it('warns once when a call waits for a lease that its own process took with acqu
   expect(call.settled).toBe(true)
 })
 
-it('emits no self-wait warning once the lock has passed to another process', async () => {
+it('Holdfast emits no self-wait warning once the lock has passed to another process', async () => {
   const fixture = runtimeFixture({ lockWatchdogTimeout: 3_000 })
   const lease = await fixture.lock().acquire()
   await fixture.clock.advance(2)
@@ -106,14 +106,14 @@ it('using() reports a lost lease by rejecting, without a warning', async () => {
   expect(warnings).toEqual([])
 })
 
-it('warns once about a lost lease that the application never checked', async () => {
+it('Holdfast warns once about a lost lease that the application never checked', async () => {
   const fixture = runtimeFixture({ lockWatchdogTimeout: 3_000 })
   await fixture.lock().acquire({ leaseTime: 1_000 })
   await fixture.clock.advance(5_000)
   expect(warnings).toEqual(['HOLDFAST_LEASE_LOST'])
 })
 
-it('Scope.trackRead takes amortised constant time with 10,000 live reads', () => {
+it('Scope.trackRead() takes amortised constant time with 10,000 read locks held', () => {
   const cost = (live: number): number => {
     const scope = new Scope()
     let livenessChecks = 0
@@ -140,7 +140,7 @@ function countTrackedReads(scope: Scope): number {
   return count
 }
 
-it('a lease lost inside lease.run emits a warning, and run() still resolves', async () => {
+it('a lease lost inside lease.run() emits a warning, and run() still resolves', async () => {
   const fixture = runtimeFixture()
   const lease = await fixture.lock().acquire({ leaseTime: 1_000 })
   expect(await lease.run(() => fixture.clock.advance(2_000).then(() => 'done'))).toBe('done')

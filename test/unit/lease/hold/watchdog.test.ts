@@ -50,7 +50,7 @@ it('an extend() reply processed after the deadline does not revive the lease', a
 })
 
 it.each(['not-applied', 'unknown'] as const)(
-  "a nested watchdog lease outlives its parent's leaseTime even if its re-entry failed with %s",
+  "a nested lease renewed by the watchdog outlives its parent's leaseTime even if its re-entry failed with %s",
   async (outcome) => {
     const { clock, lock, engine } = runtimeFixture()
     const parent = await lock().acquire({ leaseTime: 4_000 })
@@ -144,7 +144,7 @@ it('a machine suspend while no lock is held does not affect the next lease', asy
 })
 
 it.each([30_000, 3_600_000])(
-  'the signal of a %i ms lease aborts about a second after waking from a longer machine suspend',
+  'the signal of a %i ms lease aborts about a second after waking from a machine suspend that outlasted the lease',
   async (leaseTime) => {
     const fixture = runtimeFixture()
     const lease = await fixture.lock().acquire({ leaseTime })

@@ -13,12 +13,12 @@ function delays(policy = exponentialBackoff(), random = 0, count = 12): number[]
   return Array.from({ length: count }, () => sequence.next())
 }
 
-describe('exponentialBackoff', () => {
+describe('exponentialBackoff()', () => {
   test('starts at 1 ms, doubles, and is capped at 128 ms', () => {
     expect(delays()).toEqual([1, 2, 4, 8, 16, 32, 64, 128, 128, 128, 128, 128])
   })
 
-  test('adds random jitter that is less than the number of delays so far', () => {
+  test('adds random jitter of fewer milliseconds than the number of delays so far', () => {
     // 1; 2 + 0; 4 + 1; 10 + 2; 24 + 3; 54 + 4; …
     expect(delays(exponentialBackoff(), 0.999_999)).toEqual([
       1, 2, 5, 12, 27, 58, 121, 128, 128, 128, 128, 128,
@@ -70,18 +70,18 @@ describe('exponentialBackoff', () => {
     [{ max: Infinity }, RangeError],
     [{ maximum: 5 }, TypeError],
     [null, TypeError],
-  ] as const)('refuses %o', ([options, kind]) => {
+  ] as const)('refuses the options %o', ([options, kind]) => {
     expect(() => exponentialBackoff(options as object)).toThrow(kind)
   })
 })
 
-describe('constantBackoff', () => {
+describe('constantBackoff()', () => {
   test('defaults to 64 ms, and rounds a given delay up', () => {
     expect(delays(constantBackoff(), 0.5, 3)).toEqual([64, 64, 64])
     expect(delays(constantBackoff(7.2), 0.5, 3)).toEqual([8, 8, 8])
   })
 
-  test.for([0, -1, Infinity, NaN, '5', null])('refuses %s', (ms) => {
+  test.for([0, -1, Infinity, NaN, '5', null])('refuses the delay %s', (ms) => {
     expect(() => constantBackoff(ms as number)).toThrow(/ms must be/)
   })
 })

@@ -30,7 +30,7 @@ async function heldWithWaiters(
 }
 
 describe('hand-off to the next local waiter', () => {
-  it('reuses the owner id in FIFO order without a command, and only the last holder releases', async () => {
+  it('passes the owner id on in FIFO order without sending a command, and only the last holder releases', async () => {
     const { fixture, lease, next } = await heldWithWaiters(3)
     expect(await lease.release()).toBe('released')
     for (const [i, { owner }] of [lease, lease, lease].entries()) {
@@ -130,7 +130,7 @@ describe('hand-off between callers with a leaseTime', () => {
     expect(commandNames(fixture)).toEqual(['pass', 'pass'])
   })
 
-  it("reports 'stolen' to a holder that lost the lock, and the waiter still acquires it", async () => {
+  it("reports 'stolen' to a holder that lost the lock, and the waiter still acquires the lock", async () => {
     const { fixture, lease, next } = await heldWithWaiters(1, { options })
     fixture.store.write('x', { ...fixture.store.read('x'), value: undefined })
     expect(await lease.release()).toBe('stolen')
@@ -141,7 +141,7 @@ describe('hand-off between callers with a leaseTime', () => {
   it.each([
     ['never arrived', false],
     ['was executed', true],
-  ])('leaves exactly one holder after an unanswered pass command that %s', async (_, applied) => {
+  ])('leaves exactly one holder after an unanswered hand-off command that %s', async (_, applied) => {
     const { fixture, lease, next } = await heldWithWaiters(1, { options: { leaseTime: 60_000 } })
     fixture.engine.interceptor = async (operation, run, delivery) => {
       if (operation.op !== 'lock.pass') return run()
@@ -158,7 +158,7 @@ describe('hand-off between callers with a leaseTime', () => {
     expect(fixture.store.read('x').value).toBeUndefined()
   })
 
-  it('serves the second waiter if the first aborts while the pass command is in flight', async () => {
+  it('serves the second waiter if the first aborts while the hand-off command is in flight', async () => {
     const fixture = runtimeFixture()
     const lease = await fixture.lock().acquire(options)
     const controller = new AbortController()
@@ -211,7 +211,7 @@ describe('with hand-off, other processes', () => {
       })()
   }
 
-  it('acquire the lock after about one round of local callers, even if those keep requeueing', async () => {
+  it('acquire the lock after about one round of local callers, even if the local callers keep requeueing', async () => {
     const fixture = runtimeFixture()
     const served = { count: 0 }
     startLoopingCallers(fixture, 5, served)

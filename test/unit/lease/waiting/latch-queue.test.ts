@@ -52,7 +52,7 @@ describe('waiting for a latch', () => {
     expect(fixture.runtime.stats()).toEqual(IDLE)
   })
 
-  it('detects zero within five seconds if no message arrives', async () => {
+  it('detects a count of zero within five seconds if no message arrives', async () => {
     const fixture = setUp()
     await otherProcessLatch(fixture).trySetCount(1)
     const wait = trackPromise(fixture.latch().wait())
@@ -62,7 +62,7 @@ describe('waiting for a latch', () => {
     expect(wait.settled).toBe(true)
   })
 
-  it('immediately detects a zero reached between the first poll and the subscription', async () => {
+  it('immediately detects that the count reached zero between the first poll and the subscription', async () => {
     const fixture = setUp()
     await otherProcessLatch(fixture).trySetCount(1)
     fixture.engine.interceptor = async (operation, run) => {
@@ -168,7 +168,7 @@ describe('a latch during an outage', () => {
     expect(await otherProcessLatch(fixture).getCount()).toBe(2)
   })
 
-  it('undoes a countDown() with an unknown outcome, unless it opened the latch', async () => {
+  it('undoes a countDown() with an unknown outcome, unless that call opened the latch', async () => {
     const fixture = setUp()
     fixture.engine.interceptor = async (operation, run) => {
       if (operation.op !== 'latch.countDown') return run()

@@ -134,7 +134,7 @@ test.each([600, 5_500])(
   },
 )
 
-test('a lost message delays a fair lock waiter behind the head by at most five seconds', async () => {
+test('a lost message delays a fair lock waiter that is not first in the queue by at most five seconds', async () => {
   const fixture = runtimeFixture()
   const { clock } = fixture
   const lease = await fairLock(fixture).acquire()
@@ -163,7 +163,7 @@ test.each([
   expect(waiter.value).toMatchObject({ held: true })
 })
 
-test('a waiter behind a paused head polls a free fair lock sparingly, and acquires when the head expires', async () => {
+test("a fair lock waiter behind a paused first waiter polls sparingly, and acquires when that waiter's queue entry expires", async () => {
   const fixture = runtimeFixture()
   const { clock, engine, store } = fixture
   const deadlines = new Map([['dead:1', clock.wall() + 60_000]])
@@ -266,7 +266,7 @@ test('queue entries of killed processes block a free fair lock for at most 20 s'
   expect(next.value).toBeDefined()
 })
 
-test('a paused head that is still subscribed keeps its fair lock position until its deadline', async () => {
+test('a paused first waiter that is still subscribed keeps its fair lock position until its deadline', async () => {
   const fixture = runtimeFixture()
   const { clock, store } = fixture
   const lease = await otherProcessLock(fixture).acquire()

@@ -28,7 +28,7 @@ it('a lock waiter does not miss a release message that arrives during an attempt
   expect(waiter.value).toMatchObject({ held: true })
 })
 
-it('only the head of a local lock queue polls, however many callers wait', async () => {
+it("only the first waiter in a process's lock queue polls, however many callers wait", async () => {
   const fixture = runtimeFixture()
   const { clock, engine, lock, runtime } = fixture
   const lease = await lockInOtherProcess(fixture).acquire()
@@ -61,7 +61,7 @@ it("a waiter backs off if the holder's key keeps outliving its reported TTL", as
   expect(engine.requests.length).toBeLessThan(40)
 })
 
-it('the second waiter takes over if the head of the queue aborts during an attempt', async () => {
+it('the second waiter takes over if the first waiter aborts during an attempt', async () => {
   const fixture = runtimeFixture()
   const { clock, engine, lock } = fixture
   const holder = await lockInOtherProcess(fixture).acquire()

@@ -56,7 +56,7 @@ describe('free semaphore permits', () => {
     expect(fixture.count()).toBe(0)
   })
 
-  it('are requested by all waiters together after one attempt finds enough of them', async () => {
+  it('are requested by all waiters together after one attempt finds enough free permits', async () => {
     const fixture = createFixture()
     await elsewhere(fixture).trySet(0)
     const calls = Array.from({ length: 8 }, () => trackPromise(fixture.semaphore().acquire()))
@@ -180,7 +180,7 @@ describe('large and small semaphore requests', () => {
   })
 })
 
-it('a request for more permits than are free gets a diagnosis, but not while all permits are in use', async () => {
+it('a request for more permits than are free triggers a diagnosis, but not while all permits are in use', async () => {
   const fixture = createFixture()
   await elsewhere(fixture).trySet(8)
   const diagnoses = collectEvents('holdfast:diagnosis', 'x')
@@ -273,7 +273,7 @@ describe('semaphore acquire with an unreliable server', () => {
     expect(fixture.runtime.stats().compensating).toBe(0)
   })
 
-  it('is undone when it gives up, so a late duplicate takes no permits', async () => {
+  it('is undone when the caller gives up, so a late duplicate takes no permits', async () => {
     const fixture = createFixture()
     const late: (() => Promise<unknown>)[] = []
     fixture.engine.interceptor = (operation, run, delivery) => {
@@ -428,7 +428,7 @@ describe('releasing semaphore permits', () => {
     expect(fixture.count()).toBe(3)
   })
 
-  it('undoes an unanswered semaphore.release(), so the caller can safely retry', async () => {
+  it('an unanswered semaphore.release() is undone, so the caller can safely retry', async () => {
     const fixture = createFixture()
     await elsewhere(fixture).trySet(1)
     fixture.engine.interceptor = async (operation, run, delivery) => {
@@ -443,7 +443,7 @@ describe('releasing semaphore permits', () => {
     expect(fixture.count()).toBe(1)
   })
 
-  it('close() releases acquire() permits after the drain, and using() permits when the callback ends', async () => {
+  it('close() releases permits from acquire() after the drain period, and permits from using() when the callback ends', async () => {
     const fixture = createFixture()
     const semaphore = fixture.semaphore(3)
     await semaphore.acquire()

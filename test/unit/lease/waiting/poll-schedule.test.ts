@@ -69,7 +69,7 @@ describe('PollTimer', () => {
     return { clock, timer, fired }
   }
 
-  test('fires at the shortest pollInterval, even if it is restarted', async () => {
+  test('fires at the shortest pollInterval, even if the timer is restarted', async () => {
     const { clock, timer, fired } = createTimer(undefined, 300, 900)
     timer.start(0)
     await clock.advance(100)
@@ -125,7 +125,7 @@ describe('PollSchedule', () => {
     expect(schedule.next(0, NO_POLL_INTERVAL).atMs).toBe(5)
   })
 
-  test('honours a longer pollInterval unless the maximum delay is strict', () => {
+  test('honours a longer pollInterval unless the maximum delay is a hard limit', () => {
     const schedule = new PollSchedule(() => true)
     schedule.recordReply(0, -1)
     expect(schedule.next(0, { pollMs: 60_000 }).atMs).toBe(60_000)
@@ -134,7 +134,7 @@ describe('PollSchedule', () => {
   })
 })
 
-describe('Outage', () => {
+describe('the Outage tracker', () => {
   const createOutage = (waitTime?: number) => {
     const clock = new ManualClock()
     const settings = resolveHoldfastOptions({ clock, unavailableAfter: 5_000 })
@@ -157,7 +157,7 @@ describe('Outage', () => {
     ])
   })
 
-  test('throws a refusal only to the call that received it, but records an unavailable server', () => {
+  test('throws a `refused` error only to the call that received it, but remembers an `unavailable` error for later checks', () => {
     const { call, outage } = createOutage()
     const refused = new EngineError('no rights', { kind: 'refused', outcome: 'not-applied' })
     expect(() => outage.handleFailure({ call, error: refused, startedAtMs: 0 })).toThrow(refused)
@@ -167,7 +167,7 @@ describe('Outage', () => {
     expect(() => outage.throwIfFailed(call)).toThrow(unavailable)
   })
 
-  test('excuses an attempt that waitTime cut short only if it was brief and the server replied earlier', async () => {
+  test('does not count an attempt cut short by waitTime as an outage if the attempt was brief and the server had replied earlier', async () => {
     const { clock, call, outage } = createOutage(100)
     await clock.advance(100)
     expect(outage.wasCutShort(call, 50)).toBe(false)

@@ -107,7 +107,7 @@ describe('holding back new readers for a local writer', () => {
     await reader.done
   })
 
-  test('stops at maxHoldBackMs, and the delay before it doubles after each failure', async () => {
+  test('stops at maxHoldBackMs, and the delay before the next hold-back doubles each time the writer fails to acquire', async () => {
     const { clock, order, call, grant, startReader } = createFixture(1_000)
     grant('read')
     order.addWaitingWriter(call('write'))
@@ -153,7 +153,7 @@ describe('holding back new readers for a local writer', () => {
 })
 
 describe('after a write lock is released', () => {
-  test('waiting readers go first, and the next writer waits for their reply', async () => {
+  test("waiting readers go first, and the next writer waits for the server's reply to the readers", async () => {
     const { clock, order, call, grant, woken } = createFixture()
     const writing = grant('write')
     order.addWaitingReader(call('read'))

@@ -197,7 +197,7 @@ describe('starvation prevention', () => {
     expect(await fixture.timeToSettle(large(fixture.start().holdfast), 40_000)).toBeLessThan(25_000)
   })
 
-  it('serves a high-latency waiter queued behind a request for more permits than exist', async () => {
+  it('serves a high-latency waiter that is queued behind a request for more permits than exist', async () => {
     const fixture = createFixture()
     fixture.loop(leased(4), 100)
     await fixture.clock.advance(30)
@@ -215,7 +215,7 @@ describe('starvation prevention', () => {
   })
 })
 
-describe('no reservation is made', () => {
+describe('no anti-starvation reservation is made', () => {
   const hasReserved = ({ requests }: InterceptingEngine) =>
     requests.some(({ op }) => op === 'reservation.set')
 
@@ -231,7 +231,7 @@ describe('no reservation is made', () => {
     },
   )
 
-  it('for more permits than exist', async () => {
+  it('for a request for more permits than exist', async () => {
     const fixture = createFixture()
     await fixture.startOverlappingLoops(leased(1), 300)
     const { holdfast, engine } = fixture.start()
@@ -243,7 +243,7 @@ describe('no reservation is made', () => {
   it.each<[string, (holdfast: Holdfast) => Promise<unknown>]>([
     ['multi-lock', (holdfast) => holdfast.multiLock([holdfast.lock('x'), holdfast.lock('y')]).acquire()],
     ['leader', (holdfast) => holdfast.leader('x').campaign()],
-  ])('by a %s', async (_, acquire) => {
+  ])('by a waiting %s', async (_, acquire) => {
     const fixture = createFixture()
     fixture.loop(lock, 100)
     await fixture.clock.advance(30)
@@ -254,7 +254,7 @@ describe('no reservation is made', () => {
   })
 })
 
-describe("a waiter's reservation", () => {
+describe("a waiter's anti-starvation reservation", () => {
   it.each(['timeout', 'abort', 'close'] as const)('is removed at once on %s', async (cause) => {
     const abort = new AbortController()
     const fixture = await reserved({ waitTime: cause === 'timeout' ? 1_101 : 60_000, signal: abort.signal })
@@ -307,7 +307,7 @@ describe("a waiter's reservation", () => {
   })
 })
 
-describe.each(Object.entries(SHARED))('the reservation of %s', (_, [small, large]) => {
+describe.each(Object.entries(SHARED))('the anti-starvation reservation of %s', (_, [small, large]) => {
   /** Leaves one small holder that has overtaken the large waiters. */
   async function blocked(waiters: number) {
     const fixture = createFixture()
@@ -324,12 +324,15 @@ describe.each(Object.entries(SHARED))('the reservation of %s', (_, [small, large
     return { ...fixture, holdfast, holder, processes }
   }
 
-  it.each([1, 3])('is suspended for a caller that a holder may depend on (%i waiters)', async (waiters) => {
-    const fixture = await blocked(waiters)
-    const waitedMs = await fixture.timeToSettle(small(fixture.start().holdfast))
-    expect(waitedMs).toBeGreaterThan(500)
-    expect(waitedMs).toBeLessThan(1_500)
-  })
+  it.each([1, 3])(
+    'is suspended after about a second to admit a caller that a holder may depend on (%i waiters)',
+    async (waiters) => {
+      const fixture = await blocked(waiters)
+      const waitedMs = await fixture.timeToSettle(small(fixture.start().holdfast))
+      expect(waitedMs).toBeGreaterThan(500)
+      expect(waitedMs).toBeLessThan(1_500)
+    },
+  )
 
   it("is suspended even if high-latency waiters keep replacing each other's reservation", async () => {
     const fixture = createFixture()
@@ -434,7 +437,7 @@ describe.each([
   )
 
   it.each([1, 3])(
-    'do not let other processes past the reservation until it is suspended (%i loops)',
+    'do not let other processes past the reservation until the reservation is suspended (%i loops)',
     async (loops) => {
       const fixture = await blocked({ loops, delayMs: 1 })
       await fixture.clock.advance(1_200)
@@ -444,7 +447,7 @@ describe.each([
     },
   )
 
-  it('keep running after the reservation is suspended, if one of them never releases', async () => {
+  it('keep running after the reservation is suspended, if one small request never releases', async () => {
     const fixture = await blocked()
     await fixture.clock.advance(1_200)
     expect(await fixture.timeToSettle(permits(1)(fixture.holdfast))).toBeLessThan(100)

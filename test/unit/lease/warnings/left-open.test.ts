@@ -77,18 +77,21 @@ it('mutating the options object does not affect a call that is already waiting',
 it.concurrent.for([
   ['a lease', /'stopped' at .*left-open\.test\.ts/],
   ['running work', /running work/],
-] as const)('close() on a stopped clock says that it waits for %s', async ([what, named], { expect }) => {
-  const received: string[] = []
-  const listener = ({ message }: Error) => named.test(message) && received.push(message)
-  process.on('warning', listener)
-  const holdfast = await Holdfast.connect('memory:', { clock: new ManualClock() })
-  const lease = await holdfast.lock('stopped').acquire()
-  if (what === 'running work') void lease.run(() => new Promise(() => undefined))
-  const closing = holdfast.close()
-  await expect
-    .poll(() => received, { timeout: 20_000 })
-    .toEqual([expect.stringMatching(/advance the clock.*drain: 0/)])
-  process.off('warning', listener)
-  await holdfast.close({ drain: 0 })
-  await closing
-})
+] as const)(
+  'close() on a manual clock that is not advanced warns that it is waiting for %s',
+  async ([what, named], { expect }) => {
+    const received: string[] = []
+    const listener = ({ message }: Error) => named.test(message) && received.push(message)
+    process.on('warning', listener)
+    const holdfast = await Holdfast.connect('memory:', { clock: new ManualClock() })
+    const lease = await holdfast.lock('stopped').acquire()
+    if (what === 'running work') void lease.run(() => new Promise(() => undefined))
+    const closing = holdfast.close()
+    await expect
+      .poll(() => received, { timeout: 20_000 })
+      .toEqual([expect.stringMatching(/advance the clock.*drain: 0/)])
+    process.off('warning', listener)
+    await holdfast.close({ drain: 0 })
+    await closing
+  },
+)

@@ -116,7 +116,7 @@ const forever = (): Promise<never> => new Promise(() => undefined)
 
 describe('a call that has waited for 30 s', () => {
   it.each(objects)(
-    '%s: warns once, naming what blocks it and its call site',
+    "%s: warns once, naming the blocker and the waiting call's location",
     async (_name, hold, wait, text) => {
       const [holder, waiter] = [await open(), await open()]
       hold(holder).catch(() => undefined)
@@ -138,7 +138,7 @@ describe('a call that has waited for 30 s', () => {
     },
   )
 
-  it('warns which locks the caller holds, because the other holder may be waiting for them', async () => {
+  it('gets a warning that lists the locks the caller holds, because the other holder may be waiting for them', async () => {
     const [one, other] = [await open(), await open()]
     await other.lock('second').acquire()
     one
@@ -153,7 +153,7 @@ describe('a call that has waited for 30 s', () => {
     )
   })
 
-  it("names the holder's call site if the holder is in this process", async () => {
+  it("gets a warning that names the holder's call site if the holder is in this process", async () => {
     const [holder, waiter] = [await open(), await open()]
     await holder.lock('own').acquire()
     trackPromise(waiter.lock('own').acquire())
@@ -164,7 +164,7 @@ describe('a call that has waited for 30 s', () => {
     expect(new Set(longWaits[0]?.message.match(CALL_SITE)).size).toBe(2)
   })
 
-  it('warns once for all callers that wait for the same lock', async () => {
+  it('shares one warning with all callers that wait for the same lock', async () => {
     const [holder, waiter] = [await open(), await open()]
     holder
       .lock('crowd')
@@ -213,7 +213,7 @@ it("a wait timeout error reports the holder's identity and a hold time of at lea
   expect(String(waiting.error)).toMatch(/held by billing@.*, for at least 29 s \(owner /)
 })
 
-it.each([-1, NaN, '30'])('longWait: %j is refused', async (longWait) => {
+it.each([-1, NaN, '30'])('the option longWait: %j is refused', async (longWait) => {
   await expect(open({ longWait } as HoldfastOptions)).rejects.toThrow(/^longWait must be .*, but is /)
 })
 

@@ -34,7 +34,7 @@ function argumentsOf(open: (library: never, address: never) => unknown, text: st
   return given
 }
 
-describe('the pg client', () => {
+describe('a pg client created from an address', () => {
   function checksOf(query: string, env: NodeJS.ProcessEnv): string {
     const ssl = pgSettings(parseAddress(`postgres://a/d?${query}`, env) as PostgresAddress)['ssl']
     if (typeof ssl !== 'object' || ssl === null) return 'plain text'
@@ -54,7 +54,7 @@ describe('the pg client', () => {
     [`sslmode=require&${UNCHECKED}`, ''],
     ['sslmode=allow', ''],
     ['sslmode=prefer&sslsni=1&sslcompression=1', ''],
-  ])('checks the certificate and the name for %s with PGSSLMODE=%s', (query, PGSSLMODE) => {
+  ])('checks the certificate and the host name for %s with PGSSLMODE=%s', (query, PGSSLMODE) => {
     expect(checksOf(query.replace('~', CA), { PGSSLMODE })).toBe('certificate and name')
   })
 
@@ -68,9 +68,12 @@ describe('the pg client', () => {
     ['', 'no-verify', 'nothing'],
     ['uselibpqcompat=true&sslmode=require', '', 'nothing'],
     ['uselibpqcompat=true&sslmode=require&sslrootcert=~', '', 'certificate'],
-  ])('checks less for %s with PGSSLMODE=%s: %s', (query, PGSSLMODE, checks) => {
-    expect(checksOf(query.replace('~', CA), { PGSSLMODE })).toBe(checks)
-  })
+  ])(
+    'relaxes TLS verification for the URL parameters %s with PGSSLMODE=%s (result: %s)',
+    (query, PGSSLMODE, checks) => {
+      expect(checksOf(query.replace('~', CA), { PGSSLMODE })).toBe(checks)
+    },
+  )
 })
 
 it.each([
@@ -79,27 +82,30 @@ it.each([
   ['sslmode=verify-ca&ssl={"ca":"pem"}', { ca: 'pem' }],
   ['sslmode=verify-ca&ssl=Amazon RDS', 'Amazon RDS'],
   [UNCHECKED, { rejectUnauthorized: false }],
-])('gives mysql2 the TLS options for %s', (query, ssl) => {
+])('mysql2Settings() derives the TLS options from the URL parameters %s', (query, ssl) => {
   expect(mysql2Settings(parseAddressOf(`mysql://a/d?${query}`, 'mysql'))['ssl']).toEqual(ssl)
 })
 
-describe('ioredis', () => {
+describe('an ioredis client created from an address', () => {
   const optionsOf = (text: string) =>
     new Redis(...(argumentsOf(openIoredis, text) as [string, object])).options
 
   it.each(['redis://?host=db&port=7000&password=pw', 'redis://:pw@?host=db&port=7000'])(
-    'takes the server from the parameters of %s',
+    'gets its server address from the query parameters of %s',
     (text) => {
       expect(optionsOf(text)).toMatchObject({ host: 'db', port: 7000, password: 'pw' })
     },
   )
 
-  it.each(['RedisCloudFixed', 'RedisCloudFlexible'])('uses the CAs of the profile %s', (profile) => {
-    expect(optionsOf(`redis://a?tls=${profile}`).tls).toHaveProperty(
-      'ca',
-      expect.stringContaining('BEGIN CERTIFICATE'),
-    )
-  })
+  it.each(['RedisCloudFixed', 'RedisCloudFlexible'])(
+    'uses the CA certificates of the TLS profile %s',
+    (profile) => {
+      expect(optionsOf(`redis://a?tls=${profile}`).tls).toHaveProperty(
+        'ca',
+        expect.stringContaining('BEGIN CERTIFICATE'),
+      )
+    },
+  )
 
   it.each([
     ['rediss://db', { servername: 'db' }],
@@ -110,7 +116,7 @@ describe('ioredis', () => {
     expect(optionsOf(text).tls).toEqual(tls)
   })
 
-  it("accepts a certificate for a cluster seed's name or IP address, but the name only from that seed", async () => {
+  it("accepts a cluster node's certificate for the node's IP address, or for the seed's host name only if the node is that seed", async () => {
     const [, { dnsLookup, redisOptions }] = argumentsOf(openIoredis, 'rediss+cluster://localhost') as [
       unknown,
       ClusterSettings,
@@ -133,7 +139,7 @@ it.each([
     'rediss://me:p%40w@[::1]:7000/2',
     { username: 'me', password: 'p@w', database: 2, socket: { host: '::1', port: 7000, tls: true } },
   ],
-])('gives node-redis the options for %s', (text, options) => {
+])('node-redis receives the connection options derived from %s', (text, options) => {
   expect(argumentsOf(openNodeRedis, text)).toEqual([options])
 })
 

@@ -89,11 +89,11 @@ it.each([
   ['zookeepers://a/locks/', { servers: [at('a', 2281)], root: '/locks', tls: true }],
   ['zookeeper://a/locks%20', { root: '/locks ' }],
   ['zookeeper://a/locks%2Cb:2181/locks', { root: '/locks,b:2181/locks' }],
-])('parses the address %j', (text, expected) => {
+])('parseAddress() returns the expected parts for the address %j', (text, expected) => {
   expect(parse(text)).toMatchObject(expected)
 })
 
-it('parses an address with stray quotes or white space like the clean one, but never repairs a ZooKeeper root', () => {
+it('parseAddress() parses an address with stray quotes or white space as if they were absent, but never repairs a ZooKeeper root', () => {
   const clean = fc.constantFrom(
     ...['redis://:pw@a:1/2', 'redis://a', 'rediss+sentinel://a,b/main', 'unix:///r.sock?db=1', 'memory:'],
     ...['postgres://me:pw@a/app', 'postgres://a/app?sslmode=disable', 'mysql://a/app', 'memory:name'],
@@ -161,7 +161,7 @@ it.each([
   ['zookeeper://a:2181/locks, [::1]:2181', /write the path once/],
   ['zookeeper://a/locks /', /ends in white space/],
   ['"zookeeper://a/locks "', /ends in white space/],
-])('refuses the address %j and names the cause', (text, cause) => {
+])('parseAddress() refuses the address %j and names the cause', (text, cause) => {
   expect(() => parse(text)).toThrow(cause)
   expect(() => parse(text)).toThrow(TypeError)
 })
@@ -182,7 +182,7 @@ it.each<readonly [string, NodeJS.ProcessEnv, RegExp]>([
   ...['/var/locks', './locks', 'C:\\locks', 'locks.db'].map(
     (path) => [`memory:${path}`, {}, /looks like a path/] as const,
   ),
-])('warns about the address %s with the environment %j', (text, env, warning) => {
+])('parseAddress() warns about the address %s with the environment %j', (text, env, warning) => {
   expect(parseAddress(text, env).warnings).toMatchObject([
     { message: expect.stringMatching(warning) as unknown },
   ])
@@ -193,7 +193,7 @@ it.each([
   'mysql://a/d?database=d&port=3306',
   'redis://a?family=0',
   'memory:tests',
-])('does not warn about %s', (text) => {
+])('parseAddress() does not warn about the address %s', (text) => {
   expect(parse(text).warnings).toEqual([])
 })
 
@@ -205,6 +205,9 @@ it.each([
   ['mariadb://me:pw@%2Ftmp%2Fs/app', 'mysql', 'mysql://%2Ftmp%2Fs/app'],
   ['zookeeper://me:pw@a', 'zookeeper', 'zookeeper://a:2181/holdfast'],
   [' "Memory:x"\r', 'memory', 'memory:x'],
-])('describeAddress returns the store and a display form without secrets for %j', (text, store, display) => {
-  expect(describeAddress(text)).toEqual({ store, display })
-})
+])(
+  'describeAddress() returns the store and a display form without secrets for %j',
+  (text, store, display) => {
+    expect(describeAddress(text)).toEqual({ store, display })
+  },
+)

@@ -54,11 +54,11 @@ it.each([
   'postgres:///d?host=db;password=hidden',
   'postgres://h/d,password=hidden',
   'redis+sentinel://h/main,password=hidden',
-])('refuses %s, whose password would be displayed', (text) => {
+])('the address %s is refused because its password would be displayed', (text) => {
   expect(() => parseAddress(text, {})).toThrow(/wrong delimiter/)
 })
 
-it('parseAddress throws only TypeErrors for arbitrary text', () => {
+it('parseAddress() throws only TypeErrors for arbitrary text', () => {
   fc.assert(
     fc.property(
       scheme,
@@ -71,7 +71,7 @@ it('parseAddress throws only TypeErrors for arbitrary text', () => {
   )
 })
 
-it("removes secrets from a client's error, its fields, its stack and its causes", () => {
+it("secrets are removed from a client's error, including its fields, stack and causes", () => {
   const value = fc.stringMatching(/^hid[a-z0-9 @/&+$]{1,20}$/)
   const template = fc.constantFrom('redis://me:~@a', 'redis://a?password=~', '"postgres://a?x=1&api_key=~"\r')
   fc.assert(
@@ -85,12 +85,12 @@ it("removes secrets from a client's error, its fields, its stack and its causes"
   )
 })
 
-it('removeSecrets leaves a message readable if the password is an ordinary word', () => {
+it('removeSecrets() leaves a message readable if the password is an ordinary word', () => {
   const error = new Error('password authentication failed')
   removeSecrets(error, 'postgres://me:password@a')
   expect(error.message).toBe('password authentication failed')
 })
 
-it("hides the login and all values in a client's own URL", () => {
+it('withoutSecrets() hides the login and all parameter values in a URL', () => {
   expect(withoutSecrets('redis://me:pw@a:1/2?api_key=k&token=t')).toBe('redis://…@a:1/2?api_key=…&token=…')
 })

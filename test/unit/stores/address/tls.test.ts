@@ -72,7 +72,7 @@ it.each([
   ['postgres://a/d', { PGREQUIRESSL: '1' }, 'on'],
   ['postgres://a/d', { PGCHANNELBINDING: 'require' }, 'require'],
   ['postgres://a/d', { PGSSLMODE: '' }, undefined],
-])('parses the TLS mode of %s with the environment %j as %s', (text, env, mode) => {
+])('parseAddress() parses the TLS mode of %s with the environment %j as %s', (text, env, mode) => {
   expect(modeOf(text, env)).toBe(mode)
 })
 
@@ -88,16 +88,16 @@ it.each([
   ['rediss://a?channel_binding=require', {}, /channel binding/],
   ['redis://a?tlsVersion=1.3', {}, /parameter tlsVersion, which Holdfast does not support/],
   ['zookeeper://a/locks&ssl=true', {}, /wrong delimiter/],
-])('refuses the TLS settings of %s with the environment %j', (text, env, cause) => {
+])('parseAddress() refuses the TLS settings of %s with the environment %j', (text, env, cause) => {
   expect(() => parseAddress(text, env)).toThrow(cause)
 })
 
-it('warns about a TLS parameter that it ignores', () => {
+it('parseAddress() warns about a TLS parameter that it ignores', () => {
   const { warnings } = parseAddress('postgres://a/d?sslmode=require&sslcrl=revoked.pem', {})
   expect(warnings).toEqual([{ message: 'Holdfast does not support the parameter sslcrl, and ignores it' }])
 })
 
-it("reads sslcert as the CA in Prisma's addresses only", () => {
+it('parseAddress() reads sslcert as the CA certificate only in Prisma addresses', () => {
   const file = { value: 'a.pem' }
   expect(parseAddress('mysql://a/d?sslaccept=strict&sslcert=a.pem')).toMatchObject({
     tls: { files: { ca: file } },

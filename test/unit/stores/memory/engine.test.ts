@@ -36,7 +36,7 @@ describe('MemoryStore', () => {
     expect(store.size).toBe(1)
   })
 
-  test('sweeps expired locks and tombstones without being read', async () => {
+  test('sweeps expired locks and tombstones even if nothing reads them', async () => {
     const { clock, store, run } = make()
     for (let i = 0; i < 100; i++) await run(acquire(`lock ${i}`, A, 1_000))
     await run(release('other', A, 25_000))
@@ -47,7 +47,7 @@ describe('MemoryStore', () => {
     expect(clock.pendingTimers).toBe(0)
   })
 
-  test('has no timer while empty, and otherwise one that does not keep the process alive', async () => {
+  test('has no timer while empty, and otherwise has a timer that does not keep the process alive', async () => {
     const timers: boolean[] = []
     const clock: Clock = {
       now: () => 0,
@@ -110,7 +110,7 @@ describe('MemoryEngine operations', () => {
     expect(clock.now()).toBe(0)
   })
 
-  test('treat a lock as wrong-type data for a mutex of the same name, and leave it intact', async () => {
+  test('treat a lock as wrong-type data for a mutex of the same name, and leave the lock intact', async () => {
     const { run } = make()
     await run(acquire('a'))
     expect(await run({ op: 'mutex.acquire', name: 'a', owner: B, leaseMs: 1 })).toEqual({
@@ -125,7 +125,7 @@ describe('MemoryEngine operations', () => {
     expect(await run({ op: 'lock.leave', name: 'a', owner: A, count: 1 })).toEqual({ outcome: 'kept' })
   })
 
-  test('record the send count and send times in the delivery', async () => {
+  test('record how often and when they were sent in the Delivery object', async () => {
     const { engine, clock } = make()
     const delivery = newDelivery()
     clock.block(7)

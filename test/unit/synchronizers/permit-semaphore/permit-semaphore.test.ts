@@ -248,7 +248,7 @@ describe('changing the permits of a local lease by id', () => {
     return open
   }
 
-  it('releasing one permit ends its lease at once and leaves other leases held', async () => {
+  it("releasing one permit ends that permit's lease at once, and leaves other leases held", async () => {
     const fixture = runtimeFixture()
     const semaphore = createSemaphore(fixture)
     const [one, two] = [await semaphore.acquire(2), await semaphore.acquire()]
@@ -386,7 +386,7 @@ describe('changing the permits of a local lease by id', () => {
 })
 
 describe('error messages of a permit semaphore', () => {
-  it('name the semaphore, and a lease of 1,000 permits has a short owner', async () => {
+  it('name the semaphore, and keep the owner id short even for a lease of 1,000 permits', async () => {
     const fixture = runtimeFixture({ commandTimeout: 100 })
     const semaphore = createSemaphore(fixture, 1_000)
     const lease = await semaphore.acquire(1_000)
@@ -410,7 +410,7 @@ describe('error messages of a permit semaphore', () => {
 })
 
 describe('failed permit acquisitions', () => {
-  it('an unanswered acquire is undone by a release of its ids with a tombstone', async () => {
+  it('an unanswered acquire is undone by releasing its permit ids and writing a tombstone', async () => {
     const fixture = runtimeFixture({ commandTimeout: 1_000 })
     const semaphore = createSemaphore(fixture)
     fixture.engine.interceptor = neverReply
@@ -427,7 +427,7 @@ describe('failed permit acquisitions', () => {
     })
   })
 
-  it('a grant that arrives after its lease time is released and retried with new ids', async () => {
+  it('a grant that arrives after its lease has expired is released, and the acquire is retried with new permit ids', async () => {
     const fixture = runtimeFixture()
     const semaphore = createSemaphore(fixture)
     let open: () => void = () => undefined
@@ -494,7 +494,7 @@ describe('the watchdog of a permit semaphore', () => {
   })
 })
 
-describe('updateLeaseTime', () => {
+describe('updateLeaseTime()', () => {
   const semaphoreInOtherProcess = ({ store, clock }: RuntimeFixture) =>
     new PermitSemaphoreImpl(new Runtime(new MemoryEngine(store), resolveHoldfastOptions({ clock })), {
       type: 'permits',
@@ -525,7 +525,7 @@ describe('updateLeaseTime', () => {
     expect(await semaphoreInOtherProcess(fixture).tryAcquire()).not.toBeNull()
   })
 
-  it('overrides an extend() called just before it in the same tick', async () => {
+  it('overrides an extend() called earlier in the same tick', async () => {
     const fixture = runtimeFixture()
     const semaphore = createSemaphore(fixture, 1)
     const lease = await semaphore.acquire({ leaseTime: 10_000 })

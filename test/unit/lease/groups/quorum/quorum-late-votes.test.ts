@@ -15,7 +15,7 @@ function multiLockWith(fixture: QuorumFixture, red: RedLockImpl): MultiLockImpl 
   return new MultiLockImpl(fixture.runtime, [new PlainLeaseLock(fixture.runtime, target, true), red])
 }
 
-it('a red lock recovers a vote whose reply was late, and then survives the loss of another server', async () => {
+it('a red lock reacquires a server whose reply was late, and then survives the loss of another server', async () => {
   const { clock, engines, red } = quorumFixture(SEPARATE_SERVERS)
   engines[2].interceptor = lateGrants(clock)
   const held = await red.acquire()
@@ -28,7 +28,7 @@ it('a red lock recovers a vote whose reply was late, and then survives the loss 
   expect(await held.release()).toBe('released')
 })
 
-it('a failed red lock attempt releases a vote whose reply was late', async () => {
+it('a failed red lock attempt releases the lock on a server whose reply was late', async () => {
   const { clock, engines, red } = quorumFixture(SEPARATE_SERVERS)
   const [first, second, third] = engines
   await first.execute(
@@ -76,7 +76,7 @@ it('a red lock inside a multi-lock retries while servers are briefly unresponsiv
   expect(call.value).toMatchObject({ held: true })
 })
 
-it('tryAcquire() of a red lock returns null, not an error, if votes stay split until waitTime ends', async () => {
+it('tryAcquire() of a red lock returns null, not an error, if no owner wins a majority until waitTime ends', async () => {
   const outcomes = new Set<unknown>()
   for (let waitTime = 120; waitTime <= 400; waitTime += 20) {
     const { clock, engines, red } = quorumFixture(SEPARATE_SERVERS)
@@ -106,14 +106,14 @@ it('acquire({ within }) rejects a red lock lease that was released', async () =>
   await expect(red.acquire({ within: lease })).rejects.toBeInstanceOf(NotHeldError)
 })
 
-it('confirm() rejects a red lock lease, even while a vote is outstanding', async () => {
+it('confirm() rejects a red lock lease, even while one server has not yet replied', async () => {
   const { clock, engines, red } = quorumFixture(SEPARATE_SERVERS)
   engines[2].interceptor = lateGrants(clock)
   const lease = await red.acquire()
   await expect(lease.confirm(() => Promise.resolve([]))).rejects.toThrow(/a red lock are on several servers/)
 })
 
-it('close() waits until an unanswered red lock vote has been undone', async () => {
+it('close() waits until an unanswered acquire on one red lock server has been undone', async () => {
   const { clock, engines, runtimes, red } = quorumFixture(SEPARATE_SERVERS)
   const [, , third] = engines
   third.interceptor = (operation, run, delivery) =>
@@ -128,7 +128,7 @@ it('close() waits until an unanswered red lock vote has been undone', async () =
   expect(await third.execute({ op: 'lock.inspect', name: 'x' }, newDelivery())).toEqual({ outcome: 'free' })
 })
 
-it('a red lock recovers a vote that failed replication, and then survives the loss of another server', async () => {
+it('a red lock reacquires a server on which replication failed, and then survives the loss of another server', async () => {
   const { clock, engines, red } = quorumFixture(SEPARATE_SERVERS)
   const [, , third] = engines
   let attempts = 0

@@ -12,7 +12,7 @@ function gate(): { readonly open: () => void; readonly opened: Promise<void> } {
   return { open, opened }
 }
 
-it('a red lock is not reported stolen when undoing a late vote deletes the shared key during release', async () => {
+it('a red lock whose members share a server is not reported stolen if undoing a late acquire deletes the key during release()', async () => {
   const { engines, red } = quorumFixture()
   const [first, second, late] = engines
   const [release, lateGrant] = [gate(), gate()]
@@ -32,7 +32,7 @@ it('a red lock is not reported stolen when undoing a late vote deletes the share
   expect(await red.using(() => 'done')).toBe('done')
 })
 
-it('a red lock is not reported stolen when an uncounted recovered vote deletes the shared key first', async () => {
+it('a red lock whose members share a server is not reported stolen if a reacquired member that is not yet counted deletes the key first', async () => {
   const { clock, engines, red } = quorumFixture()
   const [first, second, late] = engines
   const [release, never] = [gate(), gate()]
@@ -60,7 +60,7 @@ it('a red lock is not reported stolen when an uncounted recovered vote deletes t
   expect(attempts).toBe(2)
 })
 
-it('a red lock is reported stolen after losing two of three votes, even while it recovers one', async () => {
+it('a red lock is reported stolen after losing two of three members, even while one member is being reacquired', async () => {
   const { clock, engines, red } = quorumFixture({ separateServers: true })
   const [, second, third] = engines
   const held = await red.acquire()
@@ -78,7 +78,7 @@ it('a red lock is reported stolen after losing two of three votes, even while it
   expect(await held.release()).toBe('stolen')
 })
 
-it('a late vote does not free a red lock that is held on a shared server', async () => {
+it("one member's late reply does not free a red lock whose members share a server", async () => {
   const { clock, engines, red, lockInOtherProcess } = quorumFixture()
   engines[2].interceptor = lateGrants(clock)
   const held = await red.acquire()
@@ -89,7 +89,7 @@ it('a late vote does not free a red lock that is held on a shared server', async
   expect(await lockInOtherProcess().tryAcquire()).not.toBeNull()
 })
 
-it('a red lock is not reported stolen if it is released before a late vote is retried', async () => {
+it('a red lock is not reported stolen if it is released before a member with a late reply is retried', async () => {
   const { clock, engines, red, lockInOtherProcess } = quorumFixture()
   engines[2].interceptor = lateGrants(clock)
   const held = await red.acquire()
@@ -98,7 +98,7 @@ it('a red lock is not reported stolen if it is released before a late vote is re
   expect(await lockInOtherProcess().tryAcquire()).not.toBeNull()
 })
 
-it('close() with a vote in flight keeps a red lock held until its callback ends', async () => {
+it("close() with one member's acquire in flight keeps a red lock held until its callback ends", async () => {
   const { clock, engines, runtimes, red, lockInOtherProcess } = quorumFixture()
   engines[2].interceptor = lateGrants(clock)
   const done = gate()
@@ -114,7 +114,7 @@ it('close() with a vote in flight keeps a red lock held until its callback ends'
 })
 
 it.each([0, 100])(
-  'a red lock member that closes with a drain of %d ms releases its in-flight vote',
+  'a red lock member that closes with a drain of %d ms undoes its in-flight acquire',
   async (drain) => {
     const { clock, engines, runtimes, red } = quorumFixture({ separateServers: true })
     engines[2].interceptor = lateGrants(clock)

@@ -36,7 +36,7 @@ async function heldRedLock() {
 
 const GONE = [false, false, false]
 
-test('a red lock releases a vote whose reacquisition was in flight during release()', async () => {
+test('a red lock releases a member whose reacquisition was in flight during release()', async () => {
   const { clock, lease, lose, taken, intercept } = await heldRedLock()
   let answer = (): void => undefined
   const answered = new Promise<void>((resolve) => {
@@ -57,7 +57,7 @@ test('a red lock releases a vote whose reacquisition was in flight during releas
   expect(taken()).toEqual(GONE)
 })
 
-test('a red lock releases a vote whose reacquisition was never answered', async () => {
+test('a red lock releases a member whose reacquisition was never answered', async () => {
   const { clock, lease, lose, taken, intercept } = await heldRedLock()
   intercept(1, async ({ op }, run, delivery) => {
     delivery.sends += 1
@@ -73,7 +73,7 @@ test('a red lock releases a vote whose reacquisition was never answered', async 
   expect(taken()).toEqual(GONE)
 })
 
-test('a red lock soon retries a lost vote that another owner holds briefly', async () => {
+test('a red lock soon retries a lost member that another owner holds briefly', async () => {
   const { clock, lease, lose, taken, intercept } = await heldRedLock()
   let tries = 0
   intercept(1, ({ op }, run) => {
@@ -88,7 +88,7 @@ test('a red lock soon retries a lost vote that another owner holds briefly', asy
   expect(await lease.release()).toBe('released')
 })
 
-test('a red lock is lost if a majority of votes vanish together, even if that is detected one by one', async () => {
+test('a red lock is lost if a majority of its members is lost at once, even if the losses are detected one by one', async () => {
   const { clock, lease, lose, taken, intercept } = await heldRedLock()
   const { signal } = lease
   let late = true
@@ -109,7 +109,7 @@ test('a red lock is lost if a majority of votes vanish together, even if that is
   expect(taken()).toEqual(GONE)
 })
 
-test('a reacquired red lock vote expires with the lease instead of extending it', async () => {
+test('a reacquired red lock member expires with the lease instead of extending the lease', async () => {
   const { clock, lease, lose, taken } = await heldRedLock()
   await lease.extend(10_000)
   lose(2)

@@ -8,7 +8,7 @@ const listed = (...lines: readonly string[]) =>
     parseInfoFields(['# Replication', 'role:master', ...lines, 'repl_backlog_size:1048576'].join('\r\n')),
   )
 
-describe('listedReplicas', () => {
+describe('listedReplicas()', () => {
   it('counts replicas with state=online as online', () => {
     const line = 'ip=10.0.0.2,port=6379,state=online,offset=740,lag=0'
     expect(listed('connected_slaves:2', `slave0:${line}`, `slave1:${line},type=replica`)).toEqual({
@@ -27,7 +27,7 @@ describe('listedReplicas', () => {
     },
   )
 
-  it("counts Valkey's two sync channels as one replica, and ignores a replica without a line", () => {
+  it("counts Valkey's two sync channels as one replica, and ignores a replica that has no line in INFO", () => {
     const twice = [
       'wait_bgsave,offset=0,lag=0,type=rdb-channel',
       'bg_transfer,offset=0,lag=0,type=main-channel',

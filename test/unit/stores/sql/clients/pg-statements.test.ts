@@ -3,7 +3,7 @@ import { PreparedStatements } from '../../../../../src/stores/sql/clients/pg-sta
 
 const refusal = (code: string) => Object.assign(new Error('of the server'), { code })
 
-it("a prepared statement's name depends only on its SQL", () => {
+it("a prepared statement's name depends only on its SQL text", () => {
   const [one, other] = [new PreparedStatements(), new PreparedStatements()]
   const name = one.nameOf('SELECT 1')
   expect(name).toMatch(/^holdfast_\w{32}$/)
@@ -11,7 +11,7 @@ it("a prepared statement's name depends only on its SQL", () => {
   expect(one.nameOf('SELECT 2')).not.toBe(name)
 })
 
-it('prepared statements are disabled once the server loses one, as happens behind some poolers', () => {
+it('prepared statements are disabled once the server loses a prepared statement, as happens behind some poolers', () => {
   const statements = new PreparedStatements()
   for (const error of [refusal('40001'), new Error('cut'), undefined])
     expect(statements.disableIfLost(error)).toBe(false)

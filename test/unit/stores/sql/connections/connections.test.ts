@@ -143,7 +143,7 @@ describe('SQL connections', () => {
     expect(connections.connected).toBe(true)
   })
 
-  it('send a statement synchronously if one is idle', async () => {
+  it('send a statement synchronously if a connection is idle', async () => {
     send('one')
     await clock.advance(0)
     const onSend = vi.fn(() => expect(driver.sentSql).toEqual(['one']))
@@ -196,7 +196,7 @@ describe('SQL connections', () => {
     expect(connections.lastError).toBeUndefined()
   })
 
-  it('fail a queued statement after the timeout if all of them stay busy', async () => {
+  it('fail a queued statement after the timeout if all connections stay busy', async () => {
     connections = new Connections(driver, { maxConnections: 1, timeoutMs: TIMEOUT_MS, clock })
     const twice = connections.transaction(async (run) => [await run('later', []), await run('later', [])], {})
     const waiting = send('waiting')
@@ -228,7 +228,7 @@ describe('when the SQL server is unavailable', () => {
     expect(driver.triedAtMs.length).toBeLessThan(13)
   })
 
-  it('queued statements run and onReconnect fires once it recovers', async () => {
+  it('queued statements run and onReconnect fires once the server recovers', async () => {
     const onReconnect = vi.fn()
     const stop = connections.onReconnect(onReconnect)
     driver.refusal = refused
@@ -288,7 +288,7 @@ describe('while a lease is renewed', () => {
     expect([driver.open.length, clock.pendingTimers]).toEqual([0, 0])
   })
 
-  it('an expired connection stays in use until the server admits its replacement', async () => {
+  it('a connection past its lifetime stays in use until the server accepts a replacement connection', async () => {
     driver.refusal = Object.assign(new Error('too many clients'), { code: '53300', severity: 'FATAL' })
     await clock.advance(120_000)
     const [kept] = driver.open
@@ -316,7 +316,7 @@ describe('the lifetime of a connection', () => {
     [3_600_000, 60_000],
     [2_000, 2_000],
     [1, 1_000],
-  ])('with a pool lifetime of %s ms is %s ms', async (poolMs, expectedMs) => {
+  ])('given a pool lifetime of %s ms, is limited to %s ms', async (poolMs, expectedMs) => {
     Object.assign(driver, { poolLifetimeMs: () => poolMs })
     while (clock.now() < expectedMs) {
       expect(driver.created[0]?.isOpen).not.toBe(false)
@@ -382,7 +382,7 @@ describe('a transaction', () => {
     expect(driver.open).toHaveLength(0)
   })
 
-  it('is rolled back if its caller abandons it', async () => {
+  it('is rolled back if its caller gives up', async () => {
     const delivery = newDelivery()
     const work = transaction((run) => {
       abandon(delivery)

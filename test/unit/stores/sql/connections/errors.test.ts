@@ -85,7 +85,7 @@ describe('a network error during a SQL statement', () => {
     expect(classify(broken, 'mysql', true)).toBe('EngineError unavailable not-applied')
   })
 
-  it('uses its code as the message if it has none', () => {
+  it('uses its error code as the message if the message is empty', () => {
     const withoutMessage = Object.assign(new AggregateError([]), { code: 'ECONNREFUSED' })
     expect(toEngineError({ error: withoutMessage, dialect: 'mysql', uncommitted: true }).message).toBe(
       'ECONNREFUSED',

@@ -83,7 +83,7 @@ describe('the SQL row codec', () => {
     expect(decode(encode(state)).expiresAtMs).toBe(FOREVER_MS - 1)
   })
 
-  test('decodes the longest read lease written by release c80bc81 as finite', () => {
+  test('decodes the longest read lease written by the earlier release (c80bc81) as finite', () => {
     const text = JSON.stringify({ r: [['me', 1]], h: [['me:rwlock_timeout:1', Date.now() + FOREVER_MS]] })
     expect(decode({ untilMs: FOREVER_MS, doc: text }).expiresAtMs).toBe(FOREVER_MS - 1)
   })

@@ -22,7 +22,7 @@ function open(connections = 3) {
   return { clock, waits, start }
 }
 
-test('LockWaits waits for one row lock at a time, and gives a refused renewal the next slot', async () => {
+test('LockWaits waits for one row lock at a time, and gives the next turn to a renewal that was refused a wait', async () => {
   const { start } = open()
   const fail = start('a')
   expect(start('renewal', true)).toBeUndefined()
@@ -31,7 +31,7 @@ test('LockWaits waits for one row lock at a time, and gives a refused renewal th
   expect(start('renewal', true)).toBeDefined()
 })
 
-test('LockWaits backs off from a stalled row without delaying other rows, and then lets them go first', async () => {
+test('LockWaits backs off from a stalled row without delaying other rows, and then lets the other rows go first', async () => {
   const { clock, start } = open()
   await start('stalled', true)?.(1_000)
   expect(start('stalled', true)).toBeUndefined()
@@ -44,7 +44,7 @@ test('LockWaits backs off from a stalled row without delaying other rows, and th
   expect(start('b')).toBeDefined()
 })
 
-test('LockWaits with a single connection waits for 200 ms and then pauses', async () => {
+test('LockWaits with a single connection waits 200 ms for a row lock, and then pauses before the next wait', async () => {
   const { waits, start } = open(1)
   expect(waits.waitMs).toBe(200)
   await start('a')?.(200)

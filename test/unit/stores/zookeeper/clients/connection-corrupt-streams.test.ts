@@ -165,7 +165,7 @@ describe('a ZooKeeper connection', () => {
     await expect(open(SESSION.id).handshake).resolves.toMatchObject(SESSION)
   })
 
-  it('rejects a request above jute.maxbuffer without closing', async () => {
+  it('rejects a request above jute.maxbuffer without closing the connection', async () => {
     serve(handshakeReply, Buffer.concat(replies))
     const connection = open()
     await connection.handshake

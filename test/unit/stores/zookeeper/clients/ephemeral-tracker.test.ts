@@ -48,7 +48,7 @@ it.each<[string, readonly Write[], boolean]>([
     true,
   ],
 ])(
-  'EphemeralTracker decides whether a listed node that %s has reappeared',
+  'EphemeralTracker determines whether a listed node is a deleted node that has reappeared (the node %s)',
   async (_case, writes, isRestored) => {
     const tracker = new EphemeralTracker()
     for (const write of writes) await record(tracker, write)
@@ -56,7 +56,7 @@ it.each<[string, readonly Write[], boolean]>([
   },
 )
 
-it('EphemeralTracker adopts the node of an unanswered create, and flags it if it reappears after deletion', async () => {
+it('EphemeralTracker tracks the node of an unanswered create request, and flags that node if it reappears after deletion', async () => {
   const tracker = new EphemeralTracker()
   await record(tracker, [[create()], lost])
   expect([tracker.audit()([NODE]), tracker.audit()([NODE])]).toEqual([[], []])

@@ -142,7 +142,7 @@ it('FrameSplitter keeps only the header of an oversized frame, wherever the chun
 
 describe('a stream that is not from ZooKeeper', () => {
   it.each(['HTTP/1.1 400 Bad Request', '\xff\xff\xff\xff', '-ERR unknown command'])(
-    'is refused: %j',
+    'is refused if it starts with %j',
     (answer) => {
       expect(() => new FrameSplitter().push(Buffer.from(answer, 'latin1'))).toThrow(/not from ZooKeeper/)
     },

@@ -34,7 +34,7 @@ it('ServerList resolves a name again in each round, and tries IPv4 first', async
   expect(list.size).toBe(2)
 })
 
-it('ServerList resolves again after a working connection fails, and tries that address last', async () => {
+it('ServerList resolves again after a working connection fails, and tries the failed address last', async () => {
   const records = { 'all.test': [A, B] }
   resolveNames(records)
   const list = listOf('all.test')

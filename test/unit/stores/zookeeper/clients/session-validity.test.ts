@@ -29,7 +29,7 @@ function pingHistory(
   return pings
 }
 
-describe('the session validity that a committed ZooKeeper write guarantees', () => {
+describe('the time for which a committed ZooKeeper write guarantees that the session is alive', () => {
   it('is two thirds of the session timeout while pings are regular', () => {
     for (const atMs of [0, 1_000, 10_000, 100_500])
       expect(validityOfWrite(pingHistory(atMs), at(atMs), SESSION_TIMEOUT_MS)).toEqual({
@@ -191,15 +191,18 @@ function expiresInTime(scenarios: fc.Arbitrary<Scenario>, rule: Rule): fc.IPrope
   return fc.property(scenarios, (scenario) => marginsOf(scenario, rule).every((marginMs) => marginMs >= 0))
 }
 
-describe('a ZooKeeper holder that times its session from committed writes', () => {
+describe("a ZooKeeper holder that computes its session's expiry from its last committed write", () => {
   it.each([
     ['steady', steady],
     ['unstable', unstable],
-  ])('gives up before the leader expires its session under %s conditions', (_, scenarios) => {
-    fc.assert(expiresInTime(scenarios, actualRule), { numRuns: 5_000 })
-  })
+  ])(
+    'gives up its lock before the ZooKeeper leader expires the session, under %s conditions',
+    (_, scenarios) => {
+      fc.assert(expiresInTime(scenarios, actualRule), { numRuns: 5_000 })
+    },
+  )
 
-  it('gets nearly two thirds of the session timeout under steady conditions', () => {
+  it('can rely on nearly two thirds of the session timeout under steady conditions', () => {
     const validityAt: typeof validityOfWrite = (...known) => {
       const validity = validityOfWrite(...known)
       expect(validity.durationMs).toBeGreaterThan(SESSION_TIMEOUT_MS * 0.58)
@@ -220,7 +223,7 @@ describe('a ZooKeeper holder that times its session from committed writes', () =
       unstable,
       fixedValidity((SESSION_TIMEOUT_MS * 2) / 3),
     ],
-  ])('would give up too late if it counted %s', (_, scenarios, rule) => {
+  ])('would give up its lock too late if it counted %s', (_, scenarios, rule) => {
     expect(fc.check(expiresInTime(scenarios, rule), { numRuns: 5_000 }).failed).toBe(true)
   })
 })

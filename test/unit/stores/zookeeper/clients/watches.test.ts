@@ -15,7 +15,7 @@ it('ZooKeeper watches are restored on a new server in batches of limited size', 
   expect(batches.map(({ data, children }) => data.length + children.length)).toEqual([3, 3, 3, 1, 1, 3])
 })
 
-it('no batch is sent to a new ZooKeeper server once all watches are removed', () => {
+it('no request to restore watches is sent to a new ZooKeeper server once all watches are removed', () => {
   const watches = new Watches()
   watches.add('data', '/a', noop)
   watches.add('children', '/a', noop)

@@ -37,7 +37,7 @@ function holdEntry(
   return { entry, node }
 }
 
-it('an entry that is being discarded is not reused, and concurrent discards share one retry loop', async () => {
+it('a local queue entry that is being discarded is not reused, and concurrent discards share one retry loop', async () => {
   const clock = new ManualClock()
   const entries = new LocalEntries(clock, { onReleased: () => undefined, onEmpty: () => undefined })
   let [deletions, isUnavailable] = [0, true]
@@ -57,7 +57,7 @@ it('an entry that is being discarded is not reused, and concurrent discards shar
   expect([entry.state, entries.find(LOCK)]).toEqual(['ended', next])
 })
 
-it('a renewal sent before setExpiry() does not extend the entry, but a later one does', () => {
+it('a renewal sent before setExpiry() does not extend a queue entry, but a later renewal does', () => {
   const clock = new ManualClock()
   const entries = new LocalEntries(clock, { onReleased: () => undefined, onEmpty: () => undefined })
   const { entry } = holdEntry(entries, session())
@@ -68,7 +68,7 @@ it('a renewal sent before setExpiry() does not extend the entry, but a later one
   expect(entry.expiresAtMs).toBe(30_000)
 })
 
-it('discarding an entry backs off while the store refuses the deletion and another lock is held', async () => {
+it('discarding a queue entry backs off while the store refuses the deletion and another lock is held', async () => {
   const clock = new ManualClock()
   const entries = new LocalEntries(clock, { onReleased: () => undefined, onEmpty: () => undefined })
   let tries = 0
@@ -83,7 +83,7 @@ it('discarding an entry backs off while the store refuses the deletion and anoth
   expect(tries).toBe(8)
 })
 
-it('an entry is not granted by a reply that arrives after the session has ended', () => {
+it('a queue entry is not granted by a reply that arrives after the session has ended', () => {
   const entries = new LocalEntries(new ManualClock(), {
     onReleased: () => undefined,
     onEmpty: () => undefined,
@@ -95,7 +95,7 @@ it('an entry is not granted by a reply that arrives after the session has ended'
   expect(entry.state).toBe('new')
 })
 
-it('findActiveReader ignores a reader whose queue node is gone', () => {
+it('findActiveReader() ignores a reader whose queue node is gone', () => {
   const entries = new LocalEntries(new ManualClock(), {
     onReleased: () => undefined,
     onEmpty: () => undefined,

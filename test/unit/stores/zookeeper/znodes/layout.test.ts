@@ -17,7 +17,7 @@ function digits(number: number): string {
   return number < 0 ? `-${String(-number).padStart(9, '0')}` : String(number).padStart(10, '0')
 }
 
-test('parseQueueNode reads the sequence number of Curator, go-zookeeper and kazoo lock nodes', () => {
+test('parseQueueNode() reads the sequence number of Curator, go-zookeeper and kazoo lock nodes', () => {
   fc.assert(
     fc.property(prefixes, fc.integer(), (prefix, number) => {
       expect(parseQueueNode(`/job/${prefix}${digits(number)}`)).toMatchObject({
@@ -29,17 +29,17 @@ test('parseQueueNode reads the sequence number of Curator, go-zookeeper and kazo
 })
 
 test.each(['block-0000000001', '_c_1-latch-0000000001', 'a__lock__', 'a-lock-1', 'leases'])(
-  'parseQueueNode returns undefined for %s',
+  'parseQueueNode() returns undefined for %s',
   (name) => {
     expect(parseQueueNode(`/job/${name}`)).toBeUndefined()
   },
 )
 
-test('isExhausted is true for the maximum sequence number and for negative ones', () => {
+test('isExhausted() is true for the maximum sequence number and for negative ones', () => {
   expect([0, 2 ** 31 - 2, 2 ** 31 - 1, -(2 ** 31)].map(isExhausted)).toEqual([false, false, true, true])
 })
 
-test('fitsInTotal counts an older permit with a negative sequence number against the total', () => {
+test('fitsInTotal() counts an older permit with a negative sequence number against the total', () => {
   const permit = (number: number) =>
     ({ id: String(number), kind: 'permit', sequence: number, path: '' }) as const
   const [older, mine] = [permit(-(2 ** 31)), permit(2 ** 31 - 1)]

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { ConnectionGeneration } from '../../../../../../src/stores/redis/clients/shared/connection-generation.js'
 
-it('ConnectionGeneration is stable while the connections are, and changes when one reconnects or is replaced', () => {
+it('ConnectionGeneration stays the same until a connection reconnects or is replaced', () => {
   const generation = new ConnectionGeneration(
     (connection: { connectionEpoch: number }) => connection.connectionEpoch,
   )

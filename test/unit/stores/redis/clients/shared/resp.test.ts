@@ -47,6 +47,6 @@ describe('ReplyReader', () => {
   })
 })
 
-it('encodeCommand gives argument lengths in bytes', () => {
+it('encodeCommand() gives argument lengths in bytes', () => {
   expect(encodeCommand(['SET', 'ключ', ''])).toBe('*3\r\n$3\r\nSET\r\n$8\r\nключ\r\n$0\r\n\r\n')
 })
