@@ -236,8 +236,8 @@ export interface HoldfastEvents {
 class EventChannel<E extends object> {
   readonly #channel: Channel
   /**
-   * An earlier release of `holdfast/otel` subscribes only to this alias, and promises to observe every
-   * `Holdfast` in the process. That includes instances of this copy of the package.
+   * A second channel that gets the same events. An earlier release of `holdfast/otel` subscribes only to this
+   * channel, and must still observe every `Holdfast` in the process.
    */
   readonly #alias: Channel
 
@@ -246,7 +246,10 @@ class EventChannel<E extends object> {
     this.#alias = channel(`${name}:listed`)
   }
 
-  /** Check this before building an event, so that unobserved events cost nothing. */
+  /**
+   * Whether the channel has subscribers. Check this before building an event, so that unobserved events cost
+   * nothing.
+   */
   get hasSubscribers(): boolean {
     return this.#channel.hasSubscribers || this.#alias.hasSubscribers
   }

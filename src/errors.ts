@@ -43,8 +43,8 @@ export abstract class HoldfastError extends Error {
   }
 }
 
-// Not declared in the class: that would break the compilation of a subclass with its own `toJSON`, and of an
-// object that implements an error's type.
+// `toJSON` is not declared in the class, because that would break the compilation of a subclass with its own
+// `toJSON`, and of an object that implements an error's type.
 Object.defineProperty(HoldfastError.prototype, 'toJSON', {
   value(this: HoldfastError): unknown {
     return errorToJson(this)
@@ -66,7 +66,7 @@ export class WaitTimeoutError extends HoldfastError {
     const holder = typeof seen === 'object' ? seen : undefined
     const who = holder === undefined ? '' : ` by ${formatHolder(holder)}`
     const what = typeof seen === 'string' ? seen : `Lock '${lock}' is still held${who}`
-    // Such a short wait was probably meant in seconds.
+    // A `waitTime` this short was probably meant to be in seconds.
     const unit = waitTime > 0 && waitTime < 50 ? '; times are in milliseconds' : ''
     super(`${what} after waiting ${String(Math.ceil(waitTime))} ms${unit}`, lock)
     this.holder = holder?.holder
@@ -141,7 +141,7 @@ export class LeaseLostError extends HoldfastError {
     const hasLeaseTime = reason === 'expired' && leaseMs !== undefined
     const advice = reason === 'unknown' ? '' : '. Stop its work: another holder may be running'
     super(
-      `The lease of '${lock}' is ${hasLeaseTime ? expiryText(leaseMs) : LOSS_TEXT[reason]}${advice}`,
+      `The lease of '${lock}' is ${hasLeaseTime ? describeExpiry(leaseMs) : LOSS_TEXT[reason]}${advice}`,
       lock,
     )
     this.reason = reason
@@ -156,8 +156,8 @@ export interface Loss {
   readonly leaseMs: number | undefined
 }
 
-function expiryText(leaseMs: number): string {
-  // Such a short lease was probably meant in seconds.
+function describeExpiry(leaseMs: number): string {
+  // A `leaseTime` this short was probably meant to be in seconds.
   const unit = leaseMs < 1_000 ? '; times are in milliseconds' : ''
   return `lost: its time of ${String(leaseMs)} ms ran out before it was released${unit}`
 }
@@ -389,7 +389,10 @@ export function isHoldfastError<Code extends HoldfastErrorCode = HoldfastErrorCo
   return isFromHoldfast(error) && (code === undefined || error.code === code)
 }
 
-/** Error names come from these keys, because bundlers minify class names. */
+/**
+ * The error classes by name. Each error's `name` is taken from these keys, because bundlers minify class
+ * names.
+ */
 const ERROR_CLASSES = {
   WaitTimeoutError,
   UnavailableError,

@@ -118,7 +118,7 @@ export class Holdfast implements AsyncDisposable {
   readonly #settings: ResolvedHoldfastOptions
   readonly #runtime: Runtime
   readonly #backend: Backend
-  #closed: Promise<void> | undefined
+  #closePromise: Promise<void> | undefined
 
   /**
    * Creates an instance on an existing client, without I/O. Holdfast never closes the client and does not
@@ -142,7 +142,7 @@ export class Holdfast implements AsyncDisposable {
         ? client.create(this.#settings)
         : backendForClient(client, this.#settings)
     this.#runtime = new Runtime(this.#backend.engine, this.#settings)
-    // Bound, so that it can be passed as a callback: `process.once('SIGTERM', holdfast.close)`.
+    // Bind `close`, so that it can be passed as a callback: `process.once('SIGTERM', holdfast.close)`.
     this.close = this.close.bind(this)
   }
 
@@ -349,14 +349,14 @@ export class Holdfast implements AsyncDisposable {
    * ```
    */
   redLock(name: string, members: readonly Holdfast[], options: RedLockOptions = {}): RedLock {
-    const checked = Holdfast.#checkMembers(members)
-    if (checked.length === 0) throw new RangeError('members must not be empty')
-    if (new Set(checked).size < checked.length)
+    const checkedMembers = Holdfast.#checkMembers(members)
+    if (checkedMembers.length === 0) throw new RangeError('members must not be empty')
+    if (new Set(checkedMembers).size < checkedMembers.length)
       throw new RangeError('members must be distinct Holdfast instances, each on its own server')
-    const quorumMembers = checked.map((member, i) => {
+    const quorumMembers = checkedMembers.map((member, i) => {
       member.#backend.engine.checkObject?.('redLock')
       const target = member.#target('lock', name)
-      const displayName = checked.length === 1 ? name : `${name} (member ${String(i)})`
+      const displayName = checkedMembers.length === 1 ? name : `${name} (member ${String(i)})`
       return { runtime: member.#runtime, target: { ...target, displayName } }
     })
     return new RedLockImpl(this.#runtime, createQuorumLock(name, quorumMembers, options))
@@ -557,7 +557,7 @@ export class Holdfast implements AsyncDisposable {
     rejectUnknownKeys(given, CLOSE_KEYS, 'close options')
     const drainMs = checkDuration(given.drain, 'drain', { min: 0, max: Number.MAX_SAFE_INTEGER })
     const closed = this.#runtime.close(drainMs)
-    await (this.#closed ??= closed.then(() => this.#backend.close()))
+    await (this.#closePromise ??= closed.then(() => this.#backend.close()))
   }
 
   /**

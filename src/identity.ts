@@ -80,10 +80,10 @@ export function printable(text: string): string {
  * The rest is unchanged, because text from a server or callback may contain legitimate line breaks.
  */
 export function withPrintableName(message: string, name = ''): string {
-  return message.split(name).join(printable(abbreviated(name)))
+  return message.split(name).join(printable(abbreviate(name)))
 }
 
-function abbreviated(name: string): string {
+function abbreviate(name: string): string {
   if (name.length <= MAX_UNABBREVIATED_LENGTH) return name
   const head = name.slice(0, ABBREVIATED_LENGTH).replace(/[\uD800-\uDBFF]$/, '')
   return `${head}… (${String(name.length)} characters)`

@@ -53,11 +53,11 @@ interface ErrorSubject {
   readonly displayName: string
 }
 
-const KEYS: ReadonlySet<string> = new Set<keyof LocksOptions>(['pattern'])
+const OPTION_KEYS: ReadonlySet<string> = new Set<keyof LocksOptions>(['pattern'])
 
 /** Validates the options and returns the prefixed pattern. @throws TypeError or RangeError */
 export function resolvePattern(options: LocksOptions, prefix: string): string {
-  rejectUnknownKeys(options, KEYS, 'locks options')
+  rejectUnknownKeys(options, OPTION_KEYS, 'locks options')
   const { pattern = '*' } = options
   if (typeof pattern !== 'string')
     throw new TypeError(`pattern must be a string, but is ${describeValue(pattern)}`)
@@ -72,7 +72,7 @@ export async function* allLocks(
   runtime: LockRuntime,
   { pattern, prefix }: { readonly pattern: string; readonly prefix: string },
 ): AsyncGenerator<LockInUse, void, undefined> {
-  const yielded = new Set<string>()
+  const yieldedNames = new Set<string>()
   const literalName = globLiteral(pattern)
   const subject: ErrorSubject =
     literalName === undefined
@@ -87,14 +87,14 @@ export async function* allLocks(
   const names =
     literalName === undefined ? runtime.commands.engine.scanNames(pattern) : singlePage(literalName)
   for await (const page of withPublicErrors(runtime, names, subject)) {
-    const fresh = [...new Set(page)].filter((name) => !yielded.has(name))
+    const newNames = [...new Set(page)].filter((name) => !yieldedNames.has(name))
     const replies = await Promise.all(
-      fresh.map((name) => inspectLock(runtime, name, literalName !== undefined)),
+      newNames.map((name) => inspectLock(runtime, name, literalName !== undefined)),
     )
-    for (const [i, name] of fresh.entries()) {
+    for (const [i, name] of newNames.entries()) {
       const lock = replies[i]
       if (lock?.outcome !== 'held') continue
-      yielded.add(name)
+      yieldedNames.add(name)
       const records = allRecords ?? (await fetchPresenceRecords(runtime, lock.holders.keys()))
       yield toLockInUse({ name, displayName: name.slice(prefix.length), lock, records })
     }
@@ -174,18 +174,18 @@ interface InspectedLock {
 
 function toLockInUse({ name, displayName, lock, records }: InspectedLock): LockInUse {
   const { type, ttlMs, holders, queue } = lock
-  const live = [...holders].filter(([, count]) => count > 0)
+  const liveHolders = [...holders].filter(([, count]) => count > 0)
   return {
     name: displayName,
     type: LOCK_TYPES[type].eventType,
-    holders: live.map(([owner, holdCount]) =>
+    holders: liveHolders.map(([owner, holdCount]) =>
       toHolder({ owner, holdCount, ttlMs }, presenceRecordOf(owner, records)),
     ),
     remaining: ttlMs < 0 ? Infinity : ttlMs,
     queue:
       queue.length > 0
-        ? queue.map((owner) => queuedWaiter(owner, name, records))
-        : publishedWaiters(name, records),
+        ? queue.map((owner) => toQueuedWaiter(owner, name, records))
+        : listPublishedWaiters(name, records),
   }
 }
 
@@ -199,13 +199,13 @@ function presenceRecordOf(owner: string, records: readonly PresenceRecord[]): Pr
   )
 }
 
-function queuedWaiter(owner: string, name: string, records: readonly PresenceRecord[]): Waiter {
+function toQueuedWaiter(owner: string, name: string, records: readonly PresenceRecord[]): Waiter {
   const record = presenceRecordOf(owner, records)
   const since = record?.waiting.find((entry) => entry.name === name)?.since
   return { owner, process: record?.identity, since }
 }
 
-function publishedWaiters(name: string, records: readonly PresenceRecord[]): readonly Waiter[] {
+function listPublishedWaiters(name: string, records: readonly PresenceRecord[]): readonly Waiter[] {
   const waiters = records.flatMap(({ identity, waiting }) =>
     waiting
       .filter((entry) => entry.name === name)
@@ -215,5 +215,5 @@ function publishedWaiters(name: string, records: readonly PresenceRecord[]): rea
       })
       .slice(0, MAX_LIST_ENTRIES),
   )
-  return waiters.sort((one, other) => one.since - other.since)
+  return waiters.sort((a, b) => a.since - b.since)
 }

@@ -37,16 +37,13 @@ export function ownLocks(runtime: Runtime): readonly OwnLock[] {
   ]
 }
 
-function describeHold(
-  { target, owner, displayOwner: shown, leases, grantedAtMs }: Hold,
-  nowMs: number,
-): OwnLock {
+function describeHold({ target, owner, displayOwner, leases, grantedAtMs }: Hold, nowMs: number): OwnLock {
   const origins = leases.flatMap((lease) => (lease instanceof HeldLease ? [lease.origin] : []))
   return {
     name: target.displayName,
     type: typeOf(target).eventType,
     state: 'held',
-    owner: shown,
+    owner: displayOwner,
     // For permits, the owner is a comma-separated list of their ids.
     holdCount: target.type === 'permits' ? owner.split(',').length : leases.length,
     duration: nowMs - grantedAtMs,
@@ -55,10 +52,10 @@ function describeHold(
 }
 
 function describeGrant(
-  { displayName, permits, grantedAtMs: grantedMs, origin }: UnleasedPermits,
+  { displayName, permits, grantedAtMs, origin }: UnleasedPermits,
   nowMs: number,
 ): OwnLock {
-  const duration = nowMs - grantedMs
+  const duration = nowMs - grantedAtMs
   const place = String(origin)
   return {
     name: displayName,

@@ -56,12 +56,12 @@ export class Runtime implements LockRuntime {
   readonly #calls = new LinkedList<Call>()
   readonly #sharedQueues = new Map<string, object>()
   readonly #closeCallbacks = new Set<() => Promise<void>>()
-  #pendingReleases = 0
+  #pendingReleaseCount = 0
   /** Re-evaluates the condition that `close` is waiting for. Called when a call or a release ends. */
   #checkCondition: (() => void) | undefined
   readonly #entropy = new Uint32Array(1_024)
   #entropyOffset = 0
-  readonly #closeRequested = new AbortController()
+  readonly #closeController = new AbortController()
   readonly #drain: Drain
   #closing: Promise<void> | undefined
 
@@ -98,17 +98,17 @@ export class Runtime implements LockRuntime {
     this.#drain = new Drain(clock)
     registerRuntime(this)
     // Any number of running tasks may listen, so disable Node's listener leak warning.
-    setMaxListeners(0, this.#closeRequested.signal)
+    setMaxListeners(0, this.#closeController.signal)
   }
 
   /** Whether `close` was called. */
   get closing(): boolean {
-    return this.#closeRequested.signal.aborted
+    return this.#closeController.signal.aborted
   }
 
   /** Aborts as soon as `close` is called, while running work may still be draining. */
   get closingSignal(): AbortSignal {
-    return this.#closeRequested.signal
+    return this.#closeController.signal
   }
 
   /** Creates a unique owner: the client id and a random number below 2^53, mixed with the current time. */
@@ -117,9 +117,10 @@ export class Runtime implements LockRuntime {
     const high = this.#entropy[this.#entropyOffset] ?? 0
     const low = this.#entropy[this.#entropyOffset + 1] ?? 0
     this.#entropyOffset = (this.#entropyOffset + 2) % this.#entropy.length
-    // Clones of a process snapshot share the buffered entropy, but not the time.
+    // Mix in the time, because processes restored from the same snapshot have the same buffered random bytes.
     const ticks = (this.clock.now() * 1e6) >>> 0
-    // In two parts, because small integers convert to strings ten times as fast as large ones.
+    // Format the number in two parts, because small integers convert to strings ten times as fast as large
+    // ones.
     return `${this.clientId}:${String(1_000_000 + (high % 8_000_000))}${String(100_000_000 + (((low ^ ticks) >>> 0) % 900_000_000))}`
   }
 
@@ -131,9 +132,9 @@ export class Runtime implements LockRuntime {
     const existing = this.#sharedQueues.get(key)
     // The cast is safe, because each key is used by only one class.
     if (existing !== undefined) return existing as T
-    const created = create(() => this.#sharedQueues.delete(key))
-    this.#sharedQueues.set(key, created)
-    return created
+    const queue = create(() => this.#sharedQueues.delete(key))
+    this.#sharedQueues.set(key, queue)
+    return queue
   }
 
   /**
@@ -164,7 +165,8 @@ export class Runtime implements LockRuntime {
   /** Registers a call, so that `close` can interrupt it. */
   begin(call: Call): void {
     this.#calls.add(call)
-    // A network engine sends the presence record later, so that it cannot delay the call's first command.
+    // With a remote engine, the presence record is sent later, so that it cannot delay the call's first
+    // command.
     if (!this.presence.started) this.presence.begin()
   }
 
@@ -177,16 +179,16 @@ export class Runtime implements LockRuntime {
 
   /** Marks the start of a release, which `close` waits for. */
   beginRelease(): void {
-    this.#pendingReleases += 1
+    this.#pendingReleaseCount += 1
   }
 
   /**
    * Marks the end of a release. A release after `close` may have reopened a connection, so close it again.
    */
   endRelease(): void {
-    this.#pendingReleases -= 1
+    this.#pendingReleaseCount -= 1
     this.#checkCondition?.()
-    if (this.closed && this.#pendingReleases === 0) void this.commands.engine.close()
+    if (this.closed && this.#pendingReleaseCount === 0) void this.commands.engine.close()
   }
 
   /** Returns all calls in progress, oldest first. */
@@ -200,7 +202,7 @@ export class Runtime implements LockRuntime {
       held: this.watchdog.size + this.openPermits.size,
       waiting: this.#calls.all().filter(({ parent }) => parent === undefined).length,
       contests: this.queues.size + this.#sharedQueues.size,
-      pending: this.#pendingReleases,
+      pending: this.#pendingReleaseCount,
       compensating: this.compensations.size,
     }
   }
@@ -209,7 +211,7 @@ export class Runtime implements LockRuntime {
   async close(drainMs?: number): Promise<void> {
     this.#drain.endIn(drainMs)
     if (!this.closing) {
-      this.#closeRequested.abort(new ClosedError())
+      this.#closeController.abort(new ClosedError())
       this.#closing = this.#close()
     }
     // An abort listener that calls `close` gets here before `#closing` is assigned.
@@ -252,18 +254,18 @@ export class Runtime implements LockRuntime {
    * leave those locks taken.
    */
   #waitForAbortedWork(leases: readonly HeldLease[]): Promise<void> {
-    const ended = this.#waitUntil(() => leases.every(({ released }) => released))
-    // Also limited by the system clock, because a unit test's fake clock may never advance.
+    const allReleased = this.#waitUntil(() => leases.every(({ released }) => released))
+    // Limit the wait by the system clock too, because a unit test's fake clock may never advance.
     return this.#waitAtMost(
       ABORTED_WORK_GRACE_MS,
-      this.#waitAtMost(ABORTED_WORK_GRACE_MS, ended),
+      this.#waitAtMost(ABORTED_WORK_GRACE_MS, allReleased),
       systemClock,
     )
   }
 
   /** Resolves when no release is in progress and no call remains that may have something to undo. */
   #waitUntilIdle(): Promise<void> {
-    return this.#waitUntil(() => this.#pendingReleases === 0 && this.#calls.first === undefined)
+    return this.#waitUntil(() => this.#pendingReleaseCount === 0 && this.#calls.first === undefined)
   }
 
   /** Resolves once the condition holds. It is checked whenever a call or a release ends. */
@@ -282,9 +284,9 @@ export class Runtime implements LockRuntime {
    */
   async #evict(hold: Hold): Promise<void> {
     const leases = leasesOf(hold)
-    const working = leases.some((lease) => lease.running)
+    const hasRunningCallback = leases.some((lease) => lease.running)
     hold.lose('closed')
-    if (!working) await Promise.all(leases.map((lease) => lease.release()))
+    if (!hasRunningCallback) await Promise.all(leases.map((lease) => lease.release()))
   }
 
   async #waitAtMost(ms: number, work: Promise<unknown>, clock: Clock = this.clock): Promise<void> {

@@ -22,15 +22,15 @@ export abstract class BaseLock<L extends Lease, H extends LeaseWithMinHold> {
   /** Acquires the lock. With `trying`, `waitTime` defaults to 0. */
   protected abstract acquireLease(options: AcquireOptions | undefined, trying: boolean): Promise<H | Busy>
   /** Converts the internal lease to the type that callers receive. */
-  protected abstract toPublicLease(held: H): L
+  protected abstract toPublicLease(lease: H): L
 
   using<T>(callback: UnderLease<T, L>): Promise<T>
   using<T>(options: AcquireOptions, callback: UnderLease<T, L>): Promise<T>
   async using<T>(first: AcquireOptions | UnderLease<T, L>, second?: UnderLease<T, L>): Promise<T> {
     const { options, callback, waiveMinHoldOnError } = parseUsingArguments(first, second)
     const waitMs = waitTimeOf(options, this.runtime.settings)
-    const held = this.leaseOrThrow(await this.acquireLease(options, false), waitMs)
-    return this.runAndRelease(held, callback, waiveMinHoldOnError)
+    const lease = this.leaseOrThrow(await this.acquireLease(options, false), waitMs)
+    return this.runAndRelease(lease, callback, waiveMinHoldOnError)
   }
 
   tryUsing<T>(callback: UnderLease<T, L>): Promise<TryUsingResult<T>>
@@ -49,17 +49,18 @@ export abstract class BaseLock<L extends Lease, H extends LeaseWithMinHold> {
   protected leaseOrThrow(result: H | Busy, waitMs: number): H {
     if (!(result instanceof Busy)) return result
     const { blocker } = result
-    const who = blocker === undefined ? undefined : this.runtime.holderInfoCache.describe(blocker.holder)
-    throw new WaitTimeoutError(this.name, waitMs, blocker && { ...blocker, who })
+    const holderDescription =
+      blocker === undefined ? undefined : this.runtime.holderInfoCache.describe(blocker.holder)
+    throw new WaitTimeoutError(this.name, waitMs, blocker && { ...blocker, who: holderDescription })
   }
 
   /**
    * Runs a callback while holding a lease, then releases the lease. With `waiveMinHoldOnError`, a failure of
    * the callback drops `minHold`.
    */
-  protected runAndRelease<T>(held: H, callback: UnderLease<T, L>, waiveMinHoldOnError: boolean): Promise<T> {
-    const onFailure = waiveMinHoldOnError ? () => held.waiveMinHold() : undefined
-    return runWithLease(held, this.toPublicLease(held), {
+  protected runAndRelease<T>(lease: H, callback: UnderLease<T, L>, waiveMinHoldOnError: boolean): Promise<T> {
+    const onFailure = waiveMinHoldOnError ? () => lease.waiveMinHold() : undefined
+    return runWithLease(lease, this.toPublicLease(lease), {
       callback,
       settings: this.runtime.settings,
       onFailure,

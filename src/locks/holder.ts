@@ -23,7 +23,7 @@ export interface Holder {
   readonly since: number | undefined
   /**
    * The kind of object that the holder acquired, published together with `since`. It distinguishes kinds that
-   * are stored alike, such as `lock`, `fencedLock` and `leader`.
+   * have the same representation in the store, such as `lock`, `fencedLock` and `leader`.
    */
   readonly acquiredAs?: ObjectType | undefined
 }
@@ -31,9 +31,9 @@ export interface Holder {
 /** Fetches a lock's holder, or its first reader. @throws UnavailableError, WrongTypeError, ClosedError */
 export async function fetchHolder(runtime: LockRuntime, target: Target): Promise<Holder | undefined> {
   const snapshot = await inspectHolders(runtime, target)
-  const [found] = [...(snapshot?.holders ?? [])].filter(([, count]) => count > 0)
-  if (snapshot === undefined || found === undefined) return undefined
-  const [owner, holdCount] = found
+  const [firstHolder] = [...(snapshot?.holders ?? [])].filter(([, count]) => count > 0)
+  if (snapshot === undefined || firstHolder === undefined) return undefined
+  const [owner, holdCount] = firstHolder
   return toHolder(
     { owner, holdCount, ttlMs: snapshot.ttlMs },
     await runtime.holderInfoCache.fetchRecord(owner),

@@ -23,10 +23,10 @@ const REMEDIES = {
 } as const
 
 /**
- * Callbacks already reported, by source text and by call site plus text: the same text may occur at many
- * sites.
+ * The callbacks that have already caused a warning. Each is recorded twice: by its source text, and by call
+ * site plus source text, because the same text may occur at many sites.
  */
-const reported = new Set<string>()
+const reportedCallbacks = new Set<string>()
 
 /** Warns about a result whose work has not started. @throws TypeError if `lazyResults` is `'error'` */
 export function checkLazyResult(
@@ -35,28 +35,29 @@ export function checkLazyResult(
 ): void {
   const kind = typeof value === 'object' && value !== null ? lazyKindOf(value) : undefined
   if (kind === undefined) return
-  const code = Function.prototype.toString.call(callback)
-  const text = code.replace(/\s+/g, ' ')
+  const sourceCode = Function.prototype.toString.call(callback)
+  const text = sourceCode.replace(/\s+/g, ' ')
   const message =
     `The callback holding '${displayName}' returned ${kind}, whose work starts only when it is consumed: after the release, ` +
     `without the lock. Consume it inside the callback: ${REMEDIES[kind]}. The callback: ` +
     (text.length > MAX_QUOTED_LENGTH ? `${text.slice(0, MAX_QUOTED_LENGTH)}…` : text)
   if (lazyResults === 'error') throw new TypeError(message)
-  const at = String(site ?? awaitingSite())
-  // Hot paths do not record every call site. Without one, deduplicate by text: a later call will have it.
-  if (reported.has(at === SITE_NOT_CAPTURED ? code : `${at} ${code}`)) return
-  reported.add(code).add(`${at} ${code}`)
-  warn('HOLDFAST_LAZY_RESULT', `${message}, at ${at}`, displayName)
+  const callSite = String(site ?? awaitingSite())
+  // Under load, not every call site is recorded. If this one was not, warn only once per source text; a later
+  // call will have its call site.
+  if (reportedCallbacks.has(callSite === SITE_NOT_CAPTURED ? sourceCode : `${callSite} ${sourceCode}`)) return
+  reportedCallbacks.add(sourceCode).add(`${callSite} ${sourceCode}`)
+  warn('HOLDFAST_LAZY_RESULT', `${message}, at ${callSite}`, displayName)
 }
 
 function lazyKindOf(value: object): keyof typeof REMEDIES | undefined {
   // Test with `in` first: some objects throw when a missing property is read.
-  const has = (name: string | symbol): boolean =>
+  const hasMethod = (name: string | symbol): boolean =>
     name in value && typeof Reflect.get(value, name) === 'function'
   // An Observable that has `next` is an RxJS Subject, which is already running.
-  if (has('subscribe') && has('pipe') && !has('next')) return 'an Observable'
-  if (has('read') && has('pipe')) return isConsumed(value) ? undefined : 'a stream'
-  if (has(Symbol.asyncIterator)) return isConsumed(value) ? undefined : 'an async iterator'
+  if (hasMethod('subscribe') && hasMethod('pipe') && !hasMethod('next')) return 'an Observable'
+  if (hasMethod('read') && hasMethod('pipe')) return isConsumed(value) ? undefined : 'a stream'
+  if (hasMethod(Symbol.asyncIterator)) return isConsumed(value) ? undefined : 'an async iterator'
   return Object.prototype.toString.call(value) === '[object Generator]' ? 'a generator' : undefined
 }
 

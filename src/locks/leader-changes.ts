@@ -34,7 +34,7 @@ export interface ObserveOptions {
   readonly pollInterval?: number | undefined
 }
 
-const KEYS: ReadonlySet<string> = new Set<keyof ObserveOptions>(['signal', 'pollInterval'])
+const OPTION_KEYS: ReadonlySet<string> = new Set<keyof ObserveOptions>(['signal', 'pollInterval'])
 const DEFAULT_POLL_MS = 1_000
 const STOPPED = Symbol('stopped')
 
@@ -48,10 +48,10 @@ export async function currentLeader(
   for (let token = await highestToken(runtime, target); ;) {
     const holder = await fetchHolder(runtime, target)
     if (holder === undefined) return undefined
-    const after = await highestToken(runtime, target)
+    const tokenAfter = await highestToken(runtime, target)
     // An election between the two reads would have raised the token.
-    if (after === token) return { ...holder, token }
-    token = after
+    if (tokenAfter === token) return { ...holder, token }
+    token = tokenAfter
   }
 }
 
@@ -61,17 +61,18 @@ export function observeLeader(
   target: Target,
   options: ObserveOptions = {},
 ): AsyncGenerator<CurrentLeader | undefined, void, undefined> {
-  rejectUnknownKeys(options, KEYS, 'observe options')
+  rejectUnknownKeys(options, OPTION_KEYS, 'observe options')
   const pollMs =
     checkDuration(options.pollInterval, 'pollInterval', { min: 1, max: MAX_DURATION_MS }) ?? DEFAULT_POLL_MS
   const signal = options.signal === undefined ? undefined : checkAbortSignal(options.signal)
   const observer = new LeaderObserver(runtime, target, pollMs)
   const changes = observer.changes(signal)
-  const end = changes.return.bind(changes)
-  // A generator's own `return` would wait for the next change.
+  const originalReturn = changes.return.bind(changes)
+  // Override `return` to stop the observer: the generator's built-in `return` would wait for the next change
+  // of leader.
   changes.return = (value) => {
     observer.stop()
-    return end(value)
+    return originalReturn(value)
   }
   return changes
 }
@@ -81,9 +82,9 @@ class LeaderObserver {
   readonly #runtime: LockRuntime
   readonly #target: Target
   readonly #pollMs: number
-  readonly #end = new Interrupt()
-  readonly #listening: WakeupSubscription
-  /** A wake-up has arrived since the last read. */
+  readonly #interrupt = new Interrupt()
+  readonly #subscription: WakeupSubscription
+  /** Whether a wake-up has arrived since the leader was last read. */
   #notified = false
   #wake: (() => void) | undefined
 
@@ -91,7 +92,7 @@ class LeaderObserver {
     this.#runtime = runtime
     this.#target = target
     this.#pollMs = pollMs
-    this.#listening = new WakeupSubscription({
+    this.#subscription = new WakeupSubscription({
       pubSub: runtime.commands.engine,
       displayName: target.displayName,
       topic: typeOf(target).topic(target),
@@ -108,39 +109,39 @@ class LeaderObserver {
   ): AsyncGenerator<CurrentLeader | undefined, void, undefined> {
     const stopSignals = [this.#runtime.closingSignal, ...(signal === undefined ? [] : [signal])]
     const unsubscribe = new AbortController()
-    for (const end of stopSignals) this.#stopOnAbort(end, unsubscribe.signal)
-    let last: CurrentLeader | 'nothing-yielded' | undefined = 'nothing-yielded'
-    const pauses = new RetryDelays()
+    for (const stopSignal of stopSignals) this.#stopOnAbort(stopSignal, unsubscribe.signal)
+    let lastYielded: CurrentLeader | 'nothing-yielded' | undefined = 'nothing-yielded'
+    const retryDelays = new RetryDelays()
     try {
-      this.#listening.subscribe()
-      while (!this.#end.fired) {
+      this.#subscription.subscribe()
+      while (!this.#interrupt.fired) {
         const leader = await this.#readLeader()
-        if (leader !== 'unknown' && !isSameLeader(leader, last)) {
-          last = leader
+        if (leader !== 'unknown' && !isSameLeader(leader, lastYielded)) {
+          lastYielded = leader
           yield leader
         }
-        if (leader !== undefined && leader !== 'unknown') pauses.restart()
+        if (leader !== undefined && leader !== 'unknown') retryDelays.restart()
         // Poll faster while there is no leader: an election is likely soon.
-        await this.#sleep(leader === undefined ? Math.min(pauses.next(), this.#pollMs) : this.#pollMs)
+        await this.#sleep(leader === undefined ? Math.min(retryDelays.next(), this.#pollMs) : this.#pollMs)
       }
-      if (this.#end.reason !== STOPPED) throw this.#end.reason
+      if (this.#interrupt.reason !== STOPPED) throw this.#interrupt.reason
     } finally {
       unsubscribe.abort()
-      this.#listening.unsubscribe()
+      this.#subscription.unsubscribe()
     }
   }
 
   /** Ends the iteration without an error. */
   stop(): void {
-    this.#end.fire(STOPPED)
+    this.#interrupt.fire(STOPPED)
   }
 
   #stopOnAbort(signal: AbortSignal, unsubscribe: AbortSignal): void {
-    const end = (): void => {
-      this.#end.fire(abortReason(signal))
+    const onAbort = (): void => {
+      this.#interrupt.fire(abortReason(signal))
     }
-    if (signal.aborted) end()
-    else signal.addEventListener('abort', end, { once: true, signal: unsubscribe })
+    if (signal.aborted) onAbort()
+    else signal.addEventListener('abort', onAbort, { once: true, signal: unsubscribe })
   }
 
   async #readLeader(): Promise<CurrentLeader | 'unknown' | undefined> {
@@ -155,7 +156,7 @@ class LeaderObserver {
 
   async #sleep(ms: number): Promise<void> {
     if (this.#notified) return
-    await sleep(this.#end, {
+    await sleep(this.#interrupt, {
       clock: this.#runtime.clock,
       ms,
       wakeable: (wake: (reason: 'notified') => void) => {
@@ -170,7 +171,10 @@ class LeaderObserver {
   }
 }
 
-function isSameLeader(leader: CurrentLeader | undefined, last: CurrentLeader | string | undefined): boolean {
-  if (typeof last === 'string') return false
-  return leader?.owner === last?.owner
+function isSameLeader(
+  leader: CurrentLeader | undefined,
+  lastYielded: CurrentLeader | string | undefined,
+): boolean {
+  if (typeof lastYielded === 'string') return false
+  return leader?.owner === lastYielded?.owner
 }

@@ -106,8 +106,8 @@ export class LeaderElection extends SingleLock<Term> implements Leader {
   async run<T>(first: WaitOptions | UnderTerm<T>, second?: UnderTerm<T>): Promise<T> {
     const { options, callback } = parseUsingArguments<UnderTerm<T>>(first, second)
     const campaignOptions = this.#resolveOptions(options)
-    for (let led = false; ; led = true) {
-      const term = await this.#campaignThroughOutages(campaignOptions, led)
+    for (let hasLed = false; ; hasLed = true) {
+      const term = await this.#campaignThroughOutages(campaignOptions, hasLed)
       try {
         return await this.runAndRelease(term, callback, false)
       } catch (error) {
@@ -129,18 +129,18 @@ export class LeaderElection extends SingleLock<Term> implements Leader {
    * Campaigns, retrying through outages. Fails if the store has never answered, because its address may be
    * wrong.
    */
-  async #campaignThroughOutages(options: CampaignOptions, led: boolean): Promise<HeldLease> {
+  async #campaignThroughOutages(options: CampaignOptions, hasLed: boolean): Promise<HeldLease> {
     const { clock, closingSignal, commands } = this.runtime
-    const pauses = new RetryDelays()
+    const retryDelays = new RetryDelays()
     for (;;) {
       try {
         return this.leaseOrThrow(await this.acquireLease(options, false), options.waitTime)
       } catch (error) {
         // A finite `waitTime` has already elapsed here. A former leader keeps retrying regardless.
-        const continues = led || (commands.reached && options.waitTime === Infinity)
-        if (!continues || !isTransient(error)) throw error
+        const shouldRetry = hasLed || (commands.reached && options.waitTime === Infinity)
+        if (!shouldRetry || !isTransient(error)) throw error
       }
-      await sleepUnlessAborted([options.signal, closingSignal], { clock, ms: pauses.next() })
+      await sleepUnlessAborted([options.signal, closingSignal], { clock, ms: retryDelays.next() })
     }
   }
 
@@ -157,8 +157,8 @@ function asTerm(lease: HeldLease): Term {
 }
 
 /**
- * Whether the term was lost, which only the release may reveal. False after `close()`, so that `run` does not
- * campaign again.
+ * Whether the term was lost. Sometimes only the outcome of the release shows the loss. False after `close()`,
+ * so that `run` does not campaign again.
  */
 async function isLost(term: HeldLease): Promise<boolean> {
   const { lossReason } = term

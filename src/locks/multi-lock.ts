@@ -32,15 +32,15 @@ interface MemberLock {
 export class MultiLockImpl extends GroupLock<MultiLease, HeldMultiLease> implements MultiLock {
   readonly memberLocks: readonly MemberLock[]
   readonly #members: readonly GroupMember[]
-  readonly #sorted: readonly GroupMember[]
+  readonly #acquireOrder: readonly GroupMember[]
 
   /** @throws TypeError for a non-lock; RangeError for an empty list, or two types of lock with one name */
   constructor(runtime: LockRuntime, locks: readonly unknown[]) {
-    const parts = deduplicate(flattenLocks(locks))
-    super(runtime, parts.map(({ member }) => member.target.displayName).join(' + '))
-    this.memberLocks = parts
-    this.#members = parts.map(({ member }) => member)
-    this.#sorted = [...this.#members].sort(compareMembers)
+    const memberLocks = deduplicate(flattenLocks(locks))
+    super(runtime, memberLocks.map(({ member }) => member.target.displayName).join(' + '))
+    this.memberLocks = memberLocks
+    this.#members = memberLocks.map(({ member }) => member)
+    this.#acquireOrder = [...this.#members].sort(compareMembers)
   }
 
   async isLocked(): Promise<boolean> {
@@ -65,9 +65,9 @@ export class MultiLockImpl extends GroupLock<MultiLease, HeldMultiLease> impleme
   }
 
   async forceRelease(): Promise<boolean> {
-    const forced = await Promise.allSettled(mapLimited(this.memberLocks, ({ lock }) => lock.forceRelease()))
-    for (const result of forced) if (result.status === 'rejected') throw result.reason
-    return forced.some((result) => result.status === 'fulfilled' && result.value)
+    const results = await Promise.allSettled(mapLimited(this.memberLocks, ({ lock }) => lock.forceRelease()))
+    for (const result of results) if (result.status === 'rejected') throw result.reason
+    return results.some((result) => result.status === 'fulfilled' && result.value)
   }
 
   protected override async acquireLease(
@@ -78,7 +78,7 @@ export class MultiLockImpl extends GroupLock<MultiLease, HeldMultiLease> impleme
     const request = {
       displayName: this.name,
       members: this.#members,
-      acquireOrder: this.#sorted,
+      acquireOrder: this.#acquireOrder,
       options: resolved,
     }
     return acquireAll(this.runtime, request)
@@ -99,30 +99,35 @@ function flattenLocks(locks: unknown): readonly MemberLock[] {
 }
 
 /** Removes duplicate locks. If one duplicate is not re-entrant, that one is kept. */
-function deduplicate(parts: readonly MemberLock[]): readonly MemberLock[] {
-  const kept: MemberLock[] = []
+function deduplicate(memberLocks: readonly MemberLock[]): readonly MemberLock[] {
+  const uniqueLocks: MemberLock[] = []
   const indicesByName = new Map<string, readonly number[]>()
-  for (const part of parts) {
-    const { name } = part.member.target
+  for (const memberLock of memberLocks) {
+    const { name } = memberLock.member.target
     const indices = indicesByName.get(name) ?? []
-    const index = indices.find((i) => kept[i] !== undefined && isSameMember(kept[i].member, part.member))
-    if (index === undefined) indicesByName.set(name, [...indices, kept.push(part) - 1])
-    else if (kept[index]?.member.reentrant === true && !part.member.reentrant) kept[index] = part
+    const index = indices.find(
+      (i) => uniqueLocks[i] !== undefined && isSameMember(uniqueLocks[i].member, memberLock.member),
+    )
+    if (index === undefined) indicesByName.set(name, [...indices, uniqueLocks.push(memberLock) - 1])
+    else if (uniqueLocks[index]?.member.reentrant === true && !memberLock.member.reentrant)
+      uniqueLocks[index] = memberLock
   }
-  return kept
+  return uniqueLocks
 }
 
 /** Whether two members are the same lock. @throws RangeError if they share a name but differ in type */
-function isSameMember(one: GroupMember, other: GroupMember): boolean {
-  if (one.runtime !== other.runtime || one.quorumKey !== other.quorumKey) return false
-  if (!sameLock(one.target, other.target)) return false
-  if (one.target.type === other.target.type) return true
-  const kinds = `${one.target.type} and ${other.target.type}`
-  throw new RangeError(`locks contains '${one.target.displayName}' as two different types of lock: ${kinds}`)
+function isSameMember(member: GroupMember, otherMember: GroupMember): boolean {
+  if (member.runtime !== otherMember.runtime || member.quorumKey !== otherMember.quorumKey) return false
+  if (!sameLock(member.target, otherMember.target)) return false
+  if (member.target.type === otherMember.target.type) return true
+  const kinds = `${member.target.type} and ${otherMember.target.type}`
+  throw new RangeError(
+    `locks contains '${member.target.displayName}' as two different types of lock: ${kinds}`,
+  )
 }
 
 /** Sorts members the same way in every process, so that callers rarely block each other. */
-function compareMembers({ target: one }: GroupMember, { target: other }: GroupMember): number {
-  if (one.name !== other.name) return one.name < other.name ? -1 : 1
-  return one.type < other.type ? -1 : 1
+function compareMembers({ target }: GroupMember, { target: otherTarget }: GroupMember): number {
+  if (target.name !== otherTarget.name) return target.name < otherTarget.name ? -1 : 1
+  return target.type < otherTarget.type ? -1 : 1
 }

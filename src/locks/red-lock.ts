@@ -51,13 +51,13 @@ export function createQuorumLock(
   const { memberTimeout } = options
   const ids = members.map(({ runtime }) => runtime.clientId)
   // A call must re-enter all members or none, so the strictest setting wins.
-  const strict = members.some(({ runtime }) => runtime.settings.nesting === 'within')
+  const requiresWithin = members.some(({ runtime }) => runtime.settings.nesting === 'within')
   return {
     displayName: name,
     members,
     quorum: Math.floor(members.length / 2) + 1,
     memberTimeoutMs: checkDuration(memberTimeout, 'memberTimeout', { min: 1, max: Number.MAX_SAFE_INTEGER }),
-    nesting: nestingOption(options.nesting) ?? (strict ? 'within' : 'context'),
+    nesting: nestingOption(options.nesting) ?? (requiresWithin ? 'within' : 'context'),
     key: `red ${ids.join(' ')} ${name}`,
   }
 }
@@ -95,20 +95,23 @@ export class RedLockImpl extends GroupLock<Lease, HeldQuorumLease> implements Re
   }
 
   isLocked(): Promise<boolean> {
-    return this.#majority((snapshot) => snapshot !== undefined)
+    return this.#isTrueOnMajority((snapshot) => snapshot !== undefined)
   }
 
   async isHeldBy(owner: string): Promise<boolean> {
     checkOwner(owner)
-    return this.#majority((snapshot) => snapshot?.holders.has(owner) === true)
+    return this.#isTrueOnMajority((snapshot) => snapshot?.holders.has(owner) === true)
   }
 
   async holder(): Promise<Holder | undefined> {
     const holders = await this.#queryAll(({ runtime, target }) => fetchHolder(runtime, target))
-    const times = (one: Holder): number => holders.filter((other) => other?.owner === one.owner).length
-    const found = holders.filter((holder) => holder !== undefined && times(holder) >= this.#lock.quorum)
+    const countVotes = (candidate: Holder): number =>
+      holders.filter((other) => other?.owner === candidate.owner).length
+    const majorityHolders = holders.filter(
+      (holder) => holder !== undefined && countVotes(holder) >= this.#lock.quorum,
+    )
     // A process publishes its identity on only one of the servers.
-    return found.find((holder) => holder?.process !== undefined) ?? found[0]
+    return majorityHolders.find((holder) => holder?.process !== undefined) ?? majorityHolders[0]
   }
 
   async remainingTime(): Promise<number> {
@@ -120,8 +123,8 @@ export class RedLockImpl extends GroupLock<Lease, HeldQuorumLease> implements Re
   }
 
   async forceRelease(): Promise<boolean> {
-    const forced = await this.#queryAll((member) => forceRelease(member.runtime, member.target))
-    return forced.includes(true)
+    const wasReleasedByMember = await this.#queryAll((member) => forceRelease(member.runtime, member.target))
+    return wasReleasedByMember.includes(true)
   }
 
   protected override async acquireLease(
@@ -140,30 +143,30 @@ export class RedLockImpl extends GroupLock<Lease, HeldQuorumLease> implements Re
    * Whether `predicate` is true on a majority of members. Settles as soon as the result is certain.
    * @throws QuorumError
    */
-  #majority(predicate: (snapshot: Holders | undefined) => boolean): Promise<boolean> {
+  #isTrueOnMajority(predicate: (snapshot: Holders | undefined) => boolean): Promise<boolean> {
     const { members, quorum } = this.#lock
     if (this.runtime.closed) return Promise.reject(new ClosedError(this.name))
     return new Promise((resolve, reject) => {
       const votes: (boolean | MemberResult)[] = []
-      const count = (vote: boolean | MemberResult): void => {
+      const recordVote = (vote: boolean | MemberResult): void => {
         votes.push(vote)
-        if (votes.filter((one) => one === true).length >= quorum) resolve(true)
-        else if (votes.filter((one) => one === false).length > members.length - quorum) resolve(false)
+        if (votes.filter((entry) => entry === true).length >= quorum) resolve(true)
+        else if (votes.filter((entry) => entry === false).length > members.length - quorum) resolve(false)
         else if (votes.length === members.length)
           reject(
             quorumError(
               this.#quorumInfo,
-              votes.filter((one) => typeof one === 'object'),
+              votes.filter((entry) => typeof entry === 'object'),
             ),
           )
       }
       members.forEach(({ runtime, target }, member) => {
         inspectHolders(runtime, target).then(
           (snapshot) => {
-            count(predicate(snapshot))
+            recordVote(predicate(snapshot))
           },
           (error: unknown) => {
-            count({ member, outcome: 'error', error })
+            recordVote({ member, outcome: 'error', error })
           },
         )
       })
@@ -177,9 +180,9 @@ export class RedLockImpl extends GroupLock<Lease, HeldQuorumLease> implements Re
     const results = await Promise.allSettled(members.map(query))
     const answers = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []))
     if (answers.length >= quorum) return answers
-    const failed = results.flatMap((result, member): MemberResult[] =>
+    const failures = results.flatMap((result, member): MemberResult[] =>
       result.status === 'rejected' ? [{ member, outcome: 'error', error: result.reason }] : [],
     )
-    throw quorumError(this.#quorumInfo, failed)
+    throw quorumError(this.#quorumInfo, failures)
   }
 }

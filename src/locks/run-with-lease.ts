@@ -84,8 +84,8 @@ export function parseUsingArguments<C extends (...args: never[]) => unknown>(
   const [options, callback] = typeof first === 'function' ? [undefined, first] : [first, second]
   if (typeof callback !== 'function') {
     // If the first argument is an options object, the second is the one at fault.
-    const given: unknown = typeof first === 'object' ? second : first
-    throw new TypeError(`The callback must be a function, but is ${describeValue(given)}`)
+    const invalidValue: unknown = typeof first === 'object' ? second : first
+    throw new TypeError(`The callback must be a function, but is ${describeValue(invalidValue)}`)
   }
   return { options, callback, waiveMinHoldOnError: options?.minHoldOnError === false }
 }

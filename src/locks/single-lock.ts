@@ -47,12 +47,12 @@ export class SingleLock<L extends Lease> extends BaseLock<L, HeldLease> implemen
   readonly #target: Target
   readonly #nesting: Nesting
 
-  constructor(runtime: LockRuntime, nature: LockConfig<L>) {
+  constructor(runtime: LockRuntime, config: LockConfig<L>) {
     super()
     this.#runtime = runtime
-    this.#nesting = nature.nesting ?? runtime.settings.nesting
-    this.#config = nature
-    this.#target = nature.target
+    this.#nesting = config.nesting ?? runtime.settings.nesting
+    this.#config = config
+    this.#target = config.target
   }
 
   override get name(): string {
@@ -80,7 +80,7 @@ export class SingleLock<L extends Lease> extends BaseLock<L, HeldLease> implemen
       acquire: async (options, subCall) => {
         const callerPath = runtime.scope.current
         const request = { target, nesting, options, reentrant, backoff, subCall, callerPath }
-        return acquire<HeldLease | Busy>(runtime, request, identity)
+        return acquire<HeldLease | Busy>(runtime, request, passThrough)
       },
     }
   }
@@ -89,7 +89,7 @@ export class SingleLock<L extends Lease> extends BaseLock<L, HeldLease> implemen
   acquire(options?: AcquireOptions): Promise<L> {
     const waitMs = waitTimeOf(options, this.#runtime.settings)
     try {
-      return acquire(this.#runtime, this.#manualRequest(options, false), (result) =>
+      return acquire(this.#runtime, this.#buildManualRequest(options, false), (result) =>
         this.#config.toPublicLease(this.leaseOrThrow(result, waitMs)),
       )
     } catch (error) {
@@ -100,7 +100,7 @@ export class SingleLock<L extends Lease> extends BaseLock<L, HeldLease> implemen
   }
 
   async tryAcquire(options?: AcquireOptions): Promise<L | null> {
-    return acquire(this.#runtime, this.#manualRequest(options, true), (result) =>
+    return acquire(this.#runtime, this.#buildManualRequest(options, true), (result) =>
       result instanceof Busy ? null : this.#config.toPublicLease(result),
     )
   }
@@ -142,7 +142,7 @@ export class SingleLock<L extends Lease> extends BaseLock<L, HeldLease> implemen
     options: AcquireOptions | undefined,
     trying: boolean,
   ): Promise<HeldLease | Busy> {
-    return acquire(this.#runtime, this.#request(options, trying), identity)
+    return acquire(this.#runtime, this.#buildRequest(options, trying), passThrough)
   }
 
   protected override toPublicLease(lease: HeldLease): L {
@@ -150,15 +150,15 @@ export class SingleLock<L extends Lease> extends BaseLock<L, HeldLease> implemen
   }
 
   /** Builds the request for `acquire` and `tryAcquire`, whose caller releases the lease manually. */
-  #manualRequest(options: AcquireOptions | undefined, trying: boolean): AcquireRequest {
-    const request = this.#request(options, trying)
-    // Record the read, so that further reads in this async call tree can pass waiting writers.
+  #buildManualRequest(options: AcquireOptions | undefined, trying: boolean): AcquireRequest {
+    const request = this.#buildRequest(options, trying)
+    // Record the read, so that further reads in this async call tree can overtake waiting writers.
     return typeOf(this.#target).isReadLock === true
       ? { ...request, readStep: this.#runtime.scope.trackRead(this.#target) }
       : request
   }
 
-  #request(options: AcquireOptions | undefined, trying: boolean): AcquireRequest {
+  #buildRequest(options: AcquireOptions | undefined, trying: boolean): AcquireRequest {
     const { settings, scope } = this.#runtime
     const { reentrant, backoff, defaults = settings } = this.#config
     return {
@@ -191,6 +191,6 @@ export function checkOwner(owner: unknown): string {
   throw new TypeError(`owner must be a non-empty string, but is ${describeValue(owner)}`)
 }
 
-function identity(result: HeldLease | Busy): HeldLease | Busy {
+function passThrough(result: HeldLease | Busy): HeldLease | Busy {
   return result
 }

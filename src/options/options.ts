@@ -339,7 +339,7 @@ export function resolveHoldfastOptions(options: HoldfastOptions = {}): ResolvedH
   const commandTimeout = checkDuration(options.commandTimeout, 'commandTimeout', POSITIVE_FINITE) ?? 3_000
   return Object.freeze({
     keyPrefix: options.keyPrefix === undefined ? '' : checkString(options.keyPrefix, 'keyPrefix'),
-    nameMapper: options.nameMapper === undefined ? identity : checkFunction(options.nameMapper, 'nameMapper'),
+    nameMapper: options.nameMapper === undefined ? keepName : checkFunction(options.nameMapper, 'nameMapper'),
     lockWatchdogTimeout:
       checkDuration(options.lockWatchdogTimeout, 'lockWatchdogTimeout', { min: 100, max: MAX_DURATION_MS }) ??
       30_000,
@@ -352,18 +352,18 @@ export function resolveHoldfastOptions(options: HoldfastOptions = {}): ResolvedH
       options.clockDrift === undefined
         ? 0.01
         : checkRange(options.clockDrift, 'clockDrift', { min: 0, max: 0.5 }),
-    subscriber: subscriberOption(options.subscriber),
-    shardedPubSub: autoOption(options.shardedPubSub, 'shardedPubSub'),
-    batching: autoOption(options.batching, 'batching'),
+    subscriber: resolveSubscriber(options.subscriber),
+    shardedPubSub: resolveAutoOption(options.shardedPubSub, 'shardedPubSub'),
+    batching: resolveAutoOption(options.batching, 'batching'),
     replication: resolveReplication(options.replication, commandTimeout),
     handOff: options.handOff === undefined ? true : checkBoolean(options.handOff, 'handOff'),
     nesting: nestingOption(options.nesting) ?? 'context',
-    lazyResults: lazyResultsOption(options.lazyResults),
+    lazyResults: resolveLazyResults(options.lazyResults),
     identity: identityOption(options.identity),
     longWait: checkDuration(options.longWait, 'longWait', ZERO_TO_INFINITY) ?? 30_000,
     waitTime: checkDuration(defaults.waitTime, 'defaults.waitTime', ZERO_TO_INFINITY),
     leaseTime: checkDuration(defaults.leaseTime, 'defaults.leaseTime', POSITIVE_FINITE),
-    clock: options.clock === undefined ? systemClock : clockOption(options.clock),
+    clock: options.clock === undefined ? systemClock : checkClock(options.clock),
     database: resolveDatabase(options),
     zookeeper: resolveZooKeeper(options.zookeeper),
     resolveFrom:
@@ -435,9 +435,9 @@ function defaultOptions(settings: ResolvedHoldfastOptions): {
     maxHoldMs: settings.maxHold,
     pollMs: undefined,
   }
-  const created = { once: { ...common, waitTimeMs: 0 }, long: { ...common, waitTimeMs: Infinity } }
-  defaultOptionsCache.set(settings, created)
-  return created
+  const callOptions = { once: { ...common, waitTimeMs: 0 }, long: { ...common, waitTimeMs: Infinity } }
+  defaultOptionsCache.set(settings, callOptions)
+  return callOptions
 }
 
 function defaultTryOptions(settings: ResolvedHoldfastOptions): ResolvedAcquireOptions {
@@ -489,14 +489,14 @@ function checkFunction(value: unknown, option: string): (name: string) => string
   return value as (name: string) => string
 }
 
-function subscriberOption(value: unknown): 'auto' | 'off' | object {
+function resolveSubscriber(value: unknown): 'auto' | 'off' | object {
   if (value === undefined || value === 'auto') return 'auto'
   if (value === 'off') return 'off'
   if (typeof value === 'object' && value !== null) return value
   throw new TypeError(`subscriber must be 'auto', 'off' or a client, but is ${describeValue(value)}`)
 }
 
-function autoOption(value: unknown, option: string): 'auto' | 'on' | 'off' {
+function resolveAutoOption(value: unknown, option: string): 'auto' | 'on' | 'off' {
   if (value === undefined) return 'auto'
   if (value === 'auto' || value === 'on' || value === 'off') return value
   throw new TypeError(`${option} must be 'auto', 'on' or 'off', but is ${describeValue(value)}`)
@@ -508,19 +508,19 @@ export function nestingOption(value: unknown): Nesting | undefined {
   throw new TypeError(`nesting must be 'context' or 'within', but is ${describeValue(value)}`)
 }
 
-function lazyResultsOption(value: unknown): 'warn' | 'error' {
+function resolveLazyResults(value: unknown): 'warn' | 'error' {
   if (value === undefined) return 'warn'
   if (value === 'warn' || value === 'error') return value
   throw new TypeError(`lazyResults must be 'warn' or 'error', but is ${describeValue(value)}`)
 }
 
-function clockOption(value: unknown): Clock {
+function checkClock(value: unknown): Clock {
   const shape = value as Partial<Clock> | null
   const methods = [shape?.now, shape?.wall, shape?.uptime, shape?.setTimer]
-  if (methods.every((part) => typeof part === 'function')) return value as Clock
+  if (methods.every((method) => typeof method === 'function')) return value as Clock
   throw new TypeError(`clock must be a Clock, but is ${describeValue(value)}`)
 }
 
-function identity(name: string): string {
+function keepName(name: string): string {
   return name
 }

@@ -53,7 +53,7 @@ export interface ResolvedZooKeeper {
   readonly acl: 'open' | 'creator'
   /** Undefined if the `tls` option was not set. */
   readonly tls: ResolvedTls | undefined
-  /** Undefined selects the store's default. */
+  /** The size limit for ephemeral node paths; undefined selects the store's default. */
   readonly maxEphemeralBytes: number | undefined
   readonly createRoot: boolean
 }
@@ -93,8 +93,8 @@ export function resolveZooKeeper(options: ZooKeeperOptions = {}): ResolvedZooKee
     throw new TypeError(`zookeeper.createRoot must be a boolean, but is ${describeValue(createRoot)}`)
   if (tls !== undefined) rejectUnknownKeys(tls, TLS_KEYS, 'zookeeper.tls options')
   return {
-    login: login === undefined ? undefined : oneOf(LOGINS, login, 'zookeeper.login'),
-    acl: oneOf(ACLS, acl, 'zookeeper.acl'),
+    login: login === undefined ? undefined : checkChoice(LOGINS, login, 'zookeeper.login'),
+    acl: checkChoice(ACLS, acl, 'zookeeper.acl'),
     tls: tls === undefined ? undefined : resolveTls(tls),
     maxEphemeralBytes: bytes === undefined ? undefined : checkInteger(bytes, 'zookeeper.maxEphemeralBytes'),
     createRoot,
@@ -102,8 +102,10 @@ export function resolveZooKeeper(options: ZooKeeperOptions = {}): ResolvedZooKee
 }
 
 function resolveTls(tls: TlsOptions): ResolvedTls {
-  const given = Object.entries(tls).filter(([, value]) => value !== undefined)
-  return Object.fromEntries(given.map(([key, value]) => [key, checkPem(value, `zookeeper.tls.${key}`)]))
+  const definedEntries = Object.entries(tls).filter(([, value]) => value !== undefined)
+  return Object.fromEntries(
+    definedEntries.map(([key, value]) => [key, checkPem(value, `zookeeper.tls.${key}`)]),
+  )
 }
 
 function checkPem(value: unknown, option: string): string {
@@ -112,8 +114,8 @@ function checkPem(value: unknown, option: string): string {
   throw new TypeError(`${option} must be text or bytes, but is ${describeValue(value)}`)
 }
 
-function oneOf<T extends string>(choices: readonly T[], value: unknown, option: string): T {
-  const choice = choices.find((one) => one === value)
+function checkChoice<T extends string>(choices: readonly T[], value: unknown, option: string): T {
+  const choice = choices.find((candidate) => candidate === value)
   if (choice !== undefined) return choice
   throw new TypeError(`${option} must be '${choices.join("' or '")}', but is ${describeValue(value)}`)
 }

@@ -29,7 +29,7 @@ export abstract class BaseSemaphore<H extends RunnableLease, O extends WaitOptio
   /** Acquires the permits. With `trying`, `waitTime` defaults to 0. */
   protected abstract take(request: PermitArguments<O>, trying: boolean): Promise<H | TooFewPermits>
   /** Describes the shortage of permits for a timeout message. The text follows the semaphore's name. */
-  protected abstract describeShortage(permits: number, found: TooFewPermits): string
+  protected abstract describeShortage(permits: number, shortage: TooFewPermits): string
 
   async acquire(...args: readonly unknown[]): Promise<H> {
     return this.#acquire(parsePermitArguments<O>(args))
@@ -41,17 +41,17 @@ export abstract class BaseSemaphore<H extends RunnableLease, O extends WaitOptio
   }
 
   async using<T>(...args: readonly unknown[]): Promise<T> {
-    const request = parsePermitUsingArguments<(held: H) => T | PromiseLike<T>, O>(args)
-    const held = await this.#acquire(request)
+    const request = parsePermitUsingArguments<(grant: H) => T | PromiseLike<T>, O>(args)
+    const grant = await this.#acquire(request)
     // The `await` keeps the caller in the async stack trace of the callback.
-    return await runWithLease(held, held, { callback: request.callback, settings: this.#settings })
+    return await runWithLease(grant, grant, { callback: request.callback, settings: this.#settings })
   }
 
   async tryUsing<T>(...args: readonly unknown[]): Promise<TryUsingResult<T>> {
-    const request = parsePermitUsingArguments<(held: H) => T | PromiseLike<T>, O>(args)
-    const held = await this.take(request, true)
-    if (held instanceof TooFewPermits) return { acquired: false }
-    const value = await runWithLease(held, held, { callback: request.callback, settings: this.#settings })
+    const request = parsePermitUsingArguments<(grant: H) => T | PromiseLike<T>, O>(args)
+    const grant = await this.take(request, true)
+    if (grant instanceof TooFewPermits) return { acquired: false }
+    const value = await runWithLease(grant, grant, { callback: request.callback, settings: this.#settings })
     return { acquired: true, value }
   }
 

@@ -48,10 +48,10 @@ export interface TrySetOptions {
   readonly ttl?: number | undefined
 }
 
-const KEYS: ReadonlySet<string> = new Set<keyof TrySetOptions>(['ttl'])
+const TRY_SET_KEYS: ReadonlySet<string> = new Set<keyof TrySetOptions>(['ttl'])
 
 /** Validates the options of `method` and returns the TTL, or 0 for none. @throws TypeError or RangeError */
 export function resolveTtlMs(method: string, options: TrySetOptions = {}): number {
-  rejectUnknownKeys(options, KEYS, `${method} options`)
+  rejectUnknownKeys(options, TRY_SET_KEYS, `${method} options`)
   return checkDuration(options.ttl, 'ttl', { min: 1, max: Number.MAX_SAFE_INTEGER }) ?? 0
 }

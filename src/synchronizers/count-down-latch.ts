@@ -138,8 +138,8 @@ export class CountDownLatchImpl implements CountDownLatch {
     const waiter = this.#newWaiter(options, false)
     if (await this.#wait(waiter)) return
     const { waitTimeMs } = waiter.options
-    const left = waiter.count === undefined ? '' : `, with ${String(waiter.count)} to go,`
-    throw new WaitTimeoutError(this.name, waitTimeMs, `Latch '${this.name}' is still closed${left}`)
+    const remainingText = waiter.count === undefined ? '' : `, with ${String(waiter.count)} to go,`
+    throw new WaitTimeoutError(this.name, waitTimeMs, `Latch '${this.name}' is still closed${remainingText}`)
   }
 
   async tryWait(options?: WaitOptions): Promise<boolean> {
@@ -165,11 +165,11 @@ export class CountDownLatchImpl implements CountDownLatch {
   #wait(waiter: LatchCall): Promise<boolean> {
     const runtime = this.#runtime
     return runCall(runtime, waiter, async () => {
-      const open = await this.#queue().wait(waiter)
+      const isOpen = await this.#queue().wait(waiter)
       if (waiter.fired) throw waiter.reason
-      if (open) publishGranted(runtime, waiter, { owner: '', holdCount: 0 })
+      if (isOpen) publishGranted(runtime, waiter, { owner: '', holdCount: 0 })
       else publishTimeout(runtime, waiter)
-      return open
+      return isOpen
     })
   }
 

@@ -37,15 +37,15 @@ export interface SemaphoreConfig {
 /** Warns, once per semaphore, if its total differs from the `permits` option. */
 export function warnIfTotalDiffers(
   runtime: LockRuntime,
-  { displayName, configuredPermits: option }: SemaphoreConfig,
+  { displayName, configuredPermits }: SemaphoreConfig,
   total: number,
 ): void {
-  if (option === undefined || option === total) return
+  if (configuredPermits === undefined || configuredPermits === total) return
   warnOnce(
     runtime,
     displayName,
     () =>
-      `${mismatchText(displayName, String(total), option)} call set(${String(option)}) to change the total`,
+      `${describeMismatch(displayName, String(total), configuredPermits)} call set(${String(configuredPermits)}) to change the total`,
   )
 }
 
@@ -55,15 +55,15 @@ export function warnIfTotalDiffers(
  */
 export function warnIfMoreThanConfigured(
   runtime: LockRuntime,
-  { displayName, configuredPermits: option }: SemaphoreConfig,
-  atLeast: number,
+  { displayName, configuredPermits }: SemaphoreConfig,
+  minTotal: number,
 ): void {
-  if (option === undefined || option >= atLeast) return
+  if (configuredPermits === undefined || configuredPermits >= minTotal) return
   warnOnce(
     runtime,
     displayName,
     () =>
-      `${mismatchText(displayName, `at least ${String(atLeast)}`, option)} call add() with a negative number to lower the total`,
+      `${describeMismatch(displayName, `at least ${String(minTotal)}`, configuredPermits)} call add() with a negative number to lower the total`,
   )
 }
 
@@ -73,23 +73,23 @@ export function warnIfPermitsMissing(
   call: SemaphoreConfig & { readonly permits: number; readonly waitedMs: number },
   free: number,
 ): void {
-  const { displayName, configuredPermits: option, permits, waitedMs } = call
+  const { displayName, configuredPermits, permits, waitedMs } = call
   // If no permit is free, assume ordinary contention.
-  if (option === undefined || free < 1 || waitedMs < LONG_WAIT_MS) return
+  if (configuredPermits === undefined || free < 1 || waitedMs < LONG_WAIT_MS) return
   warnOnce(
     runtime,
     displayName,
     () =>
       `A call waits for ${String(permits)} permits of semaphore '${displayName}', and ${String(free)} are free. If nobody holds the ` +
-      `others, there are fewer than the ${String(option)} given in the permits option, ${INITIAL_ONLY_TEXT}: call add() to raise the total`,
+      `others, there are fewer than the ${String(configuredPermits)} given in the permits option, ${INITIAL_ONLY_TEXT}: call add() to raise the total`,
   )
 }
 
 const INITIAL_ONLY_TEXT = 'which applies only if no total has been set yet'
 
-function mismatchText(displayName: string, total: string, option: number): string {
+function describeMismatch(displayName: string, total: string, configuredPermits: number): string {
   return (
-    `Semaphore '${displayName}' has ${total} permits in all, not the ${String(option)} given in the permits option, ${INITIAL_ONLY_TEXT}. ` +
+    `Semaphore '${displayName}' has ${total} permits in all, not the ${String(configuredPermits)} given in the permits option, ${INITIAL_ONLY_TEXT}. ` +
     'Another semaphore, a latch or a counter may have the same name. If not,'
   )
 }

@@ -4,9 +4,15 @@
 import { isDeepStrictEqual } from 'node:util'
 import { isError } from './errors.js'
 
-/** Vite 8 replaces an optional peer dependency that is not installed by a module that throws this. */
+/**
+ * Matches the error thrown by the stub that Vite 8 substitutes for an optional peer dependency that is not
+ * installed.
+ */
 const VITE_STUB = /^Could not resolve "[^"]+" imported by "holdfast"/
-/** ncc replaces it by `eval('require')(name)`, which throws this in an ESM bundle. */
+/**
+ * Matches the error thrown in an ESM bundle by `eval('require')(name)`, which ncc substitutes for a package
+ * that is not installed.
+ */
 const NCC_STUB = /ReferenceError: require is not defined.*\n\s+at eval /
 
 /** Whether loading a package failed because it is not installed. Under Jest the error is not an `instanceof Error`. */
@@ -44,11 +50,11 @@ export async function importOutsideJest(name: string, error: unknown): Promise<u
   const { code } = Object(error) as { code?: unknown }
   if (!String(code).startsWith('ERR_VM_DYNAMIC_IMPORT_CALLBACK_MISSING')) throw error
   const { constants, runInThisContext } = process.getBuiltinModule('node:vm')
-  const importing: unknown = runInThisContext(`import(${JSON.stringify(name)})`, {
+  const pendingImport: unknown = runInThisContext(`import(${JSON.stringify(name)})`, {
     filename: import.meta.filename,
     importModuleDynamically: constants.USE_MAIN_CONTEXT_DEFAULT_LOADER,
   })
-  return await importing
+  return await pendingImport
 }
 
 /** Advice for ESM bundles from esbuild, which lack the `require` that CommonJS packages need. */
@@ -59,10 +65,10 @@ const ESM_BUNDLE_ADVICE =
  * Builds the error for an installed package that fails to load: a `TypeError`, since no server is at fault.
  */
 export function loadFailure(name: string, error: unknown): TypeError {
-  const why = isError(error) ? error.message : String(error)
-  const advice = why.startsWith('Dynamic require of') ? ESM_BUNDLE_ADVICE : ''
-  const what = `Holdfast.connect() found the package '${name}', but cannot load it`
-  return new TypeError(`${what}: ${why}${advice}`, { cause: error })
+  const causeMessage = isError(error) ? error.message : String(error)
+  const advice = causeMessage.startsWith('Dynamic require of') ? ESM_BUNDLE_ADVICE : ''
+  const summary = `Holdfast.connect() found the package '${name}', but cannot load it`
+  return new TypeError(`${summary}: ${causeMessage}${advice}`, { cause: error })
 }
 
 /**

@@ -165,7 +165,11 @@ export class ManualClock implements Clock {
     checkStep(ms)
     const targetMs = this.#nowMs + ms
     await settle()
-    for (let timer = this.#next(targetMs); timer !== undefined; timer = this.#next(targetMs)) {
+    for (
+      let timer = this.#nextDueTimer(targetMs);
+      timer !== undefined;
+      timer = this.#nextDueTimer(targetMs)
+    ) {
       this.#timers.delete(timer)
       this.#nowMs = Math.max(this.#nowMs, timer.dueMs)
       timer.callback()
@@ -193,7 +197,7 @@ export class ManualClock implements Clock {
     this.#sleptMs += ms
   }
 
-  #next(untilMs: number): ManualTimer | undefined {
+  #nextDueTimer(untilMs: number): ManualTimer | undefined {
     let next: ManualTimer | undefined
     for (const timer of this.#timers) {
       if (timer.dueMs > untilMs) continue

@@ -44,7 +44,7 @@ class JsonCopy {
   #valueCount = 0
 
   copyHoldfastError(error: Error): unknown {
-    return this.#descend(error, () => this.#error(error, Object.keys(error)))
+    return this.#descend(error, () => this.#copyError(error, Object.keys(error)))
   }
 
   copy(value: unknown): unknown {
@@ -52,7 +52,7 @@ class JsonCopy {
     if (typeof value === 'bigint' || typeof value === 'symbol') return value.toString()
     if (typeof value === 'function') return undefined
     if (typeof value !== 'object' || value === null) return value
-    return this.#descend(value, () => this.#object(value))
+    return this.#descend(value, () => this.#copyObject(value))
   }
 
   #descend(value: object, copy: () => unknown): unknown {
@@ -69,54 +69,60 @@ class JsonCopy {
     }
   }
 
-  #object(value: object): unknown {
-    if (isFromHoldfast(value)) return this.#error(value, Object.keys(value))
-    if (isError(value)) return this.#externalError(value)
+  #copyObject(value: object): unknown {
+    if (isFromHoldfast(value)) return this.#copyError(value, Object.keys(value))
+    if (isError(value)) return this.#copyExternalError(value)
     if (Array.isArray(value)) return value.map((item) => this.copy(item))
     // What remains is the user's data, such as a callback's result. Its `toJSON` may be there to omit secrets.
     const json: unknown = hasToJson(value) ? value.toJSON() : value
     if (json !== value) return this.copy(json)
     // Sockets and most clients are event emitters.
-    return value instanceof EventEmitter ? placeholderFor(value) : this.#fields(value, Object.keys(value))
+    return value instanceof EventEmitter ? placeholderFor(value) : this.#copyFields(value, Object.keys(value))
   }
 
-  #error(error: object, fields: readonly string[]): object {
+  #copyError(error: object, fields: readonly string[]): object {
     const { name, code, message, stack, cause, errors } = error as Readonly<Record<string, unknown>>
-    const others = fields.filter((field) => !['message', 'cause', 'errors', 'stack'].includes(field))
+    const extraFields = fields.filter((field) => !['message', 'cause', 'errors', 'stack'].includes(field))
     const json = {
       name: this.copy(name),
       code: this.copy(code),
       message: typeof message === 'string' ? redact(message) : undefined,
-      ...this.#fields(error, others),
-      ...(errors === undefined ? {} : { errors: this.#cause(errors) }),
-      ...(cause === undefined ? {} : { cause: this.#cause(cause) }),
+      ...this.#copyFields(error, extraFields),
+      ...(errors === undefined ? {} : { errors: this.#copyCause(errors) }),
+      ...(cause === undefined ? {} : { cause: this.#copyCause(cause) }),
     }
     return typeof stack === 'string' ? withStack(json, redact(stack)) : json
   }
 
-  #externalError(error: object): object {
+  #copyExternalError(error: object): object {
     const isScalar = (field: string): boolean =>
       ['string', 'number'].includes(typeof Reflect.get(error, field))
-    return this.#error(error, CAUSE_FIELDS.filter(isScalar))
+    return this.#copyError(error, CAUSE_FIELDS.filter(isScalar))
   }
 
-  /** A cause that is not an error gets the same allowlist: it may be a client's options. */
-  #cause(cause: unknown): unknown {
+  /**
+   * Copies an error's cause. A cause that is not an error is also limited to `CAUSE_FIELDS`, because it may
+   * be a client's options.
+   */
+  #copyCause(cause: unknown): unknown {
     if (typeof cause === 'string') return redact(cause)
-    if (Array.isArray(cause)) return this.#descend(cause, () => cause.map((item) => this.#cause(item)))
+    if (Array.isArray(cause)) return this.#descend(cause, () => cause.map((item) => this.#copyCause(item)))
     if (typeof cause !== 'object' || cause === null || isError(cause)) return this.copy(cause)
     this.#valueCount += 1
-    return this.#descend(cause, () => (isPlain(cause) ? this.#externalError(cause) : placeholderFor(cause)))
+    return this.#descend(cause, () =>
+      isPlain(cause) ? this.#copyExternalError(cause) : placeholderFor(cause),
+    )
   }
 
-  #fields(value: object, fields: readonly string[]): object {
+  #copyFields(value: object, fields: readonly string[]): object {
     return Object.fromEntries(fields.map((field) => [field, this.copy(Reflect.get(value, field))]))
   }
 }
 
 /**
- * Error reporters such as Sentry and Vitest read `toJSON()` in place of the error, and need the stack. It is not
- * enumerable, as on any error, so serialisers that write HTTP responses omit it.
+ * Adds the stack trace to an error's JSON form, because error reporters such as Sentry and Vitest read
+ * `toJSON()` in place of the error. The property is not enumerable, as on any error, so serialisers that
+ * write HTTP responses omit it.
  */
 function withStack(json: object, stack: string): object {
   Object.setPrototypeOf(json, Error.prototype)

@@ -13,7 +13,7 @@ export class ProcessRef {
   /** Adds one to the count. */
   ref(): void {
     this.#count += 1
-    // The system clock, because the timers of a clock that the user supplies need not keep anything alive.
+    // Use the system clock, because the timers of a user-supplied clock may not keep the process alive.
     if (this.#enabled) this.#timer ??= systemClock.setTimer(() => undefined, Number.MAX_SAFE_INTEGER, true)
   }
 

@@ -42,7 +42,7 @@ export function singleValue(result: unknown, column: string): unknown {
  * @throws what the query rejects with
  */
 export async function isInMysqlTransaction(query: SqlQuery): Promise<boolean> {
-  // Only MariaDB has the variable, and only MariaDB executes this comment.
+  // Only MariaDB has `@@in_transaction`, and only MariaDB executes the `/*M!` comment in this statement.
   const state = await query("SELECT concat('open' /*M! , @@in_transaction */) AS state", [])
   if (singleValue(state, 'state') === 'open1') return true
   return (await keepsSavepoint(query)) || refusesTransactionOptions(query)
@@ -53,7 +53,8 @@ export async function isInMysqlTransaction(query: SqlQuery): Promise<boolean> {
  * if the client prepares statements on MySQL.
  */
 async function keepsSavepoint(query: SqlQuery): Promise<boolean> {
-  // Queued together, so that a concurrent check in the same transaction cannot release the savepoint in between.
+  // Queue both statements together, so that a concurrent check in the same transaction cannot release the
+  // savepoint in between.
   const [, released] = await Promise.allSettled([
     query('SAVEPOINT holdfast', []),
     query('RELEASE SAVEPOINT holdfast', []),
@@ -79,7 +80,7 @@ async function refusesTransactionOptions(query: SqlQuery): Promise<boolean> {
 export function hasErrorCode(error: unknown, code: string): boolean {
   for (let depth = 0, current = error; depth < MAX_DEPTH && current !== undefined; depth++) {
     if (fieldOf(current, 'code') === code || fieldOf(current, 'errno') === Number(code)) return true
-    // Prisma has codes of its own, and quotes the server's.
+    // Prisma uses its own error codes, and quotes the server's code in the message.
     if (String(fieldOf(current, 'message')).includes(`Code: \`${code}\``)) return true
     // Sequelize calls the cause `parent`.
     current = fieldOf(current, 'cause') ?? fieldOf(current, 'parent')

@@ -26,11 +26,11 @@ export function waitAtMost(
 ): Promise<void> {
   return new Promise((resolve) => {
     const timer = clock.setTimer(resolve, timeoutMs, keepAlive)
-    const ended = (): void => {
+    const onSettled = (): void => {
       timer.cancel()
       resolve()
     }
-    work.then(ended, ended)
+    work.then(onSettled, onSettled)
   })
 }
 

@@ -36,7 +36,10 @@ export interface AcquireRequest extends NestableLock {
   readonly reentrant: boolean
   /** Paces the retries for lock types that publish no releases. */
   readonly backoff?: BackoffPolicy | undefined
-  /** The owner ID for the first attempt. Set by semaphores, whose owner lists the permit IDs. */
+  /**
+   * The owner ID for the first attempt. Permit semaphores set it, because their owner ID is the list of
+   * permit IDs.
+   */
   readonly owner?: string | undefined
   /** The number of permits to acquire, for a semaphore. */
   readonly permits?: number | undefined
@@ -45,14 +48,15 @@ export interface AcquireRequest extends NestableLock {
   /** Set if this call acquires one member of a multi-lock or quorum lock. */
   readonly subCall?: SubCall | undefined
   /**
-   * Leaves it to the parent call to check whether the holder awaits this call, because a sub-call's async
-   * stack trace does not reach the holder.
+   * Set if the parent call checks whether the holder awaits this call. A sub-call cannot check that itself,
+   * because its async stack trace does not reach the holder.
    */
   readonly parentChecksNesting?: true
   /** The leases that enclosed the calling code when it made this call. */
   readonly callerPath: LeasePath | undefined
   /**
-   * The scope's record of a read lock requested with `acquire()`. It receives the lease when the call ends.
+   * The entry that tracks a read lock from `acquire()` in the caller's async context. The lease is stored in
+   * that entry when the call ends.
    */
   readonly readStep?: PathStep | undefined
 }
@@ -71,13 +75,13 @@ export function acquire<R>(
   convert: (result: HeldLease | Busy) => R,
 ): Promise<R> {
   const call = createCall(runtime, request)
-  const pending = canUseFastPath(runtime, call, request)
+  const pendingResult = canUseFastPath(runtime, call, request)
     ? awaitFirstAttempt(runtime, call, { strategy: EXCLUSIVE_STRATEGY, firstAttempt: attempt(runtime, call) })
     : (call.nested ? reenter : acquireAsNewOwner)(runtime, call, request)
   // Register the call after the send, so that this bookkeeping overlaps with the round trip.
   runtime.begin(call)
   runtime.callSites.capture(call)
-  return pending.then(
+  return pendingResult.then(
     (result) => {
       finishCall(runtime, call, request)
       settleRead(request.readStep, result instanceof Busy ? null : result)
@@ -118,7 +122,8 @@ function createCall(runtime: LockRuntime, request: AcquireRequest): LockCall {
     return call
   } catch (error) {
     settleRead(request.readStep, null)
-    // Drop the library's frames, which would otherwise fill the ten that Node.js keeps by default.
+    // Remove the library's frames from the stack trace. Node.js keeps only ten frames by default, so they
+    // would hide the caller.
     if (error instanceof SelfHeldError || error instanceof UpgradeError)
       Error.captureStackTrace(error, acquire)
     throw error
@@ -128,10 +133,10 @@ function createCall(runtime: LockRuntime, request: AcquireRequest): LockCall {
 /** Whether the call can take the fast path: an exclusive lock that no other local caller is acquiring. */
 function canUseFastPath(
   runtime: LockRuntime,
-  { target, insideLease: underLease, options }: LockCall,
+  { target, insideLease, options }: LockCall,
   request: AcquireRequest,
 ): boolean {
-  if (underLease || options.waitTimeMs === 0) return false
+  if (insideLease || options.waitTimeMs === 0) return false
   return (
     request.customWait === undefined &&
     strategyFor(target) === EXCLUSIVE_STRATEGY &&

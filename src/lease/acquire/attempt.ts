@@ -39,7 +39,8 @@ export function attempt(runtime: LockRuntime, call: LockCall): Promise<HeldLease
   const deadlineMs = call.attemptDeadline(commands.timeoutMs, nowMs)
   const previousHolder = call.takePreviousHolder()
   const params = { leaseMs: ttlMs, waitedMs: waitedMsOf(call, nowMs) }
-  const operation = handOffOperation(call, previousHolder, params) ?? acquireOperation(runtime, call, params)
+  const operation =
+    buildHandOffOperation(call, previousHolder, params) ?? buildAcquireOperation(runtime, call, params)
   return commands.send(operation, delivery, { deadlineMs, keepAlive: true, interrupt: call }).then(
     (reply) => {
       previousHolder?.settle(reply.outcome === 'granted' ? 'replaced' : 'not-replaced')
@@ -67,14 +68,14 @@ interface AttemptParams {
   readonly waitedMs: number
 }
 
-function acquireOperation(
+function buildAcquireOperation(
   runtime: LockRuntime,
   call: LockCall,
   { leaseMs, waitedMs }: AttemptParams,
 ): AcquireOperation {
   const { target, owner, reader, options } = call
   const type = typeOf(target)
-  const line =
+  const queueParams =
     type.engineQueue === true
       ? { waitMs: queueEntryTtlMs(runtime, call), join: options.waitTimeMs > 0, wasQueued: call.queued }
       : undefined
@@ -82,7 +83,7 @@ function acquireOperation(
   return type.acquire(target, owner, {
     count: 1,
     leaseMs,
-    queue: line,
+    queue: queueParams,
     writer: reader?.writerOwner,
     holdsReadLock: alreadyReading && runtime.commands.engine.ordered === true,
     waitedMs: alreadyReading ? undefined : waitedMs,
@@ -90,7 +91,7 @@ function acquireOperation(
 }
 
 /** Builds the operation that replaces the previous holder's owner in a local hand-off, if there is one. */
-function handOffOperation(
+function buildHandOffOperation(
   call: LockCall,
   previousHolder: PreviousHolder | undefined,
   params: AttemptParams,
@@ -106,9 +107,7 @@ function failedHandOffOutcome(error: unknown, delivery: Delivery): 'replaced' | 
   return delivery.sends > 0 && maybeApplied(error) ? 'unknown' : 'not-replaced'
 }
 
-/**
- * Undoes a grant that was not replicated or may have gone unnoticed, and switches the call to a new owner.
- */
+/** Undoes a grant that was not replicated or whose reply was lost, and gives the call a new owner ID. */
 function undoAndReplaceOwner(runtime: LockRuntime, call: LockCall, leaseMs: number): void {
   undoAttempts(runtime, call, { leaseMs, sure: false })
   replaceOwner(runtime, call)
@@ -136,7 +135,7 @@ function interpretReply(
         const { left, total, ttlMs: nextExpiryMs } = reply
         call.recordPermitCount({ free: left, total, nextExpiryMs: left > 0 ? undefined : nextExpiryMs })
       }
-      // Unless every attempt was sent once and answered, a copy may still be in flight.
+      // Unless every attempt was sent once and answered, a duplicate of the command may still be in flight.
       const sentOnce = delivery.atMostOnce && !call.outcomeUnknown
       const lease = createLease(runtime, call, {
         sentAtMs: delivery.firstSentAtMs,
@@ -155,11 +154,12 @@ function interpretReply(
       if (!delivery.atMostOnce) call.markUnsure()
       if ('holder' in reply) return new Busy(reply.holder === '' ? undefined : reply)
       call.recordPermitCount({ free: reply.available, total: reply.total, nextExpiryMs: reply.ttlMs })
-      // Undo now: only the head of the queue retries, so permits taken by a duplicate would go unnoticed.
+      // A duplicate of the command may have taken permits. Undo it now: only the head of the queue retries,
+      // so this call might never notice those permits.
       if (call.outcomeUnknown) undoAndReplaceOwner(runtime, call, ttlMs)
       return new Busy(undefined)
     case 'reserved':
-      return busyReserved(runtime, call, attemptReply)
+      return handleReservedReply(runtime, call, attemptReply)
     case 'queued':
       if (!delivery.atMostOnce) call.markUnsure()
       call.markQueued()
@@ -190,7 +190,7 @@ function isTransferable({ settings, queues }: LockRuntime, call: LockCall, isHan
   return !isHandOff || (queues.find(call.target)?.size ?? 0) > 1
 }
 
-function busyReserved(runtime: LockRuntime, call: LockCall, { delivery, ttlMs }: AttemptReply): Busy {
+function handleReservedReply(runtime: LockRuntime, call: LockCall, { delivery, ttlMs }: AttemptReply): Busy {
   if (!delivery.atMostOnce) call.markUnsure()
   if (typeOf(call.target).shared === undefined) return BUSY_RESERVED
   call.recordPermitCount({ free: 0, total: call.permitCount?.total, nextExpiryMs: RESERVED_RETRY_MS })
@@ -262,13 +262,13 @@ export function createLease(runtime: LockRuntime, call: LockCall, grant: Grant):
     return 'retry'
   }
   hold.recordToken(grant.token)
-  // From here on the lease is responsible for the owner.
+  // From here on, releasing the lease removes the owner, so the call has nothing left to undo.
   call.clearUndoState()
   const watched = options.leaseMs === undefined
   return makeLease(runtime, { target, hold, watched, maxHoldMs: options.maxHoldMs, atMs: nowMs })
 }
 
-/** Gives the call a new owner, because the old one has been or will be released. */
+/** Gives the call a new owner ID, because the old ID has been or will be released. */
 export function replaceOwner(runtime: LockRuntime, call: LockCall): void {
   call.setOwner(typeOf(call.target).shared?.newOwner(call.owner) ?? runtime.newOwner())
 }

@@ -6,7 +6,10 @@ import { libraryPath } from '../commands/call-sites.js'
  */
 export type AwaitStatus = 'yes' | 'no' | 'unseen'
 
-/** Deeper than any realistic nesting, but bounded, because each captured frame costs time. */
+/**
+ * The maximum number of stack frames to capture. It exceeds any realistic nesting, but is finite because each
+ * frame costs time.
+ */
 const MAX_STACK_FRAMES = 1_000
 
 /**
@@ -18,16 +21,17 @@ export async function isAwaitedByHolder({
   frame,
   isAsync,
 }: Pick<CallbackEntry, 'frame' | 'isAsync'>): Promise<AwaitStatus> {
-  // Wait two microtasks for the await chain to form. The caller's caller starts awaiting in the first, or in
-  // the second if an async function returns the promise.
+  // Wait two microtasks, until the callers have started to await this function. That takes one microtask, or
+  // two if an async function returns the promise without awaiting it.
   await Promise.resolve()
   await Promise.resolve()
   const trace = captureCallSites()
-  const awaiting = trace.filter((site) => site.isAsync())
-  if (frame !== undefined && awaiting.some((site) => site.getFunctionName() === frame.name)) return 'yes'
+  const awaitingFrames = trace.filter((site) => site.isAsync())
+  if (frame !== undefined && awaitingFrames.some((site) => site.getFunctionName() === frame.name))
+    return 'yes'
   // Without async stack traces, not even this function's own caller appears.
-  if (awaiting.length === 0) return 'unseen'
-  return isAsync || awaiting.some(userFramePredicate(trace)) || isPublicMethodAwaited(awaiting)
+  if (awaitingFrames.length === 0) return 'unseen'
+  return isAsync || awaitingFrames.some(userFramePredicate(trace)) || isPublicMethodAwaited(awaitingFrames)
     ? 'no'
     : 'unseen'
 }
@@ -36,12 +40,12 @@ export async function isAwaitedByHolder({
 const PUBLIC_METHOD_NAMES: ReadonlySet<string | null> = new Set(['using', 'tryUsing'])
 
 /**
- * Whether any function awaits one of the library's public methods. Such a function must be user code, which
- * file names cannot reveal in a bundle.
+ * Whether any function in the trace awaits one of the library's public methods. That function must be user
+ * code. In a bundle, file names cannot distinguish user code from the library.
  */
-function isPublicMethodAwaited(awaiting: readonly NodeJS.CallSite[]): boolean {
-  const methodIndex = awaiting.findIndex((site) => PUBLIC_METHOD_NAMES.has(site.getFunctionName()))
-  return methodIndex !== -1 && methodIndex < awaiting.length - 1
+function isPublicMethodAwaited(awaitingFrames: readonly NodeJS.CallSite[]): boolean {
+  const methodIndex = awaitingFrames.findIndex((site) => PUBLIC_METHOD_NAMES.has(site.getFunctionName()))
+  return methodIndex !== -1 && methodIndex < awaitingFrames.length - 1
 }
 
 /**
@@ -50,8 +54,8 @@ function isPublicMethodAwaited(awaiting: readonly NodeJS.CallSite[]): boolean {
 export async function awaitingFunctionNames(): Promise<ReadonlySet<string | null>> {
   await Promise.resolve()
   await Promise.resolve()
-  const awaiting = captureCallSites().filter((site) => site.isAsync())
-  return new Set(awaiting.map((site) => site.getFunctionName()))
+  const awaitingFrames = captureCallSites().filter((site) => site.isAsync())
+  return new Set(awaitingFrames.map((site) => site.getFunctionName()))
 }
 
 /**
@@ -71,14 +75,14 @@ function userFramePredicate([nearest]: readonly NodeJS.CallSite[]): (site: NodeJ
  * limit.
  */
 function captureCallSites(): readonly NodeJS.CallSite[] {
-  const carrier: { readonly stack?: unknown } = {}
-  const restore = [
+  const stackHolder: { readonly stack?: unknown } = {}
+  const restoreFunctions = [
     overrideErrorProperty('prepareStackTrace', (_error: unknown, sites: unknown) => sites),
     overrideErrorProperty('stackTraceLimit', MAX_STACK_FRAMES),
   ]
-  Error.captureStackTrace(carrier, captureCallSites)
-  const { stack } = carrier
-  for (const undo of restore) undo()
+  Error.captureStackTrace(stackHolder, captureCallSites)
+  const { stack } = stackHolder
+  for (const undo of restoreFunctions) undo()
   // If the formatter cannot be replaced, the stack is a string.
   return Array.isArray(stack) ? (stack as readonly NodeJS.CallSite[]) : []
 }

@@ -9,7 +9,7 @@ import { typeOf } from '../targets/target.js'
 const LAST_ATTEMPT_LEAD_MS = 250
 const MIN_POLL_MS = 50
 const WITH_JITTER = { jitter: true } as const
-/** A live waiter at the head of the queue would take a free lock within this time. */
+/** How long the head of the queue may leave a free lock unclaimed before it is suspected to have crashed. */
 const IDLE_HEAD_TIMEOUT_MS = 5_000
 
 /**
@@ -38,8 +38,8 @@ export function busyInEngineQueue(
     const maxDelayMs = Math.min(clampPollInterval(Math.max(0, ttlMs) + entryTtlMs / 3), lastAttemptInMs)
     return new Busy(blocker, { expiresInMs: ttlMs, minDelayMs: 5, maxDelayMs, strictMax: true })
   }
-  // This waiter can become the head at any moment without a message, and its entry may then expire after only
-  // `entryTtlMs`. With a finite `waitTime`, the entry outlasts the call.
+  // This waiter can become the head at any moment without a message, and its queue entry may then expire
+  // after `entryTtlMs`. With a finite `waitTime`, the entry outlasts the call.
   const entryCanExpire = typeOf(call.target).engineQueue === true && call.options.waitTimeMs === Infinity
   const maxDelayMs = Math.min(clampPollInterval(entryCanExpire ? entryTtlMs / 3 : Infinity), lastAttemptInMs)
   const jitter = ttlMs !== -2 && maxDelayMs < lastAttemptInMs

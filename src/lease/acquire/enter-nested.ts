@@ -21,21 +21,21 @@ const EARLIER_COMMANDS_TIMEOUT = new EngineError(
 )
 
 /**
- * Re-enters the `outer` lease, after any sibling call nested in it has released. Resolves to `closed` if the
- * outer lease ended meanwhile.
+ * Re-enters the `outer` lease, after any other call that is nested in that lease has released. Resolves to
+ * `closed` if the outer lease ended meanwhile.
  */
 export async function enterNested(
   runtime: LockRuntime,
   call: LockCall,
   outer: HeldLease,
 ): Promise<HeldLease | Busy | 'closed'> {
-  // A read lock is shared, so siblings need not take turns.
+  // A read lock is shared, so concurrent nested calls need not take turns.
   if (typeOf(call.target).isReadLock === true)
-    return outer.live ? createNestedLease(runtime, call, outer) : outerLeaseEnded(call, outer)
+    return outer.live ? createNestedLease(runtime, call, outer) : handleEndedOuterLease(call, outer)
   const { waitTimeMs } = call.options
   const { nestedQueue } = outer
   if (!nestedQueue.tryEnter()) {
-    if (nestedQueue.closed) return outerLeaseEnded(call, outer)
+    if (nestedQueue.closed) return handleEndedOuterLease(call, outer)
     if (waitTimeMs === 0) return new Busy(undefined)
     const hasTimeLimit = waitTimeMs !== Infinity
     runtime.waitMonitor.begin()
@@ -44,7 +44,7 @@ export async function enterNested(
       hasTimeLimit ? call.remainingMs : runtime.settings.lockWatchdogTimeout,
     )
     if (outcome === 'interrupted') throw call.reason
-    if (outcome === 'closed') return outerLeaseEnded(call, outer)
+    if (outcome === 'closed') return handleEndedOuterLease(call, outer)
     if (outcome === 'timeout' && hasTimeLimit) return new Busy(undefined)
     if (outcome === 'timeout')
       throw new SelfHeldError(
@@ -52,7 +52,7 @@ export async function enterNested(
         'timed out waiting for another nested lease inside the same outer lease. Release that nested lease first',
       )
   }
-  if (outer.released) return outerLeaseEnded(call, outer)
+  if (outer.released) return handleEndedOuterLease(call, outer)
   try {
     return await createNestedLease(runtime, call, outer)
   } catch (error) {
@@ -65,7 +65,7 @@ export async function enterNested(
  * Handles an outer lease that has ended: throws if it was passed as `within`, and otherwise lets the call
  * fall back to the next enclosing lease.
  */
-function outerLeaseEnded(call: LockCall, outer: HeldLease): 'closed' {
+function handleEndedOuterLease(call: LockCall, outer: HeldLease): 'closed' {
   if (call.options.within !== undefined) outer.assertLive()
   return 'closed'
 }
@@ -79,9 +79,10 @@ async function createNestedLease(
   const { options, target } = call
   await incrementSerially(runtime, call, hold)
   if (outer.released) {
-    // Other leases of this owner may continue, so undo the increment that no lease will use.
+    // The outer lease ended, but other leases of this owner may still be held. Undo the increment of the hold
+    // count, because no lease will use it.
     if (hold.state === 'held') void leaveHold(runtime, hold)
-    return outerLeaseEnded(call, outer)
+    return handleEndedOuterLease(call, outer)
   }
   outer.assertLive()
   return makeLease(runtime, {
@@ -105,12 +106,12 @@ async function createNestedLease(
 async function incrementSerially(runtime: LockRuntime, call: LockCall, hold: Hold): Promise<void> {
   const { clock, commands } = runtime
   const slot = { started: false, timedOut: false, onStart: (): void => undefined }
-  const incrementing = hold.enqueue(async () => {
+  const increment = hold.enqueue(async () => {
     slot.started = true
     slot.onStart()
     if (!slot.timedOut) await incrementHoldCount(runtime, call, hold)
   })
-  if (slot.started) return incrementing
+  if (slot.started) return increment
   const outcome = await sleep<'started'>(call, {
     clock,
     ms: call.attemptDeadline(commands.timeoutMs) - clock.now(),
@@ -121,7 +122,7 @@ async function incrementSerially(runtime: LockRuntime, call: LockCall, hold: Hol
       return () => undefined
     },
   })
-  if (outcome === 'started') return incrementing
+  if (outcome === 'started') return increment
   slot.timedOut = true
   continueWithoutReply(call, hold, { error: EARLIER_COMMANDS_TIMEOUT, sent: false })
 }
@@ -146,7 +147,12 @@ async function incrementHoldCount(runtime: LockRuntime, call: LockCall, hold: Ho
     if (reply.outcome === 'granted') {
       hold.recordCount(count)
       hold.recordToken(tokenOf(reply))
-      hold.acknowledge({ sentAtMs: delivery.firstSentAtMs, wallOffsetMs, ttlMs, grantedTtlMs: reply.grantedTtlMs })
+      hold.acknowledge({
+        sentAtMs: delivery.firstSentAtMs,
+        wallOffsetMs,
+        ttlMs,
+        grantedTtlMs: reply.grantedTtlMs,
+      })
       return
     }
     if (reply.outcome === 'badToken') throw invalidTokenError(target, reply.key)
@@ -159,7 +165,10 @@ async function incrementHoldCount(runtime: LockRuntime, call: LockCall, hold: Ho
   }
 }
 
-/** A nested call needs a reply only if it has its own lease time or needs the owner's first fencing token. */
+/**
+ * Whether a nested call must wait for the engine's reply: true if the call has its own lease time or needs
+ * the owner's first fencing token.
+ */
 function needsReply({ options, target }: LockCall, hold: Hold): boolean {
   return options.leaseMs !== undefined || (typeOf(target).hasTokens === true && hold.token === 0)
 }

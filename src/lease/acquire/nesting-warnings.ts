@@ -21,14 +21,18 @@ const emittedWarnings = new Set<string>()
  */
 export async function warnIfNotAwaited(call: LockCall, { lease, entry }: EnclosingLease): Promise<void> {
   if (entry === undefined) return
-  const awaited = await isAwaitedByHolder(entry)
-  if (awaited === 'yes') return
-  const unseen = awaited === 'unseen'
+  const awaitStatus = await isAwaitedByHolder(entry)
+  if (awaitStatus === 'yes') return
+  const isStatusUnknown = awaitStatus === 'unseen'
   const site = callSiteOf(call)
-  warnOnce(unseen ? 'HOLDFAST_AWAITS_UNSEEN' : 'HOLDFAST_NOT_AWAITED', unseen ? '' : site, () => {
-    const entering = `Lock '${call.displayName}' was re-entered at ${site}, in the async context of its holder at ${holderSiteOf(lease)}`
-    return `${entering}${unseen ? AWAITS_UNSEEN_EXPLANATION : ', but the holder does not appear to await this call'}. ${NOT_AWAITED_ADVICE}`
-  })
+  warnOnce(
+    isStatusUnknown ? 'HOLDFAST_AWAITS_UNSEEN' : 'HOLDFAST_NOT_AWAITED',
+    isStatusUnknown ? '' : site,
+    () => {
+      const reentryDescription = `Lock '${call.displayName}' was re-entered at ${site}, in the async context of its holder at ${holderSiteOf(lease)}`
+      return `${reentryDescription}${isStatusUnknown ? AWAITS_UNSEEN_EXPLANATION : ', but the holder does not appear to await this call'}. ${NOT_AWAITED_ADVICE}`
+    },
+  )
 }
 
 /**
@@ -78,8 +82,8 @@ function holderSiteOf({ origin }: HeldLease): string {
 }
 
 /**
- * Warns once per code and call site, and returns the message if it did. The message is built lazily, because
- * resolving a call site is slow.
+ * Emits a warning once per code and call site, and returns the message if it was emitted. The message is
+ * built lazily, because resolving a call site is slow.
  */
 function warnOnce(code: string, site: string, message: () => string): string | undefined {
   if (!addIfNew(emittedWarnings, `${code} ${site}`)) return undefined

@@ -18,7 +18,8 @@ import { Outage } from '../waiting/outage.js'
 import { sleep } from '../commands/sleep.js'
 
 /**
- * The retry plan after a held-back reader times out. The next reader is held back too, so it may retry soon.
+ * The retry plan used after a reader times out while a waiting writer holds it back. The next reader will be
+ * held back too, without sending a command, so it may retry soon.
  */
 const HELD_BACK_RETRY_PLAN: RetryPlan = { expiresInMs: 0, minDelayMs: 50, maxDelayMs: 5_000 }
 
@@ -38,9 +39,9 @@ const WRITE_STRATEGY: AcquireStrategy<HeldLease> = { ...EXCLUSIVE_STRATEGY, atte
 
 /** Returns the acquire strategy for the target's lock type. */
 export function strategyFor(target: Target): AcquireStrategy<HeldLease> {
-  const { keyspace, isReadLock: reading } = typeOf(target)
+  const { keyspace, isReadLock } = typeOf(target)
   if (keyspace !== 'read-write') return EXCLUSIVE_STRATEGY
-  return reading === true ? READ_STRATEGY : WRITE_STRATEGY
+  return isReadLock === true ? READ_STRATEGY : WRITE_STRATEGY
 }
 
 /**
@@ -90,7 +91,7 @@ export async function downgrade(
     const pauseMs = outage.nextBackoffMs()
     try {
       const result = await READ_STRATEGY.attempt(runtime, call)
-      if (result !== 'retry') return result instanceof Busy ? writeLockLost() : result
+      if (result !== 'retry') return result instanceof Busy ? handleLostWriteLock() : result
     } catch (error) {
       outage.handleFailure({ call, error, startedAtMs: call.startedMs })
       if (pauseMs >= Math.min(call.remainingMs, outage.remainingGraceMs(call))) throw error
@@ -99,7 +100,7 @@ export async function downgrade(
     if (call.fired) throw call.reason
   }
 
-  function writeLockLost(): 'closed' {
+  function handleLostWriteLock(): 'closed' {
     runtime.watchdog.renewSoon(hold)
     reader?.setWriterOwner('')
     return 'closed'
@@ -137,9 +138,9 @@ function recordBusyReader(runtime: LockRuntime, call: LockCall, writesBefore: nu
 
 async function attemptToWrite(runtime: LockRuntime, call: LockCall): Promise<HeldLease | Busy | 'retry'> {
   const { target, options } = call
-  const yielding = findOrder(runtime, target)?.yieldToReaders(call)
-  // Await only if necessary: an extra `await` would let later callers in the same tick go first.
-  if (yielding !== undefined) await yielding
+  const readersTurn = findOrder(runtime, target)?.yieldToReaders(call)
+  // Await only if necessary: an extra `await` would let later callers in the same tick overtake this one.
+  if (readersTurn !== undefined) await readersTurn
   if (call.fired) throw call.reason
   const result = await attempt(runtime, call)
   if (result === 'retry') return result
@@ -161,8 +162,8 @@ function getOrCreateOrder(runtime: LockRuntime, target: Target): ReadWriteOrder 
     maxHoldBackMs: runtime.settings.lockWatchdogTimeout,
     attemptTimeoutMs: runtime.commands.timeoutMs,
     wakeWaiters: (type) => {
-      const side = { type, name, displayName }
-      if (runtime.queues.has(side)) runtime.queues.getOrCreate(side).wakeHead()
+      const sideTarget = { type, name, displayName }
+      if (runtime.queues.has(sideTarget)) runtime.queues.getOrCreate(sideTarget).wakeHead()
     },
     onIdle: () => {
       if (runtime.readWriteOrders.get(name) === order) runtime.readWriteOrders.delete(name)

@@ -19,7 +19,7 @@ export interface AcquireStrategy<G extends object> {
   readonly exclusive?: true
   /** Returns the local queue to join. @defaultValue the lock's own queue */
   openQueue?(runtime: LockRuntime, call: LockCall): LockQueue
-  /** Notifies the queue that its head got the grant. */
+  /** Notifies the local queue that its first caller (the head) has acquired the lock. */
   onGranted(runtime: LockRuntime, call: LockCall, queue: LockQueue): void
   /**
    * Called when another local caller got a shared lock, just before this call leaves the queue to try too.
@@ -49,19 +49,19 @@ export async function attemptOnce<G extends object>(
   strategy: Pick<AcquireStrategy<G>, 'attempt'>,
 ): Promise<G | Busy> {
   const { clock, commands } = runtime
-  const pauses = new RetryDelays()
+  const retryDelays = new RetryDelays()
   for (;;) {
     const result = await strategy.attempt(runtime, call)
     if (result !== 'retry') return result
-    const pauseMs = pauses.next()
+    const pauseMs = retryDelays.next()
     if (clock.now() + pauseMs >= call.startedMs + commands.timeoutMs) return new Busy(undefined)
     if ((await sleep(call, { clock, ms: pauseMs })) === 'interrupted') throw call.reason
   }
 }
 
 /**
- * Queues behind the other callers of this process and waits for the lock. Nearly always there are none and
- * the first attempt succeeds, so that path uses as few promises as possible.
+ * Queues behind the other callers of this process and waits for the lock. Nearly always there are no other
+ * callers and the first attempt succeeds, so that path uses as few promises as possible.
  */
 export function waitInQueue<G extends object>(
   runtime: LockRuntime,
@@ -163,8 +163,9 @@ function joinAfterAttempt<G extends object>(
   const { queue } = context
   // If a queue formed during a sole caller's attempt, that caller is already its head.
   if (queue.has(call)) return waitAsHead(context, outcome)
-  // Count the finished attempt as the queue's first, so that the head subscribes before it retries. The
-  // subscription's acknowledgement covers any release that was missed while there was no queue.
+  // Record the finished attempt in the new queue, so that the head subscribes before it retries. The
+  // subscription's acknowledgement triggers a retry, which detects any release that happened before the queue
+  // existed.
   if (queue.join(call)) {
     queue.beginAttempt()
     return waitAsHead(context, outcome)
@@ -220,8 +221,8 @@ async function waitAsHead<G extends object>(
   const { call, queue, strategy } = context
   try {
     for (let outcome = firstOutcome; ; outcome = undefined) {
-      const handedOff = strategy.handedOffGrant?.(call)
-      if (handedOff !== undefined) return handedOff
+      const handedOffGrant = strategy.handedOffGrant?.(call)
+      if (handedOffGrant !== undefined) return handedOffGrant
       if (queue.attemptDue || outcome !== undefined) {
         const result = await runAttemptStep(context, outcome)
         if (isAcquired<G>(result)) return result
@@ -274,8 +275,8 @@ function recordBusy({ runtime, call, queue }: WaitContext<object>, result: Busy)
  * decides between `Busy` and an error.
  */
 function endWait<G extends object>({ call, queue, strategy }: WaitContext<G>): G | Busy {
-  const handedOff = strategy.handedOffGrant?.(call)
-  if (handedOff !== undefined) return handedOff
+  const handedOffGrant = strategy.handedOffGrant?.(call)
+  if (handedOffGrant !== undefined) return handedOffGrant
   queue.throwIfFailed(call)
   return new Busy(call.lastBlocker)
 }

@@ -16,30 +16,36 @@ export function publishStart(runtime: CallRuntime, call: Call): void {
   })
 }
 
-/** Starts monitoring for long waits and publishes `wait`, once per call. `seen` is the current holder. */
+/** Starts monitoring for long waits and publishes `wait`, once per call. `blocker` is the current holder. */
 export function beginWait(
   runtime: CallRuntime,
   call: Call,
-  seen?: { readonly holder: string; readonly ttlMs: number },
+  blocker?: { readonly holder: string; readonly ttlMs: number },
 ): void {
   runtime.waitMonitor.begin()
   const rootCall = call.parent ?? call
   // The reply to a poll that all waiters share may arrive after this call has ended.
   if (!events.wait.hasSubscribers || !rootCall.takeWaitEvent()) return
   const { displayName: lock, type } = rootCall
-  const event = { lock, holder: seen?.holder, holderTtl: seen?.ttlMs, type, engine: engineName(runtime) }
+  const event = {
+    lock,
+    holder: blocker?.holder,
+    holderTtl: blocker?.ttlMs,
+    type,
+    engine: engineName(runtime),
+  }
   events.wait.publish({ ...event, call: rootCall.handle })
 }
 
 /** Publishes the `wakeup` event when a call is about to retry, or a queue retries on behalf of its calls. */
 export function publishWakeup(
   runtime: Pick<CallRuntime, 'commands'>,
-  woken: Call | Pick<Call, 'displayName' | 'type'>,
+  callOrQueue: Call | Pick<Call, 'displayName' | 'type'>,
   cause: WakeupEvent['cause'],
 ): void {
   if (!events.wakeup.hasSubscribers) return
-  const { displayName: lock, type } = woken
-  const call = 'parent' in woken ? (woken.parent ?? woken).handle : undefined
+  const { displayName: lock, type } = callOrQueue
+  const call = 'parent' in callOrQueue ? (callOrQueue.parent ?? callOrQueue).handle : undefined
   events.wakeup.publish({ lock, cause, type, engine: engineName(runtime), call })
 }
 
@@ -67,8 +73,8 @@ export function publishGranted(
 /** Publishes the `timeout` event. */
 export function publishTimeout(runtime: CallRuntime, call: Call): void {
   if (call.parent !== undefined || !events.timeout.hasSubscribers) return
-  const { displayName: lock, type, waitedMs: waited } = call
-  events.timeout.publish({ lock, waited, type, engine: engineName(runtime), call: call.handle })
+  const { displayName: lock, type, waitedMs } = call
+  events.timeout.publish({ lock, waited: waitedMs, type, engine: engineName(runtime), call: call.handle })
 }
 
 /** Publishes `aborted` if the call was interrupted, otherwise `failed`. Returns the error. */

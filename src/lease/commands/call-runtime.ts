@@ -24,7 +24,7 @@ export interface CallRuntime {
     begin(): void
   }
   readonly compensations: {
-    /** Runs work in the background. Rejections are ignored, since no caller is left to receive them. */
+    /** Runs work in the background. Rejections are ignored, because no caller waits for the result. */
     background(displayName: string, message: string, work: () => Promise<unknown>): void
     /** Sends an operation in the background, and retries it for at most `retryForMs`. */
     abandon(operation: Operation, retryForMs: number): void

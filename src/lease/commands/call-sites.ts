@@ -9,7 +9,7 @@ export class CallSite {
   constructor(libraryFrames: number) {
     this.#libraryFrames = libraryFrames
     const limit = Error.stackTraceLimit
-    // Capture no more frames than needed, because many acquires pay for this.
+    // Capture no more frames than needed, because each frame slows down the acquire.
     Error.stackTraceLimit = libraryFrames + 1
     Error.captureStackTrace(this.#trace, CallSite)
     Error.stackTraceLimit = limit
@@ -27,13 +27,17 @@ export class CallSite {
 
 const UNKNOWN_SITE = 'an unknown call site'
 
-/** Matches our public methods. Bundlers rename functions and classes, but not methods. */
+/**
+ * Matches the stack frame of one of the library's public methods. Bundlers rename functions and classes, but
+ * not methods.
+ */
 const PUBLIC_METHOD =
   /^\s*at (?:async )?[^\s(]+\.(?:acquire|tryAcquire|using|tryUsing|campaign|run|wait|tryWait) /
 
 /**
- * Returns the path prefix of all library stack frames, given the file of one. The library is one folder in
- * source form and one file as a package. In a bundle, that file also contains the user's program.
+ * Returns the path prefix that all of the library's stack frames share, given the file name of one such
+ * frame. The prefix is the `src` folder when running from source, and the single built file otherwise. In a
+ * bundle, that file also contains the user's program.
  */
 export function libraryPath(file: string): string {
   return /^.*[\\/]src[\\/](?=.*\.ts$)/.exec(file)?.[0] ?? file
@@ -43,10 +47,10 @@ export function libraryPath(file: string): string {
 function firstUserFrame(lines: readonly string[]): string | undefined {
   const file = /([^\s(]+):\d+:\d+\)?$/.exec(lines[0] ?? '')?.[1]
   if (file === undefined) return undefined
-  const library = libraryPath(file)
-  const method = library === file ? lines.findIndex((line) => PUBLIC_METHOD.test(line)) : -1
-  if (method !== -1) return lines[method + 1]
-  const userLines = lines.filter((line) => !line.includes(library))
+  const libraryPrefix = libraryPath(file)
+  const methodIndex = libraryPrefix === file ? lines.findIndex((line) => PUBLIC_METHOD.test(line)) : -1
+  if (methodIndex !== -1) return lines[methodIndex + 1]
+  const userLines = lines.filter((line) => !line.includes(libraryPrefix))
   // In an async trace, a Node-internal frame may precede the program's function.
   return userLines.find((line) => !line.includes('(node:')) ?? userLines[0]
 }
@@ -82,7 +86,7 @@ export interface TracedCall {
  * are rate-limited: a short burst, then one every 10 ms.
  */
 export class CallSites {
-  #budget = MAX_BURST
+  #remainingCaptures = MAX_BURST
   #refilledAtMs = -Infinity
 
   /**
@@ -92,14 +96,14 @@ export class CallSites {
   capture(call: TracedCall): void {
     if (call.parent !== undefined) return
     const nowMs = call.startedMs
-    if (this.#budget < MAX_BURST) {
-      const refill = Math.floor((nowMs - this.#refilledAtMs) / REFILL_MS)
-      if (refill > 0) {
-        this.#budget = Math.min(MAX_BURST, this.#budget + refill)
+    if (this.#remainingCaptures < MAX_BURST) {
+      const refillCount = Math.floor((nowMs - this.#refilledAtMs) / REFILL_MS)
+      if (refillCount > 0) {
+        this.#remainingCaptures = Math.min(MAX_BURST, this.#remainingCaptures + refillCount)
         this.#refilledAtMs = nowMs
       }
     } else this.#refilledAtMs = nowMs
-    if (this.#budget > 0) this.#budget -= 1
+    if (this.#remainingCaptures > 0) this.#remainingCaptures -= 1
     else if (!call.insideLease) return
     call.calledAt(new CallSite(MAX_LIBRARY_FRAMES))
   }

@@ -25,7 +25,7 @@ export interface CallOptions {
 /** The clock of a call, and its relation to other calls and leases. */
 export interface CallContext {
   readonly clock: Clock
-  /** The call re-enters a lease that is held. */
+  /** Whether the call re-enters a lease that is already held. */
   readonly nested?: boolean | undefined
   /** The parent of a sub-call, or `background` if no caller waits for this call. */
   readonly parent?: Call | 'background' | undefined
@@ -48,15 +48,15 @@ export abstract class Call<O extends CallOptions = CallOptions> extends Interrup
    * its own parent.
    */
   readonly parent: Call | undefined
-  /** The call re-enters a held lease, so `close` does not interrupt it. */
+  /** Whether the call re-enters a held lease. `close` does not interrupt a nested call. */
   nested: boolean
   /** The call site, if it was captured. */
   site: CallSite | undefined = undefined
-  /** The call has ended, with or without success. */
+  /** Whether the call has ended, with or without success. */
   ended = false
   /**
-   * The minimum waiting time that the next attempt reports, so that this process's own reservation does not
-   * block it.
+   * A lower bound for the waiting time that the next attempt reports to the engine. It lets the call bypass a
+   * reservation that this process made for another caller.
    */
   inheritedWaitMs = 0
   readonly #clock: Clock
@@ -66,7 +66,10 @@ export abstract class Call<O extends CallOptions = CallOptions> extends Interrup
   #warned = false
   #selfWaitChecked = false
   #waitEventTaken = false
-  /** The replica counts of the last attempt that too few replicas confirmed; cleared by the next reply. */
+  /**
+   * The required and actual acknowledgement counts of the last attempt that too few replicas confirmed.
+   * Cleared by the next reply.
+   */
   #shortfall: ReplicaShortfall | undefined = undefined
   /** The latest error with a `cause` since the engine last answered. */
   #lastFailure: EngineError | undefined = undefined
@@ -113,12 +116,17 @@ export abstract class Call<O extends CallOptions = CallOptions> extends Interrup
     return (this.#handle ??= { id: ++lastCallId })
   }
 
-  /** Whether the caller is inside a lease of the same lock. Warnings about such a call need its site. */
+  /**
+   * Whether the caller is inside a lease of the same lock. If so, the call site is always captured, for use
+   * in warnings.
+   */
   get insideLease(): boolean {
     return this.nested
   }
 
-  /** Makes the call compete like any other, because the lease that it was to re-enter has ended. */
+  /**
+   * Turns a nested call into an ordinary one that competes for the lock, because its outer lease has ended.
+   */
   unnest(): void {
     this.nested = false
   }
@@ -146,7 +154,8 @@ export abstract class Call<O extends CallOptions = CallOptions> extends Interrup
   }
 
   /**
-   * Whether closed clients make success impossible. `closed` refers to the client of the call's `Holdfast`.
+   * Whether the call cannot succeed because a client that it needs is closed. `closed` says whether the
+   * client of the call's own `Holdfast` is closed.
    */
   isBlockedByClosedClient(closed: boolean): boolean {
     return closed
@@ -192,10 +201,10 @@ export abstract class Call<O extends CallOptions = CallOptions> extends Interrup
   /** The deadline for an attempt that starts now. */
   attemptDeadline(commandTimeoutMs: number, nowMs: number = this.#clock.now()): number {
     const { waitTimeMs } = this.options
-    const longest = nowMs + commandTimeoutMs
+    const timeoutAtMs = nowMs + commandTimeoutMs
     if (waitTimeMs === 0) return this.startedMs + commandTimeoutMs
     return Math.min(
-      longest,
+      timeoutAtMs,
       this.startedMs + Math.max(waitTimeMs, Math.min(commandTimeoutMs, FIRST_ATTEMPT_MS)),
     )
   }
@@ -213,7 +222,8 @@ export abstract class Call<O extends CallOptions = CallOptions> extends Interrup
   }
 
   /**
-   * Records why an attempt failed, because `waitTime` may cut the last attempt short before it finds a cause.
+   * Records why an attempt failed. The cause is reported later if the last attempt times out without a cause
+   * of its own.
    */
   attemptFailed(error: unknown): void {
     if (!(error instanceof EngineError)) return
@@ -226,13 +236,15 @@ export abstract class Call<O extends CallOptions = CallOptions> extends Interrup
     if (this.fired) return this.reason
     if (!(error instanceof EngineError)) return error
     const { kind } = error
-    const earlier = error.cause === undefined ? this.#lastFailure : undefined
+    const earlierFailure = error.cause === undefined ? this.#lastFailure : undefined
     const message =
-      earlier === undefined ? error.message : `${error.message}; before that: ${earlier.message}`
-    // The last attempt may not have been sent; what matters is whether any of them may have been applied.
+      earlierFailure === undefined
+        ? error.message
+        : `${error.message}; before that: ${earlierFailure.message}`
+    // The last attempt may not have been sent; what matters is whether any attempt may have been applied.
     const outcome = this.outcomeUnknown ? 'unknown' : error.outcome
     const shortfall = kind === 'unavailable' ? (error.shortfall ?? this.#shortfall) : error.shortfall
-    const { cause } = earlier ?? error
+    const { cause } = earlierFailure ?? error
     return unavailable(
       new EngineError(message, { kind, outcome, cause, shortfall }),
       this.displayName,

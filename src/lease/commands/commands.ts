@@ -39,10 +39,13 @@ export class Commands implements Pick<Engine, 'subscribe' | 'subscriberCount'> {
   readonly engine: Engine
   readonly clock: Clock
   readonly timeoutMs: number
-  /** The deadlines of commands in flight. A command whose deadline is out of order uses its own timer. */
+  /**
+   * The deadlines of commands in flight. A command whose deadline is earlier than the last one in this list
+   * uses its own timer.
+   */
   readonly deadlines: Deadlines
-  readonly #silence = new SilenceTracker()
-  #reached = false
+  readonly #silenceTracker = new SilenceTracker()
+  #hasEverAnswered = false
   #closed = false
 
   constructor(engine: Engine, clock: Clock, timeoutMs: number) {
@@ -65,7 +68,7 @@ export class Commands implements Pick<Engine, 'subscribe' | 'subscriberCount'> {
       abandon(delivery)
       return Promise.reject(asError(options.interrupt.reason))
     }
-    // Send first, so that the server works while we do the bookkeeping.
+    // Send first, so that the server works during the bookkeeping that follows.
     const name = contestedName(this, operation)
     const execution =
       name === undefined
@@ -131,27 +134,29 @@ export class Commands implements Pick<Engine, 'subscribe' | 'subscriberCount'> {
 
   /** Whether the store has ever answered, either a command or `Holdfast.connect`. */
   get reached(): boolean {
-    return this.#reached
+    return this.#hasEverAnswered
   }
 
   /** Records that the store has answered. */
   markReached(): void {
-    this.#reached = true
+    this.#hasEverAnswered = true
   }
 
   /** Records that the engine responded, with a reply or an error. */
   recordResponse(): void {
-    this.#silence.reset()
+    this.#silenceTracker.reset()
   }
 
   /** Returns the error for a command that timed out, and reconnects if several in a row have. */
   timeoutError(delivery: Delivery): EngineError {
-    if (delivery.sends === 0) return noConnection()
-    const silentMs = this.#silence.recordTimeout(delivery.lastSentAtMs, this.clock.now())
-    if (silentMs === undefined || this.engine.connected !== true) return noAnswer('')
+    if (delivery.sends === 0) return noConnectionError()
+    const silentMs = this.#silenceTracker.recordTimeout(delivery.lastSentAtMs, this.clock.now())
+    if (silentMs === undefined || this.engine.connected !== true) return noAnswerError('')
     this.engine.reopen?.()
     // This is the symptom of a silently dead connection, which the client does not drop by itself.
-    return noAnswer(`: the client is connected, but silent for ${String(Math.round(silentMs / 1_000))} s`)
+    return noAnswerError(
+      `: the client is connected, but silent for ${String(Math.round(silentMs / 1_000))} s`,
+    )
   }
 
   /** Sleeps for `ms` on this instance's clock. */
@@ -249,29 +254,29 @@ class Command<R> implements PendingCommand {
   }
 }
 
-/** This many consecutive unanswered commands are unlikely to be a coincidence. */
+/** The number of consecutive command timeouts after which the connection is considered dead. */
 const MIN_TIMEOUTS = 3
 
 /** Detects a dead connection by counting consecutive command timeouts. */
 class SilenceTracker {
   /** The number of consecutive timeouts. Commands that were in flight together count as one. */
-  #unanswered = 0
+  #timeoutCount = 0
   #sinceMs = 0
   #lastTimeoutAtMs = -Infinity
 
   /** Records a reply. Called for every command, so it must be cheap. */
   reset(): void {
-    this.#unanswered = 0
+    this.#timeoutCount = 0
   }
 
   /** Records a command that timed out. After several in a row, returns how long the silence has lasted. */
   recordTimeout(sentAtMs: number, nowMs: number): number | undefined {
-    if (this.#unanswered === 0) this.#sinceMs = sentAtMs
-    if (this.#unanswered === 0 || sentAtMs >= this.#lastTimeoutAtMs) {
-      this.#unanswered += 1
+    if (this.#timeoutCount === 0) this.#sinceMs = sentAtMs
+    if (this.#timeoutCount === 0 || sentAtMs >= this.#lastTimeoutAtMs) {
+      this.#timeoutCount += 1
       this.#lastTimeoutAtMs = nowMs
     }
-    return this.#unanswered < MIN_TIMEOUTS ? undefined : nowMs - this.#sinceMs
+    return this.#timeoutCount < MIN_TIMEOUTS ? undefined : nowMs - this.#sinceMs
   }
 }
 
@@ -280,10 +285,10 @@ function asError(error: unknown): Error {
   return isError(error) ? error : new Error('interrupted', { cause: error })
 }
 
-function noAnswer(detail: string): EngineError {
+function noAnswerError(detail: string): EngineError {
   return new EngineError(`No answer in time${detail}`, { kind: 'unavailable', outcome: 'unknown' })
 }
 
-function noConnection(): EngineError {
+function noConnectionError(): EngineError {
   return new EngineError('No connection in time', { kind: 'unavailable', outcome: 'not-applied' })
 }

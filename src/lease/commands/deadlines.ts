@@ -10,9 +10,12 @@ export interface PendingCommand extends ListNode<PendingCommand> {
   onDeadline(): void
 }
 
-/** A timer that fires later than this indicates a stalled event loop. */
+/** A timer that fires more than this many milliseconds late indicates that the event loop was stalled. */
 const LATE_MS = 5
-/** Enough time to write a command that the stall held up, and to read its reply. */
+/**
+ * The longest extension of a deadline after an event-loop stall: enough to send a delayed command and read
+ * its reply.
+ */
 const GRACE_MS = 100
 
 /**
@@ -35,7 +38,7 @@ export class Deadlines {
   #timer: Timer | undefined
   #timerAtMs = Infinity
   #closed = false
-  /** Deadlines up to this time have already had their one, shared grace period. */
+  /** Deadlines up to this time have already been extended once after a stall, and are not extended again. */
   #graceGivenUntilMs = -Infinity
 
   constructor(clock: Clock) {
@@ -111,8 +114,8 @@ export class Deadlines {
   }
 
   #countKeepAlive(change: 1 | -1): void {
-    const before = this.#keepAliveCount
+    const previousCount = this.#keepAliveCount
     this.#keepAliveCount += change
-    if (before === 0 || this.#keepAliveCount === 0) this.#timer?.keepAlive(this.#keepAliveCount > 0)
+    if (previousCount === 0 || this.#keepAliveCount === 0) this.#timer?.keepAlive(this.#keepAliveCount > 0)
   }
 }

@@ -14,8 +14,8 @@ export function maybeApplied(error: unknown): boolean {
 }
 
 /**
- * Wraps any error as an `EngineError`. Other errors come from unexpected replies, such as a proxy's, so their
- * outcome is unknown.
+ * Wraps any error as an `EngineError`. An error of any other class comes from an unexpected reply, for
+ * example from a proxy, so its outcome is unknown.
  */
 export function engineError(error: unknown): EngineError {
   if (error instanceof EngineError) return error
@@ -29,17 +29,18 @@ export function noReplyError(): EngineError {
 }
 
 /** Matches messages that report a missing reply or connection without giving a cause. */
-const WITHOUT_REASON = /in time$|never called$/
+const MESSAGE_WITHOUT_CAUSE = /in time$|never called$/
 
 /** Adds the server address to an error, and the last known cause if the message gives none. */
 export function withEndpoint(error: Error, { endpoint }: Engine): Error {
   if (!(error instanceof EngineError) || endpoint === undefined || error.kind === 'abandoned') return error
   const { address, lastError } = endpoint
-  const reason = WITHOUT_REASON.test(error.message) ? lastError : undefined
-  const why = reason === undefined ? '' : `: ${reason.message}`
-  const where = address === '' || (error.message + why).includes(address) ? '' : ` (${address})`
+  const reason = MESSAGE_WITHOUT_CAUSE.test(error.message) ? lastError : undefined
+  const causeSuffix = reason === undefined ? '' : `: ${reason.message}`
+  const addressSuffix =
+    address === '' || (error.message + causeSuffix).includes(address) ? '' : ` (${address})`
   const { kind, outcome, shortfall } = error
-  return new EngineError(error.message + where + why, {
+  return new EngineError(error.message + addressSuffix + causeSuffix, {
     kind,
     outcome,
     shortfall,

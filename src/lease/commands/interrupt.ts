@@ -9,7 +9,7 @@ export class Interrupt {
   #reason: unknown = undefined
   #listener: InterruptListener | undefined = undefined
   /** Additional listeners. There is nearly always just one, so the set is created lazily. */
-  #others: Set<InterruptListener> | undefined = undefined
+  #extraListeners: Set<InterruptListener> | undefined = undefined
 
   /** Whether the call was interrupted. */
   get fired(): boolean {
@@ -26,9 +26,9 @@ export class Interrupt {
     if (this.#fired) return
     this.#fired = true
     this.#reason = reason
-    const listeners = [this.#listener, ...(this.#others ?? [])]
+    const listeners = [this.#listener, ...(this.#extraListeners ?? [])]
     this.#listener = undefined
-    this.#others = undefined
+    this.#extraListeners = undefined
     for (const listener of listeners) listener?.(reason)
   }
 
@@ -36,12 +36,12 @@ export class Interrupt {
   listen(listener: InterruptListener): void {
     if (this.#fired) listener(this.#reason)
     else if (this.#listener === undefined) this.#listener = listener
-    else (this.#others ??= new Set()).add(listener)
+    else (this.#extraListeners ??= new Set()).add(listener)
   }
 
   /** Removes a listener. */
   unlisten(listener: InterruptListener): void {
     if (this.#listener === listener) this.#listener = undefined
-    else this.#others?.delete(listener)
+    else this.#extraListeners?.delete(listener)
   }
 }

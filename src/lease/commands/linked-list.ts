@@ -22,9 +22,9 @@ export class LinkedList<T extends ListNode<T>> {
 
   /** Returns a snapshot of the items. */
   all(): readonly T[] {
-    const all: T[] = []
-    for (let item = this.#first; item !== undefined; item = item.next) all.push(item)
-    return all
+    const items: T[] = []
+    for (let item = this.#first; item !== undefined; item = item.next) items.push(item)
+    return items
   }
 
   /** Appends an item. */

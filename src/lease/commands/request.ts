@@ -97,7 +97,7 @@ export class RetriedRequest<R> {
 
 /**
  * Requests a change that is applied at most once. If the outcome is unknown, `undo` runs in the background:
- * it reverts what it can, and makes the server refuse later copies.
+ * it reverts what it can, and makes the server refuse late duplicates of the request.
  * @throws UnavailableError, WrongTypeError, ClosedError
  */
 export async function requestChange<R extends { readonly outcome: string }>(
@@ -107,14 +107,14 @@ export async function requestChange<R extends { readonly outcome: string }>(
 ): Promise<Exclude<R, { readonly outcome: 'foreign' | 'dead' }>> {
   const { clock, commands } = runtime
   if (runtime.closed) throw new ClosedError(target.displayName)
-  const retried = new RetriedRequest(runtime, request.send)
+  const retriedRequest = new RetriedRequest(runtime, request.send)
   runtime.beginRelease()
   try {
-    return checkReply(target, await retried.sendUntil(clock.now() + commands.timeoutMs, true))
+    return checkReply(target, await retriedRequest.sendUntil(clock.now() + commands.timeoutMs, true))
   } catch (error) {
     if (!(error instanceof EngineError)) throw error
-    if (retried.outcomeUnknown) undoInBackground(runtime, target, request.undo)
-    throw callerError(target, error, retried.outcomeUnknown)
+    if (retriedRequest.outcomeUnknown) undoInBackground(runtime, target, request.undo)
+    throw toCallerError(target, error, retriedRequest.outcomeUnknown)
   } finally {
     runtime.endRelease()
   }
@@ -143,9 +143,9 @@ export async function queryTarget<R extends { readonly outcome: string }>(
 }
 
 /** Converts an engine error to the error that the caller sees. */
-function callerError(target: RequestTarget, error: EngineError, outcomeUnknown: boolean): Error {
+function toCallerError(target: RequestTarget, error: EngineError, outcomeUnknown: boolean): Error {
   const { message, kind, cause, shortfall } = error
-  // The last copy may not have been sent; what matters is whether any of them may have been applied.
+  // The last attempt may not have been sent; what matters is whether any attempt may have been applied.
   const outcome = outcomeUnknown ? 'unknown' : error.outcome
   return unavailable(
     new EngineError(message, { kind, outcome, cause, shortfall }),

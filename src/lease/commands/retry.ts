@@ -6,16 +6,16 @@ const MAX_DELAY_MS = 1_000
 
 /** Exponential backoff: each delay is twice the previous one, up to a limit. */
 export class RetryDelays {
-  #retries = 0
+  #retryCount = 0
 
   /** Returns the delay before the next attempt, at most `maxMs`. */
   next(maxMs: number = MAX_DELAY_MS): number {
-    return backoffMs(this.#retries++, FIRST_DELAY_MS, maxMs)
+    return backoffMs(this.#retryCount++, FIRST_DELAY_MS, maxMs)
   }
 
   /** Resets to the shortest delay. Call it after an attempt got a reply. */
   restart(): void {
-    this.#retries = 0
+    this.#retryCount = 0
   }
 }
 

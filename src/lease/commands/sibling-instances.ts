@@ -2,8 +2,8 @@
  * Fairness among sibling instances: `Holdfast` instances of one process that wait for the same lock. Between
  * processes, chance decides which is first after a release. Within a process, the holder's reply and the
  * siblings' messages are read in the same event-loop turn and always in the same order, so one instance would
- * win nearly every time. Therefore the least recently served instance tries at once, and each of the others a
- * few event-loop turns later.
+ * win nearly every time. Therefore the least recently served instance tries at once, and each of the others
+ * tries a few event-loop turns later.
  */
 import type { Engine, Subscription } from '../../engine/engine.js'
 import { isGrant } from '../../engine/grants.js'
@@ -15,7 +15,10 @@ const TURNS_PER_SIBLING = 3
 /** Caps the delay: an attempt waits for at most this many siblings. */
 const MAX_SIBLINGS_AHEAD = 8
 
-/** Operations that have their own order: the engine's queue, or a hand-off within the process. */
+/**
+ * Operations that are never delayed for fairness, because the engine's queue or a local hand-off already
+ * decides their order.
+ */
 const ORDERED_OPERATIONS: ReadonlySet<Operation['op']> = new Set<Operation['op']>([
   'fair.acquire',
   'lock.pass',
@@ -42,7 +45,10 @@ export interface Contender {
 /** Each instance's server address. Cached, because every attempt needs it while any caller is waiting. */
 const addresses = new WeakMap<Instance, string>()
 
-/** The key includes the address, because the same name on another server is a different lock. */
+/**
+ * Returns the key into `siblingQueues`. It includes the server address, because the same name on another
+ * server is a different lock.
+ */
 function keyOf({ name, instance }: Contender): string {
   let address = addresses.get(instance)
   if (address === undefined) {
@@ -54,30 +60,33 @@ function keyOf({ name, instance }: Contender): string {
 
 /** Adds the instance to the queue of siblings until the returned subscription is closed. */
 export function registerSibling({ name, instance }: Contender, subscription: Subscription): Subscription {
-  // The memory engine delivers a release message during the release itself.
+  // The memory engine needs no ordering, because it delivers a release message during the release itself.
   if (instance.engine.remote !== true) return subscription
   const key = keyOf({ name, instance })
   const queue = siblingQueues.get(key) ?? new Map<Instance, number>()
   siblingQueues.set(key, queue)
   queue.set(instance, (queue.get(instance) ?? 0) + 1)
-  let open = true
+  let isOpen = true
   const unregister = (): void => {
-    const remaining = (queue.get(instance) ?? 0) - 1
-    if (remaining > 0) queue.set(instance, remaining)
+    const remainingCount = (queue.get(instance) ?? 0) - 1
+    if (remainingCount > 0) queue.set(instance, remainingCount)
     else queue.delete(instance)
     if (queue.size === 0) siblingQueues.delete(key)
   }
   return {
     ...subscription,
     close: () => {
-      if (open) unregister()
-      open = false
+      if (isOpen) unregister()
+      isOpen = false
       subscription.close()
     },
   }
 }
 
-/** Returns a name that the operation acquires and a sibling is waiting for, if there is one. */
+/**
+ * Returns the name of a lock that the operation acquires and that another instance in this process is waiting
+ * for, if any.
+ */
 export function contestedName(instance: Instance, operation: Operation): string | undefined {
   // The common case is that no caller is waiting.
   if (siblingQueues.size === 0 || ORDERED_OPERATIONS.has(operation.op) || !isGrant(operation))
@@ -97,8 +106,8 @@ export function runFairly<R>(attempt: SiblingAttempt<R>): Promise<R> {
 }
 
 async function runAfterSiblings<R>(attempt: SiblingAttempt<R>): Promise<R> {
-  const turns = TURNS_PER_SIBLING * Math.min(siblingsAhead(attempt), MAX_SIBLINGS_AHEAD)
-  if (turns > 0) await afterTurns(turns)
+  const turnCount = TURNS_PER_SIBLING * Math.min(siblingsAhead(attempt), MAX_SIBLINGS_AHEAD)
+  if (turnCount > 0) await afterTurns(turnCount)
   const result = await attempt.run()
   if (attempt.isGrant(result)) moveToBack(attempt)
   return result
@@ -106,10 +115,10 @@ async function runAfterSiblings<R>(attempt: SiblingAttempt<R>): Promise<R> {
 
 function moveToBack({ name, instance }: Contender): void {
   const queue = siblingQueues.get(keyOf({ name, instance }))
-  const subscriptions = queue?.get(instance)
-  if (queue === undefined || subscriptions === undefined) return
+  const subscriptionCount = queue?.get(instance)
+  if (queue === undefined || subscriptionCount === undefined) return
   queue.delete(instance)
-  queue.set(instance, subscriptions)
+  queue.set(instance, subscriptionCount)
 }
 
 function namesOf(operation: Operation): readonly string[] {

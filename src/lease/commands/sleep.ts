@@ -28,19 +28,19 @@ export function sleep<W = never>(
     let cleanUp: (() => void) | undefined = undefined
     const settle = (result: W | 'timeout' | 'interrupted'): void => {
       timer?.cancel()
-      call.unlisten(interrupted)
+      call.unlisten(onInterrupt)
       cleanUp?.()
       resolve(result)
     }
-    const interrupted = (): void => {
+    const onInterrupt = (): void => {
       settle('interrupted')
     }
-    const timedOut = (): void => {
+    const onTimeout = (): void => {
       settle('timeout')
     }
-    if (ms !== Infinity) timer = clock.setTimer(timedOut, Math.max(0, ms), keepAlive)
+    if (ms !== Infinity) timer = clock.setTimer(onTimeout, Math.max(0, ms), keepAlive)
     cleanUp = wakeable?.(settle)
-    call.listen(interrupted)
+    call.listen(onInterrupt)
   })
 }
 

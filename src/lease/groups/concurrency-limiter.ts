@@ -17,7 +17,7 @@ export class ConcurrencyLimiter {
    * results that count as a failure although the task resolved.
    */
   run<R>(task: () => Promise<R>, lockCount = 1, isFailure?: (result: R) => boolean): Promise<R> {
-    const tracked = async (): Promise<R> => {
+    const runAndTrack = async (): Promise<R> => {
       let succeeded = false
       try {
         const result = await task()
@@ -30,7 +30,7 @@ export class ConcurrencyLimiter {
       }
     }
     return new Promise((resolve, reject) => {
-      this.#queue.push({ lockCount, start: () => void tracked().then(resolve, reject) })
+      this.#queue.push({ lockCount, start: () => void runAndTrack().then(resolve, reject) })
       this.#startQueuedTasks()
     })
   }

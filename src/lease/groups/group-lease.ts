@@ -49,16 +49,16 @@ export abstract class GroupLease implements MemberLease {
   readonly #maxHoldAtMs: number
   readonly #maxHoldTimer: Timer | undefined
   readonly #loss: LeaseLoss
-  #released: Promise<ReleaseOutcome> | undefined
+  #releasePromise: Promise<ReleaseOutcome> | undefined
   #keepUntilMs = 0
-  #runningCallbacks = 0
+  #runningCallbackCount = 0
   /** The group that has this one as a member. */
   #parent: GroupLease | undefined
   /**
-   * The single leases among {@link allMembers}, by name. Built on first use and cleared when a member is
+   * The single-lock leases among {@link allMembers}, by name. Built on first use and cleared when a member is
    * added.
    */
-  #byName: ReadonlyMap<string, readonly HeldLease[]> | undefined
+  #leasesByName: ReadonlyMap<string, readonly HeldLease[]> | undefined
 
   constructor(runtime: LockRuntime, config: GroupLeaseConfig, members: readonly MemberLease[]) {
     const { clock } = runtime
@@ -96,12 +96,12 @@ export abstract class GroupLease implements MemberLease {
   }
 
   get live(): boolean {
-    return this.#released === undefined && this.#loss.loss === undefined
+    return this.#releasePromise === undefined && this.#loss.loss === undefined
   }
 
   /** Whether a callback of `using` or `run` has not settled. */
   get running(): boolean {
-    return this.#runningCallbacks > 0
+    return this.#runningCallbackCount > 0
   }
 
   /** Why the lease was lost, if it was. */
@@ -117,7 +117,7 @@ export abstract class GroupLease implements MemberLease {
 
   get held(): boolean {
     this.#loss.observe()
-    return this.#released === undefined && this.#stillHeld()
+    return this.#releasePromise === undefined && this.#stillHeld()
   }
 
   get remaining(): number {
@@ -144,7 +144,7 @@ export abstract class GroupLease implements MemberLease {
   get signal(): AbortSignal {
     this.#loss.observe()
     for (const member of this.allMembers()) if (member instanceof HeldLease) member.markSignalRead()
-    if (this.#released === undefined) this.#stillHeld()
+    if (this.#releasePromise === undefined) this.#stillHeld()
     return this.#loss.signal
   }
 
@@ -182,11 +182,11 @@ export abstract class GroupLease implements MemberLease {
   async runCallback<T>(callback: () => T | PromiseLike<T>, config: CallbackTraits): Promise<T> {
     const groups: GroupLease[] = []
     const leases = this.#collectLeasesToEnter(groups)
-    for (const group of groups) group.#runningCallbacks += 1
+    for (const group of groups) group.#runningCallbackCount += 1
     try {
       return await HeldLease.runCallbackInAll(leases, callback, config)
     } finally {
-      for (const group of groups) group.#runningCallbacks -= 1
+      for (const group of groups) group.#runningCallbackCount -= 1
     }
   }
 
@@ -199,7 +199,7 @@ export abstract class GroupLease implements MemberLease {
    * Releases all members. Never rejects. Bound, so it can be passed as a callback:
    * `promise.finally(lease.release)`.
    */
-  readonly release = (): Promise<ReleaseOutcome> => (this.#released ??= this.#end())
+  readonly release = (): Promise<ReleaseOutcome> => (this.#releasePromise ??= this.#end())
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.release()
@@ -233,11 +233,11 @@ export abstract class GroupLease implements MemberLease {
 
   /** Returns the single leases whose lock has this name in the engine, including those in nested groups. */
   leasesNamed(name: string): readonly HeldLease[] {
-    this.#byName ??= groupBy(
+    this.#leasesByName ??= groupBy(
       this.allMembers().filter((member) => member instanceof HeldLease),
       ({ hold }) => hold.target.name,
     )
-    return this.#byName.get(name) ?? []
+    return this.#leasesByName.get(name) ?? []
   }
 
   /**
@@ -245,7 +245,7 @@ export abstract class GroupLease implements MemberLease {
    * @throws LeaseLostError if it was lost; NotHeldError if it was released
    */
   protected assertLive(): void {
-    if (this.#released !== undefined) throw new NotHeldError(this.lock)
+    if (this.#releasePromise !== undefined) throw new NotHeldError(this.lock)
     this.#stillHeld()
     const { loss } = this.#loss
     if (loss !== undefined) throw new LeaseLostError(this.lock, loss)
@@ -254,9 +254,9 @@ export abstract class GroupLease implements MemberLease {
   /**
    * Adds a member that was granted later, possibly replacing a lost one. Returns false if the lease is over.
    */
-  protected addMember(member: MemberLease, lost?: MemberLease): boolean {
+  protected addMember(member: MemberLease, lostMember?: MemberLease): boolean {
     if (!this.live) return false
-    if (lost !== undefined) this.members.splice(this.members.indexOf(lost), 1)
+    if (lostMember !== undefined) this.members.splice(this.members.indexOf(lostMember), 1)
     this.members.push(member)
     this.#clearNameIndex()
     member.keepFor(this.#keepUntilMs - this.#runtime.clock.now())
@@ -265,7 +265,7 @@ export abstract class GroupLease implements MemberLease {
   }
 
   #clearNameIndex(): void {
-    this.#byName = undefined
+    this.#leasesByName = undefined
     if (this.#parent !== undefined) this.#parent.#clearNameIndex()
   }
 
@@ -288,7 +288,8 @@ export abstract class GroupLease implements MemberLease {
   #watchMember(member: MemberLease): void {
     if (member instanceof GroupLease) member.#parent = this
     const onLoss = (reason: LossReason): void => {
-      // Return early after the loss: recounting for every lost member would take quadratic time.
+      // Return early if the group lease has ended: counting the live members again for every lost member
+      // would take quadratic time.
       if (!this.live) return
       if (this.members.filter(({ live }) => live).length < this.quorum) this.#lose(reason)
       else this.onMemberLost?.(member)
@@ -299,8 +300,8 @@ export abstract class GroupLease implements MemberLease {
   #stillHeld(): boolean {
     if (this.#loss.loss !== undefined) return false
     if (this.#maxHoldRemainingMs() <= 0) this.#lose('max-hold')
-    const held = this.members.filter((member) => member.held).length
-    return this.live && held >= this.quorum
+    const heldCount = this.members.filter((member) => member.held).length
+    return this.live && heldCount >= this.quorum
   }
 
   #maxHoldRemainingMs(): number {

@@ -43,7 +43,9 @@ export interface GroupMember {
   wouldReenter(): boolean
   /** Returns an enclosing lease of this lock that the calling code may not re-enter and must wait for. */
   blockingLease(): LiveStep | undefined
-  /** Returns this lock's share of a lease that was passed as `within`, if there is one. */
+  /**
+   * Given the lease that was passed as `within`, returns the member lease that belongs to this lock, if any.
+   */
   findOwnLease(lease: object): object | undefined
   /**
    * Acquires this member on behalf of the group. Never throws synchronously.

@@ -24,11 +24,14 @@ interface CachedIdentity {
 const identityCache = new WeakMap<CallRuntime, CachedIdentity>()
 
 /** Whether two locks are on the same server, judged by run ID or, failing that, by address. Never rejects. */
-async function isSameServer(one: LockLocation, other: LockLocation): Promise<boolean> {
-  const [identity, otherIdentity] = await Promise.all([identifyServer(one), identifyServer(other)])
+async function isSameServer(location: LockLocation, otherLocation: LockLocation): Promise<boolean> {
+  const [identity, otherIdentity] = await Promise.all([
+    identifyServer(location),
+    identifyServer(otherLocation),
+  ])
   if (identity !== undefined && otherIdentity !== undefined) return identity.runId === otherIdentity.runId
   // Fall back to the addresses, for example if the ACL user may not query the server's identity.
-  const [address, otherAddress] = [one, other].map(
+  const [address, otherAddress] = [location, otherLocation].map(
     ({ runtime }) => runtime.commands.engine.endpoint?.address ?? '',
   )
   return address !== '' && address === otherAddress
@@ -70,19 +73,19 @@ export function correctSameServerOutcomes(
   releases: readonly MemberRelease[],
   otherOwners: readonly ReleasedOwner[] = [],
 ): Promise<readonly MemberRelease[]> {
-  const released = releases.flatMap(({ outcome, lease }) =>
+  const releasedLeases = releases.flatMap(({ outcome, lease }) =>
     outcome === 'released' && lease instanceof HeldLease ? lease : [],
   )
   const releasedByName = groupBy<ReleasedOwner, string>(
-    [...released, ...otherOwners],
+    [...releasedLeases, ...otherOwners],
     ({ location }) => location.target.name,
   )
   return Promise.all(
     releases.map(async (release) => {
       const { lease, outcome } = release
       if ((outcome !== 'stolen' && outcome !== 'expired') || !(lease instanceof HeldLease)) return release
-      const matches = (releasedByName.get(lease.location.target.name) ?? []).map((other) =>
-        sharesKey(lease, other),
+      const matches = (releasedByName.get(lease.location.target.name) ?? []).map((releasedOwner) =>
+        sharesKey(lease, releasedOwner),
       )
       return (await Promise.all(matches)).includes(true)
         ? { ...release, outcome: 'released' as const }
@@ -91,10 +94,10 @@ export function correctSameServerOutcomes(
   )
 }
 
-async function sharesKey(one: HeldLease, other: ReleasedOwner): Promise<boolean> {
-  const [location, otherLocation] = [one.location, other.location]
-  // Two leases on the same `Holdfast` mean that the earlier one really was lost and the later one replaced
-  // it.
-  if (one.owner !== other.owner || location.runtime === otherLocation.runtime) return false
+async function sharesKey(lease: HeldLease, releasedOwner: ReleasedOwner): Promise<boolean> {
+  const [location, otherLocation] = [lease.location, releasedOwner.location]
+  // If both leases belong to the same `Holdfast`, the earlier lease really was lost and the later lease
+  // replaced it.
+  if (lease.owner !== releasedOwner.owner || location.runtime === otherLocation.runtime) return false
   return isSameServer(location, otherLocation)
 }

@@ -9,7 +9,8 @@ export interface CallbackEntry {
   /** Whether the callback is an async function, so that async stack traces show what it awaits. */
   readonly isAsync: boolean
   /**
-   * The callback belongs to `lease.run` or runs inside one, so the lock re-enters whatever `nesting` says.
+   * Whether the callback was passed to `lease.run` or runs inside such a callback. If so, nested calls
+   * re-enter the lock regardless of the `nesting` option.
    */
   readonly reentrant: boolean
 }
@@ -23,20 +24,20 @@ export interface EnteredLease<L> {
 
 /** The part of `Scope` that a lease of type `L` needs to run a callback. */
 export interface CallbackScope<L> {
-  enter<T>(step: EnteredLease<L>, callback: () => T, others?: readonly EnteredLease<L>[]): T
+  enter<T>(step: EnteredLease<L>, callback: () => T, outerSteps?: readonly EnteredLease<L>[]): T
 }
 
-/** Runs a callback inside several leases, with one step in each of their scopes. */
+/** Runs a callback inside several leases. The leases are grouped by scope, and each scope is entered once. */
 export function enterAll<L, T>(
   steps: readonly (EnteredLease<L> & { readonly scope: CallbackScope<L> })[],
   callback: () => T,
 ): T {
-  let inside = callback
-  for (const [scope, others] of groupBy(steps, (step) => step.scope)) {
-    const [inner, innermost] = [inside, others.pop()]
-    if (innermost !== undefined) inside = () => scope.enter(innermost, inner, others)
+  let wrappedCallback = callback
+  for (const [scope, outerSteps] of groupBy(steps, (step) => step.scope)) {
+    const [innerCallback, innermost] = [wrappedCallback, outerSteps.pop()]
+    if (innermost !== undefined) wrappedCallback = () => scope.enter(innermost, innerCallback, outerSteps)
   }
-  return inside()
+  return wrappedCallback()
 }
 
 /** Marks the entry's callback as ended. Code that the callback started may still find the entry. */

@@ -22,7 +22,7 @@ export const TOMBSTONE_MS = 60_000
 export class Compensations {
   readonly #commands: Commands
   readonly #clock: Clock
-  readonly #running = new Set<Promise<void>>()
+  readonly #pendingTasks = new Set<Promise<void>>()
   #closing = false
   #closed = false
 
@@ -33,7 +33,7 @@ export class Compensations {
 
   /** The number of compensations in progress. */
   get size(): number {
-    return this.#running.size
+    return this.#pendingTasks.size
   }
 
   /** Undoes an acquire of unknown outcome. */
@@ -71,8 +71,8 @@ export class Compensations {
         () => undefined,
         () => undefined,
       )
-      .finally(() => this.#running.delete(run))
-    this.#running.add(run)
+      .finally(() => this.#pendingTasks.delete(run))
+    this.#pendingTasks.add(run)
   }
 
   /**
@@ -81,7 +81,7 @@ export class Compensations {
    */
   async settled(): Promise<void> {
     this.#closing = true
-    await Promise.all(this.#running)
+    await Promise.all(this.#pendingTasks)
   }
 
   /** Abandons the unfinished compensations. */
@@ -90,8 +90,10 @@ export class Compensations {
   }
 
   #start(operation: () => Operation, retryForMs: number): void {
-    const run = this.#run(operation, this.#clock.now() + retryForMs).finally(() => this.#running.delete(run))
-    this.#running.add(run)
+    const run = this.#run(operation, this.#clock.now() + retryForMs).finally(() =>
+      this.#pendingTasks.delete(run),
+    )
+    this.#pendingTasks.add(run)
   }
 
   async #run(operation: () => Operation, untilMs: number): Promise<void> {

@@ -34,7 +34,7 @@ export class Drain {
     if (untilMs >= this.#deadlineMs || (ms === undefined && this.#deadlineMs !== Infinity)) return
     this.#timer?.cancel()
     this.#deadlineMs = untilMs
-    // No timer for 0, so that the drain also ends under a frozen clock.
+    // End a drain of 0 ms without a timer, so that it also ends when a test clock is not advancing.
     if (ms === 0) this.#end()
     else
       this.#timer = this.#clock.setTimer(
@@ -64,14 +64,14 @@ export class Drain {
 
   /** Waits until `work` is done and no undo callback is registered, or until the drain period ends. */
   async waitFor(work: Promise<unknown>): Promise<void> {
-    const limit = new Promise<void>((resolve) => {
+    const expiry = new Promise<void>((resolve) => {
       this.#onExpired = resolve
     })
-    const settled = new Promise<void>((resolve) => {
+    const allUnregistered = new Promise<void>((resolve) => {
       if (this.#undoCallbacks.size === 0) resolve()
       else this.#onSettled = resolve
     })
-    if (!this.expired) await Promise.race([Promise.all([work, settled]), limit])
+    if (!this.expired) await Promise.race([Promise.all([work, allUnregistered]), expiry])
     this.#end()
   }
 

@@ -6,7 +6,7 @@ import type { OpenPermits } from './open-permits.js'
 import type { Hold } from './hold.js'
 import type { Watchdog } from './watchdog.js'
 
-/** The services of a `Holdfast` that holding and releasing a lock use. */
+/** The services of a `Holdfast` that are needed to hold and release a lock. */
 export interface HoldRuntime extends CallRuntime {
   readonly watchdog: Watchdog
   readonly compensations: Compensations
@@ -31,7 +31,8 @@ export interface NextCaller {
   /** Hands the hold to the caller unchanged, without a command. */
   takeOver(hold: Hold): void
   /**
-   * Lets the caller replace the hold's owner with its own, falling back to a normal release. Never rejects.
+   * Makes the waiting caller send a command that replaces the hold's owner ID with its own. If that fails,
+   * releases the lock normally. Never rejects.
    */
   replace(hold: Hold): Promise<ReleaseOutcome>
 }

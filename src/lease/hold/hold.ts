@@ -4,7 +4,7 @@ import type { Loss, LossReason } from '../../errors.js'
 import { RenewalState, type Scheduled } from './schedule.js'
 import { displayOwner, typeOf, type Target } from '../targets/target.js'
 
-/** The members of a lease that its hold uses. */
+/** The part of a lease that its {@link Hold} needs. */
 export interface HoldLease {
   /** The monotonic time at which this lease reaches `maxHold`. */
   readonly maxHoldAtMs: number
@@ -49,7 +49,7 @@ export class Hold implements Scheduled {
   readonly grantedAtMs: number
   /** Whether the acquire surely reached the engine only once; otherwise the release leaves a tombstone. */
   readonly sentOnce: boolean
-  /** Another caller of this process may take the owner over. */
+  /** Whether this hold may be handed off to another caller in this process. */
   readonly transferable: boolean
   /** The round-trip time of the acquire command. */
   readonly roundTripMs: number
@@ -58,7 +58,8 @@ export class Hold implements Scheduled {
   /** The monotonic time at which this process treats the lock as lost, before it can expire on the server. */
   deadlineMs = 0
   /**
-   * The longest time for which an acknowledgement is valid, given any TTL limit that the engine has reported.
+   * The longest time for which one acknowledged renewal keeps the hold valid. It reflects any TTL limit that
+   * the engine has reported.
    */
   maxValidityMs: number
   /** The longest TTL that the hold was granted or extended for. */
@@ -66,14 +67,15 @@ export class Hold implements Scheduled {
   /** The watchdog's state for this hold. */
   readonly renewal: RenewalState = new RenewalState()
   /**
-   * Set once `lease.confirm` is used. A transaction that confirmed the hold keeps others out until it ends,
-   * whatever the local state says.
+   * Set once `lease.confirm` is used. After a database transaction has confirmed the hold, no other owner can
+   * acquire the lock until that transaction ends, regardless of the local state.
    */
   inTransaction = false
   /** The earliest monotonic time at which one of the leases reaches `maxHold`. */
   maxHoldAtMs: number = Infinity
   /**
-   * For each lease with `minHold`, the time until which the lock stays taken. Entries outlive their leases.
+   * For each lease with `minHold`, the time until which the lock stays taken. An entry remains after its
+   * lease is released.
    */
   #minHoldUntilMs: Map<object, number> | undefined = undefined
   dueAtMs = 0
@@ -135,13 +137,13 @@ export class Hold implements Scheduled {
   }
 
   /**
-   * Whether a read lock inside this write lock may use the same owner. Only the first may, because a released
-   * owner cannot acquire again.
+   * Whether a read lock inside this write lock may use the same owner. Only the first read lock may, because
+   * a released owner cannot acquire again.
    */
   shareOwner(): boolean {
-    const first = !this.#ownerShared
+    const isFirst = !this.#ownerShared
     this.#ownerShared = true
-    return first
+    return isFirst
   }
 
   /** The hold count that the engine last acknowledged. */
@@ -178,8 +180,8 @@ export class Hold implements Scheduled {
   }
 
   /**
-   * Returns the {@link driftAllowance} of a TTL. As in client-go, the holder gives up before others can take
-   * over.
+   * Returns the {@link driftAllowance} of a TTL. As in the Kubernetes client-go library, the holder gives up
+   * before others can take over.
    */
   allowance(ttlMs: number): number {
     return driftAllowance(ttlMs, this.#drift)
@@ -199,15 +201,16 @@ export class Hold implements Scheduled {
   }
 
   /**
-   * Whether the reply to a command sent at `sentAtMs` is the newest information on the owner, however late.
+   * Whether the reply to a command sent at `sentAtMs` is still the newest information about the owner, even
+   * if it arrives late.
    */
   isLatestReply(sentAtMs: number): boolean {
     return this.state === 'held' && sentAtMs > this.#invalidatedAtMs && sentAtMs >= this.#lastAckSentAtMs
   }
 
   /**
-   * Records a command, sent at `atMs` or about to be sent, that makes part of the lease expire in `ttlMs`. An
-   * earlier end takes effect immediately. Replies to earlier commands are ignored from now on.
+   * Shortens the hold because of a command, sent at `atMs` or about to be sent, that sets a TTL of `ttlMs` on
+   * some of its permits. Replies to earlier commands are ignored from now on.
    */
   shorten(ttlMs: number, atMs: number = this.#clock.now()): void {
     const endMs = atMs + ttlMs - this.allowance(ttlMs)
@@ -232,7 +235,8 @@ export class Hold implements Scheduled {
     if (grantedTtlMs !== undefined) this.maxValidityMs = Math.min(grantedTtlMs, this.#trustMs)
     if (ttlMs > this.longestTtlMs) this.longestTtlMs = ttlMs
     const endMs = sentAtMs + ttlMs - this.allowance(ttlMs)
-    // A deadline from before the machine slept says nothing about the server's TTL any more.
+    // A deadline from before the machine slept is no longer reliable, so it is replaced even by an earlier
+    // one.
     const slept = wallOffsetMs - this.#wallOffsetMs > this.#toleranceMs
     if (!slept && endMs < this.#endMs && this.#trustMs === Infinity) return
     if (slept || endMs > this.#endMs) this.#endMs = endMs
@@ -268,7 +272,10 @@ export class Hold implements Scheduled {
     return Math.max(ttlMs, Math.ceil(this.#endMs - nowMs))
   }
 
-  /** Puts the hold in doubt until the next acknowledgement, for example after the machine slept. */
+  /**
+   * Marks the hold as unconfirmed (in doubt) until the server next acknowledges it, for example after the
+   * machine slept.
+   */
   markDoubtful(): void {
     this.#wallOffsetMs = -Infinity
   }
@@ -378,13 +385,13 @@ export class Hold implements Scheduled {
 
   /** Runs a command once the earlier commands of this owner have settled. */
   enqueue<T>(command: () => Promise<T>): Promise<T> {
-    const before = this.#lastCommand
-    const result = before === undefined ? command() : before.then(command, command)
+    const previousCommand = this.#lastCommand
+    const result = previousCommand === undefined ? command() : previousCommand.then(command, command)
     this.#lastCommand = result
-    const done = (): void => {
+    const clearIfLast = (): void => {
       if (this.#lastCommand === result) this.#lastCommand = undefined
     }
-    result.then(done, done)
+    result.then(clearIfLast, clearIfLast)
     return result
   }
 
@@ -400,9 +407,9 @@ export class Hold implements Scheduled {
 
   /** Calls `listener` when the hold is lost or ended. */
   onceEnded(listener: () => void): void {
-    const before = this.#onEnd
-    this.#onEnd = (ended) => {
-      before?.(ended)
+    const previousListener = this.#onEnd
+    this.#onEnd = (endedHold) => {
+      previousListener?.(endedHold)
       listener()
     }
   }
@@ -418,7 +425,7 @@ export interface HoldInit {
   readonly target: Target
   readonly owner: string
   readonly sentOnce: boolean
-  /** Another caller of this process may take the owner over. @defaultValue false */
+  /** Whether this hold may be handed off to another caller in this process. @defaultValue false */
   readonly transferable?: boolean | undefined
   /** The name of the engine that granted the hold. */
   readonly engine: string

@@ -12,7 +12,7 @@ export interface HolderFrame {
 const MAX_POOL_SIZE = 1_000
 const pool: HolderFrame[] = []
 
-// A random start avoids name clashes with another copy of the package in the same process.
+// Starting at a random ID avoids name clashes with another copy of the package in the same process.
 let lastFrameId = Math.floor(Math.random() * 1e6) * 1e3
 
 /** Takes a frame from the pool for one callback. Frames are pooled, because naming a function is slow. */

@@ -16,8 +16,10 @@ export class LeaseLoss {
   #muted = false
   #loss: Loss | undefined
   #observed = false
-  /** How many pending calls will throw a loss to the holder. */
-  #throwingCalls = 0
+  /**
+   * The number of calls in progress, such as `extend`, that would report a loss to the holder by throwing.
+   */
+  #throwingCallCount = 0
   #signal: LossSignal | undefined
   #released = false
   #isGroupObserved: (() => boolean) | undefined
@@ -45,11 +47,11 @@ export class LeaseLoss {
 
   /** Runs a call that throws if the lease is lost meanwhile, so that such a loss needs no warning. */
   async runThrowingCall(call: () => Promise<void>): Promise<void> {
-    this.#throwingCalls += 1
+    this.#throwingCallCount += 1
     try {
       await call()
     } finally {
-      this.#throwingCalls -= 1
+      this.#throwingCallCount -= 1
     }
   }
 
@@ -85,7 +87,7 @@ export class LeaseLoss {
     if (loss === undefined) return
     this.#groupListener?.(loss.reason)
     if (this.#signal !== undefined) this.#signal.abort(new LeaseLostError(this.#lock, loss))
-    else if (!this.#observed && !this.#muted && this.#throwingCalls === 0 && loss.reason !== 'closed')
+    else if (!this.#observed && !this.#muted && this.#throwingCallCount === 0 && loss.reason !== 'closed')
       warnOfLoss(this.#lock, loss, origin)
   }
 
@@ -133,12 +135,12 @@ class LossSignal {
 
 /** Warns about a lost lease that its holder never checked. */
 function warnOfLoss(lock: string, { reason, leaseMs }: Loss, origin: Origin): void {
-  const after = reason === 'expired' && leaseMs !== undefined ? ` after its ${String(leaseMs)} ms` : ''
-  const site = origin === undefined ? '' : `. It was acquired at ${String(origin)}`
+  const durationText = reason === 'expired' && leaseMs !== undefined ? ` after its ${String(leaseMs)} ms` : ''
+  const siteText = origin === undefined ? '' : `. It was acquired at ${String(origin)}`
   warn(
     'HOLDFAST_LEASE_LOST',
-    `The lease of '${lock}' was lost (${reason}${after}), and its holder never checked signal, held or assertHeld(). ` +
-      `Another holder may have run at the same time${site}`,
+    `The lease of '${lock}' was lost (${reason}${durationText}), and its holder never checked signal, held or assertHeld(). ` +
+      `Another holder may have run at the same time${siteText}`,
     lock,
   )
 }

@@ -61,7 +61,7 @@ export interface Term extends FencedLease {
 
 /** Implements {@link Term}. Its signal also aborts on release and when the `Holdfast` starts to close. */
 export class HeldTerm extends HeldFencedLease implements Term {
-  readonly #resigned = new AbortController()
+  readonly #resignController = new AbortController()
   #termSignal: AbortSignal | undefined
 
   /** A term keeps the process alive until it ends, because a leader may do nothing but wait for its signal. */
@@ -75,9 +75,13 @@ export class HeldTerm extends HeldFencedLease implements Term {
   }
 
   override get signal(): AbortSignal {
-    const lost = super.signal
+    const lossSignal = super.signal
     if (this.#termSignal === undefined) {
-      this.#termSignal = AbortSignal.any([lost, this.#resigned.signal, this.location.runtime.closingSignal])
+      this.#termSignal = AbortSignal.any([
+        lossSignal,
+        this.#resignController.signal,
+        this.location.runtime.closingSignal,
+      ])
       // Disable Node's listener leak warning: many tasks may listen, and the signal is discarded with the
       // term.
       setMaxListeners(0, this.#termSignal)
@@ -90,7 +94,7 @@ export class HeldTerm extends HeldFencedLease implements Term {
   /** Aborts the signal first, so that work tied to it stops before the next leader can start. */
   override releaseBy(end: typeof endHold): Promise<ReleaseOutcome> {
     if (!this.signal.aborted)
-      this.#resigned.abort(
+      this.#resignController.abort(
         new NotHeldError(this.lock, `The term of '${this.lock}' has ended: the leader resigned`),
       )
     return super.releaseBy(end)

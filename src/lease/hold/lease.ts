@@ -142,7 +142,7 @@ export interface LeaseInit {
   readonly onEnd?: (() => void) | undefined
 }
 
-/** The members of a quorum lease that its votes use. A vote is the lease on one server. */
+/** The part of a quorum lease that its votes need. A vote is the lease on one of the servers. */
 export interface QuorumHold {
   readonly live: boolean
   /** Whether a callback of `using` or `run` has not settled. */
@@ -151,7 +151,7 @@ export interface QuorumHold {
   successorOf(vote: HeldLease): HeldLease | undefined
 }
 
-const NO_TRANSACTIONS =
+const NO_TRANSACTIONS_MESSAGE =
   'confirm needs a lock in the database that the transaction writes to. With other stores, use a fenced lock and a guard'
 const EXTEND_RANGE = { min: 1, max: Number.MAX_SAFE_INTEGER }
 
@@ -177,12 +177,12 @@ export class HeldLease implements Lease, HoldLease {
   readonly #target: Target
   readonly #grantedAtMs: number
   #onEnd: (() => void) | undefined
-  /** Created on first use. */
+  /** Reports the loss of this lease. Created on first use. */
   #lossReporter: LeaseLoss | undefined
   #nestedQueue: NestedQueue | undefined
-  #running = 0
+  #runningCallbackCount = 0
   #insideRun = false
-  #released: Promise<ReleaseOutcome> | undefined
+  #releasePromise: Promise<ReleaseOutcome> | undefined
 
   constructor(runtime: LeaseRuntime, init: LeaseInit) {
     const { hold, target } = init
@@ -244,13 +244,14 @@ export class HeldLease implements Lease, HoldLease {
   }
 
   /**
-   * Cancels `minHold`: a release frees the lock at once, unless another lease of the same owner has its own.
+   * Cancels `minHold`: a release frees the lock at once, unless another lease of the same owner also has a
+   * `minHold`.
    */
   waiveMinHold(): void {
     this.hold.keepUntil(undefined, this)
   }
 
-  /** Stops renewing for this lease. The lock stays taken until it is released or its TTL expires. */
+  /** Stops renewing this lease. The lock stays taken until it is released or its TTL expires. */
   letExpire(): void {
     if (!this.watched) return
     this.watched = false
@@ -277,14 +278,14 @@ export class HeldLease implements Lease, HoldLease {
     return this.#runtime === runtime
   }
 
-  /** Whether the lease was released, lost or not. */
+  /** Whether `release` has been called, even if the lease was lost before. */
   get released(): boolean {
-    return this.#released !== undefined
+    return this.#releasePromise !== undefined
   }
 
   /** Whether the lease can be entered: neither released nor lost. */
   get live(): boolean {
-    return this.#released === undefined && this.hold.state === 'held'
+    return this.#releasePromise === undefined && this.hold.state === 'held'
   }
 
   /** This lease, or the vote that replaced it. Code inside a lost vote counts as inside its replacement. */
@@ -319,11 +320,12 @@ export class HeldLease implements Lease, HoldLease {
 
   /** Whether a callback of `using` or `run` has not settled. */
   get running(): boolean {
-    return this.#running > 0 || this.voteOf?.running === true
+    return this.#runningCallbackCount > 0 || this.voteOf?.running === true
   }
 
   /**
-   * Whether a callback is running and the lease has been checked, so that reporting a loss may end the work.
+   * Whether a callback is running that has checked the lease, and is therefore likely to stop when the lease
+   * is lost.
    */
   get observed(): boolean {
     return this.running && this.#loss.observed
@@ -331,7 +333,7 @@ export class HeldLease implements Lease, HoldLease {
 
   get held(): boolean {
     this.#markChecked()
-    return this.#released === undefined && this.#stillHeld()
+    return this.#releasePromise === undefined && this.#stillHeld()
   }
 
   get remaining(): number {
@@ -345,7 +347,7 @@ export class HeldLease implements Lease, HoldLease {
   get signal(): AbortSignal {
     this.#markChecked()
     this.markSignalRead()
-    if (this.#released === undefined) this.#stillHeld()
+    if (this.#releasePromise === undefined) this.#stillHeld()
     else this.#loss.end()
     return this.#loss.signal
   }
@@ -368,7 +370,7 @@ export class HeldLease implements Lease, HoldLease {
     const { engine } = this.#runtime.commands
     if (typeof query !== 'function')
       throw new TypeError(`confirm needs a function that runs a statement, but got ${describeValue(query)}`)
-    if (engine.confirm === undefined) throw new TypeError(NO_TRANSACTIONS)
+    if (engine.confirm === undefined) throw new TypeError(NO_TRANSACTIONS_MESSAGE)
     this.#markChecked()
     this.assertLive()
     const { hold } = this
@@ -404,7 +406,7 @@ export class HeldLease implements Lease, HoldLease {
   runCallback<T>(callback: () => T | PromiseLike<T>, { isAsync, reentrant }: CallbackTraits): Promise<T> {
     const frame = takeFrame()
     const entry: CallbackEntry = { frame, isAsync, reentrant: reentrant || this.#insideRun }
-    this.#running += 1
+    this.#runningCallbackCount += 1
     this.#runtime.processRef.ref()
     return frame.wait(
       () => {
@@ -412,7 +414,7 @@ export class HeldLease implements Lease, HoldLease {
         return this.#runtime.scope.enter({ target: this.#target, lease: this, entry }, callback)
       },
       () => {
-        this.#running -= 1
+        this.#runningCallbackCount -= 1
         this.#runtime.processRef.unref()
         closeEntry(entry)
         returnFrame(frame)
@@ -431,7 +433,7 @@ export class HeldLease implements Lease, HoldLease {
   ): Promise<T> {
     const frame = takeFrame()
     const steps = leases.map((lease) => {
-      lease.#running += 1
+      lease.#runningCallbackCount += 1
       lease.#runtime.processRef.ref()
       const entry: CallbackEntry = {
         frame,
@@ -447,7 +449,7 @@ export class HeldLease implements Lease, HoldLease {
       },
       () => {
         for (const { lease, entry } of steps) {
-          lease.#running -= 1
+          lease.#runningCallbackCount -= 1
           lease.#runtime.processRef.unref()
           closeEntry(entry)
         }
@@ -461,12 +463,15 @@ export class HeldLease implements Lease, HoldLease {
     return { lock: this.lock, owner: this.owner }
   }
 
-  /** Bound, so that it can be passed on: `promise.finally(lease.release)`. */
-  readonly release = (): Promise<ReleaseOutcome> => (this.#released ??= this.#release(endHold))
+  /**
+   * Releases the lease. The function is bound, so it can be passed as a callback:
+   * `promise.finally(lease.release)`.
+   */
+  readonly release = (): Promise<ReleaseOutcome> => (this.#releasePromise ??= this.#release(endHold))
 
   /** Releases the lease. If it is the hold's last lease, `end` releases the owner. */
   releaseBy(end: typeof endHold): Promise<ReleaseOutcome> {
-    return (this.#released ??= this.#release(end))
+    return (this.#releasePromise ??= this.#release(end))
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -495,7 +500,7 @@ export class HeldLease implements Lease, HoldLease {
   }
 
   #endedError(): Error | undefined {
-    if (this.#released !== undefined) return new NotHeldError(this.lock)
+    if (this.#releasePromise !== undefined) return new NotHeldError(this.lock)
     this.#stillHeld()
     const { loss } = this.hold
     return loss === undefined ? undefined : new LeaseLostError(this.lock, loss)
@@ -552,14 +557,15 @@ export class HeldLease implements Lease, HoldLease {
       nextCaller.takeOver(hold)
       return Promise.resolve(this.#publishRelease('released'))
     }
-    const ending = last
+    const pendingOutcome = last
       ? (nextCaller?.replace(hold) ?? releaseOwner(this.#runtime, hold))
       : leaveHold(this.#runtime, hold)
-    // Still synchronous, but after the send, so that it overlaps with the server's work.
+    // Update the local state after the send, so that this work overlaps with the round trip. It still happens
+    // in the same tick.
     if (last) hold.end()
     else this.#runtime.watchdog.watch(hold)
     this.#runtime.beginRelease()
-    return ending.then((outcome) => {
+    return pendingOutcome.then((outcome) => {
       this.#runtime.endRelease()
       return this.#publishRelease(outcome)
     })

@@ -6,8 +6,8 @@ import { Sleepers } from '../commands/sleep.js'
 export type EnterResult = 'entered' | 'closed' | 'timeout' | 'interrupted'
 
 /**
- * Admits the nested holders of a lease one at a time, in arrival order. Siblings under `Promise.all`
- * therefore take turns although they share an owner.
+ * Admits the nested holders of a lease one at a time, in arrival order. Nested calls that run concurrently,
+ * as with `Promise.all`, therefore take turns although they share an owner.
  *
  *     free ──enter──▶ busy ──leave──▶ busy with the next holder, or free
  *       └──────────────┴──the lease ends──▶ closed
@@ -15,11 +15,11 @@ export type EnterResult = 'entered' | 'closed' | 'timeout' | 'interrupted'
 export class NestedQueue {
   #busy = false
   #closed: boolean
-  readonly #waiting: Sleepers<Interrupt, 'entered' | 'closed'>
+  readonly #waiters: Sleepers<Interrupt, 'entered' | 'closed'>
 
   /** If `open` is false, the queue starts closed and admits no caller. */
   constructor(clock: Clock, open: boolean) {
-    this.#waiting = new Sleepers(clock)
+    this.#waiters = new Sleepers(clock)
     this.#closed = !open
   }
 
@@ -39,19 +39,19 @@ export class NestedQueue {
   enter(call: Interrupt, waitMs: number): Promise<EnterResult> {
     if (this.#closed) return Promise.resolve('closed')
     if (this.tryEnter()) return Promise.resolve('entered')
-    return this.#waiting.sleep(call, waitMs)
+    return this.#waiters.sleep(call, waitMs)
   }
 
   /** Admits the next waiter. */
   leave(): void {
-    const [next] = this.#waiting
+    const [next] = this.#waiters
     if (next === undefined) this.#busy = false
-    else this.#waiting.wake(next, 'entered')
+    else this.#waiters.wake(next, 'entered')
   }
 
   /** Wakes all waiters with `closed`, because the outer lease has ended. */
   close(): void {
     this.#closed = true
-    this.#waiting.wakeAll('closed')
+    this.#waiters.wakeAll('closed')
   }
 }

@@ -24,44 +24,44 @@ export interface UnleasedPermits {
  * expires them.
  */
 export class OpenPermits {
-  readonly #open = new Set<UnleasedPermits>()
+  readonly #openGrants = new Set<UnleasedPermits>()
   readonly #periodicCheck: PeriodicCheck
   #onEmpty: (() => void) | undefined
 
   /** `check` is called once a minute while any grant is open. */
   constructor(clock: Clock, check: (open: Iterable<UnleasedPermits>, nowMs: number) => void) {
     this.#periodicCheck = new PeriodicCheck(clock, CHECK_INTERVAL_MS, () => {
-      check(this.#open, clock.now())
-      return this.#open.size > 0
+      check(this.#openGrants, clock.now())
+      return this.#openGrants.size > 0
     })
   }
 
   /** The number of open grants. */
   get size(): number {
-    return this.#open.size
+    return this.#openGrants.size
   }
 
   /** The grants that have not been released. */
   open(): Iterable<UnleasedPermits> {
-    return this.#open
+    return this.#openGrants
   }
 
   /** Registers a grant. */
   add(grant: UnleasedPermits): void {
-    this.#open.add(grant)
+    this.#openGrants.add(grant)
     this.#periodicCheck.start()
   }
 
   /** Unregisters a released grant. */
   remove(grant: UnleasedPermits): void {
-    this.#open.delete(grant)
-    if (this.#open.size === 0) this.#onEmpty?.()
+    this.#openGrants.delete(grant)
+    if (this.#openGrants.size === 0) this.#onEmpty?.()
   }
 
   /** Resolves when no grant is open. */
   whenEmpty(): Promise<void> {
     return new Promise((resolve) => {
-      if (this.#open.size === 0) resolve()
+      if (this.#openGrants.size === 0) resolve()
       else this.#onEmpty = resolve
     })
   }
@@ -73,7 +73,7 @@ export class OpenPermits {
 
   /** Releases every grant that has no running callback. */
   async evict(): Promise<void> {
-    const idle = [...this.#open].filter(({ running }) => !running)
-    await Promise.all(idle.map((grant) => grant.release()))
+    const idleGrants = [...this.#openGrants].filter(({ running }) => !running)
+    await Promise.all(idleGrants.map((grant) => grant.release()))
   }
 }

@@ -12,20 +12,20 @@ import type { Hold } from './hold.js'
 
 /** Lowers the hold count when a lease other than the last one is released. Never rejects. */
 export function leaveHold(runtime: HoldRuntime, hold: Hold): Promise<ReleaseOutcome> {
-  const lost = lossOutcome(hold)
-  if (lost !== undefined) return Promise.resolve(lost)
+  const outcomeOfLoss = lossOutcome(hold)
+  if (outcomeOfLoss !== undefined) return Promise.resolve(outcomeOfLoss)
   return hold.enqueue(() => decrementCount(runtime, hold))
 }
 
 /** Releases the owner in the engine after its last lease has ended. Never rejects. */
 export function endHold(runtime: HoldRuntime, hold: Hold): Promise<ReleaseOutcome> {
-  const lost = lossOutcome(hold)
-  if (lost !== undefined) {
-    // The key may outlive the local deadline, because of the drift allowance or a machine's sleep, so release
-    // it rather than make others wait. Likewise, some permits of a lost lease may still exist.
+  const outcomeOfLoss = lossOutcome(hold)
+  if (outcomeOfLoss !== undefined) {
+    // The key may outlive the local deadline because of the drift allowance or a suspended machine, and some
+    // permits of a lost lease may still exist. Release them, so that other callers need not wait.
     const mayRemain = hold.lossReason === 'expired' || typeOf(hold.target).shared !== undefined
     if (mayRemain) void hold.enqueueLast(() => sendRelease(runtime, hold, false))
-    return Promise.resolve(lost)
+    return Promise.resolve(outcomeOfLoss)
   }
   // Fast path: there is nearly always no other command of this owner in flight.
   return hold.idle
@@ -40,8 +40,8 @@ function lossOutcome(hold: Hold): ReleaseOutcome | undefined {
     case 'unknown':
       return hold.lossReason
     default:
-      // After `max-hold` and `closed`, the server still has the owner until its TTL expires, so it can be
-      // released.
+      // After `max-hold` and `closed`, the server still has the owner until its TTL expires, so a normal
+      // release is still needed.
       return undefined
   }
 }

@@ -10,7 +10,9 @@ export class RenewalState {
   /** When the next renewal is due; `Infinity` for never. */
   atMs: number = Number.POSITIVE_INFINITY
   inFlight = false
-  /** The next renewal is sent alone, because the last one failed or was deferred as part of a batch. */
+  /**
+   * Whether the next renewal is sent alone, because the last one failed or was deferred as part of a batch.
+   */
   unbatched = false
 
   planFor(atMs: number): void {

@@ -4,7 +4,7 @@ import type { CallbackEntry } from './callback-entry.js'
 import type { HeldLease } from './lease.js'
 import { sameLock, type Target } from '../targets/target.js'
 
-/** A lease on the async path to the running code. */
+/** A lease that the running code has inherited through its async context. */
 export interface PathLease {
   readonly target: Target
   /** The callback through which the lease was entered; undefined for a read lock from `acquire()`. */
@@ -13,17 +13,23 @@ export interface PathLease {
   lease: HeldLease | null | undefined
 }
 
-/** One step of a path, linked to the earlier ones. A group of leases is one step, however large. */
+/**
+ * One node in the linked list of inherited leases. A group of leases takes a single node, regardless of its
+ * size.
+ */
 export interface PathStep extends PathLease {
   previous: PathStep | undefined
   /** The other leases of the group, by name, innermost first. */
   readonly others: ReadonlyMap<string, readonly PathLease[]> | undefined
-  /** The number of steps up to here when last counted. At `limit`, finished steps are pruned. */
+  /**
+   * The number of steps in the path up to this one, when last counted. When it reaches `limit`, finished
+   * steps are removed.
+   */
   length: number
   limit: number
 }
 
-/** A step whose lease can be entered. */
+/** An inherited lease that is still held and can be re-entered. */
 export interface LiveStep extends PathLease {
   lease: HeldLease
 }
@@ -44,7 +50,8 @@ export interface LeasePath {
 
 const EMPTY_PATH: LeasePath = { entered: undefined, reads: undefined }
 /**
- * A path is pruned at twice its open steps plus this many, which keeps the amortized cost per step constant.
+ * Finished steps are pruned when a path grows to twice its unfinished steps plus this number. That keeps the
+ * amortized cost per step constant.
  */
 const PRUNE_SLACK = 8
 
@@ -79,7 +86,7 @@ export class Scope {
     if (this.#closed) return callback()
     const { entered, reads } = this.current ?? EMPTY_PATH
     return this.#storage.run(
-      { entered: appendStep(entered, step, others && byName(others)), reads },
+      { entered: appendStep(entered, step, others && groupByName(others)), reads },
       callback,
     )
   }
@@ -98,7 +105,7 @@ export class Scope {
     return step
   }
 
-  /** Disables the storage for good, because each active one slows down every promise in the process. */
+  /** Disables the storage permanently, because each active one slows down every promise in the process. */
   close(): void {
     this.#closed = true
     this.#storage.disable()
@@ -119,7 +126,7 @@ export function holdsRead(path: LeasePath | undefined, target: Target): boolean 
   )
 }
 
-/** All leases on a path, the innermost step first. */
+/** Yields all leases in a linked list of steps, innermost first. */
 export function* leasesOn(last: PathStep | undefined): Generator<PathLease, void, undefined> {
   for (let step = last; step !== undefined; step = step.previous) yield* leasesOf(step)
 }
@@ -129,7 +136,7 @@ function* leasesOf(step: PathStep): Generator<PathLease, void, undefined> {
   for (const sameName of step.others?.values() ?? []) yield* sameName
 }
 
-function byName(leases: readonly PathLease[]): ReadonlyMap<string, readonly PathLease[]> {
+function groupByName(leases: readonly PathLease[]): ReadonlyMap<string, readonly PathLease[]> {
   return groupBy([...leases].reverse(), ({ target }) => target.name)
 }
 
@@ -138,12 +145,12 @@ function findLive(
   target: Target,
   predicate: (lease: HeldLease) => boolean,
 ): LiveStep | undefined {
-  const matches = (one: PathLease): one is LiveStep =>
-    sameLock(one.target, target) && isLive(one) && predicate(one.lease)
+  const matches = (pathLease: PathLease): pathLease is LiveStep =>
+    sameLock(pathLease.target, target) && isLive(pathLease) && predicate(pathLease.lease)
   for (let step = last; step !== undefined; step = step.previous) {
-    const own: PathLease = step
-    const found = matches(own) ? own : step.others?.get(target.name)?.find(matches)
-    if (found !== undefined) return found
+    const stepLease: PathLease = step
+    const match = matches(stepLease) ? stepLease : step.others?.get(target.name)?.find(matches)
+    if (match !== undefined) return match
   }
   return undefined
 }
@@ -164,8 +171,8 @@ function isOpen(step: PathStep): boolean {
   return false
 }
 
-function mayBeLive(one: PathLease): boolean {
-  return one.lease === undefined || isLive(one) || one.lease?.voteOf?.live === true
+function mayBeLive(pathLease: PathLease): boolean {
+  return pathLease.lease === undefined || isLive(pathLease) || pathLease.lease?.voteOf?.live === true
 }
 
 function isAny(): boolean {

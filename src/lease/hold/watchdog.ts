@@ -24,9 +24,15 @@ const TICKS_PER_PERIOD = 100
 const FAST_RETRY_MS = 1_000
 /** How often the clocks are compared while anything is held. No event reports a sleep or a clock change. */
 const CLOCK_CHECK_MS = 1_000
-/** `os.uptime()` counts whole seconds on some systems. */
+/**
+ * The tolerance when comparing uptime with the monotonic clock. `os.uptime()` counts whole seconds on some
+ * systems.
+ */
 const UPTIME_TOLERANCE_MS = 1_500
-/** `Date.now()` counts whole milliseconds. */
+/**
+ * The tolerance when comparing the wall clock with the monotonic clock. `Date.now()` counts whole
+ * milliseconds.
+ */
 const WALL_TOLERANCE_MS = 2
 
 /** The dependencies and settings of the {@link Watchdog}. */
@@ -41,8 +47,8 @@ export interface WatchdogOptions {
 
 /**
  * The scheduler for all holds of a `Holdfast`. It renews holds in batches, every third of the timeout as
- * Redisson does, and marks each hold as lost at its deadline. A late tick checks a hold's deadline before
- * renewing it.
+ * Redisson does, and marks each hold as lost at its deadline. If the timer fires late, a hold whose deadline
+ * has passed is marked as lost and is not renewed.
  */
 export class Watchdog {
   readonly timeoutMs: number
@@ -55,7 +61,7 @@ export class Watchdog {
   #closed = false
   #timer: Timer | undefined
   #timerAtMs = Infinity
-  /** No renewals before this time, because the last tick reached its limit. */
+  /** Renewals are paused until this time, because the last tick reached its limit of batches. */
   #pausedUntilMs = -Infinity
   /** How far the uptime and wall clocks were ahead of the monotonic clock at the last comparison. */
   #uptimeOffsetMs: number
@@ -92,13 +98,14 @@ export class Watchdog {
   /** Adds a hold, or reschedules it after a change. */
   watch(hold: Hold, nowMs: number = this.#clock.now()): void {
     if (hold.state !== 'held') return
-    if (this.#schedule.size === 0 && this.#timer !== undefined && !isReusable(this.#timer)) this.#disarm()
+    if (this.#schedule.size === 0 && this.#timer !== undefined && !isReusable(this.#timer))
+      this.#cancelTimer()
     // Reset the baseline: clock jumps while nothing was held do not affect this hold.
     if (this.#timer === undefined) this.#compareClocks()
     if (!hold.renewable) hold.renewal.planFor(Infinity)
     else if (hold.renewal.atMs === Infinity)
-      // A nested lease may join a hold that has little time left without raising its TTL. That hold cannot
-      // wait a whole period.
+      // Renew early if little time is left. That happens when a nested lease joins a hold without raising its
+      // TTL.
       hold.renewal.planFor(
         Math.min(
           nowMs + this.#periodOf(hold),
@@ -108,7 +115,10 @@ export class Watchdog {
     this.#reschedule(hold)
   }
 
-  /** Called when a holder checks a hold that the clocks put in doubt. Renews the hold at once. */
+  /**
+   * Renews a hold at once. Called when the holder checks its lease after a clock jump has made the remaining
+   * time uncertain.
+   */
   resolveDoubt(hold: Hold): void {
     this.#compareClocks()
     this.renewSoon(hold)
@@ -155,7 +165,7 @@ export class Watchdog {
 
   /** Stops the watchdog permanently. */
   close(): void {
-    this.#disarm()
+    this.#cancelTimer()
     this.#unsubscribe?.()
     if (this.#closed) return
     this.#closed = true
@@ -171,15 +181,16 @@ export class Watchdog {
   #reschedule(hold: Hold): void {
     const renewAtMs = hold.renewal.inFlight ? Infinity : hold.renewal.atMs
     this.#schedule.put(hold, Math.min(hold.deadlineMs, hold.maxHoldAtMs, renewAtMs))
-    this.#arm()
+    this.#armTimer()
   }
 
-  // An early timer costs only one idle tick, so it is not reset when the first hold is removed.
-  #arm(): void {
+  // Sets the timer for the first hold that is due. The timer is not reset when that hold is removed, because
+  // firing early costs only one idle tick.
+  #armTimer(): void {
     const { first } = this.#schedule
     if (first === undefined) return
-    const renewal = first.dueAtMs === first.renewal.atMs
-    const dueAtMs = renewal ? Math.max(first.dueAtMs, this.#pausedUntilMs) : first.dueAtMs
+    const isRenewal = first.dueAtMs === first.renewal.atMs
+    const dueAtMs = isRenewal ? Math.max(first.dueAtMs, this.#pausedUntilMs) : first.dueAtMs
     if (this.#timer !== undefined && this.#timerAtMs <= dueAtMs) return
     this.#unsubscribe ??= this.#subscribe()
     this.#timer?.cancel()
@@ -197,7 +208,7 @@ export class Watchdog {
     )
   }
 
-  #disarm(): void {
+  #cancelTimer(): void {
     this.#timer?.cancel()
     this.#timer = undefined
   }
@@ -218,7 +229,7 @@ export class Watchdog {
   #tick(): void {
     this.#compareClocks()
     const nowMs = this.#clock.now()
-    const due: Hold[] = []
+    const dueHolds: Hold[] = []
     // The limit grows with the number of holds, so that all can be renewed within half a period.
     const limit = Math.max(
       BATCHES_PER_TICK * MAX_BATCH_SIZE,
@@ -228,21 +239,21 @@ export class Watchdog {
       if (hold.dueAtMs > nowMs + this.#periodMs * LOOKAHEAD_FRACTION) break
       if (hold.deadlineMs <= nowMs) hold.lose('expired')
       else if (hold.maxHoldAtMs <= nowMs) hold.lose('max-hold')
-      else if (hold.dueAtMs > nowMs && due.length === 0) break
-      else if (due.length === limit) break
-      else if (hold.dueAtMs === hold.renewal.atMs && !hold.renewal.inFlight) this.#markDue(hold, due)
+      else if (hold.dueAtMs > nowMs && dueHolds.length === 0) break
+      else if (dueHolds.length === limit) break
+      else if (hold.dueAtMs === hold.renewal.atMs && !hold.renewal.inFlight) this.#markDue(hold, dueHolds)
       else if (hold.dueAtMs > nowMs) break
       // The hold's deadline was raised after it was scheduled.
       else this.#reschedule(hold)
     }
-    if (due.length === limit) this.#pausedUntilMs = nowMs + this.#periodMs / TICKS_PER_PERIOD
-    this.#renew(due)
-    this.#arm()
+    if (dueHolds.length === limit) this.#pausedUntilMs = nowMs + this.#periodMs / TICKS_PER_PERIOD
+    this.#renew(dueHolds)
+    this.#armTimer()
   }
 
-  #markDue(hold: Hold, due: Hold[]): void {
+  #markDue(hold: Hold, dueHolds: Hold[]): void {
     hold.renewal.setInFlight(true)
-    due.push(hold)
+    dueHolds.push(hold)
     this.#schedule.put(hold, Math.min(hold.deadlineMs, hold.maxHoldAtMs))
   }
 
@@ -253,7 +264,8 @@ export class Watchdog {
   readonly #renewAll = (): void => {
     const nowMs = this.#clock.now()
     this.#lastDisruptionAtMs = nowMs
-    // Rate-limited, so that a flapping connection causes no more renewals than one that is down.
+    // Limit the rate, so that a connection that keeps reconnecting causes no more renewals than one that
+    // stays down.
     if (this.#renewAllAtMs > nowMs) return
     this.#renewAllAtMs = Math.max(nowMs, this.#renewAllAtMs + FAST_RETRY_MS)
     for (const hold of this.#schedule.entries()) this.renewSoon(hold, this.#renewAllAtMs)
@@ -267,23 +279,23 @@ export class Watchdog {
     const uptimeOffsetMs = this.#clock.uptime() - nowMs
     const wallOffsetMs = this.#clock.wall() - nowMs
     const slept = uptimeOffsetMs - this.#uptimeOffsetMs > UPTIME_TOLERANCE_MS
-    const ahead = wallOffsetMs - this.#wallOffsetMs > WALL_TOLERANCE_MS
-    if (ahead || wallOffsetMs < this.#wallOffsetMs) this.#wallOffsetMs = wallOffsetMs
+    const wallJumpedAhead = wallOffsetMs - this.#wallOffsetMs > WALL_TOLERANCE_MS
+    if (wallJumpedAhead || wallOffsetMs < this.#wallOffsetMs) this.#wallOffsetMs = wallOffsetMs
     if (slept) {
       this.#uptimeOffsetMs = uptimeOffsetMs
       this.#lastDisruptionAtMs = nowMs
     }
-    for (const hold of slept || ahead ? this.#schedule.entries() : []) {
+    for (const hold of slept || wallJumpedAhead ? this.#schedule.entries() : []) {
       if (slept) hold.markDoubtful()
       if (hold.isDoubtful(wallOffsetMs)) this.renewSoon(hold)
     }
   }
 
-  #renew(due: readonly Hold[]): void {
+  #renew(dueHolds: readonly Hold[]): void {
     const nowMs = this.#clock.now()
     const groups = new Map<string, RenewalGroup>()
     let group: RenewalGroup | undefined = undefined
-    for (const hold of due) {
+    for (const hold of dueHolds) {
       const { type, name } = hold.target
       const slot = this.#commands.engine.batchKey(name)
       // A lease with a fixed time only needs a new acknowledgement, so it requests just its remaining time.
@@ -294,11 +306,11 @@ export class Watchdog {
       }
       // On a single server, a hold nearly always belongs to the same group as the previous one.
       if (group?.type !== type || group.slot !== slot || group.ttlMs !== ttlMs)
-        group = groupFor(groups, { type, slot, ttlMs, holds: [] })
+        group = getOrAddGroup(groups, { type, slot, ttlMs, holds: [] })
       group.holds.push(hold)
     }
     for (const group of groups.values())
-      for (const batch of batchesOf(group.holds)) void this.#renewBatch(batch, group)
+      for (const batch of splitIntoBatches(group.holds)) void this.#renewBatch(batch, group)
   }
 
   async #renewBatch(
@@ -328,7 +340,7 @@ export class Watchdog {
       for (const hold of batch) {
         // Retry separately: during a slot migration, one failing hold must not block the rest of its batch.
         hold.renewal.setUnbatched(slot !== '')
-        this.#failed(hold, error)
+        this.#onRenewalFailure(hold, error)
       }
     }
   }
@@ -339,7 +351,8 @@ export class Watchdog {
     result: RenewReply['results'][number] | undefined,
     acknowledgement: TtlAcknowledgement,
   ): void {
-    if (result === 'renewed') this.#renewed(hold, acknowledgement, hold.deadlineMs - this.#clock.now())
+    if (result === 'renewed')
+      this.#onRenewalSuccess(hold, acknowledgement, hold.deadlineMs - this.#clock.now())
     else if (result === 'deferred') this.#retryUnbatched(hold)
     else hold.markOwnerMissing()
   }
@@ -350,13 +363,13 @@ export class Watchdog {
     this.#reschedule(hold)
   }
 
-  #renewed(hold: Hold, acknowledgement: TtlAcknowledgement, slackMs: number): void {
+  #onRenewalSuccess(hold: Hold, acknowledgement: TtlAcknowledgement, slackMs: number): void {
     const { displayName } = hold.target
     hold.acknowledge(acknowledgement)
     if (hold.state !== 'held') return
     hold.renewal.setUnbatched(false)
     hold.renewal.planFor(hold.renewable ? acknowledgement.sentAtMs + this.#periodOf(hold) : Infinity)
-    // A renewal sent before the doubt arose does not resolve it.
+    // If the clocks jumped after this renewal was sent, the hold is still in doubt, so renew it again.
     if (hold.doubtful) hold.renewal.planFor(this.#clock.now() + 1)
     this.#reschedule(hold)
     this.#onRenewed?.(hold, this.#clock.now())
@@ -381,7 +394,7 @@ export class Watchdog {
   /**
    * Schedules a quick retry. A failed renewal does not end a hold; only a missing owner or the deadline does.
    */
-  #failed(hold: Hold, error: unknown): void {
+  #onRenewalFailure(hold: Hold, error: unknown): void {
     hold.renewal.setInFlight(false)
     if (hold.state !== 'held') return
     const nowMs = this.#clock.now()
@@ -408,29 +421,29 @@ interface RenewalGroup {
   readonly holds: Hold[]
 }
 
-function groupFor(groups: Map<string, RenewalGroup>, empty: RenewalGroup): RenewalGroup {
-  const key = `${empty.type} ${empty.slot} ${String(empty.ttlMs)}`
+function getOrAddGroup(groups: Map<string, RenewalGroup>, emptyGroup: RenewalGroup): RenewalGroup {
+  const key = `${emptyGroup.type} ${emptyGroup.slot} ${String(emptyGroup.ttlMs)}`
   const existing = groups.get(key)
   if (existing !== undefined) return existing
-  groups.set(key, empty)
-  return empty
+  groups.set(key, emptyGroup)
+  return emptyGroup
 }
 
 /**
  * Splits a group into one batch per command: up to `MAX_BATCH_SIZE` owners, or fewer if they list many
  * permits.
  */
-function batchesOf(group: readonly Hold[]): readonly (readonly Hold[])[] {
+function splitIntoBatches(group: readonly Hold[]): readonly (readonly Hold[])[] {
   const batches: Hold[][] = []
-  let chars = Infinity
+  let charCount = Infinity
   for (const hold of group) {
     const last = batches.at(-1)
-    if (last === undefined || last.length === MAX_BATCH_SIZE || chars > MAX_BATCH_CHARS) {
+    if (last === undefined || last.length === MAX_BATCH_SIZE || charCount > MAX_BATCH_CHARS) {
       batches.push([hold])
-      chars = hold.owner.length
+      charCount = hold.owner.length
     } else {
       last.push(hold)
-      chars += hold.owner.length
+      charCount += hold.owner.length
     }
   }
   return batches

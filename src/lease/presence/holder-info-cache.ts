@@ -26,7 +26,7 @@ export class HolderInfoCache {
   readonly #records = new Map<string, { readonly record: PresenceRecord; readonly receivedAtMs: number }>()
   /** When each owner was first seen with a lock. */
   readonly #firstSeenAtMs = new Map<string, number>()
-  /** The server refused a lookup, typically because the user lacks permission. */
+  /** Whether the server has refused a lookup, typically because the user lacks permission. */
   #refused = false
 
   constructor(commands: Commands) {
@@ -42,8 +42,8 @@ export class HolderInfoCache {
       this.#firstSeenAtMs.set(owner, this.#commands.clock.now())
     }
     // Refetch until the record lists this hold: it may have been published just before the hold began.
-    const listed = this.#records.get(client)?.record.holding.some((entry) => entry.owner === owner)
-    if (listed !== true) void this.#cachedLookup(client)
+    const isListed = this.#records.get(client)?.record.holding.some((entry) => entry.owner === owner)
+    if (isListed !== true) void this.#cachedLookup(client)
   }
 
   /** Describes the holder as far as known: `billing@host-3, pid 412, for at least 12 s`. */
@@ -51,11 +51,11 @@ export class HolderInfoCache {
     const cached = this.#records.get(clientOf(owner) ?? '')
     if (cached === undefined) return undefined
     const { record, receivedAtMs } = cached
-    const held = record.holding.find((entry) => entry.owner === owner)
+    const holdEntry = record.holding.find((entry) => entry.owner === owner)
     const nowMs = this.#commands.clock.now()
     // Subtract only times from the same clock, since two machines may be minutes apart. The record's age on
     // arrival is unknown, so the result is a lower bound.
-    const reportedMs = held === undefined ? 0 : record.at - held.since + nowMs - receivedAtMs
+    const reportedMs = holdEntry === undefined ? 0 : record.at - holdEntry.since + nowMs - receivedAtMs
     const seconds = Math.floor(
       Math.max(reportedMs, nowMs - (this.#firstSeenAtMs.get(owner) ?? nowMs)) / 1_000,
     )
@@ -95,7 +95,7 @@ export class HolderInfoCache {
       return record
     } catch (error) {
       // Presence records only improve messages, so errors are ignored. Stop after a refusal, because the
-      // server logs each one.
+      // server logs every refusal.
       this.#refused ||= error instanceof EngineError && error.kind === 'refused'
       return undefined
     }

@@ -42,7 +42,7 @@ export class Presence {
   readonly #options: PresenceOptions
   readonly #periodicCheck: PeriodicCheck
   /** The last published content, and when it was sent. */
-  #lastPublished = ''
+  #lastPublishedContent = ''
   #publishedAtMs = -Infinity
   #ended = false
   /** The wall-clock start time of each hold and call. */
@@ -63,7 +63,8 @@ export class Presence {
     const publish = (): void => {
       this.#publishIfDue()
     }
-    // Send after the call's first command, which this write could block while the server accepts no writes.
+    // Send the record after the call's first command. If the server is not accepting writes, this write could
+    // otherwise block that command.
     if (this.#options.commands.engine.remote === true) setImmediate(publish)
     else publish()
   }
@@ -96,16 +97,19 @@ export class Presence {
     const { commands, identity, ttlMs } = this.#options
     if (identity === undefined || this.#ended) return
     const nowMs = commands.clock.now()
-    const facts = { ...this.#holding(nowMs), waiting: this.#waiting() }
-    const content = serializePresence({ identity, at: 0, ...facts })
-    if (content === this.#lastPublished && nowMs - this.#publishedAtMs < ttlMs / 3) return
-    this.#lastPublished = content
+    const holdsAndWaits = { ...this.#holding(nowMs), waiting: this.#waiting() }
+    const content = serializePresence({ identity, at: 0, ...holdsAndWaits })
+    if (content === this.#lastPublishedContent && nowMs - this.#publishedAtMs < ttlMs / 3) return
+    this.#lastPublishedContent = content
     this.#publishedAtMs = nowMs
-    const record = serializePresence({ identity, at: Math.round(commands.clock.wall()), ...facts })
+    const record = serializePresence({ identity, at: Math.round(commands.clock.wall()), ...holdsAndWaits })
     void this.#send({ op: 'presence.write', client: identity.client, record, ttlMs }, commands.timeoutMs)
   }
 
-  /** One entry per lock, so that many waiters for one lock do not crowd out the other locks. */
+  /**
+   * Lists the locks that this process waits for. Each lock gets one entry, so that many waiters for one lock
+   * do not crowd out the other locks.
+   */
   #waiting(): readonly PresenceEntry[] {
     const entries = new Map<string, PresenceEntry>()
     for (const call of this.#options.calls()) {
@@ -127,10 +131,10 @@ export class Presence {
 
   /** Lists the oldest holds and counts the rest. Listing thousands would cost as much as renewing them. */
   #holding(nowMs: number): Pick<PresenceRecord, 'holding' | 'more'> {
-    const longHeld = this.#options
+    const longHolds = this.#options
       .holds()
       .filter(({ grantedAtMs }) => nowMs - grantedAtMs >= CHECK_INTERVAL_MS)
-    const holding = oldestOf(longHeld, MAX_LIST_ENTRIES).flatMap((hold) => {
+    const holding = oldestOf(longHolds, MAX_LIST_ENTRIES).flatMap((hold) => {
       const [type, name] = [typeOf(hold.target).eventType, hold.target.name]
       const since = this.#wallClockStart(hold, hold.grantedAtMs)
       // Other processes see each permit as a separate owner.
@@ -138,7 +142,7 @@ export class Presence {
         ? hold.owner.split(',').map((owner) => ({ type, name, owner, since }))
         : { type, name, owner: hold.owner, since }
     })
-    const total = longHeld.reduce(
+    const total = longHolds.reduce(
       (sum, hold) => sum + (holdsPermits(hold) ? hold.owner.split(',').length : 1),
       0,
     )
@@ -175,13 +179,13 @@ function holdsPermits({ target }: Hold): boolean {
 
 /** Selects the `limit` oldest holds, oldest first. A single pass is much faster than sorting thousands. */
 function oldestOf(holds: readonly Hold[], limit: number): readonly Hold[] {
-  const found: Hold[] = []
+  const oldestHolds: Hold[] = []
   for (const hold of holds) {
-    const youngest = found[limit - 1]
+    const youngest = oldestHolds[limit - 1]
     if (youngest !== undefined && hold.grantedAtMs >= youngest.grantedAtMs) continue
-    const at = found.findIndex(({ grantedAtMs }) => grantedAtMs > hold.grantedAtMs)
-    found.splice(at === -1 ? found.length : at, 0, hold)
-    if (found.length > limit) found.pop()
+    const insertIndex = oldestHolds.findIndex(({ grantedAtMs }) => grantedAtMs > hold.grantedAtMs)
+    oldestHolds.splice(insertIndex === -1 ? oldestHolds.length : insertIndex, 0, hold)
+    if (oldestHolds.length > limit) oldestHolds.pop()
   }
-  return found
+  return oldestHolds
 }

@@ -33,7 +33,7 @@ export interface ExponentialBackoffOptions {
   readonly max?: number | undefined
 }
 
-const RANGE = { min: 1, max: Number.MAX_SAFE_INTEGER }
+const POSITIVE_RANGE = { min: 1, max: Number.MAX_SAFE_INTEGER }
 const EXPONENTIAL_KEYS: ReadonlySet<string> = new Set<keyof ExponentialBackoffOptions>([
   'initial',
   'factor',
@@ -52,9 +52,9 @@ const EXPONENTIAL_KEYS: ReadonlySet<string> = new Set<keyof ExponentialBackoffOp
  */
 export function exponentialBackoff(options: ExponentialBackoffOptions = {}): BackoffPolicy {
   rejectUnknownKeys(options, EXPONENTIAL_KEYS, 'back-off options')
-  const max = checkDuration(options.max, 'max', RANGE) ?? 128
-  const initial = checkDuration(options.initial, 'initial', RANGE) ?? 1
-  const factor = factorOption(options.factor)
+  const max = checkDuration(options.max, 'max', POSITIVE_RANGE) ?? 128
+  const initial = checkDuration(options.initial, 'initial', POSITIVE_RANGE) ?? 1
+  const factor = resolveFactor(options.factor)
   if (initial > max)
     throw new RangeError(`initial must not exceed max (${String(max)}), but is ${String(initial)}`)
   return { sequence: () => exponentialSequence(initial, factor, max) }
@@ -70,28 +70,28 @@ export function exponentialBackoff(options: ExponentialBackoffOptions = {}): Bac
  * ```
  */
 export function constantBackoff(ms = 64): BackoffPolicy {
-  const delayMs = checkDuration(ms, 'ms', RANGE) ?? 64
+  const delayMs = checkDuration(ms, 'ms', POSITIVE_RANGE) ?? 64
   const sequence = { next: () => delayMs }
   return { sequence: () => sequence }
 }
 
 function exponentialSequence(initial: number, factor: number, max: number): BackoffSequence {
-  let count = 0
+  let delayCount = 0
   let nextMs = initial
   return {
     next: () => {
       const delayMs = nextMs
-      count += 1
-      nextMs = Math.min(max, Math.ceil(delayMs * factor) + Math.floor(Math.random() * count))
+      delayCount += 1
+      nextMs = Math.min(max, Math.ceil(delayMs * factor) + Math.floor(Math.random() * delayCount))
       return delayMs
     },
   }
 }
 
-function factorOption(factor: unknown = 2): number {
+function resolveFactor(factor: unknown = 2): number {
   if (typeof factor !== 'number' || Number.isNaN(factor))
     throw new TypeError(`factor must be a number, but is ${describeValue(factor)}`)
-  if (factor < RANGE.min || factor > RANGE.max)
+  if (factor < POSITIVE_RANGE.min || factor > POSITIVE_RANGE.max)
     throw new RangeError(`factor must be from 1 to 2^53−1, but is ${String(factor)}`)
   return factor
 }
@@ -120,7 +120,7 @@ export class BackoffPauses {
     const ms: unknown = this.#sequence.next()
     if (typeof ms !== 'number')
       throw new TypeError(`A back-off must be a number, but is ${describeValue(ms)}`)
-    return checkDuration(ms, 'A back-off', RANGE) ?? ms
+    return checkDuration(ms, 'A back-off', POSITIVE_RANGE) ?? ms
   }
 
   #createSequence(): BackoffSequence {

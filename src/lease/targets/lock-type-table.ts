@@ -104,7 +104,7 @@ const fenced: LockType = {
   }),
 }
 
-/** The leader is the holder of the fenced lock of the same name. */
+/** The lock type of a leader election. The leader is the holder of the fenced lock with the same name. */
 const leader: LockType = { ...fenced, eventType: 'leader', waitsIndefinitely: true, reserves: undefined }
 
 const spin: LockType = {
@@ -185,7 +185,7 @@ const read: LockType = {
   isReadLock: true,
   reserves: { family: 'read-write', permits: 1 },
   topic: ({ name }) => ({ family: 'read-write', name }),
-  acquire: ({ name }, owner, { count, leaseMs, waitedMs, writer = '', holdsReadLock: reads = false }) => ({
+  acquire: ({ name }, owner, { count, leaseMs, waitedMs, writer = '', holdsReadLock = false }) => ({
     op: 'read.acquire',
     name,
     owner,
@@ -193,7 +193,7 @@ const read: LockType = {
     count,
     leaseMs,
     waitedMs,
-    ...(reads ? { alreadyReading: reads } : {}),
+    ...(holdsReadLock ? { alreadyReading: holdsReadLock } : {}),
   }),
   leave: ({ name }, owner, count) => ({ op: 'read.leave', name, owner, count }),
   release: ({ name }, owner, { keepMs, tombstoneMs }) => ({
@@ -264,6 +264,6 @@ function replacementPermitIds(owner: string): string {
 
 /** Abbreviates an owner for messages: its first id and the number of further ids. */
 function abbreviatePermitIds(owner: string): string {
-  const [first = '', ...more] = owner.split(',')
-  return more.length === 0 ? first : `${first}+${String(more.length)}`
+  const [first = '', ...otherIds] = owner.split(',')
+  return otherIds.length === 0 ? first : `${first}+${String(otherIds.length)}`
 }

@@ -29,17 +29,21 @@ export interface AcquireParameters {
   /** The owner's hold count after this acquire; above 1 when it re-enters. */
   readonly count: number
   readonly leaseMs: number
-  /** Applies to types whose waiters queue in the engine. If undefined, the owner does not join the queue. */
+  /**
+   * The queue parameters, for types whose waiters queue in the engine. If undefined, the owner does not join
+   * the queue.
+   */
   readonly queue?: QueueParameters | undefined
   /** The owner of the write lock inside which this read is taken; empty if there is none. */
   readonly writer?: string | undefined
   /**
-   * The caller already holds a read lock, so it must not queue behind writers that are waiting for that lock.
+   * Whether the caller already holds a read lock. If so, it must not queue behind writers that are waiting
+   * for that lock.
    */
   readonly holdsReadLock?: boolean | undefined
   /**
-   * How long the call has waited, which is compared with reservations. If undefined, reservations are
-   * ignored.
+   * How long the call has waited. The engine compares this with the wait of any caller that has reserved the
+   * lock. If undefined, reservations are ignored.
    */
   readonly waitedMs?: number | undefined
 }
@@ -104,7 +108,7 @@ export interface LockType {
   readonly polls: boolean
   /** Set if each grant carries a fencing token. */
   readonly hasTokens?: true
-  /** Callers are expected to wait indefinitely, so there is no long-wait warning. */
+  /** Set if callers are expected to wait indefinitely, so that they get no long-wait warning. */
   readonly waitsIndefinitely?: true
   /** What the object is called in messages. @defaultValue `'Lock'` */
   readonly noun?: 'Semaphore'
@@ -118,7 +122,7 @@ export interface LockType {
     /** Abbreviates the owner for messages and events, since it may consist of a thousand ids. */
     abbreviate(owner: string): string
   }
-  /** The engine keeps a queue of waiters for this type. */
+  /** Set if the engine keeps a queue of waiters for this type. */
   readonly engineQueue?: true
   /**
    * Set for read locks. Readers share the lock, and one reader's renewal may shorten the TTL of the others.

@@ -37,7 +37,7 @@ type PresenceInput = Omit<PresenceRecord, 'more'> & Partial<Pick<PresenceRecord,
 const MAX_LIST_CHARS = 8_000
 /** The maximum number of entries in each list of a presence record, and of waiters listed for one lock. */
 export const MAX_LIST_ENTRIES = 100
-/** A longer record cannot have been written by this library. */
+/** The maximum length of a valid presence record. This library never writes a longer one. */
 const MAX_RECORD_CHARS = 65_536
 const MAX_PID = 2 ** 31 - 1
 
@@ -47,21 +47,31 @@ export function serializePresence({
   at,
   holding,
   waiting,
-  more: omitted = 0,
+  more: omittedCount = 0,
 }: PresenceInput): string {
   const { host, pid, name, version, since } = identity
-  const [held, waited] = [truncateList(holding), truncateList(waiting)]
-  const more = omitted + holding.length + waiting.length - held.length - waited.length
-  return JSON.stringify({ host, pid, name, version, since, at, holding: held, waiting: waited, more })
+  const [holdingEntries, waitingEntries] = [truncateList(holding), truncateList(waiting)]
+  const more = omittedCount + holding.length + waiting.length - holdingEntries.length - waitingEntries.length
+  return JSON.stringify({
+    host,
+    pid,
+    name,
+    version,
+    since,
+    at,
+    holding: holdingEntries,
+    waiting: waitingEntries,
+    more,
+  })
 }
 
 function truncateList(entries: readonly PresenceEntry[]): readonly PresenceEntry[] {
-  let chars = 0
-  const end = entries.findIndex(({ name, owner = '' }, i) => {
-    chars += name.length + owner.length
-    return i === MAX_LIST_ENTRIES || chars > MAX_LIST_CHARS
+  let charCount = 0
+  const endIndex = entries.findIndex(({ name, owner = '' }, i) => {
+    charCount += name.length + owner.length
+    return i === MAX_LIST_ENTRIES || charCount > MAX_LIST_CHARS
   })
-  return end === -1 ? entries : entries.slice(0, end)
+  return endIndex === -1 ? entries : entries.slice(0, endIndex)
 }
 
 /** Parses the presence record that a client published. Returns undefined if it is not valid. */

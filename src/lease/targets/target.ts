@@ -19,6 +19,9 @@ export function displayOwner(target: Target, owner: string): string {
 }
 
 /** Whether two targets are the same lock in the store, even if their types differ. */
-export function sameLock(one: Target, other: Target): boolean {
-  return one.name === other.name && LOCK_TYPES[one.type].keyspace === LOCK_TYPES[other.type].keyspace
+export function sameLock(target: Target, otherTarget: Target): boolean {
+  return (
+    target.name === otherTarget.name &&
+    LOCK_TYPES[target.type].keyspace === LOCK_TYPES[otherTarget.type].keyspace
+  )
 }

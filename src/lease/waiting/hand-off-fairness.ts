@@ -9,19 +9,19 @@ const UNCONTENDED_HAND_OFFS = 64
 
 /** Limits a run of consecutive local hand-offs, during which no other process can get the lock. */
 export class HandOffBudget {
-  #remaining: number
+  #remainingHandOffs: number
   readonly #deadlineMs: number
 
   /** Allows one hand-off per waiting caller, or more if no other process waits. */
   constructor(waiterCount: number, grantedAtMs: number, uncontended: boolean) {
-    this.#remaining = uncontended ? Math.max(waiterCount, UNCONTENDED_HAND_OFFS) : waiterCount
+    this.#remainingHandOffs = uncontended ? Math.max(waiterCount, UNCONTENDED_HAND_OFFS) : waiterCount
     this.#deadlineMs = grantedAtMs + MAX_RUN_MS
   }
 
   /** Uses up one hand-off. Returns false if the count or the time limit is exhausted. */
   tryConsume(nowMs: number): boolean {
-    if (this.#remaining === 0 || nowMs >= this.#deadlineMs) return false
-    this.#remaining -= 1
+    if (this.#remainingHandOffs === 0 || nowMs >= this.#deadlineMs) return false
+    this.#remainingHandOffs -= 1
     return true
   }
 }
@@ -41,14 +41,14 @@ const TIMEOUT_ROUND_TRIPS = 3
  * Lets other processes go first after a run of local hand-offs. Otherwise this process's next attempt would
  * directly follow its own release and always win. The cooldown skips enough release messages to give each
  * other process a turn. It ends early if no message arrives for about three round trips, because those
- * processes may have left. This keeps waits short for processes near the server; distant ones rely on
- * reservations.
+ * processes may have left. This keeps waits short for processes near the server; processes with a higher
+ * latency rely on reservations instead.
  */
 export class HandOffCooldown {
   /** Whether no other process was subscribed when the last run of hand-offs ended. */
   uncontended = false
   readonly #dependencies: HandOffCooldownDependencies
-  /** The shortest round trip seen. Longer ones only reflect a busy machine. */
+  /** The shortest round trip seen. Longer round trips only indicate that the machine was busy. */
   #minRoundTripMs = Infinity
   #timer: Timer | undefined
   #active = false
@@ -56,7 +56,7 @@ export class HandOffCooldown {
   #expectsOwnRelease = false
   /** How many more releases to leave to other processes. */
   #releasesToSkip = 0
-  #otherSubscribers = 1
+  #otherSubscriberCount = 1
 
   constructor(dependencies: HandOffCooldownDependencies) {
     this.#dependencies = dependencies
@@ -66,12 +66,12 @@ export class HandOffCooldown {
   begin(roundTripMs: number): void {
     this.#minRoundTripMs = Math.min(this.#minRoundTripMs, roundTripMs)
     this.#expectsOwnRelease = true
-    this.#releasesToSkip = this.#otherSubscribers - 1
+    this.#releasesToSkip = this.#otherSubscriberCount - 1
     this.end()
     this.#active = true
     void this.#dependencies.countOtherSubscribers().then((count) => {
       this.uncontended = count === 0
-      this.#otherSubscribers = Math.max(1, count ?? 1)
+      this.#otherSubscriberCount = Math.max(1, count ?? 1)
       // Start the timer only after this reply: if this process was stalled, its release was sent late.
       if (this.#active && this.#timer === undefined) this.#restartTimer()
     })

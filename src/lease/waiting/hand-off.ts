@@ -30,8 +30,8 @@ export function nextCallerOf(runtime: LockRuntime, hold: Hold): NextCaller | und
  * Whether the hold can be handed off: certainly held, with no duplicate or pending command and no `minHold`.
  */
 function isSafeToHandOff(hold: Hold): boolean {
-  const { held, doubtful, sentOnce: once, countFrozen: frozen, idle, keepMs } = hold
-  return held && !doubtful && once && !frozen && idle && keepMs === 0
+  const { held, doubtful, sentOnce, countFrozen, idle, keepMs } = hold
+  return held && !doubtful && sentOnce && !countFrozen && idle && keepMs === 0
 }
 
 class QueuedCaller implements NextCaller {
@@ -49,8 +49,8 @@ class QueuedCaller implements NextCaller {
     const { lockWatchdogTimeout } = this.#runtime.settings
     const { target, options } = this.#call
     const needsToken = typeOf(target).hasTokens === true
-    const fresh = remainingMs > lockWatchdogTimeout / 2 && remainingMs <= lockWatchdogTimeout
-    return !needsToken && options.leaseMs === undefined && count === 1 && fresh
+    const hasFreshTtl = remainingMs > lockWatchdogTimeout / 2 && remainingMs <= lockWatchdogTimeout
+    return !needsToken && options.leaseMs === undefined && count === 1 && hasFreshTtl
   }
 
   takeOver(hold: Hold): void {
@@ -76,7 +76,8 @@ class QueuedCaller implements NextCaller {
 }
 
 /**
- * After a hand-off with an unknown outcome, a missing owner may have been replaced as intended, not stolen.
+ * Converts `stolen` to `unknown`. After a hand-off whose reply was lost, the owner may be missing because the
+ * hand-off succeeded.
  */
 function stolenAsUnknown(outcome: ReleaseOutcome): ReleaseOutcome {
   return outcome === 'stolen' ? 'unknown' : outcome

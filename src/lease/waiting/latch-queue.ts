@@ -95,10 +95,10 @@ export class LatchQueue {
   async wait(waiter: LatchCall): Promise<boolean> {
     const { clock, commands } = this.#runtime
     const deadlineMs = Math.max(waiter.deadlineMs, waiter.attemptDeadline(commands.timeoutMs))
-    const waiting = this.#sleepers.sleep(waiter, deadlineMs - clock.now())
+    const pendingOutcome = this.#sleepers.sleep(waiter, deadlineMs - clock.now())
     this.#pollTimer.request()
     this.#dispatch()
-    const outcome = await waiting
+    const outcome = await pendingOutcome
     if (outcome instanceof Error) throw outcome
     if (outcome === 'open') return true
     this.#outage.throwIfFailed(waiter)
@@ -142,7 +142,7 @@ export class LatchQueue {
     this.#config.readCount(newDelivery(), sendOptions).then(
       (reply) => {
         this.#pendingRead = undefined
-        // Polling found the latch open although we are subscribed, so a message was missed.
+        // Polling found the latch open despite a live subscription, so a message was missed.
         if (polledWhileSubscribed && isOpen(reply) && this.#pollTimer.dueCause === undefined)
           this.#subscription.checkConnection()
         this.#onReply(reply, waiters)

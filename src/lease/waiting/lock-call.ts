@@ -127,9 +127,9 @@ export class LockCall extends Call<ResolvedAcquireOptions> {
   readonly #callerPath: LeasePath | undefined
   #owner: string
   #previousHolder: PreviousHolder | undefined = undefined
-  #unsure = false
+  #outcomeUnknown = false
   #queued = false
-  #lateGrants = 0
+  #lateGrantCount = 0
 
   constructor(target: Target, options: ResolvedAcquireOptions, config: LockCallConfig) {
     super(target.displayName, options, config)
@@ -163,7 +163,7 @@ export class LockCall extends Call<ResolvedAcquireOptions> {
 
   /** Counts a grant that had expired on arrival, and returns the total so far. */
   countLateGrant(): number {
-    return ++this.#lateGrants
+    return ++this.#lateGrantCount
   }
 
   /** Accepts a lease that another local caller hands off. */
@@ -189,7 +189,7 @@ export class LockCall extends Call<ResolvedAcquireOptions> {
   }
 
   override get outcomeUnknown(): boolean {
-    return this.#unsure
+    return this.#outcomeUnknown
   }
 
   /** Whether the owner has an entry in the engine's queue. */
@@ -199,7 +199,7 @@ export class LockCall extends Call<ResolvedAcquireOptions> {
 
   /** Records that an attempt may have been applied unnoticed, or that a duplicate may still be in flight. */
   markUnsure(): void {
-    this.#unsure = true
+    this.#outcomeUnknown = true
   }
 
   /** Records that the engine has added the owner to its queue. */
@@ -208,10 +208,11 @@ export class LockCall extends Call<ResolvedAcquireOptions> {
   }
 
   /**
-   * Records that the call has nothing left to undo: a lease or a pending release now takes care of the owner.
+   * Records that the call has nothing left to undo: a lease or a pending release will remove the owner from
+   * the engine.
    */
   clearUndoState(): void {
-    this.#unsure = false
+    this.#outcomeUnknown = false
     this.#queued = false
   }
 

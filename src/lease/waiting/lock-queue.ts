@@ -62,7 +62,10 @@ export class LockQueue {
   #pendingWakeup: WakeupCause | undefined
   /** The remaining budget of the current run of local hand-offs. */
   #handOffBudget: HandOffBudget | undefined
-  /** Whether the next grant results from a hand-off by command, and so continues the current run. */
+  /**
+   * Whether the next grant comes from a hand-off command that replaces the owner, and so continues the
+   * current run of hand-offs.
+   */
   #ownerHandOffPending = false
   /** Lets other processes go first after a run of hand-offs. Created on first use. */
   #cooldown: HandOffCooldown | undefined
@@ -135,7 +138,8 @@ export class LockQueue {
   leave(call: LockCall): void {
     const wasHead = call === this.#head
     if (wasHead) {
-      // The unanswered attempt may have consumed a wake-up, so the next head must try at once.
+      // The leaving head may have used a wake-up for an attempt that is still unanswered, so the next head
+      // must try at once.
       if (this.#attemptInFlight) this.#attemptDue = true
       this.#attemptInFlight = false
     }
@@ -223,7 +227,8 @@ export class LockQueue {
     const releaseIsPublished = holder === undefined || (keyspace === 'lock' && engineQueue !== true)
     if (releaseIsPublished && this.#missedRelease.wasMissed(nowMs, holder?.holder))
       this.#subscription.checkConnection()
-    // A pending wake-up may be newer than this reply.
+    // Do not expect a release message if a wake-up is pending: that wake-up may already be the message for
+    // this holder's release.
     if (holder === undefined || !this.#subscription.live || this.#attemptDue || polls)
       this.#missedRelease.reset()
     else this.#missedRelease.expect(holder, nowMs)
@@ -294,8 +299,8 @@ export class LockQueue {
   }
 
   /**
-   * Returns the caller that should receive the lock when a hold ends, and charges the hand-off budget.
-   * Returns undefined if no caller is ready or other processes should go first.
+   * Returns the caller that should receive the lock when a hold ends, and counts the hand-off against the
+   * budget. Returns undefined if no caller is ready or other processes should go first.
    */
   nextHandOffRecipient({ grantedAtMs, roundTripMs }: Hold, safeToHandOff: boolean): LockCall | undefined {
     const next = safeToHandOff ? this.#idleHead : undefined

@@ -32,8 +32,8 @@ export class LockQueues {
 
   /** Returns the queue for a lock, if one exists. */
   find({ type, name }: Target): LockQueue | undefined {
-    const found = this.#byType.get(type)?.get(name)
-    return found instanceof LockQueue ? found : undefined
+    const queueOrCall = this.#byType.get(type)?.get(name)
+    return queueOrCall instanceof LockQueue ? queueOrCall : undefined
   }
 
   /** Records the only caller for a lock while its first attempt is in flight. */
@@ -48,8 +48,8 @@ export class LockQueues {
    */
   removeSoleCaller({ target }: LockCall): LockQueue | undefined {
     const queues = this.#queuesOfType(target)
-    const found = queues.get(target.name)
-    if (found instanceof LockQueue) return found
+    const queueOrCall = queues.get(target.name)
+    if (queueOrCall instanceof LockQueue) return queueOrCall
     queues.delete(target.name)
     return undefined
   }
@@ -59,8 +59,8 @@ export class LockQueues {
     const queues = this.#queuesOfType(target)
     // Each waiter of a fair lock has its own channel, and therefore its own queue.
     const key = typeOf(target).engineQueue === true && caller !== undefined ? caller.owner : target.name
-    const found = queues.get(key)
-    if (found instanceof LockQueue) return found
+    const queueOrCall = queues.get(key)
+    if (queueOrCall instanceof LockQueue) return queueOrCall
     const queue = new LockQueue(target, {
       runtime: this.#runtime,
       pubSub: this.#runtime.commands,
@@ -68,18 +68,18 @@ export class LockQueues {
       onEmpty: () => queues.delete(key),
     })
     queues.set(key, queue)
-    if (found !== undefined) {
-      queue.join(found)
+    if (queueOrCall !== undefined) {
+      queue.join(queueOrCall)
       queue.beginAttempt()
     }
     return queue
   }
 
   #queuesOfType({ type }: Target): QueuesByName {
-    const found = this.#byType.get(type)
-    if (found !== undefined) return found
-    const created: QueuesByName = new Map()
-    this.#byType.set(type, created)
-    return created
+    const existingQueues = this.#byType.get(type)
+    if (existingQueues !== undefined) return existingQueues
+    const newQueues: QueuesByName = new Map()
+    this.#byType.set(type, newQueues)
+    return newQueues
   }
 }

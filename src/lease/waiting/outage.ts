@@ -3,7 +3,10 @@ import type { Call } from '../commands/call.js'
 import { RetryDelays } from '../commands/retry.js'
 import { isRetryable } from '../commands/failures.js'
 
-/** An attempt must go unanswered for this long before the end of `waitTime` counts as a server failure. */
+/**
+ * If `waitTime` ends while an attempt is unanswered, that counts as a server failure only if the attempt was
+ * pending for at least this long.
+ */
 export const UNRESPONSIVE_AFTER_MS = 500
 
 /**
@@ -110,8 +113,8 @@ export class Outage<E = unknown> {
   }
 
   /**
-   * Whether a call without a `waitTime` should give up. Queues check their sleeping calls too, because
-   * letting each take its turn would add one timeout per call.
+   * Whether a call without a `waitTime` should give up because the outage has lasted too long. Queues apply
+   * this to their sleeping calls too, because an attempt by each call would add one timeout per call.
    */
   readonly shouldGiveUp = (call: Call): boolean => this.remainingGraceMs(call) <= 0
 

@@ -14,8 +14,9 @@ import { PollTimer, type PollCause } from './poll-timer.js'
 /** The maximum number of concurrent attempts while the number of free permits is unknown. */
 const MAX_INITIAL_ATTEMPTS = 64
 /**
- * Added to the wait that a backfilling caller reports, because a refresh of the reservation can overtake an
- * attempt that was sent up to this much earlier.
+ * The margin added to the waiting time that a caller reports when it may bypass this process's own
+ * reservation. Without the margin, a refresh of the reservation could arrive first, report a longer wait, and
+ * block the caller.
  */
 const REFRESH_LEAD_MS = 200
 
@@ -66,25 +67,28 @@ export class PermitQueue {
   readonly #callers = new Set<PermitWaiter>()
   readonly #sleepers: Sleepers<PermitWaiter, WakeReason>
   /** The callers with an attempt in flight. */
-  readonly #inFlight = new Set<PermitWaiter>()
+  readonly #callersInFlight = new Set<PermitWaiter>()
   /** The total permits requested by attempts in flight. */
   #permitsInFlight = 0
   /** The free permits according to the last reply, minus those requested by attempts in flight. */
-  #free = 0
+  #freePermits = 0
   /**
    * Callers whose last attempt went unanswered. They may unknowingly hold permits that others are waiting
    * for.
    */
-  readonly #unsure = new Set<PermitWaiter>()
-  /** The caller that is polling despite a live subscription. A grant to it suggests a missed message. */
+  readonly #unansweredCallers = new Set<PermitWaiter>()
+  /**
+   * The caller that is polling despite a live subscription. If that caller gets permits, a release message
+   * was probably missed.
+   */
   #subscribedPoller: PermitWaiter | undefined
   /** Reserves permits for a head that is being overtaken. Created on first use. */
   #reserver: Reserver | undefined
-  readonly #rounds = new BackfillRounds<PermitWaiter>()
+  readonly #backfillRounds = new BackfillRounds<PermitWaiter>()
   /** Whether a release message has arrived since the head's last reply. */
   #releaseAnnounced = false
   /** How many permits exist, as far as replies have shown. */
-  #total = Infinity
+  #totalPermits = Infinity
 
   constructor(config: PermitQueueConfig) {
     const { runtime, displayName, topic } = config
@@ -114,9 +118,10 @@ export class PermitQueue {
     this.#callers.add(waiter)
     const uncontended =
       this.#sleepers.size === 0 &&
-      this.#inFlight.size < MAX_INITIAL_ATTEMPTS &&
+      this.#callersInFlight.size < MAX_INITIAL_ATTEMPTS &&
       this.#outage.error === undefined
-    // While this queue holds a reservation, a new caller waits for the next backfill round.
+    // While this queue has reserved permits for its head, a new caller must wait until it is allowed to
+    // overtake the head.
     if (!uncontended || this.#reserver?.reservesPermits === true) return false
     this.#beginAttempt(waiter)
     return true
@@ -134,12 +139,13 @@ export class PermitQueue {
   leave(waiter: PermitWaiter): void {
     const wasReserving = this.#reserver !== undefined && waiter === this.#reservingWaiter
     this.#callers.delete(waiter)
-    this.#unsure.delete(waiter)
+    this.#unansweredCallers.delete(waiter)
     if (wasReserving) {
       this.#reserver?.headChanged()
-      this.#rounds.reset()
+      this.#backfillRounds.reset()
     }
-    // The unanswered attempt may have consumed a wake-up, so the next caller must poll.
+    // The leaving caller may have used a wake-up for an attempt that is still unanswered, so the next caller
+    // must poll.
     if (this.#endAttempt(waiter)) this.#pollTimer.request()
     if (this.#callers.size > 0) {
       this.#dispatch()
@@ -153,13 +159,13 @@ export class PermitQueue {
   /** Records a reply and the number of free permits that it reported. */
   recordReply(
     waiter: PermitWaiter,
-    { free, total = this.#total, nextExpiryMs, grant, releasable }: PermitAvailability,
+    { free, total = this.#totalPermits, nextExpiryMs, grant, releasable }: PermitAvailability,
   ): void {
-    if (total !== this.#total) {
-      this.#total = total
+    if (total !== this.#totalPermits) {
+      this.#totalPermits = total
       this.#reserver?.headChanged()
     }
-    if (releasable !== undefined && this.#rounds.recordGrant(waiter))
+    if (releasable !== undefined && this.#backfillRounds.recordGrant(waiter))
       this.#retryAfterRound(waiter, releasable)
     this.#endAttempt(waiter)
     if (waiter === this.#head) {
@@ -171,9 +177,10 @@ export class PermitQueue {
     this.#outage.recordReply()
     this.#pollTimer.recordReply(nextExpiryMs)
     // The reported count does not yet reflect the attempts still in flight.
-    this.#free = free - this.#permitsInFlight
+    this.#freePermits = free - this.#permitsInFlight
     // Waiters that need more than is left must find out when the next permit expires.
-    if (nextExpiryMs === undefined && this.#free > 0 && this.#sleepers.size > 0) this.#pollTimer.request()
+    if (nextExpiryMs === undefined && this.#freePermits > 0 && this.#sleepers.size > 0)
+      this.#pollTimer.request()
   }
 
   /** Backs off after a grant that had expired on arrival, because an immediate retry would expire too. */
@@ -192,33 +199,33 @@ export class PermitQueue {
     if (failed.call === this.#head || failed.call === this.#reservingWaiter) this.#reserver?.reset()
     this.#outage.handleFailure(failed, () => {
       this.#endAttempt(failed.call)
-      if (maybeApplied(failed.error)) this.#unsure.add(failed.call)
+      if (maybeApplied(failed.error)) this.#unansweredCallers.add(failed.call)
       this.#pollTimer.backOff(this.#outage)
       this.#sleepers.wakeAll('give-up', this.#outage.shouldGiveUp)
     })
   }
 
   /**
-   * Ends a wait: throws the abort reason or the last attempt's error, and returns if permits were merely
-   * short.
+   * Ends a wait: throws the abort reason or the last attempt's error, and returns normally if there were
+   * merely too few permits.
    */
   throwIfFailed(waiter: PermitWaiter): void {
     this.#outage.throwIfFailed(waiter)
   }
 
   #beginAttempt(waiter: PermitWaiter): void {
-    if (waiter === this.#head) this.#rounds.recordHeadAttempt()
-    this.#inFlight.add(waiter)
-    this.#unsure.delete(waiter)
+    if (waiter === this.#head) this.#backfillRounds.recordHeadAttempt()
+    this.#callersInFlight.add(waiter)
+    this.#unansweredCallers.delete(waiter)
     this.#permitsInFlight += waiter.permits
-    this.#free -= waiter.permits
+    this.#freePermits -= waiter.permits
     this.#pollTimer.beginPoll()
   }
 
   #endAttempt(waiter: PermitWaiter): boolean {
-    const wasInFlight = this.#inFlight.delete(waiter)
+    const wasInFlight = this.#callersInFlight.delete(waiter)
     if (wasInFlight) this.#permitsInFlight -= waiter.permits
-    this.#rounds.recordAttemptEnd(waiter)
+    this.#backfillRounds.recordAttemptEnd(waiter)
     waiter.inheritWait(0)
     return wasInFlight
   }
@@ -230,14 +237,14 @@ export class PermitQueue {
 
   #dispatch(): void {
     const nowMs = this.#clock.now()
-    if (this.#reserver?.reservesPermits === false) this.#rounds.reset()
+    if (this.#reserver?.reservesPermits === false) this.#backfillRounds.reset()
     if (this.#sleepers.size > 0 && !this.#pollTimer.isBackingOff(nowMs)) {
       if (this.#pollTimer.dueCause !== undefined && !this.#isHeadInFlight())
         this.#wakeFirstToPoll(this.#pollTimer.dueCause)
       // During an outage a single caller probes the engine. Callers with unanswered attempts retry once it
       // replies.
       if (this.#outage.error === undefined)
-        for (const waiter of this.#unsure) if (this.#sleepers.has(waiter)) this.#wake(waiter)
+        for (const waiter of this.#unansweredCallers) if (this.#sleepers.has(waiter)) this.#wake(waiter)
       this.#wakeSatisfiable()
     }
     this.#updateTimer(nowMs)
@@ -249,7 +256,7 @@ export class PermitQueue {
    */
   #isHeadInFlight(): boolean {
     const head = this.#head
-    return head !== undefined && this.#inFlight.has(head)
+    return head !== undefined && this.#callersInFlight.has(head)
   }
 
   /** Wakes the first sleeping caller, whose attempt shows how many permits are free. */
@@ -262,37 +269,40 @@ export class PermitQueue {
   }
 
   /**
-   * Wakes, in order, the callers whose requests fit the free permits. They may overtake a request that holds
-   * a reservation only in a backfill round.
+   * Wakes, in order, the callers whose requests fit the free permits. A caller may overtake a larger request
+   * that has a reservation only when {@link BackfillRounds} allows it.
    */
   #wakeSatisfiable(): void {
-    let overtaken: PermitWaiter | undefined
+    let overtakenWaiter: PermitWaiter | undefined
     for (const waiter of this.#callers) {
-      if (this.#free < 1) return
+      if (this.#freePermits < 1) return
       if (!this.#sleepers.has(waiter)) continue
-      if (waiter.permits <= this.#free) {
-        if (overtaken !== undefined) {
-          this.#rounds.admit(waiter)
-          waiter.inheritWait(overtaken.waitedMs + REFRESH_LEAD_MS)
+      if (waiter.permits <= this.#freePermits) {
+        if (overtakenWaiter !== undefined) {
+          this.#backfillRounds.admit(waiter)
+          waiter.inheritWait(overtakenWaiter.waitedMs + REFRESH_LEAD_MS)
         }
         this.#wake(waiter)
       } else if (
-        overtaken === undefined &&
-        waiter.permits <= this.#total &&
+        overtakenWaiter === undefined &&
+        waiter.permits <= this.#totalPermits &&
         this.#reserver?.reservesPermits
       ) {
-        if (!this.#rounds.canStart) return
-        overtaken = waiter
+        if (!this.#backfillRounds.canStart) return
+        overtakenWaiter = waiter
       }
     }
   }
 
-  /** Makes the head retry when the last member of a backfill round releases its permits. */
-  #retryAfterRound(member: PermitWaiter, releasable: Releasable): void {
+  /**
+   * Makes the head retry once all the callers that were allowed to overtake it have released their permits.
+   * See {@link BackfillRounds}.
+   */
+  #retryAfterRound(admittedCaller: PermitWaiter, releasable: Releasable): void {
     releasable.onceEnded(() => {
       // The attempt must follow the release, which is sent later in this tick.
       defer(() => {
-        if (!this.#rounds.recordRelease(member)) return
+        if (!this.#backfillRounds.recordRelease(admittedCaller)) return
         this.#pollTimer.request()
         this.#dispatch()
       })
@@ -300,16 +310,17 @@ export class PermitQueue {
   }
 
   /**
-   * Records that the head was refused. Replies name no holders, so the head counts as overtaken if permits
-   * were released since its last refusal, or if it has waited long without a subscription.
+   * Records that the head was refused. A semaphore's replies do not identify the holders, so the head counts
+   * as overtaken if permits were released since its last refusal, or if it has waited long without a
+   * subscription.
    */
   #recordHeadRefusal(head: PermitWaiter, free: number): void {
     const { runtime, topic } = this.#config
-    const overtaken =
+    const wasOvertaken =
       this.#releaseAnnounced || (!this.#subscription.live && head.waitedMs >= STARVATION_THRESHOLD_MS)
-    const freeWithoutRound = this.#rounds.recordHeadRefusal(free)
+    const freeWithoutRound = this.#backfillRounds.recordHeadRefusal(free)
     if (freeWithoutRound !== undefined) this.#reserver?.recordProgress(freeWithoutRound)
-    if (!overtaken) return
+    if (!wasOvertaken) return
     this.#reserver ??= new Reserver({
       runtime,
       family: topic.family,
@@ -343,7 +354,7 @@ export class PermitQueue {
    * block others in vain.
    */
   get #reservingWaiter(): PermitWaiter | undefined {
-    for (const waiter of this.#callers) if (waiter.permits <= this.#total) return waiter
+    for (const waiter of this.#callers) if (waiter.permits <= this.#totalPermits) return waiter
     return undefined
   }
 
@@ -354,8 +365,8 @@ export class PermitQueue {
 
   /** Runs the poll timer only while callers sleep and no attempt is in flight. */
   #updateTimer(nowMs: number): void {
-    // No timer is needed while attempts are in flight: each one ends in another dispatch.
-    if (this.#sleepers.size === 0 || this.#inFlight.size > 0) this.#pollTimer.stop()
+    // No timer is needed while attempts are in flight: `#dispatch` runs again when each attempt ends.
+    if (this.#sleepers.size === 0 || this.#callersInFlight.size > 0) this.#pollTimer.stop()
     else this.#pollTimer.start(nowMs)
   }
 

@@ -131,8 +131,8 @@ export class PollSchedule {
   #planDelay(startMs: number, backoff: BackoffPauses | undefined): PollDelay {
     if (backoff !== undefined) return { startMs, intervalMs: backoff.next(), maxDelayMs: Infinity }
     const { maxDelayMs, minDelayMs, jitter } = this.#limits
-    // Without jitter, waiters that were woken together would keep polling together. A waiter that last woke
-    // on its own poll is already offset.
+    // Without jitter, waiters that were woken together would keep polling together. A waiter that was last
+    // woken by its own poll timer is already out of step with the others, and needs no jitter.
     const jitterFactor = jitter === true && this.#lastPollCause !== 'poll' ? 1 - Math.random() / 2 : 1
     return {
       startMs,

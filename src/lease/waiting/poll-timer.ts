@@ -61,7 +61,7 @@ export class PollTimer {
     else this.#dueCause = hint === 'resync' ? 'resync' : 'message'
   }
 
-  /** Marks the start of a poll, which satisfies all requests so far. */
+  /** Marks the start of a poll, and clears any pending request for one. */
   beginPoll(): void {
     this.#dueCause = undefined
   }

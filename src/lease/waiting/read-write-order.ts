@@ -7,14 +7,15 @@ import type { Hold } from '../hold/hold.js'
 /** A local writer that has waited this long holds back new local readers. */
 const HOLD_BACK_DELAY_MS = 50
 /**
- * The upper limit for that delay, which doubles whenever holding back readers fails to get a writer the lock.
+ * The upper limit for `HOLD_BACK_DELAY_MS`. The delay doubles whenever holding back readers fails to get a
+ * writer the lock.
  */
 const MAX_HOLD_BACK_DELAY_MS = 5_000
 /** If a writer does not get the lock this soon after the last local reader left, another process has it. */
 const WRITER_GRACE_MS = 50
 /**
- * If no active reader releases for this long, new readers are admitted again. The writer's reservation deals
- * with slower readers.
+ * If no active reader releases for this long, new readers are admitted again. If readers are slower than
+ * that, the writer relies on its reservation in the store.
  */
 const READER_STALL_TIMEOUT_MS = 1_000
 
@@ -41,13 +42,13 @@ export interface ReadWriteOrderConfig {
  */
 export class ReadWriteOrder {
   readonly #config: ReadWriteOrderConfig
-  #activeReaders = 0
-  #activeWriters = 0
+  #activeReaderCount = 0
+  #activeWriterCount = 0
   readonly #waitingReaders = new Set<LockCall>()
   readonly #waitingWriters = new Set<LockCall>()
   /** Whether the last local hold was a write and no waiting reader has had a chance since. */
-  #readersTurn = false
-  #completedWrites = 0
+  #isReadersTurn = false
+  #completedWriteCount = 0
   /** The time from which new readers are held back. */
   #holdBackFromMs = Infinity
   #holdBackDelayMs = HOLD_BACK_DELAY_MS
@@ -65,13 +66,13 @@ export class ReadWriteOrder {
 
   /** The number of write locks that callers in this process have released or lost. */
   get completedWrites(): number {
-    return this.#completedWrites
+    return this.#completedWriteCount
   }
 
   /** Counts a local reader or writer as active until its hold ends. */
   recordGrant(side: 'read' | 'write', hold: Hold): void {
-    if (side === 'read') this.#activeReaders += 1
-    else this.#activeWriters += 1
+    if (side === 'read') this.#activeReaderCount += 1
+    else this.#activeWriterCount += 1
     if (side === 'read') this.#endReadersTurn()
     hold.onceEnded(() => {
       if (side === 'read') this.#onReadEnded()
@@ -95,7 +96,7 @@ export class ReadWriteOrder {
    * start of its attempt: if another write has ended since, the readers keep their turn.
    */
   recordReaderRefusal(writesBefore: number): void {
-    if (writesBefore >= this.#completedWrites) this.#endReadersTurn()
+    if (writesBefore >= this.#completedWriteCount) this.#endReadersTurn()
   }
 
   /** Counts a writer that found the lock busy as waiting, until its call ends. */
@@ -115,11 +116,11 @@ export class ReadWriteOrder {
    * enough.
    */
   holdsBackReaders(): boolean {
-    if (this.#waitingWriters.size === 0 || this.#readersTurn) return false
+    if (this.#waitingWriters.size === 0 || this.#isReadersTurn) return false
     if (this.#holdBackTimer !== undefined) return true
     if (this.#now() < this.#holdBackFromMs) return false
     this.#holdBackDeadlineMs = this.#now() + this.#config.maxHoldBackMs
-    this.#holdBackFor(this.#activeReaders === 0 ? WRITER_GRACE_MS : this.#stallTimeoutMs())
+    this.#holdBackFor(this.#activeReaderCount === 0 ? WRITER_GRACE_MS : this.#stallTimeoutMs())
     return true
   }
 
@@ -134,11 +135,12 @@ export class ReadWriteOrder {
    * no need to wait.
    */
   yieldToReaders(call: LockCall): Promise<void> | undefined {
-    if (!this.#readersTurn || this.#activeWriters > 0 || this.#waitingReaders.size === 0) return undefined
+    if (!this.#isReadersTurn || this.#activeWriterCount > 0 || this.#waitingReaders.size === 0)
+      return undefined
     return this.#yieldingWriters
       .sleep(call, Math.min(this.#config.attemptTimeoutMs, call.remainingMs))
       .then(() => {
-        this.#readersTurn = false
+        this.#isReadersTurn = false
         this.#notifyIfIdle()
       })
   }
@@ -148,16 +150,16 @@ export class ReadWriteOrder {
   }
 
   #endReadersTurn(): void {
-    this.#readersTurn = false
+    this.#isReadersTurn = false
     this.#yieldingWriters.wakeAll('resume')
   }
 
   #onReadEnded(): void {
-    this.#activeReaders -= 1
+    this.#activeReaderCount -= 1
     if (this.#waitingWriters.size > 0) {
       if (this.#holdBackTimer !== undefined)
-        this.#holdBackFor(this.#activeReaders === 0 ? WRITER_GRACE_MS : this.#stallTimeoutMs())
-      if (this.#activeReaders === 0) this.#wakeAfterRelease('write')
+        this.#holdBackFor(this.#activeReaderCount === 0 ? WRITER_GRACE_MS : this.#stallTimeoutMs())
+      if (this.#activeReaderCount === 0) this.#wakeAfterRelease('write')
     }
     this.#notifyIfIdle()
   }
@@ -169,10 +171,10 @@ export class ReadWriteOrder {
   }
 
   #onWriteEnded(): void {
-    this.#activeWriters -= 1
-    this.#completedWrites += 1
-    this.#readersTurn = this.#waitingReaders.size > 0
-    if (this.#readersTurn) {
+    this.#activeWriterCount -= 1
+    this.#completedWriteCount += 1
+    this.#isReadersTurn = this.#waitingReaders.size > 0
+    if (this.#isReadersTurn) {
       this.#wakeAfterRelease('read')
       this.#heldBackReaders.wakeAll('resume')
     }
@@ -214,12 +216,12 @@ export class ReadWriteOrder {
   }
 
   #notifyIfIdle(): void {
-    const active = this.#activeReaders + this.#activeWriters
-    const waiting =
+    const activeCount = this.#activeReaderCount + this.#activeWriterCount
+    const waitingCount =
       this.#waitingReaders.size +
       this.#waitingWriters.size +
       this.#heldBackReaders.size +
       this.#yieldingWriters.size
-    if (active + waiting === 0) this.#config.onIdle()
+    if (activeCount + waitingCount === 0) this.#config.onIdle()
   }
 }

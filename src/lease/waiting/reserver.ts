@@ -11,23 +11,23 @@ export const STARVATION_THRESHOLD_MS = 1_000
  * without a message.
  */
 export const RESERVED_RETRY_MS = 500
-/** How long a reservation outlives a dead waiter. */
+/** The TTL of a reservation, which limits how long it blocks others after its waiter has crashed. */
 const RESERVATION_TTL_MS = 2_000
 const REFRESH_INTERVAL_MS = 250
 /** How often a starving caller tries to take over a reservation from a caller that has waited longer. */
 const CHALLENGE_INTERVAL_MS = 500
 /**
- * After reserving or challenging for this long, a caller is probably behind a long-running holder and sends
- * less often.
+ * After a caller has held or competed for a reservation this long, it sends its reservation command less
+ * often, because the current holder is probably a long-running job.
  */
 const SLOW_AFTER_MS = 5_000
 const SLOW_INTERVAL_MS = 1_000
 /**
- * The shortest retry delay under a reservation. It is short because a released lock stays idle until the
- * reserving caller notices.
+ * The shortest retry delay of a caller that has the reservation. It is short because a released lock stays
+ * idle until that caller retries.
  */
 const MIN_RETRY_MS = 20
-/** How long a reservation first blocks other callers if no holder releases. */
+/** The initial time for which a reservation may block other callers while no holder releases. */
 const INITIAL_STALL_TIMEOUT_MS = 1_000
 /** The upper limit for the stall timeout while there is no evidence that holders ever release. */
 const MAX_STALL_WITHOUT_TURNOVER_MS = 5_000
@@ -59,8 +59,8 @@ export interface ReserverConfig {
 
 /**
  * Maintains the [reservation](../../engine/model/reservation.ts) that keeps the first caller of a local queue
- * from starving. Nothing is sent for a caller that was never overtaken, unless it is a writer behind readers
- * or has to poll for permits.
+ * from starving. No reservation is requested for a caller that was never overtaken, unless it is a writer
+ * behind readers or has to poll for permits.
  *
  *     idle ──overtaken, and has waited 1 s──▶ challenging ◀──a longer waiter has it──▶ reserved
  *       ▲                                          │                                      │
@@ -75,7 +75,7 @@ export class Reserver {
   #lastCommand: { readonly operation: ReservationSet; readonly atMs: number; answered: boolean } | undefined
   /** When the store confirmed this queue's reservation; undefined while the queue has none. */
   #reservedAtMs: number | undefined
-  /** When the first caller began to reserve or challenge. */
+  /** When the first caller first requested the reservation. */
   #beganAtMs: number | undefined
   #stallDetector: StallDetector | undefined
   #timer: Timer | undefined
@@ -93,7 +93,7 @@ export class Reserver {
   /** Records that another caller was served while the queue waited. */
   recordOvertaken(): void {
     this.#overtakenAtMs = this.#config.runtime.clock.now()
-    // The previous reservation may have just ended, so challenge at once.
+    // The previous reservation may have just ended, so request the reservation at once.
     this.#update(this.#reservedAtMs === undefined)
   }
 
@@ -101,9 +101,9 @@ export class Reserver {
    * Records whether readers block the waiting writer. Such a writer counts as overtaken, because it cannot
    * see new readers arrive.
    */
-  setBehindReaders(behind: boolean): void {
-    if (behind === this.#behindReaders) return
-    this.#behindReaders = behind
+  setBehindReaders(behindReaders: boolean): void {
+    if (behindReaders === this.#behindReaders) return
+    this.#behindReaders = behindReaders
     this.#update(false)
   }
 
@@ -135,13 +135,13 @@ export class Reserver {
     }
     const nowMs = this.#config.runtime.clock.now()
     const waitedMs = Math.floor(nowMs - head.startedMs)
-    const overtaken = this.#behindReaders || this.#overtakenAtMs >= head.startedMs
-    if (overtaken && waitedMs >= STARVATION_THRESHOLD_MS) {
+    const wasOvertaken = this.#behindReaders || this.#overtakenAtMs >= head.startedMs
+    if (wasOvertaken && waitedMs >= STARVATION_THRESHOLD_MS) {
       this.#refresh({ waitedMs, permits: this.#permitsToReserve(head, nowMs) }, nowMs, challenge)
       return
     }
     this.#cancelReservation()
-    if (overtaken) this.#startTimer(nowMs, STARVATION_THRESHOLD_MS - waitedMs)
+    if (wasOvertaken) this.#startTimer(nowMs, STARVATION_THRESHOLD_MS - waitedMs)
   }
 
   /**
@@ -149,15 +149,15 @@ export class Reserver {
    * value, so that only a smaller request can replace it.
    */
   #permitsToReserve({ permits }: ReservingWaiter, nowMs: number): number {
-    const ours = this.#reservedAtMs !== undefined
-    if (permits === 1 || (!ours && this.#stallDetector === undefined)) return permits
+    const isOurs = this.#reservedAtMs !== undefined
+    if (permits === 1 || (!isOurs && this.#stallDetector === undefined)) return permits
     const isWriter = permits === ALL_PERMITS
     this.#stallDetector ??= new StallDetector(
       nowMs,
       this.#config.runtime.settings.lockWatchdogTimeout,
       isWriter,
     )
-    this.#stallDetector.excludeDisplacedTime(nowMs, ours)
+    this.#stallDetector.excludeDisplacedTime(nowMs, isOurs)
     if (!this.#stallDetector.isSuspended(nowMs, this.#overtakenAtMs)) return permits
     // A writer admits readers again, but stays ahead of later writers.
     if (isWriter) return 1
@@ -165,16 +165,16 @@ export class Reserver {
   }
 
   #refresh(request: Pick<ReservationSet, 'waitedMs' | 'permits'>, nowMs: number, challenge: boolean): void {
-    const sent = this.#lastCommand
+    const command = this.#lastCommand
     const reservedAtMs = this.#reservedAtMs
     const intervalMs = this.#intervalMs(nowMs)
     // After a change of head, the stored wait of the previous head would block the new one, so resend at
     // once.
-    const outdated =
-      sent === undefined ||
-      request.waitedMs < sent.operation.waitedMs ||
-      request.permits !== sent.operation.permits
-    if (outdated || (sent.answered && (challenge || nowMs >= sent.atMs + intervalMs)))
+    const isOutdated =
+      command === undefined ||
+      request.waitedMs < command.operation.waitedMs ||
+      request.permits !== command.operation.permits
+    if (isOutdated || (command.answered && (challenge || nowMs >= command.atMs + intervalMs)))
       this.#send(request, nowMs)
     const dueMs = (this.#lastCommand?.atMs ?? nowMs) + intervalMs - nowMs
     const retryMs = reservedAtMs === undefined ? Infinity : Math.max(MIN_RETRY_MS, (nowMs - reservedAtMs) / 2)
@@ -198,14 +198,14 @@ export class Reserver {
       ...request,
       ttlMs: RESERVATION_TTL_MS,
     }
-    const sent = { operation, atMs: nowMs, answered: false }
-    this.#lastCommand = sent
-    const settle = (ours: boolean): void => {
-      sent.answered = true
-      if (this.#lastCommand !== sent || ours === (this.#reservedAtMs !== undefined)) return
-      this.#reservedAtMs = ours ? runtime.clock.now() : undefined
-      // Keep the stall detector: distant waiters can keep replacing each other's reservation, and each must
-      // still suspend it after a stall.
+    const command = { operation, atMs: nowMs, answered: false }
+    this.#lastCommand = command
+    const settle = (isOurs: boolean): void => {
+      command.answered = true
+      if (this.#lastCommand !== command || isOurs === (this.#reservedAtMs !== undefined)) return
+      this.#reservedAtMs = isOurs ? runtime.clock.now() : undefined
+      // Keep the stall detector. Waiters with high latency can keep replacing each other's reservation, and
+      // each of them must still suspend its reservation after a stall.
       this.#update(false)
     }
     const deadlineMs = nowMs + runtime.commands.timeoutMs
@@ -273,7 +273,7 @@ class StallDetector {
   #holdingBackSinceMs: number
   /** When another waiter was last seen to have the reservation; undefined while this queue has it. */
   #displacedAtMs: number | undefined
-  #maxFree = 0
+  #maxFreePermits = 0
   /**
    * Whether slow holders are known to release eventually. A permit count alone does not distinguish them from
    * one long job.
@@ -281,8 +281,8 @@ class StallDetector {
   #turnoverSeen: boolean
 
   /**
-   * If replies name the holder (`repliesNameHolders`), being overtaken proves that the previous holder has
-   * released.
+   * `repliesNameHolders` is true if the engine's replies identify the holder. Being overtaken then proves
+   * that the previous holder has released.
    */
   constructor(nowMs: number, maxTimeoutMs: number, repliesNameHolders: boolean) {
     this.#maxTimeoutMs = Math.max(maxTimeoutMs, MAX_STALL_WITHOUT_TURNOVER_MS)
@@ -295,23 +295,23 @@ class StallDetector {
     if (this.#stalledAtMs !== undefined || this.#displacedAtMs !== undefined) return
     // Only a new maximum of free permits is progress, because clients that ignore reservations make the count
     // go up and down. With no free permit, the reservation blocks no caller, so it need not time out.
-    if (free !== undefined && free > 0 && free <= this.#maxFree) return
+    if (free !== undefined && free > 0 && free <= this.#maxFreePermits) return
     this.#turnoverSeen ||= (free ?? 0) > 0 && nowMs - this.#holdingBackSinceMs > INITIAL_STALL_TIMEOUT_MS
-    this.#maxFree = Math.max(this.#maxFree, free ?? 0)
+    this.#maxFreePermits = Math.max(this.#maxFreePermits, free ?? 0)
     this.#phaseEndMs = nowMs + this.#timeoutMs
   }
 
   /** Pauses the stall timeout while another waiter has the reservation. */
-  excludeDisplacedTime(nowMs: number, ours: boolean): void {
+  excludeDisplacedTime(nowMs: number, isOurs: boolean): void {
     const displacedMs = this.#stalledAtMs === undefined ? nowMs - (this.#displacedAtMs ?? nowMs) : 0
     this.#phaseEndMs += displacedMs
     this.#holdingBackSinceMs += displacedMs
-    this.#displacedAtMs = ours ? undefined : nowMs
+    this.#displacedAtMs = isOurs ? undefined : nowMs
   }
 
   /**
-   * Whether smaller requests may reserve. The start of each suspension is left to the callers that were
-   * blocked.
+   * Whether smaller requests may take over the suspended reservation. They may not at the start of a
+   * suspension, so that the callers that were blocked can acquire first.
    */
   allowsSmallerReservations(nowMs: number): boolean {
     return nowMs >= (this.#stalledAtMs ?? Infinity) + INITIAL_STALL_TIMEOUT_MS
@@ -325,7 +325,7 @@ class StallDetector {
     else {
       this.#stalledAtMs = undefined
       this.#holdingBackSinceMs = nowMs
-      this.#maxFree = 0
+      this.#maxFreePermits = 0
       this.#timeoutMs = Math.min(
         2 * this.#timeoutMs,
         this.#turnoverSeen ? this.#maxTimeoutMs : MAX_STALL_WITHOUT_TURNOVER_MS,
@@ -336,7 +336,7 @@ class StallDetector {
   }
 }
 
-/** A grant whose end a queue can observe. */
+/** A grant that can notify a queue when it is released or lost. */
 export interface Releasable {
   /** Calls back when the release begins, or the grant is lost. */
   onceEnded(listener: () => void): void
@@ -350,49 +350,57 @@ export interface Releasable {
  *     closed ──large request refused, no member left──▶ open ──callers admitted, or it retries──▶ closed
  */
 export class BackfillRounds<W extends { readonly permits: number }> {
-  /** The callers of the current round, until they are refused or release. */
-  readonly #members = new Map<W, 'trying' | 'holding'>()
+  /**
+   * The small requests that were admitted in the current round. Each stays here until it is refused or
+   * releases its permits.
+   */
+  readonly #admittedCallers = new Map<W, 'trying' | 'holding'>()
   #canStart = false
-  /** Whether no member has tried or released since the large request's attempt began. */
+  /**
+   * Whether the large request's reply will show a reliable count of free permits: no admitted caller has
+   * tried or released since that attempt began.
+   */
   #countIsReliable = true
   /** Whether any round has started, which shows that the reservation holds back free permits. */
   #anyRoundStarted = false
 
   /** Whether a round may begin. */
   get canStart(): boolean {
-    return this.#canStart && this.#members.size === 0
+    return this.#canStart && this.#admittedCallers.size === 0
   }
 
   /** Adds a caller to the round. */
   admit(waiter: W): void {
-    this.#members.set(waiter, 'trying')
+    this.#admittedCallers.set(waiter, 'trying')
     this.#canStart = this.#countIsReliable = false
     this.#anyRoundStarted = true
   }
 
-  /** Records a grant. Returns whether the caller is a member. */
+  /** Records that a caller got its permits. Returns whether that caller was admitted in the current round. */
   recordGrant(waiter: W): boolean {
-    if (!this.#members.has(waiter)) return false
-    this.#members.set(waiter, 'holding')
+    if (!this.#admittedCallers.has(waiter)) return false
+    this.#admittedCallers.set(waiter, 'holding')
     return true
   }
 
-  /** Records the end of an attempt, which ends the membership unless it was granted. */
+  /** Records the end of an attempt. A caller that got no permits leaves the round. */
   recordAttemptEnd(waiter: W): void {
-    if (this.#members.get(waiter) === 'trying') this.#members.delete(waiter)
+    if (this.#admittedCallers.get(waiter) === 'trying') this.#admittedCallers.delete(waiter)
   }
 
-  /** Records that a member's grant is over. Returns whether that ends the round. */
+  /**
+   * Records that an admitted caller has released or lost its permits. Returns whether that ends the round.
+   */
   recordRelease(waiter: W): boolean {
-    if (!this.#members.delete(waiter)) return false
+    if (!this.#admittedCallers.delete(waiter)) return false
     this.#countIsReliable = false
-    return this.#members.size === 0
+    return this.#admittedCallers.size === 0
   }
 
   /** Records that the large request begins an attempt. */
   recordHeadAttempt(): void {
     this.#canStart = false
-    this.#countIsReliable = ![...this.#members.values()].includes('trying')
+    this.#countIsReliable = ![...this.#admittedCallers.values()].includes('trying')
   }
 
   /**
@@ -402,16 +410,19 @@ export class BackfillRounds<W extends { readonly permits: number }> {
    */
   recordHeadRefusal(free: number): number | undefined {
     if (!this.#countIsReliable) return undefined
-    this.#canStart = this.#members.size === 0
-    const total = [...this.#members.keys()].reduce((sum, { permits }) => sum + permits, free)
+    this.#canStart = this.#admittedCallers.size === 0
+    const total = [...this.#admittedCallers.keys()].reduce((sum, { permits }) => sum + permits, free)
     // A lease ends locally a little before the store frees its permits.
     return this.#anyRoundStarted && total < 1 ? undefined : total
   }
 
-  /** Turns the members into ordinary holders, so that one that never releases cannot prevent later rounds. */
+  /**
+   * Ends the round and stops tracking its callers, so that a caller that never releases cannot prevent later
+   * rounds.
+   */
   reset(): void {
-    if (this.#members.size > 0) this.#countIsReliable = false
-    this.#members.clear()
+    if (this.#admittedCallers.size > 0) this.#countIsReliable = false
+    this.#admittedCallers.clear()
     this.#canStart = this.#anyRoundStarted = false
   }
 }

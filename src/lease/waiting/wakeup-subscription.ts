@@ -14,8 +14,8 @@ export interface WakeupSubscriptionConfig {
 }
 
 /**
- * The subscription that wakes a local queue. All its callers share it, from the first wait until the last
- * caller leaves.
+ * The subscription that wakes a local queue. All callers in the queue share the subscription, from the first
+ * wait until the last caller leaves.
  */
 export class WakeupSubscription {
   readonly #config: WakeupSubscriptionConfig

@@ -21,18 +21,21 @@ interface HoldNode {
   readonly calls: LockCall[]
 }
 
-/** The calls already checked. Once is enough, because the last call to start waiting closes the cycle. */
+/**
+ * The calls already checked. One check per call is enough, because the last call to start waiting closes the
+ * cycle.
+ */
 const checkedCalls = new WeakSet<LockCall>()
 
 /**
  * Warns once about each deadlock within this process, as when two callers take two locks in opposite order.
  * Only calls made inside a callback of `using` or `lease.run` are known to hold a lock.
  */
-export function warnOfDeadlocks(waiting: readonly LockCall[]): void {
-  if (!waiting.some((call) => !checkedCalls.has(call) && call.callerPath !== undefined)) return
+export function warnOfDeadlocks(waitingCalls: readonly LockCall[]): void {
+  if (!waitingCalls.some((call) => !checkedCalls.has(call) && call.callerPath !== undefined)) return
   const nodes = new Map<string, HoldNode[]>()
-  for (const call of waiting) for (const holder of enclosingHolds(call)) addToGraph(nodes, holder, call)
-  for (const call of waiting) {
+  for (const call of waitingCalls) for (const hold of enclosingHolds(call)) addToGraph(nodes, hold, call)
+  for (const call of waitingCalls) {
     if (checkedCalls.has(call) || call.selfWaitChecked) continue
     checkedCalls.add(call)
     const cycle = findCycle(call, (from) => edgesFrom(from, nodes))
@@ -40,24 +43,27 @@ export function warnOfDeadlocks(waiting: readonly LockCall[]): void {
   }
 }
 
-function addToGraph(nodes: Map<string, HoldNode[]>, holder: Hold, call: LockCall): void {
-  const { name } = holder.target
+function addToGraph(nodes: Map<string, HoldNode[]>, hold: Hold, call: LockCall): void {
+  const { name } = hold.target
   const sameName = nodes.get(name) ?? []
   nodes.set(name, sameName)
-  const node = sameName.find((other) => other.holder === holder)
-  if (node === undefined) sameName.push({ holder, calls: [call] })
+  const node = sameName.find((candidate) => candidate.holder === hold)
+  if (node === undefined) sameName.push({ holder: hold, calls: [call] })
   else node.calls.push(call)
 }
 
 /** Returns the locks that the caller holds through enclosing callbacks. */
 export function enclosingHolds({ callerPath }: LockCall): ReadonlySet<Hold> {
-  const holders = new Set<Hold>()
+  const holds = new Set<Hold>()
   for (const step of leasesOn(callerPath?.entered))
-    if (step.lease?.live === true && typeOf(step.target).shared === undefined) holders.add(step.lease.hold)
-  return holders
+    if (step.lease?.live === true && typeOf(step.target).shared === undefined) holds.add(step.lease.hold)
+  return holds
 }
 
-/** The edges from a call, through each hold that blocks it, to the calls that wait under that hold. */
+/**
+ * Returns the edges of the wait-for graph that start at a call. Each edge leads to a hold that blocks the
+ * call, and on to a waiting call that was made while that hold's lock was held.
+ */
 function edgesFrom(
   call: LockCall,
   nodes: ReadonlyMap<string, readonly HoldNode[]>,
@@ -65,9 +71,11 @@ function edgesFrom(
   const { target, group } = call
   // A group call releases its partial grants, so it does not keep blocking others.
   if (group !== undefined) return []
-  return (nodes.get(target.name) ?? []).flatMap(({ holder, calls }) => {
-    const bothReads = typeOf(target).isReadLock === true && typeOf(holder.target).isReadLock === true
-    return sameLock(holder.target, target) && !bothReads ? calls.map((next) => ({ call, holder, next })) : []
+  return (nodes.get(target.name) ?? []).flatMap(({ holder: hold, calls }) => {
+    const bothReads = typeOf(target).isReadLock === true && typeOf(hold.target).isReadLock === true
+    return sameLock(hold.target, target) && !bothReads
+      ? calls.map((next) => ({ call, holder: hold, next }))
+      : []
   })
 }
 
@@ -76,14 +84,14 @@ function findCycle(
   start: LockCall,
   edgesOf: (call: LockCall) => readonly (WaitEdge & { readonly next: LockCall })[],
 ): readonly WaitEdge[] | undefined {
-  const seen = new Set<LockCall>()
+  const visitedCalls = new Set<LockCall>()
   const walk = (call: LockCall, path: readonly WaitEdge[]): readonly WaitEdge[] | undefined => {
-    if (seen.has(call) || path.length === MAX_CYCLE_LENGTH) return undefined
-    seen.add(call)
+    if (visitedCalls.has(call) || path.length === MAX_CYCLE_LENGTH) return undefined
+    visitedCalls.add(call)
     for (const { next, ...edge } of edgesOf(call)) {
       if (next === start) return [...path, edge]
-      const found = walk(next, [...path, edge])
-      if (found !== undefined) return found
+      const cyclePath = walk(next, [...path, edge])
+      if (cyclePath !== undefined) return cyclePath
     }
     return undefined
   }
@@ -97,11 +105,11 @@ function warnOfCycle(cycle: readonly WaitEdge[]): void {
     call.takeSelfWaitCheck(0)
     call.markWarned()
   }
-  const descriptions = cycle.map(({ call, holder }, i) => {
+  const descriptions = cycle.map(({ call, holder: hold }, i) => {
     // Each caller holds the lock that the previous call waits for.
-    const outer = cycle.at(i - 1)?.holder ?? holder
+    const heldLock = cycle.at(i - 1)?.holder ?? hold
     return printable(
-      `'${call.displayName}' at ${String(call.site ?? SITE_NOT_CAPTURED)} while holding '${outer.target.displayName}'`,
+      `'${call.displayName}' at ${String(call.site ?? SITE_NOT_CAPTURED)} while holding '${heldLock.target.displayName}'`,
     )
   })
   const message =

@@ -27,7 +27,7 @@ export function registerRuntime(runtime: LockRuntime): void {
 /** The call site at which this process acquired a lock as `owner`, if it did. */
 function callSiteOfOwner(owner: string): string | undefined {
   const runtime = runtimes.get(owner.slice(0, owner.indexOf(':')))?.deref()
-  const hold = runtime?.watchdog.holds().find((held) => held.owner === owner)
+  const hold = runtime?.watchdog.holds().find((candidate) => candidate.owner === owner)
   if (hold === undefined) return undefined
   const origins = hold.leases.flatMap((lease) => (lease instanceof HeldLease ? (lease.origin ?? []) : []))
   return String(origins[0] ?? SITE_NOT_CAPTURED)
@@ -48,24 +48,28 @@ export async function describeHolders(runtime: LockRuntime, call: LockCall): Pro
       status: await describeLock(member.runtime, member.target),
     })),
   )
-  const held = statuses
+  const heldDescriptions = statuses
     .filter(({ status }) => status !== NOT_HELD)
     .map(({ displayName, status }) => `'${printable(displayName)}', which ${status}`)
-  return held.length === 0 ? NOT_HELD : `needs ${held.join('; and ')}`
+  return heldDescriptions.length === 0 ? NOT_HELD : `needs ${heldDescriptions.join('; and ')}`
 }
 
 async function describeLock(runtime: HolderInfoRuntime, target: Target): Promise<string> {
   // For a read/write lock, the caller may be blocked by the other side.
-  const opposite = OPPOSITE_SIDE[target.type]
-  const seen =
+  const oppositeSide = OPPOSITE_SIDE[target.type]
+  const snapshot =
     (await inspectHolders(runtime, target)) ??
-    (opposite === undefined ? undefined : await inspectHolders(runtime, { ...target, type: opposite }))
-  if (seen === undefined) return NOT_HELD
-  const owners = [...seen.holders.keys()]
-  const listed = await Promise.all(owners.slice(0, MAX_LISTED).map((owner) => describeOwner(runtime, owner)))
-  const more = owners.length > MAX_LISTED ? ` and ${String(owners.length - MAX_LISTED)} more` : ''
-  const ttl = seen.ttlMs < 0 ? 'no TTL' : `TTL ${String(seen.ttlMs)} ms`
-  return `is held by ${listed.join(', ')}${more} (${ttl})`
+    (oppositeSide === undefined
+      ? undefined
+      : await inspectHolders(runtime, { ...target, type: oppositeSide }))
+  if (snapshot === undefined) return NOT_HELD
+  const owners = [...snapshot.holders.keys()]
+  const descriptions = await Promise.all(
+    owners.slice(0, MAX_LISTED).map((owner) => describeOwner(runtime, owner)),
+  )
+  const moreSuffix = owners.length > MAX_LISTED ? ` and ${String(owners.length - MAX_LISTED)} more` : ''
+  const ttl = snapshot.ttlMs < 0 ? 'no TTL' : `TTL ${String(snapshot.ttlMs)} ms`
+  return `is held by ${descriptions.join(', ')}${moreSuffix} (${ttl})`
 }
 
 async function describeOwner({ holderInfoCache }: HolderInfoRuntime, owner: string): Promise<string> {

@@ -38,7 +38,8 @@ export function warnIfCloseBlocks(runtime: LockRuntime): () => void {
           `${describeLeftOpen(runtime) ?? 'close() is waiting for running work to end'}. ${CLOCK_STOPPED}`,
         )
     }
-    // A manual clock's timers do not keep the process alive, so it would exit without a message.
+    // A manual clock's timers do not keep the process alive, so use the system clock; otherwise the process
+    // would exit without the warning.
     timers.add(systemClock.setTimer(check, WARN_AFTER_MS, true))
   }
   timers.add(clock.setTimer(() => report(describeLeftOpen(runtime)), WARN_AFTER_MS, false))
@@ -47,13 +48,14 @@ export function warnIfCloseBlocks(runtime: LockRuntime): () => void {
 }
 
 function describeLeftOpen(runtime: LockRuntime): string | undefined {
-  const open = [...leftOpen(runtime)]
-  if (open.length === 0) return undefined
-  const rest = open.length > MAX_LISTED ? `, and ${String(open.length - MAX_LISTED)} more` : ''
-  return `close() is waiting for leases or permits from acquire() that were not released: ${open.slice(0, MAX_LISTED).join(', ')}${rest}`
+  const descriptions = [...describeOpenGrants(runtime)]
+  if (descriptions.length === 0) return undefined
+  const moreSuffix =
+    descriptions.length > MAX_LISTED ? `, and ${String(descriptions.length - MAX_LISTED)} more` : ''
+  return `close() is waiting for leases or permits from acquire() that were not released: ${descriptions.slice(0, MAX_LISTED).join(', ')}${moreSuffix}`
 }
 
-function* leftOpen({ watchdog, openPermits }: LockRuntime): Iterable<string> {
+function* describeOpenGrants({ watchdog, openPermits }: LockRuntime): Iterable<string> {
   for (const { leases } of watchdog.holds())
     for (const lease of leases)
       if (lease instanceof HeldLease && lease.origin !== undefined && !lease.running)
@@ -65,7 +67,7 @@ function* leftOpen({ watchdog, openPermits }: LockRuntime): Iterable<string> {
 /** How long a grant from `acquire()` may go unchecked by its holder before a warning. */
 const FORGOTTEN_AFTER_MS = 300_000
 
-/** The call sites already reported, so that each gets one warning. */
+/** The call sites already reported, so that each site gets only one warning. */
 const reportedSites = new Set<string>()
 
 /** Warns about leases that keep being renewed although their holder has not checked them for a long time. */
@@ -85,8 +87,8 @@ export function warnOfForgottenLeases({ grantedAtMs, leases }: Hold, nowMs: numb
 /**
  * Warns about unleased permits held for a long time. They never expire, so only their holder can free them.
  */
-export function warnOfForgottenPermits(open: Iterable<UnleasedPermits>, nowMs: number): void {
-  for (const { running, grantedAtMs, displayName, origin } of open)
+export function warnOfForgottenPermits(openGrants: Iterable<UnleasedPermits>, nowMs: number): void {
+  for (const { running, grantedAtMs, displayName, origin } of openGrants)
     if (!running && nowMs - grantedAtMs >= FORGOTTEN_AFTER_MS)
       warnOfForgotten({ subject: `A permit of '${displayName}'`, displayName, origin }, '')
 }

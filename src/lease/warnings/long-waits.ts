@@ -26,7 +26,7 @@ export class WaitMonitor {
   readonly #calls: () => readonly Call[]
   readonly #periodicCheck: PeriodicCheck
   /** The objects whose holders are currently being fetched. */
-  readonly #describing = new Set<string>()
+  readonly #keysBeingDescribed = new Set<string>()
   /** Stops listening for the client to close. Listening starts with the first wait. */
   #unsubscribe: (() => void) | undefined
 
@@ -62,9 +62,9 @@ export class WaitMonitor {
   #check(): boolean {
     this.#failCallsOnClosedClients()
     const calls = this.#calls().filter(({ parent, fired }) => parent === undefined && !fired)
-    const waiting = calls.filter((call) => call instanceof LockCall)
-    warnOfDeadlocks(waiting.filter(({ waitedMs }) => waitedMs >= CHECK_INTERVAL_MS))
-    checkForSelfWaits(this.#runtime, waiting)
+    const lockCalls = calls.filter((call) => call instanceof LockCall)
+    warnOfDeadlocks(lockCalls.filter(({ waitedMs }) => waitedMs >= CHECK_INTERVAL_MS))
+    checkForSelfWaits(this.#runtime, lockCalls)
     for (const group of this.#groupLongWaits(calls)) void this.#warn(group)
     if (calls.length > 0) return true
     this.#unsubscribe?.()
@@ -80,7 +80,7 @@ export class WaitMonitor {
     if (longWait === 0) return []
     const groups = new Map<string, Call[]>()
     for (const call of calls) {
-      if (call.warned || call.waitsIndefinitely || this.#describing.has(keyOf(call))) continue
+      if (call.warned || call.waitsIndefinitely || this.#keysBeingDescribed.has(keyOf(call))) continue
       const group = groups.get(keyOf(call))
       if (group !== undefined) group.push(call)
       // Calls are ordered by age, so each group starts with its longest waiter.
@@ -93,20 +93,22 @@ export class WaitMonitor {
     const [first] = group
     if (first === undefined) return
     const { objectKind, displayName } = first
-    this.#describing.add(keyOf(first))
-    const describing =
+    this.#keysBeingDescribed.add(keyOf(first))
+    const pendingDescription =
       first instanceof LockCall ? describeHolders(this.#runtime, first) : first.describeBlocker(this.#runtime)
-    const status = await describing.catch((error: unknown) => `could not be inspected (${String(error)})`)
-    this.#describing.delete(keyOf(first))
+    const status = await pendingDescription.catch(
+      (error: unknown) => `could not be inspected (${String(error)})`,
+    )
+    this.#keysBeingDescribed.delete(keyOf(first))
     // The call may have ended meanwhile. A later check then reports the next waiter.
     if (first.ended || first.fired) return
     for (const call of group) call.markWarned()
     const sites = [...new Set(group.map(({ site }) => String(site ?? SITE_NOT_CAPTURED)))]
-    const others = group.length > 1 ? ` (${String(group.length)} calls in this process)` : ''
+    const callCountSuffix = group.length > 1 ? ` (${String(group.length)} calls in this process)` : ''
     const seconds = String(Math.round(first.waitedMs / 1_000))
     const message =
-      `Waiting for ${objectKind} '${displayName}' for ${seconds} s at ${sites.slice(0, MAX_LISTED_SITES).join(', ')}${others}: it ${status}. ` +
-      orderHint(first) +
+      `Waiting for ${objectKind} '${displayName}' for ${seconds} s at ${sites.slice(0, MAX_LISTED_SITES).join(', ')}${callCountSuffix}: it ${status}. ` +
+      lockOrderAdvice(first) +
       'If such waits are expected, raise the longWait option, or set it to 0 to turn this warning off'
     diagnose(displayName, 'long-wait', message)
     warn('HOLDFAST_LONG_WAIT', message, displayName)
@@ -125,16 +127,16 @@ export class WaitMonitor {
 
 /**
  * Returns advice on lock order if the caller holds other locks. A deadlock between two processes cannot be
- * detected, because each sees only its own half.
+ * detected, because each process sees only its own locks and waits.
  */
-function orderHint(call: Call): string {
-  const enclosing =
+function lockOrderAdvice(call: Call): string {
+  const heldLockNames =
     call instanceof LockCall
       ? [...enclosingHolds(call)].map(({ target }) => `'${printable(target.displayName)}'`)
       : []
-  return enclosing.length === 0
+  return heldLockNames.length === 0
     ? ''
-    : `The caller holds ${enclosing.join(', ')}. If the holder of '${call.displayName}' is waiting for that, this is a deadlock: ` +
+    : `The caller holds ${heldLockNames.join(', ')}. If the holder of '${call.displayName}' is waiting for that, this is a deadlock: ` +
         'acquire locks in the same order everywhere, or together with multiLock(). '
 }
 

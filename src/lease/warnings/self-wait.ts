@@ -19,14 +19,14 @@ const REMEDY = {
  * from `acquire()`, or the permits of an outer lease. If the holder awaits that call, it is deadlocked.
  */
 export function checkForSelfWaits(runtime: LockRuntime, calls: readonly LockCall[]): void {
-  const checked = new Set<string>()
+  const checkedKeys = new Set<string>()
   for (const call of calls) {
     if (!call.takeSelfWaitCheck(runtime.settings.lockWatchdogTimeout)) continue
     // Check only the first waiter for each lock, because scanning all holds is slow.
     const { objectKind, target } = call
     const key = `${objectKind} ${target.name}`
-    if (!checked.has(key)) checkCall(runtime, call)
-    checked.add(key)
+    if (!checkedKeys.has(key)) checkCall(runtime, call)
+    checkedKeys.add(key)
   }
 }
 
@@ -41,9 +41,9 @@ function checkCall(runtime: LockRuntime, call: LockCall): void {
 export function warnOfSelfWait(call: Call, holder: Pick<HeldLease, 'running' | 'origin'>): void {
   call.markWarned()
   const { displayName, objectKind } = call
-  const how = holder.running ? 'acquired' : 'taken by acquire()'
+  const acquiredText = holder.running ? 'acquired' : 'taken by acquire()'
   const message =
-    `Waiting for ${objectKind} '${displayName}' at ${String(call.site ?? SITE_NOT_CAPTURED)}, which this process already holds, ${how} at ${String(holder.origin)}. ` +
+    `Waiting for ${objectKind} '${displayName}' at ${String(call.site ?? SITE_NOT_CAPTURED)}, which this process already holds, ${acquiredText} at ${String(holder.origin)}. ` +
     `If the holder awaits this call, ${REMEDY[objectKind === 'semaphore' ? objectKind : 'lock']}`
   diagnose(displayName, 'self-wait', message)
   warn('HOLDFAST_SELF_WAIT', message, displayName)
@@ -51,7 +51,7 @@ export function warnOfSelfWait(call: Call, holder: Pick<HeldLease, 'running' | '
 
 /**
  * Finds a lease from `acquire()` on any lock that the call wants. Leases with a running callback are skipped,
- * because the scope already covers them.
+ * because waits inside a callback are detected through the async context.
  */
 function findManualLease(runtime: LockRuntime, { target, group }: LockCall): HeldLease | undefined {
   for (const member of group?.locks ?? [{ runtime, target }])
@@ -89,8 +89,8 @@ function findPermitLease(
 ): HeldLease | undefined {
   for (const step of leasesOn(callerPath?.entered))
     if (step.lease?.live === true && sameLock(step.target, target)) return step.lease
-  const manual = blockingLeases({ runtime, target }).filter(isManual)
+  const manualLeases = blockingLeases({ runtime, target }).filter(isManual)
   const total = permitCount?.total ?? target.total ?? Infinity
-  const held = manual.reduce((sum, { hold }) => sum + hold.owner.split(',').length, 0)
-  return total - held < permits ? manual[0] : undefined
+  const heldPermitCount = manualLeases.reduce((sum, { hold }) => sum + hold.owner.split(',').length, 0)
+  return total - heldPermitCount < permits ? manualLeases[0] : undefined
 }

@@ -41,7 +41,7 @@ export class LocalPermitLeases {
   /** Marks the leases as lost: the permits are gone. */
   markLost(): void {
     for (const hold of this.#holds) {
-      // The caller already knows, so skip the warning about an unnoticed loss.
+      // The caller released the permit itself, so skip the warning about an unnoticed loss.
       for (const lease of leasesOf(hold)) lease.muteLossWarning()
       hold.markOwnerMissing()
     }
@@ -65,8 +65,8 @@ export class LocalPermitLeases {
   }
 
   /**
-   * Records that the permit expires `ttlMs` after the request. Only a single-permit lease can be extended by
-   * this.
+   * Records that the permit expires `ttlMs` after the request. This can extend a lease only if the lease has
+   * a single permit.
    */
   recordNewTtl(ttlMs: number): void {
     for (const hold of this.#holds) {

@@ -352,13 +352,13 @@ export class PermitSemaphoreImpl
 
   async #releaseAllOrThrow(ids: readonly string[]): Promise<void> {
     const { released, once } = await this.#sendRelease(ids, true)
-    // If the command was resent, an earlier copy may have released the permits.
+    // If the command was resent, an earlier copy of it may have released the permits.
     if (released === 0 && once) throw new NotHeldError(this.name, notHeldMessage(ids, this.name))
   }
 
   async #sendRelease(
     ids: readonly string[],
-    all: boolean,
+    allOrNone: boolean,
   ): Promise<{ readonly released: number; readonly once: boolean }> {
     const leases = new LocalPermitLeases(this.#runtime, this.#target, ids)
     const deliveries: Delivery[] = []
@@ -366,13 +366,18 @@ export class PermitSemaphoreImpl
     try {
       const reply = await queryTarget(this.#runtime, this.#subject, (delivery, sendOptions) => {
         deliveries.push(delivery)
-        const operation = { op: 'permits.releaseByIds', name: this.#target.name, ids, all } as const
+        const operation = {
+          op: 'permits.releaseByIds',
+          name: this.#target.name,
+          ids,
+          all: allOrNone,
+        } as const
         return this.#runtime.commands.send(operation, delivery, sendOptions)
       })
-      const none = this.#reportIfUnpublished(reply).outcome === 'none'
+      const noneReleased = this.#reportIfUnpublished(reply).outcome === 'none'
       // If an all-or-none release of several permits was refused, some may still be held.
-      if (!none || !all || ids.length === 1) leases.markLost()
-      return { released: reply.outcome === 'none' ? 0 : reply.number, once: sentOnce(deliveries) }
+      if (!noneReleased || !allOrNone || ids.length === 1) leases.markLost()
+      return { released: reply.outcome === 'none' ? 0 : reply.number, once: wasSentOnce(deliveries) }
     } finally {
       leases.recheck()
     }
@@ -425,9 +430,9 @@ function asPermitLease(result: HeldLease | Busy): HeldPermitLease | TooFewPermit
   throw new TypeError('The lease is not a permit lease')
 }
 
-function sentOnce(deliveries: readonly Delivery[]): boolean {
-  const sent = deliveries.filter(({ sends }) => sends > 0)
-  return sent.length === 1 && sent.every(({ atMostOnce: once }) => once)
+function wasSentOnce(deliveries: readonly Delivery[]): boolean {
+  const sentDeliveries = deliveries.filter(({ sends }) => sends > 0)
+  return sentDeliveries.length === 1 && sentDeliveries.every(({ atMostOnce: once }) => once)
 }
 
 function notHeldMessage(ids: readonly string[], name: string): string {

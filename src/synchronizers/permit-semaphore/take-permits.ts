@@ -45,16 +45,17 @@ async function tryPermits(runtime: LockRuntime, call: LockCall): Promise<HeldLea
 
 /**
  * With the `permits` option, rejects a request above the total, which would wait forever. A total of 0 or
- * less means paused, so requests within the option still wait.
+ * less means that the semaphore is paused, so a request that does not exceed the option still waits.
  */
 function rejectIfAboveTotal(target: Target, permits: number, total: number): void {
-  const { total: option } = target
-  if (option === undefined || permits <= total || (permits <= option && total < 1)) return
-  const why =
-    permits > option
+  const { total: configuredPermits } = target
+  if (configuredPermits === undefined || permits <= total || (permits <= configuredPermits && total < 1))
+    return
+  const advice =
+    permits > configuredPermits
       ? ''
-      : `; the permits option (${String(option)}) does not change an existing total: call set()`
+      : `; the permits option (${String(configuredPermits)}) does not change an existing total: call set()`
   throw new RangeError(
-    `permits must not be more than semaphore '${target.displayName}' has in all (${String(total)}), but is ${String(permits)}${why}`,
+    `permits must not be more than semaphore '${target.displayName}' has in all (${String(total)}), but is ${String(permits)}${advice}`,
   )
 }

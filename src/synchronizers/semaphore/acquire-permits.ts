@@ -88,9 +88,9 @@ export async function acquirePermits(
   const { subject, options } = acquisition
   admit(runtime, { displayName: subject.displayName, options })
   const call = new PermitCall(runtime, acquisition)
-  const take = options.waitTimeMs === 0 ? tryOnce : waitInQueue
+  const acquireFn = options.waitTimeMs === 0 ? tryOnce : waitInQueue
   const work = async (): Promise<HeldPermits | TooFewPermits> =>
-    finishCall(runtime, call, await take(runtime, call))
+    finishCall(runtime, call, await acquireFn(runtime, call))
   try {
     return await runCall(runtime, call, work)
   } finally {
@@ -121,8 +121,8 @@ async function attemptFromQueue(
   if (heldBack === true) return { grant: undefined, free: 0, nextExpiryMs: RESERVED_RETRY_MS }
   if (left === undefined) {
     if (call.takeSelfWaitCheck(runtime.settings.lockWatchdogTimeout)) {
-      const own = await findBlockingOwnGrant(runtime, call)
-      if (own !== undefined) warnOfSelfWait(call, own)
+      const blockingGrant = await findBlockingOwnGrant(runtime, call)
+      if (blockingGrant !== undefined) warnOfSelfWait(call, blockingGrant)
     }
     return { grant: undefined, free: call.available ?? 0, nextExpiryMs: Infinity }
   }
@@ -139,15 +139,15 @@ async function findBlockingOwnGrant(
   { openPermits }: LockRuntime,
   call: PermitCall,
 ): Promise<HeldPermits | undefined> {
-  const awaiting = await awaitingFunctionNames()
-  const held = [...openPermits.open()]
+  const awaitingNames = await awaitingFunctionNames()
+  const ownGrants = [...openPermits.open()]
     .filter((grant) => grant instanceof HeldPermits)
     .filter(({ displayName }) => displayName === call.displayName)
-  const enclosing = held.find(({ frame }) => frame !== undefined && awaiting.has(frame.name))
-  if (enclosing !== undefined || call.initial < 0) return enclosing
-  const manualGrants = held.filter(({ running }) => !running)
-  const left = manualGrants.reduce((rest, { permits }) => rest - permits, call.initial)
-  return left < call.permits ? manualGrants[0] : undefined
+  const enclosingGrant = ownGrants.find(({ frame }) => frame !== undefined && awaitingNames.has(frame.name))
+  if (enclosingGrant !== undefined || call.initial < 0) return enclosingGrant
+  const manualGrants = ownGrants.filter(({ running }) => !running)
+  const remainingPermits = manualGrants.reduce((rest, { permits }) => rest - permits, call.initial)
+  return remainingPermits < call.permits ? manualGrants[0] : undefined
 }
 
 /** Makes one attempt. `left` is absent if too few permits were free, or if they are reserved. */
@@ -210,8 +210,8 @@ async function send(
     )
   } catch (error) {
     if (error instanceof EngineError && error.shortfall !== undefined) {
-      // The permits were taken but not replicated, so a failover could forget them. Undo, and use a new
-      // request.
+      // The permits were taken but not replicated, so a failover could forget them. Undo the request, and use
+      // a new request ID.
       replaceRequest(runtime, call)
     } else if (delivery.sends > 0 && maybeApplied(error))
       call.outcomeUnknownSinceMs ??= delivery.firstSentAtMs

@@ -13,7 +13,7 @@ import {
   type RequestTarget,
 } from '../../lease/commands/request.js'
 
-/** How long an unanswered release is retried in the background, unless a copy was already sent. */
+/** How long an unanswered release is retried in the background, if it has not been sent yet. */
 const RELEASE_RETRY_MS = 300_000
 
 /** A handle to acquired permits. They have no lease: if this process dies, they are lost. */
@@ -62,16 +62,16 @@ export class HeldPermits implements SemaphoreGrant, UnleasedPermits, RunnableLea
   frame: HolderFrame | undefined = undefined
   #onRelease: (() => void) | undefined = undefined
   readonly #runtime: LockRuntime
-  readonly #acquired: AcquiredPermits
+  readonly #acquiredPermits: AcquiredPermits
   readonly grantedAtMs: number
   readonly origin: CallSite | string
-  #release: Promise<GiveBackOutcome> | undefined
+  #releasePromise: Promise<GiveBackOutcome> | undefined
 
   constructor(runtime: LockRuntime, acquired: AcquiredPermits) {
     this.permits = acquired.permits
     this.request = acquired.request
     this.#runtime = runtime
-    this.#acquired = acquired
+    this.#acquiredPermits = acquired
     this.grantedAtMs = runtime.clock.now()
     this.origin = acquired.origin ?? SITE_NOT_CAPTURED
     runtime.openPermits.add(this)
@@ -82,7 +82,7 @@ export class HeldPermits implements SemaphoreGrant, UnleasedPermits, RunnableLea
   }
 
   get displayName(): string {
-    return this.#acquired.subject.displayName
+    return this.#acquiredPermits.subject.displayName
   }
 
   /** The name of the semaphore, under the property name that `RunnableLease` requires. */
@@ -107,7 +107,7 @@ export class HeldPermits implements SemaphoreGrant, UnleasedPermits, RunnableLea
   }
 
   get released(): boolean {
-    return this.#release !== undefined
+    return this.#releasePromise !== undefined
   }
 
   /** What `JSON.stringify` and loggers show. */
@@ -115,12 +115,15 @@ export class HeldPermits implements SemaphoreGrant, UnleasedPermits, RunnableLea
     return { semaphore: this.semaphore, permits: this.permits, released: this.released }
   }
 
-  /** An arrow function, so that it can be passed as a callback: `promise.finally(grant.release)`. */
+  /**
+   * Releases the permits. The function is bound, so it can be passed as a callback:
+   * `promise.finally(grant.release)`.
+   */
   readonly release = (): Promise<GiveBackOutcome> => {
-    if (this.#release !== undefined) return this.#release
-    this.#release = this.#sendRelease().then((outcome) => this.#publishRelease(outcome))
+    if (this.#releasePromise !== undefined) return this.#releasePromise
+    this.#releasePromise = this.#sendRelease().then((outcome) => this.#publishRelease(outcome))
     this.#onRelease?.()
-    return this.#release
+    return this.#releasePromise
   }
 
   /** Calls back when the release begins. */
@@ -145,15 +148,18 @@ export class HeldPermits implements SemaphoreGrant, UnleasedPermits, RunnableLea
   async #sendRelease(): Promise<GiveBackOutcome> {
     const runtime = this.#runtime
     const { clock, commands } = runtime
-    const repeated = new RetriedRequest(runtime, releaseCommand(runtime, this.#acquired))
+    const retriedRelease = new RetriedRequest(runtime, releaseCommand(runtime, this.#acquiredPermits))
     runtime.beginRelease()
     try {
-      return releaseOutcome(this.semaphore, await repeated.sendUntil(clock.now() + commands.timeoutMs, true))
+      return releaseOutcome(
+        this.semaphore,
+        await retriedRelease.sendUntil(clock.now() + commands.timeoutMs, true),
+      )
     } catch {
       runtime.compensations.background(
         this.semaphore,
         'A release of permits got no reply and is being retried',
-        () => repeated.sendUntil(clock.now() + RELEASE_RETRY_MS, false),
+        () => retriedRelease.sendUntil(clock.now() + RELEASE_RETRY_MS, false),
       )
       return 'unknown'
     } finally {

@@ -33,13 +33,13 @@ export function releaseInBatches(leases: readonly HeldLease[]): readonly Promise
     }),
   )
   for (const batch of [...groups.values()].flatMap(splitIntoBatches)) {
-    const releasing = limiter.run(
+    const batchOutcomes = limiter.run(
       () => releaseBatch(batch),
       batch.length,
       (results) => results.some(isUnknown),
     )
     batch.forEach(({ settle }, i) => {
-      settle(releasing.then((results) => results[i] ?? 'unknown'))
+      settle(batchOutcomes.then((results) => results[i] ?? 'unknown'))
     })
   }
   return outcomes
@@ -87,15 +87,12 @@ function sendMultiRelease(
         outcomeOfRelease(hold, { outcome: results[i] ?? 'gone' }, { delivery, nowMs }),
       )
     },
-    // Retry each hold separately. The copied delivery remembers that the batch may have been sent.
+    // Retry each hold separately. Each retry gets a copy of `delivery`, which records that the batch may have
+    // been sent.
     (error: unknown) =>
       Promise.all(
         batch.map(({ hold }) =>
-          retryRelease(
-            { runtime, hold, tombstoneMs, delivery: { ...delivery } },
-            sendOptions,
-            error,
-          ),
+          retryRelease({ runtime, hold, tombstoneMs, delivery: { ...delivery } }, sendOptions, error),
         ),
       ),
   )

@@ -29,13 +29,13 @@ export async function acquireAll(
   request: MultiAcquireRequest,
 ): Promise<HeldMultiLease | Busy> {
   const { displayName, members, options } = request
-  const reentered = admit(runtime, request, () => findMemberToReenter(request))
-  // A red lock among the members tracks its own servers.
+  const reenteredMember = admit(runtime, request, () => findMemberToReenter(request))
+  // Leave out members that are red locks: each of them tracks its own servers.
   const locks = members.filter(({ quorumKey }) => quorumKey === undefined)
   const call = new LockCall({ type: 'lock', name: displayName, displayName }, options, {
     clock: runtime.clock,
     owner: runtime.newOwner(),
-    nested: reentered !== undefined,
+    nested: reenteredMember !== undefined,
     blockingLease:
       options.within === undefined
         ? members.map((member) => member.blockingLease()).find(Boolean)
@@ -44,11 +44,11 @@ export async function acquireAll(
   })
   scheduleSelfWaitWarning(runtime, call)
   return runCall(runtime, call, async () => {
-    const acquired = await new MultiLockRounds(runtime, request.acquireOrder, call).run()
+    const memberLeases = await new MultiLockRounds(runtime, request.acquireOrder, call).run()
     return deliverGroupResult(
       runtime,
       call,
-      acquired instanceof Busy ? acquired : createMultiLease(runtime, request, acquired),
+      memberLeases instanceof Busy ? memberLeases : createMultiLease(runtime, request, memberLeases),
     )
   })
 }
@@ -70,8 +70,8 @@ function findMemberToReenter({
   options: { within },
 }: MultiAcquireRequest): GroupMember | undefined {
   if (within === undefined) return members.find((member) => member.wouldReenter())
-  const named = members.find((member) => member.findOwnLease(within) !== undefined)
-  if (named !== undefined) return named
+  const memberOfWithin = members.find((member) => member.findOwnLease(within) !== undefined)
+  if (memberOfWithin !== undefined) return memberOfWithin
   throw new TypeError(
     `within must be a lease of '${displayName}' or of one of its members, from the same Holdfast instance`,
   )
@@ -80,10 +80,10 @@ function findMemberToReenter({
 function createMultiLease(
   runtime: LockRuntime,
   request: MultiAcquireRequest,
-  acquired: MemberLeases,
+  memberLeases: MemberLeases,
 ): HeldMultiLease {
   const { displayName, members, options } = request
-  const leases = members.flatMap((member) => acquired.get(member) ?? [])
+  const leases = members.flatMap((member) => memberLeases.get(member) ?? [])
   const owner = leases[0]?.owner ?? ''
   return new HeldMultiLease(
     runtime,

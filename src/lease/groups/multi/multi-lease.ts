@@ -74,9 +74,9 @@ export class HeldMultiLease extends GroupLease implements MultiLease {
 
   override async ensureTtl(ms: number): Promise<void> {
     const results = await Promise.allSettled(mapLimited(this.members, (member) => member.ensureTtl(ms)))
-    const failed = results.filter((result) => result.status === 'rejected')
-    if (failed.length > 0) this.assertLive()
-    for (const { reason } of failed) if (reason instanceof LeaseLostError) throw reason
-    for (const { reason } of failed) throw reason
+    const failures = results.filter((result) => result.status === 'rejected')
+    if (failures.length > 0) this.assertLive()
+    for (const { reason } of failures) if (reason instanceof LeaseLostError) throw reason
+    for (const { reason } of failures) throw reason
   }
 }

@@ -19,8 +19,8 @@ export interface MemberFailure {
 interface MultiLockWaiter {
   readonly call: LockCall
   /**
-   * The caller's view of its servers, from its last attempt or from callers ahead of it. Kept per caller,
-   * because each may need different servers.
+   * The outage state of the servers that this caller needs, learned from its last attempt or from callers
+   * ahead of it. Each caller has its own, because callers may need different servers.
    */
   readonly outage: Outage<MemberFailure>
   readonly keys: ReadonlySet<string>
@@ -64,12 +64,12 @@ export class MultiLockQueue {
   ): (() => void) | Promise<(() => void) | undefined> {
     const keys = new Set(members.map(keyOf))
     const waiter: MultiLockWaiter = { call, outage, keys }
-    const unblocked = this.#isUnblocked(waiter)
+    const isUnblocked = this.#isUnblocked(waiter)
     this.#waiters.push(waiter)
     const leave = (): void => {
       this.#leave(waiter)
     }
-    return unblocked ? leave : this.#waitForTurn(waiter, leave)
+    return isUnblocked ? leave : this.#waitForTurn(waiter, leave)
   }
 
   async #waitForTurn(waiter: MultiLockWaiter, leave: () => void): Promise<(() => void) | undefined> {
@@ -83,22 +83,22 @@ export class MultiLockQueue {
     return undefined
   }
 
-  /** Whether no caller ahead of this entry wants any of the same locks. */
+  /** Whether no caller ahead of this waiter needs any of the same locks. */
   #isUnblocked(waiter: MultiLockWaiter): boolean {
-    for (const other of this.#waiters) {
-      if (other === waiter) return true
-      if (keysOverlap(waiter.keys, other.keys)) return false
+    for (const otherWaiter of this.#waiters) {
+      if (otherWaiter === waiter) return true
+      if (keysOverlap(waiter.keys, otherWaiter.keys)) return false
     }
     return true
   }
 
   #leave(waiter: MultiLockWaiter): void {
     this.#waiters.splice(this.#waiters.indexOf(waiter), 1)
-    for (const other of [...this.#waiters]) {
-      if (!this.#sleepers.has(other.call)) continue
-      inheritOutage(waiter, other)
-      if (other.outage.shouldGiveUp(other.call)) this.#sleepers.wake(other.call, 'give-up')
-      else if (this.#isUnblocked(other)) this.#sleepers.wake(other.call, 'turn')
+    for (const otherWaiter of [...this.#waiters]) {
+      if (!this.#sleepers.has(otherWaiter.call)) continue
+      inheritOutage(waiter, otherWaiter)
+      if (otherWaiter.outage.shouldGiveUp(otherWaiter.call)) this.#sleepers.wake(otherWaiter.call, 'give-up')
+      else if (this.#isUnblocked(otherWaiter)) this.#sleepers.wake(otherWaiter.call, 'turn')
     }
     if (this.#waiters.length === 0) this.#onEmpty()
   }
@@ -109,11 +109,11 @@ export class MultiLockQueue {
    */
   #findTimeoutCause(waiter: MultiLockWaiter): void {
     const { call, outage } = waiter
-    for (const other of this.#waiters) {
+    for (const otherWaiter of this.#waiters) {
       if (outage.hasOutcome) return
-      inheritOutage(other, waiter)
+      inheritOutage(otherWaiter, waiter)
     }
-    const noOutcomes = this.#waiters.every((other) => !other.outage.hasOutcome)
+    const noOutcomes = this.#waiters.every((otherWaiter) => !otherWaiter.outage.hasOutcome)
     if (!noOutcomes || call.waitedMs < UNRESPONSIVE_AFTER_MS) return
     outage.recordFailure(
       { error: unavailable(noReplyError(), call.displayName), members: [] },
@@ -140,8 +140,8 @@ function withLockName(error: ServerFailure, displayName: string): ServerFailure 
   return new UnavailableError(`Lock '${displayName}': ${detail}`, displayName, error)
 }
 
-function keysOverlap(keys: ReadonlySet<string>, others: ReadonlySet<string>): boolean {
-  for (const key of keys) if (others.has(key)) return true
+function keysOverlap(keys: ReadonlySet<string>, otherKeys: ReadonlySet<string>): boolean {
+  for (const key of keys) if (otherKeys.has(key)) return true
   return false
 }
 

@@ -63,20 +63,20 @@ export class MultiLockRounds {
   /** Runs rounds until all members are acquired or the wait ends. */
   async run(): Promise<MemberLeases | Busy> {
     const call = this.#call
-    for (let blocked: GroupMember | undefined; ; this.#round += 1) {
+    for (let blockedMember: GroupMember | undefined; ; this.#round += 1) {
       const turn = this.#skipsQueue
         ? undefined
         : MultiLockQueue.of(this.#runtime).takeTurn(call, this.#members, this.#outage)
-      // Await only if necessary: an extra `await` would let later callers in the same tick go first.
+      // Await only if necessary: an extra `await` would let later callers in the same tick overtake this one.
       const endTurn = turn instanceof Promise ? await turn : turn
       if (endTurn === undefined && !this.#skipsQueue) return this.#endWait()
-      const result = await this.#runRound(blocked).finally(endTurn)
+      const result = await this.#runRound(blockedMember).finally(endTurn)
       if (result instanceof Map) return result
       if (this.#shouldGiveUp) return this.#endWait()
       beginWait(this.#runtime, call, call.lastBlocker)
       await this.#pause()
       if (call.overdue) return this.#endWait()
-      blocked = result.member
+      blockedMember = result.member
     }
   }
 
@@ -124,7 +124,10 @@ export class MultiLockRounds {
     }
   }
 
-  /** Whether to stop: the call tries only once, has timed out, or has outlasted `unavailableAfter`. */
+  /**
+   * Whether to stop retrying: the call makes only one attempt, `waitTime` has elapsed, or an outage has
+   * lasted longer than `unavailableAfter`.
+   */
   get #shouldGiveUp(): boolean {
     return this.#call.options.waitTimeMs === 0 || this.#call.overdue || this.#outage.shouldGiveUp(this.#call)
   }
@@ -140,7 +143,9 @@ export class MultiLockRounds {
   }
 
   /** Runs one round, and returns the leases of all members or the reason why the round failed. */
-  async #runRound(blocked: GroupMember | undefined): Promise<Map<GroupMember, MemberLease> | RoundFailure> {
+  async #runRound(
+    blockedMember: GroupMember | undefined,
+  ): Promise<Map<GroupMember, MemberLease> | RoundFailure> {
     const batchResult = this.#canUseBatch ? await this.#attemptBatch() : undefined
     if (batchResult !== undefined) this.#recordOutcome(batchResult instanceof Map ? {} : batchResult)
     if (batchResult instanceof Map) return batchResult
@@ -148,12 +153,12 @@ export class MultiLockRounds {
       return batchResult
     if (batchResult?.blocker !== undefined) beginWait(this.#runtime, this.#call, batchResult.blocker)
     // The batch stops at the first busy member, so a later member that blocked the last round may still be
-    // busy. Wait for the later one. Otherwise callers would keep passing the earlier member between them and
-    // starve its other waiters.
-    const first = this.#members
-      .filter((member) => member === blocked || member === batchResult?.member)
+    // busy. Start with whichever of the two comes later. Otherwise callers would keep passing the earlier
+    // member between them and starve its other waiters.
+    const firstMember = this.#members
+      .filter((member) => member === blockedMember || member === batchResult?.member)
       .at(-1)
-    const result = await this.#attemptSequentially(first)
+    const result = await this.#attemptSequentially(firstMember)
     this.#recordOutcome(result instanceof Map ? {} : result)
     return result
   }
@@ -174,7 +179,8 @@ export class MultiLockRounds {
       return { member: this.#members[result.index], blocker: result.busy.blocker }
     } catch (error) {
       if (call.fired || !(error instanceof EngineError)) throw error
-      // The error may have revealed that a single address is in front of a cluster.
+      // The error may have revealed that the address belongs to a proxy in front of a cluster, where batching
+      // is not possible.
       if (!this.#canUseBatch) return undefined
       if (!isRetryable(error)) throw error
       return { member: undefined, error: unavailable(error, call.displayName) }
@@ -182,26 +188,26 @@ export class MultiLockRounds {
   }
 
   async #attemptSequentially(
-    blocked: GroupMember | undefined,
+    blockedMember: GroupMember | undefined,
   ): Promise<Map<GroupMember, MemberLease> | RoundFailure> {
     const { clock } = this.#runtime
     const { options } = this.#call
-    const acquired = new Map<GroupMember, MemberLease>()
+    const acquiredLeases = new Map<GroupMember, MemberLease>()
     const extender =
-      options.leaseMs === undefined ? undefined : new LeaseExtender(clock, options.leaseMs, acquired)
+      options.leaseMs === undefined ? undefined : new LeaseExtender(clock, options.leaseMs, acquiredLeases)
     const controller = new AbortController()
     const abort = (reason: unknown): void => {
       controller.abort(reason)
     }
     this.#call.listen(abort)
     try {
-      const failure = await this.#acquireMembers(acquired, blocked, controller.signal)
-      if (failure === undefined) return acquired
-      await releasePartialGrants(this.#runtime, acquired.values())
+      const failure = await this.#acquireMembers(acquiredLeases, blockedMember, controller.signal)
+      if (failure === undefined) return acquiredLeases
+      await releasePartialGrants(this.#runtime, acquiredLeases.values())
       return failure
     } catch (error) {
       // A failed or aborted call does not wait for the releases.
-      void releasePartialGrants(this.#runtime, acquired.values())
+      void releasePartialGrants(this.#runtime, acquiredLeases.values())
       throw error
     } finally {
       this.#call.unlisten(abort)
@@ -211,26 +217,26 @@ export class MultiLockRounds {
 
   /** Takes the members in order. Returns what stopped the round, or undefined if all were taken. */
   async #acquireMembers(
-    acquired: Map<GroupMember, MemberLease>,
-    blocked: GroupMember | undefined,
+    acquiredLeases: Map<GroupMember, MemberLease>,
+    blockedMember: GroupMember | undefined,
     signal: AbortSignal,
   ): Promise<RoundFailure | undefined> {
     const owner = this.#runtime.newOwner()
-    const order = blocked === undefined ? [] : [blocked]
-    for (const member of this.#members) if (member !== blocked) order.push(member)
+    const order = blockedMember === undefined ? [] : [blockedMember]
+    for (const member of this.#members) if (member !== blockedMember) order.push(member)
     for (const member of order) {
-      const waitRange = acquired.size === 0 ? FIRST_MEMBER_WAIT : LATER_MEMBER_WAIT
+      const waitRange = acquiredLeases.size === 0 ? FIRST_MEMBER_WAIT : LATER_MEMBER_WAIT
       const result = await this.#acquireMember(member, {
         owner,
         signal,
         maxWaitMs: this.#backoffForRound(waitRange),
       })
       if ('failure' in result) return result.failure
-      acquired.set(member, result.lease)
+      acquiredLeases.set(member, result.lease)
     }
-    await this.#restartLeaseTimes([...acquired.values()])
-    const lost = order.find((member) => acquired.get(member)?.held !== true)
-    return lost === undefined ? undefined : { member: lost }
+    await this.#restartLeaseTimes([...acquiredLeases.values()])
+    const lostMember = order.find((member) => acquiredLeases.get(member)?.held !== true)
+    return lostMember === undefined ? undefined : { member: lostMember }
   }
 
   async #acquireMember(
@@ -264,12 +270,12 @@ export class MultiLockRounds {
   }
 
   /** Restarts every member's lease time once the last member is taken. */
-  async #restartLeaseTimes(acquired: readonly MemberLease[]): Promise<void> {
+  async #restartLeaseTimes(acquiredLeases: readonly MemberLease[]): Promise<void> {
     const { leaseMs } = this.#call.options
-    if (leaseMs === undefined || acquired.length === 1) return
+    if (leaseMs === undefined || acquiredLeases.length === 1) return
     // A lease that cannot be extended either fails the `held` check that follows, or keeps its remaining
     // time.
-    await Promise.allSettled(mapLimited(acquired, (lease) => lease.extend(leaseMs)))
+    await Promise.allSettled(mapLimited(acquiredLeases, (lease) => lease.extend(leaseMs)))
   }
 
   #backoffForRound({ initialMs, maxMs }: BackoffRange): number {

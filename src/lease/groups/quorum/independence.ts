@@ -4,8 +4,8 @@ import type { QuorumLockConfig, QuorumMember } from './quorum.js'
 import type { LockRuntime } from '../../waiting/lock-runtime.js'
 
 /**
- * For each runtime, the runtimes it has been compared with. A runtime paired with itself marks the count as
- * reported.
+ * For each runtime, the runtimes whose servers it has already been compared with. A runtime is listed under
+ * itself once the member count has been reported.
  */
 const checkedPairs = new WeakMap<LockRuntime, WeakSet<LockRuntime>>()
 
@@ -15,19 +15,19 @@ const checkedPairs = new WeakMap<LockRuntime, WeakSet<LockRuntime>>()
  */
 export function checkIndependence(lock: QuorumLockConfig): void {
   const { members } = lock
-  members.forEach((one, i) => {
-    members.slice(i + 1).forEach((other, j) => {
-      const partners = checkedPairs.get(one.runtime) ?? new WeakSet<LockRuntime>()
-      if (partners.has(other.runtime)) return
-      checkedPairs.set(one.runtime, partners.add(other.runtime))
-      void warnIfDependent(lock, { one, i }, { other, j: i + 1 + j })
+  members.forEach((member, i) => {
+    members.slice(i + 1).forEach((otherMember, j) => {
+      const comparedRuntimes = checkedPairs.get(member.runtime) ?? new WeakSet<LockRuntime>()
+      if (comparedRuntimes.has(otherMember.runtime)) return
+      checkedPairs.set(member.runtime, comparedRuntimes.add(otherMember.runtime))
+      void warnIfDependent(lock, { one: member, i }, { other: otherMember, j: i + 1 + j })
     })
   })
   const [first] = members
   if (first === undefined || (members.length % 2 === 1 && members.length > 1)) return
-  const partners = checkedPairs.get(first.runtime) ?? new WeakSet<LockRuntime>()
-  if (partners.has(first.runtime)) return
-  checkedPairs.set(first.runtime, partners.add(first.runtime))
+  const comparedRuntimes = checkedPairs.get(first.runtime) ?? new WeakSet<LockRuntime>()
+  if (comparedRuntimes.has(first.runtime)) return
+  checkedPairs.set(first.runtime, comparedRuntimes.add(first.runtime))
   diagnose(lock.displayName, 'members', memberCountMessage(members.length))
 }
 
@@ -39,13 +39,13 @@ function memberCountMessage(count: number): string {
 
 async function warnIfDependent(
   lock: QuorumLockConfig,
-  { one, i }: { readonly one: QuorumMember; readonly i: number },
-  { other, j }: { readonly other: QuorumMember; readonly j: number },
+  { one: member, i }: { readonly one: QuorumMember; readonly i: number },
+  { other: otherMember, j }: { readonly other: QuorumMember; readonly j: number },
 ): Promise<void> {
-  const [identity, otherIdentity] = await Promise.all([identifyServer(one), identifyServer(other)])
+  const [identity, otherIdentity] = await Promise.all([identifyServer(member), identifyServer(otherMember)])
   if (identity === undefined || otherIdentity === undefined) {
-    // No answer, so check again on a later use.
-    checkedPairs.get(one.runtime)?.delete(other.runtime)
+    // A server did not answer, so check this pair again the next time the lock is used.
+    checkedPairs.get(member.runtime)?.delete(otherMember.runtime)
     return
   }
   const relation =

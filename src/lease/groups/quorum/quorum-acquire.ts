@@ -46,27 +46,28 @@ export async function acquireQuorum(
   { options, parent }: QuorumAcquireRequest,
 ): Promise<HeldQuorumLease | Busy> {
   const { displayName } = lock
-  const enclosing = options.within === undefined ? findReenterableVote(lock) : undefined
-  const reentered = admit(
+  const enclosingStep = options.within === undefined ? findReenterableVote(lock) : undefined
+  const reenteredLease = admit(
     runtime,
     { displayName, options },
-    () => enclosing?.lease ?? leaseFromWithin(lock, options),
+    () => enclosingStep?.lease ?? leaseFromWithin(lock, options),
   )
   checkIndependence(lock)
   const call = new QuorumCall({ type: 'lock', name: displayName, displayName }, options, {
     clock: runtime.clock,
     owner: runtime.newOwner(),
-    nested: reentered !== undefined,
+    nested: reenteredLease !== undefined,
     parent,
-    blockingLease: reentered === undefined ? findBlockingVote(lock) : undefined,
+    blockingLease: reenteredLease === undefined ? findBlockingVote(lock) : undefined,
     group: { type: 'redLock', locks: lock.members, quorum: lock.quorum },
   })
   scheduleSelfWaitWarning(runtime, call)
-  const outer = reentered?.voteOf instanceof HeldQuorumLease ? reentered.voteOf : undefined
+  const outer = reenteredLease?.voteOf instanceof HeldQuorumLease ? reenteredLease.voteOf : undefined
   return runCall(runtime, call, async () => {
     const wait = options.waitTimeMs === 0 ? attemptOnce : waitInQueue
     const result = await wait(runtime, call, quorumStrategy(lock, outer))
-    if (result instanceof HeldQuorumLease && enclosing !== undefined) await warnIfNotAwaited(call, enclosing)
+    if (result instanceof HeldQuorumLease && enclosingStep !== undefined)
+      await warnIfNotAwaited(call, enclosingStep)
     return deliverGroupResult(runtime, call, result)
   })
 }

@@ -59,7 +59,7 @@ export class QuorumAttempt {
    */
   readonly #unanswered = new Map<number, UnansweredAttempt>()
   /** For each member whose vote is still in flight, the function that lets its `Holdfast` finish closing. */
-  readonly #allowClose = new Map<number, () => void>()
+  readonly #allowCloseByMember = new Map<number, () => void>()
   readonly #controller = new AbortController()
   #timer: Timer | undefined
   #result: HeldQuorumLease | 'refused' | undefined
@@ -106,7 +106,8 @@ export class QuorumAttempt {
     const { runtime, target } = member
     const errorVote = (error: unknown): Vote => ({ result: { member: index, outcome: 'error', error } })
     const outerVote = this.#outer?.voteOn(member)
-    // Leave a missing vote for the outer lease to recover. That lease has a majority without it.
+    // If the outer lease has no vote on this member, skip the member. The outer lease has a majority anyway,
+    // and recovers the vote itself.
     if (outerVote === null || this.#shouldSkip(member))
       return errorVote(memberTimeoutError(target.displayName))
     try {
@@ -118,8 +119,9 @@ export class QuorumAttempt {
           parent: this.#call,
           owner: this.#owner,
           deferUndo: (undo: () => void) => {
-            // A closing member must undo now, while it still has a connection.
-            if (runtime.closing && !this.#allowClose.has(index)) undo()
+            // If the member's `Holdfast` is closing, undo the attempt now, while its connection is still
+            // open.
+            if (runtime.closing && !this.#allowCloseByMember.has(index)) undo()
             else this.#unanswered.set(index, { owner: this.#owner, undo })
           },
         },
@@ -127,7 +129,7 @@ export class QuorumAttempt {
         parentChecksNesting: true,
         callerPath: runtime.scope.current,
       }
-      const result = await acquire<HeldLease | Busy>(runtime, request, (given) => given)
+      const result = await acquire<HeldLease | Busy>(runtime, request, (outcome) => outcome)
       skipUntilMs.delete(runtime)
       if (!(result instanceof Busy)) return { result: { member: index, outcome: 'granted' }, lease: result }
       const { holder, ttlMs = -1 } = result.blocker ?? { holder: undefined }
@@ -170,8 +172,8 @@ export class QuorumAttempt {
   ): HeldLease | undefined {
     const { within } = this.#call.options
     if (within !== undefined) return findMemberLease(within, runtime, target)
-    const found = findReenterableLease(runtime, { target, nesting: this.#lock.nesting })
-    return found === undefined ? outerVote : undefined
+    const enclosingLease = findReenterableLease(runtime, { target, nesting: this.#lock.nesting })
+    return enclosingLease === undefined ? outerVote : undefined
   }
 
   #countVote(
@@ -195,22 +197,22 @@ export class QuorumAttempt {
       this.#handleLateVote(vote)
       return
     }
-    const granted = this.#votes.filter(({ result }) => result.outcome === 'granted').length
-    const busy = this.#votes.filter(({ result }) => result.outcome === 'busy').length
-    if (granted >= quorum) resolve(this.#createLease())
-    else if (allVoted || busy > members.length - quorum) this.#rollBack().then(resolve, reject)
+    const grantedCount = this.#votes.filter(({ result }) => result.outcome === 'granted').length
+    const busyCount = this.#votes.filter(({ result }) => result.outcome === 'busy').length
+    if (grantedCount >= quorum) resolve(this.#createLease())
+    else if (allVoted || busyCount > members.length - quorum) this.#rollBack().then(resolve, reject)
   }
 
   #handleLateVote({ lease, result }: Vote): void {
-    const held = this.#result instanceof HeldQuorumLease ? this.#result : undefined
+    const quorumLease = this.#result instanceof HeldQuorumLease ? this.#result : undefined
     const unanswered = this.#unanswered.get(result.member)
     this.#unanswered.delete(result.member)
-    if (held === undefined) {
+    if (quorumLease === undefined) {
       unanswered?.undo()
       void lease?.release()
-    } else if (lease === undefined) held.startRecovery(result.member, unanswered)
-    else held.addVote(lease, result.member)
-    this.#allowClose.get(result.member)?.()
+    } else if (lease === undefined) quorumLease.startRecovery(result.member, unanswered)
+    else quorumLease.addVote(lease, result.member)
+    this.#allowCloseByMember.get(result.member)?.()
   }
 
   #createLease(): HeldQuorumLease {
@@ -220,12 +222,12 @@ export class QuorumAttempt {
     const config = { lock: this.#lock, owner, leaseMs, maxHoldMs, outer: this.#outer }
     const votes = new Map<number, HeldLease>()
     for (const { lease, result } of this.#votes) if (lease !== undefined) votes.set(result.member, lease)
-    const held = new HeldQuorumLease(this.#runtime, config, votes)
+    const quorumLease = new HeldQuorumLease(this.#runtime, config, votes)
     for (const { lease, result } of this.#votes)
-      if (lease === undefined) held.startRecovery(result.member, this.#unanswered.get(result.member))
-    this.#result = held
+      if (lease === undefined) quorumLease.startRecovery(result.member, this.#unanswered.get(result.member))
+    this.#result = quorumLease
     this.#delayCloseForPendingVotes()
-    return held
+    return quorumLease
   }
 
   /**
@@ -235,9 +237,9 @@ export class QuorumAttempt {
   #delayCloseForPendingVotes(): void {
     for (const [index, { runtime }] of this.#lock.members.entries())
       if (!runtime.closing && !this.#votes.some(({ result }) => result.member === index))
-        this.#allowClose.set(
+        this.#allowCloseByMember.set(
           index,
-          runtime.delayClose(() => this.#allowClose.delete(index)),
+          runtime.delayClose(() => this.#allowCloseByMember.delete(index)),
         )
   }
 
@@ -296,8 +298,8 @@ export class QuorumAttempt {
     const [holder] = votes.map((vote) => vote.holder)
     const blocker = holder === undefined ? undefined : { holder, ttlMs: ttlMs === Infinity ? -1 : ttlMs }
     this.#call.recordBlocker(blocker)
-    const stableHolder = this.#hasStableHolder(votes)
-    return (stableHolder && blocker !== undefined) || this.#call.options.waitTimeMs === 0
+    const hasStableHolder = this.#hasStableHolder(votes)
+    return (hasStableHolder && blocker !== undefined) || this.#call.options.waitTimeMs === 0
       ? new Busy(blocker)
       : 'retry'
   }

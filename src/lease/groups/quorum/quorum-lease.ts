@@ -29,12 +29,15 @@ export class HeldQuorumLease extends GroupLease implements QuorumHold, VoteHolde
   /** The votes by member index. A lost vote stays until it is replaced. */
   readonly #votes: Map<number, HeldLease>
   /**
-   * The member index of each vote, including replaced votes, so that code running inside one can find its
-   * successor.
+   * The member index of each vote, including replaced votes, so that code running inside a replaced vote can
+   * find the replacement.
    */
   readonly #indices = new WeakMap<HeldLease, number>()
   readonly #recoveries = new Map<number, VoteRecovery>()
-  /** The releases of votes that never counted. Each resolves to the owners that it freed. */
+  /**
+   * The pending releases of votes that never became part of this lease. Each promise resolves to the owners
+   * that it released.
+   */
   readonly #uncountedReleases: Promise<readonly ReleasedOwner[]>[] = []
 
   constructor(runtime: LockRuntime, config: QuorumLeaseConfig, votes: ReadonlyMap<number, HeldLease>) {
@@ -45,8 +48,8 @@ export class HeldQuorumLease extends GroupLease implements QuorumHold, VoteHolde
     this.#config = config
     this.#votes = new Map(votes)
     for (const [index, vote] of votes) this.#registerVote(vote, index)
-    this.onMemberLost = (lost) => {
-      for (const [index, vote] of this.#votes) if (vote === lost) this.startRecovery(index)
+    this.onMemberLost = (lostVote) => {
+      for (const [index, vote] of this.#votes) if (vote === lostVote) this.startRecovery(index)
     }
     this.onLost = () => {
       this.#endRecoveries()
@@ -141,17 +144,17 @@ export class HeldQuorumLease extends GroupLease implements QuorumHold, VoteHolde
     this.#endRecoveries()
     const releases = this.members.map((lease) => [lease, lease.release()] as const)
     return new Promise((resolve) => {
-      const finished: MemberRelease[] = []
+      const finishedReleases: MemberRelease[] = []
       for (const [lease, release] of releases)
         void release.then((outcome) => {
-          finished.push({ lease, outcome })
-          const decided = this.#majorityOutcome(finished)
-          if (decided !== undefined) resolve(decided)
-          else if (finished.length === releases.length)
+          finishedReleases.push({ lease, outcome })
+          const majorityOutcome = this.#majorityOutcome(finishedReleases)
+          if (majorityOutcome !== undefined) resolve(majorityOutcome)
+          else if (finishedReleases.length === releases.length)
             void Promise.all(this.#uncountedReleases)
-              .then((others) => correctSameServerOutcomes(finished, others.flat()))
-              .then((corrected) => {
-                resolve(this.#majorityOutcome(corrected) ?? worstOutcome(corrected))
+              .then((otherOwners) => correctSameServerOutcomes(finishedReleases, otherOwners.flat()))
+              .then((correctedReleases) => {
+                resolve(this.#majorityOutcome(correctedReleases) ?? worstOutcome(correctedReleases))
               })
         })
     })
@@ -168,11 +171,11 @@ export class HeldQuorumLease extends GroupLease implements QuorumHold, VoteHolde
   }
 
   /** The outcome on which a quorum of members agrees, if any. */
-  #majorityOutcome(finished: readonly MemberRelease[]): ReleaseOutcome | undefined {
-    const count = (...accepted: readonly ReleaseOutcome[]): number =>
-      finished.filter(({ outcome }) => accepted.includes(outcome)).length
-    if (count('released') >= this.quorum) return 'released'
-    return count('released', 'still-held') >= this.quorum ? 'still-held' : undefined
+  #majorityOutcome(finishedReleases: readonly MemberRelease[]): ReleaseOutcome | undefined {
+    const countOutcomes = (...accepted: readonly ReleaseOutcome[]): number =>
+      finishedReleases.filter(({ outcome }) => accepted.includes(outcome)).length
+    if (countOutcomes('released') >= this.quorum) return 'released'
+    return countOutcomes('released', 'still-held') >= this.quorum ? 'still-held' : undefined
   }
 
   override async ensureTtl(ms: number): Promise<void> {
@@ -192,27 +195,27 @@ export class HeldQuorumLease extends GroupLease implements QuorumHold, VoteHolde
     return new Promise((resolve) => {
       const results: MemberResult[] = []
       const { size } = this.#votes
-      const count = (result: MemberResult): void => {
+      const recordResult = (result: MemberResult): void => {
         results.push(result)
-        const granted = results.filter(({ outcome }) => outcome === 'granted').length
-        if (granted >= this.quorum) resolve(undefined)
+        const grantedCount = results.filter(({ outcome }) => outcome === 'granted').length
+        if (grantedCount >= this.quorum) resolve(undefined)
         else if (results.length === size) resolve(results)
       }
       for (const [member, vote] of this.#votes)
         action(vote).then(
           () => {
-            count({ member, outcome: 'granted' })
+            recordResult({ member, outcome: 'granted' })
           },
           (error: unknown) => {
-            count({ member, outcome: 'error', error })
+            recordResult({ member, outcome: 'error', error })
           },
         )
     })
   }
 }
 
-function worstOutcome(finished: readonly MemberRelease[]): ReleaseOutcome {
+function worstOutcome(finishedReleases: readonly MemberRelease[]): ReleaseOutcome {
   for (const candidate of ['unknown', 'stolen', 'expired'] as const)
-    if (finished.some(({ outcome }) => outcome === candidate)) return candidate
+    if (finishedReleases.some(({ outcome }) => outcome === candidate)) return candidate
   return 'unknown'
 }

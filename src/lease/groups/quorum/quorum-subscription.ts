@@ -5,7 +5,8 @@ import { typeOf } from '../../targets/target.js'
 
 /**
  * Subscribes on all members, and wakes the listener once a majority has published, as it does when a holder
- * releases. Messages from a minority come from undoing a failed attempt, and would only trigger another.
+ * releases. Messages from a minority come from undoing a failed attempt, and waking on them would only
+ * trigger another failed attempt.
  */
 export function quorumPubSub(lock: QuorumLockConfig, contender: Contender): Pick<Engine, 'subscribe'> {
   return {
@@ -15,18 +16,18 @@ export function quorumPubSub(lock: QuorumLockConfig, contender: Contender): Pick
 }
 
 function subscribeOnAllMembers(lock: QuorumLockConfig, listener: (hint: WakeHint) => void): Subscription {
-  const notified = new Set<number>()
-  const subscribed = new Set<number>()
+  const notifiedMembers = new Set<number>()
+  const subscribedMembers = new Set<number>()
   const onHint = (index: number, hint: WakeHint): void => {
     if (hint === 'down') {
-      notified.delete(index)
-      if (subscribed.delete(index) && subscribed.size === lock.quorum - 1) listener('down')
+      notifiedMembers.delete(index)
+      if (subscribedMembers.delete(index) && subscribedMembers.size === lock.quorum - 1) listener('down')
       return
     }
-    if (hint === 'resync') subscribed.add(index)
-    notified.add(index)
-    if (notified.size < lock.quorum) return
-    notified.clear()
+    if (hint === 'resync') subscribedMembers.add(index)
+    notifiedMembers.add(index)
+    if (notifiedMembers.size < lock.quorum) return
+    notifiedMembers.clear()
     listener(hint === 'resync' ? 'resync' : 'one')
   }
   const subscriptions = lock.members.flatMap(({ runtime, target }, index) => {
@@ -38,11 +39,12 @@ function subscribeOnAllMembers(lock: QuorumLockConfig, listener: (hint: WakeHint
       }),
     ]
   })
-  // If too many members have no messaging by design to leave a quorum, missing messages are not a fault.
-  const silent = subscriptions.filter((subscription) => subscription.silent).length
+  // Some members publish no messages by design. If the others cannot form a quorum, missing messages are
+  // expected and are not reported.
+  const silentCount = subscriptions.filter((subscription) => subscription.silent).length
   return {
-    live: whenMajoritySubscribed(lock, subscriptions, subscribed),
-    ...(silent > lock.members.length - lock.quorum ? { silent: true } : {}),
+    live: whenMajoritySubscribed(lock, subscriptions, subscribedMembers),
+    ...(silentCount > lock.members.length - lock.quorum ? { silent: true } : {}),
     check: async () => {
       const answers = subscriptions.map(async (subscription) => (await subscription.check?.()) ?? true)
       return (await Promise.all(answers)).every(Boolean)
@@ -56,15 +58,15 @@ function subscribeOnAllMembers(lock: QuorumLockConfig, listener: (hint: WakeHint
 function whenMajoritySubscribed(
   lock: QuorumLockConfig,
   subscriptions: readonly Subscription[],
-  subscribed: Set<number>,
+  subscribedMembers: Set<number>,
 ): Promise<boolean> {
   return new Promise((resolve) => {
     let failedCount = 0
     subscriptions.forEach(({ live }, index) => {
       void live.then((isLive) => {
-        if (isLive) subscribed.add(index)
+        if (isLive) subscribedMembers.add(index)
         else failedCount += 1
-        if (subscribed.size >= lock.quorum) resolve(true)
+        if (subscribedMembers.size >= lock.quorum) resolve(true)
         else if (failedCount > lock.members.length - lock.quorum) resolve(false)
       })
     })

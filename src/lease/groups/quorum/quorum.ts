@@ -72,7 +72,7 @@ export function quorumError(
   }: { readonly displayName: string; readonly quorum: number; readonly size: number },
   results: readonly MemberResult[],
 ): Error {
-  const failed = results.find((result) => result.outcome === 'error')
-  if (size === 1 && isError(failed?.error)) return failed.error
+  const failedResult = results.find((result) => result.outcome === 'error')
+  if (size === 1 && isError(failedResult?.error)) return failedResult.error
   return new QuorumError(displayName, quorum, results)
 }

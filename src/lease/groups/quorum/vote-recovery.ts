@@ -64,8 +64,8 @@ export class VoteRecovery {
   #vote: HeldLease | undefined
   #timer: Timer | undefined
   /**
-   * The first pauses are short, because the vote is usually blocked by another caller's failed attempt, which
-   * is undone within milliseconds.
+   * The delays between retries. They start short, because the vote is usually blocked by another caller's
+   * failed attempt, which is undone within milliseconds.
    */
   readonly #backoff = new RetryDelays()
 
@@ -120,8 +120,8 @@ export class VoteRecovery {
 
   async #requestVote({ runtime, target }: QuorumMember): Promise<HeldLease | undefined> {
     const leaseMs = this.#config.lease.majorityRemainingMs
-    // A pending compensation for this owner would remove the vote again. Afterwards, its tombstone refuses
-    // the owner for a while.
+    // Do not request the vote while an undo is pending: the undo could remove the new vote, and its tombstone
+    // then blocks this owner for a while.
     if (runtime.closing || runtime.compensations.size > 0 || leaseMs === 0) return undefined
     const config = { clock: runtime.clock, owner: this.#owner, parent: 'background' } as const
     const call = new LockCall(target, { ...SINGLE_ATTEMPT_OPTIONS, leaseMs }, config)
@@ -135,7 +135,7 @@ export class VoteRecovery {
       // The server is unreachable or refused the command. The next retry tries again.
       return undefined
     } finally {
-      // The attempt may have replaced an owner that was ended on this member.
+      // The attempt switches to a new owner ID if the old one has a tombstone on this member.
       this.#owner = call.owner
       this.#setUnanswered(call.outcomeUnknown ? this.#toUnansweredAttempt(call) : undefined)
       runtime.finish(call)
