@@ -40,16 +40,16 @@ import {
 } from './options/option-checks.js'
 import { describeValue } from './util/errors.js'
 import {
-  nestingOption,
+  checkNesting,
   resolveHoldfastOptions,
   type HoldfastOptions,
   type Nesting,
   type NestingOptions,
   type ResolvedHoldfastOptions,
 } from './options/options.js'
-import { allLocks, resolvePattern, type LockInUse, type LocksOptions } from './inspect/all-locks.js'
-import { lockTable } from './inspect/lock-table.js'
-import { ownLocks, type OwnLock } from './inspect/own-locks.js'
+import { listAllLocks, resolvePattern, type LockInUse, type LocksOptions } from './inspect/all-locks.js'
+import { fetchLockTable } from './inspect/lock-table.js'
+import { listOwnLocks, type OwnLock } from './inspect/own-locks.js'
 import { PreparedBackend, type Backend } from './engine/backend.js'
 import { connectBackend, backendForClient, collectZooKeeperFacts } from './stores/connect.js'
 import {
@@ -283,7 +283,7 @@ export class Holdfast implements AsyncDisposable {
     return new SingleLock<Lease>(this.#runtime, {
       target,
       reentrant: true,
-      nesting: nestingOption(options.nesting),
+      nesting: checkNesting(options.nesting),
       backoff,
       toPublicLease: (lease) => lease,
     })
@@ -470,7 +470,7 @@ export class Holdfast implements AsyncDisposable {
     const prefix = this.#backend.engine.keyPrefix + this.#settings.keyPrefix
     const pattern = resolvePattern(options, prefix)
     if (this.#runtime.closed) throw new ClosedError()
-    return allLocks(this.#runtime, { pattern, prefix })
+    return listAllLocks(this.#runtime, { pattern, prefix })
   }
 
   /**
@@ -484,7 +484,7 @@ export class Holdfast implements AsyncDisposable {
    * ```
    */
   lockTable(): Promise<LockTable | undefined> {
-    return lockTable(this.#runtime)
+    return fetchLockTable(this.#runtime)
   }
 
   /**
@@ -495,7 +495,7 @@ export class Holdfast implements AsyncDisposable {
    * ```
    */
   held(): readonly OwnLock[] {
-    return ownLocks(this.#runtime)
+    return listOwnLocks(this.#runtime)
   }
 
   /**
@@ -609,11 +609,11 @@ function isSignalName(value: unknown): boolean {
 function resolveReentry(options: LockOptions, label: string): Reentry {
   rejectUnknownKeys(options, LOCK_KEYS, label)
   const { reentrant = true } = options
-  if (typeof reentrant === 'boolean') return { reentrant, nesting: nestingOption(options.nesting) }
+  if (typeof reentrant === 'boolean') return { reentrant, nesting: checkNesting(options.nesting) }
   throw new TypeError(`reentrant must be a boolean, but is ${describeValue(reentrant)}`)
 }
 
 function resolveNestingOptions(options: NestingOptions, label: string): Nesting | undefined {
   rejectUnknownKeys(options, NESTING_KEYS, label)
-  return nestingOption(options.nesting)
+  return checkNesting(options.nesting)
 }

@@ -45,7 +45,7 @@ const MAX_UNABBREVIATED_LENGTH = 1_024
 const ABBREVIATED_LENGTH = 200
 
 /** Validates the `identity` option; returns undefined if disabled. @throws TypeError or RangeError */
-export function identityOption(value: false | IdentityOptions | undefined): ProcessIdentity | undefined {
+export function resolveIdentity(value: false | IdentityOptions | undefined): ProcessIdentity | undefined {
   if (value === false) return undefined
   const options = value ?? {}
   rejectUnknownKeys(options, KEYS, 'identity options')

@@ -4,7 +4,7 @@ import { ClosedError, UnavailableError } from '../errors.js'
 import { globEscape, globLiteral, findGlobMistake } from '../util/glob.js'
 import type { Identity } from '../identity.js'
 import { MAX_LIST_ENTRIES, type PresenceRecord } from '../lease/targets/presence-record.js'
-import { engineError, isRefusal, unavailable } from '../lease/commands/failures.js'
+import { toEngineError, isRefusal, toUnavailableError } from '../lease/commands/failures.js'
 import { LOCK_TYPES } from '../lease/targets/lock-type-table.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 import { describeValue } from '../util/errors.js'
@@ -68,7 +68,7 @@ export function resolvePattern(options: LocksOptions, prefix: string): string {
 }
 
 /** Yields the held locks that match the pattern. @throws UnavailableError, ClosedError */
-export async function* allLocks(
+export async function* listAllLocks(
   runtime: LockRuntime,
   { pattern, prefix }: { readonly pattern: string; readonly prefix: string },
 ): AsyncGenerator<LockInUse, void, undefined> {
@@ -160,7 +160,7 @@ async function* withPublicErrors<T>(
       yield page
     }
   } catch (error) {
-    if (!runtime.closed) throw unavailable(engineError(error), displayName, noun)
+    if (!runtime.closed) throw toUnavailableError(toEngineError(error), displayName, noun)
   }
   if (runtime.closed) throw new ClosedError()
 }

@@ -26,7 +26,7 @@ export interface OwnLock {
 }
 
 /** Lists a `Holdfast`'s holds, then its waiting calls, without I/O. */
-export function ownLocks(runtime: Runtime): readonly OwnLock[] {
+export function listOwnLocks(runtime: Runtime): readonly OwnLock[] {
   const nowMs = runtime.clock.now()
   return [
     ...runtime.watchdog.holds().map((hold) => describeHold(hold, nowMs)),

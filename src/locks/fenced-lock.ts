@@ -1,6 +1,6 @@
 import { HeldFencedLease, type FencedLease } from '../lease/hold/lease-subtypes.js'
 import type { HeldLease } from '../lease/hold/lease.js'
-import { highestToken, raiseToken } from '../lease/acquire/holders.js'
+import { fetchHighestToken, raiseToken } from '../lease/acquire/holders.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 import type { Target } from '../lease/targets/target.js'
 import { checkInteger } from '../options/option-checks.js'
@@ -53,7 +53,7 @@ export class FencedLockImpl extends SingleLock<FencedLease> implements FencedLoc
   }
 
   token(): Promise<number> {
-    return highestToken(this.#runtime, this.#target)
+    return fetchHighestToken(this.#runtime, this.#target)
   }
 
   async raiseToken(floor: number): Promise<number> {

@@ -1,6 +1,6 @@
 /** Detects lazy callback results, whose work would start only after the release. */
 import { warn } from '../diagnostics.js'
-import { awaitingSite, SITE_NOT_CAPTURED } from '../lease/commands/call-sites.js'
+import { captureAwaitingSite, SITE_NOT_CAPTURED } from '../lease/commands/call-sites.js'
 
 /** The lock, callback and call site that produced a result. */
 export interface ResultOrigin {
@@ -42,7 +42,7 @@ export function checkLazyResult(
     `without the lock. Consume it inside the callback: ${REMEDIES[kind]}. The callback: ` +
     (text.length > MAX_QUOTED_LENGTH ? `${text.slice(0, MAX_QUOTED_LENGTH)}…` : text)
   if (lazyResults === 'error') throw new TypeError(message)
-  const callSite = String(site ?? awaitingSite())
+  const callSite = String(site ?? captureAwaitingSite())
   // Under load, not every call site is recorded. If this one was not, warn only once per source text; a later
   // call will have its call site.
   if (reportedCallbacks.has(callSite === SITE_NOT_CAPTURED ? sourceCode : `${callSite} ${sourceCode}`)) return

@@ -1,6 +1,6 @@
 import { abortReason } from '../util/errors.js'
 import { UnavailableError } from '../errors.js'
-import { highestToken } from '../lease/acquire/holders.js'
+import { fetchHighestToken } from '../lease/acquire/holders.js'
 import { Interrupt } from '../lease/commands/interrupt.js'
 import { RetryDelays } from '../lease/commands/retry.js'
 import { sleep } from '../lease/commands/sleep.js'
@@ -41,14 +41,14 @@ const STOPPED = Symbol('stopped')
 /**
  * Fetches the leader and the token of the same term. @throws UnavailableError, WrongTypeError, ClosedError
  */
-export async function currentLeader(
+export async function fetchCurrentLeader(
   runtime: LockRuntime,
   target: Target,
 ): Promise<CurrentLeader | undefined> {
-  for (let token = await highestToken(runtime, target); ;) {
+  for (let token = await fetchHighestToken(runtime, target); ;) {
     const holder = await fetchHolder(runtime, target)
     if (holder === undefined) return undefined
-    const tokenAfter = await highestToken(runtime, target)
+    const tokenAfter = await fetchHighestToken(runtime, target)
     // An election between the two reads would have raised the token.
     if (tokenAfter === token) return { ...holder, token }
     token = tokenAfter
@@ -147,7 +147,7 @@ class LeaderObserver {
   async #readLeader(): Promise<CurrentLeader | 'unknown' | undefined> {
     this.#notified = false
     try {
-      return await currentLeader(this.#runtime, this.#target)
+      return await fetchCurrentLeader(this.#runtime, this.#target)
     } catch (error) {
       if (error instanceof UnavailableError && !isRefusal(error)) return 'unknown'
       throw error

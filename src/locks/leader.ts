@@ -7,7 +7,12 @@ import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 import type { Target } from '../lease/targets/target.js'
 import { resolveWaitOptions, type WaitOptions } from '../options/options.js'
 import { SingleLock } from './single-lock.js'
-import { observeLeader, currentLeader, type CurrentLeader, type ObserveOptions } from './leader-changes.js'
+import {
+  observeLeader,
+  fetchCurrentLeader,
+  type CurrentLeader,
+  type ObserveOptions,
+} from './leader-changes.js'
 import { parseUsingArguments } from './run-with-lease.js'
 import { sleepUnlessAborted } from '../lease/commands/sleep.js'
 
@@ -118,7 +123,7 @@ export class LeaderElection extends SingleLock<Term> implements Leader {
   }
 
   current(): Promise<CurrentLeader | undefined> {
-    return currentLeader(this.runtime, this.#target)
+    return fetchCurrentLeader(this.runtime, this.#target)
   }
 
   observe(options?: ObserveOptions): AsyncIterableIterator<CurrentLeader | undefined> {

@@ -10,10 +10,10 @@ import {
   findBlockingVote,
 } from '../lease/groups/quorum/quorum-acquire.js'
 import type { HeldQuorumLease } from '../lease/groups/quorum/quorum-lease.js'
-import { quorumError, type QuorumLockConfig, type QuorumMember } from '../lease/groups/quorum/quorum.js'
+import { createQuorumError, type QuorumLockConfig, type QuorumMember } from '../lease/groups/quorum/quorum.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 import { checkDuration, rejectUnknownKeys } from '../options/option-checks.js'
-import { nestingOption, type AcquireOptions, type NestingOptions } from '../options/options.js'
+import { checkNesting, type AcquireOptions, type NestingOptions } from '../options/options.js'
 import { GroupLock } from './group-lock.js'
 import { fetchHolder, type Holder } from './holder.js'
 import { checkOwner } from './single-lock.js'
@@ -57,7 +57,7 @@ export function createQuorumLock(
     members,
     quorum: Math.floor(members.length / 2) + 1,
     memberTimeoutMs: checkDuration(memberTimeout, 'memberTimeout', { min: 1, max: Number.MAX_SAFE_INTEGER }),
-    nesting: nestingOption(options.nesting) ?? (requiresWithin ? 'within' : 'context'),
+    nesting: checkNesting(options.nesting) ?? (requiresWithin ? 'within' : 'context'),
     key: `red ${ids.join(' ')} ${name}`,
   }
 }
@@ -154,7 +154,7 @@ export class RedLockImpl extends GroupLock<Lease, HeldQuorumLease> implements Re
         else if (votes.filter((entry) => entry === false).length > members.length - quorum) resolve(false)
         else if (votes.length === members.length)
           reject(
-            quorumError(
+            createQuorumError(
               this.#quorumInfo,
               votes.filter((entry) => typeof entry === 'object'),
             ),
@@ -183,6 +183,6 @@ export class RedLockImpl extends GroupLock<Lease, HeldQuorumLease> implements Re
     const failures = results.flatMap((result, member): MemberResult[] =>
       result.status === 'rejected' ? [{ member, outcome: 'error', error: result.reason }] : [],
     )
-    throw quorumError(this.#quorumInfo, failures)
+    throw createQuorumError(this.#quorumInfo, failures)
   }
 }

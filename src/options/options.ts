@@ -5,7 +5,7 @@ import {
   type ResolvedDatabase,
 } from './database-options.js'
 import { systemClock, type Clock } from '../util/clock.js'
-import { identityOption, type IdentityOptions, type ProcessIdentity } from '../identity.js'
+import { resolveIdentity, type IdentityOptions, type ProcessIdentity } from '../identity.js'
 import {
   checkAbortSignal,
   checkDuration,
@@ -357,9 +357,9 @@ export function resolveHoldfastOptions(options: HoldfastOptions = {}): ResolvedH
     batching: resolveAutoOption(options.batching, 'batching'),
     replication: resolveReplication(options.replication, commandTimeout),
     handOff: options.handOff === undefined ? true : checkBoolean(options.handOff, 'handOff'),
-    nesting: nestingOption(options.nesting) ?? 'context',
+    nesting: checkNesting(options.nesting) ?? 'context',
     lazyResults: resolveLazyResults(options.lazyResults),
-    identity: identityOption(options.identity),
+    identity: resolveIdentity(options.identity),
     longWait: checkDuration(options.longWait, 'longWait', ZERO_TO_INFINITY) ?? 30_000,
     waitTime: checkDuration(defaults.waitTime, 'defaults.waitTime', ZERO_TO_INFINITY),
     leaseTime: checkDuration(defaults.leaseTime, 'defaults.leaseTime', POSITIVE_FINITE),
@@ -503,7 +503,7 @@ function resolveAutoOption(value: unknown, option: string): 'auto' | 'on' | 'off
 }
 
 /** Validates the `nesting` option. @throws TypeError */
-export function nestingOption(value: unknown): Nesting | undefined {
+export function checkNesting(value: unknown): Nesting | undefined {
   if (value === undefined || value === 'context' || value === 'within') return value
   throw new TypeError(`nesting must be 'context' or 'within', but is ${describeValue(value)}`)
 }

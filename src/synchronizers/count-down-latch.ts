@@ -1,6 +1,6 @@
 import { WaitTimeoutError } from '../errors.js'
 import { publishGranted, publishTimeout, reportIfUnannounced } from '../lease/commands/call-events.js'
-import { admit, runCall } from '../lease/commands/run-call.js'
+import { checkCallMayStart, runCall } from '../lease/commands/run-call.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 import { checkInteger } from '../options/option-checks.js'
 import { resolveWaitOptions, type WaitOptions } from '../options/options.js'
@@ -158,7 +158,7 @@ export class CountDownLatchImpl implements CountDownLatch {
   #newWaiter(options: WaitOptions | undefined, trying: boolean): LatchCall {
     const { settings, clock } = this.#runtime
     const resolved = resolveWaitOptions(options, settings, trying)
-    admit(this.#runtime, { displayName: this.name, options: resolved })
+    checkCallMayStart(this.#runtime, { displayName: this.name, options: resolved })
     return new LatchCall(this.name, resolved, { clock })
   }
 

@@ -1,6 +1,6 @@
 import type { SemaphoreDeleteReply } from '../engine/operations.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
-import { releaseCommand } from './semaphore/held-permits.js'
+import { buildReleaseCommand } from './semaphore/held-permits.js'
 import { requestChange, newRequest, type RequestTarget } from '../lease/commands/request.js'
 import { diagnose, warn } from '../diagnostics.js'
 import { addIfNew } from '../util/objects.js'
@@ -13,7 +13,7 @@ export function deleteCounter(
   const operation = { op: 'semaphore.delete', ...newRequest(runtime, subject) } as const
   return requestChange(runtime, subject, {
     send: (delivery, sendOptions) => runtime.commands.send(operation, delivery, sendOptions),
-    undo: releaseCommand(runtime, { subject, request: operation.request, permits: 0 }),
+    undo: buildReleaseCommand(runtime, { subject, request: operation.request, permits: 0 }),
   })
 }
 

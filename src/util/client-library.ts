@@ -16,7 +16,7 @@ const VITE_STUB = /^Could not resolve "[^"]+" imported by "holdfast"/
 const NCC_STUB = /ReferenceError: require is not defined.*\n\s+at eval /
 
 /** Whether loading a package failed because it is not installed. Under Jest the error is not an `instanceof Error`. */
-export function isMissing(error: unknown): boolean {
+export function isPackageMissing(error: unknown): boolean {
   const { code, message, stack } = Object(error) as { code?: unknown; message?: unknown; stack?: unknown }
   return (
     /MODULE_NOT_FOUND/.test(String(code)) || VITE_STUB.test(String(message)) || NCC_STUB.test(String(stack))
@@ -37,7 +37,7 @@ export function undefinedIfStub(library: unknown): unknown {
  * @throws the given error, if it has another cause
  */
 export function undefinedIfMissing(error: unknown): unknown {
-  if (isMissing(error)) return undefined
+  if (isPackageMissing(error)) return undefined
   throw error
 }
 
@@ -64,7 +64,7 @@ const ESM_BUNDLE_ADVICE =
 /**
  * Builds the error for an installed package that fails to load: a `TypeError`, since no server is at fault.
  */
-export function loadFailure(name: string, error: unknown): TypeError {
+export function createLoadError(name: string, error: unknown): TypeError {
   const causeMessage = isError(error) ? error.message : String(error)
   const advice = causeMessage.startsWith('Dynamic require of') ? ESM_BUNDLE_ADVICE : ''
   const summary = `Holdfast.connect() found the package '${name}', but cannot load it`

@@ -1,7 +1,7 @@
 /** The identity of a process: its option, its presence record and its display form. */
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { MAX_IDENTITY_LENGTHS, formatIdentity, identityOption, type Identity } from '../../src/identity.js'
+import { MAX_IDENTITY_LENGTHS, formatIdentity, resolveIdentity, type Identity } from '../../src/identity.js'
 import { Holdfast } from '../../src/index.js'
 import {
   parsePresence,
@@ -21,14 +21,14 @@ const ME: Identity = {
 
 describe('the identity option', () => {
   it('defaults to this process, accepts overrides, and is disabled by false', () => {
-    expect(identityOption(undefined)).toMatchObject({ pid: process.pid, name: undefined })
-    expect(identityOption({ name: 'billing', version: '1.2', host: 'a' })).toEqual({
+    expect(resolveIdentity(undefined)).toMatchObject({ pid: process.pid, name: undefined })
+    expect(resolveIdentity({ name: 'billing', version: '1.2', host: 'a' })).toEqual({
       host: 'a',
       pid: process.pid,
       name: 'billing',
       version: '1.2',
     })
-    expect(identityOption(false)).toBeUndefined()
+    expect(resolveIdentity(false)).toBeUndefined()
   })
 
   it.each([

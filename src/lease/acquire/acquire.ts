@@ -15,7 +15,7 @@ import type { LockRuntime } from '../waiting/lock-runtime.js'
 import { settleRead, type EnclosingLease, type LeasePath, type PathStep } from '../hold/scope.js'
 import { typeOf, sameLock, type Target } from '../targets/target.js'
 import { attemptOnce, EXCLUSIVE_STRATEGY, awaitFirstAttempt, waitInQueue } from './wait.js'
-import { admit } from '../commands/run-call.js'
+import { checkCallMayStart } from '../commands/run-call.js'
 
 const NOT_REENTRANT_ADVICE =
   "this lock is not re-entrant. Pass the existing lease to the nested code, or set nesting: 'within' if this is unrelated work that inherited the async context from a queue or server"
@@ -104,7 +104,7 @@ function createCall(runtime: LockRuntime, request: AcquireRequest): LockCall {
   const { target, options, subCall } = request
   try {
     const nested =
-      admit(runtime, { displayName: target.displayName, options }, () =>
+      checkCallMayStart(runtime, { displayName: target.displayName, options }, () =>
         findLeaseToReenter(runtime, request),
       ) !== undefined
     const call = new LockCall(target, options, {

@@ -4,7 +4,7 @@ import { EngineError, newDelivery, type Delivery } from '../../engine/engine.js'
 import type { ReplyOf } from '../../engine/operations.js'
 import { NotInitialisedError } from '../../errors.js'
 import { Busy, type LockCall, type PreviousHolder } from '../waiting/lock-call.js'
-import { engineError, maybeApplied } from '../commands/failures.js'
+import { toEngineError, maybeApplied } from '../commands/failures.js'
 import { makeLease } from '../hold/lease-subtypes.js'
 import type { HeldLease } from '../hold/lease.js'
 import { busyInEngineQueue, skipHeadIfIdle, queueEntryTtlMs } from './engine-queue.js'
@@ -58,7 +58,7 @@ export function attempt(runtime: LockRuntime, call: LockCall): Promise<HeldLease
       if (error instanceof EngineError && error.shortfall !== undefined)
         undoAndReplaceOwner(runtime, call, ttlMs)
       call.attemptFailed(error)
-      throw call.fired ? error : engineError(error)
+      throw call.fired ? error : toEngineError(error)
     },
   )
 }

@@ -2,7 +2,7 @@ import { EngineError, newDelivery } from '../../engine/engine.js'
 import { LeaseLostError, SelfHeldError, WrongTypeError } from '../../errors.js'
 import { Busy, type LockCall } from '../waiting/lock-call.js'
 import { sleep } from '../commands/sleep.js'
-import { unavailable } from '../commands/failures.js'
+import { toUnavailableError } from '../commands/failures.js'
 import { tokenOf } from './attempt.js'
 import { makeLease } from '../hold/lease-subtypes.js'
 import type { HeldLease } from '../hold/lease.js'
@@ -186,5 +186,5 @@ function continueWithoutReply(
   const canContinue = !call.fired && !needsReply(call, hold) && hold.held
   if (canContinue || sent) hold.freezeCount()
   if (call.fired) throw call.reason
-  if (!canContinue) throw unavailable(error, call.target.displayName)
+  if (!canContinue) throw toUnavailableError(error, call.target.displayName)
 }

@@ -43,7 +43,7 @@ export async function forceRelease(runtime: CallRuntime, target: Target): Promis
  * Fetches the highest token that a fenced lock has issued, or 0 if there is none yet.
  * @throws UnavailableError, WrongTypeError, ClosedError
  */
-export async function highestToken(runtime: CallRuntime, target: Target): Promise<number> {
+export async function fetchHighestToken(runtime: CallRuntime, target: Target): Promise<number> {
   if (runtime.closed) throw new ClosedError(target.displayName)
   const reply = await runtime.commands.query({ op: 'fenced.token', name: target.name }, target.displayName)
   if (reply.outcome === 'badToken') throw invalidTokenError(target, reply.key)

@@ -56,7 +56,7 @@ function firstUserFrame(lines: readonly string[]): string | undefined {
 }
 
 /** Captures the call site that awaits the running code. Must be called from within a public method. */
-export function awaitingSite(): CallSite {
+export function captureAwaitingSite(): CallSite {
   return new CallSite(AWAITED_FRAMES)
 }
 
@@ -66,8 +66,8 @@ export const SITE_NOT_CAPTURED = 'an unrecorded call site'
 /** An upper bound on the library frames between the user's call and `CallSites.capture`. */
 const MAX_LIBRARY_FRAMES = 10
 /**
- * The frames to skip: `awaitingSite`, its caller, the function that awaited the callback, a Node-internal
- * frame and `tryUsing`.
+ * The stack frames to skip: `captureAwaitingSite`, its caller, the function that awaited the callback, a
+ * Node-internal frame and `tryUsing`.
  */
 const AWAITED_FRAMES = 5
 const MAX_BURST = 20

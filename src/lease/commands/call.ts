@@ -7,7 +7,7 @@ import type { CallSite } from './call-sites.js'
 import type { ListNode } from './linked-list.js'
 import type { Commands } from './commands.js'
 import { Interrupt } from './interrupt.js'
-import { unavailable } from './failures.js'
+import { toUnavailableError } from './failures.js'
 
 /**
  * A first attempt may take this long even if `waitTime` is shorter, so that a healthy server can answer it.
@@ -245,7 +245,7 @@ export abstract class Call<O extends CallOptions = CallOptions> extends Interrup
     const outcome = this.outcomeUnknown ? 'unknown' : error.outcome
     const shortfall = kind === 'unavailable' ? (error.shortfall ?? this.#shortfall) : error.shortfall
     const { cause } = earlierFailure ?? error
-    return unavailable(
+    return toUnavailableError(
       new EngineError(message, { kind, outcome, cause, shortfall }),
       this.displayName,
       this.noun,

@@ -14,9 +14,9 @@ import type { Operation, ReplyOf } from '../../engine/operations.js'
 import { isError } from '../../util/errors.js'
 import { Deadlines, stallGraceMs, type PendingCommand } from './deadlines.js'
 import type { Interrupt } from './interrupt.js'
-import { contestedName, registerSibling, runFairly } from './sibling-instances.js'
+import { findContestedName, registerSibling, runFairly } from './sibling-instances.js'
 import { retry } from './retry.js'
-import { withEndpoint, unavailable, isRetryable } from './failures.js'
+import { withEndpoint, toUnavailableError, isRetryable } from './failures.js'
 
 /** How long to wait for a command's reply, and what ends the wait early. */
 export interface CommandOptions {
@@ -69,7 +69,7 @@ export class Commands implements Pick<Engine, 'subscribe' | 'subscriberCount'> {
       return Promise.reject(asError(options.interrupt.reason))
     }
     // Send first, so that the server works during the bookkeeping that follows.
-    const name = contestedName(this, operation)
+    const name = findContestedName(this, operation)
     const execution =
       name === undefined
         ? this.engine.execute(operation, delivery)
@@ -112,7 +112,7 @@ export class Commands implements Pick<Engine, 'subscribe' | 'subscriberCount'> {
         keepAlive: true,
       })
     } catch (error) {
-      throw unavailable(error, lock, noun)
+      throw toUnavailableError(error, lock, noun)
     }
   }
 

@@ -17,7 +17,7 @@ export function maybeApplied(error: unknown): boolean {
  * Wraps any error as an `EngineError`. An error of any other class comes from an unexpected reply, for
  * example from a proxy, so its outcome is unknown.
  */
-export function engineError(error: unknown): EngineError {
+export function toEngineError(error: unknown): EngineError {
   if (error instanceof EngineError) return error
   const message = isError(error) ? error.message : String(error)
   return new EngineError(message, { kind: 'refused', outcome: 'unknown', cause: error })
@@ -80,7 +80,7 @@ export function asRefusal<E extends Error>(error: E): E {
 /**
  * Converts an engine failure to the error that the caller sees, and marks it as a refusal if it is permanent.
  */
-export function unavailable(
+export function toUnavailableError(
   error: unknown,
   lock: string,
   noun = 'Lock',

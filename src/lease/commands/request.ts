@@ -3,7 +3,7 @@ import type { WrongTypeReply } from '../../engine/operations.js'
 import { ClosedError, WrongTypeError } from '../../errors.js'
 import type { CommandOptions } from './commands.js'
 import { retry } from './retry.js'
-import { engineError, maybeApplied, unavailable, isRetryable } from './failures.js'
+import { toEngineError, maybeApplied, toUnavailableError, isRetryable } from './failures.js'
 import type { CallRuntime } from './call-runtime.js'
 
 /** How long the server remembers a request, in order to recognize duplicates. */
@@ -83,7 +83,7 @@ export class RetriedRequest<R> {
       })
     } catch (error) {
       this.#recordFailure(delivery, error)
-      throw engineError(error)
+      throw toEngineError(error)
     }
   }
 
@@ -147,7 +147,7 @@ function toCallerError(target: RequestTarget, error: EngineError, outcomeUnknown
   const { message, kind, cause, shortfall } = error
   // The last attempt may not have been sent; what matters is whether any attempt may have been applied.
   const outcome = outcomeUnknown ? 'unknown' : error.outcome
-  return unavailable(
+  return toUnavailableError(
     new EngineError(message, { kind, outcome, cause, shortfall }),
     target.displayName,
     target.noun,
@@ -155,7 +155,7 @@ function toCallerError(target: RequestTarget, error: EngineError, outcomeUnknown
 }
 
 /** The error for a name that holds data of another type. */
-export function wrongType(
+export function createWrongTypeError(
   { noun, name, displayName, expected }: RequestTarget,
   { found }: WrongTypeReply,
 ): WrongTypeError {
@@ -167,7 +167,7 @@ function checkReply<R extends { readonly outcome: string }>(
   target: RequestTarget,
   reply: R,
 ): Exclude<R, { readonly outcome: 'foreign' | 'dead' }> {
-  if (reply.outcome === 'foreign') throw wrongType(target, reply as WrongTypeReply)
+  if (reply.outcome === 'foreign') throw createWrongTypeError(target, reply as WrongTypeReply)
   if (reply.outcome === 'dead')
     throw new EngineError('The request had already been cancelled', {
       kind: 'refused',

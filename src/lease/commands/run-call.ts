@@ -11,7 +11,7 @@ import type { Call, CallOptions } from './call.js'
  * @returns the result of `findEnclosingLease`
  * @throws the signal's reason, what `findEnclosingLease` throws, or ClosedError, in this order
  */
-export function admit<E>(
+export function checkCallMayStart<E>(
   runtime: CallRuntime,
   { displayName, options: { signal } }: { readonly displayName: string; readonly options: CallOptions },
   findEnclosingLease?: () => E | undefined,

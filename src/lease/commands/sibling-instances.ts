@@ -87,7 +87,7 @@ export function registerSibling({ name, instance }: Contender, subscription: Sub
  * Returns the name of a lock that the operation acquires and that another instance in this process is waiting
  * for, if any.
  */
-export function contestedName(instance: Instance, operation: Operation): string | undefined {
+export function findContestedName(instance: Instance, operation: Operation): string | undefined {
   // The common case is that no caller is waiting.
   if (siblingQueues.size === 0 || ORDERED_OPERATIONS.has(operation.op) || !isGrant(operation))
     return undefined

@@ -60,7 +60,7 @@ export class Compensations {
       `The release by owner ${hold.displayOwner} got no reply; retrying in the background`,
     )
     const remainingMs = Math.max(hold.deadlineMs - this.#clock.now(), 0)
-    this.#start(() => releaseOperation(hold, tombstoneMs), remainingMs + TOMBSTONE_MS)
+    this.#start(() => buildReleaseOperation(hold, tombstoneMs), remainingMs + TOMBSTONE_MS)
   }
 
   /** Runs other work in the background. Rejections are ignored, since no caller is left to receive them. */
@@ -118,6 +118,6 @@ export class Compensations {
 }
 
 /** Builds the release of a hold. Call it for each retry, because the remaining `minHold` keeps shrinking. */
-export function releaseOperation(hold: Hold, tombstoneMs: number): ReleaseOperation {
+export function buildReleaseOperation(hold: Hold, tombstoneMs: number): ReleaseOperation {
   return typeOf(hold.target).release(hold.target, hold.owner, { keepMs: hold.keepMs, tombstoneMs })
 }

@@ -7,7 +7,7 @@ import { describeValue } from '../../util/errors.js'
 import { checkDuration } from '../../options/option-checks.js'
 import type { SqlQuery } from '../../util/sql-query.js'
 import { retry } from '../commands/retry.js'
-import { unavailable, isRetryable } from '../commands/failures.js'
+import { toUnavailableError, isRetryable } from '../commands/failures.js'
 import { returnFrame, takeFrame } from './holder-frame.js'
 import type { HoldRuntime } from './hold-runtime.js'
 import { LeaseLoss } from './lease-loss.js'
@@ -379,7 +379,7 @@ export class HeldLease implements Lease, HoldLease {
     hold.joinTransaction()
     const renewal = typeOf(target).renew([{ name: target.name, owner }], 1)
     this.confirmed = await engine.confirm(renewal, query).catch((error: unknown) => {
-      throw error instanceof EngineError ? unavailable(error, this.lock, typeOf(target).noun) : error
+      throw error instanceof EngineError ? toUnavailableError(error, this.lock, typeOf(target).noun) : error
     })
     if (!this.confirmed) hold.markOwnerMissing()
     if (!this.confirmed) this.assertLive()
@@ -539,7 +539,7 @@ export class HeldLease implements Lease, HoldLease {
       await retry(commands, { attempt, shouldRetry, keepAlive: true })
     } catch (error) {
       this.assertLive()
-      throw unavailable(error, this.lock, typeOf(target).noun)
+      throw toUnavailableError(error, this.lock, typeOf(target).noun)
     }
   }
 

@@ -5,7 +5,7 @@ import { reportIfUnannounced } from '../commands/call-events.js'
 import type { CommandOptions } from '../commands/commands.js'
 import { retry } from '../commands/retry.js'
 import { isRetryable } from '../commands/failures.js'
-import { TOMBSTONE_MS, releaseOperation } from './compensation.js'
+import { TOMBSTONE_MS, buildReleaseOperation } from './compensation.js'
 import type { HoldRuntime } from './hold-runtime.js'
 import { typeOf } from '../targets/target.js'
 import type { Hold } from './hold.js'
@@ -73,7 +73,7 @@ function sendRelease(runtime: HoldRuntime, hold: Hold, keepAlive: boolean): Prom
   const delivery = newDelivery()
   const release = { runtime, hold, tombstoneMs, delivery }
   const options = { deadlineMs: clock.now() + commands.timeoutMs, keepAlive }
-  return commands.send(releaseOperation(hold, tombstoneMs), delivery, options).then(
+  return commands.send(buildReleaseOperation(hold, tombstoneMs), delivery, options).then(
     (reply) => outcomeOfRelease(hold, reply, { delivery, nowMs: clock.now() }),
     (error: unknown) => retryRelease(release, options, error),
   )
@@ -98,7 +98,7 @@ export async function retryRelease(
   try {
     const reply = await retry(commands, {
       initialError,
-      attempt: () => commands.send(releaseOperation(hold, tombstoneMs), delivery, options),
+      attempt: () => commands.send(buildReleaseOperation(hold, tombstoneMs), delivery, options),
       shouldRetry: (error, atMs) => isRetryable(error) && atMs < options.deadlineMs,
       keepAlive: options.keepAlive,
     })

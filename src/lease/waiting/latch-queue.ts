@@ -5,9 +5,9 @@ import { beginWait, publishWakeup } from '../commands/call-events.js'
 import type { CallRuntime } from '../commands/call-runtime.js'
 import { Call } from '../commands/call.js'
 import { Interrupt } from '../commands/interrupt.js'
-import { wrongType, type Send, type RequestTarget } from '../commands/request.js'
+import { createWrongTypeError, type Send, type RequestTarget } from '../commands/request.js'
 import { Sleepers } from '../commands/sleep.js'
-import { engineError, noReplyError, isRetryable } from '../commands/failures.js'
+import { toEngineError, noReplyError, isRetryable } from '../commands/failures.js'
 import { WakeupSubscription } from './wakeup-subscription.js'
 import { Outage } from './outage.js'
 import { PollTimer, type PollCause } from './poll-timer.js'
@@ -149,7 +149,7 @@ export class LatchQueue {
       },
       (error: unknown) => {
         this.#pendingRead = undefined
-        if (!interrupt.fired) this.#onFailure(asNotApplied(engineError(error)), { waiters, startedAtMs })
+        if (!interrupt.fired) this.#onFailure(asNotApplied(toEngineError(error)), { waiters, startedAtMs })
         else this.#dispatch()
       },
     )
@@ -164,7 +164,8 @@ export class LatchQueue {
     this.#pollTimer.recordReply(undefined)
     const count = reply.outcome === 'counted' ? reply.count : 0
     for (const waiter of waiters) {
-      if (reply.outcome === 'foreign') this.#sleepers.wake(waiter, wrongType(this.#config.subject, reply))
+      if (reply.outcome === 'foreign')
+        this.#sleepers.wake(waiter, createWrongTypeError(this.#config.subject, reply))
       else if (count <= 0) this.#sleepers.wake(waiter, 'open')
       else this.#onStillClosed(waiter, count)
     }

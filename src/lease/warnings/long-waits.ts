@@ -4,7 +4,7 @@ import { printable } from '../../identity.js'
 import type { Call } from '../commands/call.js'
 import { LockCall } from '../waiting/lock-call.js'
 import { enclosingHolds, warnOfDeadlocks } from './deadlock.js'
-import { unavailable } from '../commands/failures.js'
+import { toUnavailableError } from '../commands/failures.js'
 import { PeriodicCheck } from '../../util/periodic-check.js'
 import { SITE_NOT_CAPTURED } from '../commands/call-sites.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
@@ -120,7 +120,7 @@ export class WaitMonitor {
     for (const call of this.#calls()) {
       if (call.parent !== undefined || !call.isBlockedByClosedClient(closed)) continue
       const error = new EngineError('The client was closed', { kind: 'closed', outcome: 'not-applied' })
-      call.fire(unavailable(error, call.displayName, call.noun))
+      call.fire(toUnavailableError(error, call.displayName, call.noun))
     }
   }
 }

@@ -13,7 +13,7 @@ import type { TryUsingResult, UnderLease } from '../../locks/lock.js'
 import { checkInteger } from '../../options/option-checks.js'
 import { resolveAcquireOptions, type AcquireOptions } from '../../options/options.js'
 import { deleteCounter } from '../permit-counter.js'
-import { releaseCommand } from '../semaphore/held-permits.js'
+import { buildReleaseCommand } from '../semaphore/held-permits.js'
 import {
   checkPermitArguments,
   checkPermitId,
@@ -404,7 +404,7 @@ export class PermitSemaphoreImpl
     const { request } = operation
     return requestChange(this.#runtime, this.#subject, {
       send: (delivery, sendOptions) => this.#runtime.commands.send(operation, delivery, sendOptions),
-      undo: releaseCommand(this.#runtime, { subject: this.#subject, request, permits: 0 }),
+      undo: buildReleaseCommand(this.#runtime, { subject: this.#subject, request, permits: 0 }),
     })
   }
 

@@ -4,8 +4,8 @@ import { NotInitialisedError } from '../../errors.js'
 import { awaitingFunctionNames } from '../../lease/acquire/awaiting.js'
 import { Call } from '../../lease/commands/call.js'
 import { publishGranted, publishTimeout } from '../../lease/commands/call-events.js'
-import { admit, runCall } from '../../lease/commands/run-call.js'
-import { engineError, maybeApplied } from '../../lease/commands/failures.js'
+import { checkCallMayStart, runCall } from '../../lease/commands/run-call.js'
+import { toEngineError, maybeApplied } from '../../lease/commands/failures.js'
 import type { LockRuntime } from '../../lease/waiting/lock-runtime.js'
 import { RESERVED_RETRY_MS, waitedMsOf } from '../../lease/waiting/reserver.js'
 import { warnOfSelfWait } from '../../lease/warnings/self-wait.js'
@@ -21,10 +21,10 @@ import {
   REQUEST_TTL_MS,
   RESEND_WINDOW_MS,
   undoInBackground,
-  wrongType,
+  createWrongTypeError,
   type RequestTarget,
 } from '../../lease/commands/request.js'
-import { HeldPermits, releaseCommand } from './held-permits.js'
+import { HeldPermits, buildReleaseCommand } from './held-permits.js'
 import { TooFewPermits } from '../base-semaphore.js'
 
 /** A request for permits. */
@@ -86,7 +86,7 @@ export async function acquirePermits(
   acquisition: PermitAcquisition,
 ): Promise<HeldPermits | TooFewPermits> {
   const { subject, options } = acquisition
-  admit(runtime, { displayName: subject.displayName, options })
+  checkCallMayStart(runtime, { displayName: subject.displayName, options })
   const call = new PermitCall(runtime, acquisition)
   const acquireFn = options.waitTimeMs === 0 ? tryOnce : waitInQueue
   const work = async (): Promise<HeldPermits | TooFewPermits> =>
@@ -178,7 +178,7 @@ async function attempt(
     case 'uninitialised':
       throw new NotInitialisedError(call.displayName)
     case 'foreign':
-      throw wrongType(call.subject, reply)
+      throw createWrongTypeError(call.subject, reply)
     case 'dead':
       call.request = runtime.newOwner()
       throw new EngineError('The request had already been cancelled', {
@@ -216,7 +216,7 @@ async function send(
     } else if (delivery.sends > 0 && maybeApplied(error))
       call.outcomeUnknownSinceMs ??= delivery.firstSentAtMs
     call.attemptFailed(error)
-    throw call.fired ? error : engineError(error)
+    throw call.fired ? error : toEngineError(error)
   }
 }
 
@@ -229,7 +229,7 @@ function replaceRequest(runtime: LockRuntime, call: PermitCall): void {
 
 /** Undoes the request in the background, whether the server has already applied it or receives it later. */
 function abandonRequest(runtime: LockRuntime, { subject, request }: PermitCall): void {
-  undoInBackground(runtime, subject, releaseCommand(runtime, { subject, request, permits: 0 }))
+  undoInBackground(runtime, subject, buildReleaseCommand(runtime, { subject, request, permits: 0 }))
 }
 
 function createGrant(

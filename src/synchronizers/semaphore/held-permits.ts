@@ -148,7 +148,7 @@ export class HeldPermits implements SemaphoreGrant, UnleasedPermits, RunnableLea
   async #sendRelease(): Promise<GiveBackOutcome> {
     const runtime = this.#runtime
     const { clock, commands } = runtime
-    const retriedRelease = new RetriedRequest(runtime, releaseCommand(runtime, this.#acquiredPermits))
+    const retriedRelease = new RetriedRequest(runtime, buildReleaseCommand(runtime, this.#acquiredPermits))
     runtime.beginRelease()
     try {
       return releaseOutcome(
@@ -170,7 +170,7 @@ export class HeldPermits implements SemaphoreGrant, UnleasedPermits, RunnableLea
 }
 
 /** Builds the release command. With 0 permits, it undoes whatever the request took. */
-export function releaseCommand(
+export function buildReleaseCommand(
   { commands }: LockRuntime,
   { subject: { name }, request, permits }: AcquiredPermits,
 ): Send<SemaphoreEndReply> {

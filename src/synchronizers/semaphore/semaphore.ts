@@ -3,7 +3,7 @@ import type { LockRuntime } from '../../lease/waiting/lock-runtime.js'
 import type { TryUsingResult } from '../../locks/lock.js'
 import { checkInteger, rejectUnknownKeys } from '../../options/option-checks.js'
 import { resolveWaitOptions, type WaitOptions } from '../../options/options.js'
-import { releaseCommand, type HeldPermits, type SemaphoreGrant } from './held-permits.js'
+import { buildReleaseCommand, type HeldPermits, type SemaphoreGrant } from './held-permits.js'
 import { acquirePermits } from './acquire-permits.js'
 import { deleteCounter } from '../permit-counter.js'
 import {
@@ -306,7 +306,7 @@ export class SemaphoreImpl extends BaseSemaphore<HeldPermits, WaitOptions> imple
     { request }: RequestIdentity,
     send: Send<R>,
   ): Promise<Exclude<R, { readonly outcome: 'foreign' | 'dead' }>> {
-    const undo = releaseCommand(this.#runtime, { subject: this.#subject, request, permits: 0 })
+    const undo = buildReleaseCommand(this.#runtime, { subject: this.#subject, request, permits: 0 })
     return requestChange(this.#runtime, this.#subject, { send, undo })
   }
 

@@ -1,15 +1,17 @@
 import { createRequire } from 'node:module'
 import { runInNewContext } from 'node:vm'
 import { expect, it } from 'vitest'
-import { isMissing, undefinedIfStub } from '../../../src/util/client-library.js'
+import { isPackageMissing, undefinedIfStub } from '../../../src/util/client-library.js'
 
 it('a missing client package is recognised even if the error comes from another realm, as under Jest', () => {
-  expect(isMissing(runInNewContext("Object.assign(new Error(), { code: 'MODULE_NOT_FOUND' })"))).toBe(true)
+  expect(isPackageMissing(runInNewContext("Object.assign(new Error(), { code: 'MODULE_NOT_FOUND' })"))).toBe(
+    true,
+  )
 })
 
 it('a client library with an unresolved dependency is not mistaken for a missing client library', () => {
-  expect(isMissing(new Error('Could not resolve "pg" imported by "holdfast".'))).toBe(true)
-  expect(isMissing(new Error('Could not resolve "pg-native" imported by "pg".'))).toBe(false)
+  expect(isPackageMissing(new Error('Could not resolve "pg" imported by "holdfast".'))).toBe(true)
+  expect(isPackageMissing(new Error('Could not resolve "pg-native" imported by "pg".'))).toBe(false)
 })
 
 it("ncc's substitute in an ESM bundle counts as a missing package, but a failing require() inside a client does not", () => {
@@ -17,7 +19,7 @@ it("ncc's substitute in an ESM bundle counts as a missing package, but a failing
     try {
       return runInNewContext(code) as unknown
     } catch (error) {
-      return isMissing(error)
+      return isPackageMissing(error)
     }
   }
   expect(missingAfter('eval("require")("ioredis")')).toBe(true)

@@ -2,7 +2,7 @@
 import { runInNewContext } from 'node:vm'
 import { expect, test } from 'vitest'
 import { toReadableError } from '../../../src/stores/sql/connections/errors.js'
-import { loadFailure } from '../../../src/util/client-library.js'
+import { createLoadError } from '../../../src/util/client-library.js'
 
 const crossRealmError = runInNewContext("new Error('connect ECONNREFUSED')") as Error
 
@@ -11,5 +11,5 @@ test("a database connection's error from another realm keeps its reason", () => 
 })
 
 test("a client's load error from another realm keeps its message", () => {
-  expect(loadFailure('pg', crossRealmError).message).toMatch(/cannot load it: connect ECONNREFUSED$/)
+  expect(createLoadError('pg', crossRealmError).message).toMatch(/cannot load it: connect ECONNREFUSED$/)
 })

@@ -2,7 +2,7 @@ import type { ObjectType } from '../../../diagnostics.js'
 import type { ResolvedAcquireOptions } from '../../../options/options.js'
 import { Busy, LockCall } from '../../waiting/lock-call.js'
 import { scheduleSelfWaitWarning } from '../../acquire/nesting-warnings.js'
-import { admit, runCall } from '../../commands/run-call.js'
+import { checkCallMayStart, runCall } from '../../commands/run-call.js'
 import { deliverGroupResult } from '../group-call.js'
 import type { GroupMember } from '../member.js'
 import { HeldMultiLease } from './multi-lease.js'
@@ -29,7 +29,7 @@ export async function acquireAll(
   request: MultiAcquireRequest,
 ): Promise<HeldMultiLease | Busy> {
   const { displayName, members, options } = request
-  const reenteredMember = admit(runtime, request, () => findMemberToReenter(request))
+  const reenteredMember = checkCallMayStart(runtime, request, () => findMemberToReenter(request))
   // Leave out members that are red locks: each of them tracks its own servers.
   const locks = members.filter(({ quorumKey }) => quorumKey === undefined)
   const call = new LockCall({ type: 'lock', name: displayName, displayName }, options, {

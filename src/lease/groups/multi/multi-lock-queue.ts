@@ -2,7 +2,7 @@ import { QuorumError, ReplicationError, UnavailableError } from '../../../errors
 import type { LockCall } from '../../waiting/lock-call.js'
 import { beginWait } from '../../commands/call-events.js'
 import { Sleepers } from '../../commands/sleep.js'
-import { noReplyError, unavailable, type ServerFailure } from '../../commands/failures.js'
+import { noReplyError, toUnavailableError, type ServerFailure } from '../../commands/failures.js'
 import type { GroupMember } from '../member.js'
 import type { LockRuntime } from '../../waiting/lock-runtime.js'
 import { typeOf } from '../../targets/target.js'
@@ -116,7 +116,7 @@ export class MultiLockQueue {
     const noOutcomes = this.#waiters.every((otherWaiter) => !otherWaiter.outage.hasOutcome)
     if (!noOutcomes || call.waitedMs < UNRESPONSIVE_AFTER_MS) return
     outage.recordFailure(
-      { error: unavailable(noReplyError(), call.displayName), members: [] },
+      { error: toUnavailableError(noReplyError(), call.displayName), members: [] },
       call.startedMs,
     )
   }

@@ -4,7 +4,7 @@ import type { ResolvedAcquireOptions } from '../../../options/options.js'
 import { Busy, type LockCall } from '../../waiting/lock-call.js'
 import { beginWait } from '../../commands/call-events.js'
 import { sleep } from '../../commands/sleep.js'
-import { isTransient, unavailable, isRetryable, type ServerFailure } from '../../commands/failures.js'
+import { isTransient, toUnavailableError, isRetryable, type ServerFailure } from '../../commands/failures.js'
 import { releasePartialGrants } from '../group-call.js'
 import { LeaseExtender } from './lease-extender.js'
 import type { GroupMember, MemberLease } from '../member.js'
@@ -183,7 +183,7 @@ export class MultiLockRounds {
       // is not possible.
       if (!this.#canUseBatch) return undefined
       if (!isRetryable(error)) throw error
-      return { member: undefined, error: unavailable(error, call.displayName) }
+      return { member: undefined, error: toUnavailableError(error, call.displayName) }
     }
   }
 

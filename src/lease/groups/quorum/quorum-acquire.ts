@@ -5,7 +5,7 @@ import { isServerFailure } from '../../commands/failures.js'
 import { LockCall, type Busy } from '../../waiting/lock-call.js'
 import { scheduleSelfWaitWarning, warnIfNotAwaited } from '../../acquire/nesting-warnings.js'
 import { LockQueue } from '../../waiting/lock-queue.js'
-import { admit, runCall } from '../../commands/run-call.js'
+import { checkCallMayStart, runCall } from '../../commands/run-call.js'
 import { deliverGroupResult } from '../group-call.js'
 import { checkIndependence } from './independence.js'
 import { GroupLease, findMemberLease } from '../group-lease.js'
@@ -15,7 +15,7 @@ import { findReenterableLease, findBlockingLease } from '../../acquire/nesting.j
 import { initialTtlMs, type QuorumLockConfig, type QuorumMember } from './quorum.js'
 import { QuorumAttempt } from './quorum-attempt.js'
 import { HeldQuorumLease } from './quorum-lease.js'
-import { quorumPubSub } from './quorum-subscription.js'
+import { createQuorumPubSub } from './quorum-subscription.js'
 import type { LockRuntime } from '../../waiting/lock-runtime.js'
 import type { LiveStep } from '../../hold/scope.js'
 import { typeOf } from '../../targets/target.js'
@@ -47,7 +47,7 @@ export async function acquireQuorum(
 ): Promise<HeldQuorumLease | Busy> {
   const { displayName } = lock
   const enclosingStep = options.within === undefined ? findReenterableVote(lock) : undefined
-  const reenteredLease = admit(
+  const reenteredLease = checkCallMayStart(
     runtime,
     { displayName, options },
     () => enclosingStep?.lease ?? leaseFromWithin(lock, options),
@@ -122,7 +122,7 @@ function quorumStrategy(
       }),
     openQueue: (runtime, call) => {
       const dependencies = {
-        pubSub: quorumPubSub(lock, { name, instance: runtime.commands }),
+        pubSub: createQuorumPubSub(lock, { name, instance: runtime.commands }),
         runtime,
         topic: typeOf(call.target).topic(call.target, call.owner),
       }

@@ -11,7 +11,7 @@ import { findReenterableLease } from '../../acquire/nesting.js'
 import { findMemberLease } from '../group-lease.js'
 import {
   memberTimeoutMs,
-  quorumError,
+  createQuorumError,
   type QuorumLockConfig,
   type QuorumMember,
   type UnansweredAttempt,
@@ -271,7 +271,7 @@ export class QuorumAttempt {
     const errors = this.#votes.flatMap(({ result }) => (result.outcome === 'error' ? [result.error] : []))
     if (this.#grantedLeases().length + errors.length < quorum) return this.#busyOrRetry()
     const results = this.#votes.map(({ result }) => result).sort((a, b) => a.member - b.member)
-    const quorumFailure = quorumError({ displayName, quorum, size: members.length }, results)
+    const quorumFailure = createQuorumError({ displayName, quorum, size: members.length }, results)
     const permanentErrors = errors.filter((error) => !isTransient(error))
     if (permanentErrors.length > members.length - quorum)
       return permanentErrors.some((error) => error instanceof ClosedError) && this.#runtime.closing

@@ -3,7 +3,12 @@ import type { MemberResult } from '../../../errors.js'
 import { GroupLease } from '../group-lease.js'
 import type { HeldLease, QuorumHold } from '../../hold/lease.js'
 import { correctSameServerOutcomes, type MemberRelease, type ReleasedOwner } from '../same-server.js'
-import { quorumError, type QuorumLockConfig, type QuorumMember, type UnansweredAttempt } from './quorum.js'
+import {
+  createQuorumError,
+  type QuorumLockConfig,
+  type QuorumMember,
+  type UnansweredAttempt,
+} from './quorum.js'
 import { VoteRecovery, type VoteHolder } from './vote-recovery.js'
 import type { LockRuntime } from '../../waiting/lock-runtime.js'
 import { sameLock } from '../../targets/target.js'
@@ -183,7 +188,7 @@ export class HeldQuorumLease extends GroupLease implements QuorumHold, VoteHolde
     if (results !== undefined) {
       this.assertLive()
       const size = this.#config.lock.members.length
-      throw quorumError({ displayName: this.lock, quorum: this.quorum, size }, results)
+      throw createQuorumError({ displayName: this.lock, quorum: this.quorum, size }, results)
     }
   }
 

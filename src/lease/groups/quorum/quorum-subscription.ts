@@ -8,7 +8,7 @@ import { typeOf } from '../../targets/target.js'
  * releases. Messages from a minority come from undoing a failed attempt, and waking on them would only
  * trigger another failed attempt.
  */
-export function quorumPubSub(lock: QuorumLockConfig, contender: Contender): Pick<Engine, 'subscribe'> {
+export function createQuorumPubSub(lock: QuorumLockConfig, contender: Contender): Pick<Engine, 'subscribe'> {
   return {
     subscribe: (_topic: Topic, listener: (hint: WakeHint) => void) =>
       registerSibling(contender, subscribeOnAllMembers(lock, listener)),

@@ -64,7 +64,7 @@ export function initialTtlMs(lock: QuorumLockConfig, leaseMs: number | undefined
  * Creates the error for an operation that too few members completed. With a single member, returns that
  * member's own error.
  */
-export function quorumError(
+export function createQuorumError(
   {
     displayName,
     quorum,

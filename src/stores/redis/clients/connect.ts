@@ -3,10 +3,10 @@ import type { RedisAddress } from '../../address/redis.js'
 import { checkCertificates } from '../../address/tls-options.js'
 import {
   importOutsideJest,
-  isMissing,
+  isPackageMissing,
   undefinedIfMissing,
   undefinedIfStub,
-  loadFailure,
+  createLoadError,
 } from '../../../util/client-library.js'
 import { pause, systemClock } from '../../../util/clock.js'
 import { isError } from '../../../util/errors.js'
@@ -60,7 +60,7 @@ const PACKAGES = {
     try {
       return undefinedIfStub(require('ioredis'))
     } catch (error) {
-      if (isMissing(error)) return undefined
+      if (isPackageMissing(error)) return undefined
     }
     try {
       return await import('ioredis')
@@ -72,7 +72,7 @@ const PACKAGES = {
     try {
       return undefinedIfStub(require('redis'))
     } catch (error) {
-      if (isMissing(error)) return undefined
+      if (isPackageMissing(error)) return undefined
     }
     try {
       return await import('redis')
@@ -84,7 +84,7 @@ const PACKAGES = {
     try {
       return undefinedIfStub(require('@valkey/valkey-glide'))
     } catch (error) {
-      if (isMissing(error)) return undefined
+      if (isPackageMissing(error)) return undefined
     }
     try {
       return await import('@valkey/valkey-glide')
@@ -96,7 +96,7 @@ const PACKAGES = {
     try {
       return undefinedIfStub(require('iovalkey'))
     } catch (error) {
-      if (isMissing(error)) return undefined
+      if (isPackageMissing(error)) return undefined
     }
     try {
       return await import('iovalkey')
@@ -108,7 +108,7 @@ const PACKAGES = {
     try {
       return undefinedIfStub(require('@redis/client'))
     } catch (error) {
-      if (isMissing(error)) return undefined
+      if (isPackageMissing(error)) return undefined
     }
     try {
       return await import('@redis/client')
@@ -133,7 +133,7 @@ export async function connectTo(
   let unsupported: UnsupportedAddressError | undefined
   for (const { name, open } of LIBRARIES) {
     const library = await loadPackage(name).catch((error: unknown) => {
-      throw loadFailure(name, error)
+      throw createLoadError(name, error)
     })
     if (library === undefined) continue
     try {

@@ -1,7 +1,7 @@
 import { parseAddressOf } from '../../address/address.js'
 import type { MysqlAddress, PostgresAddress } from '../../address/sql.js'
 import { checkCertificates } from '../../address/tls-options.js'
-import { importOutsideJest, loadFailure } from '../../../util/client-library.js'
+import { importOutsideJest, createLoadError } from '../../../util/client-library.js'
 import { systemClock } from '../../../util/clock.js'
 import { Connections } from '../connections/connections.js'
 import { mariadbDriver, type MariadbModule } from './mariadb.js'
@@ -90,7 +90,7 @@ async function loadDriver<Address>(
 ): Promise<SqlDriver> {
   for (const { name, open } of libraries) {
     const library = await load(name).catch((error: unknown) => {
-      throw loadFailure(name, error)
+      throw createLoadError(name, error)
     })
     if (library !== undefined) return open(library as never, address)
   }

@@ -1,4 +1,4 @@
-import { isMissing, undefinedIfMissing, undefinedIfStub } from '../../../util/client-library.js'
+import { isPackageMissing, undefinedIfMissing, undefinedIfStub } from '../../../util/client-library.js'
 
 /**
  * A loader for each client library, which resolves to undefined if the library is not installed. See
@@ -9,7 +9,7 @@ export const PACKAGES = {
     try {
       return undefinedIfStub(require('pg'))
     } catch (error) {
-      if (isMissing(error)) return undefined
+      if (isPackageMissing(error)) return undefined
     }
     try {
       return await import('pg')
@@ -21,7 +21,7 @@ export const PACKAGES = {
     try {
       return undefinedIfStub(require('mysql2'))
     } catch (error) {
-      if (isMissing(error)) return undefined
+      if (isPackageMissing(error)) return undefined
     }
     try {
       return await import('mysql2')
@@ -33,7 +33,7 @@ export const PACKAGES = {
     try {
       return undefinedIfStub(require('postgres'))
     } catch (error) {
-      if (isMissing(error)) return undefined
+      if (isPackageMissing(error)) return undefined
     }
     try {
       return await import('postgres')
@@ -45,7 +45,7 @@ export const PACKAGES = {
     try {
       return undefinedIfStub(require('mariadb'))
     } catch (error) {
-      if (isMissing(error)) return undefined
+      if (isPackageMissing(error)) return undefined
     }
     try {
       return await import('mariadb')
