@@ -49,8 +49,8 @@ class QueuedCaller implements NextCaller {
     const { lockWatchdogTimeout } = this.#runtime.settings
     const { target, options } = this.#call
     const needsToken = typeOf(target).hasTokens === true
-    const hasFreshTtl = remainingMs > lockWatchdogTimeout / 2 && remainingMs <= lockWatchdogTimeout
-    return !needsToken && options.leaseMs === undefined && count === 1 && hasFreshTtl
+    const fresh = remainingMs > lockWatchdogTimeout / 2 && remainingMs <= lockWatchdogTimeout
+    return !needsToken && options.leaseMs === undefined && count === 1 && fresh
   }
 
   takeOver(hold: Hold): void {
