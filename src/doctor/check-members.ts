@@ -8,7 +8,7 @@ import type {
 } from '../engine/facts.js'
 import { findingFactory, type Finding } from './finding.js'
 
-/** The facts needed to compare members. */
+/** The facts needed to check whether two members of a red lock share a server. */
 export interface MemberFacts {
   readonly cluster: boolean
   readonly primaries: readonly (Pick<PrimaryFacts, 'address' | 'info'> | UnavailableServer)[]
@@ -21,7 +21,8 @@ interface MemberServer {
 }
 
 /**
- * Checks that a red lock's members are independent servers. An undefined member is counted but not compared.
+ * Checks that a red lock's members are independent servers. A member without facts (undefined) counts towards
+ * the number of members, but is not compared with the others.
  */
 export function checkMembers(members: readonly (MemberFacts | undefined)[]): readonly Finding[] {
   const all = members.flatMap((member, i) =>
@@ -135,7 +136,8 @@ function hostOf(address: string): string {
 }
 
 /**
- * Converts a store's facts for comparison. A database's identity is mapped to the field names of Redis INFO.
+ * Converts a store's facts into the form that `checkMembers` compares. A SQL database's identity is stored
+ * under the field names of Redis INFO.
  */
 export function toMemberFacts(facts: StoreFacts | undefined): MemberFacts | undefined {
   // Red locks do not support ZooKeeper, which has its own quorum.

@@ -28,7 +28,8 @@ export async function runDoctor(
   members: readonly DoctorTarget[],
   options: ResolvedDoctorOptions,
 ): Promise<DoctorReport> {
-  // Deduplicate by engine, not by address: detecting that members share a server requires querying each.
+  // Deduplicate by engine, not by address. Each member must be queried to find out whether two of them share
+  // a server.
   const instances = [...new Map([target, ...members].map((instance) => [instance.engine, instance])).values()]
   const probes = instances.map((instance) => ({ instance, nameOf: probeNameFactory(instance, options.name) }))
   const collected = await Promise.all(

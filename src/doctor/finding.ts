@@ -119,10 +119,10 @@ export function formatMs(ms: number): string {
 /** The text fields of a finding. */
 export type FindingText = Pick<Finding, 'what' | 'consequence' | 'remedy'>
 
-/** Creates a finding about a fixed subject. */
+/** Creates a finding about the subject (such as a server) that was passed to `findingFactory`. */
 export type FindingFactory = (severity: FindingSeverity, code: FindingCode, text: FindingText) => Finding
 
-/** Returns a finding factory for a subject. */
+/** Returns a function that creates findings about `subject`, such as a server's address. */
 export function findingFactory(subject: string): FindingFactory {
   return (severity, code, text) => ({ code, severity, subject, ...text })
 }

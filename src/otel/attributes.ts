@@ -10,7 +10,10 @@ export type AttributesOf = (event: ObjectEvent) => Attributes
 
 const MAX_CACHED_SETS = 2_000
 
-/** Builds and caches attributes, so that equal sets are the same object until the cache is full. */
+/**
+ * Returns a function that builds an event's attributes. Until its cache is full, it returns the same object
+ * for equal attributes.
+ */
 export function createAttributeCache(names: NamesOption): AttributesOf {
   const cache = new Map<string, Attributes>()
   return ({ lock, type, engine }) => {
@@ -31,7 +34,10 @@ function labelOf(names: NamesOption, lock: string): string | undefined {
   return typeof label === 'string' ? label : undefined
 }
 
-/** A low-cardinality error type. The message is omitted because it may contain a lock name. */
+/**
+ * Returns the `error.type` attribute: a Holdfast error code, or `_OTHER`. The error message is omitted
+ * because it may contain a lock name.
+ */
 export function errorAttributes(error: unknown): Attributes {
   const code = typeof error === 'object' && error !== null && 'code' in error ? error.code : undefined
   const known = typeof code === 'string' && code.startsWith('HOLDFAST_')

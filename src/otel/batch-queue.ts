@@ -1,12 +1,12 @@
 import { context, ROOT_CONTEXT } from '@opentelemetry/api'
 import { runSafely } from './channels.js'
 
-/** Bounds memory use, because each queued event retains its payload. */
+/** The queue is flushed at this size to limit memory use, because each queued event retains its payload. */
 const MAX_BATCH_SIZE = 100
 
 /**
- * Defers event handling and runs it in order, in batches. A batch of 100 costs a fraction of handling each
- * event between two lock commands, when the CPU caches are cold.
+ * Queues event handlers and runs them in order, in batches. This is much cheaper than handling each event
+ * immediately, because the CPU caches are cold between two lock commands.
  */
 export class BatchQueue {
   readonly #work: (() => void)[] = []

@@ -31,7 +31,8 @@ type Listener = (event: object) => void
 function subscribeSafely(channel: string, listener: Listener): () => void {
   const onMessage = (message: unknown): void => {
     runSafely(() => {
-      // A copy of Holdfast's first release publishes here too, but without the fields that observers need.
+      // The first Holdfast version may be loaded in the same process. Skip its events, which lack the fields
+      // that observers need.
       if ('engine' in (message as object)) listener(message as object)
     })
   }

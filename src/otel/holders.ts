@@ -7,8 +7,8 @@ interface Holder<T> {
 }
 
 /**
- * Tracks the current holders, each with state that is created at its first grant. Ignores holders that
- * predate the observer or are members of a multi-lock or red lock.
+ * Tracks the current lock holders, and stores a value for each from its first grant until its last release.
+ * It ignores locks that were acquired before observing began, and the members of a multi-lock or red lock.
  */
 export class Holders<T> {
   readonly #holders = new Map<string, Holder<T>>()
@@ -29,8 +29,8 @@ export class Holders<T> {
     const holder = this.#holders.get(key)
     if (holder === undefined) return undefined
     holder.leases -= 1
-    // Rely on the lease count for a group lock: the outcome of its release describes its members, which may
-    // still be held separately.
+    // For a multi-lock or red lock, use the lease count instead of the release's outcome. The outcome
+    // describes the member locks, which may still be held separately.
     const grouped = event.type === 'multiLock' || event.type === 'redLock'
     if (grouped || event.outcome === 'unknown') return holder.leases > 0 ? undefined : this.#forget(key)
     if (event.outcome !== 'still-held') return this.#forget(key)
@@ -58,7 +58,10 @@ export class Holders<T> {
   }
 }
 
-/** Identifies a hold. Read holds get a prefix, because one owner can hold both sides of a read/write lock. */
+/**
+ * Returns the map key of an event's hold. Read holds get a prefix, because one owner can hold both sides of a
+ * read/write lock.
+ */
 function keyOf({ type, owner, lock }: LockEvent): string {
   return `${type === 'readLock' ? 'read ' : ''}${owner} ${lock}`
 }

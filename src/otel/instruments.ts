@@ -2,7 +2,10 @@ import type { Attributes, Counter, Histogram, Meter, Observable, UpDownCounter }
 
 /** Buckets in seconds. Wait and hold times range from under a millisecond to minutes. */
 const DURATION_BUCKETS = [0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1, 5, 10, 30, 60, 300]
-/** Buckets in seconds, finest where a renewal is late for the default 30 s watchdog. */
+/**
+ * Buckets in seconds for the time left on a lease when it is renewed. They are finest below 20 s, which
+ * indicates a late renewal with the default 30 s watchdog timeout.
+ */
 const SLACK_BUCKETS = [0.1, 0.5, 1, 2.5, 5, 7.5, 10, 15, 20, 30, 60, 300]
 
 /** The OpenTelemetry instruments that Holdfast records. */
@@ -17,7 +20,10 @@ export interface Instruments {
   readonly held: SummedCounter
   readonly waiting: UpDownCounter
   readonly wakeups: Counter
-  /** Records nothing: its callback signals that metrics are about to be collected. */
+  /**
+   * A gauge that records nothing. Its callback is used to flush queued events just before metrics are
+   * collected.
+   */
   readonly collectionHook: Observable
 }
 
@@ -52,7 +58,10 @@ export function createInstruments(meter: Meter): Instruments {
   }
 }
 
-/** Batches increments, because a counter looks up the series for its attributes on every `add`. */
+/**
+ * Adds up increments and writes them to a counter in one call. This saves the lookup of the time series that
+ * OpenTelemetry performs on every `add`.
+ */
 class SummedCounter {
   readonly #counter: Counter | UpDownCounter
   readonly #sums = new Map<Attributes, number>()

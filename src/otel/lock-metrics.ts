@@ -66,7 +66,10 @@ export class LockMetrics implements EventObserver {
   readonly #meter: () => Meter
   /** Created on the first event, since the global provider may be set up after `observeLocks`. */
   #createdInstruments: Instruments | undefined
-  /** A decrement must use the increment's attributes, even if the label function's result has changed. */
+  /**
+   * The attributes of each waiting acquire call. They are stored so that the gauge is decremented with the
+   * same attributes, even if the `names` function later returns another label.
+   */
   readonly #waiting = new Map<object, Attributes>()
   readonly #holders = new Holders<Attributes>()
   readonly #initialised = new Set<Attributes>()
@@ -166,7 +169,10 @@ export class LockMetrics implements EventObserver {
   }
 }
 
-/** Clamps at 0: histograms reject negative values, and a lease may be renewed at the last moment. */
+/**
+ * Converts milliseconds to seconds. Negative values, as from a very late renewal, become 0 because histograms
+ * reject them.
+ */
 function seconds(ms: number): number {
   return Math.max(0, ms) / 1_000
 }

@@ -60,7 +60,7 @@ export class Callbacks {
     this.#buffer.clear()
   }
 
-  /** Checks whether a running callback is awaiting the calling async function. */
+  /** Whether the current call was made from one of the watch's callbacks, which is awaiting its result. */
   async isCalledFromCallback(): Promise<boolean> {
     const awaiting = await awaitingFunctionNames()
     return [...this.#frames].some(({ name }) => awaiting.has(name))
@@ -73,8 +73,8 @@ export class Callbacks {
   }
 
   /**
-   * Publishes an error as a diagnosis, and passes it to the error callbacks. Without any, it emits a process
-   * warning once. Never throws.
+   * Publishes an error as a diagnostics event, and passes it to the error callbacks. If there are no error
+   * callbacks, it emits a process warning once. Never throws.
    */
   report(error: unknown, change: Change | undefined): void {
     const reason = isError(error) ? error.message : String(error)

@@ -35,7 +35,7 @@ export class Checkpoints {
     const { pattern } = config
     this.#runtime = runtime
     this.#config = config
-    // The length keeps one pattern's field prefix from being a prefix of another's.
+    // Include the pattern's length, so that the hash fields of different patterns can never be confused.
     this.#completeField = pattern === undefined ? 'keys' : `pattern ${String(pattern.length)} ${pattern}`
     this.#prefix = `${this.#completeField} `
   }

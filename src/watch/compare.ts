@@ -17,7 +17,7 @@ export interface NotificationSummary {
   readonly written: boolean
 }
 
-/** One event, derived from two snapshots of a key. */
+/** A change, deletion or expiry that was found by comparing two snapshots of a key. */
 export interface Difference {
   readonly event: WatchEvent
   readonly created: boolean

@@ -17,7 +17,10 @@ export class KeyspaceListener {
   readonly #clock: Clock
   readonly #events: KeyspaceListenerEvents
   #subscriptions: readonly Subscription[] = []
-  /** The topics whose subscription is not live. A set, because `live` is read for every notification. */
+  /**
+   * The topics whose subscription is not live. They are tracked in a set so that `live`, which is read for
+   * every notification, is cheap.
+   */
   #inactiveTopics: ReadonlySet<KeyTopic> = new Set()
 
   constructor(engine: Engine, clock: Clock, events: KeyspaceListenerEvents) {

@@ -22,8 +22,8 @@ import { KeyspaceListener } from './keyspace-listener.js'
 export type ObserverMode = 'notifications' | 'polling'
 
 /**
- * The state against which the first read is compared. If `complete` is true, a key that matches the pattern
- * but is missing from `keys` did not exist.
+ * The state against which the first read is compared. If `complete` is true, `keys` lists every matching key
+ * that existed, so any other matching key is new.
  */
 export interface Baseline {
   readonly keys: ReadonlyMap<string, Observation>

@@ -2,7 +2,10 @@
 import type { MissingPermissions, PrimaryFacts } from '../../engine/facts.js'
 import type { FindingFactory, Finding } from '../finding.js'
 
-/** Checks ACL permissions. With `objectsExplicit` the objects are known to be in use, so a gap is an error. */
+/**
+ * Checks ACL permissions. If the caller listed the objects in use (`objectsExplicit`), a missing permission
+ * is an error instead of a warning.
+ */
 export function checkPermissions(
   primary: PrimaryFacts,
   objectsExplicit: boolean,

@@ -22,8 +22,8 @@ export function checkPersistence(facts: PersistenceFacts, finding: FindingFactor
 }
 
 /**
- * Mirrors the server's MISCONF rule: a failed snapshot blocks writes only if `save` is set, a failed AOF
- * rewrite never.
+ * Reports failed writes to disk. On the server, a failed snapshot blocks writes (MISCONF) only if `save` is
+ * set, and a failed AOF rewrite never blocks them.
  */
 function checkWriteFailures({ info, save }: PersistenceFacts, finding: FindingFactory): readonly Finding[] {
   const failed = (field: string): boolean => (info.get(field) ?? 'ok') !== 'ok'
@@ -87,7 +87,7 @@ const ENABLE_AOF =
   'CONFIG SET appendonly yes, and CONFIG REWRITE. On the members of a red lock, also set appendfsync always, which costs a disk write per operation.'
 
 function checkSnapshots(save: ProbeResult<string> | undefined, finding: FindingFactory): readonly Finding[] {
-  // An unreadable setting is already reported as `not-told`.
+  // If the setting could not be read, `checkFailedProbes` has already reported that.
   if (save === undefined || 'why' in save) return []
   if (save.value === '')
     return [

@@ -24,7 +24,10 @@ export function checkSubscriber({ subscriber }: RedisFacts, subscriberOff: boole
   ]
 }
 
-/** Checks that Holdfast publishes as Redisson does: sharded, if the cluster supports it. */
+/**
+ * Checks that Holdfast uses the same pub/sub mode as Redisson, which uses sharded pub/sub if the cluster
+ * supports it.
+ */
 export function checkShardedPubSub(
   { cluster, shardedPubSub }: Pick<RedisFacts, 'cluster' | 'shardedPubSub'>,
   { sharded }: PrimaryFacts,

@@ -1,7 +1,10 @@
 import type { ClockReading, PrimaryFacts, ReplicaFacts } from '../../engine/facts.js'
 import { formatMs, type FindingFactory, type Finding } from '../finding.js'
 
-/** Checks the replicas' clocks, which apply after a failover. */
+/**
+ * Compares each replica's clock with the primary's. After a failover, the replica's clock decides when leases
+ * expire.
+ */
 export function checkReplicaClocks(
   { clock, replicas }: Pick<PrimaryFacts, 'clock' | 'replicas'>,
   toleranceMs: number,

@@ -53,7 +53,10 @@ export function checkNotifications(
     : [finding('warning', 'message-lost', separateSubscriber ? SUBSCRIBER_MISCONNECTED : BEHIND_POOLER)]
 }
 
-/** The delay is longer here: LISTEN succeeded, so waiters keep the slow poll interval. */
+/**
+ * The consequence of lost notifications. Because LISTEN succeeded, waiters expect notifications and poll only
+ * rarely.
+ */
 const LOST_NOTIFICATION_CONSEQUENCE =
   'waiters are not notified of releases: they poll, and can be up to five seconds late.'
 

@@ -77,7 +77,10 @@ function multiPrimaryFinding(what: string, finding: FindingFactory): Finding {
   })
 }
 
-/** Checks commit durability. In a cluster it is only a note, because the other nodes have each commit. */
+/**
+ * Checks commit durability. In a cluster, a relaxed setting is reported only as a note, because the other
+ * nodes have a copy of every commit.
+ */
 function checkDurability(
   settings: InfoFields,
   inGroup: boolean,
@@ -105,7 +108,10 @@ function checkReplicas(settings: InfoFields, count: number, finding: FindingFact
   return [asyncReplication({ count, what, remedy }, finding)]
 }
 
-/** Semi-synchronous replication turns asynchronous when no replica answers, and commits then succeed without a warning. */
+/**
+ * Checks how soon semi-synchronous replication becomes asynchronous when no replica answers. Commits then
+ * succeed without any warning.
+ */
 function checkSemiSyncFallback(
   settings: InfoFields,
   { prefix, waitSuffix }: (typeof SEMI_SYNC_VARIABLES)[number],

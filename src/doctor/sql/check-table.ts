@@ -3,7 +3,7 @@ import type { DatabaseFacts, TableFacts, TableStorage } from '../../engine/facts
 import type { FindingFactory, Finding } from '../finding.js'
 
 const LARGE_TABLE_BYTES = 64 * 2 ** 20
-/** A size that few rows exceed, even with their queue. */
+/** A generous estimate of the size of one lock row, including its queue of waiters. */
 const LARGE_ROW_BYTES = 16 * 2 ** 10
 const LONG_TRANSACTION_MS = 600_000
 const MAX_LISTED_TABLES = 10

@@ -92,7 +92,7 @@ function unrelatedNodes(path: string, names: readonly string[], finding: Finding
   })
 }
 
-/** Quotes and truncates node names, which other programs wrote. */
+/** Formats node names for a finding. They come from other programs, so they are quoted and truncated. */
 function formatNames(names: readonly string[]): string {
   const shown = names.slice(0, MAX_LISTED_NAMES).map((name) => {
     const isLong = name.length > MAX_NAME_LENGTH

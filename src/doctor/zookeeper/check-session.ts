@@ -1,10 +1,10 @@
-/** Checks how long the servers keep a silent client's session. */
+/** Checks the session timeout, which is how long the servers keep the session of an unresponsive client. */
 import type { EnsembleSession } from '../../engine/facts.js'
 import type { FindingFactory, Finding } from '../finding.js'
 
 /**
- * Servers report client activity to the leader every half tick, so a shorter session may free a lock too
- * early.
+ * The shortest safe session timeout, in ticks. Servers report client activity to the leader only every half
+ * tick, so a shorter session may expire while its client is still active.
  */
 const MIN_SESSION_TICKS = 2
 

@@ -29,7 +29,7 @@ export interface ParameterTable {
 /** A warning about a valid address that may not do what its author expects. */
 export interface AddressWarning {
   readonly message: string
-  /** Whether the warning can be dropped when the `table` option names a schema. */
+  /** Whether the warning concerns the schema, and so is unnecessary if the `table` option names one. */
   readonly aboutSchema?: boolean
 }
 
@@ -66,8 +66,8 @@ export const REDIS_PARAMETERS: ParameterTable = {
 }
 
 /**
- * The recognised parameters of PostgreSQL addresses. Those of other tools must be removed, because
- * postgres.js sends unknown parameters to the server, which rejects them.
+ * The recognised parameters of PostgreSQL addresses. Parameters meant for other tools must be removed,
+ * because postgres.js sends unknown parameters to the server, which rejects them.
  */
 export const POSTGRES_PARAMETERS: ParameterTable = {
   consumed: [
@@ -112,7 +112,10 @@ export const POSTGRES_PARAMETERS: ParameterTable = {
   },
 }
 
-/** The recognised parameters of MySQL and MariaDB addresses. Both drivers ignore those of other tools. */
+/**
+ * The recognised parameters of MySQL and MariaDB addresses. Both drivers ignore parameters that are meant for
+ * other tools.
+ */
 export const MYSQL_PARAMETERS: ParameterTable = {
   consumed: ['user', 'password', 'database', 'host', 'port', 'socket', 'table'],
   caveats: {
@@ -134,8 +137,8 @@ export function driverParameters(
 }
 
 /**
- * Returns a warning for each parameter that has a caveat, unless its value equals what the rest of the
- * address has already `selected`.
+ * Returns a warning for each parameter that has a caveat, unless its value matches the host, port or database
+ * that the address selects anyway (`selected`).
  */
 export function caveatWarnings(
   parameters: readonly Parameter[],

@@ -97,7 +97,7 @@ export function parseRedisAddress(parts: AddressParts): RedisAddress {
   const common = {
     store: 'redis',
     ...loginOf(parts, others),
-    // Redis cannot negotiate TLS, so `prefer` requires it.
+    // Redis cannot negotiate TLS, so the mode `prefer` is treated as requiring TLS.
     tls: tls?.mode === 'disable' || tls?.mode === 'allow' ? undefined : tls,
     tlsProfile: IOREDIS_PROFILES.find((name) => name === parameterValue(parts.parameters, 'tls')),
     family: familyOf(others),
@@ -169,7 +169,8 @@ function loginOf(parts: AddressParts, parameters: readonly Parameter[]): Credent
  * verbatim, because the clients strip line breaks from it and re-encoding would preserve them.
  */
 function urlOf(parts: AddressParts, { username = '', password }: Credentials): string {
-  // A URL with a login needs a host, which would override the parameter `host` in ioredis.
+  // Omit the credentials if there is no host. They would require adding a host, which in ioredis would
+  // override the `host` parameter.
   if (parts.hosts === '') return joinAddress({ ...parts, login: undefined })
   const written = credentialsOf(parts)
   const isComplete = nonEmpty(written.password) === password && (written.user ?? '') === username

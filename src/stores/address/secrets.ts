@@ -1,7 +1,10 @@
 import { isError } from '../../util/errors.js'
 import { SECRET_NAME, trimEnd } from './syntax.js'
 
-/** A shorter password may be an ordinary word, so it is removed only where it is quoted or follows `:` or `=`. */
+/**
+ * Secrets of at least this length are redacted wherever they appear. A shorter secret may be an ordinary
+ * word, so it is redacted only where it is quoted or follows `:` or `=`.
+ */
 const DISTINCTIVE_LENGTH = 12
 
 /**

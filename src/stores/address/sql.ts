@@ -64,8 +64,8 @@ export interface MysqlAddress extends SqlAddressBase {
 type Environment = Readonly<Record<string, string | undefined>>
 
 /**
- * Maps environment variables to the TLS parameters that they supply defaults for. Each driver reads only some
- * of them.
+ * Maps each environment variable to the TLS parameter whose default it sets. Holdfast reads these variables
+ * itself, because each driver reads only some of them.
  */
 const TLS_VARIABLES = {
   PGSSLMODE: 'sslmode',

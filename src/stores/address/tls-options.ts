@@ -31,7 +31,10 @@ export function serverNameOf(host: string): string | undefined {
   return /^[\d.]*$|:/.test(host) ? undefined : host
 }
 
-/** Gives `prefer` and `require` libpq's meaning: the certificate is checked only against a CA that the address names. */
+/**
+ * Interprets the modes `prefer` and `require` as libpq does: the server's certificate is verified only if the
+ * address names a CA.
+ */
 export function withLibpqSemantics(tls: Tls | undefined): Tls | undefined {
   if (tls?.mode !== 'prefer' && tls?.mode !== 'require') return tls
   if (tls.options['rejectUnauthorized'] === true) return tls
@@ -60,7 +63,7 @@ function readTlsFile({ value, label }: Parameter): Buffer {
     return readFileSync(value)
   } catch (error) {
     const { code } = error as { readonly code?: unknown }
-    // eslint-disable-next-line preserve-caught-error -- it quotes the path, and users paste keys in its place
+    // eslint-disable-next-line preserve-caught-error -- the cause quotes the path, which may be a pasted private key
     throw new Error(`cannot read the file named by ${label} (${String(code)})`)
   }
 }

@@ -2,7 +2,8 @@
 import { invalidAddress, SECRET_NAME, type Parameter, type AddressParts } from './syntax.js'
 
 /**
- * If an address sets several modes, the latest in this list wins, so a request for TLS is never overruled.
+ * The TLS modes in order of precedence. If an address sets several modes, the one that comes last in this
+ * list wins, so a request for TLS is never overruled.
  */
 const MODES = [
   'disable',
@@ -86,7 +87,10 @@ const FILE_PARAMETERS: Readonly<Record<string, TlsFile>> = {
   ...{ sslkey: 'key', sslkeyfile: 'key', tlskey: 'key', sslidentity: 'pfx' },
 }
 
-/** Known parameters that set no mode. Node always sends the server name and never compresses. */
+/**
+ * TLS parameters that are accepted but do not affect the TLS mode. Node.js always sends the server name and
+ * never compresses.
+ */
 const NEUTRAL_PARAMETERS = ['sslpassword', 'sslsni', 'sslcompression']
 
 /** The names of the sets of CAs that ioredis ships, as values of `tls`. */
@@ -94,7 +98,10 @@ export const IOREDIS_PROFILES: readonly string[] = ['RedisCloudFixed', 'RedisClo
 
 /** Matches "ssl" and "tls" as words of a name, but not in "accessLog". */
 const TLS_IN_NAME = /(?:^|[^a-z])(?:ssl|tls)|(?:ssl|tls)(?:$|[^a-z])|SSL|TLS|Ssl|Tls/
-/** A pair after a wrong delimiter: a second `?`, a `;` as in `&amp;`, or an `&` or space in the path. */
+/**
+ * Matches a `name=value` pair after a wrong delimiter: a second `?`, a `;` as in `&amp;`, or an `&` or space
+ * in the path.
+ */
 const MISPLACED_PAIR = /[?;&\s]([\w.[\]-]+)=([^?;&\s]*)/g
 
 /**
@@ -235,7 +242,8 @@ function parseObject(json: string, label: string): object {
  */
 export function rejectMisplacedParameters({ path, parameters }: AddressParts): void {
   const texts = parameters.filter(({ value }) => !isJson(value)).map(({ raw }) => raw.trimStart())
-  // These end up in `display`, so they must not contain a secret, not even after a comma.
+  // The path, host and database appear in the loggable `display` string, so they must not contain a secret,
+  // even after a comma.
   const targets = parameters.filter(({ name }) => name === 'host' || name === 'database')
   const displayed = [path, ...targets.map(({ value }) => value)].map((text) => text.replaceAll(',', ';'))
   for (const text of [...displayed, ...texts])

@@ -95,7 +95,10 @@ const HANDLERS: Handlers<Operation, [ScriptRunner, Delivery], true> = {
  */
 const UNTYPED_HANDLERS: Readonly<Record<string, unknown>> = HANDLERS
 const INACTIVE_SUBSCRIPTION: Subscription = { live: Promise.resolve(false), close: () => undefined }
-/** Returned when the user has turned the subscriber off, so that polling causes no warning. */
+/**
+ * The subscription that is returned when the `subscriber` option is `'off'`. It suppresses the warning about
+ * polling.
+ */
 const POLLING_SUBSCRIPTION: Subscription = { ...INACTIVE_SUBSCRIPTION, silent: true }
 
 /**
@@ -113,7 +116,8 @@ export class RedisEngine implements Engine {
   readonly #grantRunner: ScriptRunner
   readonly #replication: ReplicaTracker | undefined
   /**
-   * Created once a grant has used the dedicated connection, or the server has reported that it is a replica.
+   * Resends operations to the new primary after a switchover. It is created once a grant has used the
+   * dedicated connection, or the server has reported that it is a replica.
    */
   #switchover: SwitchoverFallback | undefined
   readonly #commandTimeoutMs: number
@@ -277,7 +281,7 @@ export class RedisEngine implements Engine {
     this.#enableSwitchoverFallback()
   }
 
-  /** A cluster needs no fallback, because its old primary redirects the client. */
+  /** Creates the switchover fallback. A cluster needs none, because its old primary redirects the client. */
   readonly #enableSwitchoverFallback = (): void => {
     if (this.#adapter.cluster) return
     this.#switchover ??= new SwitchoverFallback(this.#router, {
@@ -310,8 +314,8 @@ export class RedisEngine implements Engine {
       })
     if (readiness === 'subscriber')
       throw new EngineError(SUBSCRIBER_MODE_MESSAGE, { kind: 'refused', outcome: 'not-applied' })
-    // The first operation in a cluster detects sharded pub/sub as Redisson does, because both must use the
-    // same mode.
+    // The first operation in a cluster detects sharded pub/sub in the same way as Redisson, because Holdfast
+    // and Redisson must use the same pub/sub mode.
     if (this.#router.sharded === undefined) {
       await this.#router.detectShardedPubSub(this.#commandTimeoutMs)
       return this.#executeWhenReady(operation, delivery)

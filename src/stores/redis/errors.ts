@@ -10,8 +10,8 @@ const WRONG_TYPE_REPLY: WrongTypeReply = { outcome: 'foreign' }
 /** Matches the server's CROSSSLOT error and the equivalent messages of proxies. */
 const CROSS_SLOT = /CROSSSLOT|same slot/i
 /**
- * Matches the errors for an unknown or forbidden command in a script. They give a line number but not the
- * command.
+ * Matches the errors for an unknown or forbidden command in a script. These errors give a line number but do
+ * not name the command.
  */
 const COMMAND_REFUSED_IN_SCRIPT = /Unknown (Redis )?command called from|can't run this command/i
 

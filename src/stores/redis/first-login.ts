@@ -4,8 +4,8 @@ import type { ClientAdapter } from './clients/adapter.js'
 
 /**
  * Fails operations immediately if the server rejects the password of a client that has never been ready,
- * which indicates a configuration error. Later rejections are retried, since the password may be being
- * rotated.
+ * which indicates a configuration error. Later rejections are retried, since a password rotation may be in
+ * progress.
  */
 export class FirstLoginGuard {
   readonly #adapter: ClientAdapter
@@ -18,8 +18,8 @@ export class FirstLoginGuard {
   }
 
   /**
-   * Whether an operation must go through {@link watch}: none has succeeded yet, and this one is not being
-   * watched.
+   * Whether an operation must go through {@link watch}: no operation has succeeded yet, and `delivery` is not
+   * already being watched.
    */
   mustWatch(delivery: Delivery): boolean {
     return !this.#accepted && !this.#watched.has(delivery)

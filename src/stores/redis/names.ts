@@ -73,7 +73,9 @@ export function latchChannel(name: string): string {
   return `redisson_countdownlatch__channel__{${name}}`
 }
 
-/** Returns the key of a semaphore or latch request's idempotency record, which makes duplicates harmless. */
+/**
+ * Returns the key of the idempotency record that keeps a semaphore or latch request from being applied twice.
+ */
 export function requestKey(name: string, request: string): string {
   return `${prefixedName('holdfast_request', name)}:${request}`
 }
@@ -97,12 +99,17 @@ export function latchRoundKey(name: string): string {
   return requestKey(name, 'round')
 }
 
-/** Returns the key of the checkpoints that record which changes a watch under a lock has handled. */
+/**
+ * Returns the key of a watch's checkpoints, which record the changes that a watch with the `under` option has
+ * handled.
+ */
 export function watchCheckpointsKey(name: string): string {
   return prefixedName('holdfast_watch', name)
 }
 
-/** Returns the key of a process's presence record. `client` is the id with which its lock owners begin. */
+/**
+ * Returns the key of a process's presence record. `client` is the id that prefixes the process's owner ids.
+ */
 export function presenceKey(client: string): string {
   return `holdfast_process:${client}`
 }

@@ -21,7 +21,7 @@ interface ReplicatedGrantsDependencies {
   ) => Promise<R | WrongTypeReply>
 }
 
-/** The reply to an acquire, and the number of replica acknowledgements that it counts as having. */
+/** The reply to an acquire, and the number of replicas that are considered to have acknowledged it. */
 interface AcknowledgedReply<R> {
   readonly reply: R | WrongTypeReply
   readonly acks: number
@@ -43,8 +43,8 @@ export class ReplicatedGrants {
   }
 
   /**
-   * Runs the script and waits for replicas. Repeats it, which is idempotent, if a new replica count shows
-   * that more acknowledgements are required or that a failover may have happened.
+   * Runs the script and waits for replicas. The script is idempotent, and is run again if a new replica count
+   * shows that more acknowledgements are required or that a failover may have happened.
    */
   async run<A, R>(
     definition: ScriptDefinition<A, R>,

@@ -19,8 +19,8 @@ interface ReplicaCount {
 }
 
 /**
- * How long a replica count is cached. It is short, because a new replica may soon be promoted and needs the
- * grants.
+ * How long a replica count is cached. It is short so that grants soon start waiting for a new replica, which
+ * could be promoted at any time.
  */
 const COUNT_TTL_MS = 1_000
 /**
@@ -61,8 +61,8 @@ export class ReplicaTracker {
   }
 
   /**
-   * Whether a grant on this key needs no acknowledgements, by the config or a fresh count. Called for every
-   * grant.
+   * Whether a grant on this key needs no acknowledgements, according to the configuration or an up-to-date
+   * replica count. Called for every grant.
    */
   needsNoAcks(key: string): boolean {
     const { acks } = this.config
@@ -97,9 +97,9 @@ export class ReplicaTracker {
   isStale(key: string): boolean {
     const { acks } = this.config
     const isFixed = typeof acks === 'number'
-    // A fixed number needs no count, but the role must still be checked: grants that wait use a different
-    // connection from releases, and a lagging demoted server answers a release with "gone" instead of
-    // READONLY.
+    // A fixed `acks` needs no replica count, but the refresh also checks the server's role. That check is
+    // needed because grants and releases use different connections, and a demoted server that lags behind
+    // answers a release with "gone" instead of READONLY.
     if (isFixed && (acks === 0 || this.#adapter.cluster)) return false
     const count = this.#counts.get(this.#adapter.primaryOf(key))
     return count === undefined ? isFixed : this.#clock.now() >= count.freshUntilMs

@@ -36,8 +36,9 @@ export class ScriptBatcher {
   }
 
   /**
-   * Adds a call to the current batch. `script` is the batch variant of the call's script, if it has one.
-   * Returns undefined if the call was not queued, in which case the caller must send it immediately.
+   * Adds a call to the current batch. `script` is the batch variant of the call's script, or undefined if
+   * there is none. Returns undefined if the call was not queued, in which case the caller must send it
+   * immediately.
    */
   enqueue<R>(call: ScriptCall, run: ScriptRun<R>, script: BatchScript | undefined): Promise<R> | undefined {
     if (script === undefined || !this.#topology.mayBeSingleServer) {
@@ -75,8 +76,8 @@ export class ScriptBatcher {
     const batch = this.#batch
     if (batch === undefined) return
     this.#batch = undefined
-    // The adapter rejects abandoned calls without sending them. Keep them out of the batch, or they would make
-    // all of it count as abandoned.
+    // The adapter rejects abandoned calls without sending them. Keep them out of the batch, or the whole
+    // batch would count as abandoned.
     const calls = batch.calls.filter(({ delivery }) => !delivery.abandoned)
     for (const call of batch.calls) if (call.delivery.abandoned) call.sendIndividually()
     // If the client was closed during this tick, it would keep the commands in its offline queue.

@@ -2989,7 +2989,7 @@ export type PermitsReleaseReply =
   | { readonly outcome: 'foreign' }
 
 /**
- * Releases those of an owner's permits that are still in the leases key, and notifies the waiters.
+ * Releases each of an owner's permits that is still in the leases key, and notifies the waiters.
  * Source: [lua/permits/release.lua](./lua/permits/release.lua)
  */
 export const permitsRelease: ScriptDefinition<PermitsReleaseArgs, PermitsReleaseReply> = {

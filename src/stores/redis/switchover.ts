@@ -46,8 +46,8 @@ export class SwitchoverFallback {
   }
 
   /**
-   * Runs an operation on the client's connection, and again on the dedicated one if the first reached an old
-   * primary.
+   * Runs an operation on the client's connection, and repeats it on the dedicated connection if the first
+   * attempt reached a former primary.
    */
   async run<R extends object>({ op }: Operation, send: Send<R>, delivery: Delivery): Promise<R> {
     let reply: R
@@ -61,8 +61,8 @@ export class SwitchoverFallback {
       })
     }
     if (this.#replication === undefined || !isNotFound(reply)) return reply
-    // A replica rejects only scripts that write, so one that has not yet received the grant reports it as not
-    // found.
+    // A replica rejects only scripts that write, so a replica that has not yet received the grant replies
+    // "not found" instead of READONLY.
     if (await this.#replication.isOnReplica()) return this.#resend(send, delivery)
     // The two connections may lead to two primaries. Releasing on both is safe, but the first reply remains
     // the result, since the second may come from the server whose writes will be discarded.

@@ -37,7 +37,8 @@ export class Topology {
   readonly #commandTimeoutMs: number
   #enforcesSlots: boolean
   /**
-   * The last result of INFO. It is valid only for that connection, since the next one may lead to a proxy.
+   * The result of the last INFO probe. It is valid only until the client reconnects, since the new connection
+   * may lead to a proxy.
    */
   #lastProbe: { readonly endpoint: EndpointKind; readonly generation: number } | undefined
   #probing: Promise<void> | undefined
@@ -85,8 +86,8 @@ export class Topology {
   }
 
   /**
-   * Names with the same batch key may share a script call. Before a probe it is a guess, which `split.ts`
-   * corrects.
+   * Returns a name's batch key. Names with the same batch key may share a script call. Until the server has
+   * been probed the key is a guess, so `split.ts` checks it again before sending.
    */
   batchKey(name: string): string {
     if (this.mayBeSingleServer) return ''
@@ -131,8 +132,8 @@ export class Topology {
   }
 
   /**
-   * A hosted cluster that reports one shard scans all of its keys. An error other than an ACL refusal counts
-   * as several shards, because Envoy's backends reject CLUSTER INFO.
+   * Whether the cluster has more than one shard, in which case SCAN would miss keys. An error other than an
+   * ACL refusal counts as several shards, because Envoy's backends reject CLUSTER INFO.
    */
   async #hasSeveralShards(): Promise<boolean> {
     const info = await this.#queryFields(['CLUSTER', 'INFO'])

@@ -137,7 +137,10 @@ export class AdapterError extends Error {
     this.#call = call
   }
 
-  /** The script that the server refused. It is a getter, so that logs do not print the source. */
+  /**
+   * The script call that the server refused. It is a getter so that logging the error does not print the Lua
+   * source.
+   */
   get call(): ScriptCall | undefined {
     return this.#call
   }
@@ -182,11 +185,14 @@ export interface ClientAdapter {
   readonly database: number
   /** The client's current state. It is read before every command, so it must be cheap and do no I/O. */
   readonly readiness: Readiness
-  /** Changes when the client reconnects. It is constant for clients that do not report reconnects. */
+  /**
+   * A counter that changes when the client reconnects. It is constant for clients that do not report
+   * reconnects.
+   */
   readonly connectionGeneration: number
   /**
-   * Changes whenever the client may have reconnected, even if it reported nothing. Cached facts about the
-   * server are valid for one generation. If undefined, use `connectionGeneration`.
+   * A counter that changes whenever the client may have reconnected, even if the client emitted no event.
+   * Cached facts about the server are valid for one generation. If undefined, use `connectionGeneration`.
    */
   readonly serverGeneration?: number | undefined
   /** The client's most recent connection error, or undefined if there was none recently. */

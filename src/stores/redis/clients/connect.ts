@@ -52,8 +52,8 @@ const LIBRARIES: readonly {
 ]
 
 /**
- * A loader for each library, which resolves to undefined if it is not installed. The repetition is for
- * bundlers: see `util/client-library.ts`.
+ * A loader for each library, which resolves to undefined if it is not installed. Each loader spells out its
+ * package name so that bundlers can find it; see `util/client-library.ts`.
  */
 const PACKAGES = {
   ioredis: async (): Promise<unknown> => {

@@ -8,7 +8,8 @@ import { withAdvice } from './shared/advice.js'
 import { withTimeout } from '../../../util/timeouts.js'
 
 /**
- * The timeout for each server. It is short, because the caller has already waited for the failed connection.
+ * The timeout for probing one server. It is short, because the caller has already waited for the failed
+ * connection.
  */
 const PROBE_TIMEOUT_MS = 1_000
 const SILENT = 'connected, but silent'
@@ -17,8 +18,8 @@ const SILENT = 'connected, but silent'
 type SendCommand = (args: readonly string[]) => Promise<RespReply>
 
 /**
- * Diagnoses a failed connection by probing each host of the address over a plain RESP connection. The
- * libraries often report only that the connection closed, and each words it differently.
+ * Diagnoses a failed connection by probing each host of the address over a plain RESP connection. The client
+ * libraries often report only that the connection closed, and their messages differ.
  *
  * Resolves to the reason, or to undefined if no probe found a problem. Rejects only if a certificate file
  * cannot be read.

@@ -34,8 +34,8 @@ const REPLY_CODE = /^-?([A-Z]+) /
 const WRAPPED_CODE = /@user_script: ?\d+: -?([A-Z]+) /
 const IN_SCRIPT = /user_script|Error running script|failure in script| script: [0-9a-f]{40}/
 /**
- * Matches the script's SHA and line number, which mean nothing to users. It is a prefix before Redis 7 and a
- * suffix since.
+ * Matches the script's SHA and line number in an error message, which mean nothing to users. They precede the
+ * message before Redis 7, and follow it in later versions.
  */
 const SCRIPT_LOCATION =
   /^ERR Error running script \(.*?\): @user_script: ?\d+: -?(?=[A-Z]+ )| script: [0-9a-f]{40}, on @user_script:\d+\.?$/
@@ -45,11 +45,11 @@ const SCRIPT_LOCATION =
  */
 const TOO_MANY_REDIRECTIONS = /^Too many Cluster redirections\. Last error: (?:\w*Error: )?/
 /**
- * Matches errors for a key that a script computes itself and that is on another node during slot migration.
- * The script works again once the migration has finished.
+ * Matches the errors that occur during slot migration when a script accesses an undeclared key that is on
+ * another node. The script works again once the migration has finished.
  */
 const SLOT_MIGRATING = /access a non local key|undeclared keys were accessed during rehashing/
-/** Matches how proxies and managed services reject commands that they do not forward. */
+/** Matches the errors with which proxies and managed services reject commands that they do not forward. */
 const UNSUPPORTED = /unsupported|not supported|not allowed|disabled/i
 const TOO_MANY_CLIENTS = /^ERR max number of clients/
 const SUBSCRIBER_ONLY = /only \(P\|S\)SUBSCRIBE|only \(P\)SUBSCRIBE/
@@ -218,8 +218,8 @@ export function nodeErrorOf(error: unknown): unknown {
 }
 
 /**
- * Matches the prefix that clients put before the last Sentinel's error. It is stripped because it gives no
- * reason, only the retry delay.
+ * Matches the prefix that clients put before the last Sentinel's error. The prefix is removed because it does
+ * not explain the failure.
  */
 const SENTINEL_PREFIX = /^All sentinels are unreachable.* Last error: |^obseve client error: (?:Error: )?/
 

@@ -86,8 +86,8 @@ function lastErrorSuffix({ lastError }: ClientAdapter): string {
 }
 
 /**
- * Sends a PING, because some clients discover the cluster's nodes only then. Returns the error if none is
- * reachable.
+ * Sends a PING, because some clients discover the cluster's nodes only then. Returns the error message if no
+ * node is reachable.
  */
 async function discoverPrimaries(adapter: ClientAdapter, timeoutMs: number): Promise<string | undefined> {
   if (!adapter.cluster || adapter.primaries().some((address) => address !== '')) return undefined
@@ -100,8 +100,8 @@ async function discoverPrimaries(adapter: ClientAdapter, timeoutMs: number): Pro
 }
 
 /**
- * Decides on sharded pub/sub by the engine's rule, but probes all primaries so that one dead node does not
- * matter.
+ * Whether the engine would use sharded pub/sub. Unlike the engine, this probes all primaries, so that one
+ * unreachable node does not affect the result.
  */
 async function usesShardedPubSub(
   { adapter, shardedPubSub }: CollectFactsDependencies,

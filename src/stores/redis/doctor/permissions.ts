@@ -72,7 +72,8 @@ function lacksAnything({ commands, keys, channels }: MissingPermissions): boolea
 type Verdicts = ReadonlyMap<string, Verdict>
 
 /**
- * Access to a key is probed with several commands, because some of the commands may themselves be forbidden.
+ * The commands with which access to a key is probed. There are several, because the ACL may forbid some of
+ * them.
  */
 const KEY_PROBE_COMMANDS = ['exists', 'get', 'pttl', 'pexpire', 'set', 'del'] as const
 

@@ -154,7 +154,8 @@ function toSuccess(reply: ProbeResult<RawReply>): ProbeResult<true> {
 }
 
 /**
- * An unknown command means that sharded pub/sub is unsupported. Any other error leaves the answer unknown.
+ * Interprets the reply to the sharded pub/sub probe. An "unknown command" error means that the feature is
+ * unsupported. Any other error leaves the answer unknown.
  */
 function toShardedSupport(reply: ProbeResult<RawReply>): ProbeResult<boolean> {
   if ('value' in reply) return { value: true }

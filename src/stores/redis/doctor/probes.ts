@@ -1,13 +1,14 @@
 /**
- * For each command, a form that triggers the server's ACL check but changes nothing if the key does not
- * exist.
+ * Builds the commands that probe ACL permissions. Each triggers the server's ACL check, but changes nothing
+ * if its key does not exist.
  */
 
 /** These commands create a missing key whatever their arguments, so they are probed on a temporary key. */
 const KEY_CREATING_COMMANDS: ReadonlySet<string> = new Set(['incr', 'decr', 'rpush', 'sadd'])
 
 /**
- * The arguments after the command name and key. Those of write commands make the write fail or do nothing.
+ * The arguments that follow the key in each probe. For write commands they are chosen so that the write fails
+ * or has no effect.
  */
 const ARGS_AFTER_KEY: Readonly<Record<string, readonly string[]>> = {
   decrby: ['none'],
@@ -72,10 +73,13 @@ export function keyCreatingProbes(
   ])
 }
 
-/** The result of a probe: allowed, denied for the command, key or channel, or the command does not exist. */
+/**
+ * The result of a probe. `command`, `key` and `channel` name what the ACL denied; `missing` means that the
+ * server lacks the command.
+ */
 export type Verdict = 'allowed' | 'command' | 'key' | 'channel' | 'missing'
 
-/** The error messages of Redis 7.0 and of later versions, whose wording differs. */
+/** Maps error messages to verdicts. The patterns cover the wording of both Redis 7.0 and later versions. */
 const REFUSALS: readonly (readonly [RegExp, Verdict])[] = [
   [/can't run this command|no permissions to run/i, 'command'],
   [/can't access at least one of the keys|permissions to access a key/i, 'key'],

@@ -5,12 +5,15 @@ import { passThroughRun, type ClientAdapter } from '../clients/adapter.js'
 import { withReplyTimeout } from '../errors.js'
 import { serverIdentify } from '../scripts.js'
 
-/** With two equal shards, the chance that all sampled names hash to the same one is 1 in 32,768. */
+/**
+ * The number of names that are sampled to detect a proxy. With two equal shards, the chance that all sampled
+ * names hash to the same one is 1 in 32,768.
+ */
 const SAMPLE_SIZE = 16
 
 /**
- * Counts the servers behind a single address that accepts keys of different servers in one script. Resolves to
- * undefined if the address is one server, enforces hash slots, or does not allow INFO in scripts.
+ * Counts the servers behind a sharding proxy that does not enforce hash slots. Resolves to undefined if the
+ * address is one server, enforces hash slots, or does not allow INFO in scripts.
  */
 export async function countProxiedShards(
   adapter: ClientAdapter,

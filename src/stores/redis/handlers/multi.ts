@@ -51,7 +51,10 @@ function resultOf(result: number): ReleaseResult {
   return RELEASE_RESULTS[result] ?? 'foreign'
 }
 
-/** The multi lock scripts handle each key's type themselves, so a WRONGTYPE error is unexpected. */
+/**
+ * Throws for a WRONGTYPE error, which should be impossible because the multi lock scripts check each key's
+ * type.
+ */
 function throwUnexpectedWrongType(): never {
   throw new EngineError('The server unexpectedly returned WRONGTYPE for a multi lock script', {
     kind: 'refused',

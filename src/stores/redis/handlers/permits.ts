@@ -14,7 +14,8 @@ import { releaseWithFallback, type TombstoneArgs } from './slot-migration.js'
 import { IGNORE_RESERVATIONS, ownerOf, toRenewReply, type ScriptRunner } from './script-runner.js'
 
 /**
- * The TTL of an idempotency record, by which a delayed duplicate detects that its change was already applied.
+ * The TTL of an idempotency record. While the record exists, a delayed duplicate of the request is not
+ * applied again.
  */
 const RECORD_TTL_MS = 60_000
 
@@ -91,7 +92,10 @@ function publishArgs(
   return { channel: semaphoreChannel(name), publish }
 }
 
-/** An owner is a comma-separated list of permit ids. Its tombstone is named after the first. */
+/**
+ * Returns an owner's tombstone key. The owner is a comma-separated list of permit ids, and the key is named
+ * after the first id.
+ */
 function ownerTombstoneKey(name: string, owner: string): string {
   const [first = ''] = owner.split(',', 1)
   return lockTombstoneKey(name, first)

@@ -27,11 +27,11 @@ export interface ScriptRunner {
   readConfig(name: string): Promise<string | undefined>
   /** Sends a plain command to the server that has `key`. Rejects only with `EngineError`. */
   command(args: readonly string[], key: string, delivery: Delivery): Promise<RawReply | WrongTypeReply>
-  /** Runs a script. A WRONGTYPE error becomes a {@link ForeignReply}. Rejects only with `EngineError`. */
+  /** Runs a script. A WRONGTYPE error becomes a {@link WrongTypeReply}. Rejects only with `EngineError`. */
   send<A, R>(definition: ScriptDefinition<A, R>, args: A, delivery: Delivery): Promise<R | WrongTypeReply>
   /**
    * Returns a sender that runs scripts on the server that has `name`, for scripts whose first key is derived
-   * from it.
+   * from `name` instead of being `name` itself.
    */
   routedTo(name: string): Pick<ScriptRunner, 'send'>
 }
@@ -55,12 +55,12 @@ export function toRenewReply(reply: { readonly results: readonly number[] } | Wr
   return { results: reply.results.map((result) => RENEW_RESULTS[result] ?? 'taken') }
 }
 
-/** Returns a hold's name, as a shared callback for `map`. */
+/** Returns the name of the held object. Passing it to `map` avoids creating a closure for each renewal. */
 export function nameOf(hold: HoldId): string {
   return hold.name
 }
 
-/** Returns a hold's owner, as a shared callback for `map`. */
+/** Returns a hold's owner. Passing it to `map` avoids creating a closure for each renewal. */
 export function ownerOf(hold: HoldId): string {
   return hold.owner
 }

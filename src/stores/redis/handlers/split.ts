@@ -51,8 +51,8 @@ export function splitMulti({
           const replies = operation.names.map((name) =>
             acquire({ ...operation, names: [name] }, runner, delivery),
           )
-          // `awaitAll` clears `delivery.once`, so after a refusal the caller releases the locks that were
-          // granted.
+          // If one lock is refused, others may have been granted. `awaitAll` clears `delivery.atMostOnce`,
+          // which makes the caller release them.
           for (const [index, reply] of (await awaitAll(replies, delivery)).entries())
             if (reply.outcome !== 'granted') return { ...reply, index }
           return { outcome: 'granted' }

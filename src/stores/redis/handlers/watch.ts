@@ -83,7 +83,10 @@ function wrongTypeReply(name: string): WatchWrongTypeReply {
   return { outcome: 'foreign', key: watchCheckpointsKey(name) }
 }
 
-/** The watch scripts check each key's type first, so a WRONGTYPE error is unexpected. */
+/**
+ * Throws for a WRONGTYPE error, which should be impossible because the watch scripts check each key's type
+ * first.
+ */
 function throwUnexpectedWrongType(): never {
   throw new EngineError('The server unexpectedly returned WRONGTYPE while reading the watched keys', {
     kind: 'refused',

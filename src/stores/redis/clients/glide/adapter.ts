@@ -46,12 +46,15 @@ import type { OpenSubscriberConnection } from '../../../../engine/subscriptions/
 const PROBE_INTERVAL_MS = 100
 /** How long a query may be pending before a dedicated connection is opened to find the cause. */
 const DIAGNOSE_AFTER_MS = 300
-/** The library reconnects silently, so cached facts about its server expire after this time. */
+/**
+ * How long cached facts about the server stay valid. They must expire because valkey-glide does not report
+ * reconnects.
+ */
 const SERVER_GENERATION_TTL_MS = 5_000
 const ANY_NODE = { decoder: BYTES_DECODER } as const
 /**
- * The connectivity check is a script, because a script is routed to the primary, whereas a replica may answer
- * PING.
+ * The command that checks connectivity. It is a script because scripts are routed to the primary, whereas
+ * PING may be answered by a replica.
  */
 const PROBE = ['EVAL', 'return 1', '0']
 
@@ -103,8 +106,8 @@ export class GlideAdapter implements ClientAdapter, CommandConnection {
   }
 
   /**
-   * A cluster client stays `ready` after a connection error, because the other primaries may still be
-   * reachable.
+   * The client's current state. A cluster client stays `ready` after a connection error, because the other
+   * primaries may still be reachable.
    */
   get readiness(): Readiness {
     if (this.#client.isClosed === true) return 'closed'
@@ -203,7 +206,9 @@ export class GlideAdapter implements ClientAdapter, CommandConnection {
     return this.#openWaitConnection(address)
   }
 
-  /** Returns nothing: the client always times out commands, has no offline queue, and always reconnects. */
+  /**
+   * Returns an empty list: the client always times out commands, has no offline queue, and always reconnects.
+   */
   harmfulSettings(): readonly HarmfulClientSetting[] {
     return []
   }
@@ -242,8 +247,8 @@ export class GlideAdapter implements ClientAdapter, CommandConnection {
   }
 
   /**
-   * The library cannot reconnect on request, so a client that Holdfast created is replaced. A user-supplied
-   * client is left alone.
+   * Handles a READONLY reply. valkey-glide cannot reconnect on request, so a client that Holdfast created is
+   * replaced with a new one. A user-supplied client is left alone.
    */
   onReadonly(): void {
     if (this.cluster || !this.#reconnectLimiter.owned || !this.#reconnectLimiter.tryBegin()) return
@@ -265,7 +270,7 @@ export class GlideAdapter implements ClientAdapter, CommandConnection {
     return new ShardedSubscriber({ ...this.#primaryLocator(), open }, events)
   }
 
-  /** Does not close subscribers, which have their own `close()`. */
+  /** Closes the adapter's connections, except for subscribers, which have their own `close()`. */
   close(): Promise<void> {
     this.#closed = true
     this.#waitPool?.close()

@@ -180,7 +180,8 @@ async function handshake(
     replies.push(connection.command(['SELECT', String(databaseId)]))
   // The client name is only informational, so ignore a failure to set it.
   if (clientName !== undefined) connection.command(['CLIENT', 'SETNAME', clientName]).catch(() => undefined)
-  // A peer may accept the connection but never respond. Any reply to PING, even an error, shows that it does.
+  // A peer may accept the connection but never respond. Any reply to PING, even an error, shows that the
+  // server is responsive.
   replies.push(connection.command(['PING']).catch(ignoreErrorReply))
   await Promise.all(replies)
 }
@@ -216,8 +217,8 @@ function endpointOf(config: GlideConfig, [host, port]: HostPort): RespEndpoint {
 }
 
 /**
- * Returns the default and system CAs, because valkey-glide trusts the system's. Undefined before Node.js
- * 22.15.
+ * Returns the CAs of Node.js and of the operating system, because valkey-glide trusts the system CAs. Returns
+ * undefined before Node.js 22.15.
  */
 function trustedCertificates(): string[] | undefined {
   const certificates: unknown = Reflect.get(tls, 'getCACertificates')

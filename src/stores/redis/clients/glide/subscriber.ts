@@ -65,8 +65,8 @@ export class GlideSubscriberConnection implements SubscriberConnection {
 }
 
 /**
- * Whether a message is the reply to a command. An array must name the command and its channel; any other
- * array is a push.
+ * Whether a message is the reply to a command. An array is a reply only if it names the command and its
+ * channel; otherwise it is a push message.
  */
 function isReplyTo([command = '', channel]: readonly string[], reply: RespReply): boolean {
   if (!Array.isArray(reply)) return true

@@ -47,8 +47,8 @@ const DIAGNOSE_AFTER_MS = 300
 
 const CLOSING_STATUSES: ReadonlySet<string> = new Set(['reconnecting', 'disconnecting', 'close'])
 /**
- * The events that signal a new connection. Those of cluster nodes are omitted, because ioredis keeps
- * reconnecting to a dead node.
+ * The events that signal a new connection. Events of individual cluster nodes are omitted, because ioredis
+ * keeps reconnecting to a dead node.
  */
 const RECONNECT_EVENTS = ['ready']
 const END_EVENTS = ['end']
@@ -77,7 +77,7 @@ export class IoredisAdapter implements ClientAdapter, CommandConnection {
   /** Created on the first call to `runAndWait`. */
   #waitPool: WaitPool | undefined
   readonly #clusterGeneration = new ConnectionGeneration(reconnectCountOf)
-  /** The light command class for the most recently used sender. */
+  /** Caches the result of `lightCommandClass` for the client that most recently sent a command. */
   #commandClassCache:
     { readonly sender: IoredisClient; readonly Command: CommandClass | undefined } | undefined
   readonly #reconnectLimiter: ReconnectLimiter
@@ -97,7 +97,8 @@ export class IoredisAdapter implements ClientAdapter, CommandConnection {
     if (client.status === 'ready') this.#errorTracker.markReady()
     this.#reconnectLimiter = new ReconnectLimiter(now)
     this.#prober = proberOf(client, {
-      // The ready check sends INFO, so a client that passes it is not behind a proxy that lacks the command.
+      // The ready check of ioredis sends INFO. If the check is enabled, a connected client cannot be behind a
+      // proxy that lacks INFO.
       minimalHandshake: options.enableReadyCheck === false,
       openConnection: () => ioredisWaitSource(client, now).open(''),
     })
@@ -110,8 +111,8 @@ export class IoredisAdapter implements ClientAdapter, CommandConnection {
   get readiness(): Readiness {
     const state = readinessOf(this.#client)
     if (this.#sender === this.#client || state === 'closed' || state === 'subscriber') return state
-    // The copy counts as `waiting` even after it has ended, because it is reopened while the user's client is
-    // open.
+    // Commands go through a duplicate of the client without the key prefix. If that duplicate has ended,
+    // report `waiting`, because it is reopened as long as the user's client is open.
     return this.#sender !== undefined && readinessOf(this.#sender) === 'ready' ? 'ready' : 'waiting'
   }
 
@@ -280,9 +281,9 @@ export class IoredisAdapter implements ClientAdapter, CommandConnection {
   }
 
   /**
-   * A demoted server keeps its connections open, so only a reconnect finds the new primary. A user-supplied
-   * client is reconnected only if it uses a host name or Sentinels and its own settings do not already handle
-   * READONLY.
+   * Handles a READONLY reply by reconnecting, because a demoted server keeps its connections open. A
+   * user-supplied client is reconnected only if it uses a host name or Sentinels and its own settings do not
+   * already handle READONLY.
    */
   onReadonly(): void {
     if (this.cluster || !(this.#reconnectLimiter.owned || reconnectMayFindPrimary(this.#client.options)))
@@ -325,8 +326,8 @@ export class IoredisAdapter implements ClientAdapter, CommandConnection {
   }
 
   /**
-   * Notifies the ready watcher, which listens only to the user's client and not to the copy without the
-   * prefix.
+   * Notifies the ready watcher that the duplicate client without the key prefix has connected. The watcher
+   * itself listens only to the user's client.
    */
   readonly #onSenderReady = (): void => {
     this.#readyWatcher.check()

@@ -50,16 +50,16 @@ async function connectAndPing(client: ConnectableIoredis, address: RedisAddress)
   const ready = new Promise((resolve) => client.on('ready', resolve))
   await Promise.race([client.connect(), ready])
   await client.ping()
-  // If the server refuses SELECT, ioredis stays in database 0 and still reports ready, so repeat it to get
-  // the error.
+  // If the server refuses SELECT, ioredis stays in database 0 and still reports ready, so send SELECT again
+  // to get the error.
   if (address.kind !== 'cluster' && address.database > 0) await client.select(address.database)
   return client
 }
 
 /**
- * Makes ioredis drop a half-open connection, which the application cannot do for a client that Holdfast
- * created. The timeout exceeds the duration of any Holdfast command except WAIT, which uses dedicated
- * connections.
+ * Makes ioredis drop a half-open connection. The application has no access to a client that Holdfast created,
+ * so it cannot do that itself. The timeout exceeds the duration of any Holdfast command except WAIT, which
+ * uses dedicated connections.
  */
 const SOCKET_TIMEOUT_OPTION = { socketTimeout: 10_000 } as const
 const HANDSHAKES = {
@@ -126,8 +126,9 @@ interface SeedVerification {
 }
 
 /**
- * A cluster client replaces the names of its seeds with IP addresses, which few certificates list. This accepts a
- * certificate for either the IP address or a name that was resolved to it.
+ * Returns options that accept a certificate for either a node's IP address or a host name that resolved to
+ * it. A cluster client replaces the host names of its seed nodes with IP addresses, which few certificates
+ * list.
  */
 function seedVerification(): SeedVerification {
   const resolved = new Map<string, string>()

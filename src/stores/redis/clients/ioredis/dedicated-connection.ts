@@ -51,8 +51,8 @@ export async function connectDedicated(client: IoredisClient): Promise<void> {
 }
 
 /**
- * Creates an unconnected copy of the client; for a cluster, of its client for the node at `address`. Node
- * clients are copied because only they have the right host names and certificates for a node.
+ * Creates an unconnected copy of the client. For a cluster, it copies the client of the node at `address`,
+ * because only a node's client has the right host name and TLS settings.
  */
 export function duplicateTo(client: IoredisClient, address: string, overrides: object): IoredisClient {
   if (client.nodes === undefined) return client.duplicate(overrides)

@@ -59,7 +59,7 @@ function hasKnownShape(command: IoredisCommand): boolean {
   )
 }
 
-/** Self-check that needs no server: both objects represent the same command, so their bytes must match. */
+/** Whether an ioredis command and its `LightCommand` equivalent serialise to the same bytes. */
 function serialisesIdentically(original: IoredisCommand, light: IoredisCommand): boolean {
   return String(original.toWritable(undefined)) === String(light.toWritable(undefined))
 }

@@ -35,7 +35,10 @@ export function ioredisSubscriberFrom(client: IoredisClient, events: SubscriberE
   return redisSubscriber((handlers) => new IoredisUserSubscriber(client, handlers), events)
 }
 
-/** Every cluster node delivers all non-sharded messages, so each new connection picks a random node. */
+/**
+ * Returns the client to copy for a subscriber connection. In a cluster it picks a random node, because every
+ * node delivers all non-sharded messages.
+ */
 function clientToDuplicate(client: IoredisClient): IoredisClient {
   const nodes = client.nodes?.()
   if (nodes === undefined) return client

@@ -1,9 +1,9 @@
 import type { IoredisClient } from './client.js'
 
 /**
- * The number of arguments after which the socket is flushed. With 64 concurrent callers, writes of 8, 16 and
- * 32 commands reached 0.92, 1.03 and 1.07 times the baseline throughput, and a single write for all reached
- * 0.70.
+ * The number of arguments after which the socket is flushed. With 64 concurrent callers, flushing every 8, 16
+ * or 32 commands gave 0.92, 1.03 or 1.07 times the baseline throughput. Flushing only once per tick gave 0.70
+ * times the baseline.
  */
 const ARGS_PER_WRITE = 128
 

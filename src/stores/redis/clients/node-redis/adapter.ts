@@ -39,14 +39,14 @@ import { normalise } from '../replies.js'
 import { runCommand, runScript, type CommandConnection } from '../shared/run-script.js'
 
 /**
- * The events with which single-server and Sentinel clients signal a new connection. Those of cluster nodes
- * are omitted, because the client retries a dead node forever.
+ * The events with which single-server and Sentinel clients signal a new connection. Events of individual
+ * cluster nodes are omitted, because the client retries a dead node forever.
  */
 const RECONNECT_EVENTS = ['ready', 'topology-change']
 const END_EVENTS = ['end']
 /**
- * The error events of cluster nodes, and of a primary and its Sentinels, which version 5 does not re-emit as
- * `error`.
+ * The events that report an error of a single node of a cluster or Sentinel client. node-redis 5 does not
+ * re-emit them as `error`.
  */
 const NODE_ERROR_EVENTS = ['node-error', 'client-error']
 const NO_MAPPING = { typeMapping: undefined } as const
@@ -114,15 +114,18 @@ export class NodeRedisAdapter implements ClientAdapter, CommandConnection {
   }
 
   /**
-   * Constant except for single-connection clients, since commands are never resent. For those it counts
-   * reconnects, so that a call that spans one is not assumed to have been delivered at most once.
+   * Counts the reconnects of a single-connection client, so that a call that spans a reconnect is not assumed
+   * to have been delivered at most once. It is constant for other clients, which never resend commands.
    */
   get connectionGeneration(): number {
     const single = this.#singleClient
     return single === undefined ? 0 : reconnectCount(single, single.socketEpoch, 'reconnecting')
   }
 
-  /** A pool reports a lost connection only by passing on the error of its client. */
+  /**
+   * Changes whenever the client may have reconnected. For a pool it counts errors, which are a pool's only
+   * sign of a lost connection.
+   */
   get serverGeneration(): number {
     return this.#pooled ? reconnectCount(this.#client, undefined, errorMonitor) : this.connectionGeneration
   }
@@ -234,7 +237,7 @@ export class NodeRedisAdapter implements ClientAdapter, CommandConnection {
     return new ShardedSubscriber({ ...nodeRedisPrimaryLocator(client), open }, events)
   }
 
-  /** Does not close subscribers, which have their own `close()`. */
+  /** Closes the adapter's connections, except for subscribers, which have their own `close()`. */
   close(): Promise<void> {
     this.#waitPool?.close()
     this.#client.off('node-error', this.#onNodeError)
@@ -260,12 +263,13 @@ export class NodeRedisAdapter implements ClientAdapter, CommandConnection {
 
   #listen(changed: () => void): () => void {
     const client = this.#client
-    // Clusters emit 'connect' instead of 'ready'. A client that stops reconnecting emits only an error. Use
-    // `errorMonitor` for that, because an `error` listener would hide that the user has none.
+    // Clusters emit 'connect' instead of 'ready'. A client that stops reconnecting emits only an error.
+    // Listen with `errorMonitor`, because adding an `error` listener would suppress errors that the user does
+    // not handle.
     const events = ['ready', 'connect', 'end']
     for (const event of events) client.on(event, changed)
     client.on(errorMonitor, changed)
-    // Some version 5 cluster clients emit no state events, so poll as well.
+    // Some node-redis 5 cluster clients emit no state events, so poll as well.
     const stopPolling = this.cluster ? startInterval(READY_POLL_MS, changed) : undefined
     return () => {
       stopPolling?.()
@@ -282,14 +286,17 @@ function senderOf(client: AnyNodeRedis): Send {
   return (_firstKey, args) => unsentCommandsOf(client).send(args)
 }
 
-/** Version 5 cluster clients have no `isReady`, so a loaded slot map is the only sign that they are ready. */
+/**
+ * Whether a cluster client has loaded its slot map. In node-redis 5, which has no `isReady` on clusters, this
+ * is the only sign of readiness.
+ */
 function knowsSlots(client: AnyNodeRedis): boolean {
   return isCluster(client) && client.masters.length > 0
 }
 
 /**
- * Whether the client uses RESP3. Maintenance notifications imply it, because both versions reject them over
- * RESP2.
+ * Whether the client uses RESP3. Enabled maintenance notifications imply RESP3, because node-redis 5 and 6
+ * reject them with RESP2.
  */
 function speaksResp3(client: NodeRedisClient): boolean {
   const { RESP, maintNotifications = 'disabled' } = client.options ?? {}

@@ -43,8 +43,8 @@ export function openNodeRedis(
 }
 
 /**
- * Returns the options that suppress HELLO and CLIENT SETINFO. Version 5 sends HELLO if `RESP` is set at all,
- * and version 6 unless it is 2.
+ * Returns the options that suppress HELLO and CLIENT SETINFO. node-redis 5 sends HELLO whenever the `RESP`
+ * option is set, whereas node-redis 6 sends it unless `RESP` is 2.
  */
 function minimalHandshake(library: NodeRedisModule): object {
   const unconnected = library.createClient({})
@@ -107,8 +107,8 @@ function createClient(library: NodeRedisModule, address: RedisAddress, handshake
 }
 
 /**
- * node-redis 6 treats a bracketed IPv6 address in `url` as a DNS name, so such a server is passed as socket
- * options.
+ * Returns the client options for a single server. An IPv6 address is passed in the socket options, because
+ * node-redis 6 treats a bracketed address in `url` as a DNS name.
  */
 function serverOptions(address: Extract<RedisAddress, { kind: 'server' }>, socket: object): object {
   const { url, hosts, database } = address

@@ -34,8 +34,8 @@ export async function duplicateClient(source: AnyNodeRedis, address = ''): Promi
 }
 
 /**
- * Returns the single-server client to copy settings from. In a cluster, that of the node at `address` or of a
- * random primary.
+ * Returns the single-server client to copy settings from. In a cluster, this is the client of the node at
+ * `address`, or of a random primary.
  */
 async function clientToDuplicate(
   source: AnyNodeRedis,
@@ -73,8 +73,8 @@ function socketOptionsFor(source: AnyNodeRedis, original: NodeRedisClient, addre
   const socket = { ...original.options?.socket, reconnectStrategy: false }
   if (address === '' || (isCluster(source) && source.nodeByAddress.has(address))) return socket
   const target = hostAndPort(address)
-  // Replace an SNI name that was derived from the original's host: the certificate is checked against that
-  // name.
+  // If the SNI name was derived from the original client's host, replace it with the target's, because the
+  // certificate is checked against the SNI name.
   const hasDerivedServerName =
     isCluster(source) &&
     'servername' in socket &&

@@ -14,7 +14,8 @@ export function isMultiDbClient(client: object): boolean {
 }
 
 /**
- * A multi-database client has `connect` on its prototype, but forwards `sendCommand` through an own property.
+ * Whether a client looks like a multi-database client, which has `connect` on its prototype but forwards
+ * `sendCommand` through an own property.
  */
 function hasMultiDbShape(client: object): boolean {
   const prototype: unknown = Object.getPrototypeOf(client)
@@ -42,8 +43,8 @@ function hasController(client: object): boolean {
 }
 
 /**
- * Describes a multi-database client, or its `{ client, controller }` pair, and the alternative, for an error
- * message. Returns undefined for any other value.
+ * Returns the error text for a multi-database client or its `{ client, controller }` pair, including what to
+ * use instead. Returns undefined for any other value.
  */
 export function describeMultiDbClient(value: object): string | undefined {
   const client: unknown = 'controller' in value ? Reflect.get(value, 'client') : value

@@ -45,7 +45,7 @@ async function sendOnceWithSignal(
 /**
  * Command options that stop node-redis from retrying. They contain a forged `AbortSignal`: the client reads
  * `aborted` before each attempt and calls `addEventListener` when it queues the command, so the signal
- * reports `aborted` from then on.
+ * reports `aborted` once the command has been queued.
  */
 export class SingleAttempt {
   readonly options: SendOptions

@@ -1,7 +1,10 @@
 import { isCluster, isPool, isSentinel, type AnyNodeRedis } from './client.js'
 import type { HarmfulClientSetting } from '../adapter.js'
 
-/** The node-redis options that are checked here. A cluster has those of its nodes in `defaults`. */
+/**
+ * The node-redis options that are checked here. A cluster client keeps the options for its nodes in
+ * `defaults`.
+ */
 interface NodeRedisSettings {
   readonly disableOfflineQueue?: unknown
   readonly commandOptions?: { readonly timeout?: unknown } | undefined
@@ -11,7 +14,7 @@ interface NodeRedisSettings {
 
 /**
  * Returns the settings of a node-redis client that are risky for work done under a lock. Pools and Sentinel
- * clients do not expose theirs, which is reported instead.
+ * clients do not expose their settings, so for them the result says that the settings are unknown.
  */
 export function harmfulNodeRedisSettings(
   client: AnyNodeRedis,

@@ -71,7 +71,7 @@ class NodeRedisDedicatedSubscriber implements SubscriberConnection {
       // Destroy the client even after a failure, because the library keeps a registry of its clients.
       this.#client?.destroy()
     } catch {
-      // Version 5 throws if the client is already closed.
+      // node-redis 5 throws if the client is already closed.
     }
   }
 

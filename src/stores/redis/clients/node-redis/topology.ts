@@ -79,8 +79,8 @@ function formatNode(node: unknown): string {
 }
 
 /**
- * Makes a cluster client reload its slot map from a connected node. While a primary is dead, version 5 never
- * does so (its commands wait for that primary), and version 6 only after five seconds.
+ * Makes a cluster client reload its slot map from a connected node. While a primary is down, node-redis 5
+ * never reloads the map by itself, and node-redis 6 does so only after five seconds.
  */
 export function refreshTopology(cluster: NodeRedisCluster): void {
   const nowMs = systemClock.now()

@@ -13,8 +13,8 @@ interface SendContext {
  *
  * All commands of a connection share one abort signal, because the client's own timeout creates a signal per
  * command, which costs about as much as the command. The signal is forged to keep its listeners in a Set,
- * because `EventTarget` scans all listeners on each addition. They are called newest first, because version 5
- * stops writing after several commands are removed from the front of its queue.
+ * because `EventTarget` scans all listeners on each addition. The listeners are called newest first, because
+ * node-redis 5 stops writing after several commands are removed from the front of its queue.
  */
 class UnsentCommands {
   readonly #client: NodeRedisClient
@@ -36,10 +36,10 @@ class UnsentCommands {
   }
 
   /**
-   * Sends a command that is withdrawn on a disconnect. Version 5 reads only the per-command options. Version
-   * 6 merges them with the client's defaults, which is much faster if they are the same, hence the `prepared`
-   * view. The view is skipped if the application has wrapped `sendCommand`, so that the wrapper sees
-   * Holdfast's commands too.
+   * Sends a command that is withdrawn on a disconnect. node-redis 5 reads only the per-command options.
+   * node-redis 6 merges them with the client's defaults, which is much faster if both are the same, so
+   * `prepared` is a view of the client with these options as its defaults. The view is skipped if the
+   * application has wrapped `sendCommand`, so that the wrapper sees Holdfast's commands too.
    */
   send(args: readonly string[]): Promise<unknown> {
     const { options, prepared } = this.#context

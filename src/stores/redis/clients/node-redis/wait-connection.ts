@@ -71,7 +71,7 @@ class NodeRedisWaitConnection implements WaitConnection {
     try {
       this.#client?.destroy()
     } catch {
-      // Version 5 throws if the client is already closed.
+      // node-redis 5 throws if the client is already closed.
     }
   }
 

@@ -20,7 +20,7 @@ export interface ConnectErrors {
   readonly last: () => unknown
   /** Rejects when a server refuses the login or the handshake, which the client may retry forever. Never resolves. */
   readonly refused: Promise<never>
-  /** Whether an error may be the answer to a command of the full handshake. */
+  /** Whether an error may have been caused by a command that only the full handshake sends. */
   readonly blamesHandshake: (error: unknown) => boolean
 }
 

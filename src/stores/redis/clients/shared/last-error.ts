@@ -7,7 +7,10 @@ interface ErrorEmitter {
   on(event: string | symbol, listener: (error: unknown) => void): unknown
 }
 
-/** Clients retry every few seconds, so an error older than this has probably been resolved. */
+/**
+ * How long a connection error is remembered. Clients retry every few seconds, so an older error has probably
+ * been resolved.
+ */
 const MAX_AGE_MS = 15_000
 /** Matches follow-up errors that give no cause, and so must not replace the error that preceded them. */
 const UNINFORMATIVE = /Connection is closed\.$|^None of the sentinels are available$/
@@ -35,13 +38,14 @@ export class LastErrorTracker {
     for (const listener of this.#loginListeners) this.#reportLogin(listener)
   }
 
-  /** Records that the client has been ready, so its password was accepted once. */
+  /** Records that the client has become ready, which shows that the server accepted its password. */
   markReady(): void {
     this.#wasReady = true
   }
 
   /**
-   * Implements `ClientAdapter.onLoginRefused`. An earlier refusal is reported only if the client `isWaiting`.
+   * Implements `ClientAdapter.onLoginRefused`. If `isWaiting` is true, a refusal that was recorded earlier is
+   * reported immediately.
    */
   onLoginRefused(listener: (error: Error) => void, isWaiting: boolean): () => void {
     this.#loginListeners.add(listener)

@@ -5,16 +5,16 @@ import { AdapterError, type RawReply, type ServerConnection } from '../adapter.j
 /** The timeout for connecting, and again for the reply, when a command is tried on a separate connection. */
 const TRIAL_STEP_TIMEOUT_MS = 3_000
 /**
- * Matches the client's own timeouts, which a separate connection inherits and which may expire before the
- * trial's.
+ * Matches a timeout error from the client library. A separate connection inherits the client's timeouts,
+ * which may be shorter than `TRIAL_STEP_TIMEOUT_MS`.
  */
 const TIMED_OUT = /timed? ?out/i
 
 /** What a {@link CommandProber} needs from an adapter. */
 export interface ProberDependencies {
   /**
-   * Whether the client's handshake uses only commands that every proxy accepts, and so does not rule out a
-   * proxy.
+   * Whether the client's handshake uses only commands that every proxy accepts. If so, the server may be a
+   * proxy even though the handshake succeeded.
    */
   readonly minimalHandshake: boolean
   /** Opens a separate connection with the client's settings. */
@@ -46,15 +46,15 @@ type Verdict = 'answered' | 'dropped' | 'hangs-up'
 /**
  * Prevents commands such as INFO from breaking the application's connection. twemproxy closes the connection
  * on an unsupported command, which also fails or repeats the application's own commands. If the server may be
- * such a proxy, a command is first tried on a separate connection, and is never sent again if it closes two
- * of them.
+ * such a proxy, a command is first tried on a separate connection, and is never sent again if the server
+ * closes two such connections in response to it.
  */
 export class CommandProber {
   readonly #dependencies: ProberDependencies
   readonly #verdicts = new Map<string, Verdict>()
   /**
-   * The connection generation for which the `answered` verdicts hold. The next connection may lead to a
-   * proxy.
+   * The client connection on which commands were `answered`. Those verdicts are discarded after a reconnect,
+   * because the new connection may lead to a proxy.
    */
   #generation: number | undefined
   readonly #trials = new Map<string, Promise<void>>()
@@ -117,7 +117,8 @@ export class CommandProber {
   }
 
   /**
-   * Resolves to undefined if the server was unreachable or silent, which proves nothing about the command.
+   * Tests whether the command makes the server close the connection. Resolves to undefined if the server was
+   * unreachable or did not reply, which proves nothing about the command.
    */
   async #runTrial(command: readonly string[]): Promise<Verdict | undefined> {
     const verdict = await this.#tryOnNewConnection(command)

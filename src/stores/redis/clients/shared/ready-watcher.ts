@@ -4,8 +4,8 @@ import { defer } from '../../../../util/defer.js'
 export type AttachListener = (changed: () => void) => () => void
 
 /**
- * Notifies listeners when a client leaves the `waiting` state. All of them share one listener per event on
- * the client, which is removed when none are left.
+ * Notifies listeners when a client leaves the `waiting` state. It subscribes to the client's events only
+ * once, and unsubscribes when no listeners are left.
  */
 export class ReadyWatcher {
   readonly #isSettled: () => boolean

@@ -8,8 +8,8 @@ export interface ScriptConnection {
   readonly cluster: boolean
   readonly readiness: Readiness
   /**
-   * Changes on every reconnect. If unknown it is `NaN`, which never compares equal and so counts as a
-   * reconnect.
+   * A counter that changes on every reconnect. If it is unknown, it is `NaN`, which never compares equal and
+   * so counts as a reconnect.
    */
   readonly connectionGeneration: number
   /** Returns the monotonic time in milliseconds. */
@@ -104,7 +104,8 @@ export async function runCommand(
 }
 
 /**
- * The state of a call that got NOSCRIPT. `generation` is that of the connection when the call was first sent.
+ * The state of a call that got NOSCRIPT. `generation` is the connection generation at the time the call was
+ * first sent.
  */
 interface NoScriptRetry {
   readonly connection: ScriptConnection
@@ -175,8 +176,9 @@ function notReady(sameConnection: boolean, cause: unknown): AdapterError {
 }
 
 /**
- * Scripts that got NOSCRIPT when their call could no longer be retried. The next call sends the source.
- * Otherwise a server that replies more slowly than callers time out would never cache them.
+ * The scripts for which the server replied NOSCRIPT too late for a retry. The next call of such a script
+ * sends its source. Otherwise a server whose replies always arrive after the caller's timeout would never
+ * cache the script.
  */
 const uncachedScripts = new WeakMap<ScriptConnection, Set<string>>()
 
@@ -193,7 +195,10 @@ function markCached(connection: ScriptConnection, call: ScriptCall): void {
   uncachedScripts.get(connection)?.delete(scriptCacheKey(connection, call))
 }
 
-/** Each cluster node has its own script cache, so in a cluster the key includes the slot. */
+/**
+ * Returns a script's key in `uncachedScripts`. In a cluster the key includes the slot, because each node has
+ * its own script cache.
+ */
 function scriptCacheKey({ cluster }: ScriptConnection, { script, keys }: ScriptCall): string {
   return cluster ? `${script.sha} ${String(slotOf(keys[0] ?? ''))}` : script.sha
 }

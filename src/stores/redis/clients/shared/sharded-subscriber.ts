@@ -14,7 +14,10 @@ export interface ShardSource extends PrimaryLocator {
 
 /** How often to check whether slots have moved. */
 const SLOT_POLL_MS = 5_000
-/** How often to check while a subscription is interrupted, since its primary may have been replaced. */
+/**
+ * How often to check the slot map while a subscription is interrupted, since the channel's primary may have
+ * been replaced.
+ */
 const FAST_SLOT_POLL_MS = 250
 
 /** A primary, with its subscriber and the channels assigned to it. */

@@ -22,8 +22,8 @@ export function redisSubscriber(open: OpenSubscriberConnection, events: Subscrib
 }
 
 /**
- * The number of closed connections after which SUBSCRIBE counts as unsupported. All but the first must have
- * answered PING.
+ * SUBSCRIBE is considered unsupported after the server has closed this many connections in response to it.
+ * From the second connection on, a close is counted only if the server answered PING first.
  */
 const MAX_HANG_UPS = 3
 
@@ -45,7 +45,10 @@ export function withHangUpDetection(
   }
 }
 
-/** Wraps a subscriber connection and counts it if the server closes it during its first SUBSCRIBE. */
+/**
+ * Wraps a subscriber connection, and increments the client's hang-up count if the server closes the
+ * connection during its first SUBSCRIBE.
+ */
 class HangUpDetector implements SubscriberConnection {
   readonly ready: Promise<unknown>
   readonly #client: object

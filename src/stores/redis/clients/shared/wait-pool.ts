@@ -57,7 +57,8 @@ export class WaitPool {
       return await this.#runAt(this.#source.addressOf(call.keys[0] ?? ''), request)
     } catch (error) {
       if (error instanceof AdapterError && error.kind === 'connection') this.#source.refresh()
-      // MOVED is a refusal for a non-cluster client, which could not renew or release a lock on another node.
+      // Do not follow MOVED for a non-cluster client (kind `refused`), because that client could not renew or
+      // release a lock on another node.
       const isRefused = error instanceof AdapterError && error.kind === 'refused'
       const address = isRefused ? undefined : MOVED.exec(causeMessage(error))?.[1]
       if (address === undefined || delivery.abandoned) throw asAdapterError(error)

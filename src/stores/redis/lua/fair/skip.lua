@@ -13,7 +13,7 @@ end
 local clientPrefix = string.match(head, '^[^:]*:?')
 local skipped, alive = false, false
 while head and not alive and string.sub(head, 1, #clientPrefix) == clientPrefix do
-  -- The message doubles as a liveness check: a live waiter receives it and retries.
+  -- Publishing to the waiter's channel also checks that it is alive: PUBLISH returns 0 if there is no subscriber.
   alive = redis.pcall(ARGV[4], ARGV[3] .. ':' .. head, '0') ~= 0
   if not alive then
     redis.call('lpop', queue)

@@ -12,7 +12,7 @@ local function deleteCounter(key, request, requestMs)
   if value and not parseInteger(value) then
     return -3
   end
-  -- A server that is out of memory allows DEL, and then allows all later writes in the script.
+  -- Run DEL first: a server that is out of memory accepts DEL, and then accepts all later writes in the script.
   redis.call('del', key)
   redis.call('set', request, value and 'deleted' or 'missing', 'px', requestMs)
   return not value and 0 or nil

@@ -21,8 +21,8 @@ local function findOwner(fields)
 end
 
 -- Returns the first holder in a lock's hash. Returns nil if the hash is unrelated data, or if it is a read/write lock
--- (it has a 'mode' field) and allowMode is not set. Only the first page with an owner is checked, so a huge hash costs
--- no more. HSCAN may return empty pages after many deletions, hence the loop.
+-- (it has a 'mode' field) and allowMode is not set. Only the first page with an owner is checked, so the cost does not
+-- grow with the size of the hash. HSCAN may return empty pages after many deletions, hence the loop.
 local function firstOwner(lock, allowMode)
   if not allowMode and redis.call('hexists', lock, 'mode') == 1 then
     return nil

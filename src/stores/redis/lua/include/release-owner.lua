@@ -5,8 +5,8 @@ local function releaseOwner(lock, owner, keepMs)
   local suffix = ':0'
   if keepMs > 0 and redis.call('hexists', lock, owner) == 1 then
     -- Write the new field before removing the owner, which would delete the key: during slot migration a deleted key
-    -- cannot be recreated on the same node. The HDEL is a no-op. A server that is out of memory allows it, and then
-    -- allows all later writes in the script.
+    -- cannot be recreated on the same node. The HDEL changes nothing, but lets the script run on a server that is out
+    -- of memory: once one write is accepted, all later writes in the script are accepted too.
     redis.call('hdel', lock, '')
     redis.call('hset', lock, owner .. suffix, 1)
   end

@@ -16,8 +16,8 @@ local function reserve(current, write)
     -- resumes.
     local borrows = permits > 0 and permits < -tonumber(theirPermits)
     local lends = math.abs(tonumber(theirPermits)) < -permits
-    -- The stored wait is up to one refresh old. Without this margin, two waiters would keep replacing each other. After
-    -- 6 s of waiting, refreshes may be a second apart.
+    -- The stored waiting time may be one refresh interval out of date. Without this margin, two waiters would keep
+    -- taking the reservation from each other. After 6 s of waiting, refreshes may be a second apart.
     local marginMs = tonumber(theirWaitedMs) < 6000 and 300 or 1300
     if not borrows and (lends or waitedMs <= tonumber(theirWaitedMs) + marginMs) then
       return 0

@@ -1,4 +1,5 @@
--- Records that a new round of the latch has started, so that a count-down from an earlier round cannot be undone in it.
+-- Gives the latch a new round id. A round ends whenever the latch is set, opened or deleted. A count-down can be undone
+-- only within its own round.
 local function startRound(round, request, ttlMs)
   redis.call('del', round)
   redis.call('hset', round, 'id', string.match(request, '[^:]*$'))

@@ -10,7 +10,7 @@ local countAfter, roundId = string.match(redis.call('get', request) or '', '^(%d
 local value = countAfter and redis.call('get', latch)
 local count = value and parseInteger(value)
 local currentRound = redis.call('hmget', round, 'id', 'undone')
--- A server that is out of memory allows DEL, and then allows all later writes in the script.
+-- Run DEL first: a server that is out of memory accepts DEL, and then accepts all later writes in the script.
 redis.call('del', request)
 redis.call('set', request, 'ended', 'px', ARGV[1])
 if not count or count < 1 or currentRound[1] and currentRound[1] ~= roundId then

@@ -20,7 +20,7 @@ local count = parseInteger(value or '0')
 if not count then
   return -3
 end
--- A server that is out of memory allows DEL, and then allows all later writes in the script.
+-- Run DEL first: a server that is out of memory accepts DEL, and then accepts all later writes in the script.
 redis.call('del', request)
 if count > 1 then
   redis.call('decr', latch)

@@ -25,7 +25,7 @@ if found == 0 or onlyReserved then
 end
 
 local count, leaseMs = tonumber(ARGV[2]), tonumber(ARGV[3])
--- The hold count is absolute, so a duplicate of this call does not increase it.
+-- The caller passes the new hold count instead of an increment, so a duplicate of this call does not increase it.
 local held = redis.call('hget', lock, owner)
 if held then
   if redis.call('pttl', lock) < leaseMs then

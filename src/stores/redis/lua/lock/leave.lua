@@ -10,7 +10,8 @@ if not held then
   return redis.call('exists', lock) == 1 and -1 or 0
 end
 if tonumber(held) > tonumber(ARGV[2]) then
-  -- The HDEL is a no-op. A server that is out of memory allows it, and then allows all later writes in the script.
+  -- The HDEL changes nothing, but lets the script run on a server that is out of memory: once one write is accepted,
+  -- all later writes in the script are accepted too.
   redis.call('hdel', lock, '')
   redis.call('hset', lock, owner, ARGV[2])
 end

@@ -20,7 +20,7 @@ end
 if mustYield(redis.call('hget', KEYS[3], 'waiter'), ARGV[4], 0, true) and redis.call('hexists', lock, ARGV[1]) == 1 then
   return -5
 end
--- A server that is out of memory allows HDEL, and then allows all later writes in the script.
+-- Run HDEL first: a server that is out of memory accepts HDEL, and then accepts all later writes in the script.
 if redis.call('hdel', lock, ARGV[1]) == 0 then
   return redis.call('exists', lock) == 1 and -1 or 0
 end

@@ -15,7 +15,7 @@ local holder = redis.call('get', mutex)
 local ours = holder == ARGV[1] or holder == ARGV[1] .. suffix
 local released = false
 if holder == ARGV[1] and keepMs > 0 then
-  -- A server that is out of memory allows PEXPIRE, and then allows all later writes in the script.
+  -- Run PEXPIRE first: a server that is out of memory accepts it, and then accepts all later writes in the script.
   redis.call('pexpire', mutex, ARGV[4])
   redis.call('set', mutex, ARGV[1] .. suffix, 'px', ARGV[4])
   released = true

@@ -1,4 +1,4 @@
--- Releases those of an owner's permits that are still in the leases key, and notifies the waiters.
+-- Releases each of an owner's permits that is still in the leases key, and notifies the waiters.
 -- KEYS: counter, leases, tombstone
 -- ARGV: channel:string, publish:string, tombstoneMs:integer, ids:string...
 -- RETURNS 1: released
@@ -15,7 +15,7 @@ if available == nil then
   return -3
 end
 local ids = idsFromArgs(4)
--- A server that is out of memory allows ZREM, and then allows all later writes in the script.
+-- Run ZREM first: a server that is out of memory accepts ZREM, and then accepts all later writes in the script.
 local removed = redis.call('zrem', leases, unpack(ids))
 if ARGV[3] ~= '0' then
   redis.call('set', KEYS[3], '1', 'px', ARGV[3])
@@ -23,7 +23,8 @@ end
 if removed > 0 and available then
   available = returnPermits(counter, available, removed)
 end
--- As in Redisson, releasing one permit publishes the number available, and releasing several the number released.
+-- As in Redisson, a release of one permit publishes the number of available permits. A release of several permits
+-- publishes how many were released.
 local published = removed == 0 or publishPermits(ARGV[2], ARGV[1], #ids == 1 and available or removed)
 if removed < #ids then
   return 0

@@ -23,7 +23,8 @@ for i, leases in ipairs(KEYS) do
     end
   end
   if results[i] == 1 and #zaddArgs > 0 then
-    -- The ZREM is a no-op. A server that is out of memory allows it, and then allows all later writes in the script.
+    -- The ZREM changes nothing, but lets the script run on a server that is out of memory: once one write is accepted,
+    -- all later writes in the script are accepted too.
     redis.call('zrem', leases, '')
     redis.call('zadd', leases, unpack(zaddArgs))
   end

@@ -20,7 +20,8 @@ redis.call('set', request, 'set', 'px', ARGV[4])
 if available == newAvailable then
   return 1
 end
--- Use two steps, because the difference may exceed what a double represents exactly. Both commands keep the TTL.
+-- Subtract the old value and then add the new one, because their difference may exceed what a double represents
+-- exactly. Both commands keep the TTL.
 if available then
   redis.call('decrby', counter, available)
 end

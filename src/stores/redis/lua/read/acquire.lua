@@ -30,7 +30,8 @@ end
 if not mode and redis.call('exists', lock) == 1 then
   return -3
 end
--- A reader leaves room for other readers, hence 1 remaining permit. A read inside a write ignores reservations.
+-- Pass 1 as the remaining permits, because a reader does not block other readers. In write mode reservations are
+-- ignored, because only the writer itself can then acquire the read lock.
 if not held and mode ~= 'write' and mustYield(redis.call('hget', KEYS[3], 'waiter'), ARGV[5], 1, not mode) then
   return -5
 end

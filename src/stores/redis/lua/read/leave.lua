@@ -13,7 +13,7 @@ if not held or (redis.call('exists', firstHoldKey) == 0 and not mayBeOnOtherNode
   return redis.call('exists', lock) == 1 and -1 or 0
 end
 if tonumber(held) > count then
-  -- A server that is out of memory allows DEL, and then allows all later writes in the script.
+  -- Run DEL first: a server that is out of memory accepts DEL, and then accepts all later writes in the script.
   for i = tonumber(held), count + 1, -1 do
     redis.pcall('del', holdKey(lock, owner, i))
   end

@@ -22,8 +22,8 @@ if record then
   if not parseInteger(record) then
     return -2
   end
-  -- Write something: since Redis 7.2, WAIT covers only its own connection's writes, and the original may have used
-  -- another.
+  -- Make a write so that the following WAIT has something to wait for. Since Redis 7.2, WAIT covers only the writes of
+  -- its own connection, and the original request may have used another connection.
   redis.call('pexpire', request, ARGV[3])
   return {1, value or '0'}
 end

@@ -27,7 +27,7 @@ if not count then
 end
 local sum = string.format('%.0f', count + tonumber(ARGV[1]))
 
--- A server that is out of memory allows DEL, and then allows all later writes in the script.
+-- Run DEL first: a server that is out of memory accepts DEL, and then accepts all later writes in the script.
 redis.call('del', request)
 if not value and count < 0 then
   redis.call('set', request, 'missing', 'px', ARGV[3])

@@ -26,7 +26,7 @@ if found == 0 or onlyReserved then
   return 1
 end
 
--- The hold count is absolute, so a duplicate of this call does not increase it.
+-- The caller passes the new hold count instead of an increment, so a duplicate of this call does not increase it.
 local held = redis.call('hget', lock, writer)
 if held then
   if redis.call('pttl', lock) < leaseMs then

@@ -14,7 +14,7 @@
 local lock, keepMs = KEYS[1], tonumber(ARGV[4])
 -- A minimum hold is stored under a different field, so that a delayed renewal or duplicate release cannot extend it.
 local minHoldField = ARGV[1] .. ':00'
--- A server that is out of memory allows HDEL, and then allows all later writes in the script.
+-- Run HDEL first: a server that is out of memory accepts HDEL, and then accepts all later writes in the script.
 local found = redis.call('hdel', lock, ARGV[1] .. ':write')
 local released = found
 if keepMs > 0 and found == 0 then

@@ -1,6 +1,6 @@
--- Lua's unpack() fails on much longer lists.
+-- The maximum number of elements to pass to unpack() at once. Lua fails on much longer lists.
 local MAX_UNPACK = 5000
--- Deadlines are postponed only when they lag by more than this.
+-- Queue deadlines are postponed only if they are more than this many ms too early.
 local LAG_TOLERANCE_MS = 100
 
 -- Adds deltaMs to the deadlines of owners[first] and all later owners. One ZUNIONSTORE is much cheaper than a command

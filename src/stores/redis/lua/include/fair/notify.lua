@@ -1,5 +1,5 @@
--- Whether a new head must be woken: the lock is free (TTL -2), or the lock or the head's queue entry expires before the
--- head's next poll.
+-- Whether the waiter that has become head of the queue must be woken. That is the case if the lock is free (TTL -2), or
+-- if the lock or the waiter's queue entry expires before the waiter's next poll.
 local function needsWakeUp(ttlMs, remainingMs, pollMs)
   return ttlMs ~= -1 and ttlMs <= pollMs or remainingMs <= pollMs
 end

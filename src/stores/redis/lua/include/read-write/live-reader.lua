@@ -1,5 +1,5 @@
--- Returns the first reader whose hold has not expired, or nil. A waiting writer detects progress by a change of holder,
--- and a dead reader's field remains for as long as other readers keep the hash alive.
+-- Returns the first reader whose hold has not expired, or nil. Expired readers are skipped because their fields remain
+-- while other readers hold the lock, and a waiting writer detects progress only when the reported holder changes.
 local function liveReader(lock)
   local base = string.find(lock, '{', 1, true) and lock or '{' .. lock .. '}'
   local cursor = '0'

@@ -2,7 +2,7 @@
 -- release cannot extend it. During slot migration the new hold key cannot be created, so the owner's own field is kept
 -- instead, and the function returns false.
 local function keepMinimumHold(lock, owner, minHoldField, keepMs)
-  -- A server that is out of memory allows HDEL, and then allows all later writes in the script.
+  -- Run HDEL first: a server that is out of memory accepts HDEL, and then accepts all later writes in the script.
   redis.call('hdel', lock, owner)
   local keptField = minHoldField
   if redis.pcall('set', holdKey(lock, minHoldField, 1), '1', 'px', keepMs).err then

@@ -1,6 +1,7 @@
--- With more readers than this, the readers' holds are sampled instead of all being read.
+-- If a lock has more readers than this, only a random sample of this size is checked first.
 local SAMPLE_SIZE = 4
--- A hold that the watchdog renews every third of its lease has at least two thirds left, minus network latency.
+-- Another reader's lease counts as similar to the departing reader's if it is at least this fraction as long. The
+-- watchdog renews a lease when two thirds of it are left, and 0.6 allows for network latency.
 local SIMILAR_LEASE_RATIO = 0.6
 -- Waiters poll at least this often, so they need no message about an expiry that is further away.
 local POLL_INTERVAL_MS = 5000

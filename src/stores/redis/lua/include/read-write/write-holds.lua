@@ -3,7 +3,8 @@
 local function writeHolds(lock, owner, count, held, lease)
   local leaseMs = tonumber(lease)
   for _, i in ipairs(count > 1 and {1, count} or {1}) do
-    -- During slot migration the key of a nested hold cannot be created. That is safe, as the first hold lasts as long.
+    -- During slot migration the key of a nested hold cannot be created. That is safe, because the key of the first hold
+    -- has at least the same TTL.
     local try = i == 1 and redis.call or redis.pcall
     -- If the owner does not hold the lock, an existing key is left over from an earlier hold and is overwritten.
     local remainingMs = held and try('pttl', holdKey(lock, owner, i))
