@@ -25,22 +25,24 @@ interface MemberServer {
  * the number of members, but is not compared with the others.
  */
 export function checkMembers(members: readonly (MemberFacts | undefined)[]): readonly Finding[] {
-  const all = members.flatMap((member, i) =>
+  const servers = members.flatMap((member, i) =>
     (member?.primaries ?? []).map((primary) => toMemberServer(i, primary)),
   )
-  const unknown = all.filter(({ info }) => info?.get('run_id') === undefined)
-  const known = all.filter((server) => !unknown.includes(server))
-  const pairs = known.flatMap((server, i) => known.slice(i + 1).map((other) => [server, other] as const))
+  const unidentifiedServers = servers.filter(({ info }) => info?.get('run_id') === undefined)
+  const identifiedServers = servers.filter((server) => !unidentifiedServers.includes(server))
+  const serverPairs = identifiedServers.flatMap((server, i) =>
+    identifiedServers.slice(i + 1).map((otherServer) => [server, otherServer] as const),
+  )
   return [
     ...checkMemberCount(members.length),
-    ...unknown.map(unidentified),
+    ...unidentifiedServers.map(unidentifiedMemberFinding),
     // A whole cluster, reached through a cluster client, is a valid member.
-    ...known
+    ...identifiedServers
       .filter(({ member, info }) => info?.get('cluster_enabled') === '1' && members[member]?.cluster !== true)
-      .map(clusterNode),
-    ...pairs
-      .filter(([server, other]) => server.member !== other.member)
-      .flatMap(([server, other]) => checkIndependence(server, other)),
+      .map(clusterNodeFinding),
+    ...serverPairs
+      .filter(([server, otherServer]) => server.member !== otherServer.member)
+      .flatMap(([server, otherServer]) => checkIndependence(server, otherServer)),
   ]
 }
 
@@ -67,7 +69,7 @@ function checkMemberCount(count: number): readonly Finding[] {
   ]
 }
 
-function clusterNode(server: MemberServer): Finding {
+function clusterNodeFinding(server: MemberServer): Finding {
   return findingFactory(`member ${formatServer(server)}`)('error', 'member-in-cluster', {
     what: 'This member is a single node of a Redis cluster.',
     consequence:
@@ -76,7 +78,7 @@ function clusterNode(server: MemberServer): Finding {
   })
 }
 
-function unidentified({ member, address }: MemberServer): Finding {
+function unidentifiedMemberFinding({ member, address }: MemberServer): Finding {
   return findingFactory(`member ${String(member)} (${address})`)('note', 'member-unknown', {
     what: 'This member did not report its identity (run_id in INFO).',
     consequence: 'the doctor cannot verify that it is independent of the other members.',
@@ -84,16 +86,16 @@ function unidentified({ member, address }: MemberServer): Finding {
   })
 }
 
-function checkIndependence(server: MemberServer, other: MemberServer): readonly Finding[] {
-  const finding = findingFactory(`members ${formatServer(server)} and ${formatServer(other)}`)
-  const same = (field: string): boolean => {
+function checkIndependence(server: MemberServer, otherServer: MemberServer): readonly Finding[] {
+  const finding = findingFactory(`members ${formatServer(server)} and ${formatServer(otherServer)}`)
+  const hasSameField = (field: string): boolean => {
     const value = server.info?.get(field)
-    return value !== undefined && value !== '' && value === other.info?.get(field)
+    return value !== undefined && value !== '' && value === otherServer.info?.get(field)
   }
   const consequence =
     'the members are not independent: one failure loses several votes, so a majority is not reliable.'
   const remedy = 'give each member its own server, which must not be a replica.'
-  if (same('run_id'))
+  if (hasSameField('run_id'))
     return [
       finding('error', 'member-same-server', {
         what: 'Both members are the same server.',
@@ -102,7 +104,7 @@ function checkIndependence(server: MemberServer, other: MemberServer): readonly 
       }),
     ]
   // Before its first sync a replica has a different replication id, so compare addresses too.
-  if (same('master_replid') || isReplicaOf(server, other) || isReplicaOf(other, server))
+  if (hasSameField('master_replid') || isReplicaOf(server, otherServer) || isReplicaOf(otherServer, server))
     return [
       finding('error', 'member-same-data', {
         what: 'Both members hold the same data (a primary and its replica, or two replicas).',
@@ -110,7 +112,7 @@ function checkIndependence(server: MemberServer, other: MemberServer): readonly 
         remedy,
       }),
     ]
-  if (hostOf(server.address) === '' || hostOf(server.address) !== hostOf(other.address)) return []
+  if (hostOf(server.address) === '' || hostOf(server.address) !== hostOf(otherServer.address)) return []
   return [
     finding('warning', 'member-same-host', {
       what: `Both members run on ${hostOf(server.address)}.`,

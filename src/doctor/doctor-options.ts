@@ -55,10 +55,10 @@ export function resolveDoctorOptions(options: ExaminationOptions): ResolvedDocto
 
 function checkObjectKinds(value: unknown): readonly ObjectKind[] {
   if (!Array.isArray(value)) throw new TypeError(`objects must be an array, but is ${describeValue(value)}`)
-  const invalid: unknown = value.find((kind) => !KNOWN_KINDS.has(kind))
-  if (value.length === 0 || invalid !== undefined)
+  const invalidKind: unknown = value.find((kind) => !KNOWN_KINDS.has(kind))
+  if (value.length === 0 || invalidKind !== undefined)
     throw new RangeError(
-      `objects must contain one or more of ${OBJECT_KINDS.join(', ')}, but ${value.length === 0 ? 'is empty' : `contains ${describeValue(invalid)}`}`,
+      `objects must contain one or more of ${OBJECT_KINDS.join(', ')}, but ${value.length === 0 ? 'is empty' : `contains ${describeValue(invalidKind)}`}`,
     )
   return [...new Set(value as readonly ObjectKind[])]
 }

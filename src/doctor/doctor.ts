@@ -32,7 +32,7 @@ export async function runDoctor(
   // a server.
   const instances = [...new Map([target, ...members].map((instance) => [instance.engine, instance])).values()]
   const probes = instances.map((instance) => ({ instance, nameOf: probeNameFactory(instance, options.name) }))
-  const collected = await Promise.all(
+  const engineFactPairs = await Promise.all(
     probes.map(async ({ instance, nameOf }) => {
       const request = {
         objects: options.objects,
@@ -42,7 +42,7 @@ export async function runDoctor(
       return [instance.engine, await instance.engine.collectFacts?.(request)] as const
     }),
   )
-  const factsByEngine = new Map(collected)
+  const factsByEngine = new Map(engineFactPairs)
   const findings = instances.flatMap((instance) =>
     checkStore(instance, factsByEngine.get(instance.engine), options),
   )

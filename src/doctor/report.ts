@@ -18,22 +18,22 @@ const SEVERITY_ORDER: Readonly<Record<FindingSeverity, number>> = { error: 0, wa
 const MAX_LINE_LENGTH = 100
 
 /** Builds a report, with the most severe findings first. */
-export function createReport(places: readonly string[], unsorted: readonly Finding[]): DoctorReport {
-  const findings = [...unsorted].sort(
-    (one, other) => SEVERITY_ORDER[one.severity] - SEVERITY_ORDER[other.severity],
+export function createReport(places: readonly string[], unsortedFindings: readonly Finding[]): DoctorReport {
+  const findings = [...unsortedFindings].sort(
+    (a, b) => SEVERITY_ORDER[a.severity] - SEVERITY_ORDER[b.severity],
   )
   const text = (): string => formatReport(places, findings)
   const ok = findings.every(({ severity }) => severity === 'note')
   return Object.freeze({ findings, ok, places, text, toString: text })
 }
 
-function formatReport(places: readonly string[], findings: readonly Finding[]): string {
-  const [first, ...more] = mergeBySubject(findings).map(formatFinding)
+function formatReport(addresses: readonly string[], findings: readonly Finding[]): string {
+  const [first, ...remainingFindings] = mergeBySubject(findings).map(formatFinding)
   const heading = wrap(
-    `${formatCounts(findings)}. Checked: ${places.length === 0 ? 'no server' : places.join(', ')}.`,
+    `${formatCounts(findings)}. Checked: ${addresses.length === 0 ? 'no server' : addresses.join(', ')}.`,
     '',
   )
-  return first === undefined ? `${heading}\n` : [heading, first, ...more].join('\n\n') + '\n'
+  return first === undefined ? `${heading}\n` : [heading, first, ...remainingFindings].join('\n\n') + '\n'
 }
 
 function formatCounts(findings: readonly Finding[]): string {

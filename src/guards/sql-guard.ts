@@ -111,8 +111,10 @@ export class SqlGuard {
    * @throws any error that `query` rejects with
    */
   async seal(query: SqlQuery, resource: string, token: number): Promise<void> {
-    const sealed = await query(this.#sealSql, [checkResource(resource), checkToken(token)])
-    const floor = parseFloor(this.#readSql === undefined ? sealed : await query(this.#readSql, [resource]))
+    const sealResult = await query(this.#sealSql, [checkResource(resource), checkToken(token)])
+    const floor = parseFloor(
+      this.#readSql === undefined ? sealResult : await query(this.#readSql, [resource]),
+    )
     if (token < floor) throw new StaleTokenError(resource, token, floor)
   }
 
@@ -158,8 +160,10 @@ function parseFloor(result: unknown): number {
   const value = singleValue(result, 'token')
   const floor = typeof value === 'string' || typeof value === 'bigint' ? Number(value) : value
   if (typeof floor === 'number' && Number.isSafeInteger(floor)) return floor
-  const returned = value === undefined ? 'no token' : `the token ${describeValue(value)}`
-  throw new TypeError(`The query must return one row with a whole-number token, but returned ${returned}`)
+  const resultDescription = value === undefined ? 'no token' : `the token ${describeValue(value)}`
+  throw new TypeError(
+    `The query must return one row with a whole-number token, but returned ${resultDescription}`,
+  )
 }
 
 function checkTableName(table: unknown = 'holdfast_fence'): string {

@@ -19,12 +19,12 @@ export function createAttributeCache(names: NamesOption): AttributesOf {
   return ({ lock, type, engine }) => {
     const name = labelOf(names, lock)
     const key = `${type}\n${engine}${name === undefined ? '' : `\n${name}`}`
-    const known = cache.get(key)
-    if (known !== undefined) return known
+    const cachedAttributes = cache.get(key)
+    if (cachedAttributes !== undefined) return cachedAttributes
     const attributes = { 'holdfast.lock.type': type, 'holdfast.engine': engine }
-    const all = name === undefined ? attributes : { ...attributes, 'holdfast.lock.name': name }
-    if (cache.size < MAX_CACHED_SETS) cache.set(key, all)
-    return all
+    const attributesWithName = name === undefined ? attributes : { ...attributes, 'holdfast.lock.name': name }
+    if (cache.size < MAX_CACHED_SETS) cache.set(key, attributesWithName)
+    return attributesWithName
   }
 }
 
@@ -40,6 +40,6 @@ function labelOf(names: NamesOption, lock: string): string | undefined {
  */
 export function errorAttributes(error: unknown): Attributes {
   const code = typeof error === 'object' && error !== null && 'code' in error ? error.code : undefined
-  const known = typeof code === 'string' && code.startsWith('HOLDFAST_')
-  return { 'error.type': known ? code : '_OTHER' }
+  const isHoldfastCode = typeof code === 'string' && code.startsWith('HOLDFAST_')
+  return { 'error.type': isHoldfastCode ? code : '_OTHER' }
 }

@@ -9,7 +9,7 @@ const MAX_BATCH_SIZE = 100
  * immediately, because the CPU caches are cold between two lock commands.
  */
 export class BatchQueue {
-  readonly #work: (() => void)[] = []
+  readonly #tasks: (() => void)[] = []
   readonly #afterBatch: () => void
 
   constructor(afterBatch: () => void) {
@@ -18,15 +18,15 @@ export class BatchQueue {
 
   /** Queues a task, and flushes the queue if it is full. */
   add(work: () => void): void {
-    this.#work.push(work)
-    if (this.#work.length >= MAX_BATCH_SIZE) this.flush()
+    this.#tasks.push(work)
+    if (this.#tasks.length >= MAX_BATCH_SIZE) this.flush()
   }
 
   /** Runs all queued work now, in the root context. */
   readonly flush = (): void => {
-    const all = this.#work.splice(0)
+    const tasks = this.#tasks.splice(0)
     context.with(ROOT_CONTEXT, () => {
-      for (const work of all) runSafely(work)
+      for (const work of tasks) runSafely(work)
       runSafely(this.#afterBatch)
     })
   }

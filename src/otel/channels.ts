@@ -17,9 +17,9 @@ export interface EventObserver {
 /** Subscribes an observer to its channels. Returns a function that unsubscribes and ends it. */
 export function subscribeObserver(observer: EventObserver): () => void {
   const listeners = Object.entries(observer.listeners) as readonly (readonly [string, Listener])[]
-  const stops = listeners.map(([channel, listener]) => subscribeSafely(channel, listener))
+  const unsubscribeFunctions = listeners.map(([channel, listener]) => subscribeSafely(channel, listener))
   return () => {
-    for (const stop of stops) stop()
+    for (const stop of unsubscribeFunctions) stop()
     runSafely(() => {
       observer.end()
     })

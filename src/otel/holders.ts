@@ -31,8 +31,8 @@ export class Holders<T> {
     holder.leases -= 1
     // For a multi-lock or red lock, use the lease count instead of the release's outcome. The outcome
     // describes the member locks, which may still be held separately.
-    const grouped = event.type === 'multiLock' || event.type === 'redLock'
-    if (grouped || event.outcome === 'unknown') return holder.leases > 0 ? undefined : this.#forget(key)
+    const isGroupLock = event.type === 'multiLock' || event.type === 'redLock'
+    if (isGroupLock || event.outcome === 'unknown') return holder.leases > 0 ? undefined : this.#forget(key)
     if (event.outcome !== 'still-held') return this.#forget(key)
     // A member of a group lock publishes a release but no grant, so the count may be too low.
     holder.leases = Math.max(holder.leases, 1)

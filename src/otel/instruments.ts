@@ -29,31 +29,43 @@ export interface Instruments {
 
 /** Creates the instruments, named by OpenTelemetry's conventions. docs/metrics.md lists them. */
 export function createInstruments(meter: Meter): Instruments {
-  const counter = (name: string, unit: string, description: string): Counter =>
+  const createCounter = (name: string, unit: string, description: string): Counter =>
     meter.createCounter(`holdfast.lock.${name}`, { unit, description })
-  const gauge = (name: string, unit: string, description: string): UpDownCounter =>
+  const createGauge = (name: string, unit: string, description: string): UpDownCounter =>
     meter.createUpDownCounter(`holdfast.lock.${name}`, { unit, description })
-  const seconds = (name: string, buckets: number[], description: string): Histogram =>
+  const createSecondsHistogram = (name: string, buckets: number[], description: string): Histogram =>
     meter.createHistogram(`holdfast.lock.${name}`, {
       unit: 's',
       description,
       advice: { explicitBucketBoundaries: buckets },
     })
   return {
-    waitTime: seconds('wait_time', DURATION_BUCKETS, 'Time from the start of an acquire call to its outcome'),
-    holdTime: seconds(
+    waitTime: createSecondsHistogram(
+      'wait_time',
+      DURATION_BUCKETS,
+      'Time from the start of an acquire call to its outcome',
+    ),
+    holdTime: createSecondsHistogram(
       'hold_time',
       DURATION_BUCKETS,
       'Time from a grant to the end of the release, or to the loss',
     ),
-    acquisitions: new SummedCounter(counter('acquisitions', '{acquisition}', 'Acquire calls that succeeded')),
-    contentions: counter('contentions', '{contention}', 'Acquire calls that had to wait'),
-    losses: counter('losses', '{loss}', 'Holds that were lost before their release'),
-    renewals: counter('renewals', '{renewal}', 'Lease renewals, including failed attempts'),
-    slack: seconds('renew.slack', SLACK_BUCKETS, 'Time remaining on a lease when it was renewed'),
-    held: new SummedCounter(gauge('held', '{lock}', 'Locks and permits that this process currently holds')),
-    waiting: gauge('waiting', '{call}', 'Acquire calls of this process that are currently waiting'),
-    wakeups: counter('wakeups', '{wakeup}', 'Times that a waiter woke up to retry'),
+    acquisitions: new SummedCounter(
+      createCounter('acquisitions', '{acquisition}', 'Acquire calls that succeeded'),
+    ),
+    contentions: createCounter('contentions', '{contention}', 'Acquire calls that had to wait'),
+    losses: createCounter('losses', '{loss}', 'Holds that were lost before their release'),
+    renewals: createCounter('renewals', '{renewal}', 'Lease renewals, including failed attempts'),
+    slack: createSecondsHistogram(
+      'renew.slack',
+      SLACK_BUCKETS,
+      'Time remaining on a lease when it was renewed',
+    ),
+    held: new SummedCounter(
+      createGauge('held', '{lock}', 'Locks and permits that this process currently holds'),
+    ),
+    waiting: createGauge('waiting', '{call}', 'Acquire calls of this process that are currently waiting'),
+    wakeups: createCounter('wakeups', '{wakeup}', 'Times that a waiter woke up to retry'),
     collectionHook: meter.createObservableGauge('holdfast.lock.look'),
   }
 }

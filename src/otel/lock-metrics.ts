@@ -47,7 +47,7 @@ export class LockMetrics implements EventObserver {
     },
     'holdfast:renew:ok': (event) => {
       this.#countRenewal(event, 'ok')
-      this.#instruments.slack.record(seconds(event.slack), this.#attributes(event))
+      this.#instruments.slack.record(toSeconds(event.slack), this.#attributes(event))
     },
     'holdfast:renew:failed': (event) => {
       this.#countRenewal(event, 'failed')
@@ -70,9 +70,9 @@ export class LockMetrics implements EventObserver {
    * The attributes of each waiting acquire call. They are stored so that the gauge is decremented with the
    * same attributes, even if the `names` function later returns another label.
    */
-  readonly #waiting = new Map<object, Attributes>()
+  readonly #waitingCalls = new Map<object, Attributes>()
   readonly #holders = new Holders<Attributes>()
-  readonly #initialised = new Set<Attributes>()
+  readonly #initialisedAttributes = new Set<Attributes>()
   readonly #queue = new BatchQueue(() => {
     this.#createdInstruments?.acquisitions.flush()
     this.#createdInstruments?.held.flush()
@@ -85,9 +85,9 @@ export class LockMetrics implements EventObserver {
 
   end(): void {
     this.#queue.add(() => {
-      for (const attributes of this.#waiting.values()) this.#instruments.waiting.add(-1, attributes)
+      for (const attributes of this.#waitingCalls.values()) this.#instruments.waiting.add(-1, attributes)
       for (const attributes of this.#holders.clear()) this.#instruments.held.add(-1, attributes)
-      this.#waiting.clear()
+      this.#waitingCalls.clear()
     })
     this.#queue.flush()
     this.#createdInstruments?.collectionHook.removeCallback(this.#queue.flush)
@@ -104,9 +104,9 @@ export class LockMetrics implements EventObserver {
   }
 
   #deferListeners(listeners: Listeners): Listeners {
-    const all = Object.entries(listeners) as readonly (readonly [string, (event: object) => void])[]
+    const entries = Object.entries(listeners) as readonly (readonly [string, (event: object) => void])[]
     return Object.fromEntries(
-      all.map(([channel, listener]) => [
+      entries.map(([channel, listener]) => [
         channel,
         (event: object) => {
           // Create the instruments now: without their callback, a collection would not flush the queue.
@@ -121,15 +121,15 @@ export class LockMetrics implements EventObserver {
 
   #onWait(event: AcquireWaitEvent): void {
     const attributes = this.#attributes(event)
-    this.#waiting.set(event.call, attributes)
+    this.#waitingCalls.set(event.call, attributes)
     this.#instruments.waiting.add(1, attributes)
     this.#instruments.contentions.add(1, attributes)
   }
 
   #endAcquire(event: WaitedEvent, attributes: Attributes): void {
-    const waiting = this.#waiting.get(event.call)
-    if (this.#waiting.delete(event.call)) this.#instruments.waiting.add(-1, waiting)
-    this.#instruments.waitTime.record(seconds(event.waited), attributes)
+    const waiting = this.#waitingCalls.get(event.call)
+    if (this.#waitingCalls.delete(event.call)) this.#instruments.waiting.add(-1, waiting)
+    this.#instruments.waitTime.record(toSeconds(event.waited), attributes)
   }
 
   #onGranted(event: AcquireGrantedEvent): void {
@@ -145,8 +145,12 @@ export class LockMetrics implements EventObserver {
 
   /** Starts the counters at 0; otherwise the first event would show no increase and trigger no alert. */
   #initialiseCounters(attributes: Attributes): void {
-    if (this.#initialised.has(attributes) || this.#initialised.size === MAX_INITIALISED_SETS) return
-    this.#initialised.add(attributes)
+    if (
+      this.#initialisedAttributes.has(attributes) ||
+      this.#initialisedAttributes.size === MAX_INITIALISED_SETS
+    )
+      return
+    this.#initialisedAttributes.add(attributes)
     const { contentions, losses, renewals, waiting } = this.#instruments
     contentions.add(0, attributes)
     waiting.add(0, attributes)
@@ -160,7 +164,7 @@ export class LockMetrics implements EventObserver {
     const { held, holdTime, losses } = this.#instruments
     const { outcome, reason } = endOfHold(event)
     held.add(-1, attributes)
-    holdTime.record(seconds(event.held), { ...attributes, 'holdfast.outcome': outcome })
+    holdTime.record(toSeconds(event.held), { ...attributes, 'holdfast.outcome': outcome })
     if (reason !== undefined) losses.add(1, { ...attributes, 'holdfast.reason': reason })
   }
 
@@ -173,6 +177,6 @@ export class LockMetrics implements EventObserver {
  * Converts milliseconds to seconds. Negative values, as from a very late renewal, become 0 because histograms
  * reject them.
  */
-function seconds(ms: number): number {
+function toSeconds(ms: number): number {
   return Math.max(0, ms) / 1_000
 }

@@ -34,10 +34,11 @@ export class LockSpans implements EventObserver {
     },
     'holdfast:acquire:wait': ({ call, holder }) => {
       const attributes = holder === undefined ? {} : { 'holdfast.holder': holder }
-      this.#calls.get(call)?.span.addEvent('wait', attributes)
+      this.#spansByCall.get(call)?.span.addEvent('wait', attributes)
     },
     'holdfast:wakeup': ({ call, cause }) => {
-      if (call !== undefined) this.#calls.get(call)?.span.addEvent('wakeup', { 'holdfast.cause': cause })
+      if (call !== undefined)
+        this.#spansByCall.get(call)?.span.addEvent('wakeup', { 'holdfast.cause': cause })
     },
     'holdfast:acquire:granted': (event) => {
       this.#onGranted(event)
@@ -49,7 +50,7 @@ export class LockSpans implements EventObserver {
       this.#endAcquire(event, { 'holdfast.outcome': 'aborted' })
     },
     'holdfast:acquire:failed': (event) => {
-      this.#calls.get(event.call)?.span.setStatus({ code: SpanStatusCode.ERROR })
+      this.#spansByCall.get(event.call)?.span.setStatus({ code: SpanStatusCode.ERROR })
       this.#endAcquire(event, { 'holdfast.outcome': 'failed', ...errorAttributes(event.error) })
     },
     'holdfast:lost': (event) => {
@@ -61,7 +62,7 @@ export class LockSpans implements EventObserver {
   }
   readonly #tracer: Tracer
   readonly #attributes: AttributesOf
-  readonly #calls = new Map<object, AcquireSpan>()
+  readonly #spansByCall = new Map<object, AcquireSpan>()
   readonly #holds = new Holders<Span>()
 
   constructor(tracer: Tracer, attributes: AttributesOf) {
@@ -70,9 +71,9 @@ export class LockSpans implements EventObserver {
   }
 
   end(): void {
-    for (const { span } of this.#calls.values()) span.end()
+    for (const { span } of this.#spansByCall.values()) span.end()
     for (const span of this.#holds.clear()) span.end()
-    this.#calls.clear()
+    this.#spansByCall.clear()
   }
 
   #onStart(event: AcquireStartEvent): void {
@@ -83,26 +84,26 @@ export class LockSpans implements EventObserver {
       parentContext,
     )
     // Unsampled calls need no further tracking.
-    if (span.isRecording()) this.#calls.set(event.call, { span, parentContext })
+    if (span.isRecording()) this.#spansByCall.set(event.call, { span, parentContext })
   }
 
   #onGranted(event: AcquireGrantedEvent): void {
     const token = event.token === undefined ? {} : { 'holdfast.token': event.token }
-    const acquiring = this.#endAcquire(event, { 'holdfast.outcome': 'granted', ...token })
-    if (acquiring === undefined) return
+    const acquireSpan = this.#endAcquire(event, { 'holdfast.outcome': 'granted', ...token })
+    if (acquireSpan === undefined) return
     const attributes = { ...this.#attributes(event), ...token }
-    const links = [{ context: acquiring.span.spanContext() }]
+    const links = [{ context: acquireSpan.span.spanContext() }]
     this.#holds.enter(event, () =>
-      this.#tracer.startSpan('holdfast.hold', { attributes, links }, acquiring.parentContext),
+      this.#tracer.startSpan('holdfast.hold', { attributes, links }, acquireSpan.parentContext),
     )
   }
 
   #endAcquire({ call }: WaitedEvent, outcome: Attributes): AcquireSpan | undefined {
-    const acquiring = this.#calls.get(call)
-    this.#calls.delete(call)
-    acquiring?.span.setAttributes(outcome)
-    acquiring?.span.end()
-    return acquiring
+    const acquireSpan = this.#spansByCall.get(call)
+    this.#spansByCall.delete(call)
+    acquireSpan?.span.setAttributes(outcome)
+    acquireSpan?.span.end()
+    return acquireSpan
   }
 }
 

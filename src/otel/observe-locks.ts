@@ -51,9 +51,9 @@ export function observeLocks(options: ObserveOptions = {}): () => void {
     ...(meter === false ? [] : [new LockMetrics(() => meter ?? metrics.getMeter(SCOPE), attributes)]),
     ...(tracer === false ? [] : [new LockSpans(tracer ?? trace.getTracer(SCOPE), attributes)]),
   ]
-  const stops = observers.map((observer) => subscribeObserver(observer))
+  const unsubscribeFunctions = observers.map((observer) => subscribeObserver(observer))
   return () => {
-    for (const stop of stops.splice(0)) stop()
+    for (const stop of unsubscribeFunctions.splice(0)) stop()
   }
 }
 

@@ -16,7 +16,11 @@ type CallbackRunner = (work: () => Promise<void>) => Promise<void>
 export class Callbacks {
   readonly #displayName: string
   readonly #buffer: ChangeBuffer
-  readonly #byEvent: Readonly<Record<WatchEvent, WatchCallback[]>> = { change: [], delete: [], expire: [] }
+  readonly #callbacksByEvent: Readonly<Record<WatchEvent, WatchCallback[]>> = {
+    change: [],
+    delete: [],
+    expire: [],
+  }
   readonly #errorCallbacks: WatchErrorCallback[] = []
   readonly #busyKeys = new Set<string>()
   readonly #frames = new Set<HolderFrame>()
@@ -30,7 +34,11 @@ export class Callbacks {
 
   /** The number of registered callbacks, excluding error callbacks. */
   get size(): number {
-    return this.#byEvent.change.length + this.#byEvent.delete.length + this.#byEvent.expire.length
+    return (
+      this.#callbacksByEvent.change.length +
+      this.#callbacksByEvent.delete.length +
+      this.#callbacksByEvent.expire.length
+    )
   }
 
   add(event: WatchEvent | 'error', callback: WatchCallback | WatchErrorCallback): void {
@@ -78,9 +86,9 @@ export class Callbacks {
    */
   report(error: unknown, change: Change | undefined): void {
     const reason = isError(error) ? error.message : String(error)
-    const what =
+    const problem =
       change === undefined ? 'cannot read its keys' : `a callback for '${printable(change.key)}' failed`
-    const message = `The watch of ${this.#displayName}: ${what}: ${reason}`
+    const message = `The watch of ${this.#displayName}: ${problem}: ${reason}`
     diagnose(this.#displayName, change === undefined ? 'watch-trouble' : 'watch-callback', message)
     if (this.#errorCallbacks.length === 0) this.#warnOnce(message)
     for (const callback of [...this.#errorCallbacks]) {
@@ -104,9 +112,9 @@ export class Callbacks {
     }
     this.#busyKeys.delete(key)
     if (this.#busyKeys.size > 0) return
-    const waiting = this.#idleWaiters
+    const idleWaiters = this.#idleWaiters
     this.#idleWaiters = []
-    for (const resolve of waiting) resolve()
+    for (const resolve of idleWaiters) resolve()
   }
 
   async #call(change: Change): Promise<void> {
@@ -125,12 +133,12 @@ export class Callbacks {
         this.report(error, change)
       }
     }
-    await Promise.all([...this.#byEvent[change.event]].map(callIsolated))
+    await Promise.all([...this.#callbacksByEvent[change.event]].map(callIsolated))
   }
 
   #listFor(event: WatchEvent | 'error'): (WatchCallback | WatchErrorCallback)[] {
     // Widening the element type is safe: each list is only called with the arguments of its own event.
-    return event === 'error' ? this.#errorCallbacks : this.#byEvent[event]
+    return event === 'error' ? this.#errorCallbacks : this.#callbacksByEvent[event]
   }
 
   #warnOnce(message: string): void {

@@ -26,12 +26,12 @@ export class ChangeBuffer {
   push(pending: PendingChange): void {
     const { change } = pending
     const index = this.#queue.length < this.#limit ? -1 : this.#lastIndexOf(change.key)
-    const older = this.#queue[index]
-    if (older === undefined) {
+    const replacedEntry = this.#queue[index]
+    if (replacedEntry === undefined) {
       this.#queue.push(pending)
       return
     }
-    const merged = older.change.merged + 1
+    const merged = replacedEntry.change.merged + 1
     this.#queue.splice(index, 1)
     this.#queue.push({ ...pending, change: { ...change, merged } })
   }

@@ -8,7 +8,7 @@ import type { Baseline } from './observer.js'
 /** The minimum time for which checkpoints outlive the last process that watched. */
 const MIN_TTL_MS = 86_400_000
 const MAX_CHECKPOINTS_PER_COMMAND = 200
-const ABSENT = '-'
+const ABSENT_MARKER = '-'
 
 /** Identifies the lock and the watch that a set of checkpoints belongs to. */
 export interface CheckpointsConfig {
@@ -74,8 +74,11 @@ export class Checkpoints {
    * @throws EngineError, WrongTypeError
    */
   async handled(key: string, snapshot: KeySnapshot, atMs: number): Promise<void> {
-    const gone = this.#config.pattern === undefined ? ABSENT : ''
-    await this.#write([this.#prefix + key, snapshot.type === undefined ? gone : encode(snapshot, atMs)])
+    const removedMarker = this.#config.pattern === undefined ? ABSENT_MARKER : ''
+    await this.#write([
+      this.#prefix + key,
+      snapshot.type === undefined ? removedMarker : encode(snapshot, atMs),
+    ])
   }
 
   /** Refreshes the TTL of the checkpoints. @throws EngineError, WrongTypeError */
@@ -98,7 +101,7 @@ export class Checkpoints {
   }
 
   #decode(value: string): Observation {
-    if (value === ABSENT)
+    if (value === ABSENT_MARKER)
       return toObservation({ type: undefined, fingerprint: '', exact: true, ttlMs: -2 }, 0, 0)
     const [, exact, expiry, type, fingerprint] = /^([01]) (\S+) (\S+) (.*)$/s.exec(value) ?? []
     if (fingerprint === undefined)
@@ -107,7 +110,7 @@ export class Checkpoints {
         outcome: 'not-applied',
       })
     const snapshot = { type, fingerprint, exact: exact === '1', ttlMs: -1 }
-    if (expiry === ABSENT) return toObservation(snapshot, 0, 0)
+    if (expiry === ABSENT_MARKER) return toObservation(snapshot, 0, 0)
     const expiresAtMs = this.#runtime.clock.now() + Number(expiry) - this.#runtime.clock.wall()
     return { snapshot, earliestExpiryMs: expiresAtMs, latestExpiryMs: expiresAtMs }
   }
@@ -115,7 +118,7 @@ export class Checkpoints {
 
 /** Serialises a snapshot. The expiry is a wall-clock time, because processes share no monotonic clock. */
 function encode({ type, fingerprint, exact, ttlMs }: KeySnapshot, atMs: number): string {
-  if (type === undefined) return ABSENT
-  const expiry = ttlMs < 0 ? ABSENT : String(Math.ceil(atMs + ttlMs))
+  if (type === undefined) return ABSENT_MARKER
+  const expiry = ttlMs < 0 ? ABSENT_MARKER : String(Math.ceil(atMs + ttlMs))
   return `${exact ? '1' : '0'} ${expiry} ${type} ${fingerprint}`
 }

@@ -44,8 +44,8 @@ const CLOCK_TOLERANCE_MS = 2
 
 /** Returns the summary, updated with one more keyspace event. */
 export function addNotification(before: NotificationSummary, event: string): NotificationSummary {
-  const gone = REMOVAL_EVENTS[event]
-  if (gone !== undefined) return { gone, written: before.written }
+  const removalEvent = REMOVAL_EVENTS[event]
+  if (removalEvent !== undefined) return { gone: removalEvent, written: before.written }
   return NON_WRITE_EVENTS.test(event) ? before : { ...before, written: true }
 }
 
@@ -54,7 +54,7 @@ export function addNotification(before: NotificationSummary, event: string): Not
  * snapshots cannot show: whether the key expired or was deleted, whether it was recreated, and writes to a
  * sampled value.
  */
-export function differences(
+export function findDifferences(
   before: Observation,
   {
     snapshot,
@@ -74,9 +74,9 @@ export function differences(
       ? [{ event: notified.gone, created: false, snapshot: previous }]
       : []
   }
-  const gone =
+  const removalEvent =
     notified.gone ?? (before.earliestExpiryMs <= receivedAtMs + CLOCK_TOLERANCE_MS ? 'expire' : 'delete')
-  if (!exists) return [{ event: gone, created: false, snapshot: previous }]
+  if (!exists) return [{ event: removalEvent, created: false, snapshot: previous }]
   if (notified.gone !== undefined)
     return [
       { event: notified.gone, created: false, snapshot: previous },

@@ -38,17 +38,20 @@ export class KeyspaceListener {
   async open(topics: readonly KeyTopic[], timeoutMs: number): Promise<void> {
     const previous = this.#subscriptions
     const inactiveTopics = new Set(topics)
-    const opened = topics.map((topic) => ({ topic, subscription: this.#subscribe(topic, inactiveTopics) }))
-    this.#subscriptions = opened.map(({ subscription }) => subscription)
+    const topicSubscriptions = topics.map((topic) => ({
+      topic,
+      subscription: this.#subscribe(topic, inactiveTopics),
+    }))
+    this.#subscriptions = topicSubscriptions.map(({ subscription }) => subscription)
     this.#inactiveTopics = inactiveTopics
     // Close the old subscriptions last, so that channels common to both sets stay subscribed.
     for (const subscription of previous) subscription.close()
-    const opening = Promise.all(
-      opened.map(async ({ topic, subscription }) => {
+    const allSettled = Promise.all(
+      topicSubscriptions.map(async ({ topic, subscription }) => {
         if (await subscription.live) inactiveTopics.delete(topic)
       }),
     )
-    await waitAtMost(timeoutMs, opening, { clock: this.#clock, keepAlive: false })
+    await waitAtMost(timeoutMs, allSettled, { clock: this.#clock, keepAlive: false })
   }
 
   /** Probes the subscriber connections after a missed notification. */

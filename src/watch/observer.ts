@@ -8,7 +8,7 @@ import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 import { Schedule, type Scheduled } from '../lease/hold/schedule.js'
 import {
   ABSENT,
-  differences,
+  findDifferences,
   addNotification,
   toObservation,
   NO_NOTIFICATIONS,
@@ -74,11 +74,11 @@ export class KeyObserver {
   readonly #config: KeyObserverConfig
   readonly #listener: KeyspaceListener
   readonly #stop = new Interrupt()
-  readonly #tracked = new Map<string, TrackedKey>()
+  readonly #trackedKeys = new Map<string, TrackedKey>()
   /** The keys that have a TTL, ordered by expiry. */
   readonly #expiries = new Schedule<TrackedKey>()
-  #notified = new Map<string, NotificationSummary>()
-  readonly #sampled = new Set<string>()
+  #notificationsByKey = new Map<string, NotificationSummary>()
+  readonly #sampledKeys = new Set<string>()
   #coverage: WatchNotificationsReply['coverage'] = 'none'
   /** Whether a read found a change that had no notification. The observer then polls until the next check. */
   #missedNotification = false
@@ -120,7 +120,7 @@ export class KeyObserver {
 
   /** Yields the latest observation of each tracked key. */
   *observations(): Iterable<readonly [string, Observation]> {
-    for (const [key, tracked] of this.#tracked) yield [key, tracked.observation]
+    for (const [key, tracked] of this.#trackedKeys) yield [key, tracked.observation]
   }
 
   /** Observes the keys until `stop()` is called. @throws EngineError if the user's client is closed */
@@ -149,13 +149,16 @@ export class KeyObserver {
 
   #onNotification({ key, event }: KeyEvent): void {
     if (this.#stop.fired) return
-    this.#notified.set(key, addNotification(this.#notified.get(key) ?? NO_NOTIFICATIONS, event))
+    this.#notificationsByKey.set(
+      key,
+      addNotification(this.#notificationsByKey.get(key) ?? NO_NOTIFICATIONS, event),
+    )
     this.#scheduleNextPoll()
   }
 
   async #tryPoll(): Promise<void> {
-    const notified = this.#notified
-    this.#notified = new Map()
+    const notified = this.#notificationsByKey
+    this.#notificationsByKey = new Map()
     try {
       await this.#poll(notified)
       this.#inOutage = false
@@ -170,8 +173,11 @@ export class KeyObserver {
 
   #retryLater(notified: ReadonlyMap<string, NotificationSummary>): void {
     for (const [key, older] of notified) {
-      const newer = this.#notified.get(key) ?? NO_NOTIFICATIONS
-      this.#notified.set(key, { gone: newer.gone ?? older.gone, written: newer.written || older.written })
+      const newer = this.#notificationsByKey.get(key) ?? NO_NOTIFICATIONS
+      this.#notificationsByKey.set(key, {
+        gone: newer.gone ?? older.gone,
+        written: newer.written || older.written,
+      })
     }
     this.#mayHaveGap = true
     this.#fullReadDue = true
@@ -216,7 +222,7 @@ export class KeyObserver {
    */
   async #checkCoverage(): Promise<void> {
     const { notifications, displayName } = this.#config
-    const first = this.#lastCoverageCheckAtMs === -Infinity
+    const isFirstCheck = this.#lastCoverageCheckAtMs === -Infinity
     const coverage =
       notifications === 'off' ? 'none' : (await this.#send({ op: 'watch.notifications' })).coverage
     this.#lastCoverageCheckAtMs = this.#runtime.clock.now()
@@ -228,7 +234,7 @@ export class KeyObserver {
       this.#mayHaveGap = true
       this.#fullReadDue = true
     }
-    if (first && this.mode === 'polling' && notifications === 'auto')
+    if (isFirstCheck && this.mode === 'polling' && notifications === 'auto')
       diagnose(
         displayName,
         'watch-polling',
@@ -265,14 +271,14 @@ export class KeyObserver {
   async #listKeys(): Promise<readonly string[]> {
     const { keys, pattern, baseline } = this.#config
     if (pattern === undefined) return keys
-    const all = new Set(this.#tracked.keys())
-    if (!this.#ready && baseline !== undefined) for (const key of baseline.keys.keys()) all.add(key)
+    const allKeys = new Set(this.#trackedKeys.keys())
+    if (!this.#ready && baseline !== undefined) for (const key of baseline.keys.keys()) allKeys.add(key)
     for (let cursor = ''; cursor !== '0';) {
       const reply = await this.#send({ op: 'watch.scan', pattern, cursor: cursor === '' ? '0' : cursor })
-      for (const key of reply.keys) all.add(key)
+      for (const key of reply.keys) allKeys.add(key)
       cursor = reply.cursor
     }
-    return [...all]
+    return [...allKeys]
   }
 
   #takeExpiredKeys(): readonly string[] {
@@ -298,37 +304,37 @@ export class KeyObserver {
   ): Promise<string | undefined> {
     const { exactBytes } = this.#config
     let missedKey: string | undefined
-    for (const batch of this.#batches(keys)) {
-      for (let unread = batch; unread.length > 0;) {
+    for (const batch of this.#splitIntoBatches(keys)) {
+      for (let unreadKeys = batch; unreadKeys.length > 0;) {
         const sentAtMs = this.#runtime.clock.now()
-        const { snapshots } = await this.#send({ op: 'watch.snapshot', keys: unread, exactBytes })
+        const { snapshots } = await this.#send({ op: 'watch.snapshot', keys: unreadKeys, exactBytes })
         if (snapshots.length === 0) throw new Error('The server returned no result for the watched keys')
         const receivedAtMs = this.#runtime.clock.now()
         snapshots.forEach((snapshot, i) => {
-          const key = unread[i] ?? ''
+          const key = unreadKeys[i] ?? ''
           const wasMissed = this.#compare(key, toObservation(snapshot, sentAtMs, receivedAtMs), {
             notified: notified.get(key),
             receivedAtMs,
           })
           if (wasMissed) missedKey ??= key
         })
-        unread = unread.slice(snapshots.length)
+        unreadKeys = unreadKeys.slice(snapshots.length)
       }
     }
     return missedKey
   }
 
-  #batches(keys: readonly string[]): readonly (readonly string[])[] {
+  #splitIntoBatches(keys: readonly string[]): readonly (readonly string[])[] {
     const { engine } = this.#runtime.commands
-    const open = new Map<string, string[]>()
+    const openBatches = new Map<string, string[]>()
     const batches: string[][] = []
     for (const key of keys) {
       const batchKey = engine.batchKey(key)
-      const batch = open.get(batchKey)
+      const batch = openBatches.get(batchKey)
       if (batch !== undefined && batch.length < MAX_KEYS_PER_READ) batch.push(key)
       else {
         const newBatch = [key]
-        open.set(batchKey, newBatch)
+        openBatches.set(batchKey, newBatch)
         batches.push(newBatch)
       }
     }
@@ -345,20 +351,24 @@ export class KeyObserver {
     { notified, receivedAtMs }: { notified: NotificationSummary | undefined; receivedAtMs: number },
   ): boolean {
     const before = this.#previousObservation(key)
-    this.#remember(key, current)
+    this.#storeObservation(key, current)
     if (before === undefined) return false
-    const found = differences(before, {
+    const changes = findDifferences(before, {
       snapshot: current.snapshot,
       notified: notified ?? NO_NOTIFICATIONS,
       receivedAtMs,
     })
-    for (const difference of found) this.#config.onDifference(key, difference)
-    return notified === undefined && !this.#notified.has(key) && found.some(({ event }) => event !== 'expire')
+    for (const difference of changes) this.#config.onDifference(key, difference)
+    return (
+      notified === undefined &&
+      !this.#notificationsByKey.has(key) &&
+      changes.some(({ event }) => event !== 'expire')
+    )
   }
 
   /** Returns the observation to compare against, or undefined on a first read that has no baseline. */
   #previousObservation(key: string): Observation | undefined {
-    const tracked = this.#tracked.get(key)
+    const tracked = this.#trackedKeys.get(key)
     if (tracked !== undefined) return tracked.observation
     const { pattern, baseline } = this.#config
     const absent = toObservation(ABSENT, 0, 0)
@@ -366,22 +376,22 @@ export class KeyObserver {
     return baseline?.keys.get(key) ?? (baseline?.complete === true ? absent : undefined)
   }
 
-  #remember(key: string, current: Observation): void {
-    const tracked = this.#tracked.get(key) ?? { key, observation: current, dueAtMs: 0, heapIndex: -1 }
+  #storeObservation(key: string, current: Observation): void {
+    const tracked = this.#trackedKeys.get(key) ?? { key, observation: current, dueAtMs: 0, heapIndex: -1 }
     tracked.observation = current
     this.#expiries.remove(tracked)
     if (current.snapshot.type === undefined && this.#config.pattern !== undefined) {
-      this.#tracked.delete(key)
+      this.#trackedKeys.delete(key)
       return
     }
-    this.#tracked.set(key, tracked)
+    this.#trackedKeys.set(key, tracked)
     if (current.latestExpiryMs !== Infinity) this.#expiries.put(tracked, current.latestExpiryMs + 1)
     this.#reportSampling(key, current.snapshot)
   }
 
   #reportSampling(key: string, { exact, type }: KeySnapshot): void {
-    if (exact || type === 'stream' || this.#sampled.has(key)) return
-    this.#sampled.add(key)
+    if (exact || type === 'stream' || this.#sampledKeys.has(key)) return
+    this.#sampledKeys.add(key)
     const { displayName, exactBytes } = this.#config
     const why = `'${printable(key)}' is larger than ${String(exactBytes)} bytes (exactUpTo), so only a sample of it is compared`
     diagnose(displayName, 'watch-sampled', `The watch of ${displayName}: ${why}`)
@@ -426,7 +436,7 @@ export class KeyObserver {
 
   #nextPollAtMs(): number {
     const earliestMs = this.#lastReadAtMs + MIN_READ_GAP_MS
-    const nextNotifiedMs = this.#notified.size > 0 || this.#fullReadDue ? earliestMs : Infinity
+    const nextNotifiedMs = this.#notificationsByKey.size > 0 || this.#fullReadDue ? earliestMs : Infinity
     const nextExpiryMs = Math.max(this.#expiries.first?.dueAtMs ?? Infinity, earliestMs)
     return Math.max(
       Math.min(this.#nextFullReadAtMs, this.#nextCoverageCheckAtMs, nextNotifiedMs, nextExpiryMs),

@@ -96,17 +96,17 @@ const OPTION_NAMES: ReadonlySet<string> = new Set<keyof WatchOptions>([
 export function resolveWatchOptions(options: WatchOptions = {}): ResolvedWatchOptions {
   rejectUnknownKeys(options, OPTION_NAMES, 'watch options')
   return {
-    onChange: callbacksOption(options.onChange, 'onChange'),
-    onDelete: callbacksOption(options.onDelete, 'onDelete'),
-    onExpire: callbacksOption(options.onExpire, 'onExpire'),
-    onError: callbacksOption(options.onError, 'onError'),
+    onChange: checkCallbacksOption(options.onChange, 'onChange'),
+    onDelete: checkCallbacksOption(options.onDelete, 'onDelete'),
+    onExpire: checkCallbacksOption(options.onExpire, 'onExpire'),
+    onError: checkCallbacksOption(options.onError, 'onError'),
     intervalMs: options.interval === undefined ? 1_000 : checkInterval(options.interval),
-    notifications: notificationsOption(options.notifications),
+    notifications: checkNotificationsOption(options.notifications),
     exactBytes: checkDuration(options.exactUpTo, 'exactUpTo', { min: 0, max: MAX_OPTION_VALUE }) ?? 65_536,
     buffer: checkDuration(options.buffer, 'buffer', { min: 1, max: MAX_OPTION_VALUE }) ?? 1_000,
     signal: options.signal === undefined ? undefined : checkAbortSignal(options.signal),
-    keepAlive: keepAliveOption(options.keepAlive),
-    under: options.under === undefined ? undefined : lockOption(options.under),
+    keepAlive: checkKeepAliveOption(options.keepAlive),
+    under: options.under === undefined ? undefined : checkLockOption(options.under),
   }
 }
 
@@ -135,18 +135,18 @@ export function resolveWatchKeys(keys: WatchKeys): string | readonly string[] {
   return pattern
 }
 
-/** Returns `value` if it is a function. `what` names it in the error message. @throws TypeError */
-export function checkCallback<F>(value: F, what: string): F {
+/** Returns `value` if it is a function. `label` names it in the error message. @throws TypeError */
+export function checkCallback<F>(value: F, label: string): F {
   if (typeof value === 'function') return value
-  throw new TypeError(`${what} must be a function, but is ${describeValue(value)}`)
+  throw new TypeError(`${label} must be a function, but is ${describeValue(value)}`)
 }
 
 function isList(keys: WatchKeys): keys is readonly string[] {
   return Array.isArray(keys)
 }
 
-function checkKey(value: unknown, what: unknown = 'A key'): string {
-  const name = typeof what === 'string' ? what : 'A key'
+function checkKey(value: unknown, label: unknown = 'A key'): string {
+  const name = typeof label === 'string' ? label : 'A key'
   if (typeof value !== 'string')
     throw new TypeError(`${name} must be a string, but is ${describeValue(value)}`)
   if (value.length === 0) throw new RangeError(`${name} must not be empty`)
@@ -155,25 +155,25 @@ function checkKey(value: unknown, what: unknown = 'A key'): string {
   return value
 }
 
-function callbacksOption<F>(value: F | readonly F[] | undefined, option: string): readonly F[] {
+function checkCallbacksOption<F>(value: F | readonly F[] | undefined, option: string): readonly F[] {
   if (value === undefined) return []
   const list: readonly F[] = Array.isArray(value) ? (value as readonly F[]) : [value as F]
   return list.map((callback) => checkCallback(callback, option))
 }
 
-function notificationsOption(value: unknown): 'auto' | 'off' {
+function checkNotificationsOption(value: unknown): 'auto' | 'off' {
   if (value === undefined || value === 'auto') return 'auto'
   if (value === 'off') return 'off'
   throw new TypeError(`notifications must be 'auto' or 'off', but is ${describeValue(value)}`)
 }
 
-function keepAliveOption(value: unknown): boolean {
+function checkKeepAliveOption(value: unknown): boolean {
   if (value === undefined) return true
   if (typeof value === 'boolean') return value
   throw new TypeError(`keepAlive must be a boolean, but is ${describeValue(value)}`)
 }
 
-function lockOption(value: unknown): ExclusiveLock {
+function checkLockOption(value: unknown): ExclusiveLock {
   const shape = value as Partial<ExclusiveLock> | null
   if (
     typeof shape === 'object' &&

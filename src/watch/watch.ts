@@ -112,7 +112,7 @@ export class DataWatch implements Watch {
   #intervalMs: number
   #observer: KeyObserver | undefined
   #isReady = false
-  #waiting = false
+  #isWaitingForLock = false
   #settleReady: { resolve(): void; reject(reason: unknown): void } = { resolve: ignore, reject: ignore }
   readonly #removeClosingHook: () => void
   readonly #running: Promise<void>
@@ -143,7 +143,7 @@ export class DataWatch implements Watch {
 
   get mode(): WatchMode {
     if (this.#endState !== undefined) return 'ended'
-    if (this.#waiting) return 'waiting'
+    if (this.#isWaitingForLock) return 'waiting'
     return this.#isReady && this.#observer !== undefined ? this.#observer.mode : 'starting'
   }
 
@@ -234,7 +234,7 @@ export class DataWatch implements Watch {
     try {
       if (under === undefined)
         await this.#observe({ signal: this.#endController.signal, run: runDirectly }, undefined)
-      else while (this.#endState === undefined) await this.#campaign(under)
+      else while (this.#endState === undefined) await this.#acquireAndObserve(under)
     } catch (error) {
       if (this.#endState !== undefined) return
       const reason = this.#toHoldfastError(error)
@@ -329,13 +329,13 @@ export class DataWatch implements Watch {
     { key, difference, context }: { key: string; difference: Difference; context: DeliveryContext },
   ): void {
     const { event, created, snapshot } = difference
-    const gone = event !== 'change'
+    const isRemoval = event !== 'change'
     const change: Change = Object.freeze({
       event,
       key: name,
       created,
       type: snapshot.type,
-      ttl: gone ? 0 : snapshot.ttlMs < 0 ? Infinity : snapshot.ttlMs,
+      ttl: isRemoval ? 0 : snapshot.ttlMs < 0 ? Infinity : snapshot.ttlMs,
       sampled: !snapshot.exact,
       merged: 0,
       signal: context.signal,
@@ -348,13 +348,13 @@ export class DataWatch implements Watch {
   }
 
   /** Acquires the `under` lock, and observes the keys for as long as it is held. */
-  async #campaign(lock: ExclusiveLock): Promise<void> {
+  async #acquireAndObserve(lock: ExclusiveLock): Promise<void> {
     const { signal } = this.#endController
     let lease: Lease | null
     try {
       lease = await lock.tryAcquire({ signal })
       if (lease === null) {
-        this.#waiting = true
+        this.#isWaitingForLock = true
         this.#settleReady.resolve()
         lease = await lock.acquire({ signal })
       }
@@ -363,7 +363,7 @@ export class DataWatch implements Watch {
       await this.#onAcquireFailed(error)
       return
     } finally {
-      this.#waiting = false
+      this.#isWaitingForLock = false
     }
     try {
       await this.#observeAsHolder(lease)

@@ -8,14 +8,16 @@ export function checkMemory(info: InfoFields, finding: FindingFactory): readonly
   const policy = info.get('maxmemory_policy') ?? 'noeviction'
   const limitBytes = Number(info.get('maxmemory') ?? 0)
   if (policy !== 'noeviction')
-    return [limitBytes > 0 ? eviction(finding, policy, limitBytes) : latentEviction(finding, policy)]
+    return [
+      limitBytes > 0 ? evictionFinding(finding, policy, limitBytes) : latentEvictionFinding(finding, policy),
+    ]
   const usedBytes = Number(info.get('used_memory') ?? 0)
   return limitBytes > 0 && usedBytes > limitBytes * NEARLY_FULL_RATIO
-    ? [nearlyFull(finding, usedBytes, limitBytes)]
+    ? [memoryFullFinding(finding, usedBytes, limitBytes)]
     : []
 }
 
-function eviction(finding: FindingFactory, policy: string, limitBytes: number): Finding {
+function evictionFinding(finding: FindingFactory, policy: string, limitBytes: number): Finding {
   return finding('error', 'eviction', {
     what: `maxmemory is ${formatMegabytes(limitBytes)} and maxmemory-policy is ${policy}.`,
     consequence:
@@ -24,7 +26,7 @@ function eviction(finding: FindingFactory, policy: string, limitBytes: number): 
   })
 }
 
-function latentEviction(finding: FindingFactory, policy: string): Finding {
+function latentEvictionFinding(finding: FindingFactory, policy: string): Finding {
   return finding('note', 'eviction-latent', {
     what: `maxmemory-policy is ${policy}, but maxmemory is 0, so no keys are evicted yet.`,
     consequence: 'once maxmemory is set, locks can be evicted while they are held.',
@@ -32,7 +34,7 @@ function latentEviction(finding: FindingFactory, policy: string): Finding {
   })
 }
 
-function nearlyFull(finding: FindingFactory, usedBytes: number, limitBytes: number): Finding {
+function memoryFullFinding(finding: FindingFactory, usedBytes: number, limitBytes: number): Finding {
   return finding('warning', 'memory-full', {
     what: `${formatMegabytes(usedBytes)} of maxmemory (${formatMegabytes(limitBytes)}) are in use, and eviction is disabled.`,
     consequence: 'once memory is full, no lock can be acquired (OOM); releases and renewals still work.',

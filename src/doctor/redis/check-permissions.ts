@@ -12,19 +12,19 @@ export function checkPermissions(
   finding: FindingFactory,
 ): readonly Finding[] {
   const { scripts, database, missingPermissions, user = 'The user' } = primary
-  if ('why' in scripts) return [scriptsDenied(scripts.why, finding)]
-  const databaseFindings = 'why' in database ? [selectDenied(database.why, finding)] : []
+  if ('why' in scripts) return [scriptsDeniedFinding(scripts.why, finding)]
+  const databaseFindings = 'why' in database ? [selectDeniedFinding(database.why, finding)] : []
   if ('why' in missingPermissions) return databaseFindings
-  const missing = missingPermissions.value.flatMap((entry) => [
+  const permissionFindings = missingPermissions.value.flatMap((entry) => [
     ...(entry.commands.length + entry.keys.length > 0
-      ? [objectDenied(entry, { user, objectsExplicit }, finding)]
+      ? [objectDeniedFinding(entry, { user, objectsExplicit }, finding)]
       : []),
-    ...(entry.channels.length > 0 ? [channelDenied(entry, user, finding)] : []),
+    ...(entry.channels.length > 0 ? [channelDeniedFinding(entry, user, finding)] : []),
   ])
-  return [...databaseFindings, ...missing]
+  return [...databaseFindings, ...permissionFindings]
 }
 
-function selectDenied(why: string, finding: FindingFactory): Finding {
+function selectDeniedFinding(why: string, finding: FindingFactory): Finding {
   return finding('error', 'acl-database', {
     what: `The client cannot select its database: ${why}`,
     consequence:
@@ -33,7 +33,7 @@ function selectDenied(why: string, finding: FindingFactory): Finding {
   })
 }
 
-function scriptsDenied(why: string, finding: FindingFactory): Finding {
+function scriptsDeniedFinding(why: string, finding: FindingFactory): Finding {
   return finding('error', 'acl-scripts', {
     what: `Scripts cannot be run: ${why}`,
     consequence: 'Holdfast does not work, because its operations run as scripts.',
@@ -44,7 +44,7 @@ function scriptsDenied(why: string, finding: FindingFactory): Finding {
 const NAME_OPTION_ADVICE =
   '; or, if your ACL allows only certain names, set the name option of the doctor to one of them'
 
-function objectDenied(
+function objectDeniedFinding(
   { object, commands, keys }: MissingPermissions,
   { user, objectsExplicit }: { readonly user: string; readonly objectsExplicit: boolean },
   finding: FindingFactory,
@@ -68,7 +68,7 @@ function defaultConsequence(object: string): string {
   return `without these permissions a ${object} fails (UnavailableError with NOPERM), possibly not until it is released or renewed.`
 }
 
-function channelDenied(
+function channelDeniedFinding(
   { object, channels }: MissingPermissions,
   user: string,
   finding: FindingFactory,
@@ -80,8 +80,8 @@ function channelDenied(
   })
 }
 
-function labelledList(what: string, items: readonly string[]): string {
-  return items.length === 0 ? '' : `${what} ${items.join(' ')}`
+function labelledList(label: string, items: readonly string[]): string {
+  return items.length === 0 ? '' : `${label} ${items.join(' ')}`
 }
 
 /** Reports required commands that the server does not have. */

@@ -26,36 +26,36 @@ export function checkPersistence(facts: PersistenceFacts, finding: FindingFactor
  * set, and a failed AOF rewrite never blocks them.
  */
 function checkWriteFailures({ info, save }: PersistenceFacts, finding: FindingFactory): readonly Finding[] {
-  const failed = (field: string): boolean => (info.get(field) ?? 'ok') !== 'ok'
+  const hasFailed = (field: string): boolean => (info.get(field) ?? 'ok') !== 'ok'
   const aofEnabled = info.get('aof_enabled') === '1'
   const snapshotsEnabled = save === undefined || 'why' in save || save.value !== ''
   const blockingFailures = [
-    ...(failed('rdb_last_bgsave_status') && snapshotsEnabled ? ['the last snapshot'] : []),
-    ...(failed('aof_last_write_status') && aofEnabled ? ['the last write to the append-only file'] : []),
+    ...(hasFailed('rdb_last_bgsave_status') && snapshotsEnabled ? ['the last snapshot'] : []),
+    ...(hasFailed('aof_last_write_status') && aofEnabled ? ['the last write to the append-only file'] : []),
   ]
-  if (blockingFailures.length > 0) return [writesBlocked(finding, blockingFailures)]
-  return failed('aof_last_bgrewrite_status') && aofEnabled ? [rewriteFailed(finding)] : []
+  if (blockingFailures.length > 0) return [writesBlockedFinding(finding, blockingFailures)]
+  return hasFailed('aof_last_bgrewrite_status') && aofEnabled ? [rewriteFailedFinding(finding)] : []
 }
 
-function writesBlocked(finding: FindingFactory, failed: readonly string[]): Finding {
+function writesBlockedFinding(finding: FindingFactory, failed: readonly string[]): Finding {
   return finding('error', 'persistence-failing', {
     what: `The server could not save its data: ${failed.join(' and ')} failed.`,
     consequence:
       'by default the server then rejects writes (MISCONF), so locks cannot be acquired, renewed or released. A restart loads outdated data.',
-    remedy: CHECK_SERVER_LOG,
+    remedy: CHECK_LOG_REMEDY,
   })
 }
 
-function rewriteFailed(finding: FindingFactory): Finding {
+function rewriteFailedFinding(finding: FindingFactory): Finding {
   return finding('warning', 'persistence-failing', {
     what: 'The last rewrite of the append-only file failed.',
     consequence:
       'locks still work, but the file keeps growing until the disk is full and the server rejects every write (MISCONF).',
-    remedy: CHECK_SERVER_LOG,
+    remedy: CHECK_LOG_REMEDY,
   })
 }
 
-const CHECK_SERVER_LOG = "check the server's log: usually the disk is full, or the directory is not writable."
+const CHECK_LOG_REMEDY = "check the server's log: usually the disk is full, or the directory is not writable."
 
 function checkAppendFsync(
   appendfsync: ProbeResult<string> | undefined,
@@ -83,7 +83,7 @@ function checkAppendFsync(
   ]
 }
 
-const ENABLE_AOF =
+const ENABLE_AOF_REMEDY =
   'CONFIG SET appendonly yes, and CONFIG REWRITE. On the members of a red lock, also set appendfsync always, which costs a disk write per operation.'
 
 function checkSnapshots(save: ProbeResult<string> | undefined, finding: FindingFactory): readonly Finding[] {
@@ -95,7 +95,7 @@ function checkSnapshots(save: ProbeResult<string> | undefined, finding: FindingF
         what: 'appendonly is no, and there are no snapshots (save is empty).',
         consequence:
           'a restart frees every lock while its holder is still working, and deletes all semaphores and latches. A primary that restarts empty also empties its replicas.',
-        remedy: ENABLE_AOF,
+        remedy: ENABLE_AOF_REMEDY,
       }),
     ]
   return [
@@ -103,7 +103,7 @@ function checkSnapshots(save: ProbeResult<string> | undefined, finding: FindingF
       what: `appendonly is no, so data is saved only in periodic snapshots (save ${save.value}).`,
       consequence:
         'a restart can load data that is minutes old: newer locks are freed while their holders are still working, and semaphores and latches have wrong counts.',
-      remedy: ENABLE_AOF,
+      remedy: ENABLE_AOF_REMEDY,
     }),
   ]
 }

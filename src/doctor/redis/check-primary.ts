@@ -30,7 +30,7 @@ export function checkPrimary(
   options: RedisCheckOptions,
 ): readonly Finding[] {
   const finding = findingFactory(serverLabel(primary.address))
-  if ('down' in primary) return [unreachable(primary.down, facts.cluster, finding)]
+  if ('down' in primary) return [unreachableFinding(primary.down, facts.cluster, finding)]
   const { info, settings } = primary
   const fields = 'value' in info ? info.value : new Map<string, string>()
   const setting = (name: string): ProbeResult<string> | undefined => settings.get(name)
@@ -62,7 +62,7 @@ export function checkPrimary(
   ]
 }
 
-function unreachable(why: string, cluster: boolean, finding: FindingFactory): Finding {
+function unreachableFinding(why: string, cluster: boolean, finding: FindingFactory): Finding {
   return finding('error', 'unreachable', {
     what: `The server is unreachable or not serving requests: ${why.replace(/\.$/, '')}.`,
     consequence: cluster
@@ -99,11 +99,11 @@ function checkTrialWrite({ writeRefusal }: PrimaryFacts, finding: FindingFactory
 function checkCluster({ cluster }: PrimaryFacts, finding: FindingFactory): readonly Finding[] {
   if ('why' in cluster) return []
   const state = cluster.value.get('cluster_state') ?? 'ok'
-  const served = Number(cluster.value.get('cluster_slots_ok') ?? CLUSTER_SLOTS)
-  if (state === 'ok' && served === CLUSTER_SLOTS) return []
+  const servedSlotCount = Number(cluster.value.get('cluster_slots_ok') ?? CLUSTER_SLOTS)
+  if (state === 'ok' && servedSlotCount === CLUSTER_SLOTS) return []
   return [
     finding('error', 'cluster-incomplete', {
-      what: `This node reports that the cluster state is ${state}, and ${String(served)} of ${String(CLUSTER_SLOTS)} slots are served.`,
+      what: `This node reports that the cluster state is ${state}, and ${String(servedSlotCount)} of ${String(CLUSTER_SLOTS)} slots are served.`,
       consequence:
         state === 'ok'
           ? 'locks whose names hash to the other slots cannot be acquired.'
@@ -123,26 +123,26 @@ function checkFailedProbes(
 ): readonly Finding[] {
   const probes = [
     ['INFO', info, 'eviction, persistence and replicas'],
-    ['CONFIG GET', firstRefused(settings), 'durability settings (save, appendfsync)'],
+    ['CONFIG GET', findRefusedSetting(settings), 'durability settings (save, appendfsync)'],
     ['TIME', clock, 'the clock offset'],
     ['COMMAND INFO', missingCommands, 'missing commands'],
     ['EVAL', 'why' in scripts ? undefined : missingPermissions, 'ACL permissions'],
   ] as const
-  const failed = probes.flatMap(([name, result, topic]) =>
+  const failedProbes = probes.flatMap(([name, result, topic]) =>
     result !== undefined && 'why' in result ? [{ name, topic, why: result.why }] : [],
   )
-  if (failed.length === 0) return []
+  if (failedProbes.length === 0) return []
   return [
     finding('note', 'not-told', {
-      what: `The server did not answer ${failed.map(({ name, why }) => `${name} (${why})`).join(', ')}.`,
-      consequence: `the doctor could not check: ${failed.map(({ topic }) => topic).join('; ')}.`,
+      what: `The server did not answer ${failedProbes.map(({ name, why }) => `${name} (${why})`).join(', ')}.`,
+      consequence: `the doctor could not check: ${failedProbes.map(({ topic }) => topic).join('; ')}.`,
       remedy:
         'check these settings on the server or with your provider, or run the doctor once with more permissions (+info +config|get +time +command|info).',
     }),
   ]
 }
 
-function firstRefused(settings: PrimaryFacts['settings']): ProbeResult<string> | undefined {
+function findRefusedSetting(settings: PrimaryFacts['settings']): ProbeResult<string> | undefined {
   return [...settings.values()].find((result) => 'why' in result)
 }
 

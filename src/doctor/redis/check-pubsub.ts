@@ -34,7 +34,8 @@ export function checkShardedPubSub(
   finding: FindingFactory,
 ): readonly Finding[] {
   if (!cluster) return []
-  if ('why' in sharded) return shardedPubSub === 'auto' ? [shardedSupportUnknown(sharded.why, finding)] : []
+  if ('why' in sharded)
+    return shardedPubSub === 'auto' ? [shardedSupportUnknownFinding(sharded.why, finding)] : []
   if (shardedPubSub === 'off' && sharded.value)
     return [
       finding('warning', 'sharded-differs', {
@@ -55,7 +56,7 @@ export function checkShardedPubSub(
   return []
 }
 
-function shardedSupportUnknown(why: string, finding: FindingFactory): Finding {
+function shardedSupportUnknownFinding(why: string, finding: FindingFactory): Finding {
   return finding('warning', 'sharded-differs', {
     what: `PUBSUB SHARDNUMSUB is refused: ${why}`,
     consequence:

@@ -23,13 +23,13 @@ export function checkReplicaClocks(
 }
 
 function checkUnreadClocks(replicas: readonly ReplicaFacts[], finding: FindingFactory): readonly Finding[] {
-  const unread = replicas.flatMap(({ address, clock }) =>
+  const unreachableReplicas = replicas.flatMap(({ address, clock }) =>
     'why' in clock ? [`${address} (${clock.why})`] : [],
   )
-  if (unread.length === 0) return []
+  if (unreachableReplicas.length === 0) return []
   return [
     finding('note', 'not-told', {
-      what: `These replicas could not be queried from this host: ${unread.join(', ')}.`,
+      what: `These replicas could not be queried from this host: ${unreachableReplicas.join(', ')}.`,
       consequence: "the doctor could not compare their clocks with the primary's.",
       remedy: 'run the doctor on a host that can reach them, or compare the output of TIME on each server.',
     }),
@@ -68,12 +68,16 @@ export function checkReplicaPriorities(
   { replicas }: Pick<PrimaryFacts, 'replicas'>,
   finding: FindingFactory,
 ): readonly Finding[] {
-  const known = replicas.flatMap(({ priority }) => ('value' in priority ? [priority.value] : []))
-  if (known.length === 0 || known.length < replicas.length || known.some((priority) => priority > 0))
+  const knownPriorities = replicas.flatMap(({ priority }) => ('value' in priority ? [priority.value] : []))
+  if (
+    knownPriorities.length === 0 ||
+    knownPriorities.length < replicas.length ||
+    knownPriorities.some((priority) => priority > 0)
+  )
     return []
   return [
     finding('warning', 'replica-priority', {
-      what: `replica-priority is 0 on ${known.length === 1 ? 'the only replica' : `each of the ${String(known.length)} replicas`}.`,
+      what: `replica-priority is 0 on ${knownPriorities.length === 1 ? 'the only replica' : `each of the ${String(knownPriorities.length)} replicas`}.`,
       consequence:
         'Sentinel cannot promote a replica: no lock can be acquired while the primary is down, and SENTINEL FAILOVER fails (NOGOODSLAVE).',
       remedy: 'CONFIG SET replica-priority 100 on the replicas that may take over.',

@@ -16,20 +16,21 @@ export interface ReplicationFacts {
 export function checkReplication(facts: ReplicationFacts, finding: FindingFactory): readonly Finding[] {
   const { info, replication } = facts
   if (!info.has('role')) return []
-  if (info.get('role') !== 'master') return [notPrimary(finding, info)]
-  const listed = listedReplicas(info)
-  const replicas = listed.online + listed.syncing.length
+  if (info.get('role') !== 'master') return [notPrimaryFinding(finding, info)]
+  const replicaList = listedReplicas(info)
+  const replicas = replicaList.online + replicaList.syncing.length
   const acks = typeof replication.acks === 'number' ? replication.acks : 0
-  if (replicas === 0 && acks === 0) return [...checkMinReplicas(facts, replicas, finding), noReplica(finding)]
+  if (replicas === 0 && acks === 0)
+    return [...checkMinReplicas(facts, replicas, finding), noReplicaFinding(finding)]
   return [
     ...checkMinReplicas(facts, replicas, finding),
-    ...checkSyncState(listed, finding),
-    ...checkAcks(replication, listed, finding),
+    ...checkSyncState(replicaList, finding),
+    ...checkAcks(replication, replicaList, finding),
     ...checkWaitPermission(facts, finding),
   ]
 }
 
-function notPrimary(finding: FindingFactory, info: InfoFields): Finding {
+function notPrimaryFinding(finding: FindingFactory, info: InfoFields): Finding {
   const primary = `${info.get('master_host') ?? '?'}:${info.get('master_port') ?? '?'}`
   return finding('error', 'not-primary', {
     what: `The server is a replica (of ${primary}).`,
@@ -39,7 +40,7 @@ function notPrimary(finding: FindingFactory, info: InfoFields): Finding {
   })
 }
 
-function noReplica(finding: FindingFactory): Finding {
+function noReplicaFinding(finding: FindingFactory): Finding {
   return finding('note', 'no-replica', {
     what: 'The server has no replica.',
     consequence: 'locks are lost if this machine is lost, and no lock can be acquired while it is down.',
@@ -54,20 +55,20 @@ function checkMinReplicas(
   finding: FindingFactory,
 ): readonly Finding[] {
   // INFO has this field only when min-replicas-to-write is in effect.
-  const inSync = info.get('min_slaves_good_slaves')
-  if (inSync === undefined) return replicas === 0 ? [] : [minReplicasOff(finding)]
-  const required = minReplicas !== undefined && 'value' in minReplicas ? Number(minReplicas.value) : 1
-  if (Number(inSync) >= required) return []
+  const inSyncCount = info.get('min_slaves_good_slaves')
+  if (inSyncCount === undefined) return replicas === 0 ? [] : [minReplicasOffFinding(finding)]
+  const requiredCount = minReplicas !== undefined && 'value' in minReplicas ? Number(minReplicas.value) : 1
+  if (Number(inSyncCount) >= requiredCount) return []
   return [
     finding('error', 'min-replicas-unmet', {
-      what: `min-replicas-to-write is ${String(required)}, and ${inSync} replicas are in sync.`,
+      what: `min-replicas-to-write is ${String(requiredCount)}, and ${inSyncCount} replicas are in sync.`,
       consequence: 'every write is refused (NOREPLICAS): locks cannot be acquired, renewed or released.',
       remedy: 'bring the replicas back, or lower min-replicas-to-write.',
     }),
   ]
 }
 
-function minReplicasOff(finding: FindingFactory): Finding {
+function minReplicasOffFinding(finding: FindingFactory): Finding {
   return finding('warning', 'min-replicas-off', {
     what: 'min-replicas-to-write or min-replicas-max-lag is 0.',
     consequence:
@@ -121,11 +122,11 @@ function checkAcks(
       }),
     ]
   // The primary counts towards the majority.
-  const confirming = acks === 'majority' ? Math.floor((replicas + 1) / 2) : acks
+  const requiredAckCount = acks === 'majority' ? Math.floor((replicas + 1) / 2) : acks
   if (replicas < 2 || acks === 'all' || (typeof acks === 'number' && acks >= replicas)) return []
   return [
     finding('note', 'replication-any', {
-      what: `There are ${String(replicas)} replicas, and a grant waits for ${String(confirming)} of them.`,
+      what: `There are ${String(replicas)} replicas, and a grant waits for ${String(requiredAckCount)} of them.`,
       consequence: 'a grant can be lost if a replica that has not acknowledged it is promoted.',
       remedy:
         "set replication to { acks: 'all' } if that risk is unacceptable; one slow replica then delays every grant.",

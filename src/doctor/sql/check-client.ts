@@ -50,7 +50,13 @@ export function checkNotifications(
     ]
   return notificationReceived.value
     ? []
-    : [finding('warning', 'message-lost', separateSubscriber ? SUBSCRIBER_MISCONNECTED : BEHIND_POOLER)]
+    : [
+        finding(
+          'warning',
+          'message-lost',
+          separateSubscriber ? WRONG_SUBSCRIBER_FINDING_TEXT : POOLER_FINDING_TEXT,
+        ),
+      ]
 }
 
 /**
@@ -60,13 +66,13 @@ export function checkNotifications(
 const LOST_NOTIFICATION_CONSEQUENCE =
   'waiters are not notified of releases: they poll, and can be up to five seconds late.'
 
-const BEHIND_POOLER: FindingText = {
+const POOLER_FINDING_TEXT: FindingText = {
   what: 'LISTEN succeeds, but a test notification does not arrive: a pooler such as PgBouncer is in between.',
   consequence: LOST_NOTIFICATION_CONSEQUENCE,
   remedy: `${USE_DIRECT_POOL}. Locks themselves may go through the pooler.`,
 }
 
-const SUBSCRIBER_MISCONNECTED: FindingText = {
+const WRONG_SUBSCRIBER_FINDING_TEXT: FindingText = {
   what: 'The subscriber is listening, but does not receive notifications sent by the client.',
   consequence: LOST_NOTIFICATION_CONSEQUENCE,
   remedy:

@@ -18,7 +18,7 @@ export function checkDatabase(
   { clockToleranceMs, subscriberOff }: DatabaseCheckOptions,
 ): readonly Finding[] {
   const finding = findingFactory(serverLabel(facts.address))
-  if ('down' in facts) return [unreachable(facts.down, finding)]
+  if ('down' in facts) return [unreachableFinding(facts.down, finding)]
   const serverFindings =
     facts.dialect === 'postgres' ? checkPostgres(facts, finding) : checkMysql(facts, finding)
   const readOnly = serverFindings.some(
@@ -37,7 +37,7 @@ export function checkDatabase(
 
 const READ_ONLY_CODES: ReadonlySet<string> = new Set(['not-primary', 'read-only'])
 
-function unreachable(why: string, finding: FindingFactory): Finding {
+function unreachableFinding(why: string, finding: FindingFactory): Finding {
   return finding('error', 'unreachable', {
     what: `The database is unreachable or not serving requests: ${why.replace(/\.$/, '')}.`,
     consequence: 'no lock can be acquired, and held locks are lost when their leases expire.',
@@ -57,13 +57,13 @@ function checkFailedProbes(facts: DatabaseFacts, finding: FindingFactory): reado
     ['the oldest open transaction', oldestTransactionMs],
     ['its clock', clock],
   ]
-  const failed = probes.flatMap(([topic, result]) =>
+  const failedProbes = probes.flatMap(([topic, result]) =>
     result !== undefined && 'why' in result ? [{ topic, why: result.why }] : [],
   )
-  if (failed.length === 0) return []
+  if (failedProbes.length === 0) return []
   return [
     finding('note', 'not-told', {
-      what: `The database did not report to user ${facts.user}: ${failed.map(({ topic, why }) => `${topic} (${why.replace(/\.$/, '')})`).join('; ')}.`,
+      what: `The database did not report to user ${facts.user}: ${failedProbes.map(({ topic, why }) => `${topic} (${why.replace(/\.$/, '')})`).join('; ')}.`,
       consequence: 'these checks were skipped; locks do not need this information.',
       remedy: `run the doctor once with more privileges (${MONITORING_GRANTS[facts.dialect]}), or check on the server or with your provider.`,
     }),

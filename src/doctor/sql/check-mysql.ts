@@ -1,7 +1,7 @@
 /** Checks crash and failover safety on MySQL and MariaDB. */
 import type { DatabaseFacts, InfoFields } from '../../engine/facts.js'
 import type { FindingFactory, Finding } from '../finding.js'
-import { asyncReplication, noReplica } from './replica-findings.js'
+import { asyncReplicationFinding, noReplicaFinding } from './replica-findings.js'
 
 const READ_ONLY_VARIABLES = ['super_read_only', 'read_only', 'innodb_read_only']
 /** The names of semi-synchronous replication's variables: MySQL's, then those of MariaDB and older MySQL. */
@@ -21,10 +21,10 @@ export function checkMysql(
   const variables = settings.value
   const source = 'value' in replicaOf ? replicaOf.value : ''
   const readOnlyVariable = READ_ONLY_VARIABLES.find((name) => (variables.get(name) ?? 'OFF') !== 'OFF')
-  if (readOnlyVariable !== undefined) return [readOnly(readOnlyVariable, source, finding)]
-  const group = detectGroup(variables)
+  if (readOnlyVariable !== undefined) return [readOnlyFinding(readOnlyVariable, source, finding)]
+  const group = detectReplicationGroup(variables)
   return [
-    ...(source === '' ? [] : [writableReplica(source, finding)]),
+    ...(source === '' ? [] : [writableReplicaFinding(source, finding)]),
     ...(group?.multiPrimary === true ? [multiPrimaryFinding(group.what, finding)] : []),
     ...checkDurability(variables, group !== undefined, finding),
     ...(group === undefined && 'value' in replicas
@@ -33,7 +33,7 @@ export function checkMysql(
   ]
 }
 
-function readOnly(setting: string, source: string, finding: FindingFactory): Finding {
+function readOnlyFinding(setting: string, source: string, finding: FindingFactory): Finding {
   const consequence = 'the server rejects writes from ordinary users, so no lock can be acquired.'
   if (source === '')
     return finding('error', 'read-only', {
@@ -48,7 +48,7 @@ function readOnly(setting: string, source: string, finding: FindingFactory): Fin
   })
 }
 
-function writableReplica(source: string, finding: FindingFactory): Finding {
+function writableReplicaFinding(source: string, finding: FindingFactory): Finding {
   return finding('warning', 'not-primary', {
     what: `The client is connected to a replica (of ${source}) that accepts writes.`,
     consequence: `programs connected to ${source} see the locks taken here late or never, and can acquire the same locks.`,
@@ -57,12 +57,12 @@ function writableReplica(source: string, finding: FindingFactory): Finding {
 }
 
 /** Detects Galera or Group Replication, and whether several nodes accept writes; undefined if neither. */
-function detectGroup(
+function detectReplicationGroup(
   settings: InfoFields,
 ): { readonly what: string; readonly multiPrimary: boolean } | undefined {
-  const nodes = Number(settings.get('wsrep_cluster_size') ?? 0)
-  if (settings.get('wsrep_on') === 'ON' && nodes > 1)
-    return { what: `The server is in a Galera cluster of ${String(nodes)} nodes`, multiPrimary: true }
+  const nodeCount = Number(settings.get('wsrep_cluster_size') ?? 0)
+  if (settings.get('wsrep_on') === 'ON' && nodeCount > 1)
+    return { what: `The server is in a Galera cluster of ${String(nodeCount)} nodes`, multiPrimary: true }
   if ((settings.get('group_replication_group_name') ?? '') === '') return undefined
   const multiPrimary = settings.get('group_replication_single_primary_mode') === 'OFF'
   return { what: 'Group Replication is set up in multi-primary mode', multiPrimary }
@@ -88,8 +88,8 @@ function checkDurability(
 ): readonly Finding[] {
   const hasBinlog = settings.get('log_bin') === 'ON'
   const flushVariables = ['innodb_flush_log_at_trx_commit', ...(hasBinlog ? ['sync_binlog'] : [])]
-  const relaxed = flushVariables.filter((name) => (settings.get(name) ?? '1') !== '1')
-  return relaxed.map((name) =>
+  const relaxedVariables = flushVariables.filter((name) => (settings.get(name) ?? '1') !== '1')
+  return relaxedVariables.map((name) =>
     finding(inGroup ? 'note' : 'warning', 'commit-not-durable', {
       what: `${name} is ${settings.get(name) ?? ''}.`,
       consequence:
@@ -100,12 +100,12 @@ function checkDurability(
 }
 
 function checkReplicas(settings: InfoFields, count: number, finding: FindingFactory): readonly Finding[] {
-  if (count === 0) return [noReplica(finding)]
-  const active = SEMI_SYNC_VARIABLES.find(({ prefix }) => settings.get(`${prefix}_status`) === 'ON')
-  if (active !== undefined) return checkSemiSyncFallback(settings, active, finding)
+  if (count === 0) return [noReplicaFinding(finding)]
+  const activeSemiSync = SEMI_SYNC_VARIABLES.find(({ prefix }) => settings.get(`${prefix}_status`) === 'ON')
+  if (activeSemiSync !== undefined) return checkSemiSyncFallback(settings, activeSemiSync, finding)
   const what = 'semi-synchronous replication is not active'
   const remedy = 'enable it on this server and its replicas (rpl_semi_sync_…_enabled)'
-  return [asyncReplication({ count, what, remedy }, finding)]
+  return [asyncReplicationFinding({ count, what, remedy }, finding)]
 }
 
 /**
@@ -118,9 +118,9 @@ function checkSemiSyncFallback(
   finding: FindingFactory,
 ): readonly Finding[] {
   const timeoutMs = Number(settings.get(`${prefix}_timeout`) ?? Infinity)
-  const immediate = settings.get(`${prefix}_${waitSuffix}`) === 'OFF'
-  if (!immediate && timeoutMs >= LONG_TIMEOUT_MS) return []
-  const when = immediate ? 'as soon as it disconnects' : `after ${String(timeoutMs / 1_000)} s`
+  const fallsBackImmediately = settings.get(`${prefix}_${waitSuffix}`) === 'OFF'
+  if (!fallsBackImmediately && timeoutMs >= LONG_TIMEOUT_MS) return []
+  const when = fallsBackImmediately ? 'as soon as it disconnects' : `after ${String(timeoutMs / 1_000)} s`
   return [
     finding('note', 'replication-fallback', {
       what: `Semi-synchronous replication continues without its replica ${when}.`,

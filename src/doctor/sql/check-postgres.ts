@@ -1,7 +1,7 @@
 /** Checks crash and failover safety on PostgreSQL. */
 import type { DatabaseFacts, InfoFields } from '../../engine/facts.js'
 import type { FindingFactory, Finding } from '../finding.js'
-import { asyncReplication, noReplica } from './replica-findings.js'
+import { asyncReplicationFinding, noReplicaFinding } from './replica-findings.js'
 
 /** Checks that a PostgreSQL server accepts writes, and keeps commits through a crash or failover. */
 export function checkPostgres(
@@ -58,15 +58,15 @@ function checkStandbys(
 ): readonly Finding[] {
   const names = settings.get('synchronous_standby_names') ?? ''
   if (names === '') {
-    if (count === 0) return [noReplica(finding)]
+    if (count === 0) return [noReplicaFinding(finding)]
     const what = 'synchronous_standby_names is empty'
-    return [asyncReplication({ count, what, remedy: 'set synchronous_standby_names' }, finding)]
+    return [asyncReplicationFinding({ count, what, remedy: 'set synchronous_standby_names' }, finding)]
   }
-  const required = requiredStandbys(names)
-  if (synchronous >= required) return []
+  const requiredCount = parseRequiredStandbyCount(names)
+  if (synchronous >= requiredCount) return []
   return [
     finding('error', 'replication-unmet', {
-      what: `synchronous_standby_names is ${names}, which requires ${String(required)}, but ${String(synchronous)} of the connected replicas can confirm commits.`,
+      what: `synchronous_standby_names is ${names}, which requires ${String(requiredCount)}, but ${String(synchronous)} of the connected replicas can confirm commits.`,
       consequence: 'every commit waits for a missing replica, so no lock can be acquired.',
       remedy: 'bring the replicas back, or remove them from synchronous_standby_names and reload.',
     }),
@@ -74,7 +74,7 @@ function checkStandbys(
 }
 
 /** Parses the required count from `a, b` or `[FIRST|ANY] 2 (a, b, c)`. */
-function requiredStandbys(names: string): number {
+function parseRequiredStandbyCount(names: string): number {
   const [, count = '1'] = /^\s*(?:(?:first|any)\s+)?(\d+)\s*\(/i.exec(names) ?? []
   return Number(count)
 }

@@ -20,17 +20,17 @@ export function checkTable(
   const table = facts.table.value
   const { storage, state } = table
   return [
-    tableSummary(facts, table, finding),
-    ...(typeof state === 'object' && !readOnly ? [tableMissing(table, state.missing, finding)] : []),
-    ...(table.sameNameTables.length > 0 ? [ambiguousTable(table, finding)] : []),
-    ...(table.skippedHooks.length > 0 ? [hooksSkipped(table, finding)] : []),
-    ...(table.missingPrivileges.length > 0 ? [privilegesMissing(table, facts.user, finding)] : []),
-    ...(table.unusableReason === '' ? [] : [unusableTable(table, finding)]),
+    tableSummaryFinding(facts, table, finding),
+    ...(typeof state === 'object' && !readOnly ? [missingTableFinding(table, state.missing, finding)] : []),
+    ...(table.sameNameTables.length > 0 ? [ambiguousTableFinding(table, finding)] : []),
+    ...(table.skippedHooks.length > 0 ? [skippedHooksFinding(table, finding)] : []),
+    ...(table.missingPrivileges.length > 0 ? [missingPrivilegesFinding(table, facts.user, finding)] : []),
+    ...(table.unusableReason === '' ? [] : [unusableTableFinding(table, finding)]),
     ...(storage !== undefined && 'value' in storage ? checkStorage(table.name, storage.value, finding) : []),
   ]
 }
 
-function tableSummary(
+function tableSummaryFinding(
   { product, database, user }: DatabaseFacts,
   { name, state, storage }: TableFacts,
   finding: FindingFactory,
@@ -45,19 +45,20 @@ function tableSummary(
   })
 }
 
-function ambiguousTable({ name, sameNameTables }: TableFacts, finding: FindingFactory): Finding {
-  const more = sameNameTables.length - MAX_LISTED_TABLES
-  const listed =
-    sameNameTables.slice(0, MAX_LISTED_TABLES).join(', ') + (more > 0 ? ` and ${String(more)} more` : '')
+function ambiguousTableFinding({ name, sameNameTables }: TableFacts, finding: FindingFactory): Finding {
+  const omittedCount = sameNameTables.length - MAX_LISTED_TABLES
+  const tableList =
+    sameNameTables.slice(0, MAX_LISTED_TABLES).join(', ') +
+    (omittedCount > 0 ? ` and ${String(omittedCount)} more` : '')
   return finding('warning', 'table-ambiguous', {
-    what: `The table option does not name a schema. This program uses ${name}, but the database also has ${listed}.`,
+    what: `The table option does not name a schema. This program uses ${name}, but the database also has ${tableList}.`,
     consequence:
       'programs with another user or search_path may use another table, and hold the same locks at the same time.',
     remedy: `to share one table, stop the programs that must move, grant them access, and give every program the same qualified name. To keep the tables apart, set table: '${name}' here.`,
   })
 }
 
-function hooksSkipped({ name, skippedHooks }: TableFacts, finding: FindingFactory): Finding {
+function skippedHooksFinding({ name, skippedHooks }: TableFacts, finding: FindingFactory): Finding {
   return finding('warning', 'client-hooks', {
     what: `The pool has hooks that Holdfast's own connections do not run (${skippedHooks.join(', ')}), and the table option does not name a schema.`,
     consequence: `the locks are in ${name}, even if a hook selects another schema or database.`,
@@ -65,7 +66,11 @@ function hooksSkipped({ name, skippedHooks }: TableFacts, finding: FindingFactor
   })
 }
 
-function tableMissing({ name, createStatement }: TableFacts, why: string, finding: FindingFactory): Finding {
+function missingTableFinding(
+  { name, createStatement }: TableFacts,
+  why: string,
+  finding: FindingFactory,
+): Finding {
   return finding('error', 'table-missing', {
     what: `There is no table ${name}, and it will not be created: ${why.replace(/\.$/, '')}.`,
     consequence: 'no lock can be acquired.',
@@ -73,7 +78,7 @@ function tableMissing({ name, createStatement }: TableFacts, why: string, findin
   })
 }
 
-function privilegesMissing(
+function missingPrivilegesFinding(
   { name, missingPrivileges }: TableFacts,
   user: string,
   finding: FindingFactory,
@@ -89,7 +94,7 @@ function privilegesMissing(
   })
 }
 
-function unusableTable(
+function unusableTableFinding(
   { name, unusableReason: why, createStatement }: TableFacts,
   finding: FindingFactory,
 ): Finding {
@@ -103,19 +108,19 @@ function unusableTable(
 function checkStorage(name: string, storage: TableStorage, finding: FindingFactory): readonly Finding[] {
   const { kind, bytes, rows } = storage
   const isSupported = ['logged', 'unlogged', 'InnoDB'].includes(kind)
-  const unset = storage.requiredColumns.filter((column) => !WRITTEN_COLUMNS.includes(column))
+  const unwrittenColumns = storage.requiredColumns.filter((column) => !WRITTEN_COLUMNS.includes(column))
   return [
-    ...(unset.length > 0 ? [extraRequiredColumns(name, unset, finding)] : []),
-    ...(storage.rowSecurity ? [rowSecurity(name, finding)] : []),
-    ...(kind === 'unlogged' ? [unlogged(name, finding)] : []),
-    ...(isSupported ? [] : [wrongEngine(name, kind, finding)]),
+    ...(unwrittenColumns.length > 0 ? [extraColumnsFinding(name, unwrittenColumns, finding)] : []),
+    ...(storage.rowSecurity ? [rowSecurityFinding(name, finding)] : []),
+    ...(kind === 'unlogged' ? [unloggedTableFinding(name, finding)] : []),
+    ...(isSupported ? [] : [wrongEngineFinding(name, kind, finding)]),
     ...(bytes > LARGE_TABLE_BYTES && bytes > LARGE_ROW_BYTES * rows
-      ? [bloatedTable(name, storage, finding)]
+      ? [bloatedTableFinding(name, storage, finding)]
       : []),
   ]
 }
 
-function extraRequiredColumns(name: string, columns: readonly string[], finding: FindingFactory): Finding {
+function extraColumnsFinding(name: string, columns: readonly string[], finding: FindingFactory): Finding {
   return finding('error', 'table-unfit', {
     what: `${name} has NOT NULL columns without a default, which Holdfast does not set: ${columns.join(', ')}.`,
     consequence: 'no lock with a new name can be acquired.',
@@ -123,7 +128,7 @@ function extraRequiredColumns(name: string, columns: readonly string[], finding:
   })
 }
 
-function rowSecurity(name: string, finding: FindingFactory): Finding {
+function rowSecurityFinding(name: string, finding: FindingFactory): Finding {
   return finding('error', 'table-row-security', {
     what: `Row-level security is active on ${name}, and its policies may hide or reject rows for this user.`,
     consequence: 'a held lock can look free, and acquiring, renewing or releasing it can fail.',
@@ -131,7 +136,7 @@ function rowSecurity(name: string, finding: FindingFactory): Finding {
   })
 }
 
-function unlogged(name: string, finding: FindingFactory): Finding {
+function unloggedTableFinding(name: string, finding: FindingFactory): Finding {
   return finding('warning', 'table-unlogged', {
     what: `${name} is an UNLOGGED table.`,
     consequence:
@@ -140,7 +145,7 @@ function unlogged(name: string, finding: FindingFactory): Finding {
   })
 }
 
-function wrongEngine(name: string, engine: string, finding: FindingFactory): Finding {
+function wrongEngineFinding(name: string, engine: string, finding: FindingFactory): Finding {
   return finding('error', 'table-engine', {
     what: `The engine of ${name} is ${engine}, not InnoDB.`,
     consequence:
@@ -149,7 +154,11 @@ function wrongEngine(name: string, engine: string, finding: FindingFactory): Fin
   })
 }
 
-function bloatedTable(name: string, { kind, bytes, rows }: TableStorage, finding: FindingFactory): Finding {
+function bloatedTableFinding(
+  name: string,
+  { kind, bytes, rows }: TableStorage,
+  finding: FindingFactory,
+): Finding {
   const compactCommand = kind === 'InnoDB' ? 'OPTIMIZE TABLE' : 'VACUUM FULL'
   return finding('note', 'table-grown', {
     what: `${name} uses ${formatSize(bytes)} for about ${String(rows)} rows.`,

@@ -2,7 +2,7 @@
 import type { FindingFactory, Finding } from '../finding.js'
 
 /** Creates the finding for a server that has no replica to fail over to. */
-export function noReplica(finding: FindingFactory): Finding {
+export function noReplicaFinding(finding: FindingFactory): Finding {
   return finding('note', 'no-replica', {
     what: 'The server reports no replica.',
     consequence:
@@ -12,7 +12,7 @@ export function noReplica(finding: FindingFactory): Finding {
 }
 
 /** Creates the finding for a server whose commits do not wait for its replicas. */
-export function asyncReplication(
+export function asyncReplicationFinding(
   { count, what, remedy }: { readonly count: number; readonly what: string; readonly remedy: string },
   finding: FindingFactory,
 ): Finding {

@@ -15,20 +15,22 @@ export function checkEnsemble(ensemble: Ensemble): readonly Finding[] {
   const { servers, session, path } = ensemble
   const finding = findingFactory(servers.map(({ address }) => address).join(','))
   const serverFindings = servers.flatMap((server) => checkServer(server, 'value' in session))
-  const serving = servers.filter(
+  const servingServers = servers.filter(
     (server): server is EnsembleServer => 'state' in server && server.state === 'serving',
   )
   if ('why' in session)
-    return serving.length > 0 ? [sessionRefused(session.why, finding), ...serverFindings] : serverFindings
-  const tickMs = serving.flatMap((server) => server.tickMs ?? []).at(0)
+    return servingServers.length > 0
+      ? [sessionRefusedFinding(session.why, finding), ...serverFindings]
+      : serverFindings
+  const tickMs = servingServers.flatMap((server) => server.tickMs ?? []).at(0)
   const { trial } = session.value
   return [
-    ensembleSummary(ensemble, session.value, finding),
+    ensembleSummaryFinding(ensemble, session.value, finding),
     ...serverFindings,
     ...checkEnsembleSize(servers.length, session.value, finding),
     ...checkSessionTimeout(session.value, tickMs, finding),
-    ...(tickMs === undefined && serving.some(({ hidesSettings }) => hidesSettings)
-      ? [confNotAllowed(finding)]
+    ...(tickMs === undefined && servingServers.some(({ hidesSettings }) => hidesSettings)
+      ? [confNotAllowedFinding(finding)]
       : []),
     ...(trial === undefined ? [] : [trialFailureFinding(trial, finding)]),
     ...checkPath(path, session.value.path, finding),
@@ -76,7 +78,7 @@ function checkServer(server: EnsembleServer | UnavailableServer, hasSession: boo
   ]
 }
 
-function sessionRefused(why: string, finding: FindingFactory): Finding {
+function sessionRefusedFinding(why: string, finding: FindingFactory): Finding {
   return finding('error', 'unreachable', {
     what: `A server is running, but no session could be opened: ${why.replace(/\.$/, '')}.`,
     consequence: 'no process with these settings can connect, or replace a session that has expired.',
@@ -84,7 +86,7 @@ function sessionRefused(why: string, finding: FindingFactory): Finding {
   })
 }
 
-function confNotAllowed(finding: FindingFactory): Finding {
+function confNotAllowedFinding(finding: FindingFactory): Finding {
   return finding('note', 'not-told', {
     what: 'The four-letter word conf is not in 4lw.commands.whitelist.',
     consequence: 'the session timeout was not checked against tickTime. Locks do not need this command.',
@@ -92,7 +94,7 @@ function confNotAllowed(finding: FindingFactory): Finding {
   })
 }
 
-function ensembleSummary(
+function ensembleSummaryFinding(
   { servers, path, user }: Ensemble,
   { negotiatedTimeoutMs }: EnsembleSession,
   finding: FindingFactory,

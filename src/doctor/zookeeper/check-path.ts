@@ -19,19 +19,19 @@ export function checkPath(
         remedy: 'run the doctor again.',
       }),
     ]
-  if (root.value === 'missing') return [pathMissing(path, finding)]
-  if (root.value === 'unreadable') return [permissionMissing(path, 'READ', finding)]
-  if (root.value === 'too-large') return [tooLarge(path, finding)]
+  if (root.value === 'missing') return [missingPathFinding(path, finding)]
+  if (root.value === 'unreadable') return [missingPermissionFinding(path, 'READ', finding)]
+  if (root.value === 'too-large') return [tooManyNodesFinding(path, finding)]
   const { unrelated, denied } = root.value
   return [
-    ...(denied.length > 0 ? [deniedNodes(path, denied, finding)] : []),
-    ...(unrelated.length > 0 ? [unrelatedNodes(path, unrelated, finding)] : []),
+    ...(denied.length > 0 ? [deniedNodesFinding(path, denied, finding)] : []),
+    ...(unrelated.length > 0 ? [unrelatedNodesFinding(path, unrelated, finding)] : []),
   ]
 }
 
 /** Reports a failed trial lock, which is always an error. */
 export function trialFailureFinding({ kind, parent, why }: TrialFailure, finding: FindingFactory): Finding {
-  if (kind === 'acl') return permissionMissing(parent, 'CREATE', finding)
+  if (kind === 'acl') return missingPermissionFinding(parent, 'CREATE', finding)
   if (kind === 'quota')
     return finding('error', 'path-quota', {
       what: `A trial lock below ${parent} was refused with QuotaExceeded.`,
@@ -46,7 +46,7 @@ export function trialFailureFinding({ kind, parent, why }: TrialFailure, finding
   })
 }
 
-function pathMissing(path: string, finding: FindingFactory): Finding {
+function missingPathFinding(path: string, finding: FindingFactory): Finding {
   return finding('note', 'path-missing', {
     what: `${path} does not exist.`,
     consequence: 'no program holds a lock there. The next lock creates the path, if the ACL allows it.',
@@ -54,7 +54,11 @@ function pathMissing(path: string, finding: FindingFactory): Finding {
   })
 }
 
-function permissionMissing(path: string, permission: 'CREATE' | 'READ', finding: FindingFactory): Finding {
+function missingPermissionFinding(
+  path: string,
+  permission: 'CREATE' | 'READ',
+  finding: FindingFactory,
+): Finding {
   return finding('error', 'path-rights', {
     what: `The user lacks a permission on ${path}: ${permission}. The server answered NoAuth.`,
     consequence:
@@ -65,7 +69,7 @@ function permissionMissing(path: string, permission: 'CREATE' | 'READ', finding:
   })
 }
 
-function tooLarge(path: string, finding: FindingFactory): Finding {
+function tooManyNodesFinding(path: string, finding: FindingFactory): Finding {
   return finding('warning', 'path-too-large', {
     what: `The list of nodes below ${path} exceeds 16 MB.`,
     consequence:
@@ -75,7 +79,7 @@ function tooLarge(path: string, finding: FindingFactory): Finding {
   })
 }
 
-function deniedNodes(path: string, names: readonly string[], finding: FindingFactory): Finding {
+function deniedNodesFinding(path: string, names: readonly string[], finding: FindingFactory): Finding {
   return finding('error', 'path-rights', {
     what: `The ACLs of these nodes below ${path} deny access to this user: ${formatNames(names)}.`,
     consequence: 'these locks cannot be acquired.',
@@ -83,7 +87,7 @@ function deniedNodes(path: string, names: readonly string[], finding: FindingFac
   })
 }
 
-function unrelatedNodes(path: string, names: readonly string[], finding: FindingFactory): Finding {
+function unrelatedNodesFinding(path: string, names: readonly string[], finding: FindingFactory): Finding {
   return finding('warning', 'path-foreign', {
     what: `These nodes below ${path} are not locks: ${formatNames(names)}.`,
     consequence:
@@ -94,10 +98,10 @@ function unrelatedNodes(path: string, names: readonly string[], finding: Finding
 
 /** Formats node names for a finding. They come from other programs, so they are quoted and truncated. */
 function formatNames(names: readonly string[]): string {
-  const shown = names.slice(0, MAX_LISTED_NAMES).map((name) => {
+  const shownNames = names.slice(0, MAX_LISTED_NAMES).map((name) => {
     const isLong = name.length > MAX_NAME_LENGTH
     return JSON.stringify(isLong ? `${name.slice(0, MAX_NAME_LENGTH)}…` : name)
   })
-  const more = names.length - shown.length
-  return shown.join(', ') + (more > 0 ? ` and ${String(more)} more` : '')
+  const omittedCount = names.length - shownNames.length
+  return shownNames.join(', ') + (omittedCount > 0 ? ` and ${String(omittedCount)} more` : '')
 }

@@ -15,14 +15,14 @@ export function checkSessionTimeout(
   finding: FindingFactory,
 ): readonly Finding[] {
   return [
-    ...(negotiatedMs < requestedMs ? [timeoutCapped(requestedMs, negotiatedMs, finding)] : []),
+    ...(negotiatedMs < requestedMs ? [timeoutCappedFinding(requestedMs, negotiatedMs, finding)] : []),
     ...(tickMs !== undefined && negotiatedMs < tickMs * MIN_SESSION_TICKS
-      ? [timeoutTooShort(negotiatedMs, tickMs, finding)]
+      ? [timeoutTooShortFinding(negotiatedMs, tickMs, finding)]
       : []),
   ]
 }
 
-function timeoutCapped(requestedMs: number, negotiatedMs: number, finding: FindingFactory): Finding {
+function timeoutCappedFinding(requestedMs: number, negotiatedMs: number, finding: FindingFactory): Finding {
   return finding('warning', 'session-cut', {
     what: `lockWatchdogTimeout is ${String(requestedMs)} ms, but the servers limit the session timeout to ${String(negotiatedMs)} ms.`,
     consequence: `a process that is paused or disconnected for ${String(Math.floor((negotiatedMs * 2) / 3))} ms loses all its locks.`,
@@ -31,7 +31,7 @@ function timeoutCapped(requestedMs: number, negotiatedMs: number, finding: Findi
   })
 }
 
-function timeoutTooShort(negotiatedMs: number, tickMs: number, finding: FindingFactory): Finding {
+function timeoutTooShortFinding(negotiatedMs: number, tickMs: number, finding: FindingFactory): Finding {
   return finding('error', 'session-short', {
     what: `The session timeout is ${String(negotiatedMs)} ms, which is less than two ticks of ${String(tickMs)} ms.`,
     consequence:

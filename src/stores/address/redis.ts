@@ -94,7 +94,7 @@ export function parseRedisAddress(parts: AddressParts): RedisAddress {
   const { tls, others, warnings } = readTls(parts, { required: /^(rediss|valkeys)/.test(parts.scheme) })
   rejectChannelBinding(others)
   checkParameterNames(kind, others)
-  const common = {
+  const commonFields = {
     store: 'redis',
     ...loginOf(parts, others),
     // Redis cannot negotiate TLS, so the mode `prefer` is treated as requiring TLS.
@@ -103,28 +103,31 @@ export function parseRedisAddress(parts: AddressParts): RedisAddress {
     family: familyOf(others),
     warnings: warnings.map((message) => ({ message })),
   } as const
-  if (kind === 'socket') return { ...common, ...socketOf(parts, others, common.tls), kind }
+  if (kind === 'socket') return { ...commonFields, ...socketOf(parts, others, commonFields.tls), kind }
   const hosts = serversOf(parts, kind === 'sentinel' ? SENTINEL_PORT : DEFAULT_PORT)
-  const scheme = common.tls === undefined ? 'redis' : 'rediss'
+  const scheme = commonFields.tls === undefined ? 'redis' : 'rediss'
   const origin = `${kind === 'server' ? scheme : `${scheme}+${kind}`}://${hosts.map(formatHost).join(',')}`
-  const shared = { ...common, hosts, display: origin + parts.path }
-  if (kind === 'sentinel') return { ...shared, kind, ...sentinelsOf(parts.path.slice(1), others) }
+  const networkFields = { ...commonFields, hosts, display: origin + parts.path }
+  if (kind === 'sentinel') return { ...networkFields, kind, ...sentinelsOf(parts.path.slice(1), others) }
   const database = databaseOf(parts.path.slice(1))
-  if (kind === 'cluster') return { ...shared, kind, database }
+  if (kind === 'cluster') return { ...networkFields, kind, database }
   if (hosts.length > 1)
     throw invalidAddress('has several hosts, which need redis+sentinel:// or redis+cluster://')
   const caveats = caveatWarnings(others, REDIS_PARAMETERS, { ...hosts[0], database })
-  const url = urlOf({ ...parts, scheme, parameters: driverParameters(others, REDIS_PARAMETERS) }, common)
-  const tlsWithName = common.tls && withServerName(common.tls, parts)
+  const url = urlOf(
+    { ...parts, scheme, parameters: driverParameters(others, REDIS_PARAMETERS) },
+    commonFields,
+  )
+  const tlsWithName = commonFields.tls && withServerName(commonFields.tls, parts)
   const redirected = others.some(({ name }) => ['host', 'port', 'path'].includes(name))
   return {
-    ...shared,
+    ...networkFields,
     kind,
     database,
     url,
     redirected,
     tls: tlsWithName,
-    warnings: [...common.warnings, ...caveats],
+    warnings: [...commonFields.warnings, ...caveats],
   }
 }
 
@@ -147,11 +150,11 @@ function checkParameterNames(kind: RedisAddressKind, parameters: readonly Parame
         throw invalidAddress(`has the parameter ${name}, which not every client reads: ${remedy}`)
     return
   }
-  const known = [...EXTRA_PARAMETERS[kind], ...REDIS_PARAMETERS.consumed]
-  const unknown = parameters.find(({ name }) => !known.includes(name))
-  if (unknown !== undefined)
+  const knownNames = [...EXTRA_PARAMETERS[kind], ...REDIS_PARAMETERS.consumed]
+  const unknownParameter = parameters.find(({ name }) => !knownNames.includes(name))
+  if (unknownParameter !== undefined)
     throw invalidAddress(
-      `has ${unknown.label}, which is unknown: expected ${known.join(', ')} or a TLS parameter`,
+      `has ${unknownParameter.label}, which is unknown: expected ${knownNames.join(', ')} or a TLS parameter`,
     )
 }
 
@@ -172,8 +175,9 @@ function urlOf(parts: AddressParts, { username = '', password }: Credentials): s
   // Omit the credentials if there is no host. They would require adding a host, which in ioredis would
   // override the `host` parameter.
   if (parts.hosts === '') return joinAddress({ ...parts, login: undefined })
-  const written = credentialsOf(parts)
-  const isComplete = nonEmpty(written.password) === password && (written.user ?? '') === username
+  const urlCredentials = credentialsOf(parts)
+  const isComplete =
+    nonEmpty(urlCredentials.password) === password && (urlCredentials.user ?? '') === username
   const login = isComplete ? parts.login : [username, password ?? ''].map(encodeURIComponent).join(':')
   return joinAddress({ ...parts, login })
 }

@@ -5,7 +5,7 @@ import { SECRET_NAME, trimEnd } from './syntax.js'
  * Secrets of at least this length are redacted wherever they appear. A shorter secret may be an ordinary
  * word, so it is redacted only where it is quoted or follows `:` or `=`.
  */
-const DISTINCTIVE_LENGTH = 12
+const MIN_UNAMBIGUOUS_SECRET_LENGTH = 12
 
 /**
  * Removes the passwords, keys and tokens of an address from an error and its causes, in place. Servers quote the
@@ -51,7 +51,7 @@ function secretsOf(address: string): string[] {
 }
 
 function redact(text: string, secret: string): string {
-  if (text === secret || secret.length >= DISTINCTIVE_LENGTH) return text.replaceAll(secret, '…')
+  if (text === secret || secret.length >= MIN_UNAMBIGUOUS_SECRET_LENGTH) return text.replaceAll(secret, '…')
   const escaped = secret.replace(/[$()*+.?[\\\]^{|}]/g, '\\$&')
   return text.replace(new RegExp(`(?<=['"\`:=])${escaped}(?![\\w.])`, 'g'), '…')
 }

@@ -91,8 +91,8 @@ export function parsePostgresAddress(parts: AddressParts, env: Environment): Pos
     [...defaults, ...parts.parameters]
       .filter(({ name, value }) => normaliseName(name) === key && value !== '')
       .at(-1)
-  const channelBinding = levelOf(lastParameter('channelbinding'))
-  if (levelOf(lastParameter('gssencmode')) === 'require')
+  const channelBinding = parseRequirementLevel(lastParameter('channelbinding'))
+  if (parseRequirementLevel(lastParameter('gssencmode')) === 'require')
     throw invalidAddress(
       'requires GSSAPI encryption (gssencmode), which the drivers do not support: write sslmode=verify-full',
     )
@@ -100,11 +100,11 @@ export function parsePostgresAddress(parts: AddressParts, env: Environment): Pos
   const parameters = others.filter(
     ({ name }) => !['channelbinding', 'gssencmode'].includes(normaliseName(name)),
   )
-  const written = endpointOf(parts)
+  const urlEndpoint = endpointOf(parts)
   const endpoint = {
-    host: parameterValue(parameters, 'host') ?? written.host ?? nonEmpty(env['PGHOST']),
-    port: portOf(parameterValue(parameters, 'port')) ?? written.port ?? portOf(env['PGPORT']),
-    database: written.database ?? nonEmpty(env['PGDATABASE']),
+    host: parameterValue(parameters, 'host') ?? urlEndpoint.host ?? nonEmpty(env['PGHOST']),
+    port: portOf(parameterValue(parameters, 'port')) ?? urlEndpoint.port ?? portOf(env['PGPORT']),
+    database: urlEndpoint.database ?? nonEmpty(env['PGDATABASE']),
   }
   const negotiation = lastParameter('sslnegotiation')
   return {
@@ -135,8 +135,8 @@ function tlsAsReadByPg(
   const mode = parameterValue(parameters, 'sslmode')
   if (mode !== undefined) {
     const libpqCompatible = parameterValue(parameters, 'uselibpqcompat') === 'true'
-    const weaker = libpqCompatible ? ['prefer', 'require', 'verify-ca'] : ['no-verify']
-    return { libpqCompatible, verifiedByPg: mode !== 'disable' && !weaker.includes(mode) }
+    const unverifiedModes = libpqCompatible ? ['prefer', 'require', 'verify-ca'] : ['no-verify']
+    return { libpqCompatible, verifiedByPg: mode !== 'disable' && !unverifiedModes.includes(mode) }
   }
   const hasFile = ['sslrootcert', 'sslcert', 'sslkey'].some(
     (name) => parameterValue(parameters, name) !== undefined,
@@ -155,21 +155,23 @@ function tlsAsReadByPg(
  */
 function driverMismatchWarnings(parts: AddressParts, env: Environment): AddressWarning[] {
   const { path, parameters } = parts
-  const found: AddressWarning[] = []
+  const warnings: AddressWarning[] = []
   const risk = 'so other clients may use other locks'
   if (decodeURI(path) !== percentDecode(path))
-    found.push({ message: `pg does not decode every %XX in the database name, ${risk}: use PGDATABASE` })
+    warnings.push({ message: `pg does not decode every %XX in the database name, ${risk}: use PGDATABASE` })
   if (/search_path|role/i.test(env['PGOPTIONS'] ?? '') && parameterValue(parameters, 'options') === undefined)
-    found.push({ message: `PGOPTIONS is read only by pg, ${risk}: write ?options=…`, aboutSchema: true })
+    warnings.push({ message: `PGOPTIONS is read only by pg, ${risk}: write ?options=…`, aboutSchema: true })
   const user = parameterValue(parameters, 'user') ?? nonEmpty(credentialsOf(parts).user)
   if (user === undefined && (nonEmpty(env['PGUSERNAME']) ?? env['PGUSER']) !== env['PGUSER'])
-    found.push({ message: `PGUSERNAME is read only by postgres.js, ${risk}: use PGUSER` })
-  return found
+    warnings.push({ message: `PGUSERNAME is read only by postgres.js, ${risk}: use PGUSER` })
+  return warnings
 }
 
-function levelOf(parameter: Parameter | undefined): (typeof REQUIREMENT_LEVELS)[number] | undefined {
+function parseRequirementLevel(
+  parameter: Parameter | undefined,
+): (typeof REQUIREMENT_LEVELS)[number] | undefined {
   if (parameter === undefined) return undefined
-  const level = REQUIREMENT_LEVELS.find((one) => one === normaliseName(parameter.value))
+  const level = REQUIREMENT_LEVELS.find((candidate) => candidate === normaliseName(parameter.value))
   if (level !== undefined) return level
   throw new TypeError(`The value of ${parameter.label} is invalid: expected ${REQUIREMENT_LEVELS.join(', ')}`)
 }
@@ -186,8 +188,8 @@ export function parseMysqlAddress(parts: AddressParts): MysqlAddress {
   const { tls, others, warnings } = readTls(parts)
   rejectChannelBinding(others)
   const { user, password } = credentialsOf(parts)
-  const written = endpointOf(parts)
-  const endpoint = { ...written, database: written.database ?? parameterValue(others, 'database') }
+  const urlEndpoint = endpointOf(parts)
+  const endpoint = { ...urlEndpoint, database: urlEndpoint.database ?? parameterValue(others, 'database') }
   const selected = { ...endpoint, port: endpoint.port ?? DEFAULT_PORTS.mysql }
   return {
     ...{ store: 'mysql', ...endpoint, display: displayOf('mysql', endpoint), tls },
@@ -203,8 +205,8 @@ export function parseMysqlAddress(parts: AddressParts): MysqlAddress {
 }
 
 function endpointOf(parts: AddressParts): SqlEndpoint {
-  const [server, ...more] = hostsOf(parts)
-  if (more.length > 0)
+  const [server, ...extraServers] = hostsOf(parts)
+  if (extraServers.length > 0)
     throw invalidAddress('has several hosts, but locks must be stored on one server: give only the primary')
   return {
     host: nonEmpty(server?.host),

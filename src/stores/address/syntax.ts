@@ -46,7 +46,7 @@ const QUOTES = ['""', "''", '``', '\u201C\u201D', '\u2018\u2019']
  */
 const MAY_CONTAIN_AT_SIGN = /user|pass|pwd|name$|^options$|ssl|tls|socket|^host$|^path$/i
 /** Matches settings in the host list, as in .NET connection strings: `host:6380,password=…`. */
-const PAIR_IN_HOSTS = new RegExp(`,\\w*(${SECRET_NAME.source})\\w*=|,ssl=`, 'i')
+const SETTING_IN_HOST_LIST = new RegExp(`,\\w*(${SECRET_NAME.source})\\w*=|,ssl=`, 'i')
 const ENCODING_HINT = 'In a user or password write %23 for #, %2F for /, %3F for ? and %40 for @'
 
 /** Creates the error for a malformed address. `problem` completes the sentence "The address …". */
@@ -83,11 +83,11 @@ export function splitAddress(text: string): AddressParts {
   if (scheme === undefined) throw invalidAddress('must have :// after its scheme')
   const path = trimEnd(fullPath)
   const parameters = parametersOf(trimEnd(query))
-  const hasStrayAt = parameters.some(
+  const hasStrayAtSign = parameters.some(
     ({ name, raw }) => raw.includes('@') && (name.includes('@') || !MAY_CONTAIN_AT_SIGN.test(name)),
   )
-  if (hasStrayAt || path.includes('@')) throw invalidAddress(`has an @ after the host. ${ENCODING_HINT}`)
-  if (PAIR_IN_HOSTS.test(`${login ?? ''}@${hosts}`))
+  if (hasStrayAtSign || path.includes('@')) throw invalidAddress(`has an @ after the host. ${ENCODING_HINT}`)
+  if (SETTING_IN_HOST_LIST.test(`${login ?? ''}@${hosts}`))
     throw invalidAddress('has settings in its host list: write user:password@host:port?name=value')
   if (/[\r\n]/.test(path)) throw invalidAddress('contains a line break')
   const pathWasTrimmed = path !== fullPath

@@ -120,20 +120,29 @@ export function normaliseName(text: string): string {
 export function readTls(parts: AddressParts, context: TlsContext = {}): ParsedTls {
   rejectMisplacedParameters(parts)
   const { parameters } = parts
-  const known = parameters.filter(({ name }) => isTlsParameter(name))
-  const unknown = parameters.filter(({ name }) => !isTlsParameter(name) && TLS_IN_NAME.test(name))
-  const others = parameters.filter((parameter) => !known.includes(parameter) && !unknown.includes(parameter))
+  const tlsParameters = parameters.filter(({ name }) => isTlsParameter(name))
+  const unknownTlsParameters = parameters.filter(
+    ({ name }) => !isTlsParameter(name) && TLS_IN_NAME.test(name),
+  )
+  const others = parameters.filter(
+    (parameter) => !tlsParameters.includes(parameter) && !unknownTlsParameters.includes(parameter),
+  )
   // `ssl=` comes from an empty variable in a template, whereas a bare `ssl` is a flag.
-  const given = known.filter(({ raw, value }) => value.trim() !== '' || !raw.includes('='))
-  const mode = modeOf(given, context)
-  const unsupported = unknown.filter(({ value }) => !OFF_VALUES.includes(normaliseName(value)))
-  const [first] = unsupported
-  if (first !== undefined && !isDisabled(given) && !isEnforced(mode))
+  const nonEmptyParameters = tlsParameters.filter(
+    ({ raw, value }) => value.trim() !== '' || !raw.includes('='),
+  )
+  const mode = modeOf(nonEmptyParameters, context)
+  const unsupported = unknownTlsParameters.filter(({ value }) => !OFF_VALUES.includes(normaliseName(value)))
+  const [firstUnsupported] = unsupported
+  if (firstUnsupported !== undefined && !isDisabled(nonEmptyParameters) && !isEnforced(mode))
     throw invalidAddress(
-      `has ${first.label}, which Holdfast does not support: write sslmode=verify-full for TLS`,
+      `has ${firstUnsupported.label}, which Holdfast does not support: write sslmode=verify-full for TLS`,
     )
   return {
-    tls: mode === undefined ? undefined : { mode, files: filesOf(given), options: optionsOf(given) },
+    tls:
+      mode === undefined
+        ? undefined
+        : { mode, files: filesOf(nonEmptyParameters), options: optionsOf(nonEmptyParameters) },
     others,
     warnings: unsupported.map(({ label }) => `Holdfast does not support ${label}, and ignores it`),
   }
@@ -157,23 +166,23 @@ function isEnforced(mode: TlsMode | undefined): boolean {
  * parameters.
  */
 function isDisabled(parameters: readonly Parameter[]): boolean {
-  const decisive = parameters.filter(({ name }) => ['sslmode', 'usessl'].includes(normaliseName(name)))
-  return strongest(modesIn(decisive, MODE_PARAMETERS)) === 'disable'
+  const modeParameters = parameters.filter(({ name }) => ['sslmode', 'usessl'].includes(normaliseName(name)))
+  return strongestMode(modesIn(modeParameters, MODE_PARAMETERS)) === 'disable'
 }
 
 function modeOf(parameters: readonly Parameter[], context: TlsContext): TlsMode | undefined {
-  const overrides = parameters.some(({ name }) => name === 'sslmode' || name === 'ssl')
-  const inherited = overrides ? [] : modesIn(context.defaults ?? [], MODE_PARAMETERS)
-  const modes = [...modesIn(parameters, MODE_PARAMETERS), ...inherited]
+  const overridesDefaults = parameters.some(({ name }) => name === 'sslmode' || name === 'ssl')
+  const defaultModes = overridesDefaults ? [] : modesIn(context.defaults ?? [], MODE_PARAMETERS)
+  const modes = [...modesIn(parameters, MODE_PARAMETERS), ...defaultModes]
   if (parameters.some(isSystemCa)) modes.push('verify-full')
-  const isOff = isDisabled(parameters) && !isEnforced(strongest(modes)) && context.required !== true
-  if (isOff && inherited.every((mode) => mode === 'disable')) return 'disable'
-  const mode = strongest([...modes, ...modesIn(parameters, VERIFICATION_PARAMETERS)])
+  const isOff = isDisabled(parameters) && !isEnforced(strongestMode(modes)) && context.required !== true
+  if (isOff && defaultModes.every((mode) => mode === 'disable')) return 'disable'
+  const mode = strongestMode([...modes, ...modesIn(parameters, VERIFICATION_PARAMETERS)])
   const isImplied = context.required === true || Object.keys(filesOf(parameters)).length > 0
   return isImplied && !isEnforced(mode) ? 'require' : mode
 }
 
-function strongest(modes: readonly TlsMode[]): TlsMode | undefined {
+function strongestMode(modes: readonly TlsMode[]): TlsMode | undefined {
   return MODES.filter((mode) => modes.includes(mode)).at(-1)
 }
 
@@ -245,14 +254,14 @@ export function rejectMisplacedParameters({ path, parameters }: AddressParts): v
   // The path, host and database appear in the loggable `display` string, so they must not contain a secret,
   // even after a comma.
   const targets = parameters.filter(({ name }) => name === 'host' || name === 'database')
-  const displayed = [path, ...targets.map(({ value }) => value)].map((text) => text.replaceAll(',', ';'))
-  for (const text of [...displayed, ...texts])
+  const displayedTexts = [path, ...targets.map(({ value }) => value)].map((text) => text.replaceAll(',', ';'))
+  for (const text of [...displayedTexts, ...texts])
     for (const [, name = '', value = ''] of text.matchAll(MISPLACED_PAIR)) {
       const isSecurity =
         isTlsParameter(name) || TLS_IN_NAME.test(name) || normaliseName(name) === 'channelbinding'
       if (
         (isSecurity && !OFF_VALUES.includes(normaliseName(value))) ||
-        (displayed.includes(text) && SECRET_NAME.test(name))
+        (displayedTexts.includes(text) && SECRET_NAME.test(name))
       )
         throw invalidAddress(
           'has a TLS or password parameter after a wrong delimiter: write ? before the first parameter, and & (not &amp;) before the others',

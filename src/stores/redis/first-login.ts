@@ -9,9 +9,9 @@ import type { ClientAdapter } from './clients/adapter.js'
  */
 export class FirstLoginGuard {
   readonly #adapter: ClientAdapter
-  readonly #watched = new Set<Delivery>()
+  readonly #watchedDeliveries = new Set<Delivery>()
   /** Whether any operation has succeeded. */
-  #accepted = false
+  #loginAccepted = false
 
   constructor(adapter: ClientAdapter) {
     this.#adapter = adapter
@@ -22,18 +22,18 @@ export class FirstLoginGuard {
    * already being watched.
    */
   mustWatch(delivery: Delivery): boolean {
-    return !this.#accepted && !this.#watched.has(delivery)
+    return !this.#loginAccepted && !this.#watchedDeliveries.has(delivery)
   }
 
   /** Runs `execute`, but rejects early if the server rejects the password. */
   async watch<R>(delivery: Delivery, execute: () => Promise<R>): Promise<R> {
-    this.#watched.add(delivery)
+    this.#watchedDeliveries.add(delivery)
     // Start the operation first: some clients reconnect only while an operation is waiting.
     const execution = execute()
     let stop: (() => void) | undefined
     const refused = new Promise<never>((_resolve, reject) => {
       stop = this.#adapter.onLoginRefused?.((error) => {
-        if (this.#accepted) return
+        if (this.#loginAccepted) return
         const outcome = delivery.sends === 0 ? 'not-applied' : 'unknown'
         reject(new EngineError(error.message, { kind: 'refused', outcome, cause: error.cause ?? error }))
         abandon(delivery)
@@ -41,15 +41,15 @@ export class FirstLoginGuard {
     })
     try {
       const reply = await Promise.race([refused, execution])
-      this.#accepted = true
+      this.#loginAccepted = true
       return reply
     } catch (error) {
       // Some clients report that they are ready without having authenticated, so the command itself is
       // refused.
-      if (this.#accepted || !(error instanceof EngineError) || !isLoginRefusal(error)) throw error
+      if (this.#loginAccepted || !(error instanceof EngineError) || !isLoginRefusal(error)) throw error
       throw new EngineError(error.message, { kind: 'refused', outcome: error.outcome, cause: error.cause })
     } finally {
-      this.#watched.delete(delivery)
+      this.#watchedDeliveries.delete(delivery)
       stop?.()
     }
   }

@@ -53,19 +53,22 @@ export class ReplicatedGrants {
   ): Promise<R | WrongTypeReply> {
     const { replication } = this.#dependencies
     const [key = ''] = call.keys
-    const cached = replication.requirementFor(key)
-    let requirement = cached === 'unknown' ? await this.#resolveRequirement(key, delivery) : cached
+    const cachedRequirement = replication.requirementFor(key)
+    let requirement =
+      cachedRequirement === 'unknown' ? await this.#resolveRequirement(key, delivery) : cachedRequirement
     for (;;) {
-      const running = this.#runAndWait(requirement, { definition, call, delivery })
+      const pendingGrant = this.#runAndWait(requirement, { definition, call, delivery })
       // Refresh a stale count concurrently with the grant, so that it adds no round trip.
       const recount = replication.isStale(key) ? this.#recountReplicas(key) : undefined
-      const { reply, acks } = await running
+      const { reply, acks } = await pendingGrant
       if (recount === undefined || !isGranted(reply)) return reply
       const mayHaveFailedOver = await recount
-      const next = replication.requirementFor(key)
-      const isEnough = next === undefined || next === 'unknown' || next.acks <= acks
+      const newRequirement = replication.requirementFor(key)
+      const isEnough =
+        newRequirement === undefined || newRequirement === 'unknown' || newRequirement.acks <= acks
       if (delivery.abandoned || (isEnough && !mayHaveFailedOver)) return reply
-      requirement = next === 'unknown' ? await this.#resolveRequirement(key, delivery) : next
+      requirement =
+        newRequirement === 'unknown' ? await this.#resolveRequirement(key, delivery) : newRequirement
     }
   }
 
@@ -81,12 +84,13 @@ export class ReplicatedGrants {
     const { adapter, run, translateError, onDedicatedConnection } = this.#dependencies
     if (requirement === undefined) return { reply: await run(definition, call, delivery), acks: 0 }
     onDedicatedConnection()
-    const waited = await adapter.runAndWait(call, delivery, requirement).catch(translateError)
-    if (!('acks' in waited)) return { reply: waited, acks: 0 }
-    const reply = definition.decode(waited.reply)
-    if (waited.acks < requirement.acks && isGranted(reply)) this.#rejectShortfall(call, requirement, waited)
+    const waitResult = await adapter.runAndWait(call, delivery, requirement).catch(translateError)
+    if (!('acks' in waitResult)) return { reply: waitResult, acks: 0 }
+    const reply = definition.decode(waitResult.reply)
+    if (waitResult.acks < requirement.acks && isGranted(reply))
+      this.#rejectShortfall(call, requirement, waitResult)
     // If WAIT was refused and is optional, count the requirement as met so that the grant is not repeated.
-    return { reply, acks: Math.max(waited.acks, requirement.acks) }
+    return { reply, acks: Math.max(waitResult.acks, requirement.acks) }
   }
 
   /**
@@ -110,7 +114,7 @@ export class ReplicatedGrants {
    */
   #recountReplicas(key: string): Promise<boolean> {
     const { replication } = this.#dependencies
-    const counted = replication
+    const recount = replication
       .refresh(key)
       .then(() => false)
       .catch(() => replication.refresh(key).then(() => true))
@@ -119,8 +123,8 @@ export class ReplicatedGrants {
         throw new EngineError(reason, { kind: 'unavailable', outcome: 'unknown', cause: error })
       })
     // If the grant fails, this promise is never awaited. Prevent an unhandled rejection.
-    counted.catch(() => undefined)
-    return counted
+    recount.catch(() => undefined)
+    return recount
   }
 
   #rejectShortfall(

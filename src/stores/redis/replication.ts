@@ -37,8 +37,8 @@ export class ReplicaTracker {
   readonly #adapter: ClientAdapter
   readonly #clock: Clock
   readonly #commandTimeoutMs: number
-  readonly #counts = new Map<string, ReplicaCount>()
-  readonly #refreshing = new Map<string, Promise<void>>()
+  readonly #replicaCounts = new Map<string, ReplicaCount>()
+  readonly #pendingRefreshes = new Map<string, Promise<void>>()
   /**
    * Set when the server has reported that it is a replica. Grants use the dedicated connection, so they are
    * held back until the role of the client's server has been checked again.
@@ -67,7 +67,7 @@ export class ReplicaTracker {
   needsNoAcks(key: string): boolean {
     const { acks } = this.config
     if (typeof acks === 'number') return acks === 0
-    const count = this.#counts.get(this.#adapter.primaryOf(key))
+    const count = this.#replicaCounts.get(this.#adapter.primaryOf(key))
     return (
       count !== undefined &&
       requiredAcks(acks, count.replicas) === 0 &&
@@ -89,7 +89,7 @@ export class ReplicaTracker {
   #requirementByCount(key: string): AckRequirement | undefined | 'unknown' {
     const { acks } = this.config
     if (typeof acks === 'number') return this.#toRequirement(acks)
-    const count = this.#counts.get(this.#adapter.primaryOf(key))
+    const count = this.#replicaCounts.get(this.#adapter.primaryOf(key))
     return count === undefined ? 'unknown' : this.#toRequirement(requiredAcks(acks, count.replicas))
   }
 
@@ -101,7 +101,7 @@ export class ReplicaTracker {
     // needed because grants and releases use different connections, and a demoted server that lags behind
     // answers a release with "gone" instead of READONLY.
     if (isFixed && (acks === 0 || this.#adapter.cluster)) return false
-    const count = this.#counts.get(this.#adapter.primaryOf(key))
+    const count = this.#replicaCounts.get(this.#adapter.primaryOf(key))
     return count === undefined ? isFixed : this.#clock.now() >= count.freshUntilMs
   }
 
@@ -112,17 +112,17 @@ export class ReplicaTracker {
   refresh(key: string): Promise<void> {
     const primary = this.#adapter.primaryOf(key)
     const refreshing =
-      this.#refreshing.get(primary) ??
+      this.#pendingRefreshes.get(primary) ??
       this.#readReplicaCount(key, primary).finally(() => {
-        this.#refreshing.delete(primary)
+        this.#pendingRefreshes.delete(primary)
       })
-    this.#refreshing.set(primary, refreshing)
+    this.#pendingRefreshes.set(primary, refreshing)
     return refreshing
   }
 
   /** Discards the cached count for a key's primary, e.g. after too few replicas acknowledged a grant. */
   invalidate(key: string): void {
-    this.#counts.delete(this.#adapter.primaryOf(key))
+    this.#replicaCounts.delete(this.#adapter.primaryOf(key))
   }
 
   /**
@@ -166,7 +166,7 @@ export class ReplicaTracker {
       ttlMs = REFUSED_COUNT_TTL_MS
     }
     this.#mayBeReplica = false
-    this.#counts.set(primary, { replicas, freshUntilMs: this.#clock.now() + ttlMs })
+    this.#replicaCounts.set(primary, { replicas, freshUntilMs: this.#clock.now() + ttlMs })
   }
 
   #toRequirement(acks: number): AckRequirement | undefined {

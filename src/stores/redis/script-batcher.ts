@@ -25,8 +25,8 @@ export class ScriptBatcher {
   /** The batch being filled. It is sent when it is full, another script is called, or the tick ends. */
   #batch: Batch | undefined
   /** The number of batchable calls in this tick, and in the last tick that had any. */
-  #callsThisTick = 0
-  #callsLastTick = 0
+  #callCountThisTick = 0
+  #callCountLastTick = 0
 
   /** `onRefused` is called if the server rejects a batch, whose calls are then sent individually. */
   constructor(adapter: ClientAdapter, topology: Topology, onRefused: (error: unknown) => void) {
@@ -45,12 +45,12 @@ export class ScriptBatcher {
       this.#flush()
       return undefined
     }
-    this.#callsThisTick += 1
-    if (this.#callsThisTick === 1) {
+    this.#callCountThisTick += 1
+    if (this.#callCountThisTick === 1) {
       process.nextTick(this.#endTick)
       // The first call of a tick is usually the only one, so it is not delayed. If the last tick had several
       // calls, the server is probably still busy with them, and waiting costs nothing.
-      if (this.#callsLastTick < 2) return undefined
+      if (this.#callCountLastTick < 2) return undefined
     }
     return new Promise((resolve, reject) => {
       this.#add(script, new BatchedCall(this.#adapter, { call, run, resolve, reject }))
@@ -67,8 +67,8 @@ export class ScriptBatcher {
   }
 
   readonly #endTick = (): void => {
-    this.#callsLastTick = this.#callsThisTick
-    this.#callsThisTick = 0
+    this.#callCountLastTick = this.#callCountThisTick
+    this.#callCountThisTick = 0
     this.#flush()
   }
 
@@ -95,8 +95,8 @@ export class ScriptBatcher {
       keys.push(...call.keys)
       args.push(...call.args)
     }
-    const combined = { script, keys, args }
-    void this.#adapter.run<undefined>(combined, {
+    const batchCall = { script, keys, args }
+    void this.#adapter.run<undefined>(batchCall, {
       delivery,
       decode: (reply) => {
         const replies = Array.isArray(reply) ? (reply as readonly RawReply[]) : []
@@ -172,19 +172,19 @@ class BatchedCall<R> {
    * Settles the call with its element of the batch reply. Null means that the call failed or was not
    * executed; it is then sent individually to obtain the actual error.
    */
-  complete(reply: RawReply, once: boolean): void {
-    recordAtMostOnce(this.delivery, this.#isFirstSend && once)
+  complete(reply: RawReply, atMostOnce: boolean): void {
+    recordAtMostOnce(this.delivery, this.#isFirstSend && atMostOnce)
     if (reply === null) {
       recordNoEffect(this.delivery)
       if (this.#adapter.readiness === 'ready') this.sendIndividually()
-      else this.fail(connectionLostError(this.delivery.atMostOnce ? 'not-applied' : 'unknown'), once)
+      else this.fail(connectionLostError(this.delivery.atMostOnce ? 'not-applied' : 'unknown'), atMostOnce)
       return
     }
     this.#settle(({ decode }) => decode(reply))
   }
 
-  fail(error: unknown, once: boolean): void {
-    recordAtMostOnce(this.delivery, this.#isFirstSend && once)
+  fail(error: unknown, atMostOnce: boolean): void {
+    recordAtMostOnce(this.delivery, this.#isFirstSend && atMostOnce)
     this.#settle(({ failed }) => failed(error))
   }
 

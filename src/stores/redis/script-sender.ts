@@ -49,7 +49,7 @@ export class ScriptRouter {
   sharded: boolean | undefined
   readonly topology: Topology
   readonly #onReadonly: () => void
-  #probing: Promise<void> | undefined
+  #pendingProbe: Promise<void> | undefined
 
   constructor(adapter: ClientAdapter, { clock, topology, sharded, onReadonly }: ScriptRouterOptions) {
     this.adapter = adapter
@@ -82,8 +82,8 @@ export class ScriptRouter {
 
   /** Probes the servers for sharded pub/sub and sets {@link sharded}. Concurrent callers share one probe. */
   detectShardedPubSub(timeoutMs: number): Promise<void> {
-    return (this.#probing ??= this.#probeShardedPubSub(timeoutMs).finally(() => {
-      this.#probing = undefined
+    return (this.#pendingProbe ??= this.#probeShardedPubSub(timeoutMs).finally(() => {
+      this.#pendingProbe = undefined
     }))
   }
 
@@ -138,7 +138,11 @@ export class ScriptSender implements ScriptRunner {
     }
   }
 
-  async command(args: readonly string[], key: string, delivery: Delivery): Promise<RawReply | WrongTypeReply> {
+  async command(
+    args: readonly string[],
+    key: string,
+    delivery: Delivery,
+  ): Promise<RawReply | WrongTypeReply> {
     try {
       return await this.#router.adapter.command(args, key, delivery)
     } catch (error) {

@@ -33,14 +33,14 @@ export class SwitchoverFallback {
   readonly #replication: ReplicaTracker | undefined
 
   constructor(router: ScriptRouter, { clientRunner, replication, commandTimeoutMs }: SwitchoverOptions) {
-    const noReplicas = { acks: 0, timeoutMs: 1, responseTimeoutMs: commandTimeoutMs }
+    const noAcksRequired = { acks: 0, timeoutMs: 1, responseTimeoutMs: commandTimeoutMs }
     this.#clientRunner = clientRunner
     this.#replication = replication
     this.#dedicatedRunner = new ScriptSender(router, {
       canUseClientConnection: () => false,
       run: ({ decode }, call, delivery) =>
         router.adapter
-          .runAndWait(call, delivery, noReplicas)
+          .runAndWait(call, delivery, noAcksRequired)
           .then(({ reply }) => decode(reply), router.translateError),
     })
   }

@@ -41,7 +41,7 @@ export class Topology {
    * may lead to a proxy.
    */
   #lastProbe: { readonly endpoint: EndpointKind; readonly generation: number } | undefined
-  #probing: Promise<void> | undefined
+  #pendingProbe: Promise<void> | undefined
   #started = false
 
   constructor(adapter: ClientAdapter, batching: Batching, commandTimeoutMs: number) {
@@ -64,7 +64,7 @@ export class Topology {
 
   /** Whether the current connection must be probed before names can share a script call. */
   get needsProbe(): boolean {
-    return this.#batching === 'auto' && !this.#enforcesSlots && !this.#isCurrent()
+    return this.#batching === 'auto' && !this.#enforcesSlots && !this.#isProbeCurrent()
   }
 
   /** Starts the first probe, so that its reply arrives before the reply to the first command. */
@@ -103,21 +103,21 @@ export class Topology {
    * Identifies the endpoint with INFO. Concurrent callers share one command. Rejects only with `EngineError`.
    */
   probe(): Promise<void> {
-    return (this.#probing ??= this.#readEndpoint().finally(() => {
-      this.#probing = undefined
+    return (this.#pendingProbe ??= this.#readEndpoint().finally(() => {
+      this.#pendingProbe = undefined
     }))
   }
 
   /** Rejects with `EngineError` if SCAN on the client's primaries would silently miss keys. */
   async checkScan(): Promise<void> {
     if (this.#adapter.cluster || this.#batching === 'on') return
-    if (!this.#isCurrent()) await this.probe()
+    if (!this.#isProbeCurrent()) await this.probe()
     const endpoint = this.#lastProbe?.endpoint
     if (endpoint === 'proxy' || (endpoint === 'cluster' && (await this.#hasSeveralShards())))
       throw new EngineError(PARTIAL_SCAN_MESSAGE, { kind: 'refused', outcome: 'not-applied' })
   }
 
-  #isCurrent(): boolean {
+  #isProbeCurrent(): boolean {
     return this.#lastProbe !== undefined && this.#lastProbe.generation === this.#generation()
   }
 

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest'
 import type { KeySnapshot } from '../../../src/engine/operations.js'
 import {
   ABSENT,
-  differences,
+  findDifferences,
   addNotification,
   toObservation,
   NO_NOTIFICATIONS,
@@ -19,7 +19,7 @@ const notified = (...events: string[]): NotificationSummary =>
   events.reduce(addNotification, NO_NOTIFICATIONS)
 /** Describes the changes between a snapshot taken at 1,000 ms and one taken at 2,000 ms. */
 const changesBetween = (before: KeySnapshot, after: KeySnapshot, ...events: string[]): string[] =>
-  differences(toObservation(before, 1_000, 1_010), {
+  findDifferences(toObservation(before, 1_000, 1_010), {
     snapshot: after,
     notified: notified(...events),
     receivedAtMs: 2_000,

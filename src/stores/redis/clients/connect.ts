@@ -130,7 +130,7 @@ export async function connectTo(
 ): Promise<OwnedClient> {
   const address = parseAddressOf(url, 'redis')
   checkCertificates(address.tls)
-  let unsupported: UnsupportedAddressError | undefined
+  let unsupportedError: UnsupportedAddressError | undefined
   for (const { name, open } of LIBRARIES) {
     const library = await loadPackage(name).catch((error: unknown) => {
       throw createLoadError(name, error)
@@ -140,10 +140,10 @@ export async function connectTo(
       return await connectWithRetry((handshake) => open(library as never, address, handshake), timeoutMs)
     } catch (error) {
       if (!(error instanceof UnsupportedAddressError)) throw await withDiagnosis(error, address)
-      unsupported ??= error
+      unsupportedError ??= error
     }
   }
-  if (unsupported !== undefined) throw unsupported
+  if (unsupportedError !== undefined) throw unsupportedError
   const names = LIBRARIES.map(({ name }) => `'${name}'`).join(', ')
   throw new TypeError(
     `Holdfast.connect() found no Redis client library: install one of ${names}. ` +
@@ -174,7 +174,7 @@ async function connectWithRetry(open: OpenClient, timeoutMs: number): Promise<Ow
   const deadlineMs = systemClock.now() + timeoutMs
   let reason: unknown
   for (let backoffMs = INITIAL_BACKOFF_MS; ; backoffMs = Math.min(2 * backoffMs, MAX_BACKOFF_MS)) {
-    const result = await negotiate(open, deadlineMs)
+    const result = await negotiateHandshake(open, deadlineMs)
     if ('client' in result) return result
     // If the deadline interrupts an attempt, the previous attempt's error is the more informative one.
     reason = result.reported ?? reason ?? result.error
@@ -189,20 +189,23 @@ async function connectWithRetry(open: OpenClient, timeoutMs: number): Promise<Ow
 }
 
 /** Connects with the full handshake, or with the minimal one if only that works. */
-async function negotiate(open: OpenClient, deadlineMs: number): Promise<OwnedClient | FailedAttempt> {
-  const first = await attempt(open('full'), deadlineMs)
-  if ('client' in first || !first.blamesHandshake) return first
-  const minimal = await attempt(open('minimal'), deadlineMs)
-  if (!('client' in minimal)) return minimal
+async function negotiateHandshake(
+  open: OpenClient,
+  deadlineMs: number,
+): Promise<OwnedClient | FailedAttempt> {
+  const fullAttempt = await tryConnect(open('full'), deadlineMs)
+  if ('client' in fullAttempt || !fullAttempt.blamesHandshake) return fullAttempt
+  const minimalAttempt = await tryConnect(open('minimal'), deadlineMs)
+  if (!('client' in minimalAttempt)) return minimalAttempt
   // Retry the full handshake: a load balancer also closes connections until its server has started, so the
   // first failure may have been a coincidence.
-  const second = await attempt(open('full'), deadlineMs)
-  if (!('client' in second)) return minimal
-  await minimal.close()
-  return second
+  const fullRetry = await tryConnect(open('full'), deadlineMs)
+  if (!('client' in fullRetry)) return minimalAttempt
+  await minimalAttempt.close()
+  return fullRetry
 }
 
-async function attempt(pending: PendingClient, deadlineMs: number): Promise<OwnedClient | FailedAttempt> {
+async function tryConnect(pending: PendingClient, deadlineMs: number): Promise<OwnedClient | FailedAttempt> {
   const { client, errors } = pending
   try {
     const remainingMs = Math.max(Math.ceil(deadlineMs - systemClock.now()), 1)

@@ -10,9 +10,9 @@ import { nodeRedisSubscriberFrom } from './node-redis/subscriber.js'
 import { NodeRedisAdapter } from './node-redis/adapter.js'
 import type { ClientAdapter, SubscriberEvents, SubscriberAdapter } from './adapter.js'
 
-const EXPECTED =
+const SUPPORTED_CLIENTS_TEXT =
   'a client of ioredis 5 or 6, of node-redis (the package redis) 5 or 6, of valkey-glide 2, iovalkey or @redis/client, or a pool of pg, postgres or mysql2'
-const EXPECTED_SUBSCRIBER = 'a client of ioredis 5 or 6, or of node-redis (the package redis) 5 or 6'
+const SUPPORTED_SUBSCRIBERS_TEXT = 'a client of ioredis 5 or 6, or of node-redis (the package redis) 5 or 6'
 const GLIDE_HINT =
   "A valkey-glide client cannot be the subscriber, because it delivers messages only to the code that created it: leave `subscriber` at 'auto', or pass an ioredis or node-redis client"
 
@@ -33,7 +33,7 @@ export function createAdapter(client: unknown, clock: Clock = systemClock): Clie
     if (isSupportedNodeRedis(client)) return new NodeRedisAdapter(client, now)
     if (isGlide(client)) return new GlideAdapter(client, now)
   }
-  throw new TypeError(`Expected ${EXPECTED}, got ${describe(client)}`)
+  throw new TypeError(`Expected ${SUPPORTED_CLIENTS_TEXT}, got ${describeUnsupportedClient(client)}`)
 }
 
 /** Whether {@link createAdapter} supports this client. */
@@ -53,7 +53,9 @@ export function subscriberFrom(client: unknown, events: SubscriberEvents): Subsc
     if (isSupportedNodeRedis(client) && isSingle(client)) return nodeRedisSubscriberFrom(client, events)
   }
   if (isObject(client) && isGlide(client)) throw new TypeError(GLIDE_HINT)
-  throw new TypeError(`Expected ${EXPECTED_SUBSCRIBER} as subscriber, got ${describe(client)}`)
+  throw new TypeError(
+    `Expected ${SUPPORTED_SUBSCRIBERS_TEXT} as subscriber, got ${describeUnsupportedClient(client)}`,
+  )
 }
 
 function isSupportedNodeRedis(client: object): client is AnyNodeRedis {
@@ -64,7 +66,7 @@ function isObject(value: unknown): value is object {
   return (typeof value === 'object' && value !== null) || typeof value === 'function'
 }
 
-function describe(value: unknown): string {
+function describeUnsupportedClient(value: unknown): string {
   if (value instanceof Promise) return 'a promise: await it first'
   if (typeof value === 'string') return 'a string: to connect to an address, use Holdfast.connect()'
   if (typeof value === 'function') return 'a function or class: pass an instance'

@@ -12,7 +12,7 @@ import { withTimeout } from '../../../util/timeouts.js'
  * connection.
  */
 const PROBE_TIMEOUT_MS = 1_000
-const SILENT = 'connected, but silent'
+const NO_REPLY_REASON = 'connected, but silent'
 
 /** Sends a command on a connection that has already logged in. */
 type SendCommand = (args: readonly string[]) => Promise<RespReply>
@@ -28,8 +28,8 @@ export async function diagnoseConnection(address: RedisAddress): Promise<string 
   // The password must not go to a server that the client never contacted.
   if (address.kind === 'server' && address.redirected) return undefined
   const reasons = await Promise.all(address.hosts.map((host) => diagnoseHost(host, address)))
-  const distinct = [...new Set(reasons.filter((reason) => reason !== undefined))]
-  return distinct.length === 0 ? undefined : withAdvice(distinct.join(', '))
+  const distinctReasons = [...new Set(reasons.filter((reason) => reason !== undefined))]
+  return distinctReasons.length === 0 ? undefined : withAdvice(distinctReasons.join(', '))
 }
 
 async function diagnoseHost(host: Host, address: RedisAddress): Promise<string | undefined> {
@@ -83,7 +83,7 @@ async function probeServer(
     const address = `${host}:${String(port)}`
     // If the connection is still open and there was no error reply, the probe must have timed out.
     const isSilent = connection.isOpen && !(error instanceof ReplyError)
-    const reason = isSilent ? SILENT : connectionErrorOf(error).message
+    const reason = isSilent ? NO_REPLY_REASON : connectionErrorOf(error).message
     return reason.includes(address) ? reason : `${address}: ${reason}`
   } finally {
     connection.close()

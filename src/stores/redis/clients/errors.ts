@@ -32,7 +32,7 @@ const REPLY_CODE = /^-?([A-Z]+) /
  * reply.
  */
 const WRAPPED_CODE = /@user_script: ?\d+: -?([A-Z]+) /
-const IN_SCRIPT = /user_script|Error running script|failure in script| script: [0-9a-f]{40}/
+const SCRIPT_ERROR_PATTERN = /user_script|Error running script|failure in script| script: [0-9a-f]{40}/
 /**
  * Matches the script's SHA and line number in an error message, which mean nothing to users. They precede the
  * message before Redis 7, and follow it in later versions.
@@ -50,9 +50,9 @@ const TOO_MANY_REDIRECTIONS = /^Too many Cluster redirections\. Last error: (?:\
  */
 const SLOT_MIGRATING = /access a non local key|undeclared keys were accessed during rehashing/
 /** Matches the errors with which proxies and managed services reject commands that they do not forward. */
-const UNSUPPORTED = /unsupported|not supported|not allowed|disabled/i
+const UNSUPPORTED_COMMAND_PATTERN = /unsupported|not supported|not allowed|disabled/i
 const TOO_MANY_CLIENTS = /^ERR max number of clients/
-const SUBSCRIBER_ONLY = /only \(P\|S\)SUBSCRIBE|only \(P\)SUBSCRIBE/
+const SUBSCRIBER_MODE_PATTERN = /only \(P\|S\)SUBSCRIBE|only \(P\)SUBSCRIBE/
 
 const RETRYABLE_CODES: ReadonlySet<string> = new Set([
   ...['LOADING', 'BUSY', 'READONLY', 'MASTERDOWN', 'OOM', 'MISCONF', 'NOREPLICAS'],
@@ -63,7 +63,7 @@ const RETRYABLE_CODES: ReadonlySet<string> = new Set([
 const REJECTED_BEFORE_WRITE: ReadonlySet<string> = new Set(['READONLY', 'OOM', 'MISCONF', 'NOREPLICAS'])
 
 /** The exact messages with which clients reject a command without having sent it. */
-const NEVER_SENT: ReadonlyMap<string, AdapterErrorKind> = new Map([
+const KIND_BY_UNSENT_MESSAGE: ReadonlyMap<string, AdapterErrorKind> = new Map([
   // ioredis
   ["Stream isn't writeable and enableOfflineQueue options is false", 'connection'],
   ['Command cannot be queued during a connection handoff because enableOfflineQueue is false', 'connection'],
@@ -116,7 +116,7 @@ export function toWaitError(call: FailedCall): AdapterError {
     kind !== 'refused' ||
     isPermissionError(message) ||
     isUnknownCommand(message) ||
-    UNSUPPORTED.test(message)
+    UNSUPPORTED_COMMAND_PATTERN.test(message)
   )
     return error
   return new AdapterError(message, { kind: 'unavailable', outcome, cause })
@@ -138,18 +138,18 @@ export function isUnknownCommand(message: string): boolean {
 }
 
 /** Creates the error for a `QUEUED` reply, which means that the user left a MULTI open on the connection. */
-export function queuedInTransaction(): AdapterError {
+export function queuedInTransactionError(): AdapterError {
   return new AdapterError(QUEUED_HINT, { kind: 'refused', outcome: 'unknown' })
 }
 
 /** Creates the error for a call that the caller abandoned before it was sent. */
-export function abandonedCall(sameConnection: boolean, cause?: unknown): AdapterError {
+export function abandonedCallError(sameConnection: boolean, cause?: unknown): AdapterError {
   const outcome = sameConnection ? 'not-applied' : 'unknown'
   return new AdapterError('The call was abandoned before it was sent', { kind: 'abandoned', outcome, cause })
 }
 
 /** Creates the error for a call that was not sent because the client has no connection to the node. */
-export function noConnection(address: string): AdapterError {
+export function notConnectedError(address: string): AdapterError {
   return new AdapterError(`The client is not connected to ${address}`, {
     kind: 'connection',
     outcome: 'not-applied',
@@ -157,14 +157,14 @@ export function noConnection(address: string): AdapterError {
 }
 
 /** Creates the error for a call on a closed subscriber. */
-export function subscriberClosed(): AdapterError {
+export function subscriberClosedError(): AdapterError {
   return new AdapterError('The subscriber is closed', { kind: 'closed', outcome: 'not-applied' })
 }
 
 function clientFailure(error: unknown): AdapterError {
   const original = messageOf(error)
   const message = NOT_CONNECTED.test(original) ? withAdvice(original.trim()) : original
-  const kind = NEVER_SENT.get(message)
+  const kind = KIND_BY_UNSENT_MESSAGE.get(message)
   if (kind !== undefined) return new AdapterError(message, { kind, outcome: 'not-applied', cause: error })
   return new AdapterError(
     message === '' ? 'The client rejected the command without giving a reason' : message,
@@ -178,7 +178,7 @@ function clientFailure(error: unknown): AdapterError {
 
 function serverFailure(code: string, { error, sameConnection, cluster }: FailedCall): AdapterError {
   const message = messageOf(error)
-  const mayHaveWritten = IN_SCRIPT.test(message) && !REJECTED_BEFORE_WRITE.has(code)
+  const mayHaveWritten = SCRIPT_ERROR_PATTERN.test(message) && !REJECTED_BEFORE_WRITE.has(code)
   const outcome = sameConnection && !mayHaveWritten ? 'not-applied' : 'unknown'
   return new AdapterError(withHint(code, message.replace(SCRIPT_LOCATION, ''), cluster), {
     kind: kindOf(code, message, cluster),
@@ -194,7 +194,7 @@ function kindOf(code: string, message: string, cluster: boolean): AdapterErrorKi
 }
 
 function withHint(code: string, message: string, cluster: boolean): string {
-  if (SUBSCRIBER_ONLY.test(message)) return `${message} (${SUBSCRIBER_HINT})`
+  if (SUBSCRIBER_MODE_PATTERN.test(message)) return `${message} (${SUBSCRIBER_HINT})`
   if (code === 'NOAUTH' || code === 'WRONGPASS') return withAdvice(message)
   return !cluster && isRedirection(code) ? `${message} (${CLUSTER_HINT})` : message
 }

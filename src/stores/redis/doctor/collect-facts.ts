@@ -39,11 +39,13 @@ export async function collectFacts(
     settings: adapter.harmfulSettings(),
     shardedPubSub,
   }
-  const down =
+  const downReason =
     (await waitUntilReady(adapter, request.timeoutMs)) ??
     (await discoverPrimaries(adapter, request.timeoutMs))
-  if (down !== undefined) {
-    const unreachable = adapter.primaries().map((address): UnavailableServer => ({ address, down }))
+  if (downReason !== undefined) {
+    const unreachable = adapter
+      .primaries()
+      .map((address): UnavailableServer => ({ address, down: downReason }))
     return { ...clientFacts, subscriber: undefined, primaries: unreachable }
   }
   const sharded = await usesShardedPubSub(engine, request.timeoutMs)
@@ -124,8 +126,8 @@ async function usesShardedPubSub(
 function findProbeNames(adapter: ClientAdapter, { probeName }: FactsRequest): ReadonlyMap<string, string> {
   const primaries = new Set(adapter.primaries())
   const names = new Map<string, string>()
-  const [only = ''] = primaries
-  if (!adapter.cluster || primaries.size === 1) return names.set(only, probeName(0))
+  const [firstPrimary = ''] = primaries
+  if (!adapter.cluster || primaries.size === 1) return names.set(firstPrimary, probeName(0))
   for (let n = 0; n < MAX_NAME_ATTEMPTS && names.size < primaries.size; n += 1) {
     const name = probeName(n)
     const address = adapter.primaryOf(name)

@@ -86,12 +86,12 @@ async function collectVerdicts(
 ): Promise<ProbeResult<Verdicts>> {
   const verdicts = await runProbes(query, buildProbes(options))
   if ('why' in verdicts) return verdicts
-  const creators = requiredCommands(options.objects).filter(createsKey)
+  const keyCreatingCommands = requiredCommands(options.objects).filter(createsKey)
   const canCleanUp = ['set', 'del'].every(
     (command) => verdicts.value.get(keyProbeId(command, options.name)) === 'allowed',
   )
-  if (creators.length === 0 || !canCleanUp) return verdicts
-  const creatorVerdicts = await runProbes(query, keyCreatingProbes(creators, options.name))
+  if (keyCreatingCommands.length === 0 || !canCleanUp) return verdicts
+  const creatorVerdicts = await runProbes(query, keyCreatingProbes(keyCreatingCommands, options.name))
   return 'why' in creatorVerdicts
     ? creatorVerdicts
     : { value: new Map([...verdicts.value, ...creatorVerdicts.value]) }
@@ -142,11 +142,11 @@ function findMissingPermissions(object: ObjectKind, name: string, verdicts: Verd
     KEY_PROBE_COMMANDS.some((command) => verdicts.get(keyProbeId(command, key)) === 'key')
   const isChannelDenied = (channel: string): boolean =>
     ['channel', 'command'].includes(verdicts.get(channelProbeId(channel)) ?? '')
-  const all = [{ pattern: USER_NAMES_PLACEHOLDER, forName: (key: string) => key }, ...keys]
+  const requiredKeys = [{ pattern: USER_NAMES_PLACEHOLDER, forName: (key: string) => key }, ...keys]
   return {
     object,
     commands: commands.filter((command) => verdicts.get(command) === 'command'),
-    keys: all.filter(({ forName }) => isKeyDenied(forName(name))).map(({ pattern }) => pattern),
+    keys: requiredKeys.filter(({ forName }) => isKeyDenied(forName(name))).map(({ pattern }) => pattern),
     channels: channels.filter(({ forName }) => isChannelDenied(forName(name))).map(({ pattern }) => pattern),
   }
 }

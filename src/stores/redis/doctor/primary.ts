@@ -109,8 +109,8 @@ async function findUnknownCommands(
   const reply = await query('COMMAND', 'INFO', ...commands)
   if ('why' in reply) return reply
   if (!Array.isArray(reply.value)) return { why: 'the reply to COMMAND INFO is not a list' }
-  const known = reply.value as readonly RawReply[]
-  return { value: commands.filter((_, i) => isEmpty(known[i] ?? null)) }
+  const commandEntries = reply.value as readonly RawReply[]
+  return { value: commands.filter((_, i) => isEmpty(commandEntries[i] ?? null)) }
 }
 
 /**
@@ -123,9 +123,13 @@ function mergeMissingCommands(
   permissions: ProbeResult<PermissionReport>,
 ): PrimaryFacts['missingCommands'] {
   if ('why' in unknownCommands && 'why' in permissions) return unknownCommands
-  const probed = 'value' in permissions ? permissions.value.missingCommands : []
-  const all = new Set(['value' in unknownCommands ? unknownCommands.value : [], probed].flat())
-  return { value: new Map([...all].map((command) => [command, objectsRequiring(command, objects)])) }
+  const missingInProbes = 'value' in permissions ? permissions.value.missingCommands : []
+  const missingCommands = new Set(
+    ['value' in unknownCommands ? unknownCommands.value : [], missingInProbes].flat(),
+  )
+  return {
+    value: new Map([...missingCommands].map((command) => [command, objectsRequiring(command, objects)])),
+  }
 }
 
 function isEmpty(entry: RawReply): boolean {
@@ -133,8 +137,8 @@ function isEmpty(entry: RawReply): boolean {
 }
 
 function objectsRequiring(command: string, objects: readonly ObjectKind[]): readonly ObjectKind[] {
-  const requiring = objects.filter((object) => ACL_REQUIREMENTS[object].commands.includes(command))
-  return requiring.length > 0 ? requiring : objects
+  const dependentObjects = objects.filter((object) => ACL_REQUIREMENTS[object].commands.includes(command))
+  return dependentObjects.length > 0 ? dependentObjects : objects
 }
 
 function toFields(reply: ProbeResult<RawReply>): ProbeResult<InfoFields> {

@@ -45,11 +45,11 @@ export const USER_NAMES_PLACEHOLDER = '<your names>'
 /** A well-formed owner id that no real client has. */
 const PROBE_OWNER = '00000000-0000-0000-0000-000000000000:0'
 
-const TOMBSTONE: DerivedName = {
+const TOMBSTONE_KEY: DerivedName = {
   pattern: 'redisson_unlock_latch:*',
   forName: (name) => lockTombstoneKey(name, PROBE_OWNER),
 }
-const REQUEST: DerivedName = {
+const REQUEST_RECORD_KEY: DerivedName = {
   pattern: 'holdfast_request:*',
   forName: (name) => requestKey(name, PROBE_OWNER),
 }
@@ -61,14 +61,18 @@ const FAIR_CHANNEL: DerivedName = {
 const SEMAPHORE_CHANNEL: DerivedName = { pattern: 'redisson_sc:*', forName: semaphoreChannel }
 
 const LOCK_COMMANDS = commandList('del exists hdel hexists hget hgetall hscan hset pexpire pttl set')
-const LOCK: AclRequirements = { commands: LOCK_COMMANDS, keys: [TOMBSTONE], channels: [LOCK_CHANNEL] }
+const LOCK_REQUIREMENTS: AclRequirements = {
+  commands: LOCK_COMMANDS,
+  keys: [TOMBSTONE_KEY],
+  channels: [LOCK_CHANNEL],
+}
 
 /** The ACL requirements of each kind of object, keyed by the name of its factory method. */
 export const ACL_REQUIREMENTS: Readonly<Record<ObjectKind, AclRequirements>> = {
-  lock: LOCK,
-  multiLock: LOCK,
-  spinLock: { ...LOCK, channels: [] },
-  redLock: { ...LOCK, commands: [...LOCK_COMMANDS, 'info'] },
+  lock: LOCK_REQUIREMENTS,
+  multiLock: LOCK_REQUIREMENTS,
+  spinLock: { ...LOCK_REQUIREMENTS, channels: [] },
+  redLock: { ...LOCK_REQUIREMENTS, commands: [...LOCK_COMMANDS, 'info'] },
   fairLock: {
     commands: [
       ...LOCK_COMMANDS,
@@ -77,21 +81,21 @@ export const ACL_REQUIREMENTS: Readonly<Record<ObjectKind, AclRequirements>> = {
       ),
     ],
     keys: [
-      TOMBSTONE,
+      TOMBSTONE_KEY,
       { pattern: 'redisson_lock_queue:*', forName: fairQueueKey },
       { pattern: 'redisson_lock_timeout:*', forName: fairDeadlinesKey },
     ],
     channels: [FAIR_CHANNEL],
   },
   fencedLock: {
-    ...LOCK,
+    ...LOCK_REQUIREMENTS,
     commands: [...LOCK_COMMANDS, ...commandList('get incr')],
-    keys: [TOMBSTONE, { pattern: 'redisson_lock_token:*', forName: fencingTokenKey }],
+    keys: [TOMBSTONE_KEY, { pattern: 'redisson_lock_token:*', forName: fencingTokenKey }],
   },
   readWriteLock: {
     commands: [...LOCK_COMMANDS, ...commandList('hlen hmget hrandfield')],
     keys: [
-      TOMBSTONE,
+      TOMBSTONE_KEY,
       {
         pattern: '*:rwlock_timeout:*',
         forName: (name) => suffixedName(name, `${PROBE_OWNER}:rwlock_timeout:1`),
@@ -108,19 +112,19 @@ export const ACL_REQUIREMENTS: Readonly<Record<ObjectKind, AclRequirements>> = {
   },
   semaphore: {
     commands: commandList('decrby del get incrby pexpire set'),
-    keys: [REQUEST],
+    keys: [REQUEST_RECORD_KEY],
     channels: [SEMAPHORE_CHANNEL],
   },
   permitSemaphore: {
     commands: commandList(
       'decrby del exists get incrby persist pexpire pttl set time zadd zcard zcount zrange zrangebyscore zrem zscore',
     ),
-    keys: [TOMBSTONE, REQUEST, { pattern: '*:timeout', forName: permitLeasesKey }],
+    keys: [TOMBSTONE_KEY, REQUEST_RECORD_KEY, { pattern: '*:timeout', forName: permitLeasesKey }],
     channels: [SEMAPHORE_CHANNEL],
   },
   countDownLatch: {
     commands: commandList('decr del get hget hincrby hmget hset incr pexpire set'),
-    keys: [REQUEST],
+    keys: [REQUEST_RECORD_KEY],
     channels: [{ pattern: 'redisson_countdownlatch__channel__*', forName: latchChannel }],
   },
   watch: {

@@ -70,8 +70,8 @@ export const fairHandlers: Handlers<FairOperation, [ScriptRunner, Delivery], tru
       keepMs,
       nowMs: runner.now(),
     }
-    const combined = runner.send(scripts.fairRelease, args, delivery)
-    if (!runner.cluster) return combined
+    const pendingReply = runner.send(scripts.fairRelease, args, delivery)
+    if (!runner.cluster) return pendingReply
     // During slot migration the queue keys, which do not exist without waiters, make the script fail. Release
     // the lock as a plain lock instead; fair waiters subscribe to its channel too.
     const release = (fallback: TombstoneArgs): Promise<ReleaseReply> =>
@@ -80,7 +80,7 @@ export const fairHandlers: Handlers<FairOperation, [ScriptRunner, Delivery], tru
         { ...publishArgs(name, runner), lock: name, owner, keepMs, ...fallback },
         delivery,
       )
-    return combined.catch((error: unknown) =>
+    return pendingReply.catch((error: unknown) =>
       releaseDuringMigration(error, {
         tombstoneArgs,
         release,
@@ -90,13 +90,13 @@ export const fairHandlers: Handlers<FairOperation, [ScriptRunner, Delivery], tru
   },
   'fair.force': ({ name, owners }, runner, delivery) => {
     const forceArgs = { ...publishArgs(name, runner), owners }
-    const combined = runner.send(
+    const pendingReply = runner.send(
       scripts.fairForce,
       { ...keysOf(name), ...forceArgs, nowMs: runner.now() },
       delivery,
     )
-    if (!runner.cluster) return combined
-    return combined.catch((error: unknown) => {
+    if (!runner.cluster) return pendingReply
+    return pendingReply.catch((error: unknown) => {
       if (!isSlotMigrationError(error, runner)) throw error
       return runner.send(scripts.lockForce, { lock: name, ...forceArgs }, delivery)
     })

@@ -29,7 +29,7 @@ export const fencedHandlers: Handlers<FencedOperation, [ScriptRunner, Delivery],
     const attempt = runner.send(scripts.fencedAcquire, args, delivery)
     const inspect = (): Promise<InspectReply> => inspectLock(name, runner)
     const reply = await (count > 1 ? attempt : withBusyFallback(attempt, runner, { owner, inspect }))
-    if (reply.outcome === 'badToken') return badToken(name)
+    if (reply.outcome === 'badToken') return badTokenReply(name)
     return reply.outcome === 'granted' ? { outcome: 'granted', token: Number(reply.token) } : reply
   },
   'fenced.pass': async (
@@ -40,7 +40,7 @@ export const fencedHandlers: Handlers<FencedOperation, [ScriptRunner, Delivery],
     const keys = { lock: name, tombstone: lockTombstoneKey(name, nextOwner), token: fencingTokenKey(name) }
     const args = { ...keys, reservation: reservationKey('lock', name), owner, nextOwner, leaseMs, waitedMs }
     const reply = await runner.send(scripts.fencedPass, args, delivery)
-    if (reply.outcome === 'badToken') return badToken(name)
+    if (reply.outcome === 'badToken') return badTokenReply(name)
     return reply.outcome === 'granted' ? { outcome: 'granted', token: Number(reply.token) } : reply
   },
   'fenced.raise': async ({ name, floor }, runner, delivery) =>
@@ -58,9 +58,9 @@ export const fencedHandlers: Handlers<FencedOperation, [ScriptRunner, Delivery],
 }
 
 function toTokenReply(name: string, reply: scripts.FencedTokenReply | WrongTypeReply): FencedTokenReply {
-  return reply.outcome === 'known' ? { outcome: 'known', token: Number(reply.token) } : badToken(name)
+  return reply.outcome === 'known' ? { outcome: 'known', token: Number(reply.token) } : badTokenReply(name)
 }
 
-function badToken(name: string): BadTokenReply {
+function badTokenReply(name: string): BadTokenReply {
   return { outcome: 'badToken', key: fencingTokenKey(name) }
 }

@@ -13,7 +13,7 @@ import { readWriteHandlers } from './read-write.js'
 import type { ScriptRunner } from './script-runner.js'
 
 const MAX_ENTRIES = 100
-const NONE: DescribeLockReply = { outcome: 'none' }
+const NO_LOCK_REPLY: DescribeLockReply = { outcome: 'none' }
 
 /**
  * The handler that describes one key for a lock listing: it detects the kind of lock, then reads its holders.
@@ -42,20 +42,20 @@ export const listHandlers: Handlers<ListLocksOperation, [ScriptRunner, Delivery]
       case 'number':
         return describePermits(name, runner)
       default:
-        return NONE
+        return NO_LOCK_REPLY
     }
   },
 }
 
 async function describeLock(name: string, runner: ScriptRunner): Promise<DescribeLockReply> {
-  const inspecting = lockHandlers['lock.inspect']({ op: 'lock.inspect', name }, runner, newDelivery())
+  const pendingInspection = lockHandlers['lock.inspect']({ op: 'lock.inspect', name }, runner, newDelivery())
   // Ignore errors: a user who has no fair locks may lack the permission to read their queues.
-  const readingQueue = runner
+  const pendingQueue = runner
     .routedTo(name)
     .send(scripts.listQueue, { queue: fairQueueKey(name), limit: MAX_ENTRIES }, newDelivery())
     .catch(() => undefined)
-  const reply = toListReply('lock', await inspecting)
-  const queueReply = await readingQueue
+  const reply = toListReply('lock', await pendingInspection)
+  const queueReply = await pendingQueue
   const queue = queueReply !== undefined && 'owners' in queueReply ? queueReply.owners : []
   return reply.outcome === 'none' || queue.length === 0 ? reply : { ...reply, type: 'fair', queue }
 }
@@ -64,7 +64,7 @@ async function describePermits(name: string, runner: ScriptRunner): Promise<Desc
   const nowMs = runner.now()
   const args = { leases: permitLeasesKey(name), nowMs, limit: MAX_ENTRIES }
   const reply = await runner.routedTo(name).send(scripts.listPermits, args, newDelivery())
-  if (reply.outcome !== 'held') return NONE
+  if (reply.outcome !== 'held') return NO_LOCK_REPLY
   const holders = new Map(reply.ids.map((id) => [id, 1]))
   return {
     outcome: 'held',
@@ -76,5 +76,5 @@ async function describePermits(name: string, runner: ScriptRunner): Promise<Desc
 }
 
 function toListReply(type: 'lock' | 'read' | 'write' | 'mutex', state: InspectReply): DescribeLockReply {
-  return state.outcome === 'held' ? { ...state, type, queue: [] } : NONE
+  return state.outcome === 'held' ? { ...state, type, queue: [] } : NO_LOCK_REPLY
 }

@@ -31,9 +31,10 @@ export const mutexHandlers: Handlers<MutexOperation, [ScriptRunner, Delivery], t
     })
   },
   'mutex.release': (operation, runner, delivery) => {
-    const native = operation.tombstoneMs === 0 ? releaseNatively(operation, runner, delivery) : undefined
-    if (native === undefined) return releaseByScript(operation, runner, delivery)
-    return native.then((result) =>
+    const nativeResult =
+      operation.tombstoneMs === 0 ? releaseNatively(operation, runner, delivery) : undefined
+    if (nativeResult === undefined) return releaseByScript(operation, runner, delivery)
+    return nativeResult.then((result) =>
       result === undefined
         ? releaseByScript(operation, runner, delivery)
         : { outcome: result.published ? 'released' : 'unannounced' },
@@ -48,15 +49,15 @@ export const mutexHandlers: Handlers<MutexOperation, [ScriptRunner, Delivery], t
     const [owner] = owners
     if (owner === undefined) return Promise.resolve({ outcome: 'none' })
     const args = { mutex: name, owner, channel: mutexChannel(name), publish: runner.publish }
-    const byScript = (): Promise<ForceReply> => runner.send(scripts.mutexForce, args, delivery)
-    const native = runner.nativeCommands.delete(
+    const forceByScript = (): Promise<ForceReply> => runner.send(scripts.mutexForce, args, delivery)
+    const nativeResult = runner.nativeCommands.delete(
       { key: name, value: owner },
       publishCommand(name, runner),
       delivery,
     )
-    if (native === undefined) return byScript()
-    return native.then((result) =>
-      result === undefined ? byScript() : { outcome: result.published ? 'freed' : 'unannounced' },
+    if (nativeResult === undefined) return forceByScript()
+    return nativeResult.then((result) =>
+      result === undefined ? forceByScript() : { outcome: result.published ? 'freed' : 'unannounced' },
     )
   },
 }

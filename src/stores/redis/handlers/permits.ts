@@ -97,8 +97,8 @@ function publishArgs(
  * after the first id.
  */
 function ownerTombstoneKey(name: string, owner: string): string {
-  const [first = ''] = owner.split(',', 1)
-  return lockTombstoneKey(name, first)
+  const [firstId = ''] = owner.split(',', 1)
+  return lockTombstoneKey(name, firstId)
 }
 
 function toAcquireReply(reply: scripts.PermitsAcquireReply | WrongTypeReply): PermitsAcquireReply {

@@ -51,12 +51,12 @@ const DIAGNOSE_AFTER_MS = 300
  * reconnects.
  */
 const SERVER_GENERATION_TTL_MS = 5_000
-const ANY_NODE = { decoder: BYTES_DECODER } as const
+const UNROUTED_OPTIONS = { decoder: BYTES_DECODER } as const
 /**
  * The command that checks connectivity. It is a script because scripts are routed to the primary, whereas
  * PING may be answered by a replica.
  */
-const PROBE = ['EVAL', 'return 1', '0']
+const CONNECTIVITY_PROBE = ['EVAL', 'return 1', '0']
 
 /**
  * The adapter for valkey-glide 2. The library does not expose the state of its connections, so pub/sub and
@@ -101,7 +101,7 @@ export class GlideAdapter implements ClientAdapter, CommandConnection {
     })
     this.#readyWatcher = new ReadyWatcher(
       () => this.readiness !== 'waiting',
-      (changed) => this.#probeUntilConnected(changed),
+      (onStateChange) => this.#probeUntilConnected(onStateChange),
     )
   }
 
@@ -160,13 +160,13 @@ export class GlideAdapter implements ClientAdapter, CommandConnection {
    */
   command(args: readonly string[], key: string, delivery: Delivery): Promise<RawReply> {
     const send = (): Promise<RawReply> => runCommand(this, { args, key }, delivery)
-    const sending = this.#lastCommandByKey.get(key)?.then(send, send) ?? send()
-    this.#lastCommandByKey.set(key, sending)
+    const pendingReply = this.#lastCommandByKey.get(key)?.then(send, send) ?? send()
+    this.#lastCommandByKey.set(key, pendingReply)
     const forget = (): void => {
-      if (this.#lastCommandByKey.get(key) === sending) this.#lastCommandByKey.delete(key)
+      if (this.#lastCommandByKey.get(key) === pendingReply) this.#lastCommandByKey.delete(key)
     }
-    sending.then(forget, forget)
-    return sending
+    pendingReply.then(forget, forget)
+    return pendingReply
   }
 
   runAndWait(call: ScriptCall, delivery: Delivery, requirement: AckRequirement): Promise<ReplicatedReply> {
@@ -294,7 +294,7 @@ export class GlideAdapter implements ClientAdapter, CommandConnection {
   }
 
   #call(route: GlideRoute | undefined, args: readonly string[]): Promise<unknown> {
-    const options = this.cluster && route !== undefined ? { decoder: BYTES_DECODER, route } : ANY_NODE
+    const options = this.cluster && route !== undefined ? { decoder: BYTES_DECODER, route } : UNROUTED_OPTIONS
     return this.#client.customCommand(args, options).catch(this.#onCommandError)
   }
 
@@ -398,14 +398,14 @@ export class GlideAdapter implements ClientAdapter, CommandConnection {
   }
 
   /**
-   * Probes the server until it replies, then calls `changed`. The library emits no event when it reconnects.
+   * Probes the server until it replies, then calls `onStateChange`. The library emits no reconnect event.
    */
-  #probeUntilConnected(changed: () => void): () => void {
+  #probeUntilConnected(onStateChange: () => void): () => void {
     let timer: Timer | undefined
     let stopped = false
     const probe = async (): Promise<void> => {
       try {
-        await this.#call(undefined, PROBE)
+        await this.#call(undefined, CONNECTIVITY_PROBE)
       } catch (error) {
         if (isConnectionError(error)) {
           if (!stopped) timer = systemClock.setTimer(() => void probe(), PROBE_INTERVAL_MS, false)
@@ -413,7 +413,7 @@ export class GlideAdapter implements ClientAdapter, CommandConnection {
         }
       }
       this.#seemsDisconnected = false
-      changed()
+      onStateChange()
     }
     if (this.readiness === 'waiting') void probe()
     return () => {

@@ -19,16 +19,16 @@ export interface GlideModule {
  * lacks
  */
 export function openGlide(library: GlideModule, address: RedisAddress): PendingClient {
-  const created = createClient(library, address)
+  const clientPromise = createClient(library, address)
   const connect = async (): Promise<object> => {
-    const client = await created
+    const client = await clientPromise
     await client.customCommand(['PING'])
     if (address.kind === 'cluster' && address.database > 0) await checkDatabase(client, address.database)
     return client
   }
   const close = async (): Promise<void> => {
     // Do not await the client: it may never finish connecting.
-    void created.then((client) => {
+    void clientPromise.then((client) => {
       client.close()
     }, ignore)
     await Promise.resolve()
@@ -37,7 +37,7 @@ export function openGlide(library: GlideModule, address: RedisAddress): PendingC
 }
 
 const ignore = (): void => undefined
-const NO_SENTINELS =
+const NO_SENTINEL_SUPPORT_MESSAGE =
   'valkey-glide does not support Sentinel: install ioredis or redis to connect to redis+sentinel://'
 
 /** Verifies the selected database, because versions before 2.1 silently ignore it in a cluster. */
@@ -56,18 +56,18 @@ function createClient(
   const { hosts: addresses, username, password } = address
   const credentials =
     password === undefined ? {} : { credentials: { ...(username && { username }), password } }
-  const shared = { addresses, ...tlsOf(address), ...credentials }
+  const commonOptions = { addresses, ...tlsOf(address), ...credentials }
   switch (address.kind) {
     case 'server':
-      return GlideClient.createClient({ ...shared, databaseId: address.database })
+      return GlideClient.createClient({ ...commonOptions, databaseId: address.database })
     case 'socket':
       throw new UnsupportedAddressError(
         'valkey-glide does not support Unix sockets: install ioredis or redis',
       )
     case 'sentinel':
-      throw new UnsupportedAddressError(NO_SENTINELS)
+      throw new UnsupportedAddressError(NO_SENTINEL_SUPPORT_MESSAGE)
     case 'cluster':
-      return GlideClusterClient.createClient({ ...shared, databaseId: address.database })
+      return GlideClusterClient.createClient({ ...commonOptions, databaseId: address.database })
   }
 }
 

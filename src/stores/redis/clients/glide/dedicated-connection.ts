@@ -30,9 +30,9 @@ export interface ServerCandidates {
 const DEFAULT_PORT = 6_379
 /** The same as valkey-glide's default. */
 const DEFAULT_CONNECT_TIMEOUT_MS = 2_000
-const DISCOVERY = { none: 1, all: 2 }
+const DISCOVERY_MODES = { none: 1, all: 2 }
 
-const UNKNOWN_SETTINGS =
+const UNKNOWN_SETTINGS_MESSAGE =
   'Cannot open an additional connection, because this valkey-glide client does not expose its settings'
 const IAM_HINT =
   'Cannot open an additional connection, because valkey-glide does not expose its IAM passwords: pass an ioredis or node-redis client as the subscriber option'
@@ -42,8 +42,8 @@ const IAM_HINT =
  * them.
  */
 export function requireUsableConfig(config: GlideConfig | undefined): GlideConfig {
-  if (config === undefined || !Array.isArray(config.addresses)) throw refused(UNKNOWN_SETTINGS)
-  if (config.credentials?.iamConfig !== undefined) throw refused(IAM_HINT)
+  if (config === undefined || !Array.isArray(config.addresses)) throw refusalError(UNKNOWN_SETTINGS_MESSAGE)
+  if (config.credentials?.iamConfig !== undefined) throw refusalError(IAM_HINT)
   return config
 }
 
@@ -51,8 +51,8 @@ export function requireUsableConfig(config: GlideConfig | undefined): GlideConfi
 export function primaryCandidates(config: GlideConfig): ServerCandidates {
   const addresses = addressesOf(config)
   const { nodeDiscoveryMode: mode } = config
-  if (mode === DISCOVERY.none) return { addresses: addresses.slice(0, 1), discovery: 'none' }
-  if (mode === DISCOVERY.all) return { addresses, discovery: 'role-and-primary' }
+  if (mode === DISCOVERY_MODES.none) return { addresses: addresses.slice(0, 1), discovery: 'none' }
+  if (mode === DISCOVERY_MODES.all) return { addresses, discovery: 'role-and-primary' }
   return { addresses, discovery: addresses.length > 1 ? 'role' : 'none' }
 }
 
@@ -227,10 +227,10 @@ function trustedCertificates(): string[] | undefined {
   return [...list('default'), ...list('system')]
 }
 
-function isSameAddress([host, port]: HostPort, other: HostPort): boolean {
-  return host === other[0] && port === other[1]
+function isSameAddress([host, port]: HostPort, otherAddress: HostPort): boolean {
+  return host === otherAddress[0] && port === otherAddress[1]
 }
 
-function refused(message: string): AdapterError {
+function refusalError(message: string): AdapterError {
   return new AdapterError(message, { kind: 'refused', outcome: 'not-applied' })
 }

@@ -104,7 +104,7 @@ export class IoredisAdapter implements ClientAdapter, CommandConnection {
     })
     this.#readyWatcher = new ReadyWatcher(
       () => this.readiness !== 'waiting',
-      (changed) => this.#listen(changed),
+      (onStateChange) => this.#listen(onStateChange),
     )
   }
 
@@ -195,15 +195,15 @@ export class IoredisAdapter implements ClientAdapter, CommandConnection {
     if (Command !== undefined) {
       const commandArgs = [script.sha, String(keys.length), ...keys, ...args]
       this.#writeBatcher.beforeSend(sender)
-      const sent = sender.sendCommand(new Command('evalsha', commandArgs, this.#stringNumbers))
+      const pendingReply = sender.sendCommand(new Command('evalsha', commandArgs, this.#stringNumbers))
       this.#writeBatcher.afterSend(commandArgs.length)
-      return sent
+      return pendingReply
     }
-    const sent = this.#stringNumbers
+    const pendingReply = this.#stringNumbers
       ? sender.evalshaBuffer(script.sha, keys.length, keys, args)
       : sender.evalsha(script.sha, keys.length, keys, args)
-    if (!this.cluster) return sent
-    return sent.catch((error: unknown) => {
+    if (!this.cluster) return pendingReply
+    return pendingReply.catch((error: unknown) => {
       if (!isTooManyRedirections(error)) throw error
       // During slot migration ioredis retries on arbitrary nodes, so its last error is meaningless. Ask the
       // slot's owner.
@@ -223,9 +223,9 @@ export class IoredisAdapter implements ClientAdapter, CommandConnection {
     const Command = this.#commandClassFor(sender)
     if (Command !== undefined) {
       this.#writeBatcher.beforeSend(sender)
-      const sent = sender.sendCommand(new Command(name, args, this.#stringNumbers))
+      const pendingReply = sender.sendCommand(new Command(name, args, this.#stringNumbers))
       this.#writeBatcher.afterSend(args.length)
-      return sent
+      return pendingReply
     }
     return this.#stringNumbers ? sender.callBuffer(name, ...args) : sender.call(name, ...args)
   }
@@ -339,19 +339,19 @@ export class IoredisAdapter implements ClientAdapter, CommandConnection {
     this.#sender = undefined
   }
 
-  #listen(changed: () => void): () => void {
+  #listen(onStateChange: () => void): () => void {
     const client = this.#client
     const diagnoseIfHidden = (): void => {
       if (hidesErrors(client)) diagnoseClient(client, this.#errorTracker)
     }
     const failureEvent = this.cluster ? 'node error' : 'close'
-    for (const event of ['ready', 'end']) client.on(event, changed)
+    for (const event of ['ready', 'end']) client.on(event, onStateChange)
     client.on(failureEvent, diagnoseIfHidden)
     // With Sentinels the client may stay in `connecting` forever without emitting a failure event.
     const diagnoseTimer = systemClock.setTimer(diagnoseIfHidden, DIAGNOSE_AFTER_MS, false)
     return () => {
       diagnoseTimer.cancel()
-      for (const event of ['ready', 'end']) client.off(event, changed)
+      for (const event of ['ready', 'end']) client.off(event, onStateChange)
       client.off(failureEvent, diagnoseIfHidden)
     }
   }

@@ -100,7 +100,7 @@ function createClient(
       if (address.database > 0) throw new UnsupportedAddressError(NO_CLUSTER_DATABASES)
       const redisOptions = { ...common, username, password }
       if (tls === undefined) return new Cluster(hosts, { lazyConnect: true, redisOptions })
-      const { dnsLookup, ...verification } = seedVerification()
+      const { dnsLookup, ...verification } = createSeedVerification()
       const nodeTls = { ...verification, ...tls }
       return new Cluster(
         hosts.map((host) => withServerName(host, nodeTls)),
@@ -130,20 +130,21 @@ interface SeedVerification {
  * it. A cluster client replaces the host names of its seed nodes with IP addresses, which few certificates
  * list.
  */
-function seedVerification(): SeedVerification {
-  const resolved = new Map<string, string>()
+function createSeedVerification(): SeedVerification {
+  const ipByHostName = new Map<string, string>()
   return {
     dnsLookup: (name, done) => {
       process.getBuiltinModule('node:dns').lookup(name, (error, ip) => {
-        if (error === null) resolved.set(name, ip)
+        if (error === null) ipByHostName.set(name, ip)
         done(error, ip)
       })
     },
     checkServerIdentity: (host: string, certificate: PeerCertificate) => {
       // With SNI, Node.js passes the name instead of the IP address.
-      const isListed = [...resolved].some(
+      const isListed = [...ipByHostName].some(
         (seed) =>
-          seed.includes(host) && seed.some((one) => checkServerIdentity(one, certificate) === undefined),
+          seed.includes(host) &&
+          seed.some((hostOrIp) => checkServerIdentity(hostOrIp, certificate) === undefined),
       )
       return isListed ? undefined : checkServerIdentity(host, certificate)
     },

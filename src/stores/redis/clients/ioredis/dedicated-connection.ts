@@ -54,14 +54,18 @@ export async function connectDedicated(client: IoredisClient): Promise<void> {
  * Creates an unconnected copy of the client. For a cluster, it copies the client of the node at `address`,
  * because only a node's client has the right host name and TLS settings.
  */
-export function duplicateTo(client: IoredisClient, address: string, overrides: object): IoredisClient {
+export function duplicateForAddress(
+  client: IoredisClient,
+  address: string,
+  overrides: object,
+): IoredisClient {
   if (client.nodes === undefined) return client.duplicate(overrides)
   const node = nodeAt(client, address)
   if (node !== undefined) return node.duplicate({ ...overrides, readOnly: false })
-  const [other] = client.nodes()
-  if (other === undefined) throw new Error('The cluster client has not discovered any nodes yet')
+  const [anyNode] = client.nodes()
+  if (anyNode === undefined) throw new Error('The cluster client has not discovered any nodes yet')
   // A node may have its own TLS settings, such as its name for SNI.
   const { natMap } = client.options
   const tls = typeof natMap === 'function' ? natMap(address)?.tls : undefined
-  return other.duplicate({ ...overrides, ...hostAndPort(address), ...(tls && { tls }), readOnly: false })
+  return anyNode.duplicate({ ...overrides, ...hostAndPort(address), ...(tls && { tls }), readOnly: false })
 }

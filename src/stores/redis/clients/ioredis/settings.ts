@@ -19,28 +19,35 @@ export function harmfulIoredisSettings(client: IoredisClient): readonly HarmfulC
   const cluster = client.isCluster === true
   const options: IoredisSettings = client.options
   const node: IoredisSettings = cluster ? (client.options.redisOptions ?? {}) : options
-  const found: HarmfulClientSetting[] = []
+  const harmfulSettings: HarmfulClientSetting[] = []
   if (options.enableOfflineQueue !== false)
-    found.push(harmful('offline-queue', 'enableOfflineQueue: true', 'enableOfflineQueue: false'))
+    harmfulSettings.push(
+      harmfulSetting('offline-queue', 'enableOfflineQueue: true', 'enableOfflineQueue: false'),
+    )
   if (typeof node.commandTimeout !== 'number')
-    found.push(harmful('no-timeout', 'commandTimeout: none', 'commandTimeout: 5000'))
+    harmfulSettings.push(harmfulSetting('no-timeout', 'commandTimeout: none', 'commandTimeout: 5000'))
   if (node.maxRetriesPerRequest === null)
-    found.push(harmful('endless-retries', 'maxRetriesPerRequest: null', 'maxRetriesPerRequest: 1'))
+    harmfulSettings.push(
+      harmfulSetting('endless-retries', 'maxRetriesPerRequest: null', 'maxRetriesPerRequest: 1'),
+    )
   if (hasPrefix(options.keyPrefix))
-    found.push(harmful('key-prefix', `keyPrefix: ${String(options.keyPrefix)}`, "Holdfast's own keyPrefix"))
+    harmfulSettings.push(
+      harmfulSetting('key-prefix', `keyPrefix: ${String(options.keyPrefix)}`, "Holdfast's own keyPrefix"),
+    )
   const name = cluster ? 'clusterRetryStrategy' : 'retryStrategy'
-  if (typeof options[name] !== 'function') found.push(harmful('no-reconnect', `${name}: none`, `a ${name}`))
+  if (typeof options[name] !== 'function')
+    harmfulSettings.push(harmfulSetting('no-reconnect', `${name}: none`, `a ${name}`))
   if (options.autoResubscribe === false)
-    found.push(harmful('no-resubscribe', 'autoResubscribe: false', 'autoResubscribe: true'))
-  return found
+    harmfulSettings.push(harmfulSetting('no-resubscribe', 'autoResubscribe: false', 'autoResubscribe: true'))
+  return harmfulSettings
 }
 
-function harmful(
+function harmfulSetting(
   kind: HarmfulClientSetting['problem'],
   setting: string,
-  better: string,
+  recommended: string,
 ): HarmfulClientSetting {
-  return { problem: kind, setting, recommended: better }
+  return { problem: kind, setting, recommended }
 }
 
 function hasPrefix(prefix: unknown): boolean {

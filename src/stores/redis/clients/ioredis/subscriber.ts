@@ -1,7 +1,7 @@
 import type { IoredisClient } from './client.js'
-import { duplicateTo, NO_RECONNECT_OPTIONS, connectDedicated } from './dedicated-connection.js'
+import { duplicateForAddress, NO_RECONNECT_OPTIONS, connectDedicated } from './dedicated-connection.js'
 import type { ChannelKind, SubscriberEvents, SubscriberAdapter } from '../adapter.js'
-import { untilState } from '../shared/ready-watcher.js'
+import { waitUntilSettled } from '../shared/ready-watcher.js'
 import type {
   SubscriberConnectionHandlers,
   OpenSubscriberConnection,
@@ -21,7 +21,7 @@ export function ioredisSubscriber(
   const open = (): IoredisClient =>
     address === undefined
       ? clientToDuplicate(client).duplicate(NO_RECONNECT_OPTIONS)
-      : duplicateTo(client, address, NO_RECONNECT_OPTIONS)
+      : duplicateForAddress(client, address, NO_RECONNECT_OPTIONS)
   const openConnection: OpenSubscriberConnection = (handlers) =>
     new IoredisDedicatedSubscriber(open(), handlers)
   return redisSubscriber(
@@ -186,5 +186,5 @@ function unsubscribe(client: IoredisClient, name: string, kind: ChannelKind): Pr
 function whenSettled(client: IoredisClient): Promise<void> {
   if (client.status === 'wait') client.connect().catch(() => undefined)
   const events = ['ready', 'end']
-  return untilState(client, events, () => events.includes(client.status))
+  return waitUntilSettled(client, events, () => events.includes(client.status))
 }

@@ -1,6 +1,6 @@
 import { withoutSecrets } from '../../../../util/errors.js'
 import type { PrimaryLocator } from '../adapter.js'
-import { noConnection } from '../errors.js'
+import { notConnectedError } from '../errors.js'
 import { normalise } from '../replies.js'
 import { SlotMap } from '../shared/slot-map.js'
 import { slotOf } from '../slot.js'
@@ -99,7 +99,7 @@ function formatNode(node: unknown): string {
 export function connectedNodeAt(client: IoredisClient, address: string): IoredisClient {
   if (client.nodes === undefined) return client
   const node = address === '' ? client : nodeAt(client, address)
-  if (node === undefined || DISCONNECTED_STATUSES.has(node.status)) throw noConnection(address)
+  if (node === undefined || DISCONNECTED_STATUSES.has(node.status)) throw notConnectedError(address)
   return node
 }
 

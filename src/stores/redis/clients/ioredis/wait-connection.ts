@@ -2,7 +2,7 @@ import type { RawReply, Readiness, ScriptCall, ServerConnection } from '../adapt
 import { hostAndPort, normalise } from '../replies.js'
 import type { WaitConnection, WaitConnectionSource } from '../shared/wait-pool.js'
 import type { IoredisClient } from './client.js'
-import { duplicateTo, NO_RECONNECT_OPTIONS, connectDedicated } from './dedicated-connection.js'
+import { duplicateForAddress, NO_RECONNECT_OPTIONS, connectDedicated } from './dedicated-connection.js'
 import { ioredisPrimaryLocator } from './topology.js'
 
 /** Returns the source from which a `WaitPool` opens connections with the settings of an ioredis client. */
@@ -69,11 +69,11 @@ class IoredisWaitConnection implements WaitConnection {
 const WAIT_OPTIONS = { ...NO_RECONNECT_OPTIONS, stringNumbers: false }
 
 function duplicateForServer(client: IoredisClient, address: string): IoredisClient {
-  if (client.nodes !== undefined) return duplicateTo(client, address, WAIT_OPTIONS)
+  if (client.nodes !== undefined) return duplicateForAddress(client, address, WAIT_OPTIONS)
   return client.duplicate({ ...WAIT_OPTIONS, ...hostAndPort(address), path: null, sentinels: null })
 }
 
 function duplicateForPrimary(client: IoredisClient, address: string): IoredisClient {
   const db = client.nodes === undefined ? { db: client.condition?.select ?? client.options.db ?? 0 } : {}
-  return duplicateTo(client, address, { ...WAIT_OPTIONS, ...db })
+  return duplicateForAddress(client, address, { ...WAIT_OPTIONS, ...db })
 }

@@ -19,38 +19,38 @@ interface Corkable {
  * works while the next chunk is built.
  */
 export class WriteBatcher {
-  #commandsThisTick = 0
-  #unflushedArgs = 0
+  #commandCountThisTick = 0
+  #unflushedArgCount = 0
   /** The stream that was corked. The client may have replaced its stream by the time this one is uncorked. */
-  #corked: Corkable | undefined
+  #corkedStream: Corkable | undefined
 
   /** Call before sending a command. Corks the socket from the second command of a tick onwards. */
   beforeSend(client: IoredisClient): void {
-    const before = this.#commandsThisTick++
-    if (before === 0) process.nextTick(this.#flush)
-    else if (before === 1) this.#cork(client.stream)
+    const earlierCommandCount = this.#commandCountThisTick++
+    if (earlierCommandCount === 0) process.nextTick(this.#flush)
+    else if (earlierCommandCount === 1) this.#cork(client.stream)
   }
 
   /** Call after sending a command. Flushes the socket once enough arguments have accumulated. */
   afterSend(argCount: number): void {
-    this.#unflushedArgs += argCount
-    if (this.#corked === undefined || this.#unflushedArgs < ARGS_PER_WRITE) return
-    this.#unflushedArgs = 0
-    this.#corked.uncork()
-    this.#corked.cork()
+    this.#unflushedArgCount += argCount
+    if (this.#corkedStream === undefined || this.#unflushedArgCount < ARGS_PER_WRITE) return
+    this.#unflushedArgCount = 0
+    this.#corkedStream.uncork()
+    this.#corkedStream.cork()
   }
 
   #cork(stream: Partial<Corkable> | undefined): void {
     if (!isCorkable(stream)) return
     stream.cork()
-    this.#corked = stream
+    this.#corkedStream = stream
   }
 
   readonly #flush = (): void => {
-    this.#corked?.uncork()
-    this.#corked = undefined
-    this.#commandsThisTick = 0
-    this.#unflushedArgs = 0
+    this.#corkedStream?.uncork()
+    this.#corkedStream = undefined
+    this.#commandCountThisTick = 0
+    this.#unflushedArgCount = 0
   }
 }
 

@@ -87,7 +87,7 @@ export class NodeRedisAdapter implements ClientAdapter, CommandConnection {
     // A pool counts as ready as soon as it is open, before any of its clients has logged in.
     if (!this.#pooled && this.readiness === 'ready') this.#errorTracker.markReady()
     if (this.cluster) client.on('node-error', this.#onNodeError)
-    this.#send = senderOf(client)
+    this.#send = createSendFunction(client)
     this.#reconnectLimiter = new ReconnectLimiter(now)
     this.#prober = proberOf(client, {
       // The full handshake includes CLIENT SETINFO. A pool does not expose the options of its clients.
@@ -96,14 +96,14 @@ export class NodeRedisAdapter implements ClientAdapter, CommandConnection {
     })
     this.#readyWatcher = new ReadyWatcher(
       () => this.readiness !== 'waiting',
-      (changed) => this.#listen(changed),
+      (onStateChange) => this.#listen(onStateChange),
     )
   }
 
   get readiness(): Readiness {
     const client = this.#client
     if (!client.isOpen) return this.#reconnecting ? 'waiting' : 'closed'
-    if (client.isReady === false || (this.cluster && !knowsSlots(client))) return 'waiting'
+    if (client.isReady === false || (this.cluster && !hasSlotMap(client))) return 'waiting'
     return this.#singleClient?.isPubSubActive === true && !speaksResp3(this.#singleClient)
       ? 'subscriber'
       : 'ready'
@@ -118,8 +118,10 @@ export class NodeRedisAdapter implements ClientAdapter, CommandConnection {
    * to have been delivered at most once. It is constant for other clients, which never resend commands.
    */
   get connectionGeneration(): number {
-    const single = this.#singleClient
-    return single === undefined ? 0 : reconnectCount(single, single.socketEpoch, 'reconnecting')
+    const singleClient = this.#singleClient
+    return singleClient === undefined
+      ? 0
+      : reconnectCount(singleClient, singleClient.socketEpoch, 'reconnecting')
   }
 
   /**
@@ -261,25 +263,25 @@ export class NodeRedisAdapter implements ClientAdapter, CommandConnection {
     if (isCluster(this.#client)) refreshTopology(this.#client)
   }
 
-  #listen(changed: () => void): () => void {
+  #listen(onStateChange: () => void): () => void {
     const client = this.#client
     // Clusters emit 'connect' instead of 'ready'. A client that stops reconnecting emits only an error.
     // Listen with `errorMonitor`, because adding an `error` listener would suppress errors that the user does
     // not handle.
     const events = ['ready', 'connect', 'end']
-    for (const event of events) client.on(event, changed)
-    client.on(errorMonitor, changed)
+    for (const event of events) client.on(event, onStateChange)
+    client.on(errorMonitor, onStateChange)
     // Some node-redis 5 cluster clients emit no state events, so poll as well.
-    const stopPolling = this.cluster ? startInterval(READY_POLL_MS, changed) : undefined
+    const stopPolling = this.cluster ? startInterval(READY_POLL_MS, onStateChange) : undefined
     return () => {
       stopPolling?.()
-      for (const event of events) client.off(event, changed)
-      client.off(errorMonitor, changed)
+      for (const event of events) client.off(event, onStateChange)
+      client.off(errorMonitor, onStateChange)
     }
   }
 }
 
-function senderOf(client: AnyNodeRedis): Send {
+function createSendFunction(client: AnyNodeRedis): Send {
   if (isCluster(client)) return (firstKey, args) => client.sendCommand(firstKey, false, args, NO_MAPPING)
   if (isSentinel(client)) return (_firstKey, args) => sendOnce(client, args)
   if (isPool(client)) return (_firstKey, args) => client.sendCommand(args, NO_MAPPING)
@@ -290,7 +292,7 @@ function senderOf(client: AnyNodeRedis): Send {
  * Whether a cluster client has loaded its slot map. In node-redis 5, which has no `isReady` on clusters, this
  * is the only sign of readiness.
  */
-function knowsSlots(client: AnyNodeRedis): boolean {
+function hasSlotMap(client: AnyNodeRedis): boolean {
   return isCluster(client) && client.masters.length > 0
 }
 

@@ -47,8 +47,8 @@ async function clientToDuplicate(
 }
 
 function nodeOf({ masters, nodeByAddress }: NodeRedisCluster, address: string | undefined): NodeRedisNode {
-  const known = address === undefined ? undefined : nodeByAddress.get(address)
-  const node = known ?? masters[Math.floor(Math.random() * masters.length)]
+  const nodeAtAddress = address === undefined ? undefined : nodeByAddress.get(address)
+  const node = nodeAtAddress ?? masters[Math.floor(Math.random() * masters.length)]
   if (node === undefined) throw new Error('The cluster client has not discovered any nodes yet')
   return node
 }

@@ -34,8 +34,8 @@ function hasController(client: object): boolean {
   if (!hasMethods(client, ['duplicate'])) return false
   try {
     // The duplicate is not connected, so it needs no cleanup.
-    const pair = (client as { duplicate(): object }).duplicate()
-    return 'controller' in pair
+    const duplicateResult = (client as { duplicate(): object }).duplicate()
+    return 'controller' in duplicateResult
   } catch {
     // As documented, a multi-database client throws here if its failure detector cannot be shared.
     return true

@@ -20,16 +20,17 @@ export function harmfulNodeRedisSettings(
   client: AnyNodeRedis,
   keyPrefix: string,
 ): readonly HarmfulClientSetting[] {
-  const found: HarmfulClientSetting[] = []
-  const prefixed = { problem: 'key-prefix', setting: `keyPrefix: ${keyPrefix}` } as const
-  if (keyPrefix !== '') found.push({ ...prefixed, recommended: "Holdfast's own keyPrefix" })
+  const harmfulSettings: HarmfulClientSetting[] = []
+  const prefixSetting = { problem: 'key-prefix', setting: `keyPrefix: ${keyPrefix}` } as const
+  if (keyPrefix !== '') harmfulSettings.push({ ...prefixSetting, recommended: "Holdfast's own keyPrefix" })
   const settings = settingsOf(client)
-  if (settings === undefined) return [...found, UNKNOWN_SETTINGS]
+  if (settings === undefined) return [...harmfulSettings, UNKNOWN_SETTINGS]
   const { disableOfflineQueue, commandOptions, socket } = settings
-  if (disableOfflineQueue !== true) found.push(OFFLINE_QUEUE)
-  if (commandOptions?.timeout === undefined && socket?.socketTimeout === undefined) found.push(NO_TIMEOUT)
-  if (socket?.reconnectStrategy === false) found.push(NO_RECONNECT)
-  return found
+  if (disableOfflineQueue !== true) harmfulSettings.push(OFFLINE_QUEUE)
+  if (commandOptions?.timeout === undefined && socket?.socketTimeout === undefined)
+    harmfulSettings.push(NO_TIMEOUT)
+  if (socket?.reconnectStrategy === false) harmfulSettings.push(NO_RECONNECT)
+  return harmfulSettings
 }
 
 const OFFLINE_QUEUE: HarmfulClientSetting = {

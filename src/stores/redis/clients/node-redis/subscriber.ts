@@ -3,7 +3,7 @@ import { errorMonitor } from 'node:events'
 import { isCluster, type AnyNodeRedis, type MessageListener, type NodeRedisClient } from './client.js'
 import { duplicateClient } from './dedicated-connection.js'
 import type { ChannelKind, SubscriberEvents, SubscriberAdapter } from '../adapter.js'
-import { untilState } from '../shared/ready-watcher.js'
+import { waitUntilSettled } from '../shared/ready-watcher.js'
 import type {
   SubscriberConnectionHandlers,
   OpenSubscriberConnection,
@@ -231,7 +231,7 @@ const DROP_EVENTS = [errorMonitor, 'reconnecting', 'end']
 /** Resolves when the client is connected, or closed. */
 function whenSettled(client: NodeRedisClient): Promise<void> {
   const events = ['ready', 'end', errorMonitor]
-  return untilState(client, events, () => !client.isOpen || client.isReady === true)
+  return waitUntilSettled(client, events, () => !client.isOpen || client.isReady === true)
 }
 
 const HANDOFF_CHANNEL = 'node-redis:connection:handoff'

@@ -1,7 +1,7 @@
 import { systemClock } from '../../../../util/clock.js'
 import { withoutSecrets } from '../../../../util/errors.js'
 import type { PrimaryLocator } from '../adapter.js'
-import { noConnection } from '../errors.js'
+import { notConnectedError } from '../errors.js'
 import { slotOf } from '../slot.js'
 import { isCluster, isPool, isSentinel } from './client.js'
 import type { AnyNodeRedis, NodeRedisCluster, NodeRedisNode } from './client.js'
@@ -66,7 +66,7 @@ export async function sendTo(
   args: readonly string[],
 ): Promise<unknown> {
   const node = cluster.nodeByAddress.get(address)
-  if (node === undefined || node.client?.isReady === false) throw noConnection(address)
+  if (node === undefined || node.client?.isReady === false) throw notConnectedError(address)
   return (await cluster.nodeClient(node)).sendCommand(args, { typeMapping: undefined })
 }
 
@@ -86,16 +86,17 @@ export function refreshTopology(cluster: NodeRedisCluster): void {
   const nowMs = systemClock.now()
   if (nowMs - (lastRefreshAtMs.get(cluster) ?? -Infinity) < MIN_REFRESH_INTERVAL_MS) return
   lastRefreshAtMs.set(cluster, nowMs)
-  const alive = cluster.masters.find(({ client }) => client?.isReady === true)
-  if (alive?.client === undefined || !cluster.isOpen) return
-  const refreshing = cluster._slots?.rediscover?.(alive.client) ?? provokeMoved(cluster, alive)
+  const connectedPrimary = cluster.masters.find(({ client }) => client?.isReady === true)
+  if (connectedPrimary?.client === undefined || !cluster.isOpen) return
+  const refreshing =
+    cluster._slots?.rediscover?.(connectedPrimary.client) ?? triggerMovedReply(cluster, connectedPrimary)
   refreshing.catch(ignore)
 }
 
 /** Sends a node a key that belongs to another node. The MOVED reply makes the client reload its slot map. */
-async function provokeMoved(cluster: NodeRedisCluster, alive: NodeRedisNode): Promise<void> {
-  const keyOnNode = findKey(cluster, (master) => master === alive)
-  const keyElsewhere = findKey(cluster, (master) => master !== alive)
+async function triggerMovedReply(cluster: NodeRedisCluster, connectedPrimary: NodeRedisNode): Promise<void> {
+  const keyOnNode = findKey(cluster, (master) => master === connectedPrimary)
+  const keyElsewhere = findKey(cluster, (master) => master !== connectedPrimary)
   if (keyOnNode === undefined || keyElsewhere === undefined) return
   await cluster.sendCommand(keyOnNode, false, ['PTTL', keyElsewhere], new SingleAttempt().options)
 }

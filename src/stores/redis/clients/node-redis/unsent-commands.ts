@@ -20,15 +20,15 @@ class UnsentCommands {
   readonly #client: NodeRedisClient
   #context: SendContext
   #controller = new AbortController()
-  readonly #withdrawals = new Set<() => void>()
+  readonly #abortListeners = new Set<() => void>()
 
   constructor(client: NodeRedisClient) {
     this.#client = client
     this.#context = this.#createContext()
     client.on('reconnecting', () => {
       const previous = this.#controller
-      const withdrawals = [...this.#withdrawals].reverse()
-      this.#withdrawals.clear()
+      const withdrawals = [...this.#abortListeners].reverse()
+      this.#abortListeners.clear()
       this.#context = this.#createContext()
       for (const withdraw of withdrawals) withdraw()
       previous.abort()
@@ -51,10 +51,10 @@ class UnsentCommands {
     this.#controller = new AbortController()
     const abortSignal = Object.assign(this.#controller.signal, {
       addEventListener: (_type: string, withdraw: () => void) => {
-        this.#withdrawals.add(withdraw)
+        this.#abortListeners.add(withdraw)
       },
       removeEventListener: (_type: string, withdraw: () => void) => {
-        this.#withdrawals.delete(withdraw)
+        this.#abortListeners.delete(withdraw)
       },
     })
     const options = { typeMapping: undefined, timeout: 0, abortSignal }

@@ -28,7 +28,7 @@ export interface ConnectErrors {
 const REFUSAL = /\b(WRONGPASS|NOAUTH|NOPERM|No such master|refused to switch database)\b/
 
 const NO_HANDSHAKE_COMMAND = /\bNOPROTO\b|(unknown|unsupported) command\W+(hello|info)\b/i
-const HUNG_UP = /Connection is closed|Socket closed unexpectedly|ECONNRESET|EPIPE/
+const CONNECTION_CLOSED_PATTERN = /Connection is closed|Socket closed unexpectedly|ECONNRESET|EPIPE/
 
 /** Whether the server rejected the login or a command permanently, so that retrying is pointless. */
 export function isRefusal(error: unknown): boolean {
@@ -50,16 +50,17 @@ export function watchConnectErrors(
   // more likely means that one node has failed.
   const mayBeProxy = kind === 'server' || kind === 'socket'
   const blamesHandshake = (error: unknown): boolean =>
-    NO_HANDSHAKE_COMMAND.test(String(error)) || (mayBeProxy && HUNG_UP.test(String(error)))
-  let last: unknown
+    NO_HANDSHAKE_COMMAND.test(String(error)) || (mayBeProxy && CONNECTION_CLOSED_PATTERN.test(String(error)))
+  let lastError: unknown
   const refused = new Promise<never>((_resolve, reject) => {
     client.on('error', (error) => {
-      last = causeOf(error)
-      if (isRefusal(last) || blamesHandshake(last)) reject(isError(last) ? last : new Error(String(last)))
+      lastError = causeOf(error)
+      if (isRefusal(lastError) || blamesHandshake(lastError))
+        reject(isError(lastError) ? lastError : new Error(String(lastError)))
     })
   })
   refused.catch(() => undefined)
-  return { last: () => last, refused, blamesHandshake }
+  return { last: () => lastError, refused, blamesHandshake }
 }
 
 /** Unwraps the last node's error from the error that ioredis emits when it can use no cluster node. */

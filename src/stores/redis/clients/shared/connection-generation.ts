@@ -17,12 +17,12 @@ export function reconnectCount(
   if (typeof clientCounter === 'number') return clientCounter
   let counter = disconnectCounters.get(client)
   if (counter === undefined) {
-    const created = { count: 0 }
+    const newCounter = { count: 0 }
     client.on(disconnectEvent, () => {
-      created.count += 1
+      newCounter.count += 1
     })
-    disconnectCounters.set(client, created)
-    counter = created
+    disconnectCounters.set(client, newCounter)
+    counter = newCounter
   }
   return counter.count
 }

@@ -13,7 +13,7 @@ interface ErrorEmitter {
  */
 const MAX_AGE_MS = 15_000
 /** Matches follow-up errors that give no cause, and so must not replace the error that preceded them. */
-const UNINFORMATIVE = /Connection is closed\.$|^None of the sentinels are available$/
+const UNINFORMATIVE_ERROR_PATTERN = /Connection is closed\.$|^None of the sentinels are available$/
 
 /** Remembers a client's most recent connection error, so that error messages can include it. */
 export class LastErrorTracker {
@@ -30,7 +30,7 @@ export class LastErrorTracker {
   /** Records a connection error, and notifies the login listeners if it is a rejected password. */
   record(error: unknown): void {
     const connectionError = connectionErrorOf(error)
-    if (UNINFORMATIVE.test(connectionError.message) && this.error !== undefined) return
+    if (UNINFORMATIVE_ERROR_PATTERN.test(connectionError.message) && this.error !== undefined) return
     const message = withAdvice(connectionError.message)
     const cause = connectionError.cause ?? connectionError
     this.#error = message === connectionError.message ? connectionError : new Error(message, { cause })
@@ -69,14 +69,14 @@ const trackers = new WeakMap<ErrorEmitter, LastErrorTracker>()
 export function errorTrackerOf(client: ErrorEmitter, nodeErrorEvents: readonly string[]): LastErrorTracker {
   let tracker = trackers.get(client)
   if (tracker === undefined) {
-    const created = new LastErrorTracker()
+    const newTracker = new LastErrorTracker()
     const record = (error: unknown): void => {
-      created.record(error)
+      newTracker.record(error)
     }
     for (const event of [errorMonitor, ...nodeErrorEvents]) client.on(event, record)
-    client.on('ready', () => created.markReady())
-    trackers.set(client, created)
-    tracker = created
+    client.on('ready', () => newTracker.markReady())
+    trackers.set(client, newTracker)
+    tracker = newTracker
   }
   return tracker
 }

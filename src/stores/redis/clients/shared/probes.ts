@@ -78,8 +78,8 @@ export class CommandProber {
     const verdict = this.#verdicts.get(name)
     if (verdict === 'answered') return send(false)
     const needsTrial = verdict === 'dropped' || (verdict === undefined && this.#dependencies.minimalHandshake)
-    const sendFirst = (): Promise<RawReply> => this.#sendFirst(name, send)
-    return needsTrial ? this.#trial(name, command).then(sendFirst) : sendFirst()
+    const sendFirst = (): Promise<RawReply> => this.#sendUntested(name, send)
+    return needsTrial ? this.#sharedTrial(name, command).then(sendFirst) : sendFirst()
   }
 
   #forgetAnswers(generation: number): void {
@@ -87,7 +87,7 @@ export class CommandProber {
     for (const [name, verdict] of this.#verdicts) if (verdict === 'answered') this.#verdicts.delete(name)
   }
 
-  async #sendFirst(name: string, send: (untested: boolean) => Promise<RawReply>): Promise<RawReply> {
+  async #sendUntested(name: string, send: (untested: boolean) => Promise<RawReply>): Promise<RawReply> {
     if (this.#verdicts.get(name) === 'hangs-up') throw new HangUpError(name)
     try {
       const reply = await send(true)
@@ -104,7 +104,7 @@ export class CommandProber {
   /**
    * Tries the command on a separate connection and records the verdict. Concurrent callers share one trial.
    */
-  #trial(name: string, command: readonly string[]): Promise<void> {
+  #sharedTrial(name: string, command: readonly string[]): Promise<void> {
     const trial =
       this.#trials.get(name) ??
       this.#runTrial(command)
@@ -137,7 +137,7 @@ export class CommandProber {
       await withTimeout(TRIAL_STEP_TIMEOUT_MS, connection.ready, false)
       return await withTimeout(
         TRIAL_STEP_TIMEOUT_MS,
-        connection.command(command).then(answered, verdictOf),
+        connection.command(command).then(answeredVerdict, verdictOf),
         false,
       )
     } catch {
@@ -148,7 +148,7 @@ export class CommandProber {
   }
 }
 
-const answered = (): Verdict => 'answered'
+const answeredVerdict = (): Verdict => 'answered'
 
 function verdictOf(error: unknown): Verdict | undefined {
   if (replyCode(error) !== undefined) return 'answered'

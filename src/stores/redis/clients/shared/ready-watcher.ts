@@ -1,7 +1,7 @@
 import { defer } from '../../../../util/defer.js'
 
 /** Starts listening for a client's state changes, and returns a function that stops listening. */
-export type AttachListener = (changed: () => void) => () => void
+export type AttachListener = (onStateChange: () => void) => () => void
 
 /**
  * Notifies listeners when a client leaves the `waiting` state. It subscribes to the client's events only
@@ -10,7 +10,7 @@ export type AttachListener = (changed: () => void) => () => void
 export class ReadyWatcher {
   readonly #isSettled: () => boolean
   readonly #attach: AttachListener
-  readonly #waiting = new Set<{ readonly listener: () => void }>()
+  readonly #listeners = new Set<{ readonly listener: () => void }>()
   #detach: (() => void) | undefined
 
   /** `isSettled` returns true once the client has left `waiting`. */
@@ -22,12 +22,12 @@ export class ReadyWatcher {
   /** Registers a listener to be called once. Returns a function that removes it. */
   add(listener: () => void): () => void {
     const entry = { listener }
-    this.#waiting.add(entry)
+    this.#listeners.add(entry)
     this.#detach ??= this.#attach(this.check)
     // The state may have changed before the listener was attached.
     defer(this.check)
     return () => {
-      this.#waiting.delete(entry)
+      this.#listeners.delete(entry)
       this.#stopIfIdle()
     }
   }
@@ -35,14 +35,14 @@ export class ReadyWatcher {
   /** Checks the client's state, and notifies all listeners if it has settled. */
   readonly check = (): void => {
     if (!this.#isSettled()) return
-    const all = [...this.#waiting]
-    this.#waiting.clear()
+    const entries = [...this.#listeners]
+    this.#listeners.clear()
     this.#stopIfIdle()
-    for (const { listener } of all) listener()
+    for (const { listener } of entries) listener()
   }
 
   #stopIfIdle(): void {
-    if (this.#waiting.size > 0) return
+    if (this.#listeners.size > 0) return
     this.#detach?.()
     this.#detach = undefined
   }
@@ -51,15 +51,15 @@ export class ReadyWatcher {
 /**
  * Resolves once `isSettled` returns true. It is checked initially and after each of the client's `events`.
  */
-export function untilState<E>(
+export function waitUntilSettled<E>(
   client: Record<'on' | 'off', (event: E, listener: () => void) => unknown>,
   events: readonly E[],
   isSettled: () => boolean,
 ): Promise<void> {
-  const watcher = new ReadyWatcher(isSettled, (changed) => {
-    for (const event of events) client.on(event, changed)
+  const watcher = new ReadyWatcher(isSettled, (onStateChange) => {
+    for (const event of events) client.on(event, onStateChange)
     return () => {
-      for (const event of events) client.off(event, changed)
+      for (const event of events) client.off(event, onStateChange)
     }
   })
   return new Promise((resolve) => watcher.add(resolve))

@@ -61,7 +61,7 @@ export class RespConnection {
   constructor(target: RespEndpoint, events: RespConnectionEvents, isReplyTo: ReplyMatcher = MATCH_ANY) {
     this.#events = events
     this.#isReplyTo = isReplyTo
-    this.#socket = socketTo(target)
+    this.#socket = openSocket(target)
     this.connected = new Promise((resolve, reject) => {
       this.#rejectConnected = reject
       this.#socket.once(target.tls === undefined ? 'connect' : 'secureConnect', () => {
@@ -123,14 +123,17 @@ export class RespConnection {
   }
 
   #settle(reply: RespReply): void {
-    const [first] = this.#pending
-    if (first === undefined || !(reply instanceof ReplyError || this.#isReplyTo(first.args, reply))) {
+    const [oldestCommand] = this.#pending
+    if (
+      oldestCommand === undefined ||
+      !(reply instanceof ReplyError || this.#isReplyTo(oldestCommand.args, reply))
+    ) {
       this.#events.onPush?.(reply)
       return
     }
     this.#pending.shift()
-    if (reply instanceof ReplyError) first.reject(reply)
-    else first.resolve(reply)
+    if (reply instanceof ReplyError) oldestCommand.reject(reply)
+    else oldestCommand.resolve(reply)
   }
 
   #end(cause: unknown): void {
@@ -144,7 +147,7 @@ export class RespConnection {
   }
 }
 
-function socketTo({ host, port, tls }: RespEndpoint): Socket {
+function openSocket({ host, port, tls }: RespEndpoint): Socket {
   const options = { host, port, noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS }
   const socket = tls === undefined ? connectPlain(options) : connectTls({ ...options, ...tls })
   socket.unref()

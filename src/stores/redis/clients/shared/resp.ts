@@ -59,14 +59,14 @@ export class ReplyReader {
 
   /** Adds a value to the innermost incomplete array. Returns the top-level reply if it is now complete. */
   #addToArrays(value: RespReply): RespReply | undefined {
-    let whole = value
+    let completedValue = value
     for (let list = this.#partialArrays.at(-1); list !== undefined; list = this.#partialArrays.at(-1)) {
-      list.items.push(whole)
+      list.items.push(completedValue)
       if (list.items.length < list.length) return undefined
       this.#partialArrays.pop()
-      whole = list.items
+      completedValue = list.items
     }
-    return whole
+    return completedValue
   }
 
   /**

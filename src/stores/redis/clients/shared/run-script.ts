@@ -1,5 +1,5 @@
 import { recordAtMostOnce, recordSend, type Delivery } from '../../../../engine/delivery.js'
-import { abandonedCall, queuedInTransaction, replyCode, toAdapterError } from '../errors.js'
+import { abandonedCallError, queuedInTransactionError, replyCode, toAdapterError } from '../errors.js'
 import { AdapterError, type RawReply, type Readiness, type ScriptRun, type ScriptCall } from '../adapter.js'
 import { slotOf } from '../slot.js'
 
@@ -38,8 +38,8 @@ export function runScript<R>(connection: ScriptConnection, call: ScriptCall, run
   const isFirstSend = delivery.sends === 0
   const generation = connection.connectionGeneration
   recordAtMostOnce(delivery, false)
-  if (delivery.abandoned) return failRun(run, abandonedCall(isFirstSend))
-  const failed = (error: unknown): R | Promise<R> => {
+  if (delivery.abandoned) return failRun(run, abandonedCallError(isFirstSend))
+  const onFailure = (error: unknown): R | Promise<R> => {
     const code = replyCode(error)
     // Any reply on the original connection, even an error reply, proves that the client did not resend the
     // call.
@@ -59,9 +59,9 @@ export function runScript<R>(connection: ScriptConnection, call: ScriptCall, run
       if (sendsSource) markCached(connection, call)
       recordAtMostOnce(delivery, isFirstSend && connection.connectionGeneration === generation)
       return handleReply(connection, reply, run)
-    }, failed)
+    }, onFailure)
   } catch (error) {
-    return Promise.reject(error as Error).catch(failed)
+    return Promise.reject(error as Error).catch(onFailure)
   }
 }
 
@@ -90,7 +90,7 @@ export async function runCommand(
   const isFirstSend = delivery.sends === 0
   const { connectionGeneration: generation } = connection
   recordAtMostOnce(delivery, false)
-  if (delivery.abandoned) throw abandonedCall(isFirstSend)
+  if (delivery.abandoned) throw abandonedCallError(isFirstSend)
   try {
     recordSend(delivery, connection.now())
     const reply = await connection.sendCommand(args, key)
@@ -126,29 +126,31 @@ async function retryWithSource({
   generation,
   noScript,
 }: NoScriptRetry): Promise<RawReply> {
-  const { atMostOnce: once } = delivery
+  const { atMostOnce: wasSentAtMostOnce } = delivery
   const sameConnection = connection.connectionGeneration === generation
   if (delivery.abandoned || connection.readiness !== 'ready') {
     markUncached(connection, call)
-    throw delivery.abandoned ? abandonedCall(sameConnection, noScript) : notReady(sameConnection, noScript)
+    throw delivery.abandoned
+      ? abandonedCallError(sameConnection, noScript)
+      : notReadyError(sameConnection, noScript)
   }
   recordAtMostOnce(delivery, false)
   try {
     recordSend(delivery, connection.now())
     const reply = await connection.evaluate(call)
-    recordAtMostOnce(delivery, once && connection.connectionGeneration === generation)
+    recordAtMostOnce(delivery, wasSentAtMostOnce && connection.connectionGeneration === generation)
     return decodeReply(connection, reply)
   } catch (error) {
     const stillSameConnection =
       replyCode(error) !== undefined && connection.connectionGeneration === generation
-    recordAtMostOnce(delivery, once && stillSameConnection)
+    recordAtMostOnce(delivery, wasSentAtMostOnce && stillSameConnection)
     throw withScript(call, handleFailure(connection, error, stillSameConnection))
   }
 }
 
 function decodeReply(connection: ScriptConnection, reply: unknown): RawReply {
   const raw = connection.decode(reply)
-  if (raw === 'QUEUED') throw queuedInTransaction()
+  if (raw === 'QUEUED') throw queuedInTransactionError()
   return raw
 }
 
@@ -163,7 +165,7 @@ function withScript(call: ScriptCall, error: AdapterError): AdapterError {
   return kind === 'refused' ? new AdapterError(message, { kind, outcome, cause, call }) : error
 }
 
-function notReady(sameConnection: boolean, cause: unknown): AdapterError {
+function notReadyError(sameConnection: boolean, cause: unknown): AdapterError {
   const outcome = sameConnection ? 'not-applied' : 'unknown'
   return new AdapterError(
     'The connection was lost before the script could be resent with EVAL after NOSCRIPT',

@@ -148,7 +148,7 @@ export class ShardedSubscriber implements SubscriberAdapter {
 
   readonly #poll = (): void => {
     this.#timer = undefined
-    this.#followSlots()
+    this.#resubscribeMovedChannels()
     this.#schedulePoll()
   }
 
@@ -158,7 +158,7 @@ export class ShardedSubscriber implements SubscriberAdapter {
     return false
   }
 
-  #followSlots(): void {
+  #resubscribeMovedChannels(): void {
     if (this.#hasInterruptedChannel()) this.#source.refresh()
     for (const [channel, node] of this.#nodeByChannel) {
       const address = this.#source.addressOf(channel)
@@ -171,16 +171,16 @@ export class ShardedSubscriber implements SubscriberAdapter {
     }
   }
 
-  async #move(channel: string, from: ShardNode | undefined): Promise<void> {
-    const to = this.#assign(channel)
-    void from?.subscriber.unsubscribe(channel, 'shard')
+  async #move(channel: string, oldNode: ShardNode | undefined): Promise<void> {
+    const newNode = this.#assign(channel)
+    void oldNode?.subscriber.unsubscribe(channel, 'shard')
     try {
-      await to.subscriber.subscribe(channel, 'shard')
+      await newNode.subscriber.subscribe(channel, 'shard')
       // Messages published during the move were missed.
-      if (this.#nodeByChannel.get(channel) === to) this.#events.onResync([channel])
+      if (this.#nodeByChannel.get(channel) === newNode) this.#events.onResync([channel])
     } catch (error) {
-      if (this.#nodeByChannel.get(channel) !== to) return
-      to.channels.delete(channel)
+      if (this.#nodeByChannel.get(channel) !== newNode) return
+      newNode.channels.delete(channel)
       this.#nodeByChannel.set(channel, undefined)
       this.#source.refresh()
       this.#events.onDown(error, [channel])

@@ -6,14 +6,14 @@ import {
   type SubscriberConnection,
 } from '../../../../engine/subscriptions/subscriber.js'
 import type { SubscriberEvents } from '../../../../engine/subscriptions/subscriber-adapter.js'
-import { replyCode, subscriberClosed, toAdapterError } from '../errors.js'
+import { replyCode, subscriberClosedError, toAdapterError } from '../errors.js'
 import type { ChannelKind } from '../adapter.js'
 import { HangUpError } from './probes.js'
 
 const ERRORS: SubscriberErrors = {
   isRefusal: (error) => replyCode(error) !== undefined,
   wrap: (error) => toAdapterError({ error, sameConnection: false, cluster: false }),
-  closed: subscriberClosed,
+  closed: subscriberClosedError,
 }
 
 /** Creates a {@link Subscriber} that interprets connection errors as Redis errors. */

@@ -146,18 +146,18 @@ class WaitBatcher {
   async #send(connection: WaitConnection, batch: readonly QueuedRequest[]): Promise<void> {
     // Every await needs a timeout, because a half-open connection never replies.
     const responseTimeoutMs = maxResponseTimeoutMs(batch)
-    const sendsBefore = batch.map(({ delivery }) => delivery.sends)
-    const running = Promise.all(batch.map((request) => runToResult(connection, request)))
-    const waiting = sendWait(connection, batch)
+    const initialSendCounts = batch.map(({ delivery }) => delivery.sends)
+    const scriptResults = Promise.all(batch.map((request) => runToResult(connection, request)))
+    const pendingWait = sendWait(connection, batch)
     try {
-      const results = await withTimeout(responseTimeoutMs, running, false)
+      const results = await withTimeout(responseTimeoutMs, scriptResults, false)
       const sentAfterWait = batch.some(
-        ({ delivery }, index) => delivery.sends > (sendsBefore[index] ?? 0) + 1,
+        ({ delivery }, index) => delivery.sends > (initialSendCounts[index] ?? 0) + 1,
       )
-      const first = await withTimeout(responseTimeoutMs, waiting, false)
+      const firstWaitOutcome = await withTimeout(responseTimeoutMs, pendingWait, false)
       const outcome = sentAfterWait
         ? await withTimeout(responseTimeoutMs, sendWait(connection, batch), false)
-        : first
+        : firstWaitOutcome
       // With Sentinels, missing acknowledgements may mean that this is a former primary whose replicas follow
       // the new one. Close the connection so that the next one looks up the primary again.
       const lacksAcks = batch.some(({ requirement }) => requirement.acks > outcome.acks)
