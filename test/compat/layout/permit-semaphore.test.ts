@@ -90,14 +90,26 @@ describe('a permit semaphore with permits acquired by Redisson', () => {
     expect((await act(() => Promise.resolve())).keys).toEqual({ n: text(4, 'none') })
   })
 
-  test('reclaims expired permits on acquire and publishes no negative count', async () => {
+  test('reclaims the expired permit that an acquire needs, and publishes the count before the grant', async () => {
     const semaphore = await ours()
     await semaphore.trySet(2)
     await peer().tryAcquire({ ids: [permitId(), permitId()], leaseMs: 1, now: Date.now() - 1_000 })
     const { reply, messages } = await act(() => semaphore.tryAcquire({ leaseTime: LONG_MS }))
     expect(reply?.ids).toHaveLength(1)
-    for (const { payload } of messages) expect(Number(payload)).toBeGreaterThanOrEqual(0)
+    expect(messages).toEqual(published(1))
     expect(await semaphore.available()).toBe(1)
+  })
+
+  test('publishes nothing if the count is still negative after reclaiming expired permits', async () => {
+    const semaphore = await ours()
+    await semaphore.trySet(1)
+    await peer().tryAcquire({ leaseMs: 1, now: Date.now() - 1_000 })
+    await fixture.raw.command('SET', 'n', -2)
+    expect(await act(() => semaphore.tryAcquire())).toEqual({
+      reply: null,
+      keys: { n: text(-1, 'none') },
+      messages: [],
+    })
   })
 
   test('grants a waiter a permit when that permit expires, without needing a message', async () => {

@@ -193,7 +193,7 @@ describe('a call that has waited for 30 s', () => {
     expect(warnings).toMatchObject([{ code: 'HOLDFAST_LONG_WAIT' }])
   })
 
-  it('does not cause a warning if it acquired the lock in time', async () => {
+  it('causes no warning and leaves no timer if it acquired the lock in time', async () => {
     const [holder, waiter] = [await open(), await open()]
     const lease = await holder.lock('calm').acquire()
     const waiting = trackPromise(waiter.lock('calm').using(() => 'done'))
@@ -201,6 +201,7 @@ describe('a call that has waited for 30 s', () => {
     await lease.release()
     await clock.advance(60_000)
     expect(waiting.value).toBe('done')
+    expect(clock.pendingTimers).toBe(0)
     expect(warnings).toEqual([])
   })
 })

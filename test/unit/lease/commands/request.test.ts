@@ -1,0 +1,41 @@
+/** When a request that must be applied at most once is resent, and when it is undone. */
+import { expect, it } from 'vitest'
+import { RESEND_WINDOW_MS } from '../../../../src/lease/commands/request.js'
+import { SemaphoreImpl } from '../../../../src/synchronizers/semaphore/semaphore.js'
+import { UnavailableError } from '../../../../src/errors.js'
+import { runtimeFixture, trackPromise, unavailable } from '../../../support/intercepting-engine.js'
+import { interceptOnce, replyWith, requestsOf } from '../../../support/interceptors.js'
+
+function setUp() {
+  const fixture = runtimeFixture({ commandTimeout: 500 })
+  return { ...fixture, seats: new SemaphoreImpl(fixture.runtime, { name: 'x', displayName: 'x' }, {}) }
+}
+
+it('a request is not resent after a stall so long that the server may have forgotten it', async () => {
+  const { clock, engine, seats } = setUp()
+  await seats.trySet(1)
+  interceptOnce(engine, 'semaphore.add', (_, run) => run().then(() => unavailable('unknown')))
+  const adding = trackPromise(seats.add(2))
+  await clock.advance(0)
+  clock.block(RESEND_WINDOW_MS)
+  await clock.advance(0)
+  expect(adding.error).toMatchObject({ outcome: 'unknown' })
+  expect(String(adding.error)).toContain('too late to resend it safely')
+  expect(requestsOf(engine, 'semaphore.add')).toHaveLength(1)
+})
+
+it("a request that never reached the server rejects with 'not-applied' and is not undone", async () => {
+  const { clock, engine, runtime, seats } = setUp()
+  engine.interceptor = () => unavailable('not-applied')
+  const adding = trackPromise(seats.add(2))
+  await clock.advance(1_000)
+  expect(adding.error).toMatchObject({ outcome: 'not-applied' })
+  expect(new Set(engine.requests.map(({ op }) => op))).toEqual(new Set(['semaphore.add']))
+  expect(runtime.stats().compensating).toBe(0)
+})
+
+it('a request that the server has already cancelled rejects instead of reporting success', async () => {
+  const { engine, seats } = setUp()
+  interceptOnce(engine, 'semaphore.add', replyWith({ outcome: 'dead' }))
+  await expect(seats.add(2)).rejects.toBeInstanceOf(UnavailableError)
+})

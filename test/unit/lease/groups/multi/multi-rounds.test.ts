@@ -1,0 +1,61 @@
+/** How the rounds of a multi-lock end when a member is lost, the server refuses, or the caller stops waiting. */
+import { expect, it } from 'vitest'
+import { EngineError } from '../../../../../src/engine/engine.js'
+import { MultiLockImpl } from '../../../../../src/locks/multi-lock.js'
+import { lockInOtherProcess, runtimeFixture, trackPromise } from '../../../../support/intercepting-engine.js'
+import { interceptOnce, requestsOf } from '../../../../support/interceptors.js'
+
+/** Creates a multi-lock whose first round loses `x` while it acquires `y`. */
+function setUpLossInFirstRound() {
+  const fixture = runtimeFixture()
+  const { engine, lock, runtime } = fixture
+  // With this limit the members are acquired one by one.
+  Object.assign(engine, { maxNames: 1 })
+  let lost = false
+  engine.interceptor = async (operation, run) => {
+    if (!lost && operation.op === 'lock.acquire' && operation.name === 'y') {
+      lost = true
+      await lockInOtherProcess(fixture).forceRelease()
+    }
+    return run()
+  }
+  return { ...fixture, multi: new MultiLockImpl(runtime, [lock('x'), lock('y')]) }
+}
+
+it('a round that has lost an earlier member grants nothing and releases the later member', async () => {
+  const { multi } = setUpLossInFirstRound()
+  expect(await multi.tryAcquire({ leaseTime: 10_000 })).toBeNull()
+  expect(await multi.isLocked()).toBe(false)
+})
+
+it('no further round starts if waitTime ends during the pause between rounds', async () => {
+  const { clock, engine, multi } = setUpLossInFirstRound()
+  // The first pause lasts at least 2.5 ms.
+  const trying = trackPromise(multi.tryAcquire({ leaseTime: 10_000, waitTime: 2 }))
+  await clock.advance(2)
+  expect(trying).toEqual({ settled: true, value: null })
+  expect(requestsOf(engine, 'lock.acquire').map(({ name }) => name)).toEqual(['x', 'y'])
+})
+
+it('an abort during the pause between rounds rejects with its reason and leaves nothing locked', async () => {
+  const { clock, engine, multi } = setUpLossInFirstRound()
+  const controller = new AbortController()
+  const acquiring = trackPromise(multi.acquire({ leaseTime: 10_000, signal: controller.signal }))
+  await clock.advance(1)
+  expect(acquiring.settled).toBe(false)
+  controller.abort(new Error('cancelled'))
+  await clock.advance(0)
+  expect(acquiring.error).toBe(controller.signal.reason)
+  expect(requestsOf(engine, 'lock.acquire')).toHaveLength(2)
+  expect(await multi.isLocked()).toBe(false)
+})
+
+it('a batch that the server refuses ends the call without trying the members separately', async () => {
+  const { clock, engine, lock, runtime } = runtimeFixture()
+  const refusal = new EngineError('no permission', { kind: 'refused', outcome: 'not-applied' })
+  interceptOnce(engine, 'multi.acquire', () => Promise.reject(refusal))
+  const acquiring = trackPromise(new MultiLockImpl(runtime, [lock('x'), lock('y')]).acquire())
+  await clock.advance(100)
+  expect(String(acquiring.error)).toContain('no permission')
+  expect(engine.requests.map(({ op }) => op)).toEqual(['multi.acquire'])
+})

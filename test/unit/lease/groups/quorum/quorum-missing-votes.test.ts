@@ -1,0 +1,91 @@
+/** A red lock whose vote on one of three servers is lost, unanswered or held by another owner. */
+import { expect, it } from 'vitest'
+import { PlainLeaseLock } from '../../../../../src/locks/single-lock.js'
+import { neverReply, trackPromise, unavailable } from '../../../../support/intercepting-engine.js'
+import { interceptOnce, requestsOf } from '../../../../support/interceptors.js'
+import { quorumFixture, sleepOn, type QuorumFixture } from '../../../../support/quorum-fixture.js'
+
+/** Returns the plain lock that holds the vote on one server. */
+function lockOnServer({ runtimes }: QuorumFixture, index: number): PlainLeaseLock {
+  const runtime = runtimes[index]
+  if (runtime === undefined) throw new Error(`There is no server ${index}`)
+  return new PlainLeaseLock(runtime, { type: 'lock', name: 'x', displayName: 'x' }, true)
+}
+
+/** Removes the vote on the first server, and lets its holder find out through a reconnect. */
+async function loseFirstVote(fixture: QuorumFixture): Promise<void> {
+  await lockOnServer(fixture, 0).forceRelease()
+  for (const listener of fixture.engines[0].reconnectListeners) listener()
+  await fixture.clock.advance(0)
+}
+
+it('a vote that is lost before the others arrive does not count towards the majority', async () => {
+  const fixture = quorumFixture({ separateServers: true })
+  const { clock, engines, red } = fixture
+  interceptOnce(engines[1], 'lock.acquire', (_, run) => sleepOn(clock, 10).then(run))
+  interceptOnce(engines[2], 'lock.acquire', (_, run) => sleepOn(clock, 20).then(run))
+  const acquiring = trackPromise(red.acquire())
+  await clock.advance(1)
+  await loseFirstVote(fixture)
+  await clock.advance(14)
+  expect(acquiring.settled).toBe(false)
+  await clock.advance(5)
+  expect(acquiring.value?.held).toBe(true)
+})
+
+it('run() enters a lease that has lost one vote and still has a majority', async () => {
+  const fixture = quorumFixture({ separateServers: true })
+  const lease = await fixture.red.acquire()
+  await fixture.clock.advance(0)
+  // Prevents the recovery of the vote.
+  fixture.engines[0].interceptor = ({ op }, run) =>
+    op === 'lock.acquire' ? unavailable('not-applied') : run()
+  await loseFirstVote(fixture)
+  expect(await lease.run(() => lease.held)).toBe(true)
+})
+
+it('a vote that is still unanswered at the release is undone when its request times out', async () => {
+  const fixture = quorumFixture({ separateServers: true })
+  const { clock, engines, red } = fixture
+  interceptOnce(engines[2], 'lock.acquire', async (operation, run, delivery) => {
+    await run()
+    return neverReply(operation, run, delivery)
+  })
+  const lease = await red.acquire()
+  expect(await lease.release()).toBe('released')
+  expect(await lockOnServer(fixture, 2).isLocked()).toBe(true)
+  await clock.advance(5_000)
+  expect(await lockOnServer(fixture, 2).isLocked()).toBe(false)
+})
+
+it('a nested call does not take a free vote that its outer lease lacks', async () => {
+  const fixture = quorumFixture({ separateServers: true })
+  const { clock, red } = fixture
+  const third = lockOnServer(fixture, 2)
+  const other = await third.acquire()
+  await red.using(async () => {
+    await other.release()
+    await red.using(async (inner) => {
+      await clock.advance(0)
+      expect(inner.holdCount).toBe(2)
+      expect(await third.isLocked()).toBe(false)
+    })
+  })
+})
+
+it('a recovered vote is kept while the majority is unconfirmed, and is released with the lease', async () => {
+  const fixture = quorumFixture({ separateServers: true, commandTimeout: 200 })
+  const { clock, engines, red } = fixture
+  const third = lockOnServer(fixture, 2)
+  const other = await third.acquire()
+  const lease = await red.acquire()
+  await other.release()
+  engines[0].interceptor = ({ op }, run) => (op === 'lock.renew' ? unavailable('not-applied') : run())
+  const before = requestsOf(engines[2], 'lock.acquire').length
+  await clock.advance(2_000)
+  expect(await third.isHeldBy(lease.owner)).toBe(true)
+  expect(requestsOf(engines[2], 'lock.acquire')).toHaveLength(before + 1)
+  await lease.release()
+  await clock.advance(0)
+  expect(await third.isLocked()).toBe(false)
+})

@@ -1,0 +1,35 @@
+/** How the watchdog groups renewals, and what it does when the engine defers one. */
+import { expect, it } from 'vitest'
+import { runtimeFixture, type InterceptingEngine } from '../../../support/intercepting-engine.js'
+import { interceptOnce, replyWith, requestsOf } from '../../../support/interceptors.js'
+
+const PERIOD_MS = 10_000
+
+const renewedNames = (engine: InterceptingEngine): string[][] =>
+  requestsOf(engine, 'lock.renew').map(({ holds }) => holds.map(({ name }) => name).sort())
+
+it('deferred renewals are repeated at once and separately, and then rejoin the batch', async () => {
+  const { clock, engine, lock } = runtimeFixture()
+  const leases = [await lock('x').acquire(), await lock('y').acquire()]
+  interceptOnce(engine, 'lock.renew', replyWith({ results: ['deferred', 'deferred'] }))
+  await clock.advance(PERIOD_MS)
+  expect(renewedNames(engine).slice(1).sort()).toEqual([['x'], ['y']])
+  // The lease time of 30 s, less the drift allowance.
+  expect(leases.map(({ remaining }) => remaining)).toEqual([29_698, 29_698])
+  await clock.advance(PERIOD_MS)
+  expect(renewedNames(engine).slice(3)).toEqual([['x', 'y']])
+})
+
+it('holds whose hash slots alternate are all renewed, with one command for each slot', async () => {
+  const { clock, engine, lock } = runtimeFixture()
+  Object.assign(engine, { batchKey: (name: string) => name.charAt(0) })
+  for (const name of ['a1', 'b1', 'a2', 'b2']) {
+    await lock(name).acquire()
+    await clock.advance(1)
+  }
+  await clock.advance(PERIOD_MS)
+  expect(renewedNames(engine)).toEqual([
+    ['a1', 'a2'],
+    ['b1', 'b2'],
+  ])
+})

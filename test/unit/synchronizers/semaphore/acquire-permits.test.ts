@@ -1,0 +1,17 @@
+/** Acquiring unleased permits when the server has already cancelled the request. */
+import { expect, it } from 'vitest'
+import { SemaphoreImpl } from '../../../../src/synchronizers/semaphore/semaphore.js'
+import { runtimeFixture, trackPromise } from '../../../support/intercepting-engine.js'
+import { interceptOnce, replyWith, requestsOf } from '../../../support/interceptors.js'
+
+it('a waiter whose request was cancelled takes its permits once, with a new request id', async () => {
+  const { clock, engine, runtime } = runtimeFixture()
+  const seats = new SemaphoreImpl(runtime, { name: 'x', displayName: 'x' }, { permits: 3 })
+  interceptOnce(engine, 'semaphore.acquire', replyWith({ outcome: 'dead' }))
+  const acquiring = trackPromise(seats.acquire(2))
+  await clock.advance(1_000)
+  expect(acquiring.value?.permits).toBe(2)
+  expect(await seats.available()).toBe(1)
+  const [cancelled, granted] = requestsOf(engine, 'semaphore.acquire')
+  expect(granted?.request).not.toBe(cancelled?.request)
+})
