@@ -40,7 +40,7 @@ export function redLockMemoryEnvironment(size: number): Promise<RedLockEnvironme
   const until = async (condition: () => boolean | Promise<boolean>, what: string) => {
     const endMs = clock.now() + GIVE_UP_MS
     while (!(await condition())) {
-      if (clock.now() > endMs) throw new Error(`never came true: ${what}`)
+      if (clock.now() > endMs) throw new Error(`timed out waiting for the condition: ${what}`)
       await clock.advance(STEP_MS)
     }
   }

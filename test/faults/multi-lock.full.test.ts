@@ -5,7 +5,7 @@ import { eventually } from '../support/eventually.js'
 import type { Request } from '../support/proxy.js'
 import { openFixture } from './support/fixture.js'
 import { IDLE, OTHER_OWNER } from './support/helpers.js'
-import { openServers } from './support/servers.js'
+import { redLockOn, openServers } from './support/servers.js'
 
 const NAMES = ['accounts:1', 'accounts:2', 'accounts:3'] as const
 const RED = 'orders:42'
@@ -82,7 +82,7 @@ test('fault 93: a multi-lock uses a new owner id after an unanswered attempt', a
 test('fault 93: aborting a red lock acquire leaves no key on any server', async () => {
   await using servers = await openServers(5)
   const members = servers.holdfasts()
-  const red = await servers.redLock(RED, {}, { memberTimeout: 3_600_000 })
+  const red = await redLockOn(RED, members, { memberTimeout: 3_600_000 })
   for (const index of [3, 4]) await servers.at(index).command('HSET', RED, OTHER_OWNER, 1)
   servers.at(2).server.pause()
   const controller = new AbortController()
@@ -93,10 +93,11 @@ test('fault 93: aborting a red lock acquire leaves no key on any server', async 
   await servers.untilGone(RED, [0, 1])
   // The third server's grant is undone once it resumes.
   servers.at(2).server.resume()
-  await eventually(
-    async () => (await servers.at(2).command('KEYS', `*latch*${RED}*`)) !== '',
-    'the third server replies',
-  )
+  // The compensation leaves a tombstone, whose key contains the lock's name.
+  await eventually(async () => {
+    const keys = await servers.at(2).command('KEYS', `*${RED}*`)
+    return Array.isArray(keys) && keys.some((key) => key !== RED)
+  }, 'the third server has the tombstone')
   await servers.untilGone(RED, [0, 1, 2])
   expect(members.every((member) => member.stats().held === 0)).toBe(true)
 })
