@@ -108,7 +108,7 @@ export const DEPLOYMENT_MUTANTS: readonly Mutant[] = [
         to: `''`,
       },
       // Renew all holds together, whenever each of them was acquired.
-      { file: 'lease/hold/watchdog.ts', from: `const LOOKAHEAD_FRACTION = 0.1`, to: `const AHEAD = 1` },
+      { file: 'lease/hold/watchdog.ts', from: `const LOOKAHEAD_FRACTION = 0.1`, to: `const LOOKAHEAD_FRACTION = 1` },
     ],
     faults: [],
     profile: { longHoldRate: 1, singleAttemptRate: 0, fixedLeaseRate: 0, pauseMs: 10 },
